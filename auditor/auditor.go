@@ -13,8 +13,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/cleaned"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
@@ -71,7 +70,7 @@ type Auditor struct {
 	keys     keySchedule
 
 	versioning versioning
-	cleaning   cleaningMemory
+	cleaner    *cleaner.Cleaner
 
 	appliedGrace atomic.Int64 // the read grace that applyShorterGrace last ran for
 	deadChanged  atomic.Bool  // a dead-bytes record changed since Summary.Dead was read
@@ -91,7 +90,6 @@ type Auditor struct {
 	cleanedAt time.Time // of the last check of compacted topics; mu
 
 	sessionRecorded atomic.Bool
-	hasTransactions atomic.Bool
 }
 
 // pause is a chain whose settle failed: it is left alone until then.
@@ -131,7 +129,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
 	a.versioning.enabled = map[string]time.Time{}
-	a.cleaning = cleaningMemory{partitions: map[string]*partitionMemory{}, drained: map[segment.Chain]time.Time{}, outcomes: txn.NewOutcomes(a.Catalog)}
+	a.cleaner = a.newCleaner()
 	a.reaper.AfterProbes = a.recordProbes
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()
@@ -147,6 +145,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 func (a *Auditor) Summary() Summary {
 	s := a.ledger.snapshot(a.Clock(), 2*a.cfg.BackoffMax)
 	a.stalls.show(&s)
+	s.Cleaning = a.cleaner.Totals()
 	s.DryRun = a.del.Lines()
 	s.Lost = len(a.lostKeys())
 	s.Versioned = a.versioning.count()
@@ -183,7 +182,7 @@ func (a *Auditor) wire() []duty {
 		{catalog.DutySettle, false, a.runSettle},
 		{catalog.DutyPackMerge, false, a.runRewrites(catalog.DutyPackMerge)},
 		{catalog.DutyTailFill, false, a.runRewrites(catalog.DutyTailFill)},
-		{cleaned.Duty, false, a.runClean},
+		{cleaner.Duty, false, a.runClean},
 		{catalog.DutyGC, false, a.runGC},
 		{catalog.DutyTeardown, false, a.runTeardown},
 		{catalog.DutyReclaim, false, a.runReclaim},

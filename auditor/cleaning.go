@@ -4,21 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/cleaned"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
 
-const cleanDuty = string(cleaned.Duty)
+const cleanDuty = string(cleaner.Duty)
 
 // cleaningSettler is the part of *settle.Settler that cleans compacted topics.
 type cleaningSettler interface {
@@ -26,159 +21,119 @@ type cleaningSettler interface {
 	Clean(context.Context, cleaned.Batch) (settle.Report, error)
 }
 
-// cleaningMemory is what the duty keeps between its passes, which never overlap. It only saves work.
-type cleaningMemory struct {
-	list       topic.CompactedList
-	topicIDs   map[string]bool             // when the records of other topics were last deleted
-	partitions map[string]*partitionMemory // by the key of the record
-	drained    map[segment.Chain]time.Time // where settling is off
-	outcomes   *txn.Outcomes
-	aborts     abortMemory
+func (a *Auditor) newCleaner() *cleaner.Cleaner {
+	deps := cleaner.Deps{ID: a.ID, Catalog: a.Catalog, Classes: a.Classes, Monitor: a.monitor, Logger: a.Logger, Clock: a.Clock}
+	return cleaner.New(deps, cleaner.Config{
+		DryRun:       a.cfg.DryRun,
+		Period:       a.cfg.CleanEvery + a.cfg.Interval,
+		TombstoneLag: a.cfg.GCMaxAge,
+		KeyBytes:     a.cfg.CleanKeyBytes,
+		Backoff:      a.cfg.Backoff,
+		BackoffMax:   a.cfg.BackoffMax,
+	})
 }
 
-// cleanPass is one pass of the duty.
-type cleanPass struct {
-	*Auditor
-	settler  cleaningSettler
-	state    catalog.StateStore
-	session  catalog.Session
-	settings catalog.Settings
-	epochs   []catalog.Topology
-	chains   map[segment.Chain]*catalog.ChainRow
-	drained  map[segment.Chain]bool
-	outcomes cleaner.Outcomes
-	totals   cleaned.Totals
-	worked   int
-}
-
-// runClean checks the partitions of compacted topics, shard by shard, and cleans those that are due.
-// It then continues the removal of aborted rows.
+// runClean runs a pass of the cleaner every CleanEvery, or sooner if the last one left work or failed.
 func (a *Auditor) runClean(ctx context.Context) (int, error) {
 	settler, ok := a.Settler.(cleaningSettler)
-	if !ok || !a.cfg.DryRun && a.restsFrom(&a.cleanedAt, a.cfg.CleanEvery) {
+	if !ok {
 		return 0, nil
 	}
-	c := &cleanPass{Auditor: a, settler: settler, state: statetable.Writable(a.Catalog), drained: map[segment.Chain]bool{}}
-	err := c.run(ctx)
-	if errors.Is(err, errHeld) {
-		return c.worked, nil // the guard has reported it
-	} else if err != nil {
+	if !a.cfg.DryRun && a.restsFrom(&a.cleanedAt, a.cfg.CleanEvery) {
+		return 0, nil
+	}
+	result, err := a.cleaner.Run(ctx, cleanerHost{Auditor: a, settler: settler})
+	if result.Again || err != nil {
 		a.lookAgain(&a.cleanedAt)
 	}
-	return c.worked, err
+	for _, p := range result.WouldClean {
+		a.del.Stays(segment.ClassStandard, p.Stream, fmt.Sprintf("%s: the partition would be cleaned (%s)", cleanDuty, p.Reason))
+	}
+	return result.Worked, err
 }
 
-func (c *cleanPass) run(ctx context.Context) error {
-	topics, err := c.cleaning.list.Load(ctx, c.state)
-	if c.hasTransactions.Store(c.cleaning.list.Transactions); err == nil {
-		err = c.timeOutTransactions(ctx)
+// cleanerHost implements cleaner.Host, which documents its methods.
+type cleanerHost struct {
+	*Auditor
+	settler cleaningSettler
+}
+
+func (h cleanerHost) Drain(ctx context.Context, c segment.Chain, through segment.ID) (outputs int, _ error) {
+	for range maxBatches {
+		r, err := h.settler.Drain(ctx, c, through, h.ID+"/"+cleanDuty) // not the settle duty's lease
+		h.moved(string(catalog.DutySettle), &r)
+		outputs += r.Outputs
+		if err != nil {
+			return outputs, err
+		}
+		if len(r.Failures) > 0 && !raced(&r) {
+			h.alarms(ctx, cleaner.Duty, r.Failures)
+			return outputs, fmt.Errorf("settle stream %q of chain %s: %w", r.Failures[0].Stream, c, r.Failures[0].Err)
+		}
+		if r.Outputs+r.Resolved == 0 {
+			break
+		}
 	}
+	return outputs, nil
+}
+
+func (h cleanerHost) Rewrite(ctx context.Context, batch cleaned.Batch) (cleaner.Rewritten, error) {
+	r, err := h.settler.Clean(ctx, batch)
+	h.moved(cleanDuty, &r)
+	failures := map[string]error{}
+	for _, f := range r.Failures {
+		failures[f.Stream] = f.Err
+	}
+	return cleaner.Rewritten{Idle: r.Idle, Failures: failures}, err
+}
+
+func (h cleanerHost) FooterStore(ctx context.Context) (*objstore.Store, error) {
+	return h.footerStore(ctx, segment.ClassStandard)
+}
+
+func (h cleanerHost) CheckClocks(ctx context.Context) error {
+	err := h.still(ctx)
+	if errors.Is(err, errHeld) {
+		return fmt.Errorf("%w: %w", cleaner.ErrHeld, err)
+	}
+	return err
+}
+
+func (h cleanerHost) ExpireSlots(ctx context.Context, rows map[segment.Chain][]segment.Seq, urgent bool) error {
+	spans := map[segment.Chain][]deadSpan{}
+	for c, seqs := range rows {
+		for _, seq := range seqs {
+			spans[c] = append(spans[c], deadSpan{last: seq})
+		}
+	}
+	_, err := h.recordSlots(ctx, spans, urgent)
+	return err
+}
+
+func (h cleanerHost) ExpireObject(ctx context.Context, key string, deadBytes int64, urgent bool) error {
+	return h.recordDead(ctx, key, deadFinding{atLeast: max(deadBytes, unmeasured), purge: urgent})
+}
+
+func (h cleanerHost) FirstSlots() func(context.Context, segment.Chain) (segment.Seq, error) {
+	return h.newFirstSlots().firstSlot
+}
+
+func (h cleanerHost) Count(name string, n int) { h.ledger.count(cleanDuty, name, n) }
+
+func (h cleanerHost) CountCleaned(reason cleaner.Reason) {
+	h.ledger.outcome(cleanDuty, string(reason), false)
+}
+
+func (h cleanerHost) CountKept(reason string) { h.ledger.keep(cleanDuty, reason, 1) }
+
+func (h cleanerHost) SetError(item string, err error) {
 	if err == nil {
-		err = c.forgetOtherTopics(ctx, topics)
+		h.clear(cleaner.Duty, item)
+		return
 	}
-	if err == nil && len(topics) > 0 {
-		if err = c.load(ctx); err == nil && c.cleaning.list.Transactions {
-			_, err = c.loadOutcomes(ctx)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	shards := map[segment.Shard][]*partition{}
-	for i := 0; i < len(topics) && len(c.epochs) > 0; i++ {
-		for n := range topics[i].Partitions {
-			p := c.newPartition(&topics[i], n)
-			shard := segment.ShardOf(p.Stream.Name, c.epochs[len(c.epochs)-1].Shards)
-			shards[shard] = append(shards[shard], p)
-		}
-	}
-	var errs []error
-	for _, shard := range slices.Sorted(maps.Keys(shards)) {
-		s := &cleanShard{cleanPass: c, id: fmt.Sprint("shard ", shard), partitions: shards[shard]}
-		// A conflict means that another auditor is further with this shard.
-		if err := s.run(ctx); errors.Is(err, errHeld) || ctx.Err() != nil {
-			return err
-		} else if !errors.Is(err, catalog.ErrConflict) {
-			errs = append(errs, err)
-		}
-		for _, p := range s.partitions {
-			c.totals.Add(&p.Progress, s.timing.Now)
-		}
-	}
-	c.showCleaning(c.totals)
-	return errors.Join(append(errs, c.removeAborts(ctx))...)
+	h.fail(cleaner.Duty, item, err)
 }
 
-func (c *cleanPass) load(ctx context.Context) (err error) {
-	if c.session, err = c.Catalog.Session(ctx); err != nil {
-		return err
-	}
-	if c.settings, err = c.Catalog.Settings(ctx); err != nil {
-		return err
-	}
-	if c.epochs, err = c.Catalog.Topologies(ctx); err != nil {
-		return err
-	}
-	rows, err := c.Catalog.Chains(ctx)
-	c.chains = make(map[segment.Chain]*catalog.ChainRow, len(rows))
-	for i := range rows {
-		c.chains[rows[i].Chain] = &rows[i]
-	}
-	return err
-}
-
-// forgetOtherTopics deletes the records of topics that were deleted or are no longer compacted.
-func (c *cleanPass) forgetOtherTopics(ctx context.Context, topics []topic.Compacted) error {
-	m, ids := &c.cleaning, map[string]bool{}
-	for i := range topics {
-		ids[topics[i].ID] = true
-	}
-	if c.cfg.DryRun || m.topicIDs != nil && maps.Equal(ids, m.topicIDs) {
-		return nil
-	}
-	records, err := catalog.AllState(ctx, c.state, cleaned.Keys)
-	var changes []catalog.StateChange
-	for _, r := range records {
-		if !ids[cleaned.TopicID(r.Key)] {
-			changes = append(changes, catalog.StateChange{Key: r.Key, Expect: catalog.AnyVersion, Delete: true})
-		}
-	}
-	for page := range slices.Chunk(changes, scanPage) {
-		if _, err := c.state.UpdateState(ctx, page...); err != nil {
-			return err
-		}
-	}
-	if maps.DeleteFunc(m.partitions, func(key string, _ *partitionMemory) bool { return !ids[cleaned.TopicID(key)] }); err == nil {
-		m.topicIDs = ids
-	}
-	return err
-}
-
-func (a *Auditor) showCleaning(t cleaned.Totals) {
-	a.ledger.mu.Lock()
-	defer a.ledger.mu.Unlock()
-	a.ledger.cleaning, a.ledger.cleaningRead = t, a.Clock()
-}
-
-// isCompacted reports whether a stream object belongs to a compacted topic. Tail-fill leaves those
-// alone: it would copy values several times that the next cleaning removes.
-func (a *Auditor) isCompacted(ctx context.Context, key string) (bool, error) {
-	k, _ := segment.ParseKey(key) // the settler reports an invalid one
-	if k.StreamHash != "" {
-		refs, err := a.Catalog.Liveness(ctx, key)
-		if len(refs) == 0 {
-			return false, err
-		}
-		k.Stream = refs[0].Stream
-	}
-	if topic.PrefixOf(k.Stream) == "" {
-		return false, nil
-	}
-	state := statetable.Of(a.Catalog)
-	prefix, err := topic.LoadPrefix(ctx, state)
-	name, _, ok := prefix.Parse(k.Stream)
-	if ok && err == nil {
-		_, ok, err = prefix.LoadCompacted(ctx, state, name)
-	}
-	return ok, err
+func (h cleanerHost) CheckForLoss(ctx context.Context, failure error) {
+	h.alarm(ctx, cleaner.Duty, failure)
 }

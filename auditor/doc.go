@@ -5,7 +5,7 @@
 //	settle        chains with standing slots, batch by batch until idle
 //	pack-merge    packs of one generation into one of the next
 //	tail-fill     what follows a stream's tail object into that
-//	clean         replaced rows out of compacted topics (cleaning.go)
+//	clean         replaced rows out of compacted topics (cleaning.go runs internal/core/cleaner)
 //	gc            live rows out of objects that are mostly dead
 //	reclaim       chains without an owner: what their retention gives up; and of every
 //	              chain, the refs below a raised watermark

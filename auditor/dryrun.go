@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/core/cleaner"
 )
 
 // dryRun tells what the duties that delete or rewrite objects would do with what is
@@ -22,7 +22,7 @@ func (a *Auditor) dryRun(ctx context.Context) error {
 	var errs []error
 	for _, d := range a.duties {
 		switch d.name {
-		case cleaned.Duty:
+		case cleaner.Duty:
 			_, err := a.runClean(ctx)
 			errs = append(errs, err)
 		case catalog.DutyPackMerge, catalog.DutyTailFill, catalog.DutyGC,

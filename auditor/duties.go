@@ -25,7 +25,7 @@ func (a *Auditor) runAbsorb(ctx context.Context) (int, error) {
 	a.ledger.count(string(catalog.DutyAbsorbCheck), "absorbed", r.Absorbed)
 	a.ledger.count(string(catalog.DutyAbsorbCheck), "voided", r.Voided)
 	a.ledger.count(string(catalog.DutyAbsorbCheck), "copies made", r.Copied)
-	return r.Absorbed + r.Voided, errors.Join(err, a.timeOutTransactions(ctx))
+	return r.Absorbed + r.Voided, errors.Join(err, a.cleaner.TimeOutTransactions(ctx))
 }
 
 // restsFrom says whether less than every has passed since the moment kept in at; if

@@ -178,7 +178,11 @@ func (f *finished) forgetAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return f.forgetEnds(ctx)
+	return streamops.ForgetEnds(ctx, f.Catalog, f.streams)
+}
+
+func (f *finished) keepPartitions(ctx context.Context) error {
+	return streamops.ExcludePartitions(ctx, f.Catalog, f.streams)
 }
 
 func (f *finished) keepIf(keep func(s *catalog.Stream) bool) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/settle"
 )
 
@@ -40,7 +41,7 @@ func (a *Auditor) runRewrites(d catalog.Duty) func(context.Context) (int, error)
 func (a *Auditor) rewriteOne(ctx context.Context, m catalog.Marker) error {
 	name := string(m.Duty)
 	if m.Duty == catalog.DutyTailFill {
-		if compacted, err := a.isCompacted(ctx, m.ID); err != nil {
+		if compacted, err := cleaner.IsCompacted(ctx, a.Catalog, m.ID); err != nil {
 			return err
 		} else if compacted {
 			return a.Catalog.Resolve(ctx, m.MarkerRef)

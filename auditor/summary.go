@@ -68,9 +68,6 @@ type ledger struct {
 
 	deadTotals catalog.DeadTotals
 	deadRead   time.Time
-
-	cleaning     cleaned.Totals
-	cleaningRead time.Time
 }
 
 func newLedger() *ledger {
@@ -171,9 +168,6 @@ func (l *ledger) snapshot(now time.Time, holdLife time.Duration) Summary {
 	}
 	if s.Dead = l.deadTotals; s.Dead.Objects > 0 {
 		s.Dead.OldestAgeSeconds += now.Sub(l.deadRead).Seconds()
-	}
-	if s.Cleaning = l.cleaning; s.Cleaning.Due > 0 {
-		s.Cleaning.BehindSeconds += now.Sub(l.cleaningRead).Seconds()
 	}
 	l.show(&s, now, holdLife)
 	return s

@@ -30,7 +30,7 @@ func (x *Explainer) mirroredRow(ctx context.Context, f *RowFacts, q *RowQuestion
 	e.is(IsLive, "mirrored in the catalog, and not in the bucket yet")
 	e.why("its copy in the catalog was read and verified, and is encrypted with %s", mirror.KeyObject(piece.Key))
 	e.next("the current or next owner of shard %d uploads it at this position; see strandline mirror status", piece.Chain.Shard)
-	f.explainTransaction(e, row.Txn)
+	f.transactions.amend(e, row.Txn)
 	return e, nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -69,8 +68,8 @@ type RowFacts struct {
 	// Remains are the objects known to still store a deleted row.
 	Remains []Remains `json:"remains,omitempty"`
 
-	readGrace time.Duration
-	outcomes  *txn.View // see transactionsOf
+	readGrace    time.Duration
+	transactions *transactionExplainer // see transactionsOf
 }
 
 // ChunkFact is where in its object the row lies.
@@ -104,12 +103,12 @@ type ReadFact struct {
 
 // Row explains a row. A stream that the catalog does not know is ErrNothing.
 func (x *Explainer) Row(ctx context.Context, q RowQuestion) (*Explanation, error) {
-	outcomes, err := x.transactionsOf(ctx, q.Stream)
+	transactions, err := x.transactionsOf(ctx, q.Stream)
 	if err != nil {
 		return nil, err
 	}
-	f := &RowFacts{Stream: q.Stream, Way: []string{}, outcomes: outcomes}
-	q.Read = q.Read || outcomes != nil // only the row names its transaction
+	f := &RowFacts{Stream: q.Stream, Way: []string{}, transactions: transactions}
+	q.Read = q.Read || transactions != nil // only the row names its transaction
 	s, err := x.Catalog.Stream(ctx, q.Stream)
 	if errors.Is(err, catalog.ErrNotFound) {
 		if e, err := x.mirroredRow(ctx, f, &q); e != nil || err != nil {

@@ -28,7 +28,7 @@ func explainRow(f *RowFacts) *Explanation {
 		e.next("this is permanent; the audit table records the loss and its reason")
 	default:
 		if f.servedIs(e); f.Read != nil {
-			f.explainTransaction(e, []byte(f.Read.Txn))
+			f.transactions.amend(e, []byte(f.Read.Txn))
 		}
 	}
 	if e.Situation != BeyondTip && e.Situation != NoRow && e.Situation != IsForked {
@@ -164,7 +164,7 @@ func (f *RowFacts) servedIs(e *Explanation) {
 }
 
 func (f *RowFacts) txnText() string {
-	if f.Read.Txn == "" || f.outcomes != nil {
+	if f.Read.Txn == "" || f.transactions != nil {
 		return ""
 	}
 	return fmt.Sprintf(", transaction %q", f.Read.Txn)

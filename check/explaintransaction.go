@@ -11,8 +11,13 @@ import (
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
+// transactionExplainer amends the explanation of a live row with the outcome of its Kafka transaction.
+type transactionExplainer struct {
+	outcomes *txn.View
+}
+
 // transactionsOf returns nil if a stream cannot have rows of Kafka transactions.
-func (x *Explainer) transactionsOf(ctx context.Context, stream string) (*txn.View, error) {
+func (x *Explainer) transactionsOf(ctx context.Context, stream string) (*transactionExplainer, error) {
 	if topic.PrefixOf(stream) == "" {
 		return nil, nil
 	}
@@ -26,21 +31,21 @@ func (x *Explainer) transactionsOf(ctx context.Context, stream string) (*txn.Vie
 	if !view.Used() {
 		return nil, nil
 	}
-	return view, nil
+	return &transactionExplainer{outcomes: view}, nil
 }
 
-// explainTransaction amends the explanation of a live row, given its attributes.
-func (f *RowFacts) explainTransaction(e *Explanation, attributes []byte) {
+// amend takes the row's attributes. A nil explainer changes nothing.
+func (t *transactionExplainer) amend(e *Explanation, attributes []byte) {
 	n := txn.Number(records.TransactionIn(attributes))
-	if n == 0 || f.outcomes == nil || e.Situation != IsLive {
+	if n == 0 || t == nil || e.Situation != IsLive {
 		return
 	}
-	switch outcome := f.outcomes.Of(n); outcome {
+	switch outcome := t.outcomes.Of(n); outcome {
 	case txn.Committed:
 		e.why("its Kafka transaction %d has committed", n)
 	case txn.Open:
 		e.is(IsUncommitted, "its Kafka transaction %d is open, so readers of committed records stop before it", n)
-		if r, ok := f.outcomes.Lanes[n.Lane()].Find(n); ok {
+		if r, ok := t.outcomes.Lanes[n.Lane()].Find(n); ok {
 			e.why("the transactional ID is %q, and it times out at %s", r.ID, r.Deadline.Format(time.RFC3339))
 		}
 		e.next("wait for the transaction to end, or see strandline transactions list")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
@@ -138,4 +139,18 @@ func planClean(rewrites []cleaned.Rewrite, now time.Time, o order) (jobs []*job)
 		j.holder, j.revision = o.holder, nextRevision(j.members)
 	}
 	return jobs
+}
+
+// hasUnusedRecords reports whether an object has rows of a topic that none of the runs would serve.
+// Cleaning finds old copies through the refs that it replaces, so these would get no deadline (I13).
+func hasUnusedRecords(f *segment.Footer, runs []catalog.Run) bool {
+	refs := map[string][]*catalog.Ref{}
+	for i := range runs {
+		r := &runs[i].New
+		refs[r.Stream] = append(refs[r.Stream], r)
+	}
+	return slices.ContainsFunc(f.Chunks, func(c segment.Chunk) bool {
+		return topic.PrefixOf(c.Stream) != "" &&
+			!slices.ContainsFunc(refs[c.Stream], func(r *catalog.Ref) bool { return r.First <= c.First && c.Last <= r.Last })
+	})
 }

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -45,20 +43,6 @@ func (m *mover) commit(ctx context.Context, a *announced, d *durable, o *outcome
 	// and resolves.
 	o.moved, o.size, o.lost, o.failed = done.Committed, d.size, !d.ours, d.failed
 	return nil
-}
-
-// hasUnusedRecords reports whether an object has rows of a topic that none of the runs would serve.
-// Cleaning finds old copies through the refs that it replaces, so these would get no deadline (I13).
-func hasUnusedRecords(f *segment.Footer, runs []catalog.Run) bool {
-	refs := map[string][]*catalog.Ref{}
-	for i := range runs {
-		r := &runs[i].New
-		refs[r.Stream] = append(refs[r.Stream], r)
-	}
-	return slices.ContainsFunc(f.Chunks, func(c segment.Chunk) bool {
-		return topic.PrefixOf(c.Stream) != "" &&
-			!slices.ContainsFunc(refs[c.Stream], func(r *catalog.Ref) bool { return r.First <= c.First && c.Last <= r.Last })
-	})
 }
 
 // runs describes every run of every member that is in the output.

@@ -1,5 +1,22 @@
-// Package cleaner decides when a partition of a compacted topic is cleaned, and which of its rows are
-// dead. It does no I/O of its own: the auditor runs it, and package settle reads and rewrites the rows.
+// Package cleaner removes replaced rows from compacted topics, and aborted rows from any topic. It
+// decides when a partition is cleaned and which rows are dead, and keeps its progress in the catalog.
+//
+// It never writes or deletes a data object itself. The auditor calls Cleaner.Run and provides a Host,
+// through which package settle reads and rewrites the rows. Any number of auditors may do so at once.
+//
+// A pass:
+//
+//	cleaner.go       Cleaner, the entry point; host.go: what it needs from the auditor
+//	pass.go          the compacted topics, divided by shard
+//	shard.go         which partitions of a shard need a plan
+//	plan.go          their refs, after settling the slots that cannot wait
+//	batch.go         the rewrite, and the deadlines of the old copies
+//	tombstones.go    when tombstones expire; oldcopies.go: the search for older values
+//	abortround.go    the steps before an abort is forgotten; abortrows.go: its rows
+//	timeouts.go      overdue transactions
+//	compacted.go     the objects that tail-fill leaves to cleaning
+//
+// The decisions about one partition, which do no I/O of their own:
 //
 //	partition.go     when cleaning is due, and what is recorded afterwards
 //	decide.go        the passes over the rows

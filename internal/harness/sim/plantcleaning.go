@@ -107,7 +107,7 @@ type hidesFirstRef struct{ *verbs.Forwarder }
 func (c hidesFirstRef) PlanStreams(ctx context.Context, requests []catalog.PlanRequest) ([]catalog.Plan, error) {
 	plans, err := c.Forwarder.PlanStreams(ctx, requests)
 	for i := range plans {
-		if p := &plans[i]; len(p.Refs) > 1 && calledFrom("(*cleanShard).plan") {
+		if p := &plans[i]; len(p.Refs) > 1 && calledFrom("(*shardPass).plan") {
 			p.Refs, p.LiveFrom = p.Refs[1:], p.Refs[1].FirstPos()
 		}
 	}

@@ -98,7 +98,7 @@ func transactionPlants() []Plant {
 		plant("offsets are sent without a generation", ruleOwner, func(cfg *Config) { cfg.Hooks.NoGeneration = true }, func(cfg *Config) {
 			cfg.load.members, cfg.txns.members, cfg.txns.producers, cfg.txns.readers, cfg.Span = 10, 100, 0, 0, 2*time.Minute
 		}),
-		plant("only coordinators apply timeouts", ruleEnds, misreading(".timeOutTransactions", `"deadline":"2`, `"deadline":"3`)),
+		plant("only coordinators apply timeouts", ruleEnds, misreading(".TimeOutTransactions", `"deadline":"2`, `"deadline":"3`)),
 		plant("a transaction times out before it is resumed", ruleEnds, misreading(".Sweep", `"deadline":"2`, `"deadline":"1`), func(cfg *Config) { cfg.txns.resumed = 70 }),
 
 		plant("a deleted topic blocks the commit", ruleDropped, needingTopics(true), deletes),

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -57,7 +57,7 @@ func (r *RewriteRoom) need(duty string) int64 {
 	switch catalog.Duty(duty) {
 	case catalog.DutySettle, catalog.DutyPackMerge, catalog.DutyTailFill:
 		return r.least
-	case catalog.DutyGC, cleaned.Duty:
+	case catalog.DutyGC, cleaner.Duty:
 		return r.least / 2
 	default:
 		return 0

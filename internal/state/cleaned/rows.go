@@ -7,9 +7,6 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Duty names the auditor's job and its leases. It has no markers.
-const Duty catalog.Duty = "clean"
-
 // Scan asks for a stream's live rows after a position, in order.
 type Scan struct {
 	// Plan has settled and lost refs. The latter are skipped.

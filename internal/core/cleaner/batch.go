@@ -1,4 +1,4 @@
-package auditor
+package cleaner
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -19,26 +18,22 @@ import (
 )
 
 // clean rewrites due partitions without their dead rows, and records how far they are cleaned.
-func (s *cleanShard) clean(ctx context.Context, due []*partition) error {
+func (s *shardPass) clean(ctx context.Context, due []*candidate) error {
 	s.showDue(due)
-	r, err := s.settler.Clean(ctx, cleaned.Batch{
-		Holder: catalog.Holder{Duty: cleaned.Duty, ID: s.id, Owner: s.ID},
+	r, err := s.host.Rewrite(ctx, cleaned.Batch{
+		Holder: catalog.Holder{Duty: Duty, ID: s.id, Owner: s.ID},
 		Decide: func(ctx context.Context, scan cleaned.Scanner) ([]cleaned.Rewrite, error) {
 			return s.decide(ctx, scan, due)
 		},
 		Allow: func(ctx context.Context) error { return s.checkTopics(ctx, due) },
 	})
-	if s.moved(cleanDuty, &r); r.Idle != "" {
-		s.ledger.keep(cleanDuty, r.Idle, 1)
+	if r.Idle != "" {
+		s.host.CountKept(r.Idle)
 		return nil
 	}
-	failures := map[string]error{}
-	for _, f := range r.Failures {
-		failures[f.Stream] = f.Err
-	}
-	var done []*partition
+	var done []*candidate
 	for _, p := range due {
-		if p.Err = cmp.Or(p.Err, failures[p.Stream.Name], err); p.Err == nil {
+		if p.Err = cmp.Or(p.Err, r.Failures[p.Stream.Name], err); p.Err == nil {
 			done = append(done, p)
 		}
 	}
@@ -48,23 +43,23 @@ func (s *cleanShard) clean(ctx context.Context, due []*partition) error {
 }
 
 // showDue lets the metrics count a cleaning that takes long.
-func (s *cleanShard) showDue(due []*partition) {
+func (s *shardPass) showDue(due []*candidate) {
 	var batch cleaned.Totals
 	for _, p := range due {
 		batch.Add(&p.Progress, s.timing.Now)
 	}
-	t := s.Summary().Cleaning
+	t := s.Totals()
 	t.Due, t.BehindSeconds = max(t.Due, batch.Due), max(t.BehindSeconds, batch.BehindSeconds)
-	s.showCleaning(t)
+	s.setTotals(t)
 }
 
-func (s *cleanShard) decide(ctx context.Context, scan cleaned.Scanner, due []*partition) (rewrites []cleaned.Rewrite, _ error) {
-	partitions := make([]*cleaner.Partition, len(due))
+func (s *shardPass) decide(ctx context.Context, scan cleaned.Scanner, due []*candidate) (rewrites []cleaned.Rewrite, _ error) {
+	partitions := make([]*Partition, len(due))
 	for i, p := range due {
 		partitions[i] = &p.Partition
 	}
-	passes, err := cleaner.Decide(ctx, scan, partitions, s.cfg.CleanKeyBytes)
-	if s.ledger.count(cleanDuty, "key passes", passes); err != nil {
+	passes, err := Decide(ctx, scan, partitions, s.cfg.KeyBytes)
+	if s.host.Count("key passes", passes); err != nil {
 		return nil, err
 	}
 	for _, p := range due {
@@ -80,8 +75,8 @@ func (s *cleanShard) decide(ctx context.Context, scan cleaned.Scanner, due []*pa
 
 // checkTopics fails if a topic has changed since before the refs were read. They might belong to
 // its successor, or to a topic that must keep every record.
-func (s *cleanShard) checkTopics(ctx context.Context, due []*partition) error {
-	list := s.cleaning.list // a copy, because outputs are written concurrently
+func (s *shardPass) checkTopics(ctx context.Context, due []*candidate) error {
+	list := s.memory.list // a copy, because outputs are written concurrently
 	topics, err := list.Load(ctx, s.state)
 	if err != nil {
 		return err
@@ -92,11 +87,11 @@ func (s *cleanShard) checkTopics(ctx context.Context, due []*partition) error {
 			return fmt.Errorf("%w: topic %q was changed during its cleaning", catalog.ErrConflict, p.Topic.Name)
 		}
 	}
-	return s.monitor.Stale()
+	return s.Monitor.Stale()
 }
 
 // excludeOlder makes releases that cannot read gaps refuse the catalog, also after a rebuild.
-func (c *cleanPass) excludeOlder(ctx context.Context) error {
+func (c *pass) excludeOlder(ctx context.Context) error {
 	if _, err := c.state.GetState(ctx, cleaned.ExcludedKey); !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
@@ -119,7 +114,7 @@ func (c *cleanPass) excludeOlder(ctx context.Context) error {
 }
 
 // complete gives the old copies of cleaned rows the deadline of deleted rows, then saves the progress.
-func (s *cleanShard) complete(ctx context.Context, done []*partition) error {
+func (s *shardPass) complete(ctx context.Context, done []*candidate) error {
 	if len(done) == 0 {
 		return nil
 	}
@@ -127,7 +122,7 @@ func (s *cleanShard) complete(ctx context.Context, done []*partition) error {
 	if err != nil {
 		return err
 	}
-	spans, replaced := map[segment.Chain][]deadSpan{}, map[string][]catalog.Ref{}
+	deadRows, replaced := map[segment.Chain][]segment.Seq{}, map[string][]catalog.Ref{}
 	for _, p := range done {
 		for _, r := range p.Rewrite().Plan.Refs {
 			replaced[r.Key] = append(replaced[r.Key], r)
@@ -135,17 +130,17 @@ func (s *cleanShard) complete(ctx context.Context, done []*partition) error {
 		if p.Complete(now, s.Clock(), s.copyWindow()) {
 			s.again()
 		} else {
-			s.ledger.outcome(cleanDuty, string(p.Reason), false)
+			s.host.CountCleaned(p.Reason)
 		}
-		s.ledger.count(cleanDuty, "rows removed", p.DeadRows())
+		s.host.Count("rows removed", p.DeadRows())
 		for r, last := range p.refsThrough(p.Through) {
 			if p.DeadRows() > 0 || r.Codec.HasGaps() || len(p.Tombstones) > 0 {
-				spans[r.Chain] = append(spans[r.Chain], deadSpan{last: last})
+				deadRows[r.Chain] = append(deadRows[r.Chain], last)
 			}
 		}
 	}
-	s.worked += len(done)
-	if _, err := s.recordSlots(ctx, spans, false); err != nil {
+	s.result.Worked += len(done)
+	if err := s.host.ExpireSlots(ctx, deadRows, false); err != nil {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(replaced)) {
@@ -158,7 +153,7 @@ func (s *cleanShard) complete(ctx context.Context, done []*partition) error {
 
 // recordReplaced sets the deadline of an object that still has other rows. Frequent commits would
 // keep postponing its reap-check. One that is mostly dead is due at once, however small it is.
-func (s *cleanShard) recordReplaced(ctx context.Context, key string, gone []catalog.Ref) error {
+func (s *shardPass) recordReplaced(ctx context.Context, key string, gone []catalog.Ref) error {
 	refs, err := s.Catalog.Liveness(ctx, key)
 	if len(refs) == 0 {
 		return err
@@ -169,5 +164,5 @@ func (s *cleanShard) recordReplaced(ctx context.Context, key string, gone []cata
 			live += r.Stored
 		}
 	}
-	return s.recordDead(ctx, key, deadFinding{atLeast: max(size-live, unmeasured), purge: 2*live < size})
+	return s.host.ExpireObject(ctx, key, size-live, 2*live < size)
 }

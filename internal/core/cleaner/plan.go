@@ -1,4 +1,4 @@
-package auditor
+package cleaner
 
 import (
 	"context"
@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/cleaner"
-	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,7 +16,7 @@ const planRefs = 64
 
 // planSettled plans the partitions, after settling the slots that they cannot wait for. Cleaning
 // never reads a slot itself, so each is downloaded once and no commit of settle is refused.
-func (s *cleanShard) planSettled(ctx context.Context, partitions []*partition) error {
+func (s *shardPass) planSettled(ctx context.Context, partitions []*candidate) error {
 	for len(partitions) > 0 {
 		if err := s.plan(ctx, partitions); err != nil || s.cfg.DryRun {
 			return err
@@ -30,56 +28,44 @@ func (s *cleanShard) planSettled(ctx context.Context, partitions []*partition) e
 			}
 			c := p.slot.Chain
 			drained[c], s.drained[c] = true, true
-			if err := s.drainChain(ctx, c); err != nil { // the settled rows can still be cleaned
-				s.fail(cleaned.Duty, c.String(), err)
-			} else {
-				s.clear(cleaned.Duty, c.String())
-			}
+			s.host.SetError(c.String(), s.drainChain(ctx, c)) // after a failure, the settled rows can still be cleaned
 		}
-		partitions = slices.DeleteFunc(slices.Clone(partitions), func(p *partition) bool { return p.slot == nil || !drained[p.slot.Chain] })
+		partitions = slices.DeleteFunc(slices.Clone(partitions), func(p *candidate) bool { return p.slot == nil || !drained[p.slot.Chain] })
 	}
 	return nil
 }
 
-func (s *cleanShard) settles(c segment.Chain) bool {
+func (s *shardPass) settles(c segment.Chain) bool {
 	e := catalog.EpochIn(s.epochs, c.Epoch)
 	return e == nil || e.Settle
 }
 
-func (s *cleanShard) mustDrain(p *partition) bool {
+func (s *shardPass) mustDrain(p *candidate) bool {
 	c := p.slot.Chain
-	return !s.drained[c] && (p.Reason != cleaner.NotDue || !s.settles(c) && s.rest(s.cleaning.drained[c].Add(s.readGrace())) <= 0)
+	return !s.drained[c] && (p.Reason != NotDue || !s.settles(c) && s.until(s.memory.drained[c].Add(s.readGrace())) <= 0)
 }
 
 // drainChain settles the slots that a chain has now.
-func (s *cleanShard) drainChain(ctx context.Context, c segment.Chain) error {
+func (s *shardPass) drainChain(ctx context.Context, c segment.Chain) error {
 	row, err := s.Catalog.Chain(ctx, c)
 	if err != nil {
 		return err
 	}
-	for range maxBatches {
-		r, err := s.settler.Drain(ctx, c, row.AbsorbedEnd-1, s.ID+"/"+cleanDuty) // not the settle duty's lease
-		s.moved(string(catalog.DutySettle), &r)
-		if s.worked += r.Outputs; err != nil {
-			return err
-		} else if len(r.Failures) > 0 && !raced(&r) {
-			s.alarms(ctx, cleaned.Duty, r.Failures)
-			return fmt.Errorf("settle stream %q of chain %s: %w", r.Failures[0].Stream, c, r.Failures[0].Err)
-		} else if r.Outputs+r.Resolved == 0 {
-			break
-		}
+	outputs, err := s.host.Drain(ctx, c, row.AbsorbedEnd-1)
+	s.result.Worked += outputs
+	if err != nil {
+		return err
 	}
 	if s.settles(c) {
 		return nil
 	}
-	s.cleaning.drained[c] = s.Clock()
+	s.memory.drained[c] = s.Clock()
 	// Nothing else deletes the slots of such an epoch. The last one may be a rebuild's fence, which stays.
-	_, err = s.recordSlots(ctx, map[segment.Chain][]deadSpan{c: {{last: row.NextSeq - 1}}}, true)
-	return err
+	return s.host.ExpireSlots(ctx, map[segment.Chain][]segment.Seq{c: {row.NextSeq - 1}}, true)
 }
 
 // plan reads each partition's refs up to the first one in a slot.
-func (s *cleanShard) plan(ctx context.Context, partitions []*partition) error {
+func (s *shardPass) plan(ctx context.Context, partitions []*candidate) error {
 	for _, p := range partitions {
 		p.Plan, p.slot, p.Err = catalog.Plan{}, nil, nil
 	}
@@ -97,7 +83,7 @@ func (s *cleanShard) plan(ctx context.Context, partitions []*partition) error {
 		if err != nil {
 			return err
 		}
-		var unfinished []*partition
+		var unfinished []*candidate
 		for i, p := range partitions {
 			if p.addPage(&pages[i], requests[i].From) {
 				unfinished = append(unfinished, p)
@@ -108,7 +94,7 @@ func (s *cleanShard) plan(ctx context.Context, partitions []*partition) error {
 	return nil
 }
 
-func (p *partition) addPage(page *catalog.Plan, from segment.Pos) (more bool) {
+func (p *candidate) addPage(page *catalog.Plan, from segment.Pos) (more bool) {
 	if len(p.Plan.Refs) > 0 && len(page.Refs) > 0 && page.Refs[0].FirstPos().Less(from) {
 		p.Err = fmt.Errorf("%w: its objects were merged while they were listed", catalog.ErrConflict)
 		return false

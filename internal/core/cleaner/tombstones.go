@@ -1,4 +1,4 @@
-package auditor
+package cleaner
 
 import (
 	"context"
@@ -26,16 +26,16 @@ const (
 
 // copyWindow is how long after a cleaning a job may still publish an uncleaned copy: one orphan
 // grace (see settle's recheck), and a read grace for the difference between clocks.
-func (s *cleanShard) copyWindow() time.Duration {
+func (s *shardPass) copyWindow() time.Duration {
 	return s.settings.OrphanGrace.Deleting(s.timing.Now, catalog.DefaultOrphanGrace) + s.readGrace()
 }
 
-func (s *cleanShard) mayHide(g cleaned.Tombstones) bool {
+func (s *shardPass) mayHide(g cleaned.Tombstones) bool {
 	return g.Hidden.IsZero() && s.timing.Now.Sub(g.Cleaned) >= s.readGrace()
 }
 
 // retained counts the leading groups that have been kept long enough.
-func (s *cleanShard) retained(p *partition) (n int) {
+func (s *shardPass) retained(p *candidate) (n int) {
 	for _, g := range p.Tombstones {
 		if g.Hidden.IsZero() || s.timing.Now.Sub(g.Hidden) < p.Topic.DeleteRetention || s.timing.Now.Sub(g.Cleaned) < s.copyWindow() {
 			break
@@ -45,13 +45,13 @@ func (s *cleanShard) retained(p *partition) (n int) {
 	return n
 }
 
-func (s *cleanShard) mayExpire(p *partition) bool {
-	return s.rest(p.nextExpiry) <= 0 && (s.retained(p) > 0 || slices.ContainsFunc(p.Tombstones, s.mayHide))
+func (s *shardPass) mayExpire(p *candidate) bool {
+	return s.until(p.nextExpiry) <= 0 && (s.retained(p) > 0 || slices.ContainsFunc(p.Tombstones, s.mayHide))
 }
 
 // expireTombstones takes the steps that are possible now. The next cleaning removes what has expired.
-func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition) error {
-	slots, search := s.newFirstSlots(), &copySearch{cleanShard: s, byName: map[string]*expiring{}}
+func (s *shardPass) expireTombstones(ctx context.Context, planned []*candidate) error {
+	firstSlot, search := s.host.FirstSlots(), &copySearch{shardPass: s, byName: map[string]*expiring{}}
 	var nowHidden []*cleaned.Tombstones
 	for _, p := range planned {
 		if p.Err != nil || s.cfg.DryRun || !s.mayExpire(p) {
@@ -61,7 +61,7 @@ func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition)
 		for i, g := range p.Tombstones {
 			hidden := s.mayHide(g)
 			for r, last := range p.refsThrough(g.Through) {
-				first, err := slots.firstSlot(ctx, r.Chain)
+				first, err := firstSlot(ctx, r.Chain)
 				if err != nil {
 					return err
 				}
@@ -74,9 +74,9 @@ func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition)
 		if s.retained(p) == 0 {
 			continue
 		} else if p.missesRows(p.Tombstones[0].Through) { // they can be restored
-			s.ledger.keep(cleanDuty, keptLostRows, 1)
+			s.host.CountKept(keptLostRows)
 		} else {
-			search.byName[p.Stream.Name] = &expiring{partition: p, groups: s.retained(p)}
+			search.byName[p.Stream.Name] = &expiring{candidate: p, groups: s.retained(p)}
 		}
 	}
 	if len(nowHidden) > 0 {
@@ -96,7 +96,7 @@ func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition)
 			e.groups--
 		}
 		if e.groups == 0 {
-			s.ledger.keep(cleanDuty, keptOldCopy, 1)
+			s.host.CountKept(keptOldCopy)
 			continue
 		}
 		e.Expired, e.Tombstones = e.Tombstones[e.groups-1].Through, e.Tombstones[e.groups:]
@@ -105,7 +105,7 @@ func (s *cleanShard) expireTombstones(ctx context.Context, planned []*partition)
 }
 
 // refsThrough yields the planned refs that begin by a position, each with its last seq up to there.
-func (p *partition) refsThrough(end segment.Pos) iter.Seq2[*catalog.Ref, segment.Seq] {
+func (p *candidate) refsThrough(end segment.Pos) iter.Seq2[*catalog.Ref, segment.Seq] {
 	return func(yield func(*catalog.Ref, segment.Seq) bool) {
 		for i := range p.Plan.Refs {
 			r := &p.Plan.Refs[i]
@@ -117,7 +117,7 @@ func (p *partition) refsThrough(end segment.Pos) iter.Seq2[*catalog.Ref, segment
 }
 
 // missesRows reports whether cleaning could not read every live row up to a position.
-func (p *partition) missesRows(end segment.Pos) bool {
+func (p *candidate) missesRows(end segment.Pos) bool {
 	last, first := slices.MaxFunc([]segment.Pos{p.Plan.LiveFrom, p.After.Next()}, segment.Pos.Compare), true
 	for r := range p.refsThrough(end) {
 		if r.Kind == catalog.RefLost || !p.Plan.Linked(r, last, first) {

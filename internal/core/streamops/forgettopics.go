@@ -1,8 +1,9 @@
-package auditor
+package streamops
 
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -10,8 +11,8 @@ import (
 )
 
 // mayHavePartitions spares a deployment without topics the queries below.
-func (f *finished) mayHavePartitions() bool {
-	for name := range f.streams {
+func mayHavePartitions(streams map[string]catalog.Stream) bool {
+	for name := range streams {
 		if topic.PrefixOf(name) != "" {
 			return true
 		}
@@ -19,12 +20,13 @@ func (f *finished) mayHavePartitions() bool {
 	return false
 }
 
-// keepPartitions keeps the streams of topics. Their offsets continue from their last position.
-func (f *finished) keepPartitions(ctx context.Context) error {
-	if !f.mayHavePartitions() {
+// ExcludePartitions removes the partitions of existing topics from streams that are about to be
+// forgotten, because their offsets continue from their last position. After an error, forget none.
+func ExcludePartitions(ctx context.Context, cat catalog.Catalog, streams map[string]catalog.Stream) error {
+	if !mayHavePartitions(streams) {
 		return nil
 	}
-	state := statetable.Of(f.Catalog)
+	state := statetable.Of(cat)
 	prefix, err := topic.LoadPrefix(ctx, state)
 	if prefix == "" {
 		return err
@@ -34,22 +36,22 @@ func (f *finished) keepPartitions(ctx context.Context) error {
 	for i := range records {
 		exists[records[i].Key] = true
 	}
-	f.keepIf(func(s *catalog.Stream) bool {
+	maps.DeleteFunc(streams, func(_ string, s catalog.Stream) bool {
 		name, _, ok := prefix.Parse(s.Name)
 		return ok && exists[topic.TopicKeys+name]
 	})
 	return err
 }
 
-// forgetEnds deletes the saved ends of forgotten streams, including those that a crash left.
-func (f *finished) forgetEnds(ctx context.Context) error {
-	if !f.mayHavePartitions() {
+// ForgetEnds deletes the saved ends of forgotten streams, including those that a crash left.
+func ForgetEnds(ctx context.Context, cat catalog.Catalog, streams map[string]catalog.Stream) error {
+	if !mayHavePartitions(streams) {
 		return nil
 	}
-	state := statetable.Writable(f.Catalog)
+	state := statetable.Writable(cat)
 	ends, err := catalog.AllState(ctx, state, topic.EndKey(""))
 	for i := 0; err == nil && i < len(ends); i++ {
-		if _, err = f.Catalog.Stream(ctx, ends[i].Key[len(topic.EndKey("")):]); errors.Is(err, catalog.ErrNotFound) {
+		if _, err = cat.Stream(ctx, ends[i].Key[len(topic.EndKey("")):]); errors.Is(err, catalog.ErrNotFound) {
 			_, err = state.UpdateState(ctx, catalog.StateChange{Key: ends[i].Key, Expect: ends[i].Version, Delete: true})
 		}
 		if errors.Is(err, catalog.ErrConflict) { // in use again

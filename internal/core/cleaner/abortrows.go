@@ -1,4 +1,4 @@
-package auditor
+package cleaner
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
@@ -23,15 +22,15 @@ const searchWindows = 20
 const clockCorrection = time.Hour
 
 // eachBatch visits the partitions that can have aborted rows, by shard. Those rows are after
-// partition.After, and up to partition.Through.
-func (r *abortRound) eachBatch(ctx context.Context, skip map[string]bool, visit func(*cleanShard) error) error {
+// Partition.After, and up to Partition.Through.
+func (r *abortRound) eachBatch(ctx context.Context, skip map[string]bool, visit func(*shardPass) error) error {
 	if err := r.loadAborts(ctx); err != nil {
 		return err
 	}
-	shards := map[segment.Shard][]*partition{}
+	shards := map[segment.Shard][]*candidate{}
 	for _, stream := range slices.Sorted(maps.Keys(r.after)) {
-		p, shard := &partition{partitionMemory: new(partitionMemory)}, segment.Shard(0)
-		p.Stream.Name, p.After, p.Reason = stream, r.after[stream], cleaner.ByAbort
+		p, shard := &candidate{partitionMemory: new(partitionMemory)}, segment.Shard(0)
+		p.Stream.Name, p.After, p.Reason = stream, r.after[stream], ByAbort
 		for _, c := range r.chainsOf(stream) {
 			if shard = c.Shard; r.Ends[c.String()] > 1 {
 				p.Through = segment.Pos{Epoch: c.Epoch, Seq: r.Ends[c.String()] - 1}
@@ -43,7 +42,7 @@ func (r *abortRound) eachBatch(ctx context.Context, skip map[string]bool, visit 
 	}
 	for _, shard := range slices.Sorted(maps.Keys(shards)) {
 		for page := range slices.Chunk(shards[shard], planPartitions) {
-			if err := visit(&cleanShard{cleanPass: r.cleanPass, id: fmt.Sprint("shard ", shard), partitions: page, timing: r.timing}); err != nil {
+			if err := visit(&shardPass{pass: r.pass, id: fmt.Sprint("shard ", shard), partitions: page, timing: r.timing}); err != nil {
 				return err
 			}
 			clear(page) // frees the plans
@@ -54,13 +53,13 @@ func (r *abortRound) eachBatch(ctx context.Context, skip map[string]bool, visit 
 
 // rewriteAborted reports whether no ref serves an aborted row any more.
 func (r *abortRound) rewriteAborted(ctx context.Context) (done bool, _ error) {
-	m := &r.cleaning.aborts
+	m := &r.memory.aborts
 	if !m.since.Equal(r.Since) || m.session != r.session {
 		m.rewritten, m.since, m.session = map[string]bool{}, r.Since, r.session
 	}
 	done = true
 	var failure error
-	err := r.eachBatch(ctx, m.rewritten, func(s *cleanShard) error {
+	err := r.eachBatch(ctx, m.rewritten, func(s *shardPass) error {
 		if err := r.rewriteBatch(ctx, s); err != nil {
 			return err
 		}
@@ -68,7 +67,7 @@ func (r *abortRound) rewriteAborted(ctx context.Context) (done bool, _ error) {
 			m.rewritten[p.Stream.Name], done = p.Err == nil, done && p.Err == nil
 			if p.Err != nil && !txn.Outdated(p.Err) && ctx.Err() == nil {
 				failure = fmt.Errorf("clean stream %q: %w", p.Stream.Name, p.Err)
-				r.alarm(ctx, cleaned.Duty, failure)
+				r.host.CheckForLoss(ctx, failure)
 			}
 		}
 		return nil
@@ -78,11 +77,11 @@ func (r *abortRound) rewriteAborted(ctx context.Context) (done bool, _ error) {
 }
 
 // rewriteBatch sets the Err of each partition that has to be tried again.
-func (r *abortRound) rewriteBatch(ctx context.Context, s *cleanShard) error {
+func (r *abortRound) rewriteBatch(ctx context.Context, s *shardPass) error {
 	if err := s.planSettled(ctx, s.partitions); err != nil {
 		return err
 	}
-	var planned []*cleaner.Partition
+	var planned []*Partition
 	for _, p := range s.partitions {
 		if p.slot != nil {
 			p.Err = fmt.Errorf("%w: its slots are not settled yet", catalog.ErrConflict)
@@ -90,27 +89,24 @@ func (r *abortRound) rewriteBatch(ctx context.Context, s *cleanShard) error {
 			planned = append(planned, &p.Partition)
 		}
 	}
-	report, err := r.settler.Clean(ctx, cleaned.Batch{
-		Holder: catalog.Holder{Duty: cleaned.Duty, ID: s.id, Owner: r.ID},
+	report, err := r.host.Rewrite(ctx, cleaned.Batch{
+		Holder: catalog.Holder{Duty: Duty, ID: s.id, Owner: r.ID},
 		Decide: func(ctx context.Context, scan cleaned.Scanner) ([]cleaned.Rewrite, error) {
-			return cleaner.FindAborted(ctx, scan, planned, r.numbers)
+			return FindAborted(ctx, scan, planned, r.numbers)
 		},
-		Allow: func(context.Context) error { return r.monitor.Stale() },
+		Allow: func(context.Context) error { return r.Monitor.Stale() },
 	})
-	if r.moved(cleanDuty, &report); err != nil {
+	if err != nil {
 		return err
 	} else if report.Idle != "" {
 		return fmt.Errorf("%w: another auditor is cleaning %s", catalog.ErrConflict, s.id)
 	}
-	failures, lost := map[string]error{}, map[string]bool{}
-	for _, f := range report.Failures {
-		failures[f.Stream] = f.Err
-	}
+	lost := map[string]bool{}
 	for _, p := range s.partitions {
-		if p.Err = cmp.Or(p.Err, failures[p.Stream.Name]); p.Err != nil {
+		if p.Err = cmp.Or(p.Err, report.Failures[p.Stream.Name]); p.Err != nil {
 			continue
 		}
-		if r.ledger.count(cleanDuty, "aborted rows removed", p.DeadRows()); p.missesRows(p.Through) {
+		if r.host.Count("aborted rows removed", p.DeadRows()); p.missesRows(p.Through) {
 			lost[p.Stream.Name] = true
 		}
 	}
@@ -123,20 +119,20 @@ func (r *abortRound) rewriteBatch(ctx context.Context, s *cleanShard) error {
 // forgetAborts forgets those whose partitions have no older copy, and reports whether the round is over.
 func (r *abortRound) forgetAborts(ctx context.Context) (bool, error) {
 	copied := map[string]bool{}
-	if err := r.eachBatch(ctx, nil, func(s *cleanShard) error { return r.findCopies(ctx, s, copied) }); err != nil {
+	if err := r.eachBatch(ctx, nil, func(s *shardPass) error { return r.findCopies(ctx, s, copied) }); err != nil {
 		return false, err
 	}
 	n, err := r.changeAborts(ctx, copied, false, (*txn.Update).Forget)
-	r.ledger.count(cleanDuty, "aborts forgotten", n)
+	r.host.Count("aborts forgotten", n)
 	return len(copied) == 0 || r.timing.Now.Sub(r.Since).Abs() > searchWindows*r.copyWindow(), err
 }
 
 // findCopies adds the streams of which the bucket has rows that the rewrites did not see.
-func (r *abortRound) findCopies(ctx context.Context, s *cleanShard, copied map[string]bool) error {
+func (r *abortRound) findCopies(ctx context.Context, s *shardPass, copied map[string]bool) error {
 	if err := s.plan(ctx, s.partitions); err != nil {
 		return err
 	}
-	byName, streams, packs := map[string]*partition{}, map[string]bool{}, map[string]bool{}
+	byName, streams, packs := map[string]*candidate{}, map[string]bool{}, map[string]bool{}
 	for _, p := range s.partitions {
 		if p.Err != nil || p.slot != nil {
 			copied[p.Stream.Name] = true
@@ -168,7 +164,7 @@ func (r *abortRound) findCopies(ctx context.Context, s *cleanShard, copied map[s
 }
 
 // mayHaveAborted also counts trimmed rows, which a rebuild restores if the journal lacks their trim.
-func (p *partition) mayHaveAborted(key string, c *segment.Chunk) bool {
+func (p *candidate) mayHaveAborted(key string, c *segment.Chunk) bool {
 	first := slices.MaxFunc([]segment.Pos{{Epoch: c.Epoch, Seq: c.First}, p.After.Next()}, segment.Pos.Compare)
 	if p.Through.Less(first) || (segment.Pos{Epoch: c.Epoch, Seq: c.Last}).Less(first) {
 		return false

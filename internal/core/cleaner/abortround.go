@@ -1,6 +1,7 @@
-package auditor
+package cleaner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,7 @@ type abortMemory struct {
 
 // abortRound is one check of the round.
 type abortRound struct {
-	*cleanShard // for the clock and the graces; it has no partitions
+	*shardPass // for the clock and the graces; it has no partitions
 	cleaned.Round
 	numbers map[txn.Number]bool
 	after   map[string]segment.Pos // by stream, a position before its aborted rows
@@ -43,12 +44,12 @@ type abortRound struct {
 }
 
 // loadOutcomes must precede the planning of rows, so that an abort that it lacks has left none.
-func (c *cleanPass) loadOutcomes(ctx context.Context) (*txn.View, error) {
+func (c *pass) loadOutcomes(ctx context.Context) (*txn.View, error) {
 	proven, err := journal.ReadProven(ctx, c.Catalog)
 	if err != nil {
 		return nil, err
 	}
-	view, err := c.cleaning.outcomes.Refresh(ctx)
+	view, err := c.memory.outcomes.Refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -62,11 +63,11 @@ func (c *cleanPass) loadOutcomes(ctx context.Context) (*txn.View, error) {
 }
 
 // removeAborts takes the round's next step, if it can.
-func (c *cleanPass) removeAborts(ctx context.Context) error {
-	if !c.cleaning.list.Transactions || c.cfg.DryRun || c.rest(c.cleaning.aborts.next) > 0 {
+func (c *pass) removeAborts(ctx context.Context) error {
+	if !c.memory.list.Transactions || c.cfg.DryRun || c.until(c.memory.aborts.next) > 0 {
 		return nil
 	}
-	r := &abortRound{cleanShard: &cleanShard{cleanPass: c}}
+	r := &abortRound{shardPass: &shardPass{pass: c}}
 	if err := r.read(ctx); err != nil {
 		return err
 	}
@@ -80,17 +81,17 @@ func (c *cleanPass) removeAborts(ctx context.Context) error {
 		}
 	}
 	// The pauses within a step double, up to a read grace.
-	c.cleaning.aborts.next = c.Clock().Add(min(r.timing.Now.Sub(r.Since).Abs(), r.readGrace()))
+	c.memory.aborts.next = c.Clock().Add(min(r.timing.Now.Sub(r.Since).Abs(), r.readGrace()))
 	switch {
-	case errors.Is(err, errHeld) || ctx.Err() != nil:
+	case errors.Is(err, ErrHeld) || ctx.Err() != nil:
 		return err
 	case err == nil:
-		c.clear(cleaned.Duty, abortsItem)
+		c.host.SetError(abortsItem, nil)
 	case txn.Outdated(err) || errors.Is(err, errFailover):
-		c.ledger.keep(cleanDuty, keptRaced, 1)
+		c.host.CountKept(keptRaced)
 	default:
 		c.Logger.Warn("removing the rows of aborted transactions failed and will be retried", "error", err)
-		c.fail(cleaned.Duty, abortsItem, fmt.Errorf("remove the rows of aborted transactions: %w", err))
+		c.host.SetError(abortsItem, fmt.Errorf("remove the rows of aborted transactions: %w", err))
 	}
 	return nil
 }
@@ -142,7 +143,7 @@ func (r *abortRound) step(ctx context.Context) (cleaned.Step, error) {
 		return next, err
 	}
 	if r.Step != cleaned.Idle {
-		r.ledger.keep(cleanDuty, "aborts waiting for "+string(r.Step), 1)
+		r.host.CountKept("aborts waiting for " + string(r.Step))
 	}
 	return r.Step, nil
 }
@@ -174,7 +175,7 @@ func (r *abortRound) eachAbort(ctx context.Context, visit func(*txn.AbortRecord,
 			after := map[string]segment.Pos{}
 			for _, t := range a.Topics {
 				for n, at := range t.After {
-					lower(after, r.cleaning.list.Prefix.Stream(t.Name, n), at)
+					lower(after, r.memory.list.Prefix.Stream(t.Name, n), at)
 				}
 			}
 			visit(&a, after)
@@ -211,13 +212,14 @@ func (r *abortRound) chainsOf(stream string) (chains []segment.Chain) {
 
 // affectedChains returns the chains in Ends, in order.
 func (r *abortRound) affectedChains() []*catalog.ChainRow {
-	rows := map[string]*catalog.ChainRow{}
+	var rows []*catalog.ChainRow
 	for c, row := range r.chains {
 		if _, ok := r.Ends[c.String()]; ok {
-			rows[c.String()] = row
+			rows = append(rows, row)
 		}
 	}
-	return sortedValues(rows)
+	slices.SortFunc(rows, func(a, b *catalog.ChainRow) int { return cmp.Compare(a.Chain.String(), b.Chain.String()) })
+	return rows
 }
 
 // findEnds reports whether every aborted row that will ever be published precedes Ends.
@@ -271,18 +273,18 @@ func (r *abortRound) ownersConfirmed(ctx context.Context) (bool, error) {
 
 // slotsDeleted also expedites the deletion of slots that a consumer holds.
 func (r *abortRound) slotsDeleted(ctx context.Context) (bool, error) {
-	slots, spans := r.newFirstSlots(), map[segment.Chain][]deadSpan{}
+	firstSlot, deadRows := r.host.FirstSlots(), map[segment.Chain][]segment.Seq{}
 	for _, row := range r.affectedChains() {
-		first, err := slots.firstSlot(ctx, row.Chain)
+		first, err := firstSlot(ctx, row.Chain)
 		if err != nil {
 			return false, err
 		}
 		if end := r.Ends[row.Chain.String()]; max(first, 1) < end {
-			spans[row.Chain] = []deadSpan{{last: end - 1}}
+			deadRows[row.Chain] = []segment.Seq{end - 1}
 		}
 	}
-	_, err := r.recordSlots(ctx, spans, true)
-	return len(spans) == 0, err
+	err := r.host.ExpireSlots(ctx, deadRows, true)
+	return len(deadRows) == 0, err
 }
 
 // errFailover ends a step whose findings may describe commits that the database has lost.
@@ -304,7 +306,7 @@ func (r *abortRound) changeAborts(ctx context.Context, streams map[string]bool, 
 		return 0, err
 	}
 	for l, numbers := range lanes {
-		for page := range slices.Chunk(numbers, scanPage/4) {
+		for page := range slices.Chunk(numbers, statePage/4) {
 			err := txn.Change(ctx, r.Catalog, txn.Lane(l), func(_ context.Context, u *txn.Update) error {
 				if u.Head.Session != r.session {
 					return errFailover
@@ -312,7 +314,7 @@ func (r *abortRound) changeAborts(ctx context.Context, streams map[string]bool, 
 				for _, n := range page {
 					edit(u, n)
 				}
-				return r.monitor.Stale()
+				return r.Monitor.Stale()
 			})
 			if err != nil {
 				return changed, err

@@ -1,4 +1,4 @@
-package auditor
+package cleaner
 
 import (
 	"context"
@@ -20,13 +20,13 @@ const listedPerPartition = 250
 // copySearch looks for uncleaned copies of the rows before tombstones. It lists the bucket, as a
 // rebuild does, because a catalog that has lost commits does not know every object.
 type copySearch struct {
-	*cleanShard
+	*shardPass
 	byName map[string]*expiring
 }
 
 // expiring is a partition whose first groups of tombstones have no known older copy.
 type expiring struct {
-	*partition
+	*candidate
 	groups int
 }
 
@@ -58,7 +58,7 @@ func (s *copySearch) run(ctx context.Context) error {
 }
 
 // listCopies returns the objects under the prefixes of some streams and packs, in order.
-func (s *cleanShard) listCopies(ctx context.Context, streams, packs map[string]bool) (objects []objstore.Info, _ error) {
+func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bool) (objects []objstore.Info, _ error) {
 	set, err := s.Classes.Set(string(segment.ClassStandard))
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (s *copySearch) check(ctx context.Context, o *objstore.Info) error {
 		if e == nil || e.isCurrent(o.Key, c) {
 			return false
 		}
-		for n, g := range e.Tombstones[:s.retained(e.partition)] {
+		for n, g := range e.Tombstones[:s.retained(e.candidate)] {
 			if !g.Through.Less(segment.Pos{Epoch: c.Epoch, Seq: c.First}) && o.Modified.Sub(g.Cleaned) <= s.copyWindow() {
 				e.groups = min(e.groups, n)
 				return true
@@ -109,8 +109,8 @@ func (s *copySearch) check(ctx context.Context, o *objstore.Info) error {
 }
 
 // checkCopy expedites the deletion of an object if any of its chunks is old.
-func (s *cleanShard) checkCopy(ctx context.Context, key string, isOld func(*segment.Chunk) bool) error {
-	store, err := s.footerStore(ctx, segment.ClassStandard)
+func (s *shardPass) checkCopy(ctx context.Context, key string, isOld func(*segment.Chunk) bool) error {
+	store, err := s.host.FooterStore(ctx)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (s *cleanShard) checkCopy(ctx context.Context, key string, isOld func(*segm
 }
 
 // isCurrent reports whether the catalog serves all live rows of a chunk from it.
-func (p *partition) isCurrent(key string, c *segment.Chunk) bool {
+func (p *candidate) isCurrent(key string, c *segment.Chunk) bool {
 	first := slices.MaxFunc([]segment.Pos{{Epoch: c.Epoch, Seq: c.First}, p.Plan.LiveFrom, p.Plan.LiveIn(c.Epoch)}, segment.Pos.Compare)
 	last := segment.Pos{Epoch: c.Epoch, Seq: c.Last}
 	i, _ := slices.BinarySearchFunc(p.Plan.Refs, last, func(r catalog.Ref, at segment.Pos) int { return r.LastPos().Compare(at) })
@@ -144,16 +144,16 @@ func (p *partition) isCurrent(key string, c *segment.Chunk) bool {
 }
 
 // expedite has an object rewritten now if other rows keep it alive.
-func (s *cleanShard) expedite(ctx context.Context, key string, bytes int64) error {
+func (s *shardPass) expedite(ctx context.Context, key string, bytes int64) error {
 	if refs, err := s.Catalog.Liveness(ctx, key); err != nil {
 		return err
 	} else if len(refs) > 0 {
-		s.worked++
-		return s.recordDead(ctx, key, deadFinding{atLeast: bytes, purge: true})
+		s.result.Worked++
+		return s.host.ExpireObject(ctx, key, bytes, true)
 	}
 	for _, duty := range []catalog.Duty{catalog.DutyReapCheck, catalog.DutyOrphan} {
-		if tracked, err := s.hasMarker(ctx, duty, key); tracked || err != nil {
-			return err
+		if _, err := s.Catalog.Marker(ctx, duty, key); !errors.Is(err, catalog.ErrNotFound) {
+			return err // nil if that job will delete the object
 		}
 	}
 	s.Logger.Warn("an untracked object may hold replaced or aborted records, so their tombstones and aborts are kept; run strandline auditor --once --sweep", "key", key)

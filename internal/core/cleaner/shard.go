@@ -1,4 +1,4 @@
-package auditor
+package cleaner
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/cleaner"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -23,11 +22,17 @@ const (
 	planPartitions = 250
 	// cleanBatchRefs end a batch, to bound its memory.
 	cleanBatchRefs = 20_000
+	// statePage is how many records one catalog transaction changes.
+	statePage = 1000
+	// raceRetries is how often in a row a partition that lost a race is retried without a pause.
+	raceRetries = 2
+	// keptRaced counts the work that is repeated because another job changed its input.
+	keptRaced = "raced"
 )
 
-// partition is a partition of a compacted topic during one pass.
-type partition struct {
-	cleaner.Partition
+// candidate is a partition of a compacted topic during one pass.
+type candidate struct {
+	Partition
 	*partitionMemory
 	key   string
 	saved []byte       // the record as the catalog has it
@@ -42,6 +47,12 @@ type partitionMemory struct {
 	awaited    []txn.Number // by the last cleaning
 }
 
+// pause is the backoff of a partition whose cleaning failed.
+type pause struct {
+	fails int
+	until time.Time
+}
+
 // planInputs differ whenever a new plan could make a partition due by its dirty ratio.
 type planInputs struct {
 	topic.Cleaning
@@ -50,29 +61,29 @@ type planInputs struct {
 	shards             int64 // changes with every settle and watermark
 }
 
-// cleanShard is the part of a pass for the partitions of one shard of the newest epoch.
-type cleanShard struct {
-	*cleanPass
+// shardPass is the part of a pass for the partitions of one shard of the newest epoch.
+type shardPass struct {
+	*pass
 	id         string
-	partitions []*partition
-	timing     cleaner.Timing
+	partitions []*candidate
+	timing     Timing
 }
 
-func (c *cleanPass) newPartition(t *topic.Compacted, n int32) *partition {
-	p := &partition{key: cleaned.Key(t.ID, n)}
-	if c.cleaning.partitions[p.key] == nil {
-		c.cleaning.partitions[p.key] = new(partitionMemory)
+func (c *pass) newCandidate(t *topic.Compacted, n int32) *candidate {
+	p := &candidate{key: cleaned.Key(t.ID, n)}
+	if c.memory.partitions[p.key] == nil {
+		c.memory.partitions[p.key] = new(partitionMemory)
 	}
-	p.Topic, p.Stream.Name, p.partitionMemory, p.Outcomes = t, t.Stream(n), c.cleaning.partitions[p.key], c.outcomes
+	p.Topic, p.Stream.Name, p.partitionMemory, p.Outcomes = t, t.Stream(n), c.memory.partitions[p.key], c.outcomes
 	return p
 }
 
-func (s *cleanShard) run(ctx context.Context) error {
+func (s *shardPass) run(ctx context.Context) error {
 	if err := s.observe(ctx); err != nil {
 		return err
 	}
-	candidates := slices.DeleteFunc(slices.Clone(s.partitions), func(p *partition) bool { return !s.needsPlan(p) })
-	var batch []*partition
+	candidates := slices.DeleteFunc(slices.Clone(s.partitions), func(p *candidate) bool { return !s.needsPlan(p) })
+	var batch []*candidate
 	refs := 0
 	for len(candidates) > 0 {
 		page := candidates[:min(planPartitions, len(candidates))]
@@ -90,16 +101,16 @@ func (s *cleanShard) run(ctx context.Context) error {
 		}
 		batch, refs = nil, 0
 	}
-	if !slices.ContainsFunc(s.partitions, func(p *partition) bool { return p.failed.fails > 0 }) {
-		s.clear(cleaned.Duty, s.id)
+	if !slices.ContainsFunc(s.partitions, func(p *candidate) bool { return p.failed.fails > 0 }) {
+		s.host.SetError(s.id, nil)
 	}
 	return nil
 }
 
 // observe reads the records and the streams, and dates new rows.
-func (s *cleanShard) observe(ctx context.Context) (err error) {
+func (s *shardPass) observe(ctx context.Context) (err error) {
 	for page := range slices.Chunk(s.partitions, catalog.MaxPage) {
-		keys, names, byName := make([]string, len(page)), make([]string, len(page)), map[string]*partition{}
+		keys, names, byName := make([]string, len(page)), make([]string, len(page)), map[string]*candidate{}
 		for i, p := range page {
 			keys[i], names[i], byName[p.Stream.Name] = p.key, p.Stream.Name, p
 		}
@@ -121,7 +132,7 @@ func (s *cleanShard) observe(ctx context.Context) (err error) {
 			byName[stream.Name].Stream = stream
 		}
 	}
-	s.timing = cleaner.Timing{Next: s.cfg.CleanEvery + s.cfg.Interval, TombstoneLag: s.cfg.GCMaxAge}
+	s.timing = Timing{Next: s.cfg.Period, TombstoneLag: s.cfg.TombstoneLag}
 	if s.timing.Now, err = s.trustedNow(ctx); err != nil {
 		return err
 	}
@@ -132,19 +143,19 @@ func (s *cleanShard) observe(ctx context.Context) (err error) {
 }
 
 // trustedNow is the catalog's clock. After a step, cleaning pauses as deletion does.
-func (s *cleanShard) trustedNow(ctx context.Context) (time.Time, error) {
+func (s *shardPass) trustedNow(ctx context.Context) (time.Time, error) {
 	now, err := s.Catalog.Now(ctx)
 	if err == nil && !s.cfg.DryRun {
-		err = s.still(ctx)
+		err = s.host.CheckClocks(ctx)
 	}
 	return now, err
 }
 
 // save writes the records that have changed. It fails after a failover of the database, which may
 // have lost the commits that they describe.
-func (s *cleanShard) save(ctx context.Context, partitions []*partition) error {
-	for page := range slices.Chunk(partitions, scanPage) {
-		var changed []*partition
+func (s *shardPass) save(ctx context.Context, partitions []*candidate) error {
+	for page := range slices.Chunk(partitions, statePage) {
+		var changed []*candidate
 		var changes []catalog.StateChange
 		for _, p := range page {
 			value, err := json.Marshal(&p.Progress)
@@ -169,19 +180,19 @@ func (s *cleanShard) save(ctx context.Context, partitions []*partition) error {
 	return nil
 }
 
-func (s *cleanShard) needsPlan(p *partition) bool {
+func (s *shardPass) needsPlan(p *candidate) bool {
 	switch {
-	case s.rest(p.failed.until) > 0:
+	case s.until(p.failed.until) > 0:
 		return false
 	case slices.ContainsFunc(p.awaited, func(n txn.Number) bool { return s.outcomes.Of(n) == txn.Open }):
 		return false
-	case p.Reason != cleaner.NotDue, !p.DueSince.IsZero(), s.mayExpire(p), p.failed.fails > 0:
+	case p.Reason != NotDue, !p.DueSince.IsZero(), s.mayExpire(p), p.failed.fails > 0:
 		return true
 	}
 	return p.Through.Less(p.Eligible.Last) && p.notDue != s.inputsOf(p)
 }
 
-func (s *cleanShard) inputsOf(p *partition) planInputs {
+func (s *shardPass) inputsOf(p *candidate) planInputs {
 	in := planInputs{Cleaning: p.Topic.Cleaning, version: p.Version, liveFrom: p.Stream.LiveFrom}
 	if p.Topic.MinLag > 0 {
 		in.eligible = p.Eligible.Last
@@ -198,60 +209,60 @@ func (s *cleanShard) inputsOf(p *partition) planInputs {
 	return in
 }
 
-func (s *cleanShard) readGrace() time.Duration {
+func (s *shardPass) readGrace() time.Duration {
 	return s.settings.ReadGrace.Deleting(s.timing.Now, catalog.DefaultReadGrace)
 }
 
 // runBatch cleans those of the planned partitions that are due.
-func (s *cleanShard) runBatch(ctx context.Context, planned []*partition) error {
+func (s *shardPass) runBatch(ctx context.Context, planned []*candidate) error {
 	expiry := s.expireTombstones(ctx, planned) // cleaning continues without it
-	due := slices.DeleteFunc(slices.Clone(planned), func(p *partition) bool { return p.Err != nil || !p.Schedule(s.timing.Now, p.slot) })
+	due := slices.DeleteFunc(slices.Clone(planned), func(p *candidate) bool { return p.Err != nil || !p.Schedule(s.timing.Now, p.slot) })
 	err := s.save(ctx, planned)
 	if s.cfg.DryRun {
 		for _, p := range planned {
-			if p.Reason != cleaner.NotDue {
-				s.del.Stays(segment.ClassStandard, p.Stream.Name, fmt.Sprintf("%s: the partition would be cleaned (%s)", cleanDuty, p.Reason))
+			if p.Reason != NotDue {
+				s.result.WouldClean = append(s.result.WouldClean, DuePartition{Stream: p.Stream.Name, Reason: p.Reason})
 			}
 		}
 	} else if err == nil && len(due) > 0 {
 		err = s.clean(ctx, due)
 	}
 	for _, p := range planned {
-		if p.Reason == cleaner.NotDue && p.Err == nil {
+		if p.Reason == NotDue && p.Err == nil {
 			p.notDue = s.inputsOf(p)
 		}
 		if s.noteResult(ctx, p); p.Err == nil {
 			p.awaited = p.Awaited
 		}
-		p.Partition = cleaner.Partition{Progress: p.Progress} // frees the plan and the marks
+		p.Partition = Partition{Progress: p.Progress} // frees the plan and the marks
 	}
 	return errors.Join(err, expiry)
 }
 
 // noteResult pauses a partition that failed, so that it does not hold up the others.
-func (s *cleanShard) noteResult(ctx context.Context, p *partition) {
+func (s *shardPass) noteResult(ctx context.Context, p *candidate) {
 	switch {
 	case ctx.Err() != nil:
 	case p.Err == nil:
 		p.failed = pause{}
 	case errors.Is(p.Err, catalog.ErrConflict):
-		s.ledger.keep(cleanDuty, keptRaced, 1)
-		if p.races++; p.races <= rewriteTries {
+		s.host.CountKept(keptRaced)
+		if p.races++; p.races <= raceRetries {
 			s.again()
 		}
 		return
 	default:
 		err := fmt.Errorf("clean stream %q: %w", p.Stream.Name, p.Err)
 		s.Logger.Warn("cleaning a compacted partition failed and will be retried", "stream", p.Stream.Name, "error", p.Err)
-		s.fail(cleaned.Duty, s.id, err)
-		s.alarm(ctx, cleaned.Duty, err)
+		s.host.SetError(s.id, err)
+		s.host.CheckForLoss(ctx, err)
 		p.failed = pause{p.failed.fails + 1, s.Clock().Add(objstore.Backoff(p.failed.fails, s.cfg.Backoff, s.cfg.BackoffMax, err))}
 	}
 	p.races = 0
 }
 
 // again makes the next pass follow at once.
-func (c *cleanPass) again() {
-	c.worked++
-	c.lookAgain(&c.cleanedAt)
+func (c *pass) again() {
+	c.result.Worked++
+	c.result.Again = true
 }
