@@ -99,7 +99,7 @@ func (s *shardLog) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, i
 	q.stamp(now.UnixNano())
 	rows := q.rows
 	if q.partition != nil {
-		rows = q.partition.stored(rows)
+		rows = q.partition.Stored(rows)
 	}
 	frames, size, err := cutFrames(to, q.stream, rows)
 	if err != nil {

@@ -127,15 +127,15 @@ func (s *shardLog) loadClosed(ctx context.Context, b absorb.Bucket, c *closedPro
 }
 
 // ancestorOf finds the producer's last append in the chains that held the stream before.
-func (s *shardLog) ancestorOf(q *request) (*closedProducers, segment.Producer) {
+func (s *shardLog) ancestorOf(stream, producer string) (*closedProducers, segment.Producer) {
 	if len(s.ancestors) == 0 {
 		return nil, segment.Producer{}
 	}
 	// A full table may have evicted a newer append than the one an older table has.
 	newer := s.carried.producerCount()
 	for i := 0; i < len(s.ancestors) && newer < segment.MaxProducers; i++ {
-		c := s.ancestors[i].chains[segment.ShardOf(q.stream, s.ancestors[i].shards)]
-		if last, ok := c.table.Get(q.Producer.ID); ok {
+		c := s.ancestors[i].chains[segment.ShardOf(stream, s.ancestors[i].shards)]
+		if last, ok := c.table.Get(producer); ok {
 			return c, last
 		}
 		newer += c.table.Len()
@@ -146,7 +146,7 @@ func (s *shardLog) ancestorOf(q *request) (*closedProducers, segment.Producer) {
 // retryOfAncestor returns the original result if q repeats an append of an earlier epoch, and
 // an error if q is out of sequence with it. The zero Result leaves q to this chain.
 func (s *shardLog) retryOfAncestor(ctx context.Context, q *request) (Result, error) {
-	c, last := s.ancestorOf(q)
+	c, last := s.ancestorOf(q.stream, q.Producer.ID)
 	// Salvage renumbers its frames for each shard count, and skips one whose sequence is taken.
 	if c == nil || isSalvage(q.Producer) {
 		return Result{}, nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -69,8 +68,8 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	p, stream := q.Producer, q.stream
 	var digest *segment.RowsDigest
 	var packed *segment.Packed
-	if q.partition != nil && q.partition.produced {
-		digest, packed = q.partition.digest, q.partition.packed
+	if q.partition.Produced() {
+		digest, packed = q.partition.Digest, q.partition.Packed
 	} else if p.ID != "" && !q.Keyed {
 		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
 	}
@@ -103,20 +102,18 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			return 0, queued, s.refusedByLog(wal.ErrBackpressure)
 		}
 	}
-	if q.partition != nil {
-		if err := s.setOffsets(stream, q.partition, frames); err != nil {
-			return 0, queued, err
-		}
-	} else if s.limits.prefix.Get().Has(stream) {
-		return 0, queued, errNewPrefix
+	if err := s.setOffsets(q, frames); err != nil {
+		return 0, queued, err
 	}
 	if q.Ack == AckMirrored {
 		s.limits.mirror.budget.wanted.Add(size)
 	}
 	var previous segment.Seq
 	for i, rows := range frames {
-		if i > 0 && p.ID != "" { // only a Kafka batch has several; see cutBatch
-			p, digest = q.partition.rest[i-1].linkPart(segment.Pos{Epoch: s.chain.Epoch, Seq: previous})
+		if i > 0 && p.ID != "" { // only a Kafka batch has several; see partitions.CutBatch
+			part := q.partition.Rest[i-1]
+			part.LinkTo(segment.Pos{Epoch: s.chain.Epoch, Seq: previous})
+			p.Sequence, digest = part.Sequence, part.Digest
 		}
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence}
 		// The end of ctx is not looked at again: between two frames it would be too late.
@@ -129,9 +126,8 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			first = b.First
 		}
 		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.PackedBytes(&b, packed))})
-		if a := q.partition; a != nil {
-			s.counters.noteBegin(a.counter, topic.Begin{Transaction: a.transaction, Offset: a.offset, Pos: segment.Pos{Epoch: s.chain.Epoch, Seq: first}})
-			s.counters.add(a.counter, offsetMark{last: b.Last(), next: a.offset + int64(b.Last()-first) + 1})
+		if q.partition != nil {
+			s.partitions.Queued(q.partition, first, b.Last())
 		}
 		if p.ID != "" {
 			s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, digest: digest, producer: segment.Producer{
@@ -213,7 +209,7 @@ func (s *shardLog) unstall() error {
 	if err := s.wal.Resume(); err != nil {
 		return s.refusedByLog(err)
 	}
-	s.counters.rollBack(s.wal.State().Next)
+	s.partitions.RollBack(s.wal.State().Next)
 	s.stalled, s.resumed = time.Time{}, s.stalledBy
 	return nil
 }

@@ -172,7 +172,7 @@ func (a *assigner) startTidying(v *assign.View, dirs map[segment.Shard]segment.U
 		}
 		if a.launch(jobKey{n, jobTidy}, func(ctx context.Context) error {
 			s := newShard(a.w.opts, a.bucket, n)
-			s.limits = a.limits
+			s.share(a.limits)
 			if onDisk {
 				if err := s.tidy(ctx); err != nil {
 					return err

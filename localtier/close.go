@@ -97,7 +97,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 		// The lease is not released: it keeps others away from rows that are only here.
 		err = &LeftError{Chain: s.chain, Dir: s.dir, Segments: left, Bytes: bytes, Cause: orUnknown(cause)}
 	case cause == nil:
-		s.saveEnds(ctx, 0)
+		s.partitions.SaveEnds(ctx, 0)
 		// A crash before this leaves a lease that ends by itself.
 		if err = s.unmarkLocal(ctx); err == nil {
 			err = s.endMirrorMark(ctx)

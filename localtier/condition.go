@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -87,8 +88,8 @@ func (s *shardLog) enqueueIf(ctx context.Context, q *request, frames [][]segment
 		switch {
 		case err == nil:
 			return first, queued, nil
-		case errors.Is(err, errNoCounter):
-			_, err = s.loadCounter(ctx, q.stream)
+		case errors.Is(err, partitions.ErrNotLoaded):
+			err = s.partitions.Load(ctx, q.stream)
 		case errors.Is(err, errPaused):
 			err = awaitClosed(ctx, q.paused)
 		default:

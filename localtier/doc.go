@@ -28,6 +28,9 @@
 //	           condition.go checks IfLast, ancestors.go has the producers of earlier epochs,
 //	           producers.go answers retries, ack.go answers; seal.go seals early for those
 //	           who wait
+//	topics     internal/core/partitions has Kafka's rules; partitions.go applies them to an
+//	           append, and partitionlog.go is their access to a shard; topiclog.go, produce.go
+//	           and produceparts.go route, queue and acknowledge for the Kafka listener
 //	mirror     mirrorack.go waits, mirrorsend.go commits for all shards, mirrorpieces.go reads
 //	           their files, mirrorkeys.go rotates the key; mirrorreplay.go is the new owner's part
 //	publish    publisher.go is the loop; parcel.go the bundle and its create-once PUT

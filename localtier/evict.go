@@ -93,7 +93,7 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 
 // mayBeCleaned reports whether the bucket may lack rows of compacted topics that the disk still has.
 func (s *shardLog) mayBeCleaned(ctx context.Context) bool {
-	if s.limits.prefix.Get() == "" {
+	if s.limits.topics.Prefix().Get() == "" {
 		return false
 	}
 	page, err := statetable.Of(s.catalog).ListState(ctx, statetable.Cleaned, "", 1)
@@ -116,6 +116,13 @@ func (s *shardLog) evictCleaned(ctx context.Context) {
 			s.log.Warn("cannot remove local copies of deleted slots; retrying", "error", err)
 		}
 	}
+}
+
+// hideBefore sends readers to the bucket for earlier rows, even if their files cannot be removed yet.
+func (s *shardLog) hideBefore(end segment.Seq) {
+	s.progress.mu.Lock()
+	defer s.progress.mu.Unlock()
+	s.hiddenThrough = max(s.hiddenThrough+1, end) - 1
 }
 
 // chainRows returns at least the rows of this writer's chains, in one query.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -25,7 +26,7 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 		}
 		s.boundFiles()
 		s.catchUpCheckpoint(ctx)
-		s.saveEnds(ctx, quietTime)
+		s.partitions.SaveEnds(ctx, partitions.QuietTime)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -71,10 +71,11 @@ type shardLog struct {
 	mirror        shardMirror
 	mirrorSession catalog.Session // the sender's own: the session of mirror.sent
 
+	partitions *partitions.Shard // set with limits
+
 	mark      localMark
 	carried   carried
 	aliases   aliases
-	counters  counters
 	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
 	lease     lease
@@ -95,8 +96,7 @@ type shardLog struct {
 	// before number.
 	cursors sync.Mutex
 
-	abortFence    atomic.Pointer[cleaned.Fence] // nil until it is needed
-	hiddenThrough segment.Seq                   // progress.mu; see hideBefore
+	hiddenThrough segment.Seq // progress.mu; see hideBefore
 
 	sealMu     sync.Mutex
 	sealWanted segment.ID    // sealMu: the newest segment that a shared acknowledgement waits for
@@ -140,8 +140,7 @@ type limits struct {
 
 	blockedWarning rate.Sometimes
 
-	prefix    topicPrefix
-	policies  topicPolicies
+	topics    *partitions.Topics
 	evictions atomic.Int64 // from the producer tables
 }
 
@@ -152,9 +151,7 @@ func newLimits(o Options) *limits {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
 	l.blockedWarning.Interval = reportFor
-	l.prefix.turn = make(chan struct{}, 1)
-	l.prefix.notice(o.witness)
-	l.policies.witness = o.witness
+	l.topics = partitions.NewTopics(o.witness)
 	return l
 }
 
@@ -163,7 +160,8 @@ func newLimits(o Options) *limits {
 // others from their living owner by then.
 func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Shard, shared *limits) (*shardLog, error) {
 	s := newShard(o, b, shard)
-	s.limits, s.fetch = shared, shared.fetch
+	s.share(shared)
+	s.fetch = shared.fetch
 	if err := s.recover(ctx); err != nil {
 		return nil, s.opening("recover the directory", s.tellDamage(ctx, err))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -257,7 +258,7 @@ func TestPartitionContinuesWithoutRows(t *testing.T) {
 		end  func(*fleet, *fleetWriter)
 		next int64
 	}{
-		"quiet":    {func(*fleet, *fleetWriter) { time.Sleep(quietTime + 2*pressureLook) }, 2},
+		"quiet":    {func(*fleet, *fleetWriter) { time.Sleep(partitions.QuietTime + 2*pressureLook) }, 2},
 		"saved":    {func(f *fleet, w *fleetWriter) { noError(f.T, w.Topics().SaveEnd(f.Context(), partition0)) }, 2},
 		"released": {func(f *fleet, w *fleetWriter) { noError(f.T, w.Close(f.Context())) }, 2},
 		"unsaved":  {func(*fleet, *fleetWriter) {}, 5}, // the last row's seq
@@ -363,14 +364,6 @@ func TestPartitionRecognisesTheLastFiveBatches(t *testing.T) {
 		t.Errorf("the same producer ID under a limited token: offset %d, %v", got, err)
 	}
 	w.mustClose(wr)
-}
-
-func TestPartitionSequencesAreOrderedAcrossTheWrap(t *testing.T) {
-	t.Parallel()
-	name := batchProducerName("", 1, partition0)
-	if !notAfter(name, math.MaxInt32, 3) || notAfter(name, 3, math.MaxInt32) || !notAfter(name, 9, 1<<epochShift) || notAfter("p", math.MaxInt32, 3) {
-		t.Error("salvage would miss a resent batch")
-	}
 }
 
 // prefixReads counts the reads of the topic prefix.

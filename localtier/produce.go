@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/wal"
@@ -34,17 +35,15 @@ func (w *Writer) batchAck(all bool) Ack {
 	return ackLeader
 }
 
-func (l partitionLog) Enqueue(ctx context.Context, stream, namespace string, b topic.Batch) (topic.Pending, error) {
+func (l topicLog) Enqueue(ctx context.Context, stream, namespace string, b topic.Batch) (topic.Pending, error) {
 	if err := l.check(ctx, stream); err != nil {
 		return nil, err
 	}
-	q := request{stream: stream}
-	q.Ack, q.ExactTimes = l.w.atLeastMinimum(l.w.batchAck(b.AckAll || b.Transaction != 0)), true
+	ack := l.w.atLeastMinimum(l.w.batchAck(b.AckAll || b.Transaction != 0))
 	if p := b.Producer; p != nil {
 		if p.ID < 0 || p.Epoch < 0 || p.Sequence < 0 {
 			return nil, fmt.Errorf("%w: a producer's ID, epoch and sequence cannot be negative", ErrInvalid)
 		}
-		q.Producer.ID = batchProducerName(namespace, p.ID, stream)
 	}
 	buffer, ok := rowBuffers.Get().(*topic.RowBuffer)
 	if !ok {
@@ -53,9 +52,9 @@ func (l partitionLog) Enqueue(ctx context.Context, stream, namespace string, b t
 	if len(b.Records) <= maxReusedRows {
 		defer rowBuffers.Put(buffer)
 	}
-	parts := cutBatch(q, b, buffer)
+	q := partRequest(partitions.CutBatch(stream, namespace, b, buffer), ack)
 	for {
-		pending, err := l.w.enqueueBatch(ctx, parts[0])
+		pending, err := l.w.enqueueBatch(ctx, q)
 		if err == nil {
 			return pending, nil
 		}
@@ -78,10 +77,8 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 			return nil, err
 		}
 	}
-	if q.partition.transaction != 0 {
-		if err := s.loadFence(ctx); err != nil {
-			return nil, err
-		}
+	if err := s.partitions.LoadFence(ctx, q.partition); err != nil {
+		return nil, err
 	}
 	// The parts that are already stored come first. Only the last part needs a wait.
 	whole := placement{}
@@ -89,18 +86,9 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 		if err := s.refusal(); err != nil {
 			return nil, err
 		}
-		part, err := s.salvagedBatch(ctx, q)
-		_, next := s.nextBatch(q)
+		part, queued, err := s.placePart(ctx, q)
 		switch {
-		case part.wait != nil || err != nil:
-			next = false
-		case next:
-			part, err = s.enqueueNextBatch(ctx, q)
-		default:
-			part, err = s.batchAgain(ctx, q)
-		}
-		switch {
-		case errors.Is(err, errTaken):
+		case errors.Is(err, errTaken), errors.Is(err, partitions.ErrRecheck):
 			continue
 		case err != nil:
 			return nil, err
@@ -109,11 +97,45 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 		case part.offset != whole.offset+before:
 			whole.offset = -1
 		}
-		if whole.time, whole.wait, whole.deferrable = max(whole.time, part.time), part.wait, part.deferrable; next || len(q.partition.rest) == 0 {
+		if whole.time, whole.wait, whole.deferrable = max(whole.time, part.time), part.wait, part.deferrable; queued || len(q.partition.Rest) == 0 {
 			return startPending(ctx, whole), nil
 		}
-		q, before = q.partition.rest[0], before+int64(len(q.rows))
+		q, before = partRequest(q.partition.Rest[0], q.Ack), before+int64(len(q.rows))
 	}
+}
+
+// placePart finds a part that is already stored, or else queues it with those after it.
+func (s *shardLog) placePart(ctx context.Context, q *request) (_ placement, queued bool, _ error) {
+	original, err := s.salvagedBatch(ctx, q)
+	if err != nil {
+		return placement{}, false, err
+	}
+	if original.Found() {
+		return s.repeatedBatch(q, original), false, nil
+	}
+	if s.partitions.IsNext(q.partition) {
+		p, err := s.enqueueNextBatch(ctx, q)
+		return p, true, err
+	}
+	original, err = s.partitions.FindRetry(ctx, q.partition)
+	if err != nil {
+		return placement{}, false, err
+	}
+	return s.repeatedBatch(q, original), false, nil
+}
+
+// repeatedBatch acknowledges the retry of a stored batch.
+func (s *shardLog) repeatedBatch(q *request, found partitions.StoredBatch) placement {
+	at := found.At
+	s.repeated(q, Result{})
+	rows := segment.Producer{First: at.Seq, Last: at.Seq + segment.Seq(len(q.rows)) - 1}
+	ack := q.Ack
+	return placement{offset: found.Offset, time: found.Time, wait: func(ctx context.Context) error {
+		if at.Epoch != s.chain.Epoch || found.Offset < 0 { // only published rows can be deleted
+			return nil
+		}
+		return uncertain(s.acknowledge(ctx, wal.Offset{Segment: s.segmentOf(rows)}, rows.Last, ack))
+	}}
 }
 
 // placement is the result of a batch, once wait has succeeded.
@@ -131,22 +153,19 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 		return placement{}, err
 	}
 	if !s.needsUpload(q.Ack) || s.window() > shortWindow { // only frequent uploads gain from waiting
-		q.partition.burst = nil
+		q.partition.Burst = nil
 	}
 	first, queued, refused := s.enqueueIf(ctx, q, frames, size)
 	if queued.last == (wal.Ticket{}) {
 		return placement{}, refused
 	}
-	burst := q.partition.burst
+	burst := q.partition.Burst
 	if burst == nil {
-		s.batchQueued(q.Ack, q.partition.blocked)
+		s.batchQueued(q.Ack, q.partition.Blocked)
 	}
-	p, ack, last := placement{offset: q.partition.offset, time: topic.NoTimestamp}, q.Ack, first-1
+	p, ack, last := placement{offset: q.partition.Offset, time: q.partition.Time()}, q.Ack, first-1
 	for _, rows := range frames[:len(queued.earlier)+1] {
 		last += segment.Seq(len(rows))
-	}
-	if q.partition.appendTime {
-		p.time = q.rows[0].Time
 	}
 	if burst != nil && ack == AckShared && s.lastBurst.Swap(burst) == burst {
 		p.deferrable = queued.last

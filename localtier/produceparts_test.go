@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -31,7 +32,7 @@ func TestPartitionCompletesALargeBatch(t *testing.T) {
 
 	large.Producer.Sequence = 3
 	producesAt(t, wr, large, 4)
-	for i := range int32(retriedBatches - 1) {
+	for i := range int32(partitions.RetriedBatches - 1) {
 		producesAt(t, wr, sequenced(0, 7+i, "v"), int64(8+i))
 	}
 	abandon(t, wr)
@@ -58,15 +59,24 @@ func TestPartitionRetryMayHaveNewTimestamps(t *testing.T) {
 		refusesBatch(f.T, b.Writer, sequenced(0, 0, "other"), topic.ErrSequence)
 	})
 
+	producer := partitions.CutBatch(partition0, "", sequenced(0, 0, "v"), new(topic.RowBuffer)).ProducerName
 	frame := func(b topic.Batch) *leftFrame {
 		rows := topic.Rows(b.Records, &topic.Link{Records: 1})
-		return &leftFrame{Batch: segment.Batch{Stream: partition0, Producer: batchProducerName("", 1, partition0), Rows: rows}}
+		return &leftFrame{Batch: segment.Batch{Stream: partition0, Producer: producer, Rows: rows}}
 	}
 	if c := newCandidate(frame(batchOf("v")), 1); !c.sameRows(&frame(restamped(batchOf("v"))).Batch) || c.sameRows(&frame(batchOf("other")).Batch) {
 		t.Error("salvage must recognise the retry, and no other records")
 	}
-	released := segment.RowsDigest{Sum: segment.SumRows(partition0, frame(batchOf("v")).Rows)}
-	if !cutBatch(request{stream: partition0}, sequenced(0, 0, "v"), new(topic.RowBuffer))[0].matches03(released) {
-		t.Error("a digest of release 0.3.0 does not match")
+}
+
+func TestPartitionCutsABatchWhereTheLogDoes(t *testing.T) {
+	t.Parallel()
+	cut := func(size int) *partitions.Append {
+		return partitions.CutBatch(partition0, "", sequenced(0, 0, "a", strings.Repeat("v", size)), new(topic.RowBuffer))
+	}
+	rows := cut(1).Rows
+	largest := 1 + segment.MaxFrameBytes - headBytes - producerBytes - rowBytes(&rows[0]) - rowBytes(&rows[1])
+	if fits, exceeds := len(cut(largest).Rest), len(cut(largest+1).Rest); fits != 0 || exceeds != 1 {
+		t.Errorf("a full frame has %d further parts, and %d with one more byte; want 0 and 1", fits, exceeds)
 	}
 }

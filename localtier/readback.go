@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/segment"
 )
@@ -34,11 +34,8 @@ func (c *comparison) add(row segment.Row) {
 		return
 	}
 	want := &c.q.rows[row.Seq-c.last.First]
-	if r, numbered := topic.FromRow(row); numbered && c.q.partition != nil {
-		sent, _ := topic.FromExplicit(*want)
-		if sent.SameContent(&r) {
-			row.Txn = want.Txn
-		}
+	if c.q.partition != nil && partitions.StoredAs(*want, row) {
+		row.Txn = want.Txn
 	}
 	// Those releases also replaced an explicit time of 0.
 	sameTime := want.Time == row.Time || want.Time == c.q.noTime() || want.Time == 0

@@ -32,7 +32,7 @@ func (s *readScratch) buffer(n int64) []byte {
 	return s.bytes[:n]
 }
 
-func (l partitionLog) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func(*segment.Frame) bool) error {
+func (l topicLog) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func(*segment.Frame) bool) error {
 	s, err := l.w.route(ctx, stream)
 	if err != nil {
 		return err

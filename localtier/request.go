@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -73,7 +74,7 @@ type request struct {
 	tip    *streamTip      // nil without IfLast
 	paused <-chan struct{} // see errPaused
 
-	partition *partitionAppend // nil unless the stream is a partition of a topic
+	partition *partitions.Append // nil unless the stream is a partition of a topic
 
 	salvage stranded.SalvageRequest // zero unless salvage sent the rows
 	// aliasesSeen is one more than aliases.added when the request looked for its alias, or 0.

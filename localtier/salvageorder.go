@@ -18,23 +18,6 @@ import (
 // therefore appends to such a partition only while all of its rows since the fork are earlier rows of
 // the same quarantine. It checks the published rows, and the owner checks the rest.
 
-// admitInOrder checks a salvaged append, and notes any append. The number lock is held.
-func (cs *counters) admitInOrder(c *counter, epoch segment.Epoch, o *stranded.SalvageOrder) error {
-	if o != nil && !o.Continues(c.order) {
-		cs.mu.Lock()
-		defer cs.mu.Unlock()
-		end := c.absorbed
-		if n := len(c.marks); n > 0 {
-			end = c.endAt(c.marks[n-1], epoch)
-		}
-		if !end.Last.Less(o.From.Pos()) {
-			return fmt.Errorf("%w: the compacted partition has newer records; nothing was appended", ErrCondition)
-		}
-	}
-	c.order = o
-	return nil
-}
-
 // compactedTarget is what a salvage knows about a compacted partition.
 type compactedTarget struct {
 	from    segment.Token     // see stranded.SalvageOrder

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/segment"
 )
@@ -48,12 +48,12 @@ func (f *leftFrame) origin() stranded.SalvageOrigin {
 // ownOrigin returns the origin that salvage would give a client's request.
 func (q *request) ownOrigin() stranded.SalvageOrigin {
 	rows, c := q.rows, candidate{stamped: make([]bool, len(q.rows))}
-	kafka := isBatchProducer(q.Producer.ID)
+	kafka := partitions.IsKafkaProducer(q.Producer.ID)
 	for i := range rows {
 		c.stamped[i] = kafka || q.Keyed || rows[i].Time == q.noTime()
 	}
 	if q.partition != nil {
-		rows = q.partition.stored(rows)
+		rows = q.partition.Stored(rows)
 	}
 	o := stranded.SalvageOrigin{Sum: c.sumOf(&segment.Batch{Stream: q.stream, Rows: rows})}
 	o.Producer, o.Sequence = resumed.Original(q.Producer.ID, q.Producer.Sequence)
@@ -103,7 +103,7 @@ func (s *shardLog) followsAlias(p Producer) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	retried, salvaged := a.sequences[aliasSequence(resumed.Original(p.ID, p.Sequence-1))]
-	salvagedKafkaBatch := salvaged && isBatchProducer(p.ID)
+	salvagedKafkaBatch := salvaged && partitions.IsKafkaProducer(p.ID)
 	return retried || salvagedKafkaBatch
 }
 
@@ -147,7 +147,7 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 		alias.Producer = aliasOf(q.ownOrigin())
 	}
 	_, stored, _ := s.carried.producer(alias.Producer.ID)
-	earlier, _ := s.ancestorOf(&alias)
+	earlier, _ := s.ancestorOf(q.stream, alias.Producer.ID)
 	hasAlias := stored || earlier != nil
 	needsAlias := origin != nil && origin.Aliased
 	if !hasAlias && !needsAlias {
@@ -163,39 +163,16 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 	return res, nil
 }
 
-// salvagedBatch responds to a Kafka batch that a salvage has stored. It returns zero for any other.
-func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (placement, error) {
+// salvagedBatch finds a Kafka batch that a salvage has stored. It returns zero for any other.
+func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (partitions.StoredBatch, error) {
+	if !q.partition.Idempotent() {
+		return partitions.StoredBatch{}, nil
+	}
 	seen := s.aliases.added.Load()
-	if q.partition.producer == nil {
-		return placement{}, nil
-	}
 	if q.aliasesSeen = seen + 1; seen == 0 {
-		return placement{}, nil
+		return partitions.StoredBatch{}, nil
 	}
-	alias := *q
-	alias.Producer = aliasOf(q.ownOrigin())
-	stored, found := s.lastBatchOf(&alias)
-	if !found {
-		return placement{}, nil
-	}
-	if err := s.awaitBatch(ctx, &stored); err != nil {
-		return placement{}, err
-	}
-	rows, err := s.readRows(ctx, q.stream, stored.at, 1)
-	if err != nil {
-		return placement{}, fmt.Errorf("read the salvaged records that a producer retries: %w", err)
-	}
-	first := topic.Record{Offset: -1, Time: topic.NoTimestamp} // if they are deleted
-	if len(rows) > 0 {
-		first, _ = topic.FromRow(rows[0])
-	}
-	return s.repeatedBatch(q, storedBatch{stored.at, first.Offset, first.Time}), nil
-}
-
-// batchFollowsAlias is followsAlias for a Kafka batch. last is the producer's sequence in the table.
-func (s *shardLog) batchFollowsAlias(q *request, last uint64) bool {
-	start := sequenceAfter(q.partition.producer, 0)
-	return last != start && notAfter(q.Producer.ID, last, start) && s.followsAlias(Producer{ID: q.Producer.ID, Sequence: start + 1})
+	return s.partitions.FindSalvaged(ctx, q.stream, aliasOf(q.ownOrigin()).ID)
 }
 
 // errResent makes salvage search the log again.
@@ -212,7 +189,7 @@ func (s *shardLog) checkOrigin(q *request) error {
 	}
 	last, known, _ := s.carried.producer(o.Producer)
 	_, renamed, _ := s.carried.producer(resumed.Name(o.Producer, o.Sequence))
-	reachedSequence := known && notAfter(o.Producer, o.Sequence, last.Sequence)
+	reachedSequence := known && partitions.NotAfter(o.Producer, o.Sequence, last.Sequence)
 	if renamed || reachedSequence {
 		return errResent
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/internal/storage/slotread"
@@ -33,7 +34,7 @@ type candidate struct {
 
 func newCandidate(f *leftFrame, sequence uint64) candidate {
 	c := candidate{first: f.First, sequence: sequence, stamped: make([]bool, len(f.Rows))}
-	kafka := isBatchProducer(f.Producer) // whose retry may have any timestamps
+	kafka := partitions.IsKafkaProducer(f.Producer) // whose retry may have any timestamps
 	// Without a digest, either the sequence is derived from the rows or the release is too old to tell.
 	noDigest := f.digest.First != f.First
 	for i := range f.Rows {
@@ -103,8 +104,8 @@ func (r *resentFinder) markEnds() {
 	for _, stream := range r.pending {
 		for producer, appends := range stream {
 			inFlight := 1
-			if isBatchProducer(producer) {
-				inFlight = retriedBatches
+			if partitions.IsKafkaProducer(producer) {
+				inFlight = partitions.RetriedBatches
 			}
 			for i, whole := 0, 0; i < len(appends) && whole < inFlight; i++ {
 				if r.leading[appends[i].first] = true; i+1 == len(appends) || !appends[i+1].continues {
@@ -219,7 +220,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		}
 		// Once the log has a sequence, the owner refuses it and those before it.
 		left := wanted[p.ID]
-		for ; len(left) > 0 && notAfter(p.ID, left[0].sequence, p.Sequence); left = left[1:] {
+		for ; len(left) > 0 && partitions.NotAfter(p.ID, left[0].sequence, p.Sequence); left = left[1:] {
 			if left[0].sequence != p.Sequence {
 				continue
 			}

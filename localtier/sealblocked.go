@@ -121,12 +121,12 @@ func (s *shardLog) needsUpload(ack Ack) bool {
 // writeDelay is how long a Kafka batch may wait to share its fsync, with the seal or with its client's next batches.
 func (s *shardLog) writeDelay(q *request) time.Duration {
 	switch {
-	case q.partition == nil || !q.partition.produced:
-	case q.partition.burst != nil:
+	case !q.partition.Produced():
+	case q.partition.Burst != nil:
 		return DefaultSharedWindow / 2
 	case s.needsUpload(q.Ack) && s.window() <= shortWindow:
 		return maxGather
-	case q.partition.more:
+	case q.partition.More:
 		return 2 * time.Millisecond
 	}
 	return 0

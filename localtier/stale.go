@@ -133,7 +133,7 @@ func (w *Writer) witnessLoop(ctx context.Context) {
 	for pause(ctx, witnessEvery) {
 		err := w.opts.witness.Poll(ctx, w.opts.Now())
 		w.limits.mirror.pollErr.noteBucket(err)
-		w.limits.prefix.notice(w.opts.witness)
+		w.limits.topics.Refresh()
 		switch {
 		case err == nil:
 			w.replayLost(ctx)

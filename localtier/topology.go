@@ -50,7 +50,7 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 		return catalog.ChainRow{}, err
 	}
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard)
-	s.limits = newLimits(o)
+	s.share(newLimits(o))
 	s.owner = uuid.New() // of this act: nothing resumes it
 	row, err := s.closeChain(ctx, preempt)
 	if err == nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (l partitionLog) AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error) {
+func (l topicLog) AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error) {
 	s, err := l.w.served(ctx, shard)
 	if err != nil {
 		return 0, err

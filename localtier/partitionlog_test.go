@@ -1,10 +1,6 @@
 package localtier
 
-import (
-	"testing"
-
-	"github.com/strandline/strandline/internal/state/cleaned"
-)
+import "testing"
 
 func TestConfirmingAFencePublishesRowsAndHidesDeletedSlots(t *testing.T) {
 	w := newWorld(t, 1)
@@ -13,7 +9,7 @@ func TestConfirmingAFencePublishesRowsAndHidesDeletedSlots(t *testing.T) {
 	w.mustAppend(wr, "gone", AckShared, "one")
 	w.deleteAndCondemn("gone")
 	w.mustAppend(wr, "kept", AckLocal, "two")
-	if err := wr.shards[0].confirmFence(t.Context(), &cleaned.Fence{Request: 1}); err != nil {
+	if _, err := (partitionLog{wr.shards[0]}).PublishAll(t.Context(), func() {}); err != nil {
 		t.Fatal(err)
 	}
 	if first, next, err := wr.Local(t.Context(), "kept"); err != nil || first < 2 || w.chain(0).NextSeq != next {

@@ -1,0 +1,125 @@
+package partitions
+
+import (
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// counters has the next offset of each partition that a shard has used lately.
+type counters struct {
+	mu       sync.Mutex // taken after the append lock; guards the counters too
+	byStream map[string]*counter
+}
+
+// counter numbers one partition. No row of the partition is enqueued while it is missing or loading.
+type counter struct {
+	loading chan struct{} // nil once it is loaded
+
+	absorbed topic.End
+	marks    []offsetMark           // one for each append after absorbed
+	order    *stranded.SalvageOrder // of the last append, if it had one; the append lock guards it
+
+	since  topic.End     // see topic.Begins
+	begins []topic.Begin // only appended to, or replaced
+
+	seen           segment.Seq // consumers may have seen the rows before it
+	saved          segment.Pos // the Last of the saved End, if known
+	appended, used time.Time
+}
+
+// offsetMark is the end of a frame.
+type offsetMark struct {
+	last segment.Seq
+	next int64
+}
+
+func (c *counter) next() int64 {
+	if n := len(c.marks); n > 0 {
+		return c.marks[n-1].next
+	}
+	return c.absorbed.Next
+}
+
+// before counts the marks before a seq.
+func (c *counter) before(seq segment.Seq) int {
+	return sort.Search(len(c.marks), func(i int) bool { return c.marks[i].last >= seq })
+}
+
+func (c *counter) endAt(m offsetMark, epoch segment.Epoch) topic.End {
+	return topic.End{Last: segment.Pos{Epoch: epoch, Seq: m.last}, Next: m.next, Skipped: c.absorbed.Skipped}
+}
+
+// advance drops the marks before the first unabsorbed row.
+func (c *counter) advance(unabsorbed segment.Pos) {
+	if n := c.before(unabsorbed.Seq); n > 0 {
+		c.absorbed = c.endAt(c.marks[n-1], unabsorbed.Epoch)
+		if c.marks = c.marks[n:]; len(c.marks) == 0 {
+			c.marks = nil
+		}
+	}
+}
+
+// end returns the end of the absorbed rows, or with mirrored that of the mirrored ones. It takes the
+// result of Log.Frontier. The lock is held.
+func (c *counter) end(unabsorbed segment.Pos, unseen segment.Seq, mirrored bool) topic.End {
+	c.advance(unabsorbed)
+	c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
+	if n := c.before(c.seen); mirrored && n > 0 {
+		return c.endAt(c.marks[n-1], unabsorbed.Epoch)
+	}
+	return c.absorbed
+}
+
+// dropBegins leaves the old slice to its readers. The lock is held.
+func (c *counter) dropBegins(drop func(topic.Begin) bool) {
+	if slices.ContainsFunc(c.begins, drop) {
+		c.begins = slices.DeleteFunc(slices.Clone(c.begins), drop)
+	}
+}
+
+// peek returns a partition's next offset. The append lock is held.
+func (cs *counters) peek(stream string, now time.Time) (*counter, int64, error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c := cs.byStream[stream]
+	if c == nil || c.loading != nil {
+		return nil, 0, ErrNotLoaded
+	}
+	c.appended, c.used = now, now
+	return c, c.next(), nil
+}
+
+// begin adds a counter that is loading, which the caller must finish or abandon. The lock is held.
+func (cs *counters) begin(stream string) *counter {
+	if cs.byStream == nil {
+		cs.byStream = map[string]*counter{}
+	}
+	cs.byStream[stream] = &counter{loading: make(chan struct{})}
+	return cs.byStream[stream]
+}
+
+func (cs *counters) finish(c *counter, end topic.End, now time.Time) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	close(c.loading)
+	*c = counter{absorbed: end, since: end, used: now}
+}
+
+// abandon leaves a counter to its next user, unless it is finished.
+func (cs *counters) abandon(stream string, c *counter) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if c.loading == nil {
+		return
+	}
+	close(c.loading)
+	if cs.byStream[stream] == c {
+		delete(cs.byStream, stream)
+	}
+}

@@ -1,0 +1,100 @@
+package partitions
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// End returns the end of the rows that consumers may see, which are the absorbed and the mirrored ones.
+func (s *Shard) End(ctx context.Context, stream string) (topic.End, error) {
+	return s.end(ctx, stream, true)
+}
+
+// SaveEnd saves the end of a partition's absorbed rows in the catalog.
+func (s *Shard) SaveEnd(ctx context.Context, stream string) error {
+	end, err := s.end(ctx, stream, false)
+	if err != nil {
+		return err
+	}
+	return topic.SaveEnd(ctx, s.opts.State, stream, end)
+}
+
+// end returns the end of a partition's absorbed rows, and with mirrored that of its
+// mirrored ones.
+func (s *Shard) end(ctx context.Context, stream string, mirrored bool) (topic.End, error) {
+	c, err := s.loadCounter(ctx, stream)
+	if err != nil {
+		return topic.End{}, err
+	}
+	unabsorbed, unseen := s.log.Frontier()
+	s.counters.mu.Lock()
+	defer s.counters.mu.Unlock()
+	return c.end(unabsorbed, unseen, mirrored), nil
+}
+
+// Begins is End with the transactions that this owner has appended to. It first forgets those for
+// which ended, which must not block, reports true.
+func (s *Shard) Begins(ctx context.Context, stream string, ended func(uint64) bool) (topic.Begins, error) {
+	c, err := s.loadCounter(ctx, stream)
+	if err != nil {
+		return topic.Begins{}, err
+	}
+	unabsorbed, unseen := s.log.Frontier()
+	s.counters.mu.Lock()
+	defer s.counters.mu.Unlock()
+	c.dropBegins(func(b topic.Begin) bool { return ended(b.Transaction) })
+	return topic.Begins{End: c.end(unabsorbed, unseen, true), Since: c.since, Rows: slices.Clip(c.begins)}, nil
+}
+
+const (
+	// QuietTime is how long a partition has no append before its end is saved.
+	QuietTime = 10 * time.Second
+	// counterLife is how long an unused counter stays in memory.
+	counterLife = 10 * time.Minute
+)
+
+// SaveEnds saves the ends of the partitions that have been quiet for a time, and drops unused counters.
+// The next owner can also read the last rows, so a failure matters only if those expire first.
+func (s *Shard) SaveEnds(ctx context.Context, quiet time.Duration) {
+	type unsaved struct {
+		stream string
+		c      *counter
+		end    topic.End
+	}
+	var due []unsaved
+	cs, now := &s.counters, s.opts.Now()
+	unabsorbed, _ := s.log.Frontier()
+	cs.mu.Lock()
+	for stream, c := range cs.byStream {
+		switch c.advance(unabsorbed); {
+		case c.loading != nil || now.Sub(c.appended) < quiet:
+		case c.saved != c.absorbed.Last:
+			due = append(due, unsaved{stream, c, c.absorbed})
+		case len(c.marks) == 0 && now.Sub(c.used) > counterLife:
+			delete(cs.byStream, stream)
+		}
+	}
+	cs.mu.Unlock()
+	slices.SortFunc(due, func(a, b unsaved) int { return cmp.Compare(a.stream, b.stream) })
+	for page := range slices.Chunk(due, topic.Page) {
+		ends := make(map[string]topic.End, len(page))
+		for _, u := range page {
+			ends[u.stream] = u.end
+		}
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout+time.Duration(len(page)-1)*time.Millisecond)
+		err := topic.SaveEnds(ctx, s.opts.State, ends)
+		if cancel(); err != nil {
+			s.opts.Logger.Debug("cannot save the ends of all partitions", "chain", s.opts.Chain.String(), "error", err)
+			return
+		}
+		cs.mu.Lock()
+		for _, u := range page {
+			u.c.saved = u.end.Last
+		}
+		cs.mu.Unlock()
+	}
+}

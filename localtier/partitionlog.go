@@ -1,0 +1,144 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// partitionLog implements partitions.Log, which documents its methods. The append lock is shardLog.number.
+type partitionLog struct{ s *shardLog }
+
+func (l partitionLog) Frontier() (unabsorbed segment.Pos, unseen segment.Seq) {
+	p := &l.s.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return segment.Pos{Epoch: l.s.chain.Epoch, Seq: p.row.NextSeq}, max(p.row.NextSeq, l.s.mirror.sent.next)
+}
+
+func (l partitionLog) AwaitQueued(ctx context.Context, match func(stream string) bool) error {
+	l.s.number.Lock()
+	queued := l.s.index.pending.findFunc(match)
+	l.s.number.Unlock()
+	return awaitClosed(ctx, queued)
+}
+
+func (l partitionLog) Unpublished(ctx context.Context) (map[string]segment.Seq, error) {
+	ends, _, err := l.s.streamEnds(ctx, 0)
+	return ends, err
+}
+
+func (l partitionLog) Publish(ctx context.Context, stream string) error {
+	return l.s.publishPaused(ctx, &streamPause{name: stream})
+}
+
+func (l partitionLog) PublishAll(ctx context.Context, first func()) (segment.Seq, error) {
+	s := l.s
+	s.number.Lock()
+	first()
+	s.number.Unlock()
+	if err := s.flush(ctx); err != nil {
+		return 0, err
+	}
+	published := s.chainRow().NextSeq
+	row, err := s.catalog.Chain(ctx, s.chain)
+	if err != nil {
+		return 0, err
+	}
+	end, err := s.condemnedEnd(ctx, &row)
+	if err != nil {
+		return 0, err
+	}
+	s.hideBefore(end)
+	return published, nil
+}
+
+func (l partitionLog) ReadLocal(ctx context.Context, stream string, from, to segment.Seq) (rows []segment.Row, _ error) {
+	err := l.s.read(ctx, stream, from, to, func(_ string, row segment.Row) bool {
+		rows = append(rows, row)
+		return true
+	})
+	if _, gone := errors.AsType[*NotLocalError](err); gone {
+		return nil, partitions.ErrNotLocal
+	}
+	return rows, err
+}
+
+// lastAppend is a producer's entry, and where it was found.
+type lastAppend struct {
+	segment.Producer
+	closed  *closedProducers // nil if the append is in this chain
+	pending *carriedChange   // nil if it is durable
+}
+
+func (l partitionLog) find(stream, producer string) (last lastAppend, known bool) {
+	last.Producer, known, last.pending = l.s.carried.producer(producer)
+	if known {
+		return last, true
+	}
+	last.closed, last.Producer = l.s.ancestorOf(stream, producer)
+	return last, last.closed != nil
+}
+
+func (l partitionLog) entry(last *lastAppend) partitions.Entry {
+	at := segment.Pos{Epoch: l.s.chain.Epoch, Seq: last.First}
+	if last.closed != nil {
+		at.Epoch = last.closed.chain.Epoch
+	}
+	return partitions.Entry{At: at, Rows: int(last.Last - last.First + 1), Sequence: last.Sequence}
+}
+
+func (l partitionLog) LastAppend(stream, producer string) (partitions.Entry, bool) {
+	last, known := l.find(stream, producer)
+	if !known {
+		return partitions.Entry{}, false
+	}
+	return l.entry(&last), true
+}
+
+func (l partitionLog) AwaitLastAppend(ctx context.Context, stream, producer string) (partitions.Entry, bool, error) {
+	last, known := l.find(stream, producer)
+	if !known {
+		return partitions.Entry{}, false, nil
+	}
+	if last.pending != nil {
+		if err := l.awaitWritten(ctx, last.pending.ticket); err != nil {
+			return partitions.Entry{}, false, err
+		}
+	}
+	digest, found, _ := l.s.carried.digest(last.Producer)
+	if last.closed != nil {
+		digest, found = last.closed.table.Digest(last.Producer)
+	}
+	entry := l.entry(&last)
+	if found {
+		entry.Digest = &digest
+	}
+	return entry, true, nil
+}
+
+// awaitWritten returns once a frame can no longer be taken back, or partitions.ErrRecheck if it was.
+func (l partitionLog) awaitWritten(ctx context.Context, t wal.Ticket) error {
+	_, err := t.Wait(ctx)
+	if err == nil {
+		return nil
+	}
+	takenBack := writeFailed(t, err) && !errors.Is(err, wal.ErrPoisoned)
+	if takenBack {
+		return partitions.ErrRecheck
+	}
+	return l.s.notDurable("the producer's earlier records", t, err)
+}
+
+func (l partitionLog) FollowsSalvaged(producer string, sequence uint64) bool {
+	return l.s.followsAlias(Producer{ID: producer, Sequence: sequence + 1})
+}
+
+func (l partitionLog) Term() (_ segment.Term, stopped bool) { return l.s.term, l.s.isStopped() }
+
+func (l partitionLog) ConfirmOwner(ctx context.Context, stream string) error {
+	return l.s.confirmOwner(ctx, stream)
+}

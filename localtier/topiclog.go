@@ -1,0 +1,88 @@
+package localtier
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// Topics gives the Kafka listener access to the writer. Other programs append to and read a
+// partition as a stream.
+func (w *Writer) Topics() topic.Log { return topicLog{w} }
+
+// topicLog implements topic.Log. It routes each call to the shard of its partition.
+type topicLog struct{ w *Writer }
+
+func (l topicLog) Prefix() *topic.PrefixCache { return l.w.limits.topics.Prefix() }
+
+func (l topicLog) Evictions() int64 { return l.w.limits.evictions.Load() }
+
+// check returns ErrInvalid unless a stream is a partition.
+func (l topicLog) check(ctx context.Context, stream string) error {
+	prefix, err := l.Prefix().Load(ctx, statetable.Of(l.w.opts.Catalog))
+	if err == nil && !prefix.Has(stream) {
+		err = fmt.Errorf("%w: stream %q is not a partition of a topic", ErrInvalid, stream)
+	}
+	return err
+}
+
+// route returns the partitions of a stream's shard, if this writer may read it.
+func (l topicLog) route(ctx context.Context, stream string) (*partitions.Shard, error) {
+	if err := l.check(ctx, stream); err != nil {
+		return nil, err
+	}
+	s, err := l.w.route(ctx, stream)
+	if err != nil {
+		return nil, err
+	}
+	return s.partitions, s.unreadableNow()
+}
+
+func (l topicLog) End(ctx context.Context, stream string) (topic.End, error) {
+	s, err := l.route(ctx, stream)
+	if err != nil {
+		return topic.End{}, err
+	}
+	return s.End(ctx, stream)
+}
+
+func (l topicLog) Begins(ctx context.Context, stream string, ended func(uint64) bool) (topic.Begins, error) {
+	s, err := l.route(ctx, stream)
+	if err != nil {
+		return topic.Begins{}, err
+	}
+	return s.Begins(ctx, stream, ended)
+}
+
+func (l topicLog) SaveEnd(ctx context.Context, stream string) error {
+	s, err := l.route(ctx, stream)
+	if err != nil {
+		return err
+	}
+	return s.SaveEnd(ctx, stream)
+}
+
+func (l topicLog) Load(ctx context.Context, streams []string) error {
+	if len(streams) == 0 {
+		return nil
+	}
+	s, err := l.route(ctx, streams[0])
+	if err != nil {
+		return err
+	}
+	return s.LoadMany(ctx, streams)
+}
+
+func (l topicLog) Loaded(stream string) bool {
+	return slices.ContainsFunc(l.w.held(), func(s *shardLog) bool { return s.partitions.Loaded(stream) })
+}
+
+func (l topicLog) Reload(stream string) {
+	for _, s := range l.w.held() {
+		s.partitions.Unload(stream)
+	}
+}
