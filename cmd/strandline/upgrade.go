@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/packing"
 )
 
@@ -51,8 +52,17 @@ func (a *app) upgradeCommand() *cobra.Command {
 }
 
 func (a *app) upgrade(ctx context.Context, t *tier, yes bool) error {
-	if stage, err := packing.Read(ctx, t.Catalog); err != nil || stage == packing.Done {
+	level, err := formatlevel.Read(ctx, t.Catalog)
+	if err != nil {
 		return err
+	}
+	stage, err := packing.Read(ctx, t.Catalog)
+	if err != nil {
+		return err
+	}
+	if level == formatlevel.Newest && stage == packing.Done {
+		// Nothing is left to confirm, but an interrupted run may not have recorded the level in the bucket.
+		return formatlevel.Upgrade(ctx, t.Catalog)
 	}
 	fmt.Fprint(a.err, upgradeEffects)
 	if !yes && !a.confirmed(ctx, "Upgrade the deployment?") {
@@ -62,9 +72,12 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) error {
 	if err := wakeup.Wait(ctx, time.Second); err != nil {
 		return err
 	}
-	err := packing.Apply(ctx, t.Catalog)
+	err = formatlevel.Upgrade(ctx, t.Catalog)
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return packing.Apply(ctx, t.Catalog)
 }

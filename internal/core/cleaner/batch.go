@@ -11,8 +11,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -95,22 +95,17 @@ func (c *pass) excludeOlder(ctx context.Context) error {
 	if _, err := c.state.GetState(ctx, cleaned.ExcludedKey); !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
-	set := func(ctx context.Context, state catalog.StateStore, key string) error {
-		_, err := state.UpdateState(ctx, catalog.StateChange{Key: key, Value: []byte("true"), Expect: catalog.AnyVersion})
-		return err
-	}
 	ctx = catalog.Within(ctx, c.session)
-	_, err := forgotten.Apply(ctx, c.Catalog, forgotten.Batch{Exclude03: true})
+	journaled := journal.New(c.Catalog, c.Classes).Catalog()
+	err := journal.Batch(ctx, func(ctx context.Context) error { return formatlevel.RaiseTo04(ctx, journaled) })
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return errors.New("a process of release 0.3.0 or older uses the catalog and could not read cleaned rows; upgrade or stop it")
-	} else if err != nil {
-		return err
 	}
-	journaled := catalog.StateOf(journal.New(c.Catalog, c.Classes).Catalog())
-	if err := journal.Batch(ctx, func(ctx context.Context) error { return set(ctx, journaled, statetable.RebuildAfter03) }); err != nil {
+	if err != nil {
 		return fmt.Errorf("exclude older releases: %w", err)
 	}
-	return set(ctx, c.state, cleaned.ExcludedKey)
+	_, err = c.state.UpdateState(ctx, catalog.StateChange{Key: cleaned.ExcludedKey, Value: []byte("true"), Expect: catalog.AnyVersion})
+	return err
 }
 
 // complete gives the old copies of cleaned rows the deadline of deleted rows, then saves the progress.

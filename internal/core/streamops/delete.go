@@ -15,8 +15,8 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -109,16 +109,14 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 
 // exclude03 keeps release 0.3.0 from salvaging rows under a deleted prefix.
 func exclude03(ctx context.Context, cat catalog.Catalog) error {
-	switch _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Exclude03: true}); {
+	err := formatlevel.RaiseTo04(ctx, cat)
+	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		return nil
 	case errors.Is(err, forgotten.ErrOlderProcess):
 		return fmt.Errorf("%w: a replaced writer may have rows with this prefix, and a running process of an older release could salvage them; "+
 			"upgrade or stop that process, or delete the streams by name", ErrInvalid)
-	case err != nil:
-		return err
 	}
-	_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion})
 	return err
 }
 

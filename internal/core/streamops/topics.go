@@ -8,10 +8,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/packing"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -84,14 +83,9 @@ func (m *Manager) ExpireCuts(ctx context.Context, cuts []catalog.StreamCut) erro
 	})
 }
 
-// Exclude03 makes release 0.3.0 refuse the catalog. In a journal batch, that also holds after a
-// rebuild. The error may be forgotten.ErrOlderProcess.
+// Exclude03 calls formatlevel.RaiseTo04 for the services, which do not hold the catalog.
 func (m *Manager) Exclude03(ctx context.Context) error {
-	_, err := forgotten.Apply(ctx, m.cat, forgotten.Batch{Exclude03: true})
-	if err == nil {
-		_, err = m.state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion})
-	}
-	return err
+	return formatlevel.RaiseTo04(ctx, m.cat)
 }
 
 // UpgradeIfAllowed returns packing.Done or packing.Needed.

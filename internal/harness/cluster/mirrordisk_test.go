@@ -141,7 +141,8 @@ func TestMirroredRowsSurviveTheirDisk(t *testing.T) {
 	keys, err := filepath.Glob(site.Dir("bucket/" + mirror.KeyPrefix + "*"))
 	m.must(err)
 	var version int
-	if m.must(db.QueryRow(ctx, "SELECT max(version_id) FROM strandline.goose_db_version").Scan(&version)); version != 1 || len(keys) > 0 {
+	// Versions from 1000 on are format levels.
+	if m.must(db.QueryRow(ctx, "SELECT max(version_id) FROM strandline.goose_db_version WHERE version_id < 1000").Scan(&version)); version != 1 || len(keys) > 0 {
 		t.Errorf("after disable: schema version %d, keys %v", version, keys)
 	}
 	_, c = m.writer("third")

@@ -91,6 +91,7 @@ func TestCommitCostsWhatChanged(t *testing.T) {
 
 func TestPagesOverrideTheMainRecord(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		x.CreatedBy03()
 		ctx := t.Context()
 		w, m := startMetered(x)
 		wantRecords := func(want int) {

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -90,6 +91,9 @@ func (n *Node) ensureEpoch(ctx context.Context, shards uint32) (catalog.Topology
 }
 
 func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, top catalog.Topology) (catalog.Topology, error) {
+	if err := formatlevel.Initialize(ctx, n.Catalog); err != nil {
+		return top, err
+	}
 	if err := packing.Allow(ctx, n.Catalog); err != nil {
 		return top, err
 	}

@@ -12,11 +12,10 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -45,7 +44,7 @@ func (r *run) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadMinAck, r.loadRows, r.loadSettings, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
+	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadRows, r.loadSettings, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
 				return ErrSuperseded
@@ -56,19 +55,11 @@ func (r *run) load(ctx context.Context) error {
 	return nil
 }
 
+func (r *run) loadFormatLevel(ctx context.Context, cat catalog.Catalog) error {
+	return formatlevel.Restore(ctx, cat, r.state)
+}
+
 func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
-	_, excluded := r.state[statetable.RebuildAfter03]
-	if !excluded && slices.ContainsFunc(slices.Collect(maps.Keys(r.state)), topic.IsCommitPage) { // a page can be journaled first
-		excluded = true
-		if _, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Value: []byte("true"), Expect: catalog.AnyVersion}); err != nil {
-			return err
-		}
-	}
-	if excluded {
-		if _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Force: true, Exclude03: true}); err != nil {
-			return err
-		}
-	}
 	return minack.Restore(ctx, cat, r.state[statetable.RebuildMinAck])
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -156,6 +157,8 @@ func (c *forgetCounter) ForgetStreams(ctx context.Context, b forgotten.Batch) (i
 func TestTopicsExcludeOlderReleasesAfterARebuild(t *testing.T) {
 	t.Parallel()
 	onSite(t, func(s *site) {
+		// A new deployment's format level would exclude them anyway.
+		must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Delete: true, Expect: catalog.AnyVersion}))
 		s.createTopic()
 		keys := s.keys(segment.JournalPrefix)
 		if r := must(journal.Decode(s.get(keys[len(keys)-1]))); r.Version == 1 {

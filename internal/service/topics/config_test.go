@@ -57,6 +57,7 @@ func wantConfigs(t *testing.T, s *Session, want overrides) {
 
 func TestConfigsReadBackAsSet(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.CreatedBy03()
 		x.start().Stop()
 		ctx, s := t.Context(), x.command()
 		released := catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"id":"A","partitions":1,"max_message_bytes":99}`)}

@@ -33,6 +33,7 @@ func TestForcedDeleteCoversExactlyTheEarlierRows(t *testing.T) {
 		dead, byPrefix := variant&1 != 0, variant&2 != 0
 		t.Run(fmt.Sprintf("dead=%t prefix=%t", dead, byPrefix), func(t *testing.T) {
 			inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+				x.CreatedBy03()
 				ctx, w, state := t.Context(), x.start(), catalog.StateOf(x.Cat)
 				if w.appendLocal("s"); dead {
 					w.Kill()

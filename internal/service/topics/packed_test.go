@@ -178,7 +178,7 @@ func TestCompactedBatchesAreAboutAsSmallAsRows(t *testing.T) {
 func TestAnExistingDeploymentPacksOnlyAfterItsUpgrade(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		state := catalog.StateOf(x.Cat)
-		sitetest.Must(state.UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildPacked, Delete: true, Expect: catalog.AnyVersion}))(t)
+		x.CreatedBy03()
 		w := x.start()
 		want := func(name, compression string, packed bool) {
 			w.create(name, 1)

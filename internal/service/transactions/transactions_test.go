@@ -81,6 +81,7 @@ func (c *writer) runFor(d time.Duration) {
 
 func TestNothingChangesBeforeFirstUse(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
+		w.CreatedBy03()
 		c.runFor(time.Minute)
 		equal(w, w.Queries.Load(), 1)
 		w.Want(c.commit(txn.Identity{ID: "a"}), txn.ErrProducerID)

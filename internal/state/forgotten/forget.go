@@ -47,6 +47,7 @@ type Batch struct {
 	// Force skips the check for older processes.
 	Force bool
 	// Exclude03 also makes release 0.3.0 refuse the catalog. Only PostgreSQL sees its processes.
+	// Only package formatlevel sets it.
 	Exclude03 bool
 }
 

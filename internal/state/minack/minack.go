@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
@@ -40,7 +41,14 @@ func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
 	if err != nil {
 		return err
 	}
-	err = journal.Batch(ctx, func(ctx context.Context) error { return store(ctx, cat, level, false) })
+	err = journal.Batch(ctx, func(ctx context.Context) error {
+		if level != Local {
+			if err := formatlevel.RaiseTo04(ctx, cat); err != nil {
+				return err
+			}
+		}
+		return store(ctx, cat, level)
+	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return errors.New("a process of an older release uses the catalog and would ignore the minimum; upgrade or stop it first")
 	}
@@ -51,19 +59,17 @@ func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
 }
 
 // Restore puts the value of statetable.RebuildMinAck, if any, into effect in a rebuilt catalog.
+// The caller has restored the format level.
 func Restore(ctx context.Context, cat catalog.Catalog, value []byte) error {
 	if len(value) == 0 {
 		return nil
 	}
-	return store(ctx, cat, Level(value), true)
+	return store(ctx, cat, Level(value))
 }
 
-func store(ctx context.Context, cat catalog.Catalog, level Level, force bool) error {
+func store(ctx context.Context, cat catalog.Catalog, level Level) error {
 	journaled := catalog.StateChange{Key: statetable.RebuildMinAck, Expect: catalog.AnyVersion, Delete: level == Local}
 	if level != Local {
-		if _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Force: force, Exclude03: true}); err != nil {
-			return err
-		}
 		journaled.Value = []byte(level)
 	}
 	polled := journaled

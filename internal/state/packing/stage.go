@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
@@ -40,20 +40,19 @@ func Allow(ctx context.Context, cat catalog.Catalog) error {
 
 // Apply upgrades a journaled catalog. It can be repeated. The error may be forgotten.ErrOlderProcess.
 func Apply(ctx context.Context, cat catalog.Catalog) error {
-	if _, err := forgotten.Apply(ctx, cat, forgotten.Batch{Exclude03: true}); err != nil {
+	set := func(ctx context.Context, stage Stage) error {
+		_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte(stage), Expect: catalog.AnyVersion})
 		return err
 	}
-	state := catalog.StateOf(cat)
-	set := func(key string, value Stage) catalog.StateChange {
-		return catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion}
-	}
-	// The exclusion must survive a rebuild before any writer finds Done.
+	// The level must survive a rebuild before any writer finds Done.
 	err := journal.Batch(ctx, func(ctx context.Context) error {
-		_, err := state.UpdateState(ctx, set(statetable.RebuildAfter03, "true"), set(statetable.RebuildPacked, Allowed))
-		return err
+		if err := formatlevel.RaiseTo04(ctx, cat); err != nil {
+			return err
+		}
+		return set(ctx, Allowed)
 	})
-	if err == nil {
-		_, err = state.UpdateState(ctx, set(statetable.RebuildPacked, Done))
+	if err != nil {
+		return err
 	}
-	return err
+	return set(ctx, Done)
 }

@@ -1,0 +1,21 @@
+package sitetest
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
+)
+
+// CreatedBy03 removes what release 0.3.0 did not store in a new deployment, from the catalog and the
+// journal: the format level, and the permission to pack batches.
+func (x *Site) CreatedBy03() {
+	x.T.Helper()
+	var changes []catalog.StateChange
+	for _, key := range []string{statetable.RebuildAfter03, statetable.RebuildPacked} {
+		changes = append(changes, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion})
+	}
+	state := catalog.StateOf(x.Node(nil).Catalog)
+	x.Must(journal.Batch(x.T.Context(), func(ctx context.Context) error { return ErrOf(state.UpdateState(ctx, changes...)) }))
+}

@@ -1,0 +1,64 @@
+package formatlevel
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// Level names the oldest release that can use a deployment. The numbers are not stored.
+type Level int
+
+// The levels, oldest first.
+const (
+	Release03 Level = iota // or older; it has no record
+	Release04
+
+	Newest = Level(len(stored) - 1)
+)
+
+// stored says how each level is stored. A deployment also has the records of all lower levels.
+var stored = [...]struct {
+	key    string          // the journaled record
+	schema forgotten.Batch // forgets no stream, and only sets the schema version
+}{
+	Release04: {statetable.RebuildAfter03, forgotten.Batch{Exclude03: true}},
+}
+
+// Read returns the highest level that the catalog has a record of.
+func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
+	for level := Newest; level > Release03; level-- {
+		_, err := catalog.StateOf(cat).GetState(ctx, stored[level].key)
+		if err == nil {
+			return level, nil
+		}
+		if !errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrNoState) {
+			return Release03, err
+		}
+	}
+	return Release03, nil
+}
+
+// levelOf returns the level that a journal's state records require.
+func levelOf(state map[string][]byte) Level {
+	for level := Newest; level > Release03; level-- {
+		if _, ok := state[stored[level].key]; ok {
+			return level
+		}
+	}
+	// Release 0.4.0 sets a minimum acknowledgement without the level's record.
+	if len(state[statetable.RebuildMinAck]) > 0 {
+		return Release04
+	}
+	// A page of offsets can reach the journal before the level's record.
+	for key := range state {
+		if topic.IsCommitPage(key) {
+			return Release04
+		}
+	}
+	return Release03
+}
