@@ -41,14 +41,18 @@ func (s *shardLog) claimTerm(ctx context.Context, row catalog.ChainRow) error {
 	}
 	basis := &s.auto.basis
 	now := assign.Shard{Row: row, Claim: basis.Claim}
-	if row.Term != basis.Row.Term && (!now.Current() || now.Claim.Member != s.auto.member) {
+	termChanged := row.Term != basis.Row.Term
+	ownTerm := now.Current() && now.Claim.Member == s.auto.member // acquired by an earlier attempt
+	if termChanged && !ownTerm {
 		return errLostRace
 	}
 	s.steal = now.Published()
 	backlog := s.wal.State().DurableNext > row.NextSeq
+	// A backlog may hold local acknowledgements, unless the claim on this directory's own term rules them out.
+	ownRowsSafe := s.steal && row.Owner == s.owner
 	claim := assign.Claim{
 		Version: basis.Claim.Version, Member: s.auto.member, Owner: s.owner, Term: row.Term + 1,
-		Preempts: s.steal, Local: backlog && (!s.steal || row.Owner != s.owner),
+		Preempts: s.steal, Local: backlog && !ownRowsSafe,
 	}
 	stored, err := catalog.StateOf(s.catalog).UpdateState(ctx, claim.Put(s.chain))
 	if errors.Is(err, catalog.ErrConflict) {
@@ -75,10 +79,14 @@ func (s *shardLog) preempt(ctx context.Context, row catalog.ChainRow) (bool, err
 		return false, nil
 	}
 	claim := assign.Claim{Version: record.Version, Owner: s.owner, Term: row.Term + 1, Preempts: true}
-	if _, err = state.UpdateState(ctx, claim.Put(s.chain)); err != nil && !errors.Is(err, catalog.ErrConflict) {
+	_, err = state.UpdateState(ctx, claim.Put(s.chain))
+	if errors.Is(err, catalog.ErrConflict) {
+		return false, nil
+	}
+	if err != nil {
 		return false, fmt.Errorf("claim the shard: %w", err)
 	}
-	return err == nil, nil
+	return true, nil
 }
 
 // checkClaim returns the claim's version. It stops the shard if a later term has taken over.
@@ -184,7 +192,8 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 	if a == nil || s == nil {
 		return s, nil
 	}
-	if s.stoppedBy() == nil && !s.auto.local.Load() && !a.heard.good() {
+	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
+	if preemptible && !a.heard.good() {
 		_, err = s.checkClaim(ctx)
 	}
 	if errors.Is(s.stoppedBy(), ErrFenced) {
@@ -200,13 +209,18 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
 	for {
 		s, err := w.route(ctx, stream)
-		if err == nil && s.auto == nil && ack == AckLocal {
-			err = s.markLocal(ctx)
-		}
-		if err != nil || s.auto == nil {
+		if err != nil {
 			return s, err
 		}
-		if s.auto.appends.Add(1); s.auto.paused.Load() != nil {
+		if s.auto == nil { // a static writer has no claim and no handovers
+			if ack == AckLocal {
+				return s, s.markLocal(ctx)
+			}
+			return s, nil
+		}
+		// The append is counted first, so that either a handover waits for it or it sees the pause.
+		s.auto.appends.Add(1)
+		if s.auto.paused.Load() != nil {
 			s.auto.appends.Add(-1)
 			continue
 		}
@@ -230,8 +244,11 @@ func (s *shardLog) endAppend(ctx context.Context, ack Ack, err error) error {
 		return err
 	}
 	defer s.auto.appends.Add(-1)
-	if err == nil && ack == AckLocal {
+	if err != nil {
+		return err
+	}
+	if ack == AckLocal {
 		return s.allowLocal(ctx)
 	}
-	return err
+	return nil
 }

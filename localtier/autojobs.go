@@ -76,7 +76,9 @@ func (a *assigner) collect() {
 		if r.kind != jobTidy || r.err != nil {
 			delete(a.tidied, r.shard)
 		}
-		if r.err == nil || errors.Is(r.err, errLostRace) || errors.Is(r.err, ErrChainClosed) || errors.Is(r.err, assign.ErrUnreachable) {
+		// After these errors the next round plans again, without a backoff.
+		planOutdated := errors.Is(r.err, errLostRace) || errors.Is(r.err, ErrChainClosed) || errors.Is(r.err, assign.ErrUnreachable)
+		if r.err == nil || planOutdated {
 			delete(a.failures, r.jobKey)
 			continue
 		}
@@ -114,11 +116,14 @@ func (a *assigner) maintain(v *assign.View) {
 		if s == nil || a.busy[n] != "" {
 			continue
 		}
-		switch idle, stopped := s.localIdle(), s.stoppedBy(); {
+		idle, stopped := s.localIdle(), s.stoppedBy()
+		ownsTerm := stored.Row.Term == s.term && stored.Row.Owner == s.owner
+		switch {
 		case errors.Is(stopped, ErrFenced):
 			a.launch(jobKey{n, jobDrop}, func(ctx context.Context) error { return a.drop(ctx, s) })
-		case stopped != nil || stored.Row.Term != s.term || stored.Row.Owner != s.owner:
-		case !stored.Current(), stored.Claim.Local && idle, !stored.Claim.Local && s.auto.local.Load():
+		case stopped != nil || !ownsTerm:
+		// Only the running owner may change the claim or the lease.
+		case s.claimOutdated(stored, idle):
 			a.launch(jobKey{n, jobClaim}, func(ctx context.Context) error { return s.syncClaim(ctx, idle) })
 		case !v.Now.Before(stored.Row.LeaseEnd):
 			// The database clock jumped. Other writers do not forward to an expired lease.
@@ -132,6 +137,18 @@ func (a *assigner) maintain(v *assign.View) {
 	}
 }
 
+// claimOutdated reports whether the stored claim must be rewritten. A needless Local delays a failover,
+// and a missing one would let another writer take the shard without its local rows.
+func (s *shardLog) claimOutdated(stored *assign.Shard, idle bool) bool {
+	if !stored.Current() {
+		return true
+	}
+	if stored.Claim.Local {
+		return idle
+	}
+	return s.auto.local.Load()
+}
+
 // startMoves carries out the plan.
 func (a *assigner) startMoves() {
 	for _, stored := range a.plan.Take {
@@ -140,7 +157,8 @@ func (a *assigner) startMoves() {
 		}
 	}
 	a.self.Offering = a.running(jobGive) > 0
-	if !a.self.Draining && (a.self.Offering || a.running(jobTake) > 0) {
+	moving := a.self.Offering || a.running(jobTake) > 0
+	if moving && !a.self.Draining {
 		return // the loads are about to change
 	}
 	for _, move := range a.plan.Give {
@@ -160,7 +178,9 @@ func (a *assigner) startTidying(v *assign.View, dirs map[segment.Shard]segment.U
 	for i := range v.Shards {
 		row := &v.Shards[i].Row
 		n := row.Shard
-		if a.w.shard(n) != nil || v.Shards[i].Member() == a.id || row.LastTerm != row.Term {
+		own := a.w.shard(n) != nil || v.Shards[i].Member() == a.id
+		fenced := row.LastTerm == row.Term
+		if own || !fenced {
 			continue
 		}
 		identity, onDisk := dirs[n]

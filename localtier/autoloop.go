@@ -77,7 +77,7 @@ func (a *assigner) run(ctx context.Context) {
 		failing = err != nil
 		a.signal(err)
 		wait := assign.Heartbeat
-		if !failing && (!a.serving || a.self.Offering || a.self.Receiving || a.self.Draining && !a.gone) {
+		if !failing && a.expectsMoves() {
 			wait = fastRound
 		}
 		select {
@@ -90,16 +90,32 @@ func (a *assigner) run(ctx context.Context) {
 	}
 }
 
+// expectsMoves reports whether a start, a handover or a shutdown is waiting for the next round.
+func (a *assigner) expectsMoves() bool {
+	inHandover := a.self.Offering || a.self.Receiving
+	return !a.serving || inHandover || a.leaving()
+}
+
+// leaving reports whether Leave is waiting for the writer's shards to be handed over.
+func (a *assigner) leaving() bool { return a.self.Draining && !a.gone }
+
 // signal releases Open and Leave once their moves are complete or cannot be made.
 func (a *assigner) signal(err error) {
 	moving := a.running(jobTake)+a.running(jobGive) > 0
-	if !a.serving && (err != nil || len(a.busy) == 0) {
+	startupOver := err != nil || len(a.busy) == 0
+	if !a.serving && startupOver {
 		a.serving, a.stableAt = true, later(a.stableAt, time.Now().Add(stableAfter))
 		a.started <- errors.Join(err, a.refusal())
 	}
 	if moving && err == nil {
 		a.giveUpDrainAt = time.Now().Add(successorWait)
-	} else if a.self.Draining && !a.gone && (!a.self.Offering && !a.probing || time.Now().After(a.giveUpDrainAt)) {
+		return
+	}
+	if !a.leaving() {
+		return
+	}
+	mayFindSuccessor := a.self.Offering || a.probing
+	if !mayFindSuccessor || time.Now().After(a.giveUpDrainAt) {
 		a.gone = true
 		close(a.left)
 	}

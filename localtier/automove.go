@@ -42,7 +42,9 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard) error {
 		s.auto.localEnd = s.wal.State().DurableNext
 	}
 	a.w.addShard(s)
-	if old := basis.Row.Owner; old != (segment.UUID{}) && old != s.owner && !basis.Claim.Released {
+	old := basis.Row.Owner
+	replacedOwner := old != segment.UUID{} && old != s.owner
+	if replacedOwner && !basis.Claim.Released {
 		a.failovers.Add(1)
 		s.log.Warn("took over the shard of a stopped or unresponsive writer", "chain", s.chain.String(), "from", basis.Row.Address, "may_have_local_rows", !basis.Published())
 	}

@@ -207,7 +207,8 @@ func checkBareSeq(ctx context.Context, cat planner, stream string, tip *streamTi
 // position now belongs to another row.
 func (s *shardLog) inHistory(ctx context.Context, stream string, tok segment.Token) (bool, error) {
 	chain := s.chain
-	if tok.Term == 0 || tok.Epoch == chain.Epoch && tok.Term == s.term {
+	ownTerm := tok.Epoch == chain.Epoch && tok.Term == s.term
+	if tok.Term == 0 || ownTerm {
 		return true, nil
 	}
 	if tok.Epoch != chain.Epoch {

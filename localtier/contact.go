@@ -52,7 +52,8 @@ func (c *contact) hold() (release func()) {
 	return func() { <-c.lock }
 }
 
-// lapse precedes the extension of an expired lease, for which a forced delete does not wait.
+// lapse ends the contact window, because a forced delete does not wait for an expired lease.
+// Call it before such a lease is extended.
 func (c *contact) lapse(now time.Time) {
 	defer c.hold()()
 	c.lapsed = now
@@ -65,10 +66,17 @@ func (c *contact) close() {
 	c.closed = true
 }
 
-// checkContact precedes each append, and follows the check of its lease.
+// checkContact lets an append proceed once the contact file cannot misreport it as older than a forced
+// delete. Out of contact, a delete may have returned unnoticed, so the file must first stop claiming
+// new rows. Call it before each append, after the check of the lease.
 func (s *shardLog) checkContact(now time.Time) error {
 	c := &s.contact
-	if (!s.cfg.AckAfterLease || s.lease.goodAt(now)) && c.window.goodAt(now) || !c.claimed.Load() {
+	pastLease := s.cfg.AckAfterLease && !s.lease.goodAt(now)
+	inContact := !pastLease && c.window.goodAt(now)
+	if inContact {
+		return nil
+	}
+	if !c.claimed.Load() {
 		return nil
 	}
 	defer c.hold()()
@@ -83,11 +91,7 @@ func (s *shardLog) checkContact(now time.Time) error {
 	}
 	if s.writeContact(c.note) != nil {
 		// A full disk can still remove the file, which then claims no row.
-		err := s.fs().Remove(filepath.Join(s.dir, contactFile))
-		if err == nil || errors.Is(err, fs.ErrNotExist) {
-			err = s.fs().SyncDir(s.dir)
-		}
-		if err != nil {
+		if err := s.removeContact(); err != nil {
 			return &BackpressureError{Chain: s.chain, Reason: fmt.Sprintf("cannot update %s in %s: %v", contactFile, s.dir, err), RetryAfter: stallPause}
 		}
 	}
@@ -95,7 +99,8 @@ func (s *shardLog) checkContact(now time.Time) error {
 	return nil
 }
 
-// renewContact follows a poll that found no forced delete for the shard.
+// renewContact extends the contact window after a poll that found no forced delete for the shard. If the
+// shard is then in contact, all its rows precede any pending delete, so the file claims them again.
 func (s *shardLog) renewContact(began time.Time) {
 	c := &s.contact
 	defer c.hold()()
@@ -126,6 +131,14 @@ func (s *shardLog) writeContact(note contactNote) error {
 	return wal.ReplaceFile(s.fs(), filepath.Join(s.dir, contactFile), b)
 }
 
+func (s *shardLog) removeContact() error {
+	err := s.fs().Remove(filepath.Join(s.dir, contactFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return s.fs().SyncDir(s.dir)
+}
+
 // loadContact treats a damaged file like a missing one, which claims no row.
 func (s *shardLog) loadContact() error {
 	b, err := wal.ReadFile(s.fs(), filepath.Join(s.dir, contactFile), maxContactFile)
@@ -150,11 +163,19 @@ func (s *shardLog) cutFor(f *stranded.Forced) *stranded.DeleteBound {
 	c := &s.contact
 	defer c.hold()()
 	cut := &stranded.DeleteBound{Term: f.Term, Before: s.wal.State().DurableNext}
-	afterLastLease := s.seen.Owner == s.owner && s.seen.Term == f.Term && !f.LeaseEnd.IsZero() && s.seen.LeaseEnd.Equal(f.LeaseEnd)
-	if f.State == stranded.Requested || afterLastLease && !s.cfg.AckAfterLease && !c.note.AfterLease {
+	if f.State == stranded.Requested {
+		return cut // the delete has not returned yet
+	}
+	// If the delete came after this directory's last lease, only AckAfterLease can have added newer rows.
+	ownedTerm := s.seen.Owner == s.owner && s.seen.Term == f.Term
+	afterLastLease := ownedTerm && !f.LeaseEnd.IsZero() && s.seen.LeaseEnd.Equal(f.LeaseEnd)
+	acksAfterLease := s.cfg.AckAfterLease || c.note.AfterLease
+	if afterLastLease && !acksAfterLease {
 		return cut
 	}
-	if cut.Term = min(f.Term, c.note.Term); c.note.LostAt != 0 {
+	// Otherwise only the rows that were accepted in contact are known to be older.
+	cut.Term = min(f.Term, c.note.Term)
+	if c.note.LostAt != 0 {
 		cut.Before = min(cut.Before, c.note.LostAt)
 	}
 	if s.inContact() { // the delete has returned too early, so a clock has jumped

@@ -76,8 +76,14 @@ func (s *shardLog) notePoll(p forcedPoll) (work []stranded.Forced) {
 	pending := false
 	for _, f := range p.found {
 		own, open := f.Chain() == s.chain, f.State != stranded.Uploaded
-		pending = pending || own && open
-		if (own && f.Term <= s.term || s.chain.Shard == 0 && f.Epoch < s.chain.Epoch) && (open || f.Age > uploadedLife) {
+		if own && open {
+			pending = true
+		}
+		ownRows := own && f.Term <= s.term
+		inherited := s.chain.Shard == 0 && f.Epoch < s.chain.Epoch
+		responsible := ownRows || inherited
+		due := open || f.Age > uploadedLife
+		if responsible && due {
 			work = append(work, f)
 		}
 	}
@@ -98,7 +104,8 @@ func (s *shardLog) forcedWork(ctx context.Context) ([]stranded.Forced, error) {
 	return s.notePoll(p), nil
 }
 
-// adoptForced precedes a new owner's first upload, so that a successor can trim it without this disk.
+// adoptForced stores which of the directory's rows precede each forced delete. Call it before a new
+// owner's first upload, so that a successor can trim that upload without this disk.
 func (s *shardLog) adoptForced(ctx context.Context) ([]stranded.Forced, error) {
 	if err := s.loadContact(); err != nil {
 		return nil, err
@@ -114,7 +121,8 @@ func (s *shardLog) adoptForced(ctx context.Context) ([]stranded.Forced, error) {
 	}
 }
 
-// serveAdopted precedes a new owner's first request. It needs the bucket only if the shard may have deleted rows.
+// serveAdopted completes the forced deletes before a new owner's first request. A failure stops the start
+// only if the shard may have deleted rows, which it must not serve.
 func (s *shardLog) serveAdopted(ctx context.Context, work []stranded.Forced, bucketDown bool) error {
 	needed := slices.ContainsFunc(work, func(f stranded.Forced) bool {
 		if f.Chain() != s.chain || f.State != stranded.Committed {
@@ -158,15 +166,15 @@ func (s *shardLog) storeCuts(ctx context.Context, work []stranded.Forced) error 
 // serveForced continues until a poll finds no more work.
 func (s *shardLog) serveForced(ctx context.Context, work []stranded.Forced) error {
 	for len(work) > 0 {
-		err := s.storeCuts(ctx, work)
-		if err == nil {
-			err = within(ctx, forcedTimeout, s.flush)
-		}
-		for i := 0; err == nil && i < len(work); i++ {
-			err = within(ctx, forcedTimeout, func(ctx context.Context) error { return s.finishForced(ctx, &work[i]) })
-		}
-		if err != nil && (!errors.Is(err, catalog.ErrConflict) || !pause(ctx, retryFlush) || s.stoppedBy() != nil) {
-			return err
+		err := s.attemptForced(ctx, work)
+		if err != nil {
+			if !errors.Is(err, catalog.ErrConflict) {
+				return err
+			}
+			// Another process has changed a record, so poll again while the shard runs.
+			if !pause(ctx, retryFlush) || s.stoppedBy() != nil {
+				return err
+			}
 		}
 		if work, err = s.forcedWork(ctx); err != nil {
 			return err
@@ -175,18 +183,48 @@ func (s *shardLog) serveForced(ctx context.Context, work []stranded.Forced) erro
 	return nil
 }
 
-// finishClosed finishes the forced deletes of a chain that has just been closed.
-func (s *shardLog) finishClosed(ctx context.Context) error {
-	p, err := pollForced(ctx, s.catalog, s.now())
-	for i := 0; err == nil && i < len(p.found); i++ {
-		if f := &p.found[i]; f.Chain() == s.chain && f.State == stranded.Committed {
-			err = s.finishForced(ctx, f)
+// attemptForced records which rows precede each delete, publishes them, and then finishes the deletes.
+func (s *shardLog) attemptForced(ctx context.Context, work []stranded.Forced) error {
+	if err := s.storeCuts(ctx, work); err != nil {
+		return err
+	}
+	if err := within(ctx, forcedTimeout, s.flush); err != nil {
+		return err
+	}
+	for i := range work {
+		err := within(ctx, forcedTimeout, func(ctx context.Context) error { return s.finishForced(ctx, &work[i]) })
+		if err != nil {
+			return err
 		}
 	}
-	if errors.Is(err, catalog.ErrNoState) || errors.Is(err, catalog.ErrConflict) { // the next epoch's writer is at it
+	return nil
+}
+
+// finishClosed finishes the forced deletes of a chain that has just been closed.
+func (s *shardLog) finishClosed(ctx context.Context) error {
+	err := s.finishCommitted(ctx)
+	finishedByNextEpoch := errors.Is(err, catalog.ErrConflict)
+	if finishedByNextEpoch || errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}
 	return err
+}
+
+func (s *shardLog) finishCommitted(ctx context.Context) error {
+	p, err := pollForced(ctx, s.catalog, s.now())
+	if err != nil {
+		return err
+	}
+	for i := range p.found {
+		f := &p.found[i]
+		if f.Chain() != s.chain || f.State != stranded.Committed {
+			continue
+		}
+		if err := s.finishForced(ctx, f); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // finishForced runs once every earlier row of the delete's chain is published or left to salvage.

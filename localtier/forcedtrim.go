@@ -37,27 +37,46 @@ func (s *shardLog) forcedTrims(ctx context.Context, slot *segment.Footer) (trims
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
 	work := slices.DeleteFunc(p.found, func(f stranded.Forced) bool { return f.Chain() != s.chain || f.Term > s.term })
-	if err == nil {
-		err = s.storeCuts(ctx, work)
+	if err := s.storeCuts(ctx, work); err != nil {
+		return nil, err
 	}
 	below := map[string]segment.Seq{}
 	for i := range work {
-		for j := 0; err == nil && j < len(slot.Chunks); j++ {
+		for j := range slot.Chunks {
 			f, c := &work[i], &slot.Chunks[j]
-			if f.State != stranded.Committed || slot.Slot.Term > f.Cut.Term || c.First >= f.Cut.Before || c.Stream == "" || isReserved(c.Stream) || !f.Matches(c.Stream) {
+			if !deletesFrom(f, slot.Slot.Term, c) {
 				continue
 			}
-			if below[c.Stream] = max(below[c.Stream], min(f.Cut.Before, c.Last+1)); f.Trimmed == nil {
-				f.Trimmed = []byte(f.Asked(c.Stream))
-				err = journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, statetable.Writable(s.catalog)) })
+			below[c.Stream] = max(below[c.Stream], min(f.Cut.Before, c.Last+1))
+			if f.Trimmed != nil {
+				continue
+			}
+			f.Trimmed = []byte(f.Asked(c.Stream))
+			err := journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, statetable.Writable(s.catalog)) })
+			if err != nil {
+				return nil, err
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(below)) {
 		trims = append(trims, catalog.StreamCut{Name: name, Below: segment.Pos{Epoch: s.chain.Epoch, Seq: below[name]}})
 	}
-	return trims, err
+	return trims, nil
+}
+
+// deletesFrom reports whether a forced delete covers the first row of a chunk that was written in term.
+// Rows that may be newer than the delete are kept.
+func deletesFrom(f *stranded.Forced, term segment.Term, c *segment.Chunk) bool {
+	if f.State != stranded.Committed {
+		return false
+	}
+	precedesDelete := term <= f.Cut.Term && c.First < f.Cut.Before
+	userRows := c.Stream != "" && !isReserved(c.Stream)
+	return precedesDelete && userRows && f.Matches(c.Stream)
 }
 
 // completeForced applies a committed delete. After a crash, the next owner repeats it.
@@ -71,8 +90,12 @@ func (s *shardLog) completeForced(ctx context.Context, f *stranded.Forced) error
 		if err := f.Store(ctx, state); err != nil { // journals the cut
 			return err
 		}
-		if err := s.trimForced(ctx, cat, f); err != nil || f.Chain() == s.chain && f.Term == s.term {
+		if err := s.trimForced(ctx, cat, f); err != nil {
 			return err
+		}
+		ownTerm := f.Chain() == s.chain && f.Term == s.term
+		if ownTerm {
+			return nil // the term continues, and the record would also cover its later rows
 		}
 		return f.RecordForSalvage(ctx, state)
 	})
@@ -102,20 +125,19 @@ func (s *shardLog) trimForced(ctx context.Context, cat catalog.Catalog, f *stran
 		cut = min(f.Cut.Before, seqAfterTerm(terms, f.Cut.Term))
 	}
 	spans, err := forcedSpans(ctx, cat, f, end)
-	if err == nil && f.Trimmed != nil {
-		err = addTrimmed(ctx, cat, f, spans)
-	}
 	if err != nil {
 		return err
+	}
+	if f.Trimmed != nil {
+		if err := addTrimmed(ctx, cat, f, spans); err != nil {
+			return err
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(spans)) {
 		span := spans[name]
 		stream, err := cat.Stream(ctx, name)
 		if err == nil && span.first < cut {
-			stream, err = cat.TrimStream(ctx, name, segment.Pos{Epoch: f.Epoch, Seq: min(cut, span.next)})
-			if err == nil && f.Purge {
-				err = cat.Arm(ctx, catalog.DutyPurge, catalog.StreamID(stream.ID), "", 0)
-			}
+			stream, err = trimAndPurge(ctx, cat, f, name, min(cut, span.next))
 		}
 		switch {
 		case errors.Is(err, catalog.ErrNotFound): // forgotten meanwhile
@@ -134,6 +156,15 @@ func (s *shardLog) trimForced(ctx context.Context, cat catalog.Catalog, f *stran
 	}
 	s.log.Warn("kept rows that may be newer than a forced delete; see strandline status", "chain", f.Chain().String(), "streams", kept)
 	return cat.Audit(ctx, stranded.KeptAlarm, f.Chain().String(), fmt.Sprintf("a forced delete kept rows in shard %d, because they may be newer than it", f.Shard))
+}
+
+// trimAndPurge deletes a stream's rows before a seq, and schedules their purge if the delete asked for one.
+func trimAndPurge(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, name string, before segment.Seq) (catalog.Stream, error) {
+	stream, err := cat.TrimStream(ctx, name, segment.Pos{Epoch: f.Epoch, Seq: before})
+	if err != nil || !f.Purge {
+		return stream, err
+	}
+	return stream, cat.Arm(ctx, catalog.DutyPurge, catalog.StreamID(stream.ID), "", 0)
 }
 
 // addTrimmed adds the streams of forcedTrims whose refs are gone. They still need a journal entry and their purge.

@@ -51,8 +51,8 @@ func (s *shardLog) withMark(ctx context.Context, f func()) error {
 	}
 }
 
-// markLocal precedes a local append. Local appends must continue during a catalog outage, so a
-// failure is left to retryMark.
+// markLocal stores the mark before the first local append, so that a successor can report rows that are
+// left on this disk. Local appends must continue during a catalog outage, so a failure is left to retryMark.
 func (s *shardLog) markLocal(ctx context.Context) error {
 	if s.mark.attempted.Load() {
 		return nil
@@ -65,7 +65,7 @@ func (s *shardLog) markLocal(ctx context.Context) error {
 	})
 }
 
-// retryMark is called whenever the catalog has responded.
+// retryMark stores the mark if the last attempt failed. Call it whenever the catalog has responded.
 func (s *shardLog) retryMark(ctx context.Context) {
 	if s.mark.failed.Load() {
 		_ = s.withMark(ctx, func() { // the shard is stopping
@@ -78,14 +78,16 @@ func (s *shardLog) retryMark(ctx context.Context) {
 
 func (s *shardLog) storeMark(ctx context.Context) {
 	err := within(ctx, markTimeout, func(ctx context.Context) error { return s.updateMark(ctx, s.holder().Mark()) })
-	if s.setMarkFailed(err != nil); err != nil {
+	s.setMarkFailed(err != nil)
+	if err != nil {
 		s.log.Warn("cannot record that the shard has local rows; until a retry succeeds, a failover is reported only when this disk returns", "chain", s.chain.String(), "error", err)
 	}
 }
 
-// setMarkFailed needs the mark's lock.
+// setMarkFailed records whether the catalog may lack the mark, also on disk. The mark's lock is held.
 func (s *shardLog) setMarkFailed(failed bool) {
-	if s.mark.failed.Store(failed); s.mark.onDisk == failed || s.wal == nil {
+	s.mark.failed.Store(failed)
+	if s.mark.onDisk == failed || s.wal == nil {
 		return
 	}
 	var err error
@@ -140,28 +142,44 @@ func (s *shardLog) updateMark(ctx context.Context, change catalog.StateChange) e
 	return nil
 }
 
-// reportStranded follows every acquisition, so that it also completes one that crashed.
+// reportStranded reports earlier owners that may have left local rows, and brings this directory's own
+// mark up to date. It runs after every acquisition, so that it also completes one that crashed.
 func (s *shardLog) reportStranded(ctx context.Context) error {
 	marked, err := stranded.Report(ctx, s.catalog, s.holder())
-	if s.mark.attempted.Store(marked); err != nil || s.wal == nil {
+	s.mark.attempted.Store(marked)
+	if err != nil {
 		return err
 	}
+	if s.wal == nil {
+		return nil
+	}
 	unmarked, err := s.isUnmarked(s.dir)
-	if unmarked {
-		err = s.withMark(ctx, func() {
+	if err != nil {
+		return err
+	}
+	if unmarked { // the last run could not store its mark
+		err := s.withMark(ctx, func() {
 			s.mark.onDisk = true
 			s.storeMark(ctx)
 			s.mark.attempted.Store(true)
 		})
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil && (marked || unmarked) && s.wal.State().DurableNext <= s.chainRow().NextSeq {
-		return s.unmarkLocal(ctx) // the last run published everything before it crashed
+	hadLocalRows := marked || unmarked
+	if !hadLocalRows {
+		return nil
 	}
-	return err
+	hasBacklog := s.wal.State().DurableNext > s.chainRow().NextSeq
+	if hasBacklog {
+		return nil
+	}
+	return s.unmarkLocal(ctx) // the last run published everything before it crashed
 }
 
-// recordCleanEnd follows the publication of a term's last row. Without the record, a consumer only
-// has to pull again before it acknowledges without a token.
+// recordCleanEnd records that the term's last row is published, so the next owner reuses no position.
+// A failure is only logged: a consumer then has to pull again before it acknowledges without a token.
 func (s *shardLog) recordCleanEnd(ctx context.Context) {
 	s.progress.mu.Lock()
 	noSuccessor := s.progress.epoch != nil

@@ -72,15 +72,21 @@ func (s *shardLog) waitMirrored(ctx context.Context, id segment.ID, row segment.
 	defer patience.Stop()
 	for fallback, sealing := false, false; ; {
 		state := s.requestMirror(id, row)
-		switch {
-		case state.done && !sealing:
-			s.mirror.acked.Add(1)
+		if state.done {
+			if !sealing {
+				s.mirror.acked.Add(1)
+			}
 			return nil
-		case state.done:
-			return nil
-		case state.stopped || fallback && s.wal.Err() != nil:
+		}
+		// waitShared knows what becomes of a row whose shard has stopped or whose disk has failed.
+		if state.stopped {
 			return s.waitShared(ctx, id)
-		case (fallback || state.unavailable) && !sealing:
+		}
+		if fallback && s.wal.Err() != nil {
+			return s.waitShared(ctx, id)
+		}
+		needsUpload := fallback || state.unavailable
+		if needsUpload && !sealing {
 			sealing, fallback = true, true
 			s.mirror.fallbacks.Add(1)
 			s.wantSeal(id)
@@ -106,12 +112,14 @@ func (s *shardLog) requestMirror(id segment.ID, row segment.Seq) mirrorState {
 	p, m := &s.progress, &s.mirror
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.absorbed >= id || m.sent.next > row {
+	published, mirrored := p.absorbed >= id, m.sent.next > row
+	if published || mirrored {
 		return mirrorState{done: true}
 	}
 	m.wanted = max(m.wanted, row)
 	open := s.gateOpen()
-	if open && !m.queued && row >= p.row.NextSeq { // the chain row advances just before p.absorbed
+	unregistered := row >= p.row.NextSeq // the chain row advances just before p.absorbed
+	if open && !m.queued && unregistered {
 		m.queued = true
 		s.limits.mirror.enqueue(s)
 	}
@@ -125,7 +133,9 @@ func (s *shardLog) requestMirror(id segment.ID, row segment.Seq) mirrorState {
 // term's first slot. progress.mu is held.
 func (s *shardLog) gateOpen() bool {
 	p := &s.progress
-	return p.stopped == nil && p.row.LastTerm == s.term && p.absorbed >= s.mirror.suspended
+	termHasSlot := p.row.LastTerm == s.term
+	suspended := p.absorbed < s.mirror.suspended
+	return p.stopped == nil && termHasSlot && !suspended
 }
 
 // changeMirror runs f with progress.mu held, and wakes the appends that wait for the mirror.

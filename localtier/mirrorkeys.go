@@ -33,7 +33,9 @@ type mirrorKeys struct {
 
 // current returns the key for new pieces. An old key is used until its replacement exists.
 func (k *mirrorKeys) current(ctx context.Context) (*mirror.Key, error) {
-	if k.next != nil && (k.key == nil || len(k.next) > 0) {
+	needed, ready := k.key == nil, len(k.next) > 0
+	takeNext := needed || ready
+	if k.next != nil && takeNext {
 		k.use(<-k.next)
 	}
 	switch {

@@ -41,33 +41,47 @@ func (s *shardLog) earlierMirrorMarks(ctx context.Context) ([]stranded.MirrorMar
 	return marks, session, err
 }
 
-// skipDoubtfulOffsets precedes a fence, because the next epoch can number rows once one has closed the chain.
+// skipDoubtfulOffsets records an offset gap for each earlier owner that mirrored rows in another database
+// session. Consumers may have seen rows that the database has lost since, so their offsets must not be
+// reused. Call it before the fence, because the next epoch can number rows once one has closed the chain.
 func (s *shardLog) skipDoubtfulOffsets(ctx context.Context, fence segment.Seq) error {
+	const failed = "check whether the database may have lost mirrored rows: %w"
 	marks, session, err := s.earlierMirrorMarks(ctx)
-	for _, m := range marks {
-		if err == nil && m.Session != session {
-			loss := topic.OffsetGap{At: segment.Pos{Epoch: s.chain.Epoch, Seq: fence}, Shard: s.chain.Shard, Shards: s.shards, Term: m.Term}
-			err = journal.Batch(ctx, func(ctx context.Context) error { return topic.RecordLoss(ctx, statetable.Writable(s.catalog), loss) })
-		}
-	}
 	if err != nil {
-		return fmt.Errorf("check whether the database may have lost mirrored rows: %w", err)
+		return fmt.Errorf(failed, err)
+	}
+	for _, m := range marks {
+		if m.Session == session {
+			continue // the database has neither restarted nor failed over
+		}
+		gap := topic.OffsetGap{At: segment.Pos{Epoch: s.chain.Epoch, Seq: fence}, Shard: s.chain.Shard, Shards: s.shards, Term: m.Term}
+		err := journal.Batch(ctx, func(ctx context.Context) error { return topic.RecordLoss(ctx, statetable.Writable(s.catalog), gap) })
+		if err != nil {
+			return fmt.Errorf(failed, err)
+		}
 	}
 	return nil
 }
 
-// retireMirrorMarks follows the fence, and returns the session for this owner's mark. A directory
-// that resumes keeps that of its last run.
+// retireMirrorMarks retires the marks of earlier owners, and returns the session for this owner's mark.
+// A directory that resumes keeps the session of its last run, because rows that it mirrored then may
+// still be unpublished. Call it after the fence.
 func (s *shardLog) retireMirrorMarks(ctx context.Context, resumed bool) (own catalog.Session, _ error) {
 	marks, session, err := s.earlierMirrorMarks(ctx)
+	if err != nil {
+		return "", err
+	}
 	for _, m := range marks {
-		if resumed && m.Writer == s.owner {
+		fromLastRun := resumed && m.Writer == s.owner
+		if fromLastRun {
 			own = m.Session
-		} else if err == nil {
-			err = s.retireMirrorMark(ctx, m, session)
+			continue
+		}
+		if err := s.retireMirrorMark(ctx, m, session); err != nil {
+			return "", err
 		}
 	}
-	return cmp.Or(own, session), err
+	return cmp.Or(own, session), nil
 }
 
 // retireMirrorMark stores a txn.SuspectShard before it deletes a mark of another session, so that a
@@ -82,7 +96,8 @@ func (s *shardLog) retireMirrorMark(ctx context.Context, m stranded.MirrorMark, 
 	return m.Retire(ctx, s.catalog, session)
 }
 
-// takeMirrorMark precedes confirmTerm, so that the database cannot lose the mark unnoticed.
+// takeMirrorMark replaces the marks of earlier owners with this owner's. Call it before confirmTerm,
+// which advances the witness, so that the database cannot lose the mark unnoticed.
 func (s *shardLog) takeMirrorMark(ctx context.Context, resumed bool) error {
 	session, err := s.retireMirrorMarks(ctx, resumed)
 	if err != nil {
@@ -93,7 +108,7 @@ func (s *shardLog) takeMirrorMark(ctx context.Context, resumed bool) error {
 	return s.storeMirrorMark(ctx, session)
 }
 
-// storeMirrorMark deletes the mark if the session is empty.
+// storeMirrorMark records the database session in which the shard mirrors rows. An empty session deletes the mark.
 func (s *shardLog) storeMirrorMark(ctx context.Context, session catalog.Session) error {
 	if s.mark.mirror.stored == session {
 		return nil
@@ -111,6 +126,7 @@ func (s *shardLog) storeMirrorMark(ctx context.Context, session catalog.Session)
 	return nil
 }
 
+// withMirrorMark runs f with the mark locked, unless endMirrorMark has been called.
 func (s *shardLog) withMirrorMark(ctx context.Context, f func(*mirrorMark) error) (err error) {
 	lockErr := s.withMark(ctx, func() {
 		if !s.mark.mirror.ended {
@@ -130,13 +146,18 @@ func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session)
 		if m.seen != session || m.before == 0 {
 			m.seen, m.before = session, s.wal.State().DurableNext
 		}
-		if s.mark.witnessed.Load() && s.chainRow().NextSeq < m.before {
+		olderRowsUnpublished := s.mark.witnessed.Load() && s.chainRow().NextSeq < m.before
+		if olderRowsUnpublished {
 			s.wantSeal(s.segmentOf(segment.Producer{First: m.before - 1, Last: m.before - 1}))
 			return nil
 		}
 		return within(ctx, markTimeout, func(ctx context.Context) error {
-			if row, err := s.catalog.Chain(ctx, s.chain); err != nil || row.Term != s.term {
-				return err // a replaced owner must not restore its mark
+			row, err := s.catalog.Chain(ctx, s.chain)
+			if err != nil {
+				return err
+			}
+			if row.Term != s.term {
+				return nil // a replaced owner must not restore its mark
 			}
 			m.before = 0
 			return s.storeMirrorMark(ctx, session)
@@ -144,7 +165,8 @@ func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session)
 	})
 }
 
-// witnessMarks precedes the first pieces of shards that were taken while mirroring was off.
+// witnessMarks stores the marks of shards that were taken while mirroring was off, and advances the
+// witness. It must precede their first pieces: a failover could otherwise lose both rows and mark unnoticed.
 func (m *mirrorSender) witnessMarks(ctx context.Context, shards []*shardLog) error {
 	if !slices.ContainsFunc(shards, func(s *shardLog) bool { return !s.mark.witnessed.Load() }) {
 		return nil
@@ -159,22 +181,29 @@ func (m *mirrorSender) witnessMarks(ctx context.Context, shards []*shardLog) err
 		}
 		late = append(late, s)
 	}
-	err := m.opts.witness.Advance(ctx)
-	for i := 0; err == nil && i < len(late); i++ {
-		err = late[i].withMirrorMark(ctx, func(mark *mirrorMark) error {
-			late[i].mark.witnessed.Store(mark.stored == m.session)
+	if err := m.opts.witness.Advance(ctx); err != nil {
+		return err
+	}
+	for _, s := range late {
+		err := s.withMirrorMark(ctx, func(mark *mirrorMark) error {
+			s.mark.witnessed.Store(mark.stored == m.session)
 			return nil
 		})
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
-// needsMirrorMark is false for a stopped shard, whose mark must stay for its successor to judge.
+// needsMirrorMark reports whether the mark should move to a session. That of a stopped shard must stay
+// as it is, because its successor decides by it whether rows may be lost.
 func (s *shardLog) needsMirrorMark(session catalog.Session) bool {
 	return s.mark.mirror.stored != session && s.stoppedBy() == nil
 }
 
-// endMirrorMark follows the publication of the term's last row.
+// endMirrorMark deletes the mark permanently. Call it once the term's last row is published, when the
+// database has nothing left to lose.
 func (s *shardLog) endMirrorMark(ctx context.Context) error {
 	return s.withMirrorMark(ctx, func(m *mirrorMark) error {
 		m.ended = true
@@ -182,17 +211,23 @@ func (s *shardLog) endMirrorMark(ctx context.Context) error {
 	})
 }
 
-// renewMirrorMarks leaves failures to the next poll.
+// renewMirrorMarks moves all marks to the database's current session, or deletes them if mirroring has
+// been disabled. It stops at the first failure, which the next poll retries.
 func (w *Writer) renewMirrorMarks(ctx context.Context) {
-	var session catalog.Session
-	var err error
 	mode := w.opts.mirror.Known()
+	if mode == mirrortable.Unused {
+		return
+	}
+	var session catalog.Session
 	if mode == mirrortable.Enabled {
-		session, err = w.opts.Catalog.Session(ctx)
+		var err error
+		if session, err = w.opts.Catalog.Session(ctx); err != nil {
+			return
+		}
 	}
 	for _, s := range w.held() {
-		if err == nil && mode != mirrortable.Unused {
-			err = s.renewMirrorMark(ctx, session)
+		if err := s.renewMirrorMark(ctx, session); err != nil {
+			return
 		}
 	}
 }

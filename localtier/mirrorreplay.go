@@ -41,8 +41,11 @@ func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (c
 	keys := mirror.NewKeyring(s.classes)
 	for !row.Closed {
 		extents, err := s.mirroredExtents(ctx)
-		if err != nil || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
+		if err != nil {
 			return row, err
+		}
+		if mirrortable.End(row.NextSeq, extents) == row.NextSeq {
+			return row, nil // every mirrored row is published
 		}
 		// A crash in here leaves a slot or its pieces. The next owner continues from either.
 		next, err := s.publishMirroredSegment(ctx, keys, row, extents)
@@ -81,17 +84,21 @@ func (s *shardLog) publishMirroredSegment(ctx context.Context, keys *mirror.Keyr
 		return row, err
 	}
 	done, err := absorb.Commit(ctx, s.catalog, s.bucket, standing, s.caller())
-	if err == nil {
-		s.log.Info("published the previous owner's mirrored rows", "chain", s.chain.String(), "rows", done.Chain.NextSeq-row.NextSeq)
+	if err != nil {
+		return done.Chain, err
 	}
-	return done.Chain, err
+	s.log.Info("published the previous owner's mirrored rows", "chain", s.chain.String(), "rows", done.Chain.NextSeq-row.NextSeq)
+	return done.Chain, nil
 }
 
 // hasMirrored reports whether the directory holds every mirrored row. An old copy of it may not.
 func (s *shardLog) hasMirrored(ctx context.Context, row catalog.ChainRow) (bool, error) {
 	extents, err := s.mirroredExtents(ctx)
-	if err != nil || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
-		return err == nil, err
+	if err != nil {
+		return false, err
+	}
+	if mirrortable.End(row.NextSeq, extents) == row.NextSeq {
+		return true, nil // every mirrored row is published
 	}
 	last, st := extents[len(extents)-1], s.wal.State()
 	if st.UUID == last.UUID {

@@ -106,6 +106,7 @@ func (m *mirrorSender) run(ctx context.Context) {
 		}
 		shards := m.take()
 		busy, err := m.send(ctx, shards)
+		outdated := errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, mirrortable.ErrKeyRetired)
 		delay := time.Duration(0)
 		switch {
 		case err == nil && busy:
@@ -114,7 +115,7 @@ func (m *mirrorSender) run(ctx context.Context) {
 			failures = 0
 		case ctx.Err() != nil:
 			return
-		case failures == 0 && (errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, mirrortable.ErrKeyRetired)):
+		case failures == 0 && outdated:
 			failures, err = 1, nil // send has dealt with the cause
 		default:
 			m.warn("cannot mirror rows; appends wait for the bucket until a retry succeeds", "error", err)
@@ -208,7 +209,8 @@ func (m *mirrorSender) collect(shards []*shardLog, key *mirror.Key) (pieces []mi
 		if len(spans) == 0 && s.wal.Err() != nil {
 			s.suspendMirror(wal.NoFloor)
 		}
-		if len(spans) == 0 || len(senders) > 0 && senders[len(senders)-1].chain == s.chain {
+		collected := len(senders) > 0 && senders[len(senders)-1].chain == s.chain
+		if len(spans) == 0 || collected {
 			continue
 		}
 		err := m.admit(total, size)
@@ -256,10 +258,7 @@ func (m *mirrorSender) checkVacuum(ctx context.Context) {
 // may also have lost pieces, so each shard starts again from its first unabsorbed byte.
 func (m *mirrorSender) checkSession(ctx context.Context, shards []*shardLog) error {
 	if m.session == "" {
-		session, err := m.opts.Catalog.Session(ctx)
-		if err == nil {
-			err = m.opts.witness.Check(catalog.Within(ctx, session))
-		}
+		session, err := m.verifiedSession(ctx)
 		if err != nil {
 			stopAllIfStale(ctx, shards, err)
 			return fmt.Errorf("check the catalog: %w", err)
@@ -271,7 +270,8 @@ func (m *mirrorSender) checkSession(ctx context.Context, shards []*shardLog) err
 		return err
 	}
 	for _, s := range shards {
-		if s.mirrorSession != "" && s.mirrorSession != m.session {
+		mayHaveLostPieces := s.mirrorSession != "" && s.mirrorSession != m.session
+		if mayHaveLostPieces {
 			s.changeMirror(func(m *shardMirror) { m.sent = mirrorEnd{} })
 			if err := s.lookAgain(catalog.Within(ctx, m.session)); isFatal(err) {
 				s.stopAndTell(ctx, err)
@@ -283,6 +283,15 @@ func (m *mirrorSender) checkSession(ctx context.Context, shards []*shardLog) err
 		s.mirrorSession = m.session
 	}
 	return nil
+}
+
+// verifiedSession returns the database's session, and fails unless the witness passes within it.
+func (m *mirrorSender) verifiedSession(ctx context.Context) (catalog.Session, error) {
+	session, err := m.opts.Catalog.Session(ctx)
+	if err != nil {
+		return "", err
+	}
+	return session, m.opts.witness.Check(catalog.Within(ctx, session))
 }
 
 func stopAllIfStale(ctx context.Context, shards []*shardLog, err error) {

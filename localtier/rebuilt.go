@@ -26,16 +26,9 @@ func (s *shardLog) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, d
 	for _, l := range dir.all {
 		through := proven(l)
 		if through == 0 && l.ID < row.Trimmed {
-			i := slices.IndexFunc(terms, func(t catalog.TermRow) bool { return t.Term == l.Term && t.First != 0 })
-			if i >= 0 && terms[i].Owner == (segment.UUID{}) {
-				through = terms[i].LastSeq + 1
-			} else if i < 0 && l.ID <= dir.checkpoint {
-				through = row.NextSeq
-			}
+			through = trimmedThrough(l, terms, dir.checkpoint, row.NextSeq)
 		}
-		if slices.ContainsFunc(lost, func(r catalog.SlotRow) bool {
-			return r.Next == l.Next && (r.UUID == l.UUID || r.UUID == segment.UUID{} && !endedBefore(terms, l.Term, r.ID))
-		}) {
+		if slices.ContainsFunc(lost, func(r catalog.SlotRow) bool { return wasPublishedAs(l, r, terms) }) {
 			through = l.Next
 		}
 		if through >= l.Base {
@@ -53,6 +46,33 @@ func (s *shardLog) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, d
 		}
 	}
 	return left, nil
+}
+
+// trimmedThrough returns the seq before which a segment's rows count as published, although the chain
+// has trimmed its slot. It returns 0 if there is no evidence. next is the chain's NextSeq.
+func trimmedThrough(l leftOver, terms []catalog.TermRow, checkpoint segment.ID, next segment.Seq) segment.Seq {
+	i := slices.IndexFunc(terms, func(t catalog.TermRow) bool { return t.Term == l.Term && t.First != 0 })
+	termKnown := i >= 0
+	if termKnown && terms[i].Owner == (segment.UUID{}) {
+		return terms[i].LastSeq + 1 // the rebuild found where the term ended, but not who owned it
+	}
+	if !termKnown && l.ID <= checkpoint {
+		return next // only the directory's CHECKPOINT remembers the segment
+	}
+	return 0
+}
+
+// wasPublishedAs reports whether a slot that the rebuild could not read held a segment. If the slot's
+// UUID is unknown, it is enough that both end at the same seq and can be of the same term.
+func wasPublishedAs(l leftOver, slot catalog.SlotRow, terms []catalog.TermRow) bool {
+	if slot.Next != l.Next {
+		return false
+	}
+	if slot.UUID == l.UUID {
+		return true
+	}
+	unidentified := slot.UUID == segment.UUID{}
+	return unidentified && !endedBefore(terms, l.Term, slot.ID)
 }
 
 // endedBefore reports whether a later term has a slot before id, which is then not a slot of term.

@@ -32,18 +32,26 @@ func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.
 	if err != nil {
 		return now, fmt.Errorf("read the chain row: %w", err)
 	}
-	if now.Term < row.Term || now.Term == row.Term && now.Owner != row.Owner || now.AbsorbedEnd < row.AbsorbedEnd {
+	lostTerm := now.Term < row.Term
+	reissuedTerm := now.Term == row.Term && now.Owner != row.Owner
+	lostSlots := now.AbsorbedEnd < row.AbsorbedEnd
+	if lostTerm || reissuedTerm || lostSlots {
 		return now, witness.Stale("chain %s was at term %d and position %d, and is now at term %d and position %d", s.chain, row.Term, row.AbsorbedEnd, now.Term, now.AbsorbedEnd)
 	}
 	return now, nil
 }
 
-// confirmTerm runs before a new term acknowledges anything. A writer that displaced nobody may
-// start while the bucket rejects writes; its publisher then confirms the term first.
+// confirmTerm makes the loss of a new term detectable, before the term acknowledges anything. A writer that
+// displaced nobody may start while the bucket rejects writes; its publisher then confirms the term first.
 func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error {
 	err := s.confirmOwnTerm(ctx, row)
 	var storeErr *objstore.Error
-	if errors.As(err, &storeErr) && ctx.Err() == nil && (s.seen.Owner == s.owner || s.seen.Owner == uuid.Nil) {
+	bucketFailed := errors.As(err, &storeErr) && ctx.Err() == nil
+	if !bucketFailed {
+		return err
+	}
+	displacedNobody := s.seen.Owner == s.owner || s.seen.Owner == uuid.Nil
+	if displacedNobody {
 		s.unconfirmed.Store(true)
 		s.log.Warn("cannot record the new term in the bucket; retrying before the first upload", "chain", s.chain.String(), "error", err)
 		return nil
@@ -56,7 +64,7 @@ func (s *shardLog) confirmOwnTerm(ctx context.Context, row catalog.ChainRow) err
 	return s.confirm(ctx, row)
 }
 
-// reconfirm does the confirmation that the publisher owes, if any.
+// reconfirm runs the checks for lost commits that were postponed until the next upload, if any.
 func (s *shardLog) reconfirm(ctx context.Context) error {
 	if err := s.checkResumed(ctx); err != nil {
 		return err
@@ -71,10 +79,11 @@ func (s *shardLog) reconfirm(ctx context.Context) error {
 	return err
 }
 
-// checkAfterLapse runs before a shared acknowledgement. While this one was frozen or cut off, another
-// writer may have owned the chain, and a restored catalog would no longer say so.
+// checkAfterLapse checks the witness before a shared acknowledgement, if this writer may have been frozen
+// or cut off. Another one may have owned the chain meanwhile, and a restored catalog would not show that.
 func (s *shardLog) checkAfterLapse(ctx context.Context) error {
-	if s.lease.good() && !s.lapsed.Swap(false) && !s.witness.Overdue(s.now()) {
+	leaseUnbroken := s.lease.good() && !s.lapsed.Swap(false)
+	if leaseUnbroken && !s.witness.Overdue(s.now()) {
 		return nil
 	}
 	err := s.witness.Check(ctx)
@@ -122,7 +131,10 @@ func (s *shardLog) continued(ctx context.Context, fence *segment.Slot) (bool, er
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, absorb.ErrStructural) {
 		return false, nil
 	}
-	return err == nil && next.Footer.Slot.Prev == fence.UUID, err
+	if err != nil {
+		return false, err
+	}
+	return next.Footer.Slot.Prev == fence.UUID, nil
 }
 
 // witnessEvery is how often a writer polls the catalog for lost commits.

@@ -23,13 +23,9 @@ func isUnchecked(err error) bool { return errors.Is(err, witness.ErrUnchecked) }
 
 // lookToTake is look, but it accepts an unchecked bucket if this directory can resume the chain.
 func (s *shardLog) lookToTake(ctx context.Context) (row catalog.ChainRow, err error) {
-	if s.startedUnchecked {
-		err = s.witness.Check(ctx) // the witness may be in another bucket than the chain
-	}
-	if err == nil {
-		row, err = s.look(ctx)
-	}
-	if s.unchecked = isUnchecked(err); !s.unchecked {
+	row, err = s.checkWitnessAndLook(ctx)
+	s.unchecked = isUnchecked(err)
+	if !s.unchecked {
 		return row, err
 	}
 	row, rowErr := s.catalog.Chain(ctx, s.chain)
@@ -42,13 +38,26 @@ func (s *shardLog) lookToTake(ctx context.Context) (row catalog.ChainRow, err er
 	}
 	// wayTakeBack includes a restart whose term opened no segment.
 	_, links := linksTo(row, s.wal.Sealed(), s.wal.State())
-	if row.Owner == s.owner && links && (d.way == wayResume || d.way == wayTakeBack) {
+	continuesOwnLog := d.way == wayResume || d.way == wayTakeBack
+	if row.Owner == s.owner && links && continuesOwnLog {
 		return row, nil
 	}
 	return row, fmt.Errorf("this directory cannot resume the shard, and taking it needs the bucket: %w", err)
 }
 
-// checkResumed does what a start with an unchecked bucket left out. It precedes the first upload.
+// checkWitnessAndLook first checks a witness that the start could not reach, because that may be in
+// another bucket than the chain.
+func (s *shardLog) checkWitnessAndLook(ctx context.Context) (catalog.ChainRow, error) {
+	if s.startedUnchecked {
+		if err := s.witness.Check(ctx); err != nil {
+			return catalog.ChainRow{}, err
+		}
+	}
+	return s.look(ctx)
+}
+
+// checkResumed verifies that the catalog has lost no commit, if the shard resumed without its bucket.
+// It must pass before the first upload, which could otherwise extend a chain that was taken over.
 func (s *shardLog) checkResumed(ctx context.Context) error {
 	if !s.unchecked {
 		return nil

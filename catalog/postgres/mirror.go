@@ -61,10 +61,13 @@ func (m mirrorStore) RegisterKey(ctx context.Context, id mirrortable.KeyID) erro
 		var refused bool
 		_, err := t.one("INSERT INTO mirror_key VALUES ($1, $2, 0, false) ON CONFLICT (id) DO UPDATE SET created = mirror_key.created RETURNING revoked OR retired <> 0",
 			[]any{id[:], column.Nanos(t.now)}, &refused)
-		if err == nil && refused {
+		if err != nil {
+			return err
+		}
+		if refused {
 			return mirrortable.ErrKeyRetired
 		}
-		return err
+		return nil
 	})
 }
 

@@ -96,7 +96,9 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 	}
 	before := m.Known()
 	result, err := d.appendWithRetry(ctx, pieces)
-	if codeOf(err) != "" && catalog.KindOf(err) == nil || result.version > mirrorVersion {
+	unexpectedSQLError := codeOf(err) != "" && catalog.KindOf(err) == nil
+	newerSchema := result.version > mirrorVersion
+	if unexpectedSQLError || newerSchema {
 		// An ordinary transaction finds out whether the schema is newer, or has no mirror.
 		if _, checkErr := d.Now(ctx); checkErr != nil {
 			return nil, checkErr
@@ -199,15 +201,30 @@ func (d *DB) appendWithRetry(ctx context.Context, pieces []mirrortable.Piece) (a
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
 	result, sent, err := d.appendOnce(ctx, pieces)
-	unknown := sent && err != nil && !certain(err)
+	unknown := mayHaveCommitted(sent, err)
 	if gone(err) || conflicted(err) || errors.Is(err, catalog.ErrSessionEnded) {
 		result, sent, err = d.appendOnce(ctx, pieces)
-		unknown = unknown || sent && err != nil && !certain(err)
+		unknown = unknown || mayHaveCommitted(sent, err) // a refused retry does not undo the first attempt
 	}
 	if err != nil && unknown && catalog.KindOf(err) == nil {
 		err = fmt.Errorf("%w: %s: %w", catalog.ErrAmbiguous, appendVerb, err)
 	}
 	return result, err
+}
+
+// mayHaveCommitted reports whether an attempt failed in a way that leaves its outcome unknown.
+func mayHaveCommitted(sent bool, err error) bool {
+	return sent && err != nil && !certain(err)
+}
+
+// checkAppendSession fails if a connection is not in the session that ctx requires. The database has
+// then restarted or failed over, and the caller must check for lost commits before it appends.
+func checkAppendSession(ctx context.Context, c *pgx.Conn) error {
+	session, err := cachedSession(ctx, c)
+	if err != nil {
+		return err
+	}
+	return catalog.CheckSession(ctx, appendVerb, func() catalog.Session { return session })
 }
 
 // appendConn borrows an ordinary connection while the server has no room for that of appendPool.
@@ -242,17 +259,15 @@ func (d *DB) appendOnce(ctx context.Context, pieces []mirrortable.Piece) (r appe
 		return r, false, err
 	}
 	defer release(c)
-	session, err := cachedSession(ctx, c.Conn())
-	if err == nil {
-		err = catalog.CheckSession(ctx, appendVerb, func() catalog.Session { return session })
+	// After any failure the connection is closed, because it may lead to a former primary.
+	if err := checkAppendSession(ctx, c.Conn()); err != nil {
+		_ = c.Conn().Close(ctx)
+		return appendResult{}, false, err
 	}
-	if sent = err == nil; sent {
-		noticesOf(c.Conn()).forget()
-		r, err = d.insertPieces(ctx, c.Conn(), pieces)
-	}
-	if err != nil {
-		_ = c.Conn().Close(ctx) // it may lead to a former primary
-		return appendResult{}, sent, err
+	noticesOf(c.Conn()).forget()
+	if r, err = d.insertPieces(ctx, c.Conn(), pieces); err != nil {
+		_ = c.Conn().Close(ctx)
+		return appendResult{}, true, err
 	}
 	if warning := noticesOf(c.Conn()).warning(); warning != "" { // see notices
 		return appendResult{}, true, fmt.Errorf("%w: %s: %s", catalog.ErrAmbiguous, appendVerb, warning)

@@ -50,9 +50,10 @@ func (m mirrorStore) switchMode(ctx context.Context, verb string, fn func(*tx) e
 		}
 		return fn(t)
 	})
-	if err == nil {
-		_, err = m.d.Now(ctx)
+	if err != nil {
+		return err
 	}
+	_, err = m.d.Now(ctx)
 	return err
 }
 

@@ -109,5 +109,17 @@ func (p *Planner) observePeers(v *View, earliest time.Duration) {
 
 // Abandoned reports whether a shard of the view last observed qualifies for a fast failover.
 func (p *Planner) Abandoned(s *Shard) bool {
-	return s.Published() && (s.Member() == "" || p.clock >= p.peers[s.Member()].deadline)
+	if !s.Published() {
+		return false // the lease protects rows that may be only on the owner's disk
+	}
+	id := s.Member()
+	if id == "" {
+		return true
+	}
+	return p.dead(id)
+}
+
+// dead reports whether a member has been silent for so long that its shards may be taken.
+func (p *Planner) dead(id string) bool {
+	return p.clock >= p.peers[id].deadline
 }

@@ -53,7 +53,9 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 	for _, m := range v.Members {
 		if g.responsive(m.ID) {
 			g.Members++
-			g.Offered = g.Offered || m.Offering && m.ID != self.ID
+			if m.Offering && m.ID != self.ID {
+				g.Offered = true
+			}
 			if m.Run != "" && m.ID != self.ID {
 				g.addProbes(m)
 			}
@@ -79,8 +81,11 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 // predecessor reports whether a member appears to be this writer before a restart.
 func (g *planning) predecessor(id string) bool {
 	q := g.peers[id]
+	if id == g.self.ID || q.beating {
+		return false // it is still running
+	}
 	sameLock := q.Lock != "" && q.Lock == g.self.Lock
-	return id != g.self.ID && (q.Address == g.self.Address || sameLock) && !q.beating
+	return q.Address == g.self.Address || sameLock
 }
 
 func (g *planning) responsive(id string) bool {
@@ -122,25 +127,58 @@ func (g *planning) classify(dirs map[segment.Shard]segment.UUID) (vacant []*Shar
 	for i := range g.view.Shards {
 		s := &g.view.Shards[i]
 		n, id := s.Row.Shard, s.Member()
-		released := s.Current() && s.Claim.Released
-		failed := slices.Contains(g.peers[id].Failed, n)
-		abandoned := id == "" || failed || g.clock >= g.peers[id].deadline
-		expired := !g.view.Now.Before(s.Row.LeaseEnd)
 		identity, onDisk := dirs[n]
+		hasOwnersDir := onDisk && identity == s.Row.Owner
 		switch {
-		case g.responsive(id) && !failed && (!released || g.accepts(id)):
+		case g.staysWithMember(s):
 			g.assign(s, id)
-		case onDisk && identity == s.Row.Owner && g.mayResume(id, n):
+		case hasOwnersDir && g.mayResume(id, n):
 			g.assign(s, g.self.ID)
-		case released, abandoned && (s.Published() || expired && g.clock >= g.leases[n].deadline):
+		case g.isVacant(s):
 			vacant = append(vacant, s)
 			g.Waiting++
-		case id != "" || expired:
+		case id != "" || g.leaseExpired(s):
 			g.Waiting++
 		}
 	}
 	return vacant
 }
+
+// staysWithMember reports whether the member that a shard's claim names can serve it. For a released
+// shard that is the successor, which must also be able to accept shards.
+func (g *planning) staysWithMember(s *Shard) bool {
+	if !g.responsive(s.Member()) || g.failedToOpen(s) {
+		return false
+	}
+	if s.released() {
+		return g.accepts(s.Member())
+	}
+	return true
+}
+
+// isVacant reports whether anyone may take a shard that does not stay with its member.
+func (g *planning) isVacant(s *Shard) bool {
+	if s.released() {
+		return true
+	}
+	abandoned := s.Member() == "" || g.failedToOpen(s) || g.dead(s.Member())
+	if !abandoned {
+		return false
+	}
+	if s.Published() {
+		return true
+	}
+	// A takeover may strand local rows, so the lease must be over by both the catalog's clock and this
+	// member's. A clock jump or a catalog outage alone then moves nothing.
+	waitedOutLease := g.clock >= g.leases[s.Row.Shard].deadline
+	return g.leaseExpired(s) && waitedOutLease
+}
+
+func (g *planning) failedToOpen(s *Shard) bool {
+	return slices.Contains(g.peers[s.Member()].Failed, s.Row.Shard)
+}
+
+func (g *planning) leaseExpired(s *Shard) bool { return !g.view.Now.Before(s.Row.LeaseEnd) }
 
 // mayResume reports whether to resume a shard from its owner's directory. If that owner was
 // seen running, this disk may be a clone, and it gets no head start.
@@ -158,7 +196,10 @@ func (g *planning) assign(s *Shard, id string) {
 // leastLoaded returns the eligible taker with the fewest shards.
 func (g *planning) leastLoaded(eligible func(Member) bool) (best Member, found bool) {
 	for _, m := range g.takers {
-		if eligible(m) && (!found || len(g.owned[m.ID]) < len(g.owned[best.ID])) {
+		if !eligible(m) {
+			continue
+		}
+		if !found || len(g.owned[m.ID]) < len(g.owned[best.ID]) {
 			best, found = m, true
 		}
 	}
@@ -181,7 +222,10 @@ func (g *planning) fill(vacant []*Shard, dirs map[segment.Shard]segment.UUID) {
 		if !slices.ContainsFunc(g.takers, suitable) {
 			suitable = able
 		}
-		if g.accepts(g.self.ID) && (onDisk && able(g.self) || g.clock-since[n] >= takeAnywayAfter && suitable(g.self)) {
+		mayKeepRows := onDisk && able(g.self)
+		leftByOthers := g.clock-since[n] >= takeAnywayAfter && suitable(g.self)
+		outOfTurn := mayKeepRows || leftByOthers
+		if outOfTurn && g.accepts(g.self.ID) {
 			g.assign(s, g.self.ID)
 		} else if m, ok := g.leastLoaded(suitable); ok {
 			g.assign(s, m.ID)
@@ -233,7 +277,8 @@ func (g *planning) balance() {
 func (g *planning) collectGarbage() {
 	g.Delete = slices.Clone(g.view.obsolete)
 	for _, m := range g.view.Members {
-		dead := g.clock >= g.peers[m.ID].deadline || g.predecessor(m.ID) && m.Age > 2*Heartbeat
+		restarted := g.predecessor(m.ID) && m.Age > 2*Heartbeat
+		dead := g.dead(m.ID) || restarted
 		if dead && !slices.ContainsFunc(g.view.Shards, func(s Shard) bool { return s.Member() == m.ID }) {
 			g.Delete = append(g.Delete, catalog.StateChange{Key: MemberPrefix + m.ID, Expect: m.Version, Delete: true})
 		}

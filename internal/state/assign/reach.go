@@ -84,7 +84,7 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 			t = &target{err: ErrUnreachable}
 		}
 		p.targets[m.ID], t.listening = t, t.listening || m.Stable
-		if !t.probing && (t.err != nil && (time.Since(t.probedAt) >= Heartbeat/2 || t.probedAt.Before(fresh)) || time.Since(t.probedAt) >= recheckAfter) {
+		if t.due(fresh) {
 			t.probing = true
 			p.running.Go(func() {
 				_ = p.Check(ctx, m) // recorded in t
@@ -98,6 +98,19 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 		}
 	}
 	return unreached, pending
+}
+
+// due reports whether to start a probe. A failed one is repeated sooner, because the member gets no
+// shards until one succeeds.
+func (t *target) due(fresh time.Time) bool {
+	if t.probing {
+		return false
+	}
+	age := time.Since(t.probedAt)
+	if t.err != nil {
+		return age >= Heartbeat/2 || t.probedAt.Before(fresh)
+	}
+	return age >= recheckAfter
 }
 
 // reason is empty until the failure is confirmed.

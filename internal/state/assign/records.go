@@ -103,6 +103,9 @@ func (s *Shard) Current() bool {
 // pending reports whether the claim's term has yet to be acquired.
 func (s *Shard) pending() bool { return s.Claim.Term == s.Row.Term+1 }
 
+// released reports whether the present owner has published everything and stopped.
+func (s *Shard) released() bool { return s.Current() && s.Claim.Released }
+
 // Member is the ID of the member that has the shard or is about to take it, or empty.
 func (s *Shard) Member() string {
 	if s.Current() || s.pending() {
@@ -113,10 +116,21 @@ func (s *Shard) Member() string {
 
 // Published reports whether every acknowledged row is known to be in the bucket or mirrored.
 func (s *Shard) Published() bool {
-	return s.Row.Owner == segment.UUID{} || s.Current() && !s.Claim.Local || s.pending() && s.Claim.Preempts
+	unowned := s.Row.Owner == segment.UUID{}
+	if unowned {
+		return true
+	}
+	if s.Current() {
+		return !s.Claim.Local
+	}
+	// A claim on the next term records what its writer found. Any other claim proves nothing.
+	return s.pending() && s.Claim.Preempts
 }
 
 // Supersedes reports whether the owner of term must stop.
 func (s *Shard) Supersedes(term segment.Term) bool {
-	return s.Row.Term > term || s.Claim.Term > term && s.Claim.Preempts
+	replaced := s.Row.Term > term
+	// A preempting claim counts before its term is acquired, because its writer does not wait for the lease.
+	preempted := s.Claim.Term > term && s.Claim.Preempts
+	return replaced || preempted
 }

@@ -64,7 +64,9 @@ func (r *Keyring) SegmentAfter(ctx context.Context, table mirrortable.Store, row
 		}
 	}
 	var file []byte
-	if complete := len(joined.file) > 0 && joined.next == joined.Next; complete || joined.next > row.NextSeq {
+	complete := len(joined.file) > 0 && joined.next == joined.Next
+	hasIntactRows := joined.next > row.NextSeq
+	if complete || hasIntactRows {
 		var err error
 		if file, err = sealed(joined.file); err != nil {
 			file, joined.next, joined.damage = nil, 0, err
@@ -92,12 +94,7 @@ func (r *Keyring) Verify(ctx context.Context, cat ChainReader, table mirrortable
 	if err != nil {
 		return nil, err
 	}
-	extents, err := table.Extents(ctx, c)
-	for row := start; err == nil && mirrortable.End(row.NextSeq, extents) > row.NextSeq; {
-		var e mirrortable.Extent
-		_, e, err = r.SegmentAfter(ctx, table, &row, extents)
-		row.LastUUID, row.NextSeq = e.UUID, e.Next
-	}
+	err = r.decodeAfter(ctx, table, start)
 	var damage *DamageError
 	if !errors.As(err, &damage) {
 		return nil, err
@@ -106,6 +103,22 @@ func (r *Keyring) Verify(ctx context.Context, cat ChainReader, table mirrortable
 		return nil, err
 	}
 	return damage, nil
+}
+
+// decodeAfter joins each mirrored segment after a chain's row, and returns the first error.
+func (r *Keyring) decodeAfter(ctx context.Context, table mirrortable.Store, row catalog.ChainRow) error {
+	extents, err := table.Extents(ctx, row.Chain)
+	if err != nil {
+		return err
+	}
+	for mirrortable.End(row.NextSeq, extents) > row.NextSeq {
+		_, e, err := r.SegmentAfter(ctx, table, &row, extents)
+		if err != nil {
+			return err
+		}
+		row.LastUUID, row.NextSeq = e.UUID, e.Next
+	}
+	return nil
 }
 
 // joinedSegment is the longest prefix of a segment file that its pieces provide.

@@ -72,10 +72,10 @@ func findLostSpan(ctx context.Context, cat catalog.Catalog, table mirrortable.St
 		return nil, err
 	}
 	row, err := cat.Chain(ctx, c)
-	if err == nil {
-		err = checkAbandoned(ctx, cat, table, classes, &row)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := checkAbandoned(ctx, cat, table, classes, &row); err != nil {
 		return nil, err
 	}
 	damage, err := NewKeyring(classes).Verify(ctx, cat, table, c)

@@ -152,8 +152,10 @@ func Disable(ctx context.Context, cat catalog.Catalog, classes objstore.Classes,
 func (s *switcher) drainStep(ctx context.Context, waiting func([]Backlog)) (off bool, err error) {
 	status, err := s.table.Status(ctx)
 	switch {
-	case err != nil || !status.Enabled:
-		return err == nil, err
+	case err != nil:
+		return false, err
+	case !status.Enabled:
+		return true, nil
 	case !status.Draining:
 		return false, ErrReenabled
 	}

@@ -17,7 +17,10 @@ func Validate(pieces []Piece) error {
 		if i == 0 {
 			continue
 		}
-		if before := &pieces[i-1]; before.Cursor().Compare(p.Cursor()) >= 0 || before.Key != p.Key || before.Chain == p.Chain && before.Term != p.Term {
+		before := &pieces[i-1]
+		outOfOrder := before.Cursor().Compare(p.Cursor()) >= 0
+		mixesTerms := before.Chain == p.Chain && before.Term != p.Term
+		if outOfOrder || before.Key != p.Key || mixesTerms {
 			return catalog.Invalid("AppendMirror", "piece %d is out of order, or has another key or term than the one before it", i)
 		}
 	}
@@ -48,7 +51,9 @@ func Replaces(slot *catalog.SlotRow, s *Segment) bool {
 // chain's current term.
 func GateAfter(slot *catalog.SlotRow, term segment.Term, draining bool) Gate {
 	gate := Gate{Chain: slot.Chain, NextSeq: slot.Next}
-	if slot.Term == term && !slot.Closed && !draining {
+	// Only a slot of the current term opens the gate: every earlier owner is then fenced.
+	ownersSlot := slot.Term == term
+	if ownersSlot && !slot.Closed && !draining {
 		gate.Term = term
 	}
 	return gate

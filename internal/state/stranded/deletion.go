@@ -32,7 +32,11 @@ func (d Deletion) Covers(fork segment.Pos, term segment.Term) bool {
 	if fork.Epoch != d.Epoch {
 		return fork.Epoch < d.Epoch
 	}
-	return term < d.Term || term == d.Term && fork.Seq <= d.Unpublished
+	if term != d.Term {
+		return term < d.Term
+	}
+	// Within its own term, a deletion is known to be later only if the lease had expired.
+	return fork.Seq <= d.Unpublished
 }
 
 // Merge returns the deletion that covers what either of two in one shard does.

@@ -89,7 +89,13 @@ func (f *Forced) Chain() segment.Chain { return segment.Chain{Epoch: f.Epoch, Sh
 
 // Matches reports whether the delete asked for a stream, and that belongs to its chain.
 func (f *Forced) Matches(stream string) bool {
-	return segment.ShardOf(stream, f.Shards) == f.Shard && (f.Target == Name(stream) || f.Target.IsPrefix() && matchesKey(stream, string(f.Target)))
+	if segment.ShardOf(stream, f.Shards) != f.Shard {
+		return false
+	}
+	if f.Target == Name(stream) {
+		return true
+	}
+	return f.Target.IsPrefix() && matchesKey(stream, string(f.Target))
 }
 
 // Asked returns the name or prefix, given a stream that matches.
@@ -115,10 +121,11 @@ func (f *Forced) Request(ctx context.Context, state catalog.StateStore, row *cat
 func (f *Forced) Store(ctx context.Context, state catalog.StateStore) error {
 	value, _ := json.Marshal(f) // no field can fail to encode
 	stored, err := state.UpdateState(ctx, catalog.StateChange{Key: f.Key, Value: value, Expect: f.version})
-	if err == nil {
-		f.version = stored[0].Version
+	if err != nil {
+		return err
 	}
-	return err
+	f.version = stored[0].Version
+	return nil
 }
 
 // Remove deletes the record, on the same condition as Store.
@@ -192,7 +199,9 @@ func (f *Forced) RecordForSalvage(ctx context.Context, state catalog.StateStore)
 	}
 	return store(ctx, state, func() (catalog.StateChange, error) {
 		r, err := recordAt(ctx, state, strings.TrimPrefix(string(f.Target), statetable.Deleted))
-		if r.Deletion = r.Merge(f.deletion()); r.Epoch == f.Epoch && (r.Version == 0 || r.Shards != 0) {
+		r.Deletion = r.Merge(f.deletion())
+		detached := r.Version == 0 || r.Shards != 0 // see Record.Shards
+		if detached && r.Epoch == f.Epoch {
 			r.Shard, r.Shards = f.Shard, f.Shards
 		}
 		return r.Put(), err
@@ -202,5 +211,7 @@ func (f *Forced) RecordForSalvage(ctx context.Context, state catalog.StateStore)
 // PreviousMayResume reports whether an earlier owner with local rows can still take its chain back.
 func PreviousMayResume(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) (bool, error) {
 	marks, err := soleHolders(ctx, cat, row)
-	return row.LastTerm < row.Term && slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer != row.Owner }), err
+	fenced := row.LastTerm >= row.Term
+	otherHasRows := slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer != row.Owner })
+	return !fenced && otherHasRows, err
 }

@@ -74,11 +74,14 @@ func listMirrorMarks(ctx context.Context, state catalog.StateStore, prefix strin
 // a Failover takes its place.
 func (m MirrorMark) Retire(ctx context.Context, cat Catalog, current catalog.Session) error {
 	unmark := m.Delete()
-	if unmark.Expect = m.version; m.Session == current {
-		if _, err := statetable.Writable(cat).UpdateState(ctx, unmark); !errors.Is(err, catalog.ErrConflict) {
-			return err
-		}
-		return nil // it is gone, or a later owner judges its replacement
+	unmark.Expect = m.version
+	mayHaveLostRows := m.Session != current
+	if mayHaveLostRows {
+		return report(ctx, cat, Failover{Holder: m.Holder, Mirrored: true}, unmark)
 	}
-	return report(ctx, cat, Failover{Holder: m.Holder, Mirrored: true}, unmark)
+	_, err := statetable.Writable(cat).UpdateState(ctx, unmark)
+	if errors.Is(err, catalog.ErrConflict) {
+		return nil // it is gone, or a later owner retires its replacement
+	}
+	return err
 }

@@ -93,14 +93,17 @@ func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, er
 
 // isPublishing reports whether h owns its chain, and has no backlog from before a restart.
 func (h Holder) isPublishing(row *catalog.ChainRow, now time.Time) bool {
-	return h.Writer == row.Owner && now.Before(row.LeaseEnd) && max(h.Term, row.LastTerm) >= row.Term
+	holdsLease := h.Writer == row.Owner && now.Before(row.LeaseEnd)
+	noOlderBacklog := h.Term >= row.Term || row.LastTerm >= row.Term
+	return holdsLease && noOlderBacklog
 }
 
 // MayResume reports whether a restart can still publish acknowledged rows in a chain: those of its
 // owner, or of the previous one if the takeover did not get as far as its first slot.
 func MayResume(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) (bool, error) {
 	marks, err := soleHolders(ctx, cat, row)
-	return slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer == row.Owner || row.LastTerm < row.Term }), err
+	fenced := row.LastTerm >= row.Term
+	return slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer == row.Owner || !fenced }), err
 }
 
 // SessionCatalog is what MayResume needs, besides a state store.

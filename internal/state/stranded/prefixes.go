@@ -61,7 +61,9 @@ func (b byShard) merge(o byShard) byShard {
 			merged[i] = b[i].Merge(o[i])
 		}
 		return merged
-	case b.epoch() > o.epoch() || b.epoch() == o.epoch() && !b.beforeEpoch():
+	case b.epoch() > o.epoch():
+		return b
+	case b.epoch() == o.epoch() && !b.beforeEpoch():
 		return b
 	}
 	return o
@@ -123,10 +125,10 @@ func (b byShard) addTo(ctx context.Context, state catalog.StateStore, key string
 		if errors.Is(err, catalog.ErrNotFound) {
 			return b.put(key, 0), nil
 		}
-		var earlier byShard
-		if err == nil {
-			earlier, err = decodeByShard(&stored)
+		if err != nil {
+			return catalog.StateChange{}, err
 		}
+		earlier, err := decodeByShard(&stored)
 		return earlier.merge(b).put(key, stored.Version), err
 	})
 }

@@ -34,7 +34,10 @@ type OffsetGap struct {
 }
 
 func (l OffsetGap) before(o OffsetGap) bool {
-	return l.At.Less(o.At) || l.At == o.At && l.Term < o.Term
+	if l.At != o.At {
+		return l.At.Less(o.At)
+	}
+	return l.Term < o.Term
 }
 
 func (l OffsetGap) affects(stream string) bool {
@@ -99,7 +102,9 @@ func (l OffsetGap) addToAll(ctx context.Context, state catalog.StateStore) error
 func (e End) skipLosses(stream string, losses []OffsetGap) End {
 	for _, l := range losses {
 		added := OffsetGap{At: e.Loss, Term: e.LossTerm}
-		if e.Last.Less(l.At) && added.before(l) && l.affects(stream) {
+		afterLastRow := e.Last.Less(l.At)
+		alreadySkipped := !added.before(l)
+		if afterLastRow && !alreadySkipped && l.affects(stream) {
 			e.Next, e.Loss, e.LossTerm = e.Next+LossGap, l.At, l.Term
 		}
 	}
@@ -108,13 +113,23 @@ func (e End) skipLosses(stream string, losses []OffsetGap) End {
 
 // MayHaveGap reports whether a gap can be between an offset and e. Lag gives the answer.
 func (e End) MayHaveGap(from int64) bool {
-	return from >= 0 && (e.Skipped.has(from) || e.Next-from >= LossGap/2)
+	if from < 0 {
+		return false
+	}
+	// Half a gap is enough, because a consumer that has seen lost rows is a little way into theirs.
+	farFromEnd := e.Next-from >= LossGap/2
+	return e.Skipped.has(from) || farFromEnd
 }
 
 // OnlyGaps reports whether gaps explain why the offset after a row is not that of the next row. Rows
 // precede e.Skipped if a rebuild has undone their unacknowledged deletion.
 func (e End) OnlyGaps(after, next int64) bool {
-	return (next-after)%LossGap == 0 || e.Skipped.has(after) && next >= e.Skipped.To && (next-e.Skipped.To)%LossGap == 0
+	wholeGaps := (next-after)%LossGap == 0
+	if wholeGaps {
+		return true
+	}
+	crossesSkipped := e.Skipped.has(after) && next >= e.Skipped.To
+	return crossesSkipped && (next-e.Skipped.To)%LossGap == 0
 }
 
 // Lag returns how many of a partition's offsets from one on are before its end and in no gap.

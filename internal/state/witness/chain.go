@@ -75,11 +75,14 @@ func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c s
 	for t.Unregistered < limit {
 		id := row.AbsorbedEnd + segment.ID(t.Unregistered)
 		footer, err := readSlot(ctx, store, c, id)
-		if footer == nil && err == nil {
+		if err != nil {
+			return t, err
+		}
+		if footer == nil {
 			footer = readReplicas(ctx, replicas, c, id)
 		}
 		if footer == nil {
-			return t, err
+			return t, nil
 		}
 		// Only a row read after the slot can contradict it.
 		if t.Row, err = cat.Chain(ctx, c); err != nil {
@@ -107,15 +110,16 @@ func checkForReads(ctx context.Context, cat ChainReader, set objstore.Set, c seg
 		}
 		if id := t.Row.AbsorbedEnd + ahead; empty == 0 {
 			slot, err := readSlot(ctx, set.First(), c, id)
-			if err == nil {
-				t.Row, err = cat.Chain(ctx, c)
+			if err != nil {
+				return t, err
+			}
+			if t.Row, err = cat.Chain(ctx, c); err != nil {
+				return t, err
 			}
 			switch {
-			case err != nil:
-				return t, err
 			case slot == nil:
 				empty = id
-			case t.Row.AbsorbedEnd < id:
+			case t.Row.AbsorbedEnd < id: // the catalog lacks this slot and the one before it
 				return Tail{Row: t.Row, Unregistered: 2}, nil
 			}
 		}

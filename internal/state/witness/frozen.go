@@ -94,7 +94,8 @@ func (w *endWatch) due(read subject, epochs []catalog.Topology, now time.Time) (
 	beingRead := func(e *chainEnd) bool { return now.Sub(e.read) < probeEvery }
 	var waiting []*chainEnd
 	for _, e := range w.ends {
-		if overdue(e) && (all || beingRead(e)) {
+		wanted := all || beingRead(e)
+		if wanted && overdue(e) {
 			waiting = append(waiting, e)
 		}
 	}

@@ -141,7 +141,9 @@ func (g *Guard) Catalog() catalog.Catalog {
 			return do(ctx)
 		}
 		// Status must work in any state. FindStreams of all chains serves only to look up trims.
-		return g.guarded(ctx, do, v.Name != "Status" && (v.Name != "FindStreams" || read != subject{}), read)
+		looksUpTrims := v.Name == "FindStreams" && read == subject{}
+		needsRows := v.Name != "Status" && !looksUpTrims
+		return g.guarded(ctx, do, needsRows, read)
 	})
 }
 
@@ -181,7 +183,9 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 func (g *Guard) timed(call func() error) error {
 	start := time.Now()
 	err := call()
-	if time.Since(start) > trustFor || errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, context.Canceled) {
+	paused := time.Since(start) > trustFor
+	unreachable := errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, context.Canceled)
+	if paused || unreachable {
 		g.interrupted.Store(true)
 	}
 	return err
@@ -203,11 +207,18 @@ func (g *Guard) Run(ctx context.Context) {
 	}
 }
 
+// current reports whether a read may rely on the last scan. It may not after an interruption, which
+// can have been a restore or a failover.
 func (g *Guard) current(read subject) bool {
 	s := g.scope.Load()
-	return g.Err() == nil && !g.interrupted.Load() && time.Now().Before(s.until) && s.covers(read)
+	if g.Err() != nil || g.interrupted.Load() {
+		return false
+	}
+	recent := time.Now().Before(s.until)
+	return recent && s.covers(read)
 }
 
+// admit fails a read if the catalog has lost commits. It scans first, unless the last scan is current.
 func (g *Guard) admit(ctx context.Context, read subject) error {
 	if g.current(read) {
 		return nil

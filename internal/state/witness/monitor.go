@@ -98,7 +98,8 @@ func (m *Monitor) scan(ctx context.Context, now time.Time, wanted func(segment.C
 	}
 	m.verdict.Lock()
 	defer m.verdict.Unlock()
-	if err == nil || IsStale(err) {
+	conclusive := err == nil || IsStale(err)
+	if conclusive {
 		m.stale, m.incomplete = err, nil
 	}
 	for _, t := range tails {
@@ -128,9 +129,14 @@ func (m *Monitor) scanChains(ctx context.Context, wanted func(segment.Chain) boo
 		if m.ends.observe(row, time.Now()) {
 			delete(m.verified, row.Chain)
 		}
-		if seen, ok := m.verified[row.Chain]; ok && catalog.CheckHead(seen, *row) == nil {
+		seen, verified := m.verified[row.Chain]
+		stillValid := verified && catalog.CheckHead(seen, *row) == nil // no cursor has moved backwards
+		if stillValid {
 			m.verified[row.Chain] = cursors(row)
-		} else if delete(m.verified, row.Chain); wanted(row.Chain) {
+			continue
+		}
+		delete(m.verified, row.Chain)
+		if wanted(row.Chain) {
 			due = append(due, row.Chain)
 		}
 	}
@@ -179,6 +185,8 @@ func (m *Monitor) storesOf(epochs []catalog.Topology, c segment.Chain) (objstore
 	return m.classes.Set(string(epoch.Class))
 }
 
+// checkChain compares a chain with the bucket. A catalog that lags gets m.Lag to advance, because it
+// may be a healthy standby.
 func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c segment.Chain) (Tail, error) {
 	set, err := m.storesOf(epochs, c)
 	if err != nil {
@@ -186,13 +194,15 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 	}
 	for end := time.Now().Add(m.Lag); ; {
 		tail, err := checkForReads(ctx, m.cat, set, c)
-		if !IsStale(err) && tail.Incomplete() == nil {
+		lagging := IsStale(err) || tail.Incomplete() != nil
+		if !lagging {
 			return tail, err
 		}
-		if !m.await(ctx, time.Until(end), func() bool {
+		advanced := func() bool {
 			row, err := m.cat.Chain(ctx, c)
 			return err == nil && catalog.CheckHead(cursors(&row), tail.Row) != nil
-		}) {
+		}
+		if !m.await(ctx, time.Until(end), advanced) {
 			return tail, err
 		}
 		if m.Standby != nil && m.Standby(ctx) {
@@ -202,12 +212,17 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 	}
 }
 
+// pollWitness is Poll, except that a standby gets m.Lag to reach the bucket's mark.
 func (m *Monitor) pollWitness(ctx context.Context, now time.Time) error {
 	err := m.Poll(ctx, now)
-	if IsStale(err) && m.await(ctx, m.Lag, func() bool {
+	if !IsStale(err) {
+		return err
+	}
+	caughtUp := func() bool {
 		_, err := m.readRecord(ctx, m.lastPublished().Mark)
 		return err == nil
-	}) {
+	}
+	if m.await(ctx, m.Lag, caughtUp) {
 		return nil
 	}
 	return err
@@ -215,7 +230,11 @@ func (m *Monitor) pollWitness(ctx context.Context, now time.Time) error {
 
 // await reports whether a catalog that was healthy so far catches up in time.
 func (m *Monitor) await(ctx context.Context, limit time.Duration, caughtUp func() bool) bool {
-	for end := time.Now().Add(limit); m.Err() == nil && time.Now().Before(end) && wakeup.Wait(ctx, m.Lag/30) == nil; {
+	end := time.Now().Add(limit)
+	for m.Err() == nil && time.Now().Before(end) {
+		if wakeup.Wait(ctx, m.Lag/30) != nil {
+			return false
+		}
 		if caughtUp() {
 			return true
 		}

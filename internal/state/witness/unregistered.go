@@ -91,7 +91,9 @@ func (m *Monitor) pendingFor(read subject) (slots []*pendingSlot) {
 	for c, p := range m.pending {
 		first, has := p.firsts[read.stream]
 		endsBefore := read.to != segment.Pos{} && read.to.Less(segment.Pos{Epoch: c.Epoch, Seq: first})
-		if read == (subject{}) || read.chain == c || has && !endsBefore {
+		readsChain := read == subject{} || read.chain == c
+		readsRows := has && !endsBefore
+		if readsChain || readsRows {
 			slots = append(slots, p)
 		}
 	}

@@ -86,12 +86,11 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 			minAck = new(string(stored.Value))
 		}
 	}
-	if err == nil {
-		w.minAck.Store(minAck)
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return r, fmt.Errorf("read the catalog's witness: %w", err)
+	}
+	w.minAck.Store(minAck)
+	switch {
 	case page.Now.IsZero() || w.store == nil:
 		// No database responded, so the empty page is no evidence.
 		return r, catalog.ErrNoState
@@ -208,8 +207,9 @@ func (w *Witness) Recheck(ctx context.Context) error {
 func (w *Witness) Poll(ctx context.Context, now time.Time) error {
 	r, err := w.readRecord(ctx, w.lastPublished().Mark)
 	w.mu.Lock()
-	due := !r.Includes(w.polled) || now.Sub(w.checked).Abs() >= checkEvery
-	if err != nil || !r.Includes(w.polled) {
+	movedBack := !r.Includes(w.polled)
+	due := movedBack || now.Sub(w.checked).Abs() >= checkEvery
+	if err != nil || movedBack {
 		w.checked = time.Time{}
 	}
 	w.polled, w.unsupported = r.Mark, errors.Is(err, catalog.ErrNoState)
@@ -264,15 +264,24 @@ func (w *Witness) advance(ctx context.Context) error {
 	}
 	var raced error
 	for range maxRounds {
-		if raced != nil || o.Mark != r.Mark || o.etag == "" {
-			if o, r, err = w.readBoth(ctx); err != nil || o.after(start.Mark) {
+		mayBeOutdated := raced != nil || o.Mark != r.Mark || o.etag == ""
+		if mayBeOutdated {
+			if o, r, err = w.readBoth(ctx); err != nil {
 				return err
 			}
+			if o.after(start.Mark) {
+				return nil // a mark that was committed during this call is already published
+			}
 		}
-		switch raced = w.publishNext(ctx, &o, &r); {
-		case raced == nil && o.after(start.Mark):
-			return nil
-		case raced != nil && !lostRace(raced) && !errors.Is(raced, catalog.ErrConflict) && !errors.Is(raced, catalog.ErrAmbiguous):
+		raced = w.publishNext(ctx, &o, &r)
+		if raced == nil {
+			if o.after(start.Mark) {
+				return nil
+			}
+			continue // that mark was pending before this call, so it proves nothing
+		}
+		retryable := lostRace(raced) || errors.Is(raced, catalog.ErrConflict) || errors.Is(raced, catalog.ErrAmbiguous)
+		if !retryable {
 			return fmt.Errorf("advance the witness: %w", raced)
 		}
 	}
