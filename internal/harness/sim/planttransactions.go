@@ -115,7 +115,7 @@ func transactionPlants() []Plant {
 		plant("offsets are not journaled", ruleAtomic, misreading(".listOutcomes", `"partitions":`, `"partitions":{},"other":`), rebuilt, unmirrored),
 		plant("a rebuild restores a commit without its rows", ruleAtomic, inMirror(func(m mirrortable.Store) mirrortable.Store { return seemsEmpty{m} }), rebuilt, uploadsLate),
 		plant("an unknown transaction has committed", ruleAborted, withoutVoids(reader), rebuilt, unmirrored),
-		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageJob).committed"), rebuilt, uploadsLate),
+		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageTopics).committed"), rebuilt, uploadsLate),
 		plant("a failover reuses numbers", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
 		plant("a commit overlooks lost rows", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog {
 			return sameTimeline{verbs.Forward(hidesState{c, ".readShardStates"})}
