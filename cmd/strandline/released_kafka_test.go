@@ -115,7 +115,8 @@ func (c ordersClient) retry(request func() error) (err error) {
 	return err
 }
 
-func (c ordersClient) wantCommitted(want orderOffsets) {
+// committed returns the group's offsets by partition. It has only one topic.
+func (c ordersClient) committed() map[int32]int64 {
 	c.t.Helper()
 	var resp *kmsg.OffsetFetchResponse
 	stopOnError(c.t, c.retry(func() (err error) {
@@ -124,11 +125,20 @@ func (c ordersClient) wantCommitted(want orderOffsets) {
 		}
 		return kerr.ErrorForCode(resp.ErrorCode)
 	}))
-	var got orderOffsets
+	offsets := map[int32]int64{}
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
-			got[p.Partition] = p.Offset
+			offsets[p.Partition] = p.Offset
 		}
+	}
+	return offsets
+}
+
+func (c ordersClient) wantCommitted(want orderOffsets) {
+	c.t.Helper()
+	var got orderOffsets
+	for partition, offset := range c.committed() {
+		got[partition] = offset
 	}
 	if got != want {
 		c.t.Errorf("committed offsets %v, want %v", got, want)

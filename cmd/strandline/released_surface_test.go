@@ -27,7 +27,7 @@ import (
 	"github.com/strandline/strandline/internal/protocol/telemetry"
 )
 
-// `make released-data` runs this file in the released source, so it can use only helpers that the release has.
+// `make released-data` sets this flag in the release's own copy of this file.
 var writeSurface = flag.String("write-surface", "", "write this build's interface to the file instead of checking it")
 
 const moduleRoot = "../.."

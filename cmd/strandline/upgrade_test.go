@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/internal/state/formatlevel"
 )
 
 func TestReleasedDataKeepsCompressionAfterTheUpgrade(t *testing.T) {
@@ -29,7 +31,11 @@ func TestReleasedDataKeepsCompressionAfterTheUpgrade(t *testing.T) {
 	if cli(t, "", d.args("upgrade")...).want(t, exitUsage, "--yes"); compressed() {
 		t.Error("a batch was packed before the upgrade")
 	}
+	before := d.formatLevel(t)
 	cli(t, "", d.args("upgrade", "--yes")...).want(t, exitOK)
+	if after := d.formatLevel(t); before != formatlevel.Release03 || after != formatlevel.Newest {
+		t.Errorf("format level %d before the upgrade, and %d after it", before, after)
+	}
 	cli(t, "", d.args("upgrade", "--json")...).want(t, exitOK, `"upgraded": true`)
 	eventually(t, "a batch keeps its compression", compressed)
 	d.checkConsistent(t)
