@@ -17,7 +17,7 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 		return err
 	}
 	// Acknowledgements come first: they rest on the catalog, not on CHECKPOINT.
-	s.blocked.uploaded(time.Now())
+	s.bursts.uploaded(time.Now())
 	s.absorbedThrough(seg)
 	if s.window() <= shortWindow && s.checkpoints.postpone(seg.End(), time.Now()) {
 		return nil

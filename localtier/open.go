@@ -103,7 +103,8 @@ type shardLog struct {
 	sealSoon   chan struct{} // sealWanted grew; capacity 1
 	sealAtOnce chan struct{} // capacity 1
 
-	blocked      blockedBatches
+	blocked      blockedReport
+	bursts       shardBursts
 	lastBurst    atomic.Value // the topic.Batch.Burst of the last batch that had one
 	tooManyFiles atomic.Bool
 	checkpoints  lazyCheckpoint

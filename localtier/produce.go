@@ -152,7 +152,8 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 	if err != nil {
 		return placement{}, err
 	}
-	if !s.needsUpload(q.Ack) || s.window() > shortWindow { // only frequent uploads gain from waiting
+	client := q.partition.Blocked
+	if !s.awaitsBurst(q.Ack, client) {
 		q.partition.Burst = nil
 	}
 	first, queued, refused := s.enqueueIf(ctx, q, frames, size)
@@ -160,20 +161,22 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 		return placement{}, refused
 	}
 	burst := q.partition.Burst
+	s.joinBurst(q.Ack, client, burst)
 	if burst == nil {
-		s.batchQueued(q.Ack, q.partition.Blocked)
+		s.batchQueued(q.Ack, client)
 	}
 	p, ack, last := placement{offset: q.partition.Offset, time: q.partition.Time()}, q.Ack, first-1
 	for _, rows := range frames[:len(queued.earlier)+1] {
 		last += segment.Seq(len(rows))
 	}
-	if burst != nil && ack == AckShared && s.lastBurst.Swap(burst) == burst {
+	// Only with a short window does the first batch of a burst request the upload for the others.
+	if burst != nil && ack == AckShared && s.window() <= shortWindow && s.lastBurst.Swap(burst) == burst {
 		p.deferrable = queued.last
 	}
 	leads := p.deferrable == wal.Ticket{}
 	p.wait = func(ctx context.Context) error {
 		if burst != nil && awaitClosed(ctx, burst) == nil && (leads || !isDone(queued.last)) {
-			s.batchQueued(ack, "")
+			s.batchQueued(ack, client)
 		}
 		end, err := s.awaitDurable(context.WithoutCancel(ctx), queued.last, last)
 		if _, takenBack := errors.AsType[*BackpressureError](err); takenBack && len(queued.earlier) == 0 {

@@ -51,8 +51,9 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 		wanted, queueChanged := s.sealState()
 		now := time.Now()
 		wait := notBefore.Sub(now)
+		bursts := s.bursts.wait(now)
 		if !reserved {
-			wait = max(wait, s.untilSeal(now, last))
+			wait = max(wait, s.untilSeal(now, last, bursts))
 		}
 		switch {
 		case !wanted || queueChanged != nil:
@@ -69,7 +70,7 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 		default:
 			frequent := s.window() <= shortWindow && now.Sub(last) < DefaultSharedWindow/2
 			last, reserved = now, false
-			s.blocked.sealed(now)
+			s.bursts.sealed(now)
 			if !s.seal(ctx) {
 				notBefore = now.Add(s.window() + stallPause)
 				due = time.After(time.Until(notBefore))
@@ -87,6 +88,7 @@ func (s *shardLog) sealLoop(ctx context.Context) {
 			s.seal(ctx)
 		case <-s.sealSoon:
 		case <-queueChanged:
+		case <-bursts.ended:
 		case <-due:
 		}
 		wakeup.Yield(ctx)
@@ -108,13 +110,12 @@ func (s *shardLog) openAhead(ctx context.Context) {
 }
 
 // untilSeal is the wait before the shard may reserve an early seal.
-func (s *shardLog) untilSeal(now, last time.Time) time.Duration {
+func (s *shardLog) untilSeal(now, last time.Time, bursts burstWait) time.Duration {
 	wait := s.window() - now.Sub(last)
-	gather, blocked := s.blocked.gathering(now)
-	if blocked && s.cfg.pacing == paceBucket {
+	if bursts.blocked && s.cfg.pacing == paceBucket {
 		wait = min(wait, untilSpare(s.limits.seals, now))
 	}
-	return max(wait, gather)
+	return max(wait, bursts.left)
 }
 
 // sealState reports whether a shared acknowledgement waits for the open segment. If it

@@ -8,14 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/state/mirrortable"
 )
 
-// A blocked Kafka producer sends its next batches as soon as the last ones are acknowledged, so its
-// rate is its bytes in flight per upload. The shard then skips its window, as far as the writer has
-// budget to spare. It waits briefly for all of those batches instead, because a batch that just
-// misses an upload takes twice as long.
-
 const (
-	// maxGather limits that wait, as does the duration of the last upload.
-	maxGather = 25 * time.Millisecond
 	// A producer is reported once it has been blocked for reportAfter, and until reportFor afterwards.
 	reportAfter = 3 * time.Second
 	reportFor   = time.Minute
@@ -23,57 +16,17 @@ const (
 	blockedPause = time.Second
 )
 
-// blockedBatches counts a shard's batches from blocked producers.
-type blockedBatches struct {
-	mu                 sync.Mutex
-	waiting, uploading int
-	expected           int       // in flight when the last upload ended
-	gatherFrom         time.Time // that end, or the first batch after it
-	sealedAt           time.Time
-	patience           time.Duration
-
+// blockedReport names a producer that has been blocked on a shard for some time.
+type blockedReport struct {
+	mu          sync.Mutex
 	since, last time.Time // of the current period
 	client      string
 	mirrored    bool // the limit is the mirror's
 	reportedAt  time.Time
 }
 
-// add reports whether the seal loop has to check again.
-func (b *blockedBatches) add(now time.Time) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.waiting++; b.waiting == 1 {
-		b.gatherFrom = now
-	}
-	return b.waiting == 1 || b.waiting == b.expected
-}
-
-func (b *blockedBatches) sealed(now time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.waiting, b.uploading, b.sealedAt = 0, b.waiting, now
-}
-
-// uploaded precedes the acknowledgements.
-func (b *blockedBatches) uploaded(now time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.expected, b.uploading = b.waiting+b.uploading, 0
-	b.gatherFrom, b.patience = now, min(now.Sub(b.sealedAt), maxGather)
-}
-
-// gathering returns how long to wait for further batches, and whether any are waiting.
-func (b *blockedBatches) gathering(now time.Time) (wait time.Duration, blocked bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.waiting > 0 && b.waiting < b.expected {
-		wait = b.patience - now.Sub(b.gatherFrom)
-	}
-	return wait, b.waiting > 0
-}
-
 // lasts records a blocked client, and reports whether it is worth a report.
-func (b *blockedBatches) lasts(client string, mirrored bool, now time.Time) bool {
+func (b *blockedReport) lasts(client string, mirrored bool, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if now.Sub(b.last) > blockedPause {
@@ -87,7 +40,7 @@ func (b *blockedBatches) lasts(client string, mirrored bool, now time.Time) bool
 }
 
 // usesMirror ends a report that advises turning the mirror on.
-func (b *blockedBatches) usesMirror(yes bool) {
+func (b *blockedReport) usesMirror(yes bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if yes && !b.mirrored {
@@ -96,7 +49,7 @@ func (b *blockedBatches) usesMirror(yes bool) {
 }
 
 // report is ShardStatus.Blocked.
-func (b *blockedBatches) report(now time.Time) string {
+func (b *blockedReport) report(now time.Time) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.client == "" || now.Sub(b.reportedAt) > reportFor {
@@ -122,7 +75,7 @@ func (s *shardLog) needsUpload(ack Ack) bool {
 func (s *shardLog) writeDelay(q *request) time.Duration {
 	switch {
 	case !q.partition.Produced():
-	case q.partition.Burst != nil:
+	case q.partition.Burst != nil && s.window() <= shortWindow:
 		return DefaultSharedWindow / 2
 	case s.needsUpload(q.Ack) && s.window() <= shortWindow:
 		return maxGather
@@ -132,12 +85,9 @@ func (s *shardLog) writeDelay(q *request) time.Duration {
 	return 0
 }
 
-// batchQueued follows a Kafka batch. client is topic.Batch.Blocked.
+// batchQueued follows a Kafka batch, or the end of its burst. client is topic.Batch.Blocked.
 func (s *shardLog) batchQueued(ack Ack, client string) {
 	now, uploads := time.Now(), s.needsUpload(ack)
-	if uploads && client != "" && s.blocked.add(now) {
-		s.wakeSealLoop()
-	}
 	switch {
 	case uploads && s.window() <= shortWindow:
 		s.wantSeal(s.wal.State().Segment) // so that the seal can share the batch's fsync

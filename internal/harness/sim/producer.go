@@ -36,6 +36,9 @@ const ackLeader localtier.Ack = "leader"
 // maxInFlight is Kafka's limit for an idempotent producer.
 const maxInFlight = 5
 
+// burstPause is how long a connection waits for a producer's next request.
+const burstPause = 10 * time.Millisecond
+
 // producer is idempotent. It retries its batches until they are acknowledged, except with acks=0.
 type producer struct {
 	*topicClient
@@ -146,14 +149,21 @@ type receipt struct {
 func (t *topicServer) produce(ctx context.Context, batches []*batch, connected time.Time) (receipts []receipt, failed error) {
 	var queued []topic.Pending
 	var refused error
+	burst := make(chan struct{})
 	for _, b := range batches {
 		r := receipt{from: t, ack: t.promisedFor(b)}
 		var pending topic.Pending
-		if pending, refused = t.enqueue(ctx, b, connected); refused != nil {
+		if pending, refused = t.enqueue(ctx, b, connected, burst); refused != nil {
 			break
 		}
 		r.log = t.stack.Broker.StreamLog(b.records[0].stream)
 		queued, receipts = append(queued, pending), append(receipts, r)
+	}
+	// A connection ends a burst at once if its client can send no more, and otherwise after a pause.
+	if len(batches) > 1 {
+		close(burst)
+	} else {
+		time.AfterFunc(burstPause, func() { close(burst) })
 	}
 	for i, pending := range queued {
 		switch offset, err := pending.Wait(ctx); {
@@ -178,7 +188,7 @@ func (t *topicServer) promisedFor(b *batch) localtier.Ack {
 }
 
 // enqueue drops a batch for an earlier topic, so that the checks know which topic a record is for.
-func (t *topicServer) enqueue(ctx context.Context, b *batch, connected time.Time) (topic.Pending, error) {
+func (t *topicServer) enqueue(ctx context.Context, b *batch, connected time.Time, burst <-chan struct{}) (topic.Pending, error) {
 	s := t.p.sim
 	if !s.check.isNewest(b.Topic, b.life) {
 		return nil, topics.ErrNoTopic
@@ -191,6 +201,6 @@ func (t *topicServer) enqueue(ctx context.Context, b *batch, connected time.Time
 	serving(1)
 	defer serving(-1)
 	req := b.Produce
-	req.Connected = connected
+	req.Connected, req.Burst = connected, burst
 	return t.topics().Produce(ctx, req)
 }
