@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/internal/base/staged"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/fsstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -68,17 +67,13 @@ func (s *shardLog) place(ctx context.Context, p parcel) (absorb.Standing, error)
 
 // send streams the bundle into a create-once write.
 func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.Footer, error) {
-	store, awaitLog := s.bucket.Set.First(), p.turn.syncing
-	if _, directory := store.Driver().(*fsstore.Driver); directory && awaitLog != nil {
-		ctx, awaitLog = staged.Until(ctx, awaitLog.wait), nil // after the object's own fsync
+	if p.turn.syncing != nil {
+		ctx = staged.Until(ctx, p.turn.syncing.wait) // the slot must not be visible before the log is durable
 	}
-	w := store.NewWriter(ctx, p.key, objstore.UploadOptions{
+	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
 		Meta: s.metadata(ctx, p),
 		OnCreate: func(id string) error {
 			if err := s.recordUpload(p.key, id); err != nil {
-				return err
-			}
-			if err := p.turn.syncing.wait(ctx); err != nil {
 				return err
 			}
 			return awaitClosed(ctx, p.turn.send)
@@ -87,9 +82,6 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 		BeforeComplete: func(ctx context.Context) error {
 			p.turn.partsSent()
 			if err := awaitClosed(ctx, p.turn.complete); err != nil {
-				return err
-			}
-			if err := awaitLog.wait(ctx); err != nil {
 				return err
 			}
 			return s.at(StepSent)

@@ -1,7 +1,9 @@
 package localtier
 
 import (
+	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -53,6 +55,13 @@ func (f *heldSealFile) Sync() error {
 	return f.File.Sync()
 }
 
+// contextDroppingDriver inherits every method of a directory, but hides the caller's context from its Put.
+type contextDroppingDriver struct{ *fsstore.Driver }
+
+func (d contextDroppingDriver) Put(_ context.Context, key string, body io.ReadSeeker, size int64, opts objstore.PutOptions) (objstore.Info, error) {
+	return d.Driver.Put(context.Background(), key, body, size, opts)
+}
+
 func openWithShortWindow(t *testing.T, store *objstore.Store, fs wal.FS) *Writer {
 	t.Helper()
 	cat := memory.New(memory.Options{})
@@ -74,11 +83,13 @@ func TestASlotIsPreparedDuringTheFsyncAndVisibleAfterIt(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		directory bool
+		wrapped   bool
 		partSize  int64
 		staged    int // temporary files during the fsync
 	}{
 		"directory":           {directory: true, staged: 1},
 		"directory, in parts": {directory: true, partSize: 2 << 10},
+		"wrapped directory":   {directory: true, wrapped: true},
 		"bucket":              {},
 	} {
 		for _, result := range []error{nil, errSick} {
@@ -89,6 +100,9 @@ func TestASlotIsPreparedDuringTheFsyncAndVisibleAfterIt(t *testing.T) {
 				if c.directory {
 					driver, err = fsstore.Open(dir, fsstore.Options{Create: true})
 					noError(t, err)
+				}
+				if c.wrapped {
+					driver = contextDroppingDriver{driver.(*fsstore.Driver)}
 				}
 				store, err := objstore.New(driver, objstore.Config{PartSize: c.partSize})
 				noError(t, err)

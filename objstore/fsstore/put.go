@@ -45,6 +45,10 @@ func (d *Driver) Put(ctx context.Context, key string, body io.ReadSeeker, size i
 	return r.info(key), nil
 }
 
+// StagesPutsOf reports whether driver is d itself and not a wrapper. objstore.Writer then lets Put
+// write and sync an object that must not be visible yet. Other callers have no use for it.
+func (d *Driver) StagesPutsOf(driver objstore.Driver) bool { return driver == d }
+
 func invalid(op objstore.Op, key, format string, args ...any) error {
 	return &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrInvalid, Err: fmt.Errorf(format, args...)}
 }

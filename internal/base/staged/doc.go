@@ -1,5 +1,5 @@
-// Package staged lets a caller delay the last step of a put to a directory bucket. The object's
-// file is written and synced first, and gets its name once the caller's condition holds.
+// Package staged lets a caller prepare an object that must not be visible until a condition holds.
 //
-// Other drivers ignore the condition. The caller must know that its driver is a directory.
+// An objstore.Writer enforces the condition of its context with every driver: it waits before the
+// request that publishes. A directory's put waits later, after the object's file is written and synced.
 package staged

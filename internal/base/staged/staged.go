@@ -4,7 +4,8 @@ import "context"
 
 type conditionKey struct{}
 
-// Until returns a context whose puts call wait before they publish. Its error cancels the put.
+// Until returns a context whose objstore.Writer calls wait, at least once, before it publishes.
+// An error from wait fails the write.
 func Until(ctx context.Context, wait func(context.Context) error) context.Context {
 	return context.WithValue(ctx, conditionKey{}, wait)
 }
