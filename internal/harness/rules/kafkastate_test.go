@@ -1,0 +1,56 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// maxKafkaImporters keeps Kafka's rules from spreading through the storage core.
+const maxKafkaImporters = 12
+
+// kafkaImporters are the only files of localtier, auditor, settle and check that may import Kafka's state.
+var kafkaImporters = []string{
+	"auditor/cleaning.go",
+	"auditor/summary.go",
+	"check/explaintransaction.go",
+	"check/transactions.go",
+	"localtier/mirrormark.go",
+	"localtier/partitions.go",
+	"localtier/produce.go",
+	"localtier/salvagetopics.go",
+	"localtier/topiclog.go",
+	"settle/clean.go",
+	"settle/scan.go",
+}
+
+func TestOnlyListedCoreFilesImportKafkaState(t *testing.T) {
+	if len(kafkaImporters) > maxKafkaImporters {
+		t.Errorf("kafkaImporters has %d files, and the limit is %d; move rules to internal/core", len(kafkaImporters), maxKafkaImporters)
+	}
+	importing := map[string]bool{}
+	for _, file := range goFiles(t) {
+		inCore := withinAny(file, "localtier", "auditor", "settle", "check")
+		if !inCore || strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		importing[file] = slices.ContainsFunc(importsOf(t, file), isKafkaState)
+		if importing[file] && !slices.Contains(kafkaImporters, file) {
+			t.Errorf("%s imports Kafka's state; move the rule to internal/core/partitions or internal/core/cleaner", file)
+		}
+	}
+	for _, file := range kafkaImporters {
+		if !importing[file] {
+			t.Errorf("%s does not exist or does not import Kafka's state; remove it from kafkaImporters", file)
+		}
+	}
+}
+
+func isKafkaState(imported string) bool {
+	name, isState := strings.CutPrefix(imported, module+"/internal/state/")
+	return isState && withinAny(name, "topic", "txn", "cleaned", "packing")
+}
+
+func withinAny(name string, folders ...string) bool {
+	return slices.ContainsFunc(folders, func(folder string) bool { return within(name, folder) })
+}
