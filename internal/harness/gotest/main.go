@@ -62,8 +62,8 @@ func (j job) goTest(args []string, r *report) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, record.Close()) }()
-	// make lint runs vet.
-	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-timeout=40m"}, args...)...)
+	// make lint runs vet. The compiler and linker get more memory, which saves them much CPU time.
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-toolexec=env GOGC=400", "-timeout=40m"}, args...)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = j.dir, io.MultiWriter(record, r), os.Stderr
 	// Keeps the S3 clients from looking for instance credentials.
 	cmd.Env = append(cmd.Environ(), "AWS_EC2_METADATA_DISABLED=true")

@@ -50,6 +50,7 @@ func (c *cleanRuns) err(t *testing.T, p sim.Plant, seed uint64) error {
 
 // caught is how a plant was found out.
 type caught struct {
+	seed  uint64
 	seeds int
 	steps int
 	by    string
@@ -66,6 +67,7 @@ func TestPlants(t *testing.T) {
 	if len(plants) < 15 {
 		t.Fatalf("only %d plants", len(plants))
 	}
+	lastSeeds := readPlantSeeds(t)
 	found := make([]caught, len(plants))
 	t.Run("each", func(t *testing.T) {
 		for i, p := range plants {
@@ -77,17 +79,21 @@ func TestPlants(t *testing.T) {
 				if *plantRate {
 					printRate(t, p)
 				}
-				found[i] = catch(t, p, clean)
+				found[i] = catch(t, p, clean, lastSeeds[p.Name])
 			})
 		}
 	})
 	var table strings.Builder
 	for i, p := range plants {
 		if f := found[i]; f.seeds > 0 {
+			lastSeeds[p.Name] = f.seed
 			fmt.Fprintf(&table, "\n%-52s %3d seeds %5d steps  %.110s", p.Name, f.seeds, f.steps, f.by)
 		}
 	}
 	fmt.Printf("planted, and caught after:%s\n", table.String())
+	if *updatePlants {
+		writePlantSeeds(t, plants, lastSeeds)
+	}
 }
 
 // printRate shows whether a plant is caught reliably or by luck.
@@ -102,9 +108,9 @@ func printRate(t *testing.T, p sim.Plant) {
 	fmt.Printf("%3d of %d seeds catch: %s\n", hits, *plantSeeds, p.Name)
 }
 
-func catch(t *testing.T, p sim.Plant, clean *cleanRuns) caught {
+func catch(t *testing.T, p sim.Plant, clean *cleanRuns, first uint64) caught {
 	var other []string
-	for seed := uint64(1); seed <= uint64(*plantSeeds); seed++ {
+	for tried, seed := range seedOrder(first, uint64(*plantSeeds)) {
 		cfg := p.In(sim.Default(seed))
 		if *show {
 			cfg.Trace = os.Stdout
@@ -114,7 +120,7 @@ func catch(t *testing.T, p sim.Plant, clean *cleanRuns) caught {
 			if err := clean.err(t, p, seed); err != nil {
 				t.Errorf("seed %d is not green without it: %v", seed, err)
 			}
-			return caught{int(seed), r.Steps, finding}
+			return caught{seed, tried + 1, r.Steps, finding}
 		}
 		for _, f := range r.Findings {
 			other = append(other, fmt.Sprintf("seed %d: %s", seed, f))
