@@ -173,8 +173,13 @@ func (c ordersClient) sendBatch(producer int64, partition, sequence int32) (offs
 // wantBatches sends a batch to each partition, and requires its offset to equal its sequence.
 func (c ordersClient) wantBatches(producer int64, sequence int32) {
 	c.t.Helper()
+	c.wantBatchesAt(producer, sequence, int64(sequence))
+}
+
+func (c ordersClient) wantBatchesAt(producer int64, sequence int32, want int64) {
+	c.t.Helper()
 	for p := range int32(ordersPartitions) {
-		if offset, err := c.sendBatch(producer, p, sequence); err != nil || offset != int64(sequence) {
+		if offset, err := c.sendBatch(producer, p, sequence); err != nil || offset != want {
 			c.t.Fatalf("partition %d, sequence %d: offset %d: %v", p, sequence, offset, err)
 		}
 	}

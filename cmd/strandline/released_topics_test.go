@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // firstWithTopics introduced topics, mirroring and forgotten streams. They have a data set of their
@@ -27,6 +29,9 @@ type recordedTopics struct {
 	Member     string
 	Generation int32
 	Calls      []recordedCall // the topic's retention rule, a deleted topic and a forgotten stream
+
+	marksSessions bool  // the release records the database session of mirrored rows
+	gap           int64 // the offsets that must be skipped after the stored records
 }
 
 const (
@@ -59,7 +64,9 @@ func TestReleasedTopics(t *testing.T) {
 				} {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()
-						check(openArchive(t, path, engine), t)
+						d := openArchive(t, path, engine)
+						d.Topics.marksSessions = release != firstWithTopics
+						check(d, t)
 					})
 				}
 			})
@@ -86,6 +93,10 @@ func (d *dataSet) restartTopics(t *testing.T) {
 }
 
 func (d *dataSet) takeOverTopics(t *testing.T) {
+	// The catalog is a dump in another server. Without the old disk, nothing shows that it has all mirrored rows.
+	if d.mirrors() && d.Topics.marksSessions {
+		d.Topics.gap = topic.LossGap
+	}
 	_, c := d.serveTopics(t, t.TempDir(), storedOrders, "--steal")
 	d.checkMember(t, c, nil)
 	d.checkProducer(t, c)
@@ -146,9 +157,10 @@ func (d *dataSet) checkProducer(t *testing.T, c ordersClient) {
 	if _, err := c.sendBatch(d.Topics.Producer, 0, 10*storedOrders); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
 		t.Errorf("a gap in the sequence: %v", err)
 	}
-	for sequence := int32(ordersPerBatch); sequence <= storedOrders; sequence += ordersPerBatch {
+	for sequence := int32(ordersPerBatch); sequence < storedOrders; sequence += ordersPerBatch {
 		c.wantBatches(d.Topics.Producer, sequence)
 	}
+	c.wantBatchesAt(d.Topics.Producer, storedOrders, storedOrders+d.Topics.gap)
 }
 
 // writeTopics records the newest release. Its group has a member, because an empty one would expire a week later.
