@@ -30,11 +30,12 @@ RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 # race detector, and the others with it.
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
 DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
-# make race-short leaves these to make race: harnesses, self-tests, the packages of formats and
-# offline checks, and tests of large inputs. make test runs them all.
-RACE_LATER_PKGS = /internal/(harness|selftest)/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment)$$
-LARGE_TESTS = DownloadedBytes FullCarried FullProducerTableKeepsSlotsSmall ListPages LoneShortChunksAreCopiedAlong \
-	MirroredCostsThePutsOfLocalPlusKeys ReleasedData ReleasedSurface ReleasedTopics RewritesCopyWithinTheStore
+# make race-short leaves these to make race: harnesses, self-tests, formats and offline checks, the
+# command and the auditor's jobs, whose code other packages run, and large inputs and sweeps.
+# make test runs them all.
+RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment|settle|reap|orphan|probe)$$
+LARGE_TESTS = DownloadedBytes FullCarried FullProducerTableKeepsSlotsSmall ListPages MirroredCostsThePutsOfLocalPlusKeys \
+	PowerCutSeeds GroupWritePagesInAnyOrder SweepBucket SweepBucketCrash SweepCatalog
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
@@ -66,7 +67,7 @@ checks: ## everything that CI runs after make test
 test-rest:
 	@tools/stages test-long race-short + race-drivers test-drivers kafka-check verifycopy-check deploy-check bench-check test-disk
 
-release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="race soak sim fuzz")
+release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="exhaustive race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
 
 test-long: ## in full, the tests that make test skips or reduces, except those of clusters and drivers
@@ -93,7 +94,7 @@ race: ## in full and with the race detector, the tests of PKGS that run the prod
 
 # It computes all the time, and in CI shares the cores with other stages, so fewer packages run at once.
 race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
-race-short: ## the product's quick tests with the race detector
+race-short: ## the quick tests of the concurrent packages, with the race detector
 	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
 
 race-drivers: NO_RACE_TESTS := $(DRIVER_SWEEPS)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
@@ -47,6 +48,9 @@ var openers = map[string]func(ctx context.Context, endpoint, bucket string, s *r
 func cells(t *testing.T, f func(t *testing.T, c *cell)) {
 	t.Helper()
 	diagonal(t, f)
+	if !effort.Exhaustive() {
+		return // the drivers' own tests run all four pairs
+	}
 	runCell(t, "miniostore", realstore.Minio(t), f)
 	runCell(t, "s3store", realstore.Versitygw(t), f)
 }

@@ -3,14 +3,16 @@ package main
 import (
 	"bytes"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
-// TestDemo is `make demo` on the whole corpus and a directory as bucket. With -short it
+// TestDemo is `make demo` on the whole corpus and a directory as bucket. Without EXHAUSTIVE=1 it
 // takes a twentieth of the corpus.
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	runDemo(t, dir, fileBackend(dir), func(i int, _ *pkg) bool { return !testing.Short() || i%20 == 0 })
+	runDemo(t, dir, fileBackend(dir), func(i int, _ *pkg) bool { return effort.Exhaustive() || i%20 == 0 })
 }
 
 // TestDemoMinio is `make demo STORE=minio` on a sixth of the corpus.
