@@ -57,8 +57,8 @@ func copyShared(ctx context.Context, out string) error {
 		return err
 	}
 	defer unlock()
-	// -w omits debugger information, which shortens the link.
-	if err := run(ctx, "go", "build", "-ldflags=-w", "-o", shared, command); err != nil {
+	// -w omits debugger information, which shortens the link. Fewer collections shorten every step.
+	if err := run(ctx, "go", "build", "-ldflags=-w", "-toolexec=env GOGC=400", "-o", shared, command); err != nil {
 		return err
 	}
 	// If this process wrote the copy, a concurrent fork could keep it open and make it "text file busy".
