@@ -18,6 +18,10 @@ func TestForgettingExcludesOlderReleases(t *testing.T) {
 	t.Run("0.3.0", func(t *testing.T) {
 		testExcludes(t, "SELECT pg_advisory_lock_shared(1398035020, 1001)", forgotten.Batch{Exclude03: true}, after03Version)
 	})
+	t.Run("0.4.0", func(t *testing.T) {
+		const login = "SELECT pg_advisory_lock_shared(1398035020, 1001), pg_advisory_lock_shared(1398035020, 1002)"
+		testExcludes(t, login, forgotten.Batch{Exclude03: true, Exclude04: true}, after04Version)
+	})
 }
 
 func testExcludes(t *testing.T, olderLogin string, b forgotten.Batch, excluding int64) {

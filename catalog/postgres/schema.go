@@ -41,8 +41,10 @@ const (
 	forgetVersion = 1001
 	// after03Version likewise keeps release 0.3.0 out.
 	after03Version = 1002
+	// after04Version likewise keeps release 0.4.0 out.
+	after04Version = 1003
 	// applied selects the rows of goose_db_version that make up the version.
-	applied = "is_applied AND version_id NOT IN (1001, 1002)"
+	applied = "is_applied AND version_id NOT IN (1001, 1002, 1003)"
 )
 
 // migrate brings the schema up to the last of these migrations. It connects by itself:
@@ -87,7 +89,7 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 	switch {
 	case err != nil:
 		return err
-	case have > max(want, mirrorVersion) && have != forgetVersion && have != after03Version:
+	case have > max(want, mirrorVersion) && have != forgetVersion && have != after03Version && have != after04Version:
 		return newer(schema, have)
 	case have >= want:
 		return nil // no lock is taken at an ordinary start

@@ -59,6 +59,9 @@ func (d *DB) excludeOlder(t *tx, b forgotten.Batch) error {
 	if b.Exclude03 {
 		want = after03Version
 	}
+	if b.Exclude04 {
+		want = after04Version
+	}
 	var version int
 	if _, err := t.one("PRAGMA user_version", nil, &version); err != nil || version >= want {
 		return err

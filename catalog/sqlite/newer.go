@@ -21,7 +21,7 @@ func (n *newer) check(t *tx) error {
 	if _, err := t.uninterrupted().one("PRAGMA user_version", nil, &v); err != nil {
 		return mapError("schema version", err)
 	}
-	if v <= int64(schemaVersion) || v == int64(forgetVersion) || v == int64(after03Version) {
+	if v <= int64(schemaVersion) || isFormatLevel(int(v)) {
 		if n.found.Load() != nil { // an older copy was put back
 			n.found.Store(nil)
 		}

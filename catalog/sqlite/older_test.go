@@ -80,6 +80,12 @@ func TestForgettingWaitsForOlderProcesses(t *testing.T) {
 			t.Errorf("release 0.3.0 accepts version %d: %v", version, err)
 		}
 	}
+	for _, b := range []forgotten.Batch{{Exclude04: true}, {Exclude03: true}} {
+		_, err := d.ForgetStreams(t.Context(), b)
+		if err = errors.Join(err, d.pool.QueryRowContext(t.Context(), "PRAGMA user_version").Scan(&version)); err != nil || version <= after03Version {
+			t.Errorf("release 0.4.0 accepts version %d: %v", version, err)
+		}
+	}
 	again, err := Open(t.Context(), Options{Path: path})
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,14 @@ const forgetVersion = 1000 + schemaVersion
 // after03Version likewise keeps release 0.3.0 out.
 const after03Version = 2000 + schemaVersion
 
+// after04Version likewise keeps release 0.4.0 out.
+const after04Version = 3000 + schemaVersion
+
+// isFormatLevel reports whether a user_version only keeps older releases out.
+func isFormatLevel(v int) bool {
+	return v == forgetVersion || v == after03Version || v == after04Version
+}
+
 // Times are Unix nanoseconds, 0 for none; UUIDs are 16 bytes; digests and sums are
 // the 64 bits as a signed integer.
 const schema1 = `

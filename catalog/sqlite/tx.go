@@ -31,7 +31,7 @@ func (c *conn) pragma(ctx context.Context, p string) error {
 func (c *conn) userVersion(ctx context.Context) (int, error) {
 	var v int
 	err := c.raw.QueryRowContext(ctx, "PRAGMA user_version").Scan(&v)
-	if v == forgetVersion || v == after03Version {
+	if isFormatLevel(v) {
 		v = schemaVersion
 	}
 	return v, mapError("schema version", err)

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"net/http"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,12 +37,16 @@ func TestRollingUpgrade(t *testing.T) {
 			u := startUpgrade(t, engine, released)
 			u.check("released-writers", current)
 			u.replace(0, syscall.SIGTERM, current)
+			if engine == "postgres" { // SQLite does not show the release of a process
+				cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "nothing was changed", "0.4.0")
+			}
 			u.check("one-upgraded", released)
 			u.replace(1, syscall.SIGTERM, released)
 			u.check("shard-handed-back", current)
 			u.replace(1, syscall.SIGKILL, current)
 			u.check("both-upgraded", released)
 			u.finish(released, current)
+			u.exclude(released)
 		})
 	}
 }
@@ -190,4 +195,18 @@ func (u *upgrade) finish(binaries ...string) {
 		}
 	}
 	u.checkConsistent(u.t)
+}
+
+// exclude raises the format level. The release can then neither open the catalog nor rebuild it.
+func (u *upgrade) exclude(released string) {
+	wantRefused := func(args ...string) {
+		out, err := exec.CommandContext(u.t.Context(), released, u.args(args...)...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "newer") {
+			u.t.Errorf("the release ran %v: %v\n%s", args, err, out)
+		}
+	}
+	cli(u.t, "", u.args("upgrade", "--yes")...).want(u.t, exitOK)
+	wantRefused("status")
+	u.useEmptyCatalog(u.t)
+	wantRefused("rebuild", "--dry-run")
 }

@@ -17,7 +17,8 @@ import (
 
 const upgradeEffects = `The upgrade has these effects:
   - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.
-  - Versions up to 0.3.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.
+  - Features that need the newest format level become available, such as catalog-failover lossless.
+  - Versions up to 0.4.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.
 `
 
 // upgradeReport is what upgrade prints with --json.
@@ -30,8 +31,9 @@ func (a *app) upgradeCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Let an older deployment keep the compression of Kafka batches",
-		Long: "Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data, needs no restart, and cannot be undone. " +
+		Short: "Raise an older deployment to the newest format level",
+		Long: "Kafka batches then keep their compression, and catalog failovers can be declared lossless. Versions up to 0.4.0 can no longer use the deployment.\n\n" +
+			"Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data, needs no restart, and cannot be undone. " +
 			"A deployment that this version created does not need it.",
 		Args: cobra.NoArgs,
 	}
@@ -46,7 +48,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 		if err := a.upgrade(cmd.Context(), t, yes); err != nil {
 			return err
 		}
-		return printResult(a, upgradeReport{true}, "The deployment is upgraded. Within a second, new Kafka batches keep their compression.")
+		return printResult(a, upgradeReport{true}, "The deployment is upgraded to the newest format level.")
 	}
 	return cmd
 }
@@ -76,7 +78,7 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) error {
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
-	if err != nil {
+	if err != nil || stage == packing.Done {
 		return err
 	}
 	return packing.Apply(ctx, t.Catalog)

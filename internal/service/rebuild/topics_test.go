@@ -158,7 +158,9 @@ func TestTopicsExcludeOlderReleasesAfterARebuild(t *testing.T) {
 	t.Parallel()
 	onSite(t, func(s *site) {
 		// A new deployment's format level would exclude them anyway.
-		must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter03, Delete: true, Expect: catalog.AnyVersion}))
+		for _, key := range []string{statetable.RebuildAfter03, statetable.RebuildAfter04} {
+			must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}))
+		}
 		s.createTopic()
 		keys := s.keys(segment.JournalPrefix)
 		if r := must(journal.Decode(s.get(keys[len(keys)-1]))); r.Version == 1 {

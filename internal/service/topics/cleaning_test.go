@@ -355,6 +355,7 @@ func TestCleaningExcludesOlderReleasesFirst(t *testing.T) {
 		excluded := func() error {
 			return sitetest.ErrOf(catalog.StateOf(x.Cat).GetState(t.Context(), statetable.RebuildAfter03))
 		}
+		x.CreatedBy04()
 		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter03, Delete: true, Expect: catalog.AnyVersion}))(t)
 		x.w.publishPairs("a=1", "b=1")
 		x.audit()

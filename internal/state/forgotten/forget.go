@@ -22,11 +22,14 @@ var ErrOlderProcess = errors.New("finished streams keep their names while a proc
 
 // exclusionError rewords ErrOlderProcess for features that forget no stream. The original text must
 // not change, because status looks for it in stored markers.
-type exclusionError struct{ cause error }
+type exclusionError struct {
+	release string // the newest one to exclude
+	cause   error
+}
 
 func (e exclusionError) Error() string {
 	_, processes, _ := strings.Cut(e.cause.Error(), ErrOlderProcess.Error())
-	return "a process of release 0.3.0 or older uses the catalog" + processes + "; upgrade or stop it first"
+	return "a process of release " + e.release + " or older uses the catalog" + processes + "; upgrade or stop it first"
 }
 
 func (e exclusionError) Unwrap() error { return e.cause }
@@ -49,6 +52,8 @@ type Batch struct {
 	// Exclude03 also makes release 0.3.0 refuse the catalog. Only PostgreSQL sees its processes.
 	// Only package formatlevel sets it.
 	Exclude03 bool
+	// Exclude04 does the same for release 0.4.0.
+	Exclude04 bool
 }
 
 // Store is the catalog operation that forgets streams. All three catalogs implement it.
@@ -63,8 +68,11 @@ type Store interface {
 func Apply(ctx context.Context, c catalog.Catalog, b Batch) (int, error) {
 	if s, ok := c.(Store); ok {
 		n, err := s.ForgetStreams(ctx, b)
-		if b.Exclude03 && errors.Is(err, ErrOlderProcess) {
-			err = exclusionError{err}
+		switch older := errors.Is(err, ErrOlderProcess); {
+		case older && b.Exclude04:
+			err = exclusionError{"0.4.0", err}
+		case older && b.Exclude03:
+			err = exclusionError{"0.3.0", err}
 		}
 		return n, err
 	}

@@ -17,6 +17,7 @@ type Level int
 const (
 	Release03 Level = iota // or older; it has no record
 	Release04
+	Release05
 
 	Newest = Level(len(stored) - 1)
 )
@@ -27,6 +28,7 @@ var stored = [...]struct {
 	schema forgotten.Batch // forgets no stream, and only sets the schema version
 }{
 	Release04: {statetable.RebuildAfter03, forgotten.Batch{Exclude03: true}},
+	Release05: {statetable.RebuildAfter04, forgotten.Batch{Exclude03: true, Exclude04: true}},
 }
 
 // Read returns the highest level that the catalog has a record of.

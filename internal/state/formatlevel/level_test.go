@@ -62,14 +62,14 @@ func TestAnExistingDeploymentIsRaisedOnlyOnRequest(t *testing.T) {
 // withOlderProcess is a catalog to which a process of an older release is connected.
 type withOlderProcess struct {
 	*memory.Catalog
-	excluded bool
+	schema forgotten.Batch
 }
 
 func (c *withOlderProcess) ForgetStreams(_ context.Context, b forgotten.Batch) (int, error) {
 	if !b.Force {
 		return 0, forgotten.ErrOlderProcess
 	}
-	c.excluded = b.Exclude03
+	c.schema = b
 	return 0, nil
 }
 
@@ -90,6 +90,7 @@ func TestRestoreInfersTheLevelFromTheRecords(t *testing.T) {
 	commits := topic.CommitKey("group", "topic")
 	page := topic.CommitPageKey(commits, 0)
 	for key, want := range map[string]formatlevel.Level{
+		statetable.RebuildAfter04: formatlevel.Release05,
 		statetable.RebuildAfter03: formatlevel.Release04,
 		statetable.RebuildMinAck:  formatlevel.Release04,
 		page:                      formatlevel.Release04,
@@ -98,8 +99,8 @@ func TestRestoreInfersTheLevelFromTheRecords(t *testing.T) {
 	} {
 		cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
 		err := formatlevel.Restore(t.Context(), cat, map[string][]byte{key: []byte("value")})
-		if err != nil || cat.excluded != (want == formatlevel.Release04) {
-			t.Errorf("%s: 0.3.0 is excluded: %t: %v", key, cat.excluded, err)
+		if err != nil || cat.schema.Exclude03 != (want >= formatlevel.Release04) || cat.schema.Exclude04 != (want >= formatlevel.Release05) {
+			t.Errorf("%s: the schema was set with %+v: %v", key, cat.schema, err)
 		}
 		wantLevel(t, cat, want)
 	}

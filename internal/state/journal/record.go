@@ -25,6 +25,8 @@ const (
 	horizonVersion = 2
 	// after03Version likewise marks a record that release 0.3.0 would not honour.
 	after03Version = 3
+	// after04Version marks a record with the format level that excludes release 0.4.0.
+	after04Version = 4
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
 	// CheckpointPart is the part number of a checkpoint's last record.
@@ -128,6 +130,9 @@ func Encode(r *Record) ([]byte, error) {
 	}) {
 		r.Version = after03Version
 	}
+	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter04 }) {
+		r.Version = after04Version
+	}
 	var b bytes.Buffer
 	z := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(z)
@@ -148,7 +153,7 @@ func Decode(b []byte) (*Record, error) {
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
-	if r.Version > after03Version {
+	if r.Version > after04Version {
 		return nil, ErrNewer
 	}
 	if err == nil {

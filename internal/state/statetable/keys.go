@@ -58,6 +58,8 @@ const (
 	RebuildDismissed = Rebuild + "dismissed"
 	// RebuildAfter03 keeps release 0.3.0 excluded across a rebuild.
 	RebuildAfter03 = Rebuild + "after-0.3"
+	// RebuildAfter04 does the same for release 0.4.0.
+	RebuildAfter04 = Rebuild + "after-0.4"
 	// RebuildTransactions is stored before the first record of the family Transactions.
 	RebuildTransactions = Rebuild + "transactions"
 	// RebuildPacked has the packing.Stage.
