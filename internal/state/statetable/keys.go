@@ -69,6 +69,14 @@ const (
 // WitnessAborts has the cleaned.Fence, which writers receive with the record Witness. A rebuild drops it.
 const WitnessAborts = Witness + "/aborts"
 
+// These records belong to package lostcommits.
+const (
+	// RebuildLossless exists while the database's failovers are declared lossless.
+	RebuildLossless = Rebuild + "lossless"
+	// SessionLoss has the latest evidence that the database lost commits.
+	SessionLoss = Session + "-loss"
+)
+
 // Durability says what a rebuild does with the records of a family.
 type Durability string
 
