@@ -112,6 +112,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	}
 	err = errors.Join(err, s.wal.Close())
 	s.retire()
+	s.closeReceipt()
 	return err
 }
 

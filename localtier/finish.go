@@ -64,6 +64,7 @@ func (s *shardLog) catchUpCheckpoint(ctx context.Context) {
 // absorbedThrough takes the segment off the queue and wakes who waits for it.
 func (s *shardLog) absorbedThrough(seg wal.SealedSegment) {
 	s.placed = nil
+	s.acked.published.Store(uint64(seg.Next))
 	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -120,6 +120,9 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if err := s.witness.Poll(ctx, s.now()); err != nil {
 		return nil, err
 	}
+	if err := s.reportLostInQuarantine(ctx, q, row, left); err != nil {
+		return nil, err
+	}
 	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: left}
 	if err := s.auditAside(ctx, q, v); err != nil {
 		return nil, err

@@ -24,6 +24,7 @@ const (
 type mirrorKeys struct {
 	opts    Options
 	present atomic.Bool // key is set; any goroutine may read this
+	uses    keyUses
 
 	key      *mirror.Key
 	rotateAt time.Time
@@ -70,6 +71,7 @@ func (k *mirrorKeys) create(ctx context.Context) (*mirror.Key, error) {
 	if named := k.opts.Config.WAL.NewUUID; named != nil {
 		id = named(k.opts.Dir)
 	}
+	k.uses.add(id)
 	return mirror.CreateKey(ctx, k.opts.mirror, k.opts.Classes, id)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -16,7 +17,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// A database that restarts or fails over may lose mirrored rows, and the bucket has no trace of them.
+// A database that fails over may lose mirrored rows (see package lostcommits), and the bucket has no trace of them.
 // Their owner publishes them from its disk. If it dies first, its stranded.MirrorMark makes the
 // next owner leave a gap in the offsets of partitions, and report the failover.
 
@@ -28,31 +29,41 @@ type mirrorMark struct {
 	ended  bool            // the shard stores no further mark
 }
 
-// earlierMirrorMarks returns the marks of earlier terms, and the session that followed their read.
-func (s *shardLog) earlierMirrorMarks(ctx context.Context) ([]stranded.MirrorMark, catalog.Session, error) {
-	if s.mirrorTable.Known() != mirrortable.Enabled {
-		return nil, "", nil
+// currentServer identifies the database server. That costs one query while its session is unchanged.
+func (m *mirrorSender) currentServer(ctx context.Context) (lostcommits.Server, error) {
+	if known := m.lastServer.Load(); known != nil {
+		session, err := m.opts.Catalog.Session(ctx)
+		if err != nil || session == known.Session {
+			return *known, err
+		}
 	}
-	marks, err := stranded.MirrorMarks(ctx, statetable.Of(s.catalog), s.chain, s.term)
-	if err != nil {
-		return nil, "", err
+	server, err := lostcommits.Current(ctx, m.opts.Catalog)
+	if err == nil {
+		m.lastServer.Store(&server)
 	}
-	session, err := s.catalog.Session(ctx)
-	return marks, session, err
+	return server, err
 }
 
-// skipDoubtfulOffsets records an offset gap for each earlier owner that mirrored rows in another database
-// session. Consumers may have seen rows that the database has lost since, so their offsets must not be
+// earlierMirrorMarks returns the marks of earlier terms.
+func (s *shardLog) earlierMirrorMarks(ctx context.Context) ([]stranded.MirrorMark, error) {
+	if s.mirrorTable.Known() != mirrortable.Enabled {
+		return nil, nil
+	}
+	return stranded.MirrorMarks(ctx, s.catalog, s.chain, s.term)
+}
+
+// skipDoubtfulOffsets records an offset gap for each earlier owner whose mark is in doubt.
+// Consumers may have seen rows that the database has lost since, so their offsets must not be
 // reused. Call it before the fence, because the next epoch can number rows once one has closed the chain.
 func (s *shardLog) skipDoubtfulOffsets(ctx context.Context, fence segment.Seq) error {
 	const failed = "check whether the database may have lost mirrored rows: %w"
-	marks, session, err := s.earlierMirrorMarks(ctx)
+	marks, err := s.earlierMirrorMarks(ctx)
 	if err != nil {
 		return fmt.Errorf(failed, err)
 	}
 	for _, m := range marks {
-		if m.Session == session {
-			continue // the database has neither restarted nor failed over
+		if !m.InDoubt {
+			continue
 		}
 		gap := topic.OffsetGap{At: segment.Pos{Epoch: s.chain.Epoch, Seq: fence}, Shard: s.chain.Shard, Shards: s.shards, Term: m.Term}
 		err := journal.Batch(ctx, func(ctx context.Context) error { return topic.RecordLoss(ctx, statetable.Writable(s.catalog), gap) })
@@ -63,57 +74,71 @@ func (s *shardLog) skipDoubtfulOffsets(ctx context.Context, fence segment.Seq) e
 	return nil
 }
 
-// retireMirrorMarks retires the marks of earlier owners, and returns the session for this owner's mark.
-// A directory that resumes keeps the session of its last run, because rows that it mirrored then may
-// still be unpublished. Call it after the fence.
-func (s *shardLog) retireMirrorMarks(ctx context.Context, resumed bool) (own catalog.Session, _ error) {
-	marks, session, err := s.earlierMirrorMarks(ctx)
+// retireMirrorMarks retires the marks of earlier owners. A directory that resumes keeps the server of its
+// last run, because rows that it mirrored then may still be unpublished. Call it after the fence.
+func (s *shardLog) retireMirrorMarks(ctx context.Context, resumed bool) (kept lostcommits.Server, _ error) {
+	marks, err := s.earlierMirrorMarks(ctx)
 	if err != nil {
-		return "", err
+		return kept, err
 	}
 	for _, m := range marks {
 		fromLastRun := resumed && m.Writer == s.owner
 		if fromLastRun {
-			own = m.Session
+			kept = m.Server
 			continue
 		}
-		if err := s.retireMirrorMark(ctx, m, session); err != nil {
-			return "", err
+		if err := s.retireMirrorMark(ctx, m); err != nil {
+			return kept, err
 		}
 	}
-	return cmp.Or(own, session), nil
+	return kept, nil
 }
 
-// retireMirrorMark stores a txn.SuspectShard before it deletes a mark of another session, so that a
+// retireMirrorMark stores a txn.SuspectShard before it deletes a mark that is in doubt, so that a
 // transaction's commit always finds one of the two.
-func (s *shardLog) retireMirrorMark(ctx context.Context, m stranded.MirrorMark, session catalog.Session) error {
-	if m.Session != session {
-		ctx = catalog.Within(ctx, session) // a further failover must not lose only the first write
+func (s *shardLog) retireMirrorMark(ctx context.Context, m stranded.MirrorMark) error {
+	if m.InDoubt {
+		ctx = catalog.Within(ctx, m.ReadIn()) // a further failover must not lose only the first write
 		if err := txn.RecordLoss(ctx, statetable.Writable(s.catalog), s.chain.Shard, s.shards); err != nil {
 			return err
 		}
 	}
-	return m.Retire(ctx, s.catalog, session)
+	return m.Retire(ctx, s.catalog)
 }
 
 // takeMirrorMark replaces the marks of earlier owners with this owner's. Call it before confirmTerm,
 // which advances the witness, so that the database cannot lose the mark unnoticed.
 func (s *shardLog) takeMirrorMark(ctx context.Context, resumed bool) error {
-	session, err := s.retireMirrorMarks(ctx, resumed)
-	if err != nil {
-		return fmt.Errorf("check the previous owner's mirrored rows: %w", err)
-	}
+	const failed = "check the previous owner's mirrored rows: %w"
 	s.mark.mirror = mirrorMark{}
-	s.mark.witnessed.Store(session != "")
-	return s.storeMirrorMark(ctx, session)
+	s.mark.witnessed.Store(false)
+	if s.mirrorTable.Known() != mirrortable.Enabled {
+		return nil
+	}
+	kept, err := s.retireMirrorMarks(ctx, resumed)
+	if err != nil {
+		return fmt.Errorf(failed, err)
+	}
+	server, err := s.limits.mirror.currentServer(ctx)
+	if err != nil {
+		return fmt.Errorf(failed, err)
+	}
+	s.mirrorTimeline = server.Timeline
+	// Within one session the current value is better, because a mark of release 0.4.0 has no timeline.
+	if kept.Session != "" && kept.Session != server.Session {
+		server = kept
+	}
+	s.mark.witnessed.Store(server.Session != "")
+	return s.storeMirrorMark(ctx, server)
 }
 
-// storeMirrorMark records the database session in which the shard mirrors rows. An empty session deletes the mark.
-func (s *shardLog) storeMirrorMark(ctx context.Context, session catalog.Session) error {
+// storeMirrorMark records the database server to which the shard mirrors rows. The zero value deletes the mark.
+func (s *shardLog) storeMirrorMark(ctx context.Context, server lostcommits.Server) error {
+	session := server.Session
 	if s.mark.mirror.stored == session {
 		return nil
 	}
-	mark := stranded.MirrorMark{Holder: s.holder(), Session: session}
+	mark := stranded.MirrorMark{Holder: s.holder(), Server: server}
 	change := mark.Put()
 	if session == "" {
 		change = mark.Delete()
@@ -138,7 +163,9 @@ func (s *shardLog) withMirrorMark(ctx context.Context, f func(*mirrorMark) error
 
 // renewMirrorMark moves the mark to a session, once the rows from before it are published. It stores
 // a missing mark at once. The session is empty if mirroring has been disabled.
-func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session) error {
+// It also waits after a change that counts as lossless, because evidence of a loss can still arrive.
+func (s *shardLog) renewMirrorMark(ctx context.Context, server lostcommits.Server) error {
+	session := server.Session
 	return s.withMirrorMark(ctx, func(m *mirrorMark) error {
 		if !s.needsMirrorMark(session) {
 			return nil
@@ -160,7 +187,7 @@ func (s *shardLog) renewMirrorMark(ctx context.Context, session catalog.Session)
 				return nil // a replaced owner must not restore its mark
 			}
 			m.before = 0
-			return s.storeMirrorMark(ctx, session)
+			return s.storeMirrorMark(ctx, server)
 		})
 	})
 }
@@ -176,7 +203,7 @@ func (m *mirrorSender) witnessMarks(ctx context.Context, shards []*shardLog) err
 		if s.mark.witnessed.Load() {
 			continue
 		}
-		if err := s.renewMirrorMark(ctx, m.session); err != nil {
+		if err := s.renewMirrorMark(ctx, m.server); err != nil {
 			return err
 		}
 		late = append(late, s)
@@ -184,15 +211,34 @@ func (m *mirrorSender) witnessMarks(ctx context.Context, shards []*shardLog) err
 	if err := m.opts.witness.Advance(ctx); err != nil {
 		return err
 	}
+	m.witnessedTimeline = m.server.Timeline
 	for _, s := range late {
 		err := s.withMirrorMark(ctx, func(mark *mirrorMark) error {
-			s.mark.witnessed.Store(mark.stored == m.session)
+			s.mark.witnessed.Store(mark.stored == m.server.Session)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// witnessTimeline advances the witness before the first piece goes to a promoted server. If the old
+// primary returned without those pieces, its marks would otherwise show only a restart.
+func (m *mirrorSender) witnessTimeline(ctx context.Context, shards []*shardLog) error {
+	timeline := m.server.Timeline
+	if timeline == m.witnessedTimeline {
+		return nil
+	}
+	takenElsewhere := slices.ContainsFunc(shards, func(s *shardLog) bool { return s.mirrorTimeline != timeline })
+	if !takenElsewhere {
+		return nil
+	}
+	if err := m.opts.witness.Advance(ctx); err != nil {
+		return err
+	}
+	m.witnessedTimeline = timeline
 	return nil
 }
 
@@ -207,7 +253,7 @@ func (s *shardLog) needsMirrorMark(session catalog.Session) bool {
 func (s *shardLog) endMirrorMark(ctx context.Context) error {
 	return s.withMirrorMark(ctx, func(m *mirrorMark) error {
 		m.ended = true
-		return s.storeMirrorMark(ctx, "")
+		return s.storeMirrorMark(ctx, lostcommits.Server{})
 	})
 }
 
@@ -218,15 +264,20 @@ func (w *Writer) renewMirrorMarks(ctx context.Context) {
 	if mode == mirrortable.Unused {
 		return
 	}
-	var session catalog.Session
+	var server lostcommits.Server
 	if mode == mirrortable.Enabled {
 		var err error
-		if session, err = w.opts.Catalog.Session(ctx); err != nil {
+		if server, err = w.limits.mirror.currentServer(ctx); err != nil {
 			return
+		}
+		for _, s := range w.held() {
+			if err := s.reportLostPieces(ctx, server.Session); err != nil {
+				return
+			}
 		}
 	}
 	for _, s := range w.held() {
-		if err := s.renewMirrorMark(ctx, session); err != nil {
+		if err := s.renewMirrorMark(ctx, server); err != nil {
 			return
 		}
 	}

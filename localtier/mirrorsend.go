@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -38,6 +39,8 @@ type mirrorSender struct {
 	held   atomic.Int64 // bytes of this writer's pieces
 	keys   mirrorKeys
 
+	lastServer atomic.Pointer[lostcommits.Server] // see currentServer
+
 	vacuumErr lastError // mirrortable.ErrVacuumBlocked, while that lasts
 	pollErr   lastError // set while the witness's polls cannot reach the bucket
 
@@ -46,12 +49,13 @@ type mirrorSender struct {
 	wake    chan struct{} // capacity 1
 
 	// The fields below belong to run.
-	session catalog.Session // the witness was checked in it; empty if it has to be checked
-	warned  time.Time
-	delayed rate.Sometimes
-	raw     []byte
-	sealer  mirror.Sealer
-	all     func() []*shardLog // the writer's shards
+	server            lostcommits.Server // the witness was checked in its session; zero if it has to be checked
+	witnessedTimeline string             // on which this sender last advanced the witness
+	warned            time.Time
+	delayed           rate.Sometimes
+	raw               []byte
+	sealer            mirror.Sealer
+	all               func() []*shardLog // the writer's shards
 }
 
 func newMirrorSender(o Options) *mirrorSender {
@@ -172,10 +176,11 @@ func (m *mirrorSender) send(ctx context.Context, shards []*shardLog) (busy bool,
 			return false, context.Cause(ctx)
 		}
 	}
-	outcomes, err := m.opts.mirror.Append(catalog.Within(ctx, m.session), pieces)
+	m.keys.uses.sending(key.ID, pieces, senders)
+	outcomes, err := m.opts.mirror.Append(catalog.Within(ctx, m.server.Session), pieces)
 	switch {
 	case errors.Is(err, catalog.ErrSessionEnded):
-		m.session = ""
+		m.server = lostcommits.Server{}
 	case errors.Is(err, mirrortable.ErrKeyRetired):
 		m.keys.discard(key)
 	}
@@ -187,6 +192,7 @@ func (m *mirrorSender) send(ctx context.Context, shards []*shardLog) (busy bool,
 		s := senders[i]
 		switch outcomes[s.chain] {
 		case mirrortable.Stored:
+			s.saveReceipt(mirrorReceipt{pieces[i].Next, m.server.Session})
 			s.mirrored(&pieces[i])
 		case mirrortable.Closed:
 			// The publisher finds out why: the chain has a new owner, or the mirror is new or draining.
@@ -257,41 +263,61 @@ func (m *mirrorSender) checkVacuum(ctx context.Context) {
 // checkSession makes sure that the database has lost no takeover. After a restart or failover it
 // may also have lost pieces, so each shard starts again from its first unabsorbed byte.
 func (m *mirrorSender) checkSession(ctx context.Context, shards []*shardLog) error {
-	if m.session == "" {
-		session, err := m.verifiedSession(ctx)
+	if m.server.Session == "" {
+		server, err := m.verifiedServer(ctx)
 		if err != nil {
 			stopAllIfStale(ctx, shards, err)
 			return fmt.Errorf("check the catalog: %w", err)
 		}
-		m.session = session
+		m.server = server
 	}
-	if err := m.witnessMarks(catalog.Within(ctx, m.session), shards); err != nil {
-		m.session = ""
+	err := m.enterSession(ctx, shards)
+	if err != nil {
+		m.server = lostcommits.Server{}
+	}
+	return err
+}
+
+// enterSession prepares the shards that have not sent pieces in the verified session yet. It does not
+// rely on package lostcommits, because a running writer can check.
+func (m *mirrorSender) enterSession(ctx context.Context, shards []*shardLog) error {
+	session := m.server.Session
+	bound := catalog.Within(ctx, session)
+	if err := m.witnessMarks(bound, shards); err != nil {
+		return err
+	}
+	if err := m.witnessTimeline(bound, shards); err != nil {
 		return err
 	}
 	for _, s := range shards {
-		mayHaveLostPieces := s.mirrorSession != "" && s.mirrorSession != m.session
-		if mayHaveLostPieces {
+		if s.mirrorSession == session {
+			continue
+		}
+		if err := s.reportLostPieces(ctx, session); err != nil {
+			return err
+		}
+		if s.mirrorSession == "" {
+			s.openReceipt(ctx)
+		} else {
 			s.changeMirror(func(m *shardMirror) { m.sent = mirrorEnd{} })
-			if err := s.lookAgain(catalog.Within(ctx, m.session)); isFatal(err) {
+			if err := s.lookAgain(bound); isFatal(err) {
 				s.stopAndTell(ctx, err)
 			} else if err != nil {
-				m.session = ""
 				return err
 			}
 		}
-		s.mirrorSession = m.session
+		s.mirrorSession = session
 	}
 	return nil
 }
 
-// verifiedSession returns the database's session, and fails unless the witness passes within it.
-func (m *mirrorSender) verifiedSession(ctx context.Context) (catalog.Session, error) {
-	session, err := m.opts.Catalog.Session(ctx)
+// verifiedServer returns the database server, and fails unless the witness passes within its session.
+func (m *mirrorSender) verifiedServer(ctx context.Context) (lostcommits.Server, error) {
+	server, err := m.currentServer(ctx)
 	if err != nil {
-		return "", err
+		return server, err
 	}
-	return session, m.opts.witness.Check(catalog.Within(ctx, session))
+	return server, m.opts.witness.Check(catalog.Within(ctx, server.Session))
 }
 
 func stopAllIfStale(ctx context.Context, shards []*shardLog, err error) {

@@ -67,9 +67,11 @@ type shardLog struct {
 
 	auto *autoShard // nil unless Options.Auto
 
-	mirrorTable   mirrortable.Store
-	mirror        shardMirror
-	mirrorSession catalog.Session // the sender's own: the session of mirror.sent
+	mirrorTable    mirrortable.Store
+	mirror         shardMirror
+	mirrorSession  catalog.Session // the sender's own: the session of mirror.sent
+	mirrorTimeline string          // of the database when the term began, if mirroring was on
+	acked          ackedCommits
 
 	partitions *partitions.Shard // set with limits
 

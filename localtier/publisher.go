@@ -203,7 +203,7 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 		return err
 	}
 	tctx, done := s.traced(ctx, Traced{Step: TraceAbsorb, Segment: seg.ID, Position: row.AbsorbedEnd})
-	err = s.absorbMine(tctx, standing)
+	err = s.absorbChecked(tctx, standing)
 	done(err)
 	if err != nil {
 		return err

@@ -39,6 +39,7 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 	}
 	s.index = index{}
 	s.term = 0
+	s.acked.mirrored.Store(nil)
 	if err := s.recover(ctx); err != nil {
 		return fmt.Errorf("open a fresh directory: %w", err)
 	}

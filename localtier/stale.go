@@ -110,6 +110,9 @@ func (s *shardLog) replay(ctx context.Context, seen, row catalog.ChainRow) error
 	if err := s.witness.Check(ctx); err != nil {
 		return err
 	}
+	if err := s.reportLostSlots(ctx, s.acked.publishedNext()); err != nil {
+		return err
+	}
 	for id := row.AbsorbedEnd; id < seen.AbsorbedEnd; id++ {
 		s.replays.Add(1)
 		_, err := absorb.Slot(ctx, s.catalog, s.bucket, s.chain, id, s.caller())

@@ -50,6 +50,11 @@ func (s *shardLog) takeFrom(ctx context.Context, row catalog.ChainRow) error {
 	if err != nil {
 		return err
 	}
+	if d.way == wayResume || d.way == wayTakeBack {
+		if err := s.reportLostSinceLastRun(ctx, row); err != nil {
+			return err
+		}
+	}
 	if s.unchecked {
 		absorbed, _ := linksTo(row, s.wal.Sealed(), s.wal.State())
 		return s.resume(ctx, row, absorbed)

@@ -244,6 +244,7 @@ func (w *Writer) Ready() error {
 // release. It is bounded by ctx; what could not be published stays in the
 // directories and is told as a *LeftError. The second Close does nothing.
 func (w *Writer) Close(ctx context.Context) error {
+	defer w.limits.mirror.proveCleanStop(ctx)
 	if w.auto != nil {
 		return w.auto.close(ctx)
 	}

@@ -36,7 +36,14 @@ func (r *run) mayLackMirroredRows() bool {
 		return false
 	}
 	// The key of a mirrored row stays in the bucket until the row is published.
-	return r.mirror.status.Enabled || len(r.mirrorKeys) > 0
+	wasMirroring := r.mirror.status.Enabled || len(r.mirrorKeys) > 0
+	return wasMirroring && !r.stoppedCleanly()
+}
+
+// stoppedCleanly reports whether every writer that mirrored recently has left proof that its rows are
+// published. A bucket without keys proves nothing, because it may be a replica.
+func (r *run) stoppedCleanly() bool {
+	return len(r.mirrorKeys) > 0 && mirror.AllPublished(r.mirrorKeys)
 }
 
 // closeMirror stops the old writers from acknowledging rows that this rebuild would not see.
@@ -176,6 +183,8 @@ func (r *run) reportMirror(context.Context) error {
 	switch m := &r.mirror; {
 	case m.status.Enabled && r.DryRun:
 		r.note("A rebuild would also publish %s, which this dry run did not verify. It would turn mirroring off until you run strandline mirror enable.", printable.Count(rows, "mirrored row"))
+	case !m.current && r.stoppedCleanly():
+		r.note("The writers published all mirrored rows before they stopped. " + enable)
 	case r.mayLackMirroredRows(), !m.current && r.CanMirror:
 		r.note("The previous catalog is unavailable or stale. If mirroring was on, unpublished mirrored rows may be only on their writers' disks; salvage them. " + enable)
 	case m.status.Enabled:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -36,6 +37,8 @@ type Report struct {
 	ExpiryHeld bool `json:"expiry_held,omitempty"`
 	// InDoubt lists the Kafka transactions that were undone.
 	InDoubt []InDoubt `json:"in_doubt,omitempty"`
+	// OffsetGaps lists where Kafka offsets skip because rows may be missing. Notes describes them too.
+	OffsetGaps []topic.ListedGap `json:"offset_gaps,omitempty"`
 }
 
 // Missing is a range of a shard in which rows could not be recovered.
@@ -137,5 +140,6 @@ func (r *run) finishReport() *Report {
 	slices.SortStableFunc(rep.Missing, func(a, b Missing) int {
 		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.First, b.First))
 	})
+	r.reportOffsetGaps(&rep)
 	return &rep
 }

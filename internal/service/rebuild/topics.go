@@ -2,6 +2,8 @@ package rebuild
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -19,19 +21,45 @@ func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
 	if _, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.WitnessTopics, Value: prefix}); err != nil {
 		return err
 	}
-	if r.mayLackMirroredRows() {
-		return topic.RecordLoss(ctx, state, topic.OffsetGap{At: segment.Pos{Epoch: r.nextEpoch().Epoch}})
-	}
-	for _, c := range r.ordered {
-		at := r.unknownBefore(c)
-		if at == (segment.Pos{}) {
-			continue
-		}
-		if err := topic.RecordLoss(ctx, state, topic.OffsetGap{At: at, Shard: c.Shard, Shards: c.top.Shards}); err != nil {
+	for _, gap := range r.offsetGaps() {
+		if err := topic.RecordLoss(ctx, state, gap); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// offsetGaps returns the gaps that this rebuild leaves.
+func (r *run) offsetGaps() (gaps []topic.OffsetGap) {
+	if r.mayLackMirroredRows() {
+		return []topic.OffsetGap{{At: segment.Pos{Epoch: r.nextEpoch().Epoch}}}
+	}
+	for _, c := range r.ordered {
+		if at := r.unknownBefore(c); at != (segment.Pos{}) {
+			gaps = append(gaps, topic.OffsetGap{At: at, Shard: c.Shard, Shards: c.top.Shards})
+		}
+	}
+	return gaps
+}
+
+// reportOffsetGaps lists those gaps, and says what applications then need.
+func (r *run) reportOffsetGaps(rep *Report) {
+	var names []string
+	for key := range r.state {
+		if name, ok := strings.CutPrefix(key, topic.TopicKeys); ok {
+			names = append(names, name)
+		}
+	}
+	gaps := r.offsetGaps()
+	if len(names) == 0 || len(gaps) == 0 {
+		return
+	}
+	slices.Sort(names)
+	for _, gap := range gaps {
+		listed := topic.ListedGap{OffsetGap: gap, Topics: names}
+		rep.OffsetGaps, rep.Notes = append(rep.OffsetGaps, listed), append(rep.Notes, listed.String())
+	}
+	rep.Notes = append(rep.Notes, topic.GapAdvice)
 }
 
 // unknownBefore returns the position after a chain's last rows whose streams are unknown, or zero.

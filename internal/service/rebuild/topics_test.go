@@ -60,7 +60,12 @@ func TestRebuildSkipsTheOffsetsOfLostMirroredRows(t *testing.T) {
 			s.producesAt(partition, 0)
 			next := int64(1)
 			if lost {
-				s.rebuild()
+				for _, dry := range []bool{true, false} {
+					report := s.rebuild(func(o *rebuild.Options) { o.DryRun = dry })
+					if len(report.OffsetGaps) != 1 || !hasNote(report, "topics: t") || !hasNote(report, "Spark") {
+						s.Errorf("the report does not name the gap: %+v", report)
+					}
+				}
 				next = topic.LossGap
 			} else {
 				s.rebuild(s.withPrevious)

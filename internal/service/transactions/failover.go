@@ -182,7 +182,7 @@ func (c *Coordinator) readShardStates(ctx context.Context, session catalog.Sessi
 	ctx, current := catalog.Within(ctx, session), c.broker.As(broker.Caller{})
 	s := &shardStates{prefix: prefix, epoch: current.Epoch(), shards: current.Shards()}
 	if table.Known() == mirrortable.Enabled { // otherwise nobody retires the mark of a dead writer
-		if s.unverified, err = stranded.UnverifiedChains(ctx, c.broker.State(), session); err != nil {
+		if s.unverified, err = stranded.UnverifiedChains(ctx, c.broker.Catalog()); err != nil {
 			return nil, err
 		}
 	}

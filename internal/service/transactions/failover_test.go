@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
@@ -114,7 +115,7 @@ func TestObsoleteMarksDelayNoCommit(t *testing.T) {
 		w.Reshard(2)
 		c = w.start().restart()
 		for _, epoch := range []segment.Epoch{1, 2} {
-			mark := stranded.MirrorMark{Holder: stranded.Holder{Epoch: epoch, Term: 1}, Session: "earlier"}
+			mark := stranded.MirrorMark{Holder: stranded.Holder{Epoch: epoch, Term: 1}, Server: lostcommits.Server{Session: "earlier"}}
 			sitetest.Must(w.db.UpdateState(w.T.Context(), mark.Put()))(w.T)
 		}
 		p := c.init("a")

@@ -78,9 +78,7 @@ func CreateKey(ctx context.Context, table mirrortable.Store, classes objstore.Cl
 	if err != nil {
 		return nil, err
 	}
-	object := make([]byte, 1+secretBytes)
-	object[0] = formatVersion
-	_, _ = rand.Read(object[1:]) // never fails
+	object := newKeyObject()
 	if _, err := store.PutOnce(ctx, KeyObject(id), object, nil); err != nil {
 		return nil, fmt.Errorf("store a mirror key: %w", err)
 	}
@@ -93,6 +91,13 @@ func CreateKey(ctx context.Context, table mirrortable.Store, classes objstore.Cl
 		return nil, fmt.Errorf("confirm a new mirror key: %w", err)
 	}
 	return parseKey(id, object)
+}
+
+func newKeyObject() []byte {
+	object := make([]byte, 1+secretBytes)
+	object[0] = formatVersion
+	_, _ = rand.Read(object[1:]) // never fails
+	return object
 }
 
 func parseKey(id mirrortable.KeyID, object []byte) (*Key, error) {

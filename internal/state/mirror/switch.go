@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
@@ -185,11 +184,7 @@ func (s *switcher) drainStep(ctx context.Context, waiting func([]Backlog)) (off 
 // unverified returns a Backlog without rows for each chain whose mirrored rows a failover may have
 // lost. Its next owner checks for that only while mirroring is on.
 func (s *switcher) unverified(ctx context.Context) (backlogs []Backlog, _ error) {
-	session, err := s.cat.Session(ctx)
-	if err != nil {
-		return nil, err
-	}
-	chains, err := stranded.UnverifiedChains(ctx, statetable.Of(s.cat), session)
+	chains, err := stranded.UnverifiedChains(ctx, s.cat)
 	if err != nil || len(chains) == 0 {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -99,7 +100,7 @@ func TestDisableWaitsForRowsThatAFailoverMayHaveLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x, _, publish := mirroring(t)
 		publish()
-		mark := stranded.MirrorMark{Holder: stranded.Holder{Epoch: x.Chain.Epoch, Shard: x.Chain.Shard, Term: 1}, Session: "earlier"}
+		mark := stranded.MirrorMark{Holder: stranded.Holder{Epoch: x.Chain.Epoch, Shard: x.Chain.Shard, Term: 1}, Server: lostcommits.Server{Session: "earlier"}}
 		store := func(change catalog.StateChange) {
 			_, err := catalog.StateOf(x.DB).UpdateState(t.Context(), change)
 			x.Must(err)

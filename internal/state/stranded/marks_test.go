@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/stranded"
 )
 
@@ -23,7 +24,7 @@ func (r *repeating) UpdateState(ctx context.Context, changes ...catalog.StateCha
 
 func TestLateDeleteKeepsANewerMark(t *testing.T) {
 	ctx, cat := t.Context(), &repeating{Catalog: memory.New(memory.Options{})}
-	mark, own := stranded.MirrorMark{Holder: stranded.Holder{Epoch: 1, Term: 1}, Session: "s"}, new(stranded.OwnMarks)
+	mark, own := stranded.MirrorMark{Holder: stranded.Holder{Epoch: 1, Term: 1}, Server: lostcommits.Server{Session: "1"}}, new(stranded.OwnMarks)
 	list := func(err error) []stranded.MirrorMark {
 		t.Helper()
 		marks, listErr := stranded.MirrorMarks(ctx, cat, mark.Chain(), 2)
@@ -35,7 +36,7 @@ func TestLateDeleteKeepsANewerMark(t *testing.T) {
 	for who, remove := range map[string]func(stranded.MirrorMark) error{
 		"its holder":         func(m stranded.MirrorMark) error { return own.Update(ctx, cat, m.Delete()) },
 		"a restarted holder": func(m stranded.MirrorMark) error { return new(stranded.OwnMarks).Update(ctx, cat, m.Delete()) },
-		"a later term":       func(m stranded.MirrorMark) error { return m.Retire(ctx, cat, m.Session) },
+		"a later term":       func(m stranded.MirrorMark) error { return m.Retire(ctx, cat) },
 	} {
 		if stored := list(own.Update(ctx, cat, mark.Put())); len(list(remove(stored[0]))) != 0 {
 			t.Errorf("%s left the mark", who)

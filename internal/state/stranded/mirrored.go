@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,14 +16,20 @@ import (
 // mirrorMarks is followed by a chain and a writer.
 const mirrorMarks = statetable.Session + "/"
 
-// MirrorMark says that a Holder has published all rows that it mirrored before a database session.
-// While that session lasts, the mirror has all its others. Afterwards only its disk can tell.
+// MirrorMark says that a Holder has published all rows that it mirrored before a server's session.
+// The mirror has all its others, unless the database has lost commits since.
 type MirrorMark struct {
 	Holder
-	Session catalog.Session `json:"session"`
+	lostcommits.Server
+	// InDoubt means that only the holder's disk can tell whether rows are missing. It is set when the mark is read.
+	InDoubt bool `json:"-"`
 
 	version int64
+	readIn  catalog.Session
 }
+
+// ReadIn is the session in which InDoubt was decided.
+func (m MirrorMark) ReadIn() catalog.Session { return m.readIn }
 
 // Put is the change that stores the mark.
 func (m MirrorMark) Put() catalog.StateChange {
@@ -34,29 +41,29 @@ func (m MirrorMark) Put() catalog.StateChange {
 func (m MirrorMark) Delete() catalog.StateChange { return remove(mirrorMarks, m.Chain(), m.Writer) }
 
 // MirrorMarks returns the marks that a chain's owners before a term have left.
-func MirrorMarks(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term) ([]MirrorMark, error) {
-	marks, err := listMirrorMarks(ctx, state, mirrorMarks+c.String())
+func MirrorMarks(ctx context.Context, cat SessionCatalog, c segment.Chain, term segment.Term) ([]MirrorMark, error) {
+	marks, err := listMirrorMarks(ctx, cat, mirrorMarks+c.String())
 	return slices.DeleteFunc(marks, func(m MirrorMark) bool { return m.Term >= term }), err
 }
 
-// UnverifiedChains returns the chains that may lack rows which were mirrored before a session: their
+// UnverifiedChains returns the chains whose mirrored rows the database may have lost: their
 // owner has not published those yet, and no successor has retired its mark.
-func UnverifiedChains(ctx context.Context, state catalog.StateStore, current catalog.Session) (chains []segment.Chain, _ error) {
-	marks, err := listMirrorMarks(ctx, state, mirrorMarks)
+func UnverifiedChains(ctx context.Context, cat SessionCatalog) (chains []segment.Chain, _ error) {
+	marks, err := listMirrorMarks(ctx, cat, mirrorMarks)
 	latest := map[segment.Chain]segment.Term{} // a takeover while mirroring was off leaves an older mark
 	for _, m := range marks {
 		latest[m.Chain()] = max(latest[m.Chain()], m.Term)
 	}
 	for _, m := range marks {
-		if m.Session != current && m.Term == latest[m.Chain()] {
+		if m.InDoubt && m.Term == latest[m.Chain()] {
 			chains = append(chains, m.Chain())
 		}
 	}
 	return chains, err
 }
 
-func listMirrorMarks(ctx context.Context, state catalog.StateStore, prefix string) (marks []MirrorMark, _ error) {
-	records, err := catalog.AllState(ctx, state, prefix)
+func listMirrorMarks(ctx context.Context, cat SessionCatalog, prefix string) (marks []MirrorMark, _ error) {
+	records, err := catalog.AllState(ctx, statetable.Of(cat), prefix)
 	if err != nil {
 		return nil, fmt.Errorf("list the writers with mirrored rows: %w", err)
 	}
@@ -67,16 +74,35 @@ func listMirrorMarks(ctx context.Context, state catalog.StateStore, prefix strin
 		}
 		marks = append(marks, m)
 	}
-	return marks, nil
+	return marks, decideDoubt(ctx, cat, marks)
 }
 
-// Retire deletes the mark of a writer that has been fenced. Unless it is of the current session,
-// a Failover takes its place.
-func (m MirrorMark) Retire(ctx context.Context, cat Catalog, current catalog.Session) error {
+// decideDoubt reads the rule only if some mark is of an earlier session.
+func decideDoubt(ctx context.Context, cat SessionCatalog, marks []MirrorMark) error {
+	if len(marks) == 0 {
+		return nil
+	}
+	session, err := cat.Session(ctx)
+	if err != nil {
+		return err
+	}
+	rule := lostcommits.Rule{Server: lostcommits.Server{Session: session}}
+	if slices.ContainsFunc(marks, func(m MirrorMark) bool { return m.Session != session }) {
+		if rule, err = lostcommits.Read(ctx, cat); err != nil {
+			return err
+		}
+	}
+	for i := range marks {
+		marks[i].InDoubt, marks[i].readIn = rule.Possible(marks[i].Server), rule.Server.Session
+	}
+	return nil
+}
+
+// Retire deletes the mark of a writer that has been fenced. If it is in doubt, a Failover takes its place.
+func (m MirrorMark) Retire(ctx context.Context, cat Catalog) error {
 	unmark := m.Delete()
 	unmark.Expect = m.version
-	mayHaveLostRows := m.Session != current
-	if mayHaveLostRows {
+	if m.InDoubt {
 		return report(ctx, cat, Failover{Holder: m.Holder, Mirrored: true}, unmark)
 	}
 	_, err := statetable.Writable(cat).UpdateState(ctx, unmark)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -106,25 +107,19 @@ func MayResume(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) (
 	return slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer == row.Owner || !fenced }), err
 }
 
-// SessionCatalog is what MayResume needs, besides a state store.
-type SessionCatalog interface {
-	Session(ctx context.Context) (catalog.Session, error)
-}
+// SessionCatalog is what the readers of mirror marks need, besides a state store.
+type SessionCatalog = lostcommits.Catalog
 
 // soleHolders returns the disks that may have the only copy of some rows of a chain: local rows, or
-// mirrored ones from before the database restarted or failed over.
+// mirrored ones that the database may have lost.
 func soleHolders(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) ([]Holder, error) {
 	sole, err := holders(ctx, statetable.Of(cat), statetable.Local+row.Chain.String())
 	if err != nil {
 		return nil, err
 	}
-	marks, err := MirrorMarks(ctx, statetable.Of(cat), row.Chain, row.Term+1)
-	if err != nil || len(marks) == 0 {
-		return sole, err
-	}
-	session, err := cat.Session(ctx)
+	marks, err := MirrorMarks(ctx, cat, row.Chain, row.Term+1)
 	for _, m := range marks {
-		if m.Session != session {
+		if m.InDoubt {
 			sole = append(sole, m.Holder)
 		}
 	}

@@ -1,0 +1,31 @@
+package localtier
+
+import (
+	"bytes"
+	"testing"
+)
+
+func TestDamagedReceiptIsIgnored(t *testing.T) {
+	t.Parallel()
+	want := mirrorReceipt{7, "session"}
+	b := want.encode()
+	if got := decodeReceipt(append(want.encode(), "rest"...)); got == nil || *got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	for i := range b {
+		flipped := bytes.Clone(b)
+		flipped[i] ^= 1
+		if decodeReceipt(flipped) != nil || decodeReceipt(b[:i]) != nil {
+			t.Errorf("damage at byte %d went unnoticed", i)
+		}
+	}
+}
+
+func FuzzDecodeReceipt(f *testing.F) {
+	f.Add(mirrorReceipt{7, "session"}.encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if r := decodeReceipt(b); r != nil && !bytes.HasPrefix(b, r.encode()) {
+			t.Errorf("%x was decoded as %+v", b, r)
+		}
+	})
+}
