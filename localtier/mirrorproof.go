@@ -84,6 +84,10 @@ func (m *mirrorSender) proveCleanStop(ctx context.Context) {
 		return
 	}
 	err := within(ctx, proofTimeout, func(ctx context.Context) error {
+		// After a rebuild the proof comes too late, and only a sweep would find it.
+		if late, err := m.opts.witness.Superseded(ctx); late || err != nil {
+			return err
+		}
 		return mirror.ProvePublished(ctx, m.opts.mirror, m.opts.Classes, keys)
 	})
 	if err != nil {

@@ -24,11 +24,12 @@ type Witness struct {
 	store *objstore.Store
 	turn  turn // held while advancing
 
-	hasState  atomic.Bool // a state store has responded
-	topics    atomic.Pointer[string]
-	minAck    atomic.Pointer[string]
-	compacted atomic.Pointer[string]
-	aborts    atomic.Pointer[[]byte]
+	hasState   atomic.Bool   // a state store has responded
+	generation atomic.Uint32 // of the catalog's mark, when it was last read
+	topics     atomic.Pointer[string]
+	minAck     atomic.Pointer[string]
+	compacted  atomic.Pointer[string]
+	aborts     atomic.Pointer[[]byte]
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -99,6 +100,7 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 		if r.Mark, err = Decode(page.Records[0].Value); err != nil {
 			return r, Stale("its witness record is corrupt")
 		}
+		w.generation.Store(r.Generation)
 	}
 	return r, compare(published, r.Mark)
 }
@@ -177,6 +179,16 @@ func (w *Witness) readBoth(ctx context.Context) (object, record, error) {
 func (w *Witness) Check(ctx context.Context) error {
 	_, _, err := w.readBoth(ctx)
 	return unlessUnsupported(err)
+}
+
+// Superseded reports whether a rebuild has begun to replace the catalog that was last read. It costs
+// one GET, and works while the catalog is unreachable.
+func (w *Witness) Superseded(ctx context.Context) (bool, error) {
+	if w.store == nil {
+		return false, nil
+	}
+	o, err := readObject(ctx, w.store)
+	return o.Generation > w.generation.Load(), err
 }
 
 // RequireState must pass before data is deleted. It fails if the catalog's state store is out of
