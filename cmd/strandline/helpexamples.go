@@ -136,6 +136,10 @@ func examples() map[string][]string {
 		"mirror disable": {"strandline mirror disable --config strandline.yaml --yes"},
 		"mirror status":  {"strandline mirror status --config strandline.yaml"},
 		"upgrade":        {"strandline upgrade --config strandline.yaml --yes"},
+		"catalog-failover": {
+			"strandline catalog-failover",
+			"strandline catalog-failover lossless --config strandline.yaml --yes",
+		},
 		"min-ack": {
 			"strandline min-ack",
 			"strandline min-ack mirrored --config strandline.yaml --yes",

@@ -89,7 +89,7 @@ func (a *app) root() *cobra.Command {
 	addGroup(root, "Run servers", a.upCommand(), a.writerCommand(), a.auditorCommand(), a.readerCommand(), a.cacheCommand())
 	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.tailCommand(), a.scanCommand(), a.streamsCommand(), a.topicsCommand(), a.groupsCommand(), a.transactionsCommand(), a.consumeCommand(), a.cursorsCommand(), a.consumersCommand())
 	addGroup(root, "Delete data", a.retentionCommand(), a.trimCommand(), a.rmCommand())
-	addGroup(root, "Configure", a.topologyCommand(), a.mirrorCommand(), a.minAckCommand(), a.upgradeCommand(), a.graceCommand(), a.migrateBucketCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
+	addGroup(root, "Configure", a.topologyCommand(), a.mirrorCommand(), a.minAckCommand(), a.catalogFailoverCommand(), a.upgradeCommand(), a.graceCommand(), a.migrateBucketCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
 	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
 	addGroup(root, "Recover", a.rebuildCommand(), a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
 	addGroup(root, "Test and benchmark", a.driveCommand(), a.benchCommand())

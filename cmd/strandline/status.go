@@ -22,7 +22,7 @@ func (a *app) statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether the deployment is healthy and what to do if not",
-		Long: "Prints a verdict, then retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
+		Long: "Prints a verdict, the unmet conditions of the durability promise and any gaps in Kafka offsets. Then it prints retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
 			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
 			"that for you. It does not verify stored data: use fsck for that.\n\n" +
 			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
@@ -38,10 +38,8 @@ func (a *app) statusCommand() *cobra.Command {
 				return err
 			case !a.json:
 				return a.printStatus(report, verbose)
-			case tg.at.server != "":
-				return a.printJSON(report)
 			}
-			return a.printJSON(report.Status)
+			return a.printJSON(report)
 		},
 	}
 	tg = newTarget(cmd.Flags())
@@ -75,6 +73,8 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	if st.MinAck != "" && st.MinAck != minack.Local {
 		fmt.Fprintln(a.out, minAckText(st.MinAck))
 	}
+	a.printPromise(report)
+	a.printOffsetGaps(st.OffsetGaps)
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
 	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
 	if verbose {

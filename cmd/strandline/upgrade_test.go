@@ -31,6 +31,8 @@ func TestReleasedDataKeepsCompressionAfterTheUpgrade(t *testing.T) {
 	if cli(t, "", d.args("upgrade")...).want(t, exitUsage, "--yes"); compressed() {
 		t.Error("a batch was packed before the upgrade")
 	}
+	cli(t, "", d.args("catalog-failover", "lossless", "--yes")...).want(t, exitFailed, "strandline upgrade")
+	cli(t, "", d.args("status")...).want(t, exitOK, "strandline upgrade")
 	before := d.formatLevel(t)
 	cli(t, "", d.args("upgrade", "--yes")...).want(t, exitOK)
 	if after := d.formatLevel(t); before != formatlevel.Release03 || after != formatlevel.Newest {

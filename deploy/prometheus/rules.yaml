@@ -30,6 +30,15 @@ groups:
         annotations:
           summary: 'The catalog has lost commits. Stop all processes and run strandline rebuild.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecatalogstale
+      - alert: StrandlineCatalogLostCommits
+        expr: >-
+          max(strandline_catalog_lost_commits) == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The database lost commits that it had acknowledged. Records or transactions may be missing.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecataloglostcommits
       - alert: StrandlineLogPoisoned
         expr: >-
           strandline_wal_poisoned > 0

@@ -91,6 +91,10 @@ var stories = map[string]story{
 		[]string{`strandline_kafka_transaction_oldest_age_seconds{instance="a"} 900` + constant},
 		[]string{`strandline_kafka_transaction_oldest_age_seconds{instance="a"} 60` + constant},
 	},
+	"StrandlineCatalogLostCommits": {
+		[]string{`strandline_catalog_lost_commits{instance="a"} 1` + constant},
+		[]string{`strandline_catalog_lost_commits{instance="a"} 0` + constant},
+	},
 	"StrandlineRowsStranded": {
 		[]string{`strandline_stranded_last_safe_seq{instance="a",epoch="1",shard="0",writer="w"} 0` + constant},
 		[]string{`strandline_stranded_shards{instance="a"} 0` + constant},

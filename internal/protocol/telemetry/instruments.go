@@ -143,6 +143,7 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	}
 	p.observeChains(ctx, s, src)
 	p.observeStranded(ctx, s, src)
+	p.observeLostCommits(ctx, s, src)
 	p.observeMirror(ctx, s, src)
 	p.observeTransactions(ctx, s, src)
 	src.observeStores(s)

@@ -43,6 +43,8 @@ type Provider struct {
 	chains   chainsLook
 	stranded catalogLook[stranded.Failover]
 
+	lostCommits catalogLook[bool]
+
 	mirrorAges catalogLook[float64] // in seconds
 
 	transactionAges catalogLook[float64] // in seconds, oldest first
@@ -72,6 +74,7 @@ func Start(ctx context.Context, cfg Config) (*Provider, error) {
 	p.sources.Store(&Sources{})
 	p.SetAddress("")
 	p.chains.now, p.stranded.now, p.mirrorAges.now, p.transactionAges.now = cfg.Now, cfg.Now, cfg.Now, cfg.Now
+	p.lostCommits.now = cfg.Now
 	where := cfg.endpoints()
 	res := p.resource(ctx)
 	readers, err := p.readers(ctx, where)
@@ -165,6 +168,7 @@ func (p *Provider) Close(ctx context.Context) error {
 		both.Wait()
 		p.chains.close()
 		p.stranded.close()
+		p.lostCommits.close()
 		p.mirrorAges.close()
 		p.transactionAges.close()
 	})

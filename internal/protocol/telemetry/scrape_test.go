@@ -165,6 +165,7 @@ func everything(t *testing.T, now time.Time) Sources {
 		Stale: func() error { return nil }, Mirror: mirrorAt{now: now},
 		Ready: func() error { return nil }, Writer: func() Shards { return shards{status} }, Disk: &Disk{Dir: t.TempDir(), MinFree: 6, QuarantineMax: 8},
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },
+		LostCommits: func(context.Context) (bool, error) { return true, nil },
 		Stranded: func(context.Context) ([]stranded.Failover, error) {
 			return []stranded.Failover{{Holder: stranded.Holder{Epoch: 1, Shard: 2, Address: "w1:8420"}, LastSafe: 41}}, nil
 		},

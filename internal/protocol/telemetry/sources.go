@@ -19,7 +19,7 @@ import (
 
 // Sources are what a process gives to be looked at. A nil one is not there, and its
 // metrics are not served. Each may be called at any time, by several at once, and asks
-// neither the bucket nor the catalog, but for Chains, Stranded, Transactions and Mirror.
+// neither the bucket nor the catalog, but for Chains, Stranded, LostCommits, Transactions and Mirror.
 type Sources struct {
 	// Ready is what /readyz says.
 	Ready func() error
@@ -41,6 +41,8 @@ type Sources struct {
 	// Chains and Stranded read the catalog; each is called at most every 15 seconds.
 	Chains   func(ctx context.Context) ([]catalog.ChainRow, error)
 	Stranded func(ctx context.Context) ([]stranded.Failover, error)
+	// LostCommits reports whether there is undismissed evidence of a loss. It is called as often.
+	LostCommits func(ctx context.Context) (bool, error)
 	// Transactions is called as often.
 	Transactions func(ctx context.Context) (*txn.Heads, error)
 	// Mirror is asked for its status as often, and only if Chains is set and mirroring is enabled.

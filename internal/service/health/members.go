@@ -46,14 +46,26 @@ type Member struct {
 	run string
 }
 
-func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) (out []Member, _ error) {
+func (st *Status) readWriters(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) error {
 	if len(tops) == 0 {
-		return nil, nil
+		return nil
 	}
 	view, err := assign.Read(ctx, cat, node.Newest(tops).Epoch)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	st.Members = membersOf(view)
+	for i := range view.Shards {
+		s := &view.Shards[i]
+		leased := view.Now.Before(s.Row.LeaseEnd)
+		if leased && s.Member() == "" {
+			st.staticShards = append(st.staticShards, s.Row.Shard)
+		}
+	}
+	return nil
+}
+
+func membersOf(view *assign.View) (out []Member) {
 	for _, m := range view.Members {
 		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
 		o.ID, o.run, o.Quarantined = m.ID, m.Run, m.Quarantined
@@ -85,7 +97,7 @@ func membersOf(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology
 		}
 		out = append(out, o)
 	}
-	return out, nil
+	return out
 }
 
 func (st *Status) memberProblems() (out []Problem) {

@@ -18,6 +18,8 @@ type Report struct {
 	*Status
 	// Problems is empty if the deployment is healthy.
 	Problems []Problem `json:"problems"`
+	// Promise is nil in the response of an older server.
+	Promise *Promise `json:"promise,omitempty"`
 	// Server is the process that made the report, if it has an address.
 	Server *Server `json:"server,omitempty"`
 	// Audit and Activity are set if this process runs an auditor.
@@ -51,7 +53,7 @@ type Process struct {
 
 // Report completes a status and judges it. notReady is the process's readiness error, or nil.
 func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Report, err error) {
-	out := &Report{Status: st}
+	out := &Report{Status: st, Promise: st.promise()}
 	if p.Audit != nil {
 		out.Audit, out.Activity = p.Audit()
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -50,6 +52,14 @@ type Status struct {
 	Lag *streamops.LagSample `json:"lag,omitempty"`
 	// MinAck is the level to which writers raise every append.
 	MinAck minack.Level `json:"min_ack,omitempty"`
+	// CatalogFailover is what the operator has declared about the database's failovers.
+	CatalogFailover lostcommits.Failover `json:"catalog_failover,omitempty"`
+	// LostCommits is the evidence of a loss that no operator has dismissed, or nil.
+	LostCommits *lostcommits.Evidence `json:"lost_commits,omitempty"`
+	// Standby is nil unless the catalog is a PostgreSQL primary.
+	Standby *Standby `json:"standby,omitempty"`
+	// OffsetGaps is nil unless Kafka offsets skip.
+	OffsetGaps *OffsetGaps `json:"offset_gaps,omitempty"`
 	// Mirror is nil unless mirroring is on, or a rebuild has kept its keys.
 	Mirror *Mirror `json:"mirror,omitempty"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
@@ -82,7 +92,10 @@ type Status struct {
 	// KafkaBrokers holds the addresses of the writers that have a listener, by its broker ID.
 	KafkaBrokers map[int32][]string `json:"-"`
 
-	needToken []string // addresses in Silent
+	needToken    []string        // addresses in Silent
+	staticShards []segment.Shard // leased to writers that are not automatic
+	canFailOver  bool            // the catalog is PostgreSQL
+	level        formatlevel.Level
 }
 
 // Chain is a chain's row in the catalog.
@@ -115,6 +128,20 @@ type Markers struct {
 
 // Read reads the catalog. With objects it also lists every bucket to count them.
 func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*Status, error) {
+	// The probe comes first, because it also works while hanging commits block the other reads.
+	standby, err := readStandby(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	out, err := read(ctx, n, alarms, objects)
+	if err != nil {
+		return nil, standby.explain(err)
+	}
+	out.Standby = standby
+	return out, nil
+}
+
+func read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*Status, error) {
 	st, err := n.Catalog.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -163,6 +190,12 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 	if out.MinAck, err = minack.Read(ctx, n.Catalog); err != nil {
 		return nil, err
 	}
+	if err := out.readDatabase(ctx, n); err != nil {
+		return nil, err
+	}
+	if out.OffsetGaps, err = readOffsetGaps(ctx, catalog.StateOf(n.Catalog)); err != nil {
+		return nil, err
+	}
 	if out.Cleaning, err = cleaned.Sum(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
 		return nil, err
 	}
@@ -173,7 +206,7 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 	}
 	out.Dead = catalog.SumDead(dead, st.Now)
 	out.Untaken = UntakenOf(tops, rows, st.Now)
-	if out.Members, err = membersOf(ctx, n.Catalog, tops); err != nil {
+	if err := out.readWriters(ctx, n.Catalog, tops); err != nil {
 		return nil, err
 	}
 	if out.Stranded, err = stranded.List(ctx, catalog.StateOf(n.Catalog)); err != nil {

@@ -23,6 +23,8 @@ const EVENTS = {
   "close": ["", "A topology change closed %."],
   "mirror": ["", "An operator % the mirror."],
   "min-ack": ["", "An operator set the minimum acknowledgement to %."],
+  "catalog-failover": ["", "An operator declared database failovers %."],
+  "lost-commits": ["bad", "Evidence that the database lost commits was %."],
   "delete": ["", "Stream % was deleted."],
   "delete-prefix": ["", "Streams that start with % were deleted."],
   "trim": ["", "Stream % was trimmed."],

@@ -38,6 +38,8 @@ export function firstRow(status) {
 
 const deadWriters = (status) => (status.volumes ?? []).filter((v) => v.writer_dead);
 
+const advice = (next) => next.split(/(?<=un: )(strandline [^(]*[^( ])/).map((part, i) => (i % 2 ? code(part) : part));
+
 function health(status, servers) {
   const { address, problems: own = [] } = status.server ?? {};
   const problems = [
@@ -45,7 +47,6 @@ function health(status, servers) {
     ...servers.update(address, { own }).flatMap((s) => s.own.map((p) => ({ ...p, address: s.address }))),
   ];
   if (problems.length) {
-    const advice = (next) => next.split(/(?<=un: )(strandline [^(]*[^( ])/).map((part, i) => (i % 2 ? code(part) : part));
     return h("section", { class: "card verdict bad" }, h("h2", {}, `Needs attention: ${count(problems.length, "problem")}`),
       list(problems.map((p) => [p.address && [code(p.address), ": "], p.what.replaceAll("\n", "; "), note(advice(p.next))])));
   }
@@ -54,6 +55,18 @@ function health(status, servers) {
       deadWriters(status).length > 0 && [" ", badge(count(deadWriters(status).length, "dead writer"), "bad")],
       status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]),
     status.mirror?.no_synchronous_standby && note("PostgreSQL has no synchronous standby, so a database failover can lose mirrored rows."));
+}
+
+// Behind a load balancer, the status can come from an older server, which reports no promise.
+function durability({ promise }) {
+  if (!promise) return null;
+  if (promise.met) return card("Durability promise", note("The deployment meets its conditions."));
+  return card(`Durability promise: ${count(promise.unmet.length, "unmet condition")}`, list(promise.unmet.map((c) => [c.what, note(advice(c.next))])));
+}
+
+function offsetGaps({ offset_gaps: found }) {
+  if (!found) return null;
+  return card("Gaps in Kafka offsets", list(found.gaps.map((gap) => gap.what)), note(found.next));
 }
 
 // Returns the rows per second between two statuses. It is null if a shard has changed hands, or
@@ -163,13 +176,14 @@ export function overview(page, role) {
   });
   if (role === "cache") return [h("h1", {}, "Object cache"), own];
 
-  const [figuresBox, writersBox] = [h("div", { class: "region" }), h("div")];
+  const [figuresBox, promiseBox, writersBox] = [h("div", { class: "region" }), h("div"), h("div")];
   let previous;
   const verdict = page.poll(async () => {
     const status = await page.api.status();
     ingest.add(ingestBetween(previous, status));
     previous = status;
     patch(figuresBox, figures(status, ingest, pending));
+    patch(promiseBox, [durability(status), offsetGaps(status)]);
     patch(writersBox, writers(status));
     return [health(status, servers), firstRow(status)];
   });
@@ -177,5 +191,5 @@ export function overview(page, role) {
     const size = (await page.api.json("v1/storage")).live_bytes;
     return tile("Live bytes", bytes(size), `${dollars((size / 2 ** 30) * GIB_MONTH_PRICE)} a month at $${GIB_MONTH_PRICE} per GiB`);
   }, tile("Live bytes", "–", "Loading…"));
-  return [h("h1", {}, "Overview"), verdict, h("div", { class: role === "auditor" ? "tiles" : "tiles five" }, role !== "auditor" && totalLagTile(page), figuresBox, live), writersBox, own];
+  return [h("h1", {}, "Overview"), verdict, h("div", { class: role === "auditor" ? "tiles" : "tiles five" }, role !== "auditor" && totalLagTile(page), figuresBox, live), promiseBox, writersBox, own];
 }

@@ -1,0 +1,60 @@
+//go:build unix
+
+package main
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+func TestCatalogFailoverSurvivesARebuild(t *testing.T) {
+	t.Parallel()
+	d := newDataSet(t, "sqlite")
+	run := func(args string) result { return cli(t, "", d.args(strings.Fields(args)...)...) }
+	run("topology set --shards 1").want(t, exitOK)
+	run("catalog-failover safe --yes").want(t, exitUsage, "lossless")
+	run("catalog-failover lossless").want(t, exitUsage, "--yes")
+	run("catalog-failover").want(t, exitOK, "declared lossy")
+	for _, declared := range []string{"lossless", "lossy"} {
+		run("catalog-failover --yes "+declared).want(t, exitOK, "declared "+declared)
+		d.useEmptyCatalog(t)
+		run("rebuild --yes --assume-stopped").want(t, exitOK)
+		run("catalog-failover --json").want(t, exitOK, `"catalog_failover": "`+declared)
+	}
+}
+
+func TestStatusReportsLostCommitsAndGaps(t *testing.T) {
+	t.Parallel()
+	d := newDataSet(t, "sqlite")
+	run := func(args string) result { return cli(t, "", d.args(strings.Fields(args)...)...) }
+	run("topology set --shards 2").want(t, exitOK)
+	run("min-ack shared --yes").want(t, exitOK)
+	w := start(t, with(d.writerArgs(t.TempDir()), "--shards", "auto", "--kafka", freeAddress(t))...)
+	waitForShards(t, w.url, 2)
+	cli(t, "", "topics", "create", "orders", "--server", w.url).want(t, exitOK)
+	run("status").want(t, exitOK, "meets the conditions")
+
+	d.withNode(t, func(n *node.Node) {
+		stopOnError(t, lostcommits.Report(t.Context(), n.Catalog, "row 1.7 is missing"))
+		stopOnError(t, topic.RecordLoss(t.Context(), catalog.StateOf(n.Catalog), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: 7}}))
+	})
+	run("catalog-failover lossless --yes").want(t, exitOK, "lost commits") // the chart repeats this unattended
+	run("catalog-failover --dismiss-loss").want(t, exitUsage, "--yes")
+	for _, r := range []result{run("status"), run("status --json"), cli(t, "", "status", "--server", w.url)} {
+		r.want(t, exitOK, "row 1.7 is missing", "--dismiss-loss", "2^32", "orders", "maxOffsetsPerTrigger", "schema registry")
+	}
+	auditor := serve(t, d.args("auditor", "--http", "127.0.0.1:0")...)
+	eventually(t, "the metric shows the loss", func() bool {
+		_, text := get(t, http.MethodGet, auditor.url+"/metrics", "")
+		return strings.Contains(text, "\nstrandline_catalog_lost_commits 1\n")
+	})
+	run("catalog-failover --dismiss-loss --yes").want(t, exitOK)
+	run("status --json").want(t, exitOK, `"met": true`, `"offset_gaps"`)
+}
