@@ -114,7 +114,7 @@ func TestManifestsAreRenderedFromTheChart(t *testing.T) {
 
 func TestChartLints(t *testing.T) {
 	t.Parallel()
-	if _, err := helm(t, "{mirror: {enable: always}, serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}}", "lint", "--strict", chart); err != nil {
+	if _, err := helm(t, "{catalogFailover: lossless, mirror: {enable: always}, serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}}", "lint", "--strict", chart); err != nil {
 		t.Error(err)
 	}
 }
@@ -171,6 +171,7 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"writers: {replicas: 2}":                "writers",
 		"writer: {replicas: three}":             "replicas",
 		"reader: {storage: 1Gi}":                "storage",
+		"catalogFailover: safe":                 "catalogFailover",
 		"mirror: {enable: true}":                "enable",
 		"secrets: {tls: ''}":                    "tls",
 		"service: {nodePort: 30420}":            "service.type",

@@ -84,6 +84,7 @@ func manifestMistakes() []mutation {
 		{auditor, "serviceAccountName: strandline", "serviceAccountName: strandlin", "no service account"},
 		{auditor, "maxUnavailable: 1", "maxUnavailable: 2", "2 of 2 pods may be away"},
 		{auditor, "AlwaysAllow", "IfHealthyBudget", "unready pods block a drain"},
+		{writer, "IfHealthyBudget", "AlwaysAllow", "during a catalog outage"},
 		{auditor, "maxUnavailable: 1", "minAvailable: 2", "0 of 2 pods may be away"},
 		{auditor, "  maxUnavailable: 1\n  selector:\n    matchLabels: {app.kubernetes.io/name: strandline, " + component + "auditor}", "  maxUnavailable: 1\n  selector:\n    matchLabels: {app.kubernetes.io/name: strandline, " + component + "writer}", "has 0 disruption budgets"},
 		{writer, "terminationGracePeriodSeconds: 180", "terminationGracePeriodSeconds: 120", "is killed after 2m"},

@@ -95,7 +95,12 @@ func (c *cluster) checkBudgets(f *faults) {
 		}
 		w := got[0]
 		budgeted[w.name]++
-		if *orDefault(b.Spec.UnhealthyPodEvictionPolicy, "") != "AlwaysAllow" {
+		evictsUnready := *orDefault(b.Spec.UnhealthyPodEvictionPolicy, "") == "AlwaysAllow"
+		writers := w.pod.Labels["app.kubernetes.io/component"] == "writer"
+		if writers && evictsUnready {
+			f.add("budget "+b.Name, "protects no writer during a catalog outage")
+		}
+		if !writers && !evictsUnready {
 			f.add("budget "+b.Name, "unready pods block a drain")
 		}
 		may := w.replicas // pods that may be away

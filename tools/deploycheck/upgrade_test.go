@@ -149,3 +149,21 @@ func TestMirrorHook(t *testing.T) {
 		t.Errorf("%v: %v\n%s", c.Args, err, help)
 	}
 }
+
+func TestCatalogFailoverHook(t *testing.T) {
+	t.Parallel()
+	const file = "catalog-failover.yaml"
+	if _, hook := render(t, "mirror: {enable: always}")[file]; hook {
+		t.Error("the chart makes a declaration that the operator did not choose")
+	}
+	files := render(t, "catalogFailover: lossless", "--is-upgrade")
+	pod := object[batchv1.Job](t, files[file], "Job").Spec.Template.Spec
+	if pod.RestartPolicy != "OnFailure" || !reflect.DeepEqual(pod.Volumes, podTemplates(t, files)["writer"].Spec.Volumes) {
+		t.Errorf("the hook is not retried, or lacks the writers' settings: %+v", pod)
+	}
+	args := pod.Containers[0].Args
+	help, err := exec.Command(product(t), append(args, "--help")...).CombinedOutput()
+	if err != nil || !slices.Contains(args, "lossless") || !strings.Contains(string(help), "strandline catalog-failover [") {
+		t.Errorf("%v: %v\n%s", args, err, help)
+	}
+}

@@ -12,6 +12,10 @@ store: []
 # The chart adds sslrootcert and passfile from the secrets below, unless the URL has them.
 # A password here or in settings makes the settings file a Secret instead of a ConfigMap.
 catalog: ""
+# lossless declares that a database failover keeps every commit; see docs/deployment.md before you choose it.
+# A hook stores lossless or lossy after every install and upgrade, and "" leaves the declaration as it is.
+# If release 0.4.0 or older created the deployment, run strandline upgrade first, or the hook fails.
+catalogFailover: ""
 
 # Further keys of the settings file (docs/settings.md). A change restarts the pods.
 # Keys under writer, reader or auditor apply to that role only.

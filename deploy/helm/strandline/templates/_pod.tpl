@@ -9,6 +9,7 @@ A pod template. The argument has:
   name  the component
   role  its values
   args  its command line
+  job   true if it runs once
 */}}
 {{- define "strandline.pod" -}}
 {{- $values := .root.Values }}
@@ -16,7 +17,7 @@ A pod template. The argument has:
 {{- $writer := eq .name "writer" }}
 {{- $zones := and $writer $values.zones | default dict }}
 {{- $external := and $writer (include "strandline.external" .root) | default "{}" | fromJson }}
-{{- $job := eq .name "mirror" }}
+{{- $job := .job }}
 {{- /* The auditor's volume keeps its released name, because adoption by Helm merges the lists by name. */}}
 {{- $tmp := eq .name "auditor" | ternary "spool" "tmp" -}}
 metadata:
@@ -170,13 +171,37 @@ spec:
 {{ include "strandline.budget" .name }}
 {{- end }}
 
+{{/* A Job that runs one command after an install or upgrade. The argument has root, name, args and weight. */}}
+{{- define "strandline.hook" -}}
+# Runs with the writers' credentials, and is retried until the catalog and the bucket respond.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: strandline-{{ .name }}
+  labels: {{ include "strandline.labels" .name }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-weight: {{ quote .weight }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 10
+  template:
+    {{- $role := omit .root.Values.writer "affinity" "resources" }}
+    {{- $_ := set $role "resources" (dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" (dict "memory" "512Mi")) }}
+    {{- include "strandline.pod" (dict "root" .root "name" .name "role" $role "args" .args "job" true) | nindent 4 }}
+{{- end }}
+
 {{- define "strandline.budget" -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: strandline-{{ . }}
 spec:
+  {{- if eq . "writer" }}
+  unhealthyPodEvictionPolicy: IfHealthyBudget # a catalog outage makes every writer unready, and a drain must then wait
+  {{- else }}
   unhealthyPodEvictionPolicy: AlwaysAllow # an unready pod does not block a drain
+  {{- end }}
   maxUnavailable: 1
   selector:
     matchLabels: {{ include "strandline.labels" . }}
