@@ -62,7 +62,7 @@ func timeoutText(t *client.Transaction) string {
 
 func (a *app) warnOverdue(open ...client.Transaction) {
 	if slices.ContainsFunc(open, overdue) {
-		fmt.Fprintln(a.err, "strandline: warning: an overdue transaction stays open until a writer or auditor aborts it; start one, or run strandline transactions abort ID")
+		fmt.Fprintln(a.err, "strandline: warning: an overdue transaction may still commit, because its timeout does not count outages; without a writer, an auditor aborts it after an hour; to end it now, run strandline transactions abort ID")
 	}
 }
 

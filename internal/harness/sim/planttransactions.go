@@ -99,7 +99,10 @@ func transactionPlants() []Plant {
 			cfg.load.members, cfg.txns.members, cfg.txns.producers, cfg.txns.readers, cfg.Span = 10, 100, 0, 0, 2*time.Minute
 		}),
 		plant("only coordinators apply timeouts", ruleEnds, misreading(".TimeOutTransactions", `"deadline":"2`, `"deadline":"3`)),
-		plant("a transaction times out before it is resumed", ruleEnds, misreading(".Sweep", `"deadline":"2`, `"deadline":"1`), func(cfg *Config) { cfg.txns.resumed = 70 }),
+		plant("a transaction times out before it is resumed", ruleEnds, above(func(c *verbs.Forwarder) catalog.Catalog {
+			const sweep = "(*Coordinator).sweep"
+			return misreadsState{verbs.Forward(misreadsState{c, sweep, `"attended"`, `"other"`}), sweep, `"deadline":"2`, `"deadline":"1`}
+		}), func(cfg *Config) { cfg.txns.resumed = 70 }),
 
 		plant("a deleted topic blocks the commit", ruleDropped, needingTopics(true), deletes),
 		plant("a deleted topic keeps its pending offset", ruleDropped, needingTopics(false), deletes),

@@ -102,7 +102,7 @@ func (s *Sim) abortOldest() {
 	})
 }
 
-// endTransactions runs an auditor, but no coordinator, once every timeout has passed.
+// endTransactions runs an auditor, but no coordinator, once every timeout and its grace have passed.
 func (s *Sim) endTransactions() error {
 	if !s.cfg.transacts() {
 		return nil
@@ -117,12 +117,13 @@ func (s *Sim) endTransactions() error {
 		return err
 	}
 	open := func(d *decision) bool { return d.outcome == txn.Open }
-	for _, d := range s.check.txns.decisions {
-		if open(d) {
-			time.Sleep(max(d.deadline.Sub(s.databaseNow()), 0) + time.Second)
+	// The first pass may find a new database session, after which the grace begins again.
+	for pass := 0; pass < 2 && slices.ContainsFunc(s.check.txns.decisions, open); pass++ {
+		for _, r := range s.check.txns.view.Running() {
+			time.Sleep(r.Deadline.Sub(s.databaseNow()))
+			time.Sleep(s.check.txns.view.Lanes[r.Number.Lane()].SessionSince.Sub(s.databaseNow())) // if the clock went back
 		}
-	}
-	if slices.ContainsFunc(s.check.txns.decisions, open) {
+		time.Sleep(txn.UnattendedGrace + time.Second)
 		p.hit("transaction outlived its coordinator")
 		_, err = a.Once(p.ctx, auditor.OnceOptions{}) // other duties can fail until losses are accepted
 	}

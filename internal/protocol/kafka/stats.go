@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+
+	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // closeReason is why the listener closed a connection. It is a metric label.
@@ -30,6 +32,7 @@ type Stats struct {
 	Requests     map[string]int64 // by name
 	Closed       map[string]int64 // by reason
 	Errors       map[PartitionError]int64
+	Fenced       map[txn.Cause]int64 // transactional producers
 }
 
 // PartitionError is an error code that a request returned for a partition.
@@ -72,5 +75,6 @@ func (s *Server) Stats() Stats {
 		Connections: st.connections.Load(), Produced: st.produced.Load(), Fetched: st.fetched.Load(),
 		Evictions: s.stack.Topics.ProducerEvictions(), PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
 		Requests: st.requests.snapshot(), Closed: st.closed.snapshot(), Errors: st.errors.snapshot(),
+		Fenced: s.stack.Transactions.Fenced(),
 	}
 }

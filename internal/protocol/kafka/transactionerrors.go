@@ -50,13 +50,26 @@ func versionedCode(code int16, key kmsg.Key, version int16) int16 {
 	return code
 }
 
+// requestCode returns the code for one version of a producer's request.
+//
+// Flink logs a fenced commit and continues without its records, but fails on INVALID_PRODUCER_ID_MAPPING.
+// Most other clients recover from that code by asking for a new epoch. Java does not
+// expect it from TxnOffsetCommit.
+func requestCode(err error, key kmsg.Key, version int16) int16 {
+	if errors.Is(err, txn.ErrLost) && key != kmsg.TxnOffsetCommit {
+		return codeInvalidProducerIDMapping
+	}
+	return versionedCode(transactionCode(err), key, version)
+}
+
 // producerCode returns the code for a transactional producer's request. It logs the causes that
 // need an operator, because these responses have no field for a message.
 func (c *call) producerCode(req kmsg.Request, id string, err error) int16 {
 	if errors.Is(err, transactions.ErrOldConnection) { // a retry on this connection would fail again
 		c.conn.closeNow(&closeError{closedStale, err})
 	}
-	key, code := kmsg.Key(req.Key()), transactionCode(err)
+	key := kmsg.Key(req.Key())
+	code := requestCode(err, key, req.GetVersion())
 	switch code {
 	case codeCoordinatorNotAvailable, codeCoordinatorLoadInProgress, codePolicyViolation, codeInvalidRequest, codeUnknownServerError:
 		warn := func() {
@@ -68,5 +81,5 @@ func (c *call) producerCode(req kmsg.Request, id string, err error) int16 {
 			warn()
 		}
 	}
-	return versionedCode(code, key, req.GetVersion())
+	return code
 }

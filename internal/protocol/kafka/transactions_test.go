@@ -102,3 +102,13 @@ func TestProducersRetryAfterFaults(t *testing.T) {
 		wantGroupCode(t, err.Error(), transactionCode(err), want)
 	}
 }
+
+// Flink skips a commit that gets PRODUCER_FENCED, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE.
+func TestALostCommitIsNotReportedAsFenced(t *testing.T) {
+	t.Parallel()
+	for version := range int16(5) {
+		wantGroupCode(t, "a lost commit", requestCode(txn.ErrLost, kmsg.EndTxn, version), codeInvalidProducerIDMapping)
+		wantGroupCode(t, "its offsets", requestCode(txn.ErrLost, kmsg.TxnOffsetCommit, version), codeInvalidProducerEpoch)
+	}
+	wantGroupCode(t, "a replaced producer", requestCode(txn.ErrFenced, kmsg.EndTxn, 4), codeProducerFenced)
+}

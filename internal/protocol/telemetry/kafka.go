@@ -12,6 +12,9 @@ func observeKafka(s sink, st kafka.Stats) {
 	s.put("strandline_kafka_producer_evictions_total", float64(st.Evictions))
 	s.put("strandline_kafka_records_total", float64(st.Produced), "Produce")
 	s.put("strandline_kafka_records_total", float64(st.Fetched), "Fetch")
+	for cause, n := range st.Fenced {
+		s.put("strandline_kafka_producers_fenced_total", float64(n), string(cause))
+	}
 	for name, n := range st.Requests {
 		s.put("strandline_kafka_requests_total", float64(n), name)
 	}

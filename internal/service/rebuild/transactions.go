@@ -220,6 +220,17 @@ func (o *outcomes) view(c *storedCut) *txn.View {
 	return v
 }
 
+// mayUndo reports whether a lane may lose transactions, so that its producers' commits must fail visibly.
+func (r *run) mayUndo(o *outcomes, l txn.Lane, doubts []InDoubt) bool {
+	head := &o.chosen.Heads[l]
+	listed := slices.ContainsFunc(doubts, func(d InDoubt) bool { return d.Number.Lane() == l })
+	if listed || len(head.Open) > 0 {
+		return true
+	}
+	stoppedCleanly := head.Released && len(o.later) == 0
+	return r.mayLackMirroredRows() && !stoppedCleanly
+}
+
 // restoreLanes restores no transactional ID, which fences every producer.
 func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
 	var seen txn.Number
@@ -242,7 +253,10 @@ func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
 		}
 		r.forgotAborts = r.forgotAborts || u.Head.Forgotten != 0
 		u.Jump(seen)
-		u.Head.Rebuilt = u.Now
+		u.Head.Rebuilt, u.Head.Undone = u.Now, head.Undone
+		if r.mayUndo(o, txn.Lane(l), doubts) {
+			u.Head.Undone = u.Now
+		}
 		for _, change := range u.Changes() {
 			r.state[change.Key] = change.Value
 		}

@@ -131,6 +131,14 @@ func (s *txnSite) restores(r *rebuild.Report, offset int64, doubts ...txn.Number
 		s.Errorf("offset %d with %v in doubt, want %d with %v", got, r.InDoubt, offset, doubts)
 	}
 	s.expect(txn.Void, doubts...)
+	if len(doubts) > 0 && !s.commitsFail() {
+		s.Error("the lane does not record that transactions were undone")
+	}
+}
+
+// commitsFail reports whether the dropped producer's commit would fail its application.
+func (s *txnSite) commitsFail() bool {
+	return !must(txn.ReadHeads(s.ctx, catalog.StateOf(s.Catalog))).Lanes[txn.LaneOf("app")].Undone.IsZero()
 }
 
 func TestRebuildKeepsAcknowledgedCommits(t *testing.T) {
@@ -140,6 +148,9 @@ func TestRebuildKeepsAcknowledgedCommits(t *testing.T) {
 		s.stop()
 		for range 2 {
 			s.restores(s.rebuild(), 2)
+			if s.commitsFail() {
+				s.Error("nothing was undone, but Flink could not restore its savepoint")
+			}
 			s.expect(txn.Committed, first, last)
 			s.expect(txn.Aborted, aborted)
 			s.expect(txn.Void, last+txn.Lanes, last+1)

@@ -38,7 +38,11 @@ func (s *Stack) Run(ctx context.Context) error {
 	for ctx.Err() == nil && !s.Topics.Enabled() { // only a writer with a listener coordinates groups
 		_ = wakeup.Sleep(ctx, time.Second) // the loop checks ctx
 	}
-	running.Go(func() { s.Transactions.Run(wakeup.Of(ctx).Start(ctx, "transactions")) })
+	running.Go(func() {
+		ctx := wakeup.Of(ctx).Start(ctx, "transactions")
+		s.Transactions.Run(ctx)
+		s.Transactions.Stop(ctx)
+	})
 	s.Groups.Run(ctx)
 	return nil
 }

@@ -107,6 +107,12 @@ func (s *Service) readTransaction(ctx context.Context, sender txn.Identity, acce
 		}
 	}
 	found, err := txn.ReadProducers(ctx, s.broker.State(), sender.ID)
+	if err == nil {
+		err = txn.ConfirmRefusal(ctx, s.broker.Catalog(), sender, found[sender.ID].Check(sender))
+	}
+	if errors.Is(err, txn.ErrFenced) || errors.Is(err, txn.ErrProducerID) {
+		err = nil // verify checks the sender of each batch
+	}
 	return verification{found[sender.ID], time.Now(), true, err}
 }
 

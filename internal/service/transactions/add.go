@@ -139,11 +139,11 @@ func (s *Session) AddOffsets(ctx context.Context, from txn.Identity, group strin
 // add stores what extend adds to the producer's transaction.
 func (s *Session) add(ctx context.Context, from txn.Identity, extend func(*txn.Producer) (changed bool)) error {
 	return s.submit(ctx, &request{id: from.ID, apply: func(b *batch, p *txn.Producer) error {
-		if err := p.Check(from); err != nil {
+		if err := s.checkSender(b, p, from, false); err != nil {
 			return err
 		}
-		if b.inDoubt(p) {
-			return b.fence(p, requestsInDoubt)
+		if !s.admit(b, p) {
+			return ErrOldConnection
 		}
 		next := *p
 		changed := extend(&next)
@@ -160,14 +160,15 @@ func (s *Session) add(ctx context.Context, from txn.Identity, extend func(*txn.P
 		for _, group := range next.Groups[len(p.Groups):] {
 			b.Add(txn.Pending{Identity: from, Number: next.Number, Group: group, Version: catalog.AnyVersion}.Put())
 		}
-		if *p = next; changed {
+		if !changed {
+			return nil
+		}
+		*p = next
+		if b.unchecked(p) {
+			b.PutUnchecked(p) // evidence of a loss can still arrive before the commit
+		} else {
 			b.Put(p)
 		}
-		k := b.lane.entry(p.ID)
-		if k.number != p.Number {
-			k.number, k.newest = p.Number, 0
-		}
-		k.newest = max(k.newest, s.conn.serial)
 		return nil
 	}})
 }
@@ -208,5 +209,6 @@ func (s *Session) CommitOffsets(ctx context.Context, from txn.Identity, group st
 		s.senders[key] = sender{from, s.conn.serial, time.Now()}
 		return nil
 	}}
-	return s.groups.For(s.caller).CommitOffsets(ctx, group, c)
+	results, err := s.groups.For(s.caller).CommitOffsets(ctx, group, c)
+	return results, txn.ConfirmRefusal(ctx, s.broker.Catalog(), from, err) // a success has always written
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
@@ -54,16 +55,19 @@ type Coordinator struct {
 	used        atomic.Bool // the deployment is known to have transactions
 	enabled     atomic.Bool // see enable
 	enabling    turn
+	stopped     atomic.Bool
+	checked     [txn.Lanes]catalog.Session // see fenceAllLost
 
 	mu         sync.Mutex
 	bounds     map[boundKey]segment.Pos
 	boundsRead time.Time
 	senders    map[senderKey]sender
+	fenced     map[txn.Cause]int64
 }
 
 // New returns a coordinator. Package stack calls it.
 func New(b *broker.Broker, t *topics.Service, g *groups.Coordinator) *Coordinator {
-	c := &Coordinator{broker: b, topics: t, groups: g, enabling: make(turn, 1), senders: map[senderKey]sender{}}
+	c := &Coordinator{broker: b, topics: t, groups: g, enabling: make(turn, 1), senders: map[senderKey]sender{}, fenced: map[txn.Cause]int64{}}
 	for l := range txn.Lane(txn.Lanes) {
 		c.lanes[l] = lane{id: l, turn: make(turn, 1), known: map[string]*knownID{}}
 	}

@@ -46,6 +46,18 @@ func TestRebuildFencesUnknownProducers(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
 		c.init("a")
 		c.edit("a", func(h *txn.Head, _ *txn.Producer) { h.Rebuilt = time.Now() })
-		equal(w, errors.Is(c.commit(txn.Identity{ID: neighbours(1)[0]}), txn.ErrFenced), true)
+		commits, adds := txn.Identity{ID: neighbours(2)[0]}, txn.Identity{ID: neighbours(2)[1]}
+		w.wantMerelyFenced(c.commit(commits))
+
+		c.edit("a", func(h *txn.Head, _ *txn.Producer) { h.Undone = h.Rebuilt })
+		for range 2 {
+			w.Want(c.commit(commits), txn.ErrLost)
+			w.Want(c.addFirst(adds, "t", 1), txn.ErrLost)
+		}
+		equal(w, c.Fenced()[txn.Rebuild], 2)
+		c.begin(sitetest.Must(c.tryInit(adds))(w.T))
+		w.Want(sitetest.ErrOf(c.tryInit(commits)), txn.ErrFenced)
+		c.init(commits.ID)
+		w.wantMerelyFenced(c.commit(commits))
 	})
 }

@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/internal/service/access"
@@ -15,8 +16,8 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 		return err
 	}
 	r := &request{id: from.ID, commits: commit, apply: func(b *batch, p *txn.Producer) error {
-		if err := b.checkSender(p, from); err != nil {
-			return err
+		if err := s.checkSender(b, p, from, commit); err != nil {
+			return b.refuseEnd(p, from, err)
 		}
 		return s.end(b, p, rights, commit)
 	}}
@@ -29,15 +30,17 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 	return s.broker.Parts().Cuts.Await(ctx, r.head)
 }
 
-// checkSender refuses to end a transaction for anyone but the ID's current producer.
-func (b *batch) checkSender(p *txn.Producer, from txn.Identity) error {
-	err := p.Check(from)
-	if err == nil {
-		return nil
+// refuseEnd chooses the error for a sender that is not the ID's producer. Flink repeats the commits of
+// every checkpoint that it restores. It continues after ErrFenced, and fails on ErrProducerID and ErrLost.
+func (b *batch) refuseEnd(p *txn.Producer, from txn.Identity, err error) error {
+	epochLost := from.ProducerID == p.ProducerID && from.Epoch > p.Epoch && b.unchecked(p)
+	if epochLost {
+		return fmt.Errorf("transactional ID %q has no epoch %d: %w", p.ID, from.Epoch, txn.ErrLost)
 	}
-	// A rebuild drops every ID, and Flink would restart forever on ErrProducerID.
+	// The rebuild has undone nothing in this lane, or a new producer has accepted that.
 	recentlyRebuilt := b.Now.Sub(b.Head.Rebuilt) < IDRetention
-	if recentlyRebuilt {
+	mayLackID := !p.Exists() && b.InDoubt()
+	if recentlyRebuilt && !mayLackID && errors.Is(err, txn.ErrProducerID) {
 		return fmt.Errorf("transactional ID %q was replaced, or dropped by a rebuild: %w", from.ID, txn.ErrFenced)
 	}
 	return err
@@ -45,22 +48,21 @@ func (b *batch) checkSender(p *txn.Producer, from txn.Identity) error {
 
 // end decides the current producer's request to commit or abort.
 func (s *Session) end(b *batch, p *txn.Producer, rights access.Rights, commit bool) error {
-	if commit && b.commitInDoubt(p) {
-		return b.fence(p, requestsInDoubt)
-	}
+	admitted := s.admit(b, p)
 	repeatsCommit := commit && p.State == txn.CompleteCommit
-	if repeatsCommit {
-		return b.checkRows(p)
-	}
 	repeatsAbort := !commit && p.State == txn.CompleteAbort
-	if repeatsAbort {
+	if repeatsCommit || repeatsAbort {
 		return nil
 	}
-	if p.State != txn.Ongoing {
-		return fmt.Errorf("%w: transactional ID %q is in state %s", txn.ErrState, p.ID, p.State)
-	}
-	if b.lane.predates(s.conn, p) {
+	if !admitted {
 		return ErrOldConnection
+	}
+	if p.State != txn.Ongoing {
+		kind := txn.ErrState
+		if commit && b.unchecked(p) {
+			kind = txn.ErrLost // the session change may have lost its begin after all, and Flink skips ErrState
+		}
+		return fmt.Errorf("%w: transactional ID %q is in state %s", kind, p.ID, p.State)
 	}
 	if err := s.checkCovers(rights, *p); err != nil {
 		return err
@@ -73,14 +75,6 @@ func (s *Session) end(b *batch, p *txn.Producer, rights access.Rights, commit bo
 	return nil
 }
 
-// predates reports whether a connection could deliver the delayed end of an earlier transaction (KAFKA-17754).
-func (l *lane) predates(conn Connection, p *txn.Producer) bool {
-	if k := l.known[p.ID]; k != nil && k.number == p.Number {
-		return conn.serial < k.newest
-	}
-	return l.clock(conn.accepted).Before(p.Started) // another coordinator began it
-}
-
 // commit ends p's transaction with all its rows and offsets, or fences p if some may be missing.
 func (b *batch) commit(p *txn.Producer) error {
 	if err := b.checkRows(p); err != nil {
@@ -91,9 +85,9 @@ func (b *batch) commit(p *txn.Producer) error {
 	for _, key := range p.PendingKeys() {
 		pending, ok := b.pending[key]
 		// AddOffsets stores an empty record. A failover may have lost the request that filled it.
-		mayLackOffsets := running.Incomplete && pending.Topics == nil
+		mayLackOffsets := running.InDoubt() && pending.Topics == nil
 		if !ok || mayLackOffsets {
-			return b.fence(p, offsetsLost)
+			return b.fence(p, txn.OffsetsInDoubt)
 		}
 		offsets = append(offsets, pending)
 	}

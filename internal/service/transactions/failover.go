@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -20,8 +21,12 @@ import (
 // A database failover can lose acknowledged requests. Their producer would then commit only the rest of its
 // transaction, so it is fenced. A coordinator that has outlived the failover knows which producers those are.
 
-// lostIn reports whether a stored record lacks requests that this process has answered.
-func (k *knownID) lostIn(p *txn.Producer) bool {
+// lostIn reports whether a stored record lacks requests that the database has acknowledged to this process.
+func (k *knownID) lostIn(p *txn.Producer, now time.Time) bool {
+	mayHaveExpired := now.Sub(k.Updated) > IDRetention
+	if !k.Exists() || mayHaveExpired {
+		return false
+	}
 	wentBack := p.Serial < k.Serial || p.Number < k.Number
 	if wentBack {
 		return true
@@ -45,31 +50,31 @@ func sameIdentity(a, b *txn.Identity) bool {
 }
 
 // fenceLost fences a producer whose stored record lacks requests. last is what it was last told.
-func (b *batch) fenceLost(p *txn.Producer, last txn.Identity) {
-	b.fenced = append(b.fenced, fencing{p.ID, "the database has lost some of its requests"})
-	if p.State == txn.Ongoing {
-		b.Abort(p)
+// The evidence is stored first, because nobody can find it after the fencing.
+func (c *Coordinator) fenceLost(ctx context.Context, b *batch, p *txn.Producer, last txn.Identity) error {
+	alreadyReported := slices.ContainsFunc(b.fenced, func(f fencing) bool { return f.cause == txn.RequestsLost })
+	if !alreadyReported {
+		detail := fmt.Sprintf("acknowledged requests of transactional ID %q are missing", last.ID)
+		if err := c.broker.Parts().Streams.ReportLostCommits(ctx, detail); err != nil {
+			return err
+		}
 	}
-	p.ProducerID, p.Epoch, p.Previous = last.ProducerID, min(last.Epoch, math.MaxInt16-1)+1, nil
-	b.Put(p)
+	_ = b.fenceFatally(p, last, txn.RequestsLost) // its requests get that error from the record
+	return nil
 }
 
 // fenceAllLost fences those producers without waiting for their next request, which may go to a later
-// coordinator. checked has the session in which that was last done for each lane.
-func (c *Coordinator) fenceAllLost(ctx context.Context, checked *[txn.Lanes]catalog.Session) (failures error) {
-	session, err := c.broker.Catalog().Session(ctx)
-	if err != nil {
-		return err
-	}
+// coordinator. It checks each lane once per session. Calls must not overlap.
+func (c *Coordinator) fenceAllLost(ctx context.Context, session catalog.Session) (failures error) {
 	for i := range c.lanes {
-		if checked[i] == session {
+		if c.checked[i] == session {
 			continue
 		}
 		if err := c.rereadKnown(ctx, &c.lanes[i], session); err != nil {
 			failures = errors.Join(failures, err)
 			continue
 		}
-		checked[i] = session
+		c.checked[i] = session
 	}
 	return failures
 }
@@ -87,7 +92,7 @@ func (c *Coordinator) rereadKnown(ctx context.Context, l *lane, session catalog.
 		for _, id := range slices.Sorted(maps.Keys(l.known)) {
 			requests = append(requests, &request{id: id, apply: func(*batch, *txn.Producer) error { return nil }})
 		}
-		if l.watched.Exists() {
+		if l.watch.log.Exists() {
 			requests = append(requests, &request{apply: markChecked})
 		}
 		return nil
@@ -98,52 +103,72 @@ func (c *Coordinator) rereadKnown(ctx context.Context, l *lane, session catalog.
 	return c.writeInPages(ctx, l, requests)
 }
 
-// missedChange reports whether a restart or failover may have lost requests that only an earlier
-// coordinator saw. One that has held the lane since before the change has seen them all.
-func (b *batch) missedChange() bool {
-	heldThroughout := b.lane.watched == b.lane.loaded
-	return b.Unchecked() && !heldThroughout
+// watch is the last term in which this process saw a lane free of doubt.
+type watch struct {
+	log broker.Log
+	// trusted is the lane's server at that time, if the change to it was unchecked and taken to be lossless.
+	trusted *lostcommits.Server
 }
 
-// inDoubt reports whether a record may lack requests that only an earlier coordinator saw.
-func (b *batch) inDoubt(p *txn.Producer) bool {
-	known := b.lane.known[p.ID]
-	alreadyVerified := known != nil && known.vouched && known.Serial == p.Serial
-	if alreadyVerified {
+// updateWatch follows a batch that the catalog has confirmed.
+func (b *batch) updateWatch() {
+	l := b.lane
+	if !b.Unchecked() {
+		l.watch = watch{log: l.loaded}
+	} else if !b.InDoubt() && l.watch.log != l.loaded {
+		l.watch = watch{l.loaded, new(b.Head.Server)}
+	}
+}
+
+// missedChange reports whether only an earlier coordinator could tell if a change of the session has
+// lost requests. One that has held the lane since before the change has seen them all.
+func (b *batch) missedChange() bool {
+	if !b.Unchecked() {
 		return false
 	}
+	w := b.lane.watch
+	if w.log != b.lane.loaded {
+		return true
+	}
+	if w.trusted == nil {
+		return false
+	}
+	cameAfterChange := w.trusted.Session == b.Head.Session
+	lossFound := w.trusted.LossFoundIn != b.Head.LossFoundIn
+	return cameAfterChange || lossFound
+}
+
+// unchecked reports whether a record is from before such a change.
+func (b *batch) unchecked(p *txn.Producer) bool {
+	known := b.lane.known[p.ID]
+	alreadyVerified := known != nil && known.vouched && known.Serial == p.Serial
 	writtenSinceChange := p.Session == b.Head.Session
-	if writtenSinceChange {
+	if !p.Exists() || alreadyVerified || writtenSinceChange {
 		return false
 	}
 	return b.missedChange()
 }
 
-// commitInDoubt reports whether a commit must be refused because its transaction may lack requests.
-// After a mere restart, only lost group offsets matter: checkRows covers the rows. A producer without
-// offsets may then commit, because Flink cannot repeat its work.
-func (b *batch) commitInDoubt(p *txn.Producer) bool {
-	if !b.inDoubt(p) {
-		return false
+// inDoubt reports whether a record may lack requests that only an earlier coordinator saw.
+func (b *batch) inDoubt(p *txn.Producer) bool { return b.InDoubt() && b.unchecked(p) }
+
+// readLosses reads what is known about lost commits and rows, if a request depends on an earlier
+// session. Evidence can arrive at any time, so none of this is cached.
+func (c *Coordinator) readLosses(ctx context.Context, b *batch, requests []*request) error {
+	needsShards := slices.ContainsFunc(requests, func(r *request) bool { return r.commits && b.spansFailover(b.producers[r.id]) })
+	needsRule := slices.ContainsFunc(requests, func(r *request) bool { return b.unchecked(b.producers[r.id]) })
+	if !needsShards && !needsRule {
+		return nil
 	}
-	return p.Consumes || b.Head.Promoted
-}
-
-// fencing is logged, because Kafka's clients blame a newer producer for every one.
-type fencing struct{ id, cause string }
-
-// The causes that are not a certain loss.
-const (
-	requestsInDoubt = "the database and the coordinator both restarted or changed, so requests may have been lost"
-	rowsInDoubt     = "a writer was replaced after the database restarted or failed over, so records may have been lost"
-	offsetsLost     = "the database may have lost its group offsets"
-)
-
-// fence aborts p's transaction, raises its epoch, and returns the error for its request.
-func (b *batch) fence(p *txn.Producer, cause string) error {
-	*p = b.TimeOut(*p)
-	b.fenced = append(b.fenced, fencing{p.ID, cause})
-	return fmt.Errorf("transactional ID %q: %s: %w", p.ID, cause, txn.ErrFenced)
+	rule, err := txn.ReadRule(ctx, c.broker.Catalog(), b.Head.Session)
+	if err != nil {
+		return err
+	}
+	b.NoteEvidence(rule.Server)
+	if needsShards {
+		b.shards, err = c.readShardStates(ctx, b.Head.Session)
+	}
+	return err
 }
 
 // A failover can also lose mirrored rows, which then exist only on their owner's disk. A transaction that
@@ -162,12 +187,8 @@ type shardStates struct {
 // spansFailover reports whether the transaction that p commits may have rows from an earlier
 // database session. Such a commit needs the shardStates.
 func (b *batch) spansFailover(p *txn.Producer) bool {
-	if running, _ := b.Head.Find(p.Number); running.Incomplete {
-		return true
-	}
-	// What looks like a repeat may be meant for a later transaction that was lost.
-	looksRepeated := p.State == txn.CompleteCommit
-	return looksRepeated && b.inDoubt(p)
+	running, _ := b.Head.Find(p.Number)
+	return running.Incomplete
 }
 
 func (c *Coordinator) readShardStates(ctx context.Context, session catalog.Session) (*shardStates, error) {
@@ -196,14 +217,13 @@ func (b *batch) checkRows(p *txn.Producer) error {
 	if !b.spansFailover(p) {
 		return nil
 	}
-	mayLackPartitions := b.inDoubt(p)
 	for _, suspect := range b.shards.losses {
 		beganBeforeLoss := p.Number < suspect.Next[p.Number.Lane()]
 		if !beganBeforeLoss {
 			continue
 		}
-		if mayLackPartitions || b.shards.includes(p, suspect.Shard, suspect.Shards) {
-			return b.fence(p, rowsInDoubt)
+		if b.shards.includes(p, suspect.Shard, suspect.Shards) {
+			return b.fence(p, txn.RowsInDoubt)
 		}
 	}
 	for _, chain := range b.shards.unverified {
@@ -212,7 +232,7 @@ func (b *batch) checkRows(p *txn.Producer) error {
 			continue
 		}
 		shardCountUnknown := chain.Epoch != b.shards.epoch
-		if mayLackPartitions || shardCountUnknown || b.shards.includes(p, chain.Shard, b.shards.shards) {
+		if shardCountUnknown || b.shards.includes(p, chain.Shard, b.shards.shards) {
 			return awaitedShardError(chain.Shard)
 		}
 	}
@@ -223,7 +243,7 @@ func (b *batch) checkRows(p *txn.Producer) error {
 type awaitedShardError segment.Shard
 
 func (e awaitedShardError) Error() string {
-	return fmt.Sprintf("the database restarted or failed over, and the commit waits until the writer of shard %d has uploaded its earlier rows; retry, and restart that writer if it is down", uint32(e))
+	return fmt.Sprintf("the database may have lost commits, and the commit waits until the writer of shard %d has uploaded its earlier rows; retry, and restart that writer if it is down", uint32(e))
 }
 
 func (awaitedShardError) Unwrap() error { return broker.ErrBusy }

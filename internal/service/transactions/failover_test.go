@@ -52,7 +52,7 @@ func TestFailoverWithADeadLeader(t *testing.T) {
 			n := c.beginIn(p, other)
 			c.beginIn(unaffected, own)
 			leader.process.Kill()
-			w.db.Restore(w.db.Snapshot())
+			w.promote(w.db.Snapshot())
 			time.Sleep(uploadTime)
 			w.Want(c.commit(p), broker.ErrBusy)
 			if diskReturns {
@@ -66,13 +66,13 @@ func TestFailoverWithADeadLeader(t *testing.T) {
 			for _, f := range sitetest.Must(stranded.List(w.T.Context(), w.db))(w.T) {
 				w.Must(stranded.Resolve(w.T.Context(), w.db, f.Chain(), f.Writer)) // dismissing the report changes nothing
 			}
-			w.Want(c.commit(p), txn.ErrFenced)
+			w.Want(c.commit(p), txn.ErrLost)
 			w.wantOutcome(n, txn.Void)
 			w.Must(c.commit(unaffected))
 
 			p = sitetest.Must(c.tryInit(p))(w.T)
 			c.beginIn(p, other)
-			w.db.Restore(w.db.Snapshot())
+			w.promote(w.db.Snapshot())
 			time.Sleep(uploadTime)
 			w.Must(c.commit(p)) // it began after the loss
 		})
@@ -85,12 +85,9 @@ func TestFailoverLosesAPartitionAndItsLeader(t *testing.T) {
 		n, standby := c.beginIn(p, own), w.db.Snapshot()
 		c.beginIn(p, other)
 		leader.process.Kill()
-		w.db.Restore(standby)
+		w.promote(standby)
 		c = c.restart(own)
-		time.Sleep(uploadTime)
-		w.Want(c.commit(p), broker.ErrBusy)
-		w.start(other)
-		w.Want(c.commit(p), txn.ErrFenced)
+		w.Want(c.commit(p), txn.ErrLost)
 		w.wantOutcome(n, txn.Void)
 	})
 }
@@ -100,10 +97,10 @@ func TestFailoverBeforeAReshard(t *testing.T) {
 		p := c.init("a")
 		n := c.begin(p)
 		c.process.Kill()
-		w.db.Restore(w.db.Snapshot())
+		w.promote(w.db.Snapshot())
 		time.Sleep(40 * time.Second) // the lease ends
 		w.Reshard(2)
-		w.Want(w.start().commit(p), txn.ErrFenced)
+		w.Want(w.start().commit(p), txn.ErrLost)
 		equal(w, w.records("txn/lost/"), 1)
 		w.wantOutcome(n, txn.Void)
 	})
@@ -120,7 +117,7 @@ func TestObsoleteMarksDelayNoCommit(t *testing.T) {
 		}
 		p := c.init("a")
 		c.begin(p)
-		w.db.Restore(w.db.Snapshot())
+		w.promote(w.db.Snapshot())
 		time.Sleep(uploadTime)
 		w.Must(c.commit(p))
 	})
@@ -147,8 +144,8 @@ func TestFailoverLosesWholeTransactions(t *testing.T) {
 				c.runFor(survives)
 				c.process.Kill()
 				c = w.start()
-				w.Want(c.commit(p), txn.ErrFenced)
-				w.Want(c.commit(q), txn.ErrFenced)
+				w.Want(c.commit(p), txn.ErrLost)
+				w.Want(c.commit(q), txn.ErrLost)
 				w.wantOutcome(n, txn.Void)
 			})
 		})
@@ -167,7 +164,7 @@ func TestCoordinatorRestartsBeforeItNoticesAPromotion(t *testing.T) {
 			c.runFor(uploadTime)
 			w.db.Restore(w.db.Snapshot()) // a later restart does not clear the doubt
 			c.runFor(uploadTime)
-			w.Want(c.commit(p), txn.ErrFenced)
+			w.Want(c.commit(p), txn.ErrLost)
 			w.wantOutcome(n, txn.Void)
 
 			p = sitetest.Must(c.tryInit(p))(w.T)
@@ -220,23 +217,22 @@ func TestTimeoutRepeatsALostEpoch(t *testing.T) {
 				for _, id := range neighbours(3) { // so that the timeout gets a higher Serial
 					c.edit(id, func(*txn.Head, *txn.Producer) {})
 				}
-				w.ahead.Add(int64(txn.MaxTimeout / 2))
-				sitetest.Must(txn.Sweep(w.T.Context(), w.faults))(w.T)
+				sitetest.Must(txn.Abort(w.T.Context(), w.faults, "a", 0))(w.T) // as its timeout would
 				equal(w, c.describe("a").Epoch, p.Epoch)
-				w.Want(c.addFirst(p, "t", 1), txn.ErrFenced)
+				w.Want(c.addFirst(p, "t", 1), txn.ErrLost)
 			})
 		})
 	}
 }
 
-func TestRestartLosesOnlyTheAnswerToACommit(t *testing.T) {
+func TestFailoverLosesOnlyTheAnswerToACommit(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
 		p := c.init("a")
 		n := c.begin(p)
 		w.Must(c.send(p, offsetAt(0, 7)))
 		w.intercept(txn.HeadKeys, func(apply func() error) error {
 			w.Must(apply())
-			w.db.Restore(w.db.Snapshot())
+			w.promote(w.db.Snapshot())
 			return catalog.ErrAmbiguous
 		})
 		w.Want(c.commit(p), catalog.ErrAmbiguous)
@@ -257,11 +253,11 @@ func TestFormerCoordinatorDoesNotVouch(t *testing.T) {
 		standby := w.db.Snapshot()
 		c.begin(p)
 		c.process.Kill()
-		w.db.Restore(standby)
+		w.promote(standby)
 		c = w.start()
 		from, to := &former.lanes[txn.LaneOf("a")], &c.lanes[txn.LaneOf("a")]
 		to.known, to.loaded = from.known, from.loaded // as if the first process had taken the shard again
-		w.Want(c.commit(p), txn.ErrFenced)
+		w.Want(c.commit(p), txn.ErrLost)
 	})
 }
 

@@ -18,6 +18,7 @@ func TestDelayedRequests(t *testing.T) {
 		w.Must(errors.Join(c.commit(p), c.commit(p), c.send(p, offsetAt(0, 2))))
 		w.Want(old.commit(p), ErrOldConnection)
 		w.Want(old.send(p, offsetAt(0, 1)), ErrOldConnection)
+		w.Want(joined(old.CommitOffsets(w.T.Context(), p, "g", offsetAt(0, 1))), ErrOldConnection)
 		w.Want(old.abort(p), ErrOldConnection)
 		clear(c.lanes[txn.LaneOf("a")].known) // as if another coordinator had begun the transaction
 		w.Want(old.commit(p), ErrOldConnection)
@@ -25,6 +26,43 @@ func TestDelayedRequests(t *testing.T) {
 		c = w.start()
 		w.Must(errors.Join(c.commit(p), c.connect("").commit(p)))
 		c.wantOffsets("[2]", 0)
+	})
+}
+
+func TestDelayedRequestsOpenNothing(t *testing.T) {
+	for _, laneMoves := range []bool{false, true} {
+		inWorld(t, func(w *world, c *writer) {
+			p := c.init("a")
+			lateAdd, lateCommit := c.connect(""), c.connect("")
+			c = c.connect("")
+			if laneMoves { // the retries go to another coordinator
+				c.Coordinator = New(c.broker, c.topics, c.groups)
+			}
+			n := c.begin(p)
+			w.Must(c.commit(p))
+			w.Want(lateAdd.addFirst(p, "t", 1), ErrOldConnection)
+			w.Want(lateAdd.AddOffsets(w.T.Context(), p, "g"), ErrOldConnection)
+			w.Must(lateCommit.commit(p)) // a repeat
+			equal(w, c.describe("a").Number, n)
+
+			next := c.begin(p)
+			w.Want(lateAdd.addFirst(p, "t", 1), ErrOldConnection)
+			w.Want(lateCommit.commit(p), ErrOldConnection)
+			w.wantOutcome(next, txn.Open)
+			w.Must(lateCommit.connect("").commit(p))
+			lateAdd.begin(lateAdd.init("a")) // a new producer may have an old connection
+		})
+	}
+}
+
+func TestReconnectingWorksAfterTheClockWentBack(t *testing.T) {
+	inWorld(t, func(w *world, c *writer) {
+		p := c.init("a")
+		c.begin(p)
+		w.ahead.Store(-int64(time.Minute))
+		c = c.restart()
+		w.Want(c.commit(p), ErrOldConnection)
+		w.Must(c.connect("").commit(p))
 	})
 }
 
@@ -73,6 +111,8 @@ func TestAbortByAnotherProcess(t *testing.T) {
 		p := c.init("a")
 		sitetest.Must(txn.Abort(w.T.Context(), w.db, "a", c.begin(p)))(w.T)
 		w.Want(c.addFirst(p, "t", 1), txn.ErrFenced) // by the cache, it is a repeat
+		w.wantMerelyFenced(c.commit(p))
+		equal(w, c.Fenced()[txn.Operator], 1)
 	})
 }
 
@@ -81,8 +121,7 @@ func TestDatabaseRestart(t *testing.T) {
 		p, q := c.init("a"), c.init("b")
 		committed, aborted := c.begin(p), c.begin(q)
 		w.Must(c.send(p, offsetAt(0, 1)))
-		w.db.Restore(w.db.Snapshot())
-		time.Sleep(uploadTime)
+		w.restartDatabase()
 		w.Must(errors.Join(c.addFirst(p, "t", 2), c.commit(p), c.abort(q)))
 		w.wantOutcome(committed, txn.Committed)
 		w.wantOutcome(aborted, txn.Void)
@@ -96,7 +135,7 @@ func TestFailoverLosesAnEpoch(t *testing.T) {
 		p := sitetest.Must(c.tryInit(c.describe("a").Identity))(w.T)
 		c.begin(p)
 		c.process.Kill()
-		w.db.Restore(standby)
+		w.promote(standby)
 		sitetest.Must(txn.Abort(w.T.Context(), w.db, "a", n))(w.T) // reaches the same epoch
 		c = w.start()
 		w.Want(c.addFirst(p, "t", 2), txn.ErrFenced)
@@ -124,15 +163,19 @@ func TestFailoverTearsNothing(t *testing.T) {
 			standby := w.db.Snapshot()
 			torn = append(torn, c.begin(lostBegin))
 			w.Must(errors.Join(c.send(lostGroup, offsetAt(0, 2)), c.send(lostOffsets, offsetAt(1, 2))))
-			if w.db.Restore(standby); !survives {
+			if w.promote(standby); !survives {
 				c = c.restart()
 			}
 			time.Sleep(uploadTime)
 			w.Want(c.addFirst(lostBegin, "t", 2), txn.ErrFenced)
 			w.Want(c.commit(lostGroup), txn.ErrFenced)
 			w.Want(c.commit(lostOffsets), txn.ErrFenced)
-			w.Must(c.commit(flink))
-			w.wantOutcome(kept, txn.Committed)
+			if survives {
+				w.Must(c.commit(flink))
+				w.wantOutcome(kept, txn.Committed)
+			} else {
+				w.Want(c.commit(flink), txn.ErrLost)
+			}
 			for _, n := range torn {
 				w.wantOutcome(n, txn.Void)
 			}

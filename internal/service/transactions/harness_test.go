@@ -44,6 +44,8 @@ type faultyCatalog struct {
 	next       atomic.Pointer[interception]
 	older      atomic.Bool // a process of release 0.3.0 runs
 	promotions atomic.Int64
+
+	lanesStalled atomic.Bool // they can only be read
 }
 
 func (c *faultyCatalog) Now(ctx context.Context) (time.Time, error) {
@@ -52,7 +54,7 @@ func (c *faultyCatalog) Now(ctx context.Context) (time.Time, error) {
 }
 
 func (c *faultyCatalog) Timeline(context.Context) (string, error) {
-	return fmt.Sprint(c.promotions.Load()), nil
+	return fmt.Sprint("system/", c.promotions.Load()), nil
 }
 
 // promote replaces the database with a standby.
@@ -62,6 +64,9 @@ func (w *world) promote(standby *memory.Snapshot) {
 }
 
 func (c *faultyCatalog) UpdateState(ctx context.Context, changes ...catalog.StateChange) (out []catalog.StateRecord, err error) {
+	if c.lanesStalled.Load() && strings.HasPrefix(changes[0].Key, txn.HeadKeys) {
+		return nil, catalog.ErrAmbiguous
+	}
 	apply := func() (err error) {
 		out, err = c.Forwarder.UpdateState(context.WithoutCancel(ctx), changes...)
 		return err
@@ -233,13 +238,20 @@ func (w *world) wantOutcome(n txn.Number, want txn.Outcome) {
 	equal(w, sitetest.Must(txn.NewOutcomes(w.db).Of(w.T.Context(), n))(w.T), want)
 }
 
+// wantMerelyFenced requires the error that Flink logs and skips.
+func (w *world) wantMerelyFenced(err error) {
+	w.T.Helper()
+	w.Want(err, txn.ErrFenced)
+	equal(w, errors.Is(err, txn.ErrLost), false)
+}
+
 func (w *world) records(prefix string) int {
 	return len(sitetest.Must(catalog.AllState(w.T.Context(), w.db, prefix))(w.T))
 }
 
 // edit changes the records of an ID and its lane, as another process would.
 func (c *writer) edit(id string, f func(*txn.Head, *txn.Producer)) {
-	c.w.Must(txn.Change(c.w.T.Context(), c.w.db, txn.LaneOf(id), func(_ context.Context, u *txn.Update) error {
+	c.w.Must(txn.Change(c.w.T.Context(), c.w.faults, txn.LaneOf(id), func(_ context.Context, u *txn.Update) error {
 		p := c.describe(id)
 		f(&u.Head, &p)
 		u.Put(&p)

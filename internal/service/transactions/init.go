@@ -72,7 +72,8 @@ func (b *batch) resumeEpoch(p *txn.Producer, timeout time.Duration) {
 		return // a delayed repeat must not disturb the transaction that has begun since
 	}
 	fromEarlierSession := p.Session != b.Head.Session
-	if p.State == txn.CompleteAbort || fromEarlierSession {
+	if p.State == txn.CompleteAbort || fromEarlierSession || p.FencedFor.Loses() {
+		p.FencedFor = ""
 		p.State, p.Started, p.Timeout = txn.Empty, time.Time{}, timeout
 		b.Put(p)
 	}
@@ -88,12 +89,16 @@ func (c *Coordinator) nextEpoch(b *batch, p *txn.Producer, from txn.Identity) {
 	if p.Exists() && p.Epoch < math.MaxInt16-1 {
 		p.Epoch++
 	} else {
-		p.Identity = txn.Identity{ID: from.ID, ProducerID: int64(xxhash.Sum64String(c.broker.Options().NewID()) >> 1)}
+		p.Identity = c.newIdentity(from.ID)
 	}
-	p.State, p.Started, p.Previous = txn.Empty, time.Time{}, nil
+	p.State, p.Started, p.Previous, p.FencedFor = txn.Empty, time.Time{}, nil, ""
 	if from.Epoch != -1 {
 		p.Previous = &from
 	}
+}
+
+func (c *Coordinator) newIdentity(id string) txn.Identity {
+	return txn.Identity{ID: id, ProducerID: int64(xxhash.Sum64String(c.broker.Options().NewID()) >> 1)}
 }
 
 // enable excludes release 0.3.0, which would return aborted rows, and records that in the bucket.

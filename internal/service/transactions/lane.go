@@ -10,7 +10,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
@@ -38,7 +37,7 @@ func (t turn) with(ctx context.Context, f func() error) error {
 	}
 }
 
-// lane caches a lane's records. No response rests on the cache unless a conditional write confirms it.
+// lane caches a lane's records. No response rests on the cache, or on a read, unless a conditional write confirms it.
 type lane struct {
 	id txn.Lane
 
@@ -48,20 +47,21 @@ type lane struct {
 	turn    turn // guards the rest
 	log     broker.Log
 	loaded  broker.Log // log, but kept when the cache is dropped
-	watched broker.Log // the last log with which this process saw the lane checked
+	written broker.Log // the last log with which a batch succeeded
+	watch   watch
 	head    txn.Head
-	now, at time.Time // the catalog's clock, and ours at that moment
+	now, at time.Time     // the catalog's clock, and ours at that moment
+	lag     time.Duration // how old that reading may have been
 	known   map[string]*knownID
 }
 
-// knownID is what this process has last seen of a transactional ID.
+// knownID is what this process has last seen of a transactional ID, as confirmed by a write.
 type knownID struct {
 	txn.Producer
 	current bool // as of lane.head
-	vouched bool // the record was not in doubt
-	// newest is the newest connection that has added to the transaction with that number.
-	newest uint64
-	number txn.Number
+	vouched bool // the record was not unchecked
+
+	connections connections
 }
 
 // request is a change of one transactional ID. If apply fails, it has left the batch consistent. It may
@@ -86,10 +86,14 @@ type batch struct {
 	committed []txn.Pending
 	timedOut  []txn.Producer
 	fenced    []fencing
+	admitted  []*connections
 }
 
 // submit returns once the request has been written, by this goroutine or another.
 func (c *Coordinator) submit(ctx context.Context, r *request) error {
+	if c.stopped.Load() {
+		return ErrNotCoordinator
+	}
 	l := &c.lanes[txn.LaneOf(r.id)]
 	r.done = make(chan struct{})
 	l.mu.Lock()
@@ -112,7 +116,10 @@ func (c *Coordinator) submit(ctx context.Context, r *request) error {
 			return context.Cause(ctx)
 		}
 	}
-	return r.err
+	if r.err != nil {
+		return r.err
+	}
+	return c.broker.Parts().Cuts.AwaitResumed(ctx, r.head)
 }
 
 // take dequeues at most one request of each ID.
@@ -158,6 +165,7 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 	cached := l.log == log
 	for try := range txn.MaxConflicts {
 		b := &batch{Update: txn.NewUpdate(c.broker.State(), l.head, l.clock(time.Now())), lane: l}
+		b.Lag = l.lag
 		if !cached {
 			if b.Update, err = c.load(ctx, l, log); txn.Outdated(err) {
 				continue
@@ -187,12 +195,15 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 var errUnconfirmed = errors.New("the lane must be read from the catalog")
 
 // attempt applies requests and stores their changes. The conditional write also confirms a cached
-// head, so requests that change nothing need a head that was just read.
+// head, so only a batch without requests needs a head that was just read.
 func (c *Coordinator) attempt(ctx context.Context, b *batch, requests []*request, cached bool) error {
 	if err := c.apply(ctx, b, requests); err != nil {
 		return err
 	}
-	if b.Changed() {
+	if len(requests) > 0 {
+		b.Confirm()
+	}
+	if b.NeedsWrite() {
 		return c.store(ctx, b, groupTurnsOf(b.committed))
 	}
 	if cached {
@@ -205,13 +216,19 @@ func (c *Coordinator) attempt(ctx context.Context, b *batch, requests []*request
 // clock converts a time to the catalog's clock.
 func (l *lane) clock(t time.Time) time.Time { return l.now.Add(t.Sub(l.at)) }
 
+// setClock takes a reading of the catalog's clock that was requested at a time.
+func (l *lane) setClock(now, asked time.Time) {
+	l.now, l.at, l.lag = now, time.Now(), time.Since(asked)
+}
+
 // load starts an update from the stored head.
 func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.Update, error) {
+	asked := time.Now()
 	u, err := txn.ReadUpdate(ctx, c.broker.Catalog(), l.id)
 	if err != nil {
 		return nil, err
 	}
-	l.now, l.at = u.Now, time.Now()
+	l.setClock(u.Now, asked)
 	// A replaced owner must not apply a delayed request to a transaction that its successor has begun.
 	row, err := c.broker.Catalog().Chain(ctx, log.Chain())
 	switch {
@@ -221,6 +238,9 @@ func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.U
 		return nil, ErrNotCoordinator
 	case u.Head.Version == 0 && !c.enabled.Load():
 		return nil, txn.ErrProducerID
+	}
+	if l.head.Next != 0 && !u.Head.Rebuilt.Equal(l.head.Rebuilt) {
+		clear(l.known) // the rebuild has dropped them
 	}
 	// After lost commits, another head can have the cached version.
 	unchanged := u.Head.Version == l.head.Version && u.Head.Continues(&l.head)
@@ -249,28 +269,27 @@ func (c *Coordinator) apply(ctx context.Context, b *batch, requests []*request) 
 	for _, r := range requests {
 		ids = append(ids, r.id)
 	}
-	late := b.Head.Overdue(b.Now) // a sweep could keep losing against the writes of a busy lane
+	b.Resume()
+	b.Attend(b.lane.written != b.lane.loaded)
+	late := b.Head.Overdue(b.Now)
 	for _, r := range late {
 		ids = append(ids, r.ID)
 	}
-	if err := b.readProducers(ctx, c.broker.State(), ids); err != nil {
+	if err := b.readProducers(ctx, c, ids); err != nil {
 		return err
 	}
 	for _, r := range late {
 		if p := b.producers[r.ID]; p.State == txn.Ongoing {
 			b.timedOut = append(b.timedOut, *p)
-			*p = b.TimeOut(*p)
+			*p = b.Fence(*p, txn.TimedOut)
 		}
 	}
-	spansFailover := false
+	if err := c.readLosses(ctx, b, requests); err != nil {
+		return err
+	}
 	for _, r := range requests {
-		if p := b.producers[r.id]; r.commits {
-			keys, spansFailover = append(keys, p.PendingKeys()...), spansFailover || b.spansFailover(p)
-		}
-	}
-	if spansFailover {
-		if b.shards, err = c.readShardStates(ctx, b.Head.Session); err != nil {
-			return err
+		if r.commits {
+			keys = append(keys, b.producers[r.id].PendingKeys()...)
 		}
 	}
 	if b.pending, err = txn.ReadPending(ctx, c.broker.State(), keys...); err != nil {
@@ -303,24 +322,36 @@ func (c *Coordinator) store(ctx context.Context, b *batch, turns []uint8) error 
 	if b.Add(offsets...); !b.Fits() {
 		return ErrTooLarge
 	}
-	return b.Write(ctx)
+	asked := time.Now()
+	if err := b.Write(ctx); err != nil {
+		return err
+	}
+	b.lane.setClock(b.Now, asked)
+	return nil
 }
 
-func (b *batch) readProducers(ctx context.Context, state catalog.StateStore, ids []string) error {
+func (b *batch) readProducers(ctx context.Context, c *Coordinator, ids []string) error {
 	known := b.lane.known
 	missing := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return known[id] != nil && known[id].current })
-	stored, err := txn.ReadProducers(ctx, state, missing...)
+	stored, err := txn.ReadProducers(ctx, c.broker.State(), missing...)
 	if err != nil {
 		return err
 	}
 	b.producers = map[string]*txn.Producer{}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		p, k := stored[id], known[id]
-		switch b.producers[id] = &p; {
+		b.producers[id] = &p
+		changed := k == nil || k.Serial != p.Serial
+		fencedElsewhere := p.FencedFor == txn.Operator || p.FencedFor == txn.NoCoordinator
+		switch {
 		case k != nil && k.current:
 			p = k.Producer
-		case k != nil && p.Exists() && k.lostIn(&p):
-			b.fenceLost(&p, k.Identity)
+		case k != nil && k.lostIn(&p, b.Now):
+			if err := c.fenceLost(ctx, b, &p, k.Identity); err != nil {
+				return err
+			}
+		case changed && fencedElsewhere: // by a process that may serve no metrics
+			b.fenced = append(b.fenced, fencing{id, p.FencedFor})
 		}
 	}
 	return nil
@@ -339,13 +370,14 @@ func (c *Coordinator) remember(ctx context.Context, b *batch, log broker.Log) {
 	if !b.Head.Continues(&l.head) || slices.ContainsFunc(l.head.Open, func(r txn.Running) bool { return b.Head.Ended(r.Number) }) {
 		c.broker.Outcomes().Wake()
 	}
-	l.log, l.head, l.now, l.at = log, b.Head, b.Now, time.Now()
-	if !b.Unchecked() {
-		l.watched = log
+	l.log, l.written, l.head = log, log, b.Head
+	b.updateWatch()
+	for _, used := range b.admitted {
+		used.log = log
 	}
 	for id, p := range b.producers {
 		if k := l.entry(id); p.Exists() {
-			k.vouched = !b.inDoubt(p)
+			k.vouched = !b.unchecked(p)
 			k.Producer, k.current = *p, true
 		} else {
 			delete(l.known, id)
@@ -354,6 +386,6 @@ func (c *Coordinator) remember(ctx context.Context, b *batch, log broker.Log) {
 	c.used.Store(true)
 	txn.LogTimeouts(ctx, c.broker.Options().Logger, b.timedOut)
 	for _, f := range b.fenced {
-		c.broker.Options().Logger.WarnContext(ctx, "fenced a transactional producer; start it again", "transactional_id", f.id, "cause", f.cause)
+		c.reportFenced(ctx, f)
 	}
 }

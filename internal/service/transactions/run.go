@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -22,21 +21,18 @@ const (
 	expireEvery = time.Hour
 )
 
-// Run applies timeouts in all lanes and deletes expired IDs in its own, until ctx ends. In a deployment
+// Run applies timeouts and deletes expired IDs in this process's lanes, until ctx ends. In a deployment
 // without transactions it makes one query whenever this process has taken shards.
 func (c *Coordinator) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { c.writeCuts(wakeup.Of(ctx).Start(ctx, "cuts")) })
 	var resumed [txn.Lanes]broker.Log
-	var checked [txn.Lanes]catalog.Session
 	expireAt, failing := time.Now().Add(expireEvery/6), false
 	for wakeup.Sleep(ctx, max(sweepEvery, c.broker.Options().MinPoll)) == nil {
 		err := c.resume(ctx, &resumed)
 		if c.used.Load() || c.broker.Outcomes().Cached().Used() {
-			aborted, failed := txn.Sweep(ctx, c.broker.Catalog())
-			txn.LogTimeouts(ctx, c.broker.Options().Logger, aborted)
-			err = errors.Join(err, failed, c.fenceAllLost(ctx, &checked))
+			err = errors.Join(err, c.sweep(ctx))
 		}
 		if time.Now().After(expireAt) {
 			err, expireAt = errors.Join(err, c.expire(ctx)), time.Now().Add(expireEvery)
@@ -46,6 +42,28 @@ func (c *Coordinator) Run(ctx context.Context) {
 		}
 		failing = err != nil
 	}
+}
+
+// sweep attends to the open transactions of this process's lanes, and to any that have been abandoned.
+// With nothing to do it makes two queries.
+func (c *Coordinator) sweep(ctx context.Context) error {
+	session, err := c.broker.Catalog().Session(ctx)
+	if err != nil {
+		return err
+	}
+	heads, err := txn.ReadHeads(ctx, c.broker.State())
+	if err != nil {
+		return err
+	}
+	failures := c.fenceAllLost(ctx, session)
+	for i := range c.lanes {
+		if heads.Lanes[i].NeedsCoordinator(heads.Now) {
+			failures = errors.Join(failures, c.writeOwn(ctx, &c.lanes[i], nil))
+		}
+	}
+	aborted, err := txn.SweepHeads(ctx, c.broker.Catalog(), session, heads)
+	txn.LogTimeouts(ctx, c.broker.Options().Logger, aborted)
+	return errors.Join(failures, err)
 }
 
 // writeCuts has its own goroutine, so that timeouts do not wait for the bucket.
@@ -122,7 +140,9 @@ func (c *Coordinator) expireLane(ctx context.Context, l *lane) error {
 	var ids int
 	err := l.turn.with(ctx, func() error {
 		now, ids = l.clock(time.Now()), l.head.IDs
-		maps.DeleteFunc(l.known, func(_ string, k *knownID) bool { return now.Sub(k.Updated) > txn.MaxTimeout })
+		maps.DeleteFunc(l.known, func(_ string, k *knownID) bool {
+			return now.Sub(k.Updated) > txn.MaxTimeout && l.head.Ended(k.Number)
+		})
 		return nil
 	})
 	if err != nil || ids == 0 || !c.broker.Owns(c.chainOf(l.id)) {

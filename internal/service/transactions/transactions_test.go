@@ -106,7 +106,6 @@ func TestTimeouts(t *testing.T) {
 	for name, notice := range map[string]func(*writer) *writer{
 		"sweep":   func(c *writer) *writer { c.runFor(sweepEvery); return c },
 		"request": func(c *writer) *writer { c.init(neighbours(1)[0]); return c },
-		"auditor": func(c *writer) *writer { c.process.Kill(); c.w.Audit(); return c.w.start() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world, c *writer) {

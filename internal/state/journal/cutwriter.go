@@ -62,6 +62,16 @@ func (c *Cuts) Await(ctx context.Context, head txn.Head) error {
 	return c.await(ctx, func(s *cutSummary) bool { return s.has(head) })
 }
 
+// AwaitResumed returns once the bucket shows that a head's lane is no longer released. That takes one
+// cut after a clean stop, and usually no request.
+func (c *Cuts) AwaitResumed(ctx context.Context, head txn.Head) error {
+	if head.Resumed == 0 {
+		return nil
+	}
+	c.used.Store(true)
+	return c.await(ctx, func(s *cutSummary) bool { return s.Lanes[head.Lane].Serial >= head.Resumed })
+}
+
 func (c *Cuts) await(ctx context.Context, enough func(*cutSummary) bool) error {
 	done := func() bool { s := c.stored.Load(); return s != nil && enough(s) }
 	if c.journal.store == nil || done() {

@@ -47,6 +47,9 @@ const (
 
 func changeBetween(earlier, later Server) change {
 	a, b := earlier.identity(), later.identity()
+	if knownToMatch(earlier.Timeline, b.timeline) {
+		return restarted // release 0.4.0 stored the bare timeline, and an upgrade must not fence its producers
+	}
 	if knownToDiffer(a.system, b.system) {
 		return restored
 	}

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -55,20 +56,34 @@ func EachAbort(ctx context.Context, state catalog.StateStore, visit func(AbortRe
 // Abort ends an ID's open transaction as its timeout would, and returns what it was. Unless n is zero,
 // the transaction must have that Number. The error is ErrNotOpen if there is none.
 func Abort(ctx context.Context, cat Catalog, id string, n Number) (was Producer, _ error) {
+	var refusal error
 	err := Change(ctx, cat, LaneOf(id), func(ctx context.Context, u *Update) error {
 		found, err := ReadProducers(ctx, u.state, id)
 		if err != nil {
 			return err
 		}
-		if was = found[id]; was.State != Ongoing {
-			return fmt.Errorf("%w: transactional ID %.200q", ErrNotOpen, id)
+		was = found[id]
+		refusal = was.checkOpen(id, n)
+		if !was.Exists() {
+			return refusal
 		}
-		if n != 0 && was.Number != n {
-			return fmt.Errorf("%w: transactional ID %.200q has transaction %d open, not %d; to abort that one, use its number", ErrNotOpen, id, was.Number, n)
+		if refusal != nil {
+			u.Confirm() // this may repeat an abort that was not acknowledged
+			return nil
 		}
 		n = was.Number // a retry must not abort the next one
-		u.TimeOut(was)
+		u.Fence(was, Operator)
 		return nil
 	})
-	return was, err
+	return was, cmp.Or(err, refusal)
+}
+
+func (p Producer) checkOpen(id string, n Number) error {
+	if p.State != Ongoing {
+		return fmt.Errorf("%w: transactional ID %.200q", ErrNotOpen, id)
+	}
+	if n != 0 && p.Number != n {
+		return fmt.Errorf("%w: transactional ID %.200q has transaction %d open, not %d; to abort that one, use its number", ErrNotOpen, id, p.Number, n)
+	}
+	return nil
 }

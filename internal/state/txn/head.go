@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
 
@@ -49,9 +50,15 @@ type Running struct {
 	ID       string    `json:"id"`
 	Started  time.Time `json:"started"`
 	Deadline time.Time `json:"deadline"`
-	// Incomplete means that the database may have lost some of its partitions, so its abort is void.
+	// Incomplete means that it was open when the database session changed. Its abort is void,
+	// because a loss of some of its partitions could still come to light.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Trusted means that none of those changes lost commits, as far as package lostcommits knew.
+	Trusted bool `json:"trusted,omitempty"`
 }
+
+// InDoubt reports whether the database may have lost commits while the transaction was open.
+func (r Running) InDoubt() bool { return r.Incomplete && !r.Trusted }
 
 // Head is the state of a lane.
 type Head struct {
@@ -71,17 +78,27 @@ type Head struct {
 	Jumped Number `json:"jumped"`
 	// Rebuilt is when a rebuild last dropped the lane's Producer records.
 	Rebuilt time.Time `json:"rebuilt,omitzero"`
+	// Undone is the time of the last rebuild that may have undone some of the lane's transactions.
+	Undone time.Time `json:"undone,omitzero"`
 	// IDs counts the lane's Producer records.
-	IDs     int             `json:"ids,omitempty"`
-	Session catalog.Session `json:"session,omitempty"`
+	IDs int `json:"ids,omitempty"`
+	// Attended is when a coordinator last wrote the head. It is zero after a write by release 0.4.0.
+	Attended time.Time `json:"attended,omitzero"`
+
+	// Server has the database session in which the head was written.
+	lostcommits.Server
 	// SessionSince is when the lane first saw that session.
 	SessionSince time.Time `json:"session_since,omitzero"`
-	// Timeline is that of the session, if the database reveals it.
-	Timeline string `json:"timeline,omitempty"`
 	// Unchecked lasts from a change of the session until a coordinator from before it has checked the lane.
 	Unchecked bool `json:"unchecked,omitempty"`
-	// Promoted means that an unchecked change was not just a restart, or that this is unknown.
-	Promoted bool `json:"promoted,omitempty"`
+	// LossPossible means that an unchecked change may have lost commits.
+	LossPossible bool `json:"promoted,omitempty"`
+
+	// Released proves that no request has been acknowledged since it was set, so no failover can have lost one.
+	Released bool `json:"released,omitempty"`
+	// Resumed is the Serial that last cleared Released. Nothing is acknowledged until a cut has it,
+	// so a database that brings the mark back is stale.
+	Resumed uint64 `json:"resumed,omitempty"`
 
 	Version int64 `json:"-"` // 0 if it is not stored
 }

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -62,6 +63,8 @@ type Producer struct {
 	Previous *Identity     `json:"previous,omitempty"`
 	Timeout  time.Duration `json:"timeout"`
 	State    State         `json:"state"`
+	// FencedFor is why the epoch was last raised. It is cleared when a producer gets an epoch.
+	FencedFor Cause `json:"fenced_for,omitempty"`
 	// Number and Started are those of the latest transaction.
 	Number  Number    `json:"number,omitempty"`
 	Started time.Time `json:"started,omitzero"`
@@ -70,7 +73,7 @@ type Producer struct {
 	// Topics and Groups are empty unless the state is Ongoing.
 	Topics []Topic  `json:"topics,omitempty"`
 	Groups [][]byte `json:"groups,omitempty"`
-	// Consumes means that a transaction of this ID has had a group.
+	// Consumes means that a transaction of this ID has had a group. Only release 0.4.0 reads it.
 	Consumes bool `json:"consumes,omitempty"`
 	// Session is the one in which the producer last changed the record.
 	Session catalog.Session `json:"session,omitempty"`
@@ -87,9 +90,11 @@ func ProducerKey(id string) string {
 // Exists reports false for the zero value, which stands for an unknown ID.
 func (p Producer) Exists() bool { return p.State != "" }
 
-// Check returns ErrProducerID or ErrFenced unless the sender is the ID's current producer.
+// Check returns ErrProducerID, ErrFenced or ErrLost unless the sender is the ID's current producer.
 func (p Producer) Check(sender Identity) error {
 	switch {
+	case p.FencedFor.Loses():
+		return fmt.Errorf("transactional ID %q: %s: %w", sender.ID, Causes()[p.FencedFor], ErrLost)
 	case !p.Exists() || p.ProducerID != sender.ProducerID:
 		return fmt.Errorf("transactional ID %.200q: %w", sender.ID, ErrProducerID)
 	case p.Epoch != sender.Epoch, p.Epoch == math.MaxInt16:
@@ -158,4 +163,30 @@ func ReadOpen(ctx context.Context, state catalog.StateStore, running []Running) 
 // EachProducer visits the transactional IDs of a lane.
 func EachProducer(ctx context.Context, state catalog.StateStore, l Lane, visit func(Producer) error) error {
 	return each(ctx, state, l.key(ProducerKeys), "", largePage, visit)
+}
+
+// ConfirmRefusal returns refusal, which may be nil or rest on a read of the ID's record, or else a retriable error.
+// A fencing is fatal, so it must not rest on a change that a lossless failover can still undo.
+func ConfirmRefusal(ctx context.Context, cat Catalog, sender Identity, refusal error) error {
+	if !errors.Is(refusal, ErrFenced) && !errors.Is(refusal, ErrProducerID) {
+		return refusal
+	}
+	return cmp.Or(confirmFenced(ctx, cat, sender), refusal)
+}
+
+func confirmFenced(ctx context.Context, cat Catalog, sender Identity) error {
+	session, err := cat.Session(ctx)
+	if err != nil {
+		return err
+	}
+	ctx = catalog.Within(ctx, session)
+	found, err := ReadProducers(ctx, statetable.Of(cat), sender.ID)
+	p := found[sender.ID]
+	if err != nil || !p.Exists() {
+		return err
+	}
+	if p.Check(sender) == nil {
+		return fmt.Errorf("%w: transactional ID %q changed during the request; retry", catalog.ErrUnavailable, sender.ID)
+	}
+	return statetable.Confirm(ctx, cat)
 }

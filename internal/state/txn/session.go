@@ -1,53 +1,75 @@
 package txn
 
 import (
-	"context"
+	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 )
 
-// MaxTimeout is the longest that a transaction can be open. It is the default of Flink's sink.
+// MaxTimeout is the longest timeout of a transaction. It is the default of Flink's sink.
 const MaxTimeout = time.Hour
 
-// timelines is a catalog that can tell a restart from a promotion.
-type timelines interface {
-	Timeline(ctx context.Context) (string, error)
-}
-
-// readTimeline returns an empty timeline if the catalog cannot tell.
-func readTimeline(ctx context.Context, cat Catalog) (string, error) {
-	db, ok, err := unwrap.As[timelines](ctx, cat)
-	if !ok {
-		return "", err
-	}
-	return db.Timeline(ctx)
-}
-
-// enter moves the lane to a new database session, which may lack the latest commits.
-func (u *Update) enter(session catalog.Session, timeline string) {
+// enter moves the lane to a new database session. It always jumps, because even a lossless failover
+// can undo a begin that was visible but not acknowledged.
+func (u *Update) enter(rule lostcommits.Rule) {
 	h := &u.Head
-	restarted := timeline != "" && timeline == h.Timeline
-	// A restart does not end the doubt about a promotion that nobody has checked yet.
-	earlierPromotion := h.Promoted && u.Unchecked()
-	promoted := !restarted || earlierPromotion
-	hasProducers := h.IDs > 0
-	h.Unchecked, h.Promoted = hasProducers, hasProducers && promoted
-	h.Session, h.SessionSince, h.Timeline = session, u.Now, timeline
+	lossPossible := rule.Possible(h.Server)
+	u.NoteEvidence(rule.Server)
+	h.Unchecked, h.LossPossible = u.Unchecked(), u.InDoubt() // a change ends no doubt about an earlier one
+	if h.IDs > 0 && !h.Released {
+		h.Unchecked = true
+		h.LossPossible = h.LossPossible || lossPossible
+	}
+	h.Server, h.SessionSince = rule.Server, u.Now
 	u.Jump(0)
 	for i := range h.Open {
-		h.Open[i].Incomplete = true
+		r := &h.Open[i]
+		r.Incomplete, r.Trusted = true, !r.InDoubt() && !lossPossible
 	}
 }
 
-// Unchecked reports whether the database may have recently lost requests of producers that are not fenced yet.
-func (u *Update) Unchecked() bool {
-	return u.Head.Unchecked && u.Now.Sub(u.Head.SessionSince) < MaxTimeout
+// NoteEvidence withdraws the lane's trust in a restart or failover, if a loss has been found since.
+func (u *Update) NoteEvidence(current lostcommits.Server) {
+	h := &u.Head
+	if h.LossFoundIn == current.LossFoundIn {
+		return
+	}
+	h.LossFoundIn, h.LossPossible, u.headChanged = current.LossFoundIn, h.Unchecked, true
+	for i := range h.Open {
+		h.Open[i].Trusted = false
+	}
 }
+
+// Unchecked reports whether the session has changed, and no coordinator from before the change has compared
+// the lane with what it acknowledged. That matters until every transaction from before has timed out.
+func (u *Update) Unchecked() bool {
+	if !u.Head.Unchecked {
+		return false
+	}
+	recent := u.Now.Sub(u.Head.SessionSince) < MaxTimeout
+	return recent || slices.ContainsFunc(u.Head.Open, func(r Running) bool { return r.Incomplete })
+}
+
+// InDoubt reports whether the database may have lost requests of producers that are not fenced yet.
+func (u *Update) InDoubt() bool { return u.Unchecked() && u.Head.LossPossible }
 
 // MarkChecked records that those producers are fenced.
 func (u *Update) MarkChecked() {
 	u.headChanged = u.headChanged || u.Head.Unchecked
-	u.Head.Unchecked, u.Head.Promoted = false, false
+	u.Head.Unchecked, u.Head.LossPossible = false, false
+}
+
+// Release sets Head.Released. It needs formatlevel.Release05, because older coordinators ignore Head.Resumed.
+func (u *Update) Release() {
+	if u.Head.IDs > 0 && !u.Head.Released {
+		u.Head.Released, u.headChanged = true, true
+	}
+}
+
+// Resume clears Head.Released. Every update by a coordinator includes it.
+func (u *Update) Resume() {
+	if u.Head.Released {
+		u.Head.Released, u.Head.Resumed, u.headChanged = false, u.Head.Serial, true
+	}
 }

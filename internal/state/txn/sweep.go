@@ -4,23 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
-
-// maxOverdue keeps an update within catalog.MaxPage.
-const maxOverdue = 200
-
-// Overdue returns the first transactions whose deadline has passed.
-func (h *Head) Overdue(now time.Time) (late []Running) {
-	for _, r := range h.Open {
-		if now.After(r.Deadline) && len(late) < maxOverdue {
-			late = append(late, r)
-		}
-	}
-	return late
-}
 
 // LogTimeouts reports transactions that were aborted at their deadline.
 func LogTimeouts(ctx context.Context, log *slog.Logger, aborted []Producer) {
@@ -29,10 +16,10 @@ func LogTimeouts(ctx context.Context, log *slog.Logger, aborted []Producer) {
 	}
 }
 
-// Sweep aborts and returns overdue transactions. After a database failover it also voids the lost ones,
-// at whose rows readers would wait forever. Call it only if the deployment uses transactions.
+// Sweep aborts and returns the transactions that no coordinator ends. After a database failover it also voids
+// the lost ones, at whose rows readers would wait forever. Call it only if the deployment uses transactions.
 // With nothing to do it makes two queries.
-func Sweep(ctx context.Context, cat Catalog) (aborted []Producer, failures error) {
+func Sweep(ctx context.Context, cat Catalog) ([]Producer, error) {
 	session, err := cat.Session(ctx)
 	if err != nil {
 		return nil, err
@@ -41,15 +28,22 @@ func Sweep(ctx context.Context, cat Catalog) (aborted []Producer, failures error
 	if err != nil {
 		return nil, err
 	}
+	return SweepHeads(ctx, cat, session, heads)
+}
+
+// SweepHeads is Sweep for a caller that has made those queries.
+func SweepHeads(ctx context.Context, cat Catalog, session catalog.Session, heads *Heads) (aborted []Producer, failures error) {
 	for _, h := range heads.Lanes {
-		if h.Next != 0 && h.Session == session && h.Overdue(heads.Now) == nil {
+		due, _ := h.abandoned(heads.Now)
+		if h.Next != 0 && h.Session == session && due == nil {
 			continue
 		}
 		var late []Producer
 		err := Change(ctx, cat, h.Lane, func(ctx context.Context, u *Update) (err error) {
-			late, err = ReadOpen(ctx, u.state, u.Head.Overdue(u.Now))
+			due, cause := u.Head.abandoned(u.Now)
+			late, err = ReadOpen(ctx, u.state, due)
 			for _, p := range late {
-				u.TimeOut(p)
+				u.Fence(p, cause)
 			}
 			return err
 		})

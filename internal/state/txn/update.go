@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
 
@@ -30,10 +31,13 @@ type Catalog interface {
 type Update struct {
 	Head Head
 	Now  time.Time // by the catalog's clock
+	// Lag is how far Now may be behind. Producer.Updated includes it, so that it is never too early.
+	Lag time.Duration
 
 	state       catalog.StateStore
 	changes     map[string]catalog.StateChange
 	headChanged bool
+	confirms    bool
 }
 
 // NewUpdate starts from a head, which it does not modify.
@@ -43,7 +47,7 @@ func NewUpdate(state catalog.StateStore, h Head, now time.Time) *Update {
 	return &Update{Head: h, Now: now.UTC(), state: state, changes: map[string]catalog.StateChange{}}
 }
 
-// ReadUpdate starts from the stored head. It jumps if the database may have lost commits since that was written.
+// ReadUpdate starts from the stored head. It jumps if the database session has changed since that was written.
 func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
 	session, err := cat.Session(ctx)
 	if err != nil {
@@ -56,13 +60,22 @@ func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
 	}
 	u := NewUpdate(state, heads.Lanes[l], heads.Now)
 	if u.Head.Next == 0 || u.Head.Session != session {
-		timeline, err := readTimeline(catalog.Within(ctx, session), cat)
+		rule, err := ReadRule(ctx, cat, session)
 		if err != nil {
 			return nil, err
 		}
-		u.enter(session, timeline)
+		u.enter(rule)
 	}
 	return u, nil
+}
+
+// ReadRule returns the rule of a session, or catalog.ErrSessionEnded.
+func ReadRule(ctx context.Context, cat Catalog, session catalog.Session) (lostcommits.Rule, error) {
+	rule, err := lostcommits.Read(ctx, cat)
+	if err != nil {
+		return rule, err
+	}
+	return rule, catalog.CheckSession(catalog.Within(ctx, session), "read a lane", func() catalog.Session { return rule.Server.Session })
 }
 
 // Change reads a lane, calls edit and writes the result. It starts again after a conflict.
@@ -72,7 +85,7 @@ func Change(ctx context.Context, cat Catalog, l Lane, edit func(context.Context,
 		if err == nil {
 			err = edit(ctx, u)
 		}
-		if err == nil && u.Changed() {
+		if err == nil && u.NeedsWrite() {
 			err = u.Write(ctx)
 		}
 		if !Outdated(err) || try == MaxConflicts {
@@ -93,7 +106,14 @@ func (u *Update) Add(changes ...catalog.StateChange) {
 	}
 }
 
-// Changed reports whether there is anything to write.
+// Confirm makes the update write the head even if nothing changes. A read can show a commit that the
+// database's standby lacks, and only a later write in the same session proves that it is durable.
+func (u *Update) Confirm() { u.confirms = true }
+
+// NeedsWrite reports whether there is anything to change or confirm.
+func (u *Update) NeedsWrite() bool { return u.Changed() || u.confirms }
+
+// Changed reports whether the update has anything that a cut must record.
 func (u *Update) Changed() bool { return len(u.changes) > 0 || u.headChanged }
 
 // Fits reports whether the catalog accepts a write of this size.
@@ -117,6 +137,9 @@ func (u *Update) Changes() []catalog.StateChange {
 
 // Write stores the update in the head's database session, and sets Head.Version and Now.
 func (u *Update) Write(ctx context.Context) error {
+	if !u.Changed() {
+		u.Head.Serial-- // so that it causes no cut
+	}
 	records, err := u.state.UpdateState(catalog.Within(ctx, u.Head.Session), u.Changes()...)
 	if err == nil {
 		u.Head.Version, u.Now = records[0].Version, records[0].Updated
@@ -154,14 +177,15 @@ func (u *Update) MakeVoid(n Number) {
 // Put stores a transactional ID's record as it is now.
 func (u *Update) Put(p *Producer) {
 	p.Session = u.Head.Session
-	u.putProducer(p)
+	u.PutUnchecked(p)
 }
 
-func (u *Update) putProducer(p *Producer) {
+// PutUnchecked is Put for a record that may still turn out to lack requests of an earlier session.
+func (u *Update) PutUnchecked(p *Producer) {
 	if p.Serial == 0 {
 		u.Head.IDs++
 	}
-	p.Serial, p.Updated = u.Head.Serial, u.Now
+	p.Serial, p.Updated = u.Head.Serial, u.Now.Add(u.Lag)
 	u.Add(put(ProducerKey(p.ID), p, catalog.AnyVersion))
 }
 
@@ -207,14 +231,14 @@ func (u *Update) end(p *Producer, s State) {
 	p.State, p.Topics, p.Groups = s, nil, nil
 }
 
-// TimeOut aborts p's open transaction, and raises the epoch so that its producer cannot continue
+// Fence aborts p's open transaction, and raises the epoch so that its producer cannot continue
 // unawares. No producer is given the highest epoch, so there is always a next one.
-func (u *Update) TimeOut(p Producer) Producer {
+func (u *Update) Fence(p Producer, cause Cause) Producer {
 	if p.State == Ongoing {
 		u.Abort(&p)
 	}
-	p.Previous = new(p.Identity)
+	p.Previous, p.FencedFor = new(p.Identity), cause
 	p.Epoch++
-	u.putProducer(&p) // keeps Session: a request that a failover lost may have been given this epoch
+	u.PutUnchecked(&p) // a request that a failover lost may have been given this epoch
 	return p
 }
