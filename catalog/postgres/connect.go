@@ -58,7 +58,11 @@ func poolConfig(opt *Options) (*connConfig, error) {
 		delete(c.RuntimeParams, "options")
 	}
 	c.OnNotice = hear
-	config.BeforeConnect, config.AfterConnect = opt.reloadCredentials, opt.prepareConn
+	config.BeforeConnect = func(ctx context.Context, login *pgx.ConnConfig) error {
+		refuseCommitCancels(login)
+		return opt.reloadCredentials(ctx, login)
+	}
+	config.AfterConnect = opt.prepareConn
 	config.ShouldPing, config.BeforeClose = shouldPing, expectPromptResponse
 	if opt.ReadOnly {
 		followPrimary(config, readOnlyServerLifetime)
@@ -116,9 +120,12 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 	}
 	if !o.ReadOnly {
 		var commits string
-		if err := c.QueryRow(ctx, "SHOW synchronous_commit").Scan(&commits); err != nil {
+		var server serverRun
+		const ask = "SELECT current_setting('synchronous_commit'), current_setting('synchronous_standby_names') <> '', (" + askSession + ")"
+		if err := c.QueryRow(ctx, ask).Scan(&commits, &server.synchronous, &server.session); err != nil {
 			return err
 		}
+		c.PgConn().CustomData()[serverKey] = &server
 		if commits != "on" && commits != "remote_apply" {
 			return fmt.Errorf("%w: PostgreSQL has synchronous_commit = %s, so a crash loses what it acknowledged; set it to on (ALTER SYSTEM, ALTER ROLE or ALTER DATABASE … SET synchronous_commit = on)",
 				catalog.ErrInvalid, commits)

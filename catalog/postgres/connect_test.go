@@ -98,7 +98,7 @@ func TestLostCommitResponseIsNotRetried(t *testing.T) {
 		config := d.pool.Config()
 		config.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, address)
-			return commitDropper{c, &armed}, err
+			return &timedConn{Conn: commitDropper{c, &armed}, dialer: d.dialer}, err
 		}
 		pool, err := pgxpool.NewWithConfig(t.Context(), config)
 		if err != nil {

@@ -69,6 +69,8 @@ type DB struct {
 	appendPool  *pgxpool.Pool // see newAppendPool; nil if readOnly
 	queue       connQueue     // in front of pool
 	appendFull  refusal       // of a connection for appendPool
+	commits     commitWatch
+	restart     restartCheck
 	vacuum      vacuumDebt
 	mode        mirrorMode
 	dialer      *dialer

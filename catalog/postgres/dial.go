@@ -72,6 +72,8 @@ type timedConn struct {
 	dialer    *dialer
 	migrating bool
 	expired   atomic.Bool
+	// committing forbids cancel requests. Every pooled connection has it; see refuseCommitCancels.
+	committing *atomic.Bool
 
 	mu      sync.Mutex
 	timer   *time.Timer
@@ -145,18 +147,22 @@ func (c *timedConn) explain(op string, err error) error {
 	return &net.OpError{Op: op, Net: c.RemoteAddr().Network(), Addr: c.RemoteAddr(), Err: fmt.Errorf("%w, so the connection was closed", errSilent)}
 }
 
-// expectPromptResponse applies pingTimeout to the next response on c.
-func expectPromptResponse(c *pgx.Conn) {
+// socketOf needs a connection that a dialer opened.
+func socketOf(c *pgx.Conn) *timedConn {
 	raw := c.PgConn().Conn()
 	if encrypted, ok := raw.(*tls.Conn); ok {
 		raw = encrypted.NetConn()
 	}
-	if timed, ok := raw.(*timedConn); ok {
-		timed.mu.Lock()
-		defer timed.mu.Unlock()
-		timed.next = time.Duration(timed.dialer.ping.Load())
-		timed.restartTimer()
-	}
+	return raw.(*timedConn)
+}
+
+// expectPromptResponse applies pingTimeout to the next response on c.
+func expectPromptResponse(c *pgx.Conn) {
+	timed := socketOf(c)
+	timed.mu.Lock()
+	defer timed.mu.Unlock()
+	timed.next = time.Duration(timed.dialer.ping.Load())
+	timed.restartTimer()
 }
 
 // shouldPing checks a connection that has been idle for a second, as the pool does by default.

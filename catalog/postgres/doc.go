@@ -43,6 +43,10 @@
 // therefore that of synchronous_commit = on, which every new connection is asked for, and
 // keeps for itself, whatever the server's configuration says later.
 //
+// A commit is never cancelled, because that would show it before the standby has it
+// (commitwait.go). A restart does show it, so the first operation after one waits for the
+// standby (restart.go).
+//
 // A connection that stays silent beyond the statement timeout is closed and counts as a lost
 // server (dial.go).
 //

@@ -111,7 +111,7 @@ func kindOf(err error) error {
 	switch {
 	case code == codeDiskFull:
 		return catalog.ErrNoSpace
-	case noSession(err), code == codeNoStatement, code == codeDuplicateStatement:
+	case errors.Is(err, errNoStandby), noSession(err), code == codeNoStatement, code == codeDuplicateStatement:
 		return catalog.ErrUnavailable
 	case code == codeUnique, code == codeDropped, len(code) == 5 && slices.Contains([]string{"23", "XX"}, code[:2]):
 		return catalog.ErrCorrupt

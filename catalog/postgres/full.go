@@ -44,10 +44,7 @@ func (r *refusal) note(err error) bool {
 	return full
 }
 
-func (r *refusal) within(d time.Duration) bool {
-	at := r.at.Load()
-	return at != nil && time.Since(*at) < d
-}
+func (r *refusal) within(d time.Duration) bool { return recent(r.at.Load(), d) }
 
 // connQueue has a permit for each connection that the pool may open. It withholds the permits of
 // refused connections for a while, so that callers wait for the open ones instead of dialling.
@@ -132,12 +129,16 @@ func (q *connQueue) renewUnlessFull(config *pgxpool.Config) {
 	}
 }
 
-func tryConnect(ctx context.Context, config *pgxpool.Config) error {
+func connectOutsidePool(ctx context.Context, config *pgxpool.Config) (*pgx.Conn, error) {
 	login := config.ConnConfig.Copy()
 	if err := config.BeforeConnect(ctx, login); err != nil {
-		return err
+		return nil, err
 	}
-	c, err := pgx.ConnectConfig(ctx, login)
+	return pgx.ConnectConfig(ctx, login)
+}
+
+func tryConnect(ctx context.Context, config *pgxpool.Config) error {
+	c, err := connectOutsidePool(ctx, config)
 	if err != nil {
 		return err
 	}

@@ -20,8 +20,6 @@ const (
 	// appendTimeout bounds one Append, including its wait for a connection and for a synchronous
 	// standby. Its callers have long since fallen back to the bucket.
 	appendTimeout = 5 * time.Second
-	// sessionKey is where a connection's custom data holds its catalog.Session.
-	sessionKey = "strandline.session"
 	// gateBusy is the term that appendPieces returns for a gate that it could not lock.
 	gateBusy = -1
 )
@@ -220,11 +218,7 @@ func mayHaveCommitted(sent bool, err error) bool {
 // checkAppendSession fails if a connection is not in the session that ctx requires. The database has
 // then restarted or failed over, and the caller must check for lost commits before it appends.
 func checkAppendSession(ctx context.Context, c *pgx.Conn) error {
-	session, err := cachedSession(ctx, c)
-	if err != nil {
-		return err
-	}
-	return catalog.CheckSession(ctx, appendVerb, func() catalog.Session { return session })
+	return catalog.CheckSession(ctx, appendVerb, func() catalog.Session { return serverOf(c).session })
 }
 
 // appendConn borrows an ordinary connection while the server has no room for that of appendPool.
@@ -236,18 +230,6 @@ func (d *DB) appendConn(ctx context.Context) (c *pgxpool.Conn, release func(*pgx
 	}
 	c, err = d.queue.acquire(ctx, d.pool)
 	return c, d.queue.release, err
-}
-
-func cachedSession(ctx context.Context, c *pgx.Conn) (catalog.Session, error) {
-	data := c.PgConn().CustomData()
-	session, known := data[sessionKey].(catalog.Session)
-	if !known {
-		if err := c.QueryRow(ctx, askSession, pgx.QueryExecModeExec).Scan(&session); err != nil {
-			return "", err
-		}
-		data[sessionKey] = session
-	}
-	return session, nil
 }
 
 func (d *DB) appendOnce(ctx context.Context, pieces []mirrortable.Piece) (r appendResult, sent bool, err error) {
@@ -264,8 +246,15 @@ func (d *DB) appendOnce(ctx context.Context, pieces []mirrortable.Piece) (r appe
 		_ = c.Conn().Close(ctx)
 		return appendResult{}, false, err
 	}
-	noticesOf(c.Conn()).forget()
-	if r, err = d.insertPieces(ctx, c.Conn(), pieces); err != nil {
+	if err := d.commits.admit(ctx, c.Conn()); err != nil {
+		_ = c.Conn().Close(ctx)
+		return appendResult{}, false, err
+	}
+	err = d.commits.commit(c.Conn(), func() (err error) {
+		r, err = d.insertPieces(ctx, c.Conn(), pieces)
+		return err
+	})
+	if err != nil {
 		_ = c.Conn().Close(ctx)
 		return appendResult{}, true, err
 	}

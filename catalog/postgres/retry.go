@@ -77,6 +77,10 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 		case codeOf(err) == codeByZero && !rechecked:
 			// A single statement does not tell which version it found.
 			fn, again, rechecked = withClock(fn), true, true
+		case errors.Is(err, errNoStandby):
+			d.reconnectIfStalled()
+			wait = away.next(goneFirst, stallPoll)
+			again = away.spent <= d.goneFor
 		case gone(err):
 			if !serverFull(err) {
 				d.pool.Reset() // idle connections lead to the same server
@@ -140,6 +144,14 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) erro
 	defer d.queue.release(c) // one within a transaction is closed, and with it the transaction
 	statements, done := d.queue.statementContext(ctx)
 	defer done()
+	if err := d.confirmRestart(statements, c.Conn()); err != nil {
+		return err
+	}
+	if begin == beginWrite {
+		if err := d.commits.admit(statements, c.Conn()); err != nil {
+			return err
+		}
+	}
 	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
 	err = fn(t)
 	if err == nil {
@@ -153,15 +165,20 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) erro
 }
 
 // end commits. What is not known to have failed is ErrAmbiguous.
-func (d *DB) end(ctx context.Context, t *tx, c *pgxpool.Conn) error {
+func (d *DB) end(ctx context.Context, t *tx, c *pgxpool.Conn) (err error) {
+	var committing bool
 	if t.begin == beginWrite {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), endWait)
 		defer cancel()
 		t.ctx = ctx
+		err = d.commits.commit(t.c, func() (err error) {
+			committing, err = t.end()
+			return err
+		})
+	} else {
+		committing, err = t.end()
 	}
-	noticesOf(c.Conn()).forget()
-	committing, err := t.end()
 	switch {
 	case err == nil:
 		if said := noticesOf(c.Conn()).warning(); said != "" && t.begin == beginWrite {
