@@ -225,6 +225,12 @@ func (s *shardLog) lookAgain(ctx context.Context) error {
 	if row.Owner != s.owner || row.Term != s.term {
 		return s.fenced(fmt.Sprintf("writer %s owns the chain in term %d", row.Owner, row.Term))
 	}
+	// Acknowledgements and local deletes follow from the row, and no commit of ours has returned this progress.
+	if row.AbsorbedEnd > seen.AbsorbedEnd || row.WatermarkSeq > seen.WatermarkSeq {
+		if err := witness.ConfirmChain(ctx, s.catalog, &row); err != nil {
+			return err
+		}
+	}
 	s.chainMoved(row)
 	return s.replay(ctx, seen, row)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
@@ -101,6 +102,10 @@ func writeHead(ctx context.Context, store HeadStore, cat HeadCatalog, chain segm
 		next := headOf(&row)
 		if head != nil && sameHead(head, next) {
 			return time.Time{}, nil
+		}
+		// A head that is ahead of the standby would make a lossless promotion look like a rollback.
+		if err := witness.ConfirmChain(ctx, cat, &row); err != nil {
+			return time.Time{}, err
 		}
 		written, err := putHead(ctx, store, chain, next, etag)
 		if err == nil || !lostRace(err) {

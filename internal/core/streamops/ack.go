@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -70,12 +71,28 @@ func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.T
 		} else if err == nil {
 			err = c.checkUnambiguous(ctx, h, last.Pos(), localEnd)
 		}
-		if next = later(c.Next, moved.Next); err != nil || next == c.Next {
+		if next = later(c.Next, moved.Next); err != nil {
 			return err
+		}
+		if next == c.Next {
+			return m.confirmCursor(ctx, id, next)
 		}
 		return m.saveCursor(ctx, &moved)
 	})
 	return next, err
+}
+
+// confirmCursor completes a repeated acknowledgement, whose first commit the standby may lack. It
+// returns catalog.ErrConflict if the cursor has moved back since it was read.
+func (m *Manager) confirmCursor(ctx context.Context, id CursorID, next segment.Pos) error {
+	if err := statetable.Confirm(ctx, m.state); err != nil {
+		return err
+	}
+	c, err := m.loadCursor(ctx, id)
+	if err == nil && c.Next.Less(next) {
+		return fmt.Errorf("%w: cursor %q has moved back", catalog.ErrConflict, id.Name)
+	}
+	return err
 }
 
 // Skip advances a cursor past rows that the caller has just read and will never deliver. It does

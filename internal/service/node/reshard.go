@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -45,6 +46,8 @@ type Plan struct {
 	Close     []catalog.Topology // the epochs to close before Next opens
 	Retain    []segment.Epoch    // the epochs whose policy becomes Retention
 	Retention catalog.Retention
+
+	alreadyOpen segment.Epoch // the requested epoch, if nothing is left to do for it
 }
 
 // Run plans a change and applies it.
@@ -86,7 +89,10 @@ func (r *Reshard) Plan(ctx context.Context, c Change) (Plan, error) {
 	}
 	switch {
 	case p.First:
-	case c.Epoch == nil, last.State == catalog.TopologyOpen && sameEpoch(last, next):
+	case c.Epoch == nil:
+		return p, nil
+	case last.State == catalog.TopologyOpen && sameEpoch(last, next):
+		p.alreadyOpen = last.Epoch
 		return p, nil
 	case last.State != catalog.TopologyOpening:
 		next.Epoch, next.State = last.Epoch+1, catalog.TopologyOpening
@@ -115,6 +121,8 @@ func (r *Reshard) Apply(ctx context.Context, p Plan) (err error) {
 		_, err = r.Node.createFirstEpoch(ctx, r.Node.Classes, *p.Next)
 	case p.Next != nil:
 		err = r.change(ctx, p.Close, *p.Next)
+	case p.alreadyOpen != 0:
+		err = r.confirmOpen(ctx, p.alreadyOpen)
 	}
 	if err != nil {
 		return err
@@ -123,6 +131,21 @@ func (r *Reshard) Apply(ctx context.Context, p Plan) (err error) {
 		if err := r.retain(ctx, epoch, p.Retention); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// confirmOpen completes a repeated reshard, whose last commit the standby may lack.
+func (r *Reshard) confirmOpen(ctx context.Context, epoch segment.Epoch) error {
+	if err := statetable.Confirm(ctx, r.Node.Catalog); err != nil {
+		return err
+	}
+	tops, err := r.Node.Catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	if top := catalog.EpochIn(tops, epoch); top == nil || top.State == catalog.TopologyOpening {
+		return fmt.Errorf("%w: a database failover undid the opening of epoch %d; run the same command again to resume", catalog.ErrUnavailable, epoch)
 	}
 	return nil
 }

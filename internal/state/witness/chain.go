@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,6 +38,22 @@ func CheckHead(ctx context.Context, cat ChainReader, store *objstore.Store, c se
 		return row, segment.InFile(err, key, 0)
 	}
 	return row, catalog.CheckHead(*head, row)
+}
+
+// ConfirmChain returns once a row that was only read is as durable as an acknowledged commit.
+func ConfirmChain(ctx context.Context, cat ChainReader, row *catalog.ChainRow) error {
+	if err := statetable.Confirm(ctx, cat); err != nil {
+		return err
+	}
+	now, err := cat.Chain(ctx, row.Chain)
+	if err != nil {
+		return fmt.Errorf("read the chain row: %w", err)
+	}
+	// That is no evidence of a stale catalog, because the lost commit may never have been acknowledged.
+	if movedBack := catalog.CheckHead(cursors(row), now) != nil; movedBack {
+		return fmt.Errorf("%w: a database failover undid the latest change of chain %s; try again", catalog.ErrUnavailable, row.Chain)
+	}
+	return nil
 }
 
 // Tail is the end of a chain.

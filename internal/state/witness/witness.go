@@ -300,6 +300,19 @@ func (w *Witness) advance(ctx context.Context) error {
 	return fmt.Errorf("%w: could not advance the witness in %d attempts (%s); try again", objstore.ErrUnavailable, maxRounds, fmt.Sprint(raced))
 }
 
+// confirmPending precedes the publication of a mark that was only read. If the standby lacked it, a
+// promotion that loses no acknowledged commit would make the catalog stale.
+func (w *Witness) confirmPending(ctx context.Context, published, pending Mark) error {
+	if err := statetable.Confirm(ctx, w.state); err != nil {
+		return err
+	}
+	now, err := w.readRecord(ctx, published)
+	if err == nil && now.Mark != pending {
+		return fmt.Errorf("%w: the catalog's mark has changed", catalog.ErrConflict)
+	}
+	return err
+}
+
 // publishNext publishes the catalog's pending mark, after committing one if there is none.
 func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 	if r.Mark == o.Mark {
@@ -309,6 +322,8 @@ func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 			return err
 		}
 		*r = record{next, put[0].Version}
+	} else if err := w.confirmPending(ctx, o.Mark, r.Mark); err != nil {
+		return err
 	}
 	// A crash here leaves the catalog one mark ahead. The next Advance publishes it.
 	info, err := w.store.PutIfMatch(ctx, Key, r.encode(), o.etag)
