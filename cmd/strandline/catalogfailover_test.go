@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -57,4 +58,23 @@ func TestStatusReportsLostCommitsAndGaps(t *testing.T) {
 	})
 	run("catalog-failover --dismiss-loss --yes").want(t, exitOK)
 	run("status --json").want(t, exitOK, `"met": true`, `"offset_gaps"`)
+}
+
+func TestStatusNamesAMissingStandby(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs PostgreSQL")
+	}
+	t.Parallel()
+	primary := pgserver.Start(t, pgserver.Options{})
+	tier := []string{"--catalog", primary.DSN(), "--store", "standard=file://" + t.TempDir()}
+	run := func(args string) result { return cli(t, "", with(strings.Fields(args), tier...)...) }
+	run("topology set --shards 1").want(t, exitOK)
+	run("status").want(t, exitOK, "strandline catalog-failover lossless")
+	run("catalog-failover lossless --yes").want(t, exitOK, "no synchronous standby")
+	run("status").want(t, exitOK, "no synchronous standby")
+
+	standby := primary.Standby(t, true)
+	run("status --json").want(t, exitOK, `"missing": false`)
+	stopOnError(t, standby.Kill())
+	eventually(t, "status names the standby", func() bool { return strings.Contains(run("status").out, "SyncRep") })
 }

@@ -212,6 +212,17 @@ groups:
         annotations:
           summary: 'A Kafka transaction has been open for {{ $value | humanizeDuration }}, and readers of committed records wait for it.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinetransactionopen
+      - alert: StrandlineProducersFenced
+        # The second line covers a new writer that fences producers before its first scrape.
+        expr: >-
+          sum by (cause) (increase(strandline_kafka_producers_fenced_total[15m])) > 0
+          or sum by (cause) (strandline_kafka_producers_fenced_total unless last_over_time(strandline_kafka_producers_fenced_total[1h] offset 15m)) > 0
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Transactional producers were fenced ({{ $labels.cause }}). Their applications may have stopped or lost a transaction.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineproducersfenced
       - alert: StrandlineQuarantine
         expr: >-
           strandline_quarantine_bytes > 0

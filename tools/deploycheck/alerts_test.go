@@ -95,6 +95,14 @@ var stories = map[string]story{
 		[]string{`strandline_catalog_lost_commits{instance="a"} 1` + constant},
 		[]string{`strandline_catalog_lost_commits{instance="a"} 0` + constant},
 	},
+	"StrandlineProducersFenced": {
+		[]string{`strandline_kafka_producers_fenced_total{instance="w",cause="requests-lost"} 0x350 1x50`},
+		[]string{
+			`strandline_kafka_producers_fenced_total{instance="long-ago",cause="rebuild"} 3` + constant,
+			`strandline_kafka_producers_fenced_total{instance="not-scraped",cause="rebuild"} 3x300 _x50 3x50`,
+			`strandline_kafka_producers_fenced_total{instance="new",cause="rebuild"} _x350 0x50`,
+		},
+	},
 	"StrandlineRowsStranded": {
 		[]string{`strandline_stranded_last_safe_seq{instance="a",epoch="1",shard="0",writer="w"} 0` + constant},
 		[]string{`strandline_stranded_shards{instance="a"} 0` + constant},
@@ -212,5 +220,15 @@ func TestAlertsFire(t *testing.T) {
 	}
 	if at.Before(moment(2 * time.Hour)) {
 		t.Error("looked at before the windows are full")
+	}
+}
+
+func TestFencingBeforeTheFirstScrapeAlerts(t *testing.T) {
+	all := alerts(t)
+	fenced := all[slices.IndexFunc(all, func(a alert) bool { return a.name == "StrandlineProducersFenced" })]
+	storage := promqltest.LoadedStorage(t, load(`strandline_kafka_producers_fenced_total{instance="w",cause="no-coordinator"} _x350 4x50`))
+	at := moment(360 * step)
+	if _, hits, _ := window(t, engine(t), storage, fenced.expr, at, at); hits == 0 {
+		t.Error("the alert ignores a counter that was never seen at 0")
 	}
 }
