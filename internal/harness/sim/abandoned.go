@@ -20,6 +20,7 @@ func (k *checker) expectFirstEpoch(id string) func(epoch int16) {
 	return func(epoch int16) {
 		k.sim.applying.Lock()
 		defer k.sim.applying.Unlock()
+		k.txns.initsDone[id]++
 		if k.txns.inits[id] == 1 && epoch != 0 && k.originalCatalog() {
 			k.violated(ruleFound, "the first request of %s got epoch %d", id, epoch)
 		}
@@ -47,10 +48,10 @@ func (t *topicServer) listTransactions(ctx context.Context, id string) error {
 	same := func(p txn.Producer) bool { return p.ID == id && p.State == txn.Ongoing && p.Number == before.Number }
 	k.update(func() {
 		switch {
-		case !k.originalCatalog() || !same(before) || !same(k.storedProducer(id)):
+		case !same(before) || !same(k.storedProducer(id)):
 		case slices.ContainsFunc(listed, same):
 			k.sim.cover.hitLocked(k.sim, "open transaction listed")
-		default:
+		case k.originalCatalog():
 			k.violated(ruleFound, "the coordinator of %s does not list its open transaction %d", id, before.Number)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -54,7 +55,7 @@ func stateful(c catalog.Catalog) statefulCatalog { return statefulCatalog{c, cat
 
 // assignmentChecker sees an automatic writer's catalog calls as they are applied.
 type assignmentChecker struct {
-	statefulCatalog
+	*verbs.Forwarder
 	p       *process
 	reads   int // counted at most about once per heartbeat
 	readAt  time.Time
@@ -72,7 +73,7 @@ func (p *process) checkAssignment(c catalog.Catalog) catalog.Catalog {
 	if !p.automatic() {
 		return c
 	}
-	return &assignmentChecker{statefulCatalog: stateful(c), p: p, members: map[string]sighting{}}
+	return &assignmentChecker{Forwarder: verbs.Forward(c), p: p, members: map[string]sighting{}}
 }
 
 func (c *assignmentChecker) silent(id string) bool {
@@ -80,7 +81,7 @@ func (c *assignmentChecker) silent(id string) bool {
 }
 
 func (c *assignmentChecker) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
+	page, err := c.Forwarder.ListState(ctx, prefix, after, limit)
 	if !strings.HasPrefix(assign.MemberPrefix, prefix) {
 		return page, err
 	}
@@ -98,10 +99,10 @@ func (c *assignmentChecker) ListState(ctx context.Context, prefix, after string,
 
 func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	if len(changes) != 1 || changes[0].Delete || !strings.HasPrefix(changes[0].Key, assign.ClaimPrefix) {
-		return c.StateStore.UpdateState(ctx, changes...)
+		return c.Forwarder.UpdateState(ctx, changes...)
 	}
 	before, _ := c.GetState(ctx, changes[0].Key) // zero if there is none
-	stored, err := c.StateStore.UpdateState(ctx, changes...)
+	stored, err := c.Forwarder.UpdateState(ctx, changes...)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +128,7 @@ func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.
 }
 
 func (c *assignmentChecker) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
-	row, err := c.Catalog.AcquireChain(ctx, a)
+	row, err := c.Forwarder.AcquireChain(ctx, a)
 	if k := c.p.sim.check; err == nil && a.Steal {
 		k.preempted = append(k.preempted, termOf{a.Chain, a.Expect})
 		k.stranded(k.model.records)
@@ -157,7 +158,7 @@ func (k *checker) stranded(recs []*record) {
 	for _, r := range recs {
 		term := termOf{r.chain, r.term}
 		// A row that was mirrored or published before a rollback needed no claim.
-		if r.acked == localtier.AckLocal && !r.inHistory && !r.dropped && !r.was && slices.Contains(k.preempted, term) && !slices.Contains(k.lostClaims, term) {
+		if r.acked == localtier.AckLocal && !r.inHistory && !r.dropped && !r.was && slices.Contains(k.preempted, term) && !k.excused(exemptLostClaim, slices.Contains(k.lostClaims, term)) {
 			k.violated(ruleStranded, "%q is acknowledged and only on the disk of %s, but term %d of chain %s was preempted", short(r.payload), r.machine.name, r.term, r.chain)
 		}
 	}

@@ -42,7 +42,7 @@ func ownerWakesDuringTakeover(s *Sim, owner *process) {
 }
 
 func catalogOutage(s *Sim, _ *process) {
-	s.catalogAway = time.Now().Add(s.between(11*time.Second, 14*time.Second))
+	s.extendOutage(s.between(11*time.Second, 14*time.Second))
 }
 
 // failedDrain stops the owner during a bucket outage, with local rows, and keeps it away.

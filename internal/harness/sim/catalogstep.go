@@ -52,6 +52,11 @@ func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Contex
 	switch f.kind {
 	case FaultNone:
 		return err
+	case FaultNoStandby:
+		if err != nil {
+			return err // a refusal commits nothing, so it does not wait for the standby
+		}
+		return fmt.Errorf("%w: %s: %w: %s", catalog.ErrAmbiguous, v.Name, errInjected, f.kind)
 	case faultUnmade:
 		return notAsked(ctx, v.Name)
 	}

@@ -56,13 +56,14 @@ type checker struct {
 	pending   []func() // checks that need the final history
 	salvaging bool     // an append of salvage is in flight
 
-	mu       sync.Mutex // findings
+	mu       sync.Mutex // findings, exempted
 	findings []Finding
+	exempted Coverage
 }
 
 func newChecker(s *Sim) *checker {
 	return &checker{
-		lives: map[string][]segment.Pos{}, ends: map[string]segment.Pos{}, topics: newTopicModel(), txns: newTransactionModel(),
+		lives: map[string][]segment.Pos{}, ends: map[string]segment.Pos{}, topics: newTopicModel(), txns: newTransactionModel(), exempted: Coverage{},
 		closing: map[segment.Epoch]time.Time{}, consumers: map[segment.Chain]consumerPromise{}, cuts: map[string][]cut{}, unsalvaged: map[string]bool{},
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
@@ -123,6 +124,9 @@ func (k *checker) after(c *call) {
 		}
 	})
 	k.mirrored()
+	if strings.HasPrefix(c.key, statetable.SessionLoss) {
+		k.evidenceJustified()
+	}
 	if strings.HasPrefix(c.key, txn.HeadKeys) {
 		k.readTransactions(false)
 		k.transactionsWhole()
@@ -162,6 +166,9 @@ func (k *checker) written(p *process, key string) {
 			k.published(parsed)
 		}
 	case segment.KeyStream, segment.KeyPack:
+	case segment.KeyJournal:
+		k.journaled(key)
+		return
 	case segment.KeyWitness:
 		k.sim.compareMarks()
 		return
@@ -214,8 +221,8 @@ func (k *checker) acknowledged(p *process, recs []*record, res localtier.Result,
 		past := int(r.seq) <= len(h.rows)
 		switch {
 		case past && r.inHistory:
-		case ack == localtier.AckMirrored && r.mirrored && len(k.sim.back.former) > 0: // the catalog has lost it, or the slot before it
-		case ack != localtier.AckLocal && !r.was:
+		case ack == localtier.AckMirrored && r.mirrored && k.excused(exemptMirrorLost, len(k.sim.back.former) > 0): // the catalog has lost it, or the slot before it
+		case ack != localtier.AckLocal && !k.excused(exemptAwaitsReplay, r.was):
 			k.violated("I8", "%s acknowledged %q as %s, at %s seq %d, where the history has %d rows and this is not among them", p.name, short(r.payload), ack, chain, r.seq, len(h.rows))
 		case !past:
 			h.waiting[r.seq] = append(h.waiting[r.seq], r)

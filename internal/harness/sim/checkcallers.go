@@ -57,7 +57,7 @@ func (k *checker) unexpected(request string, end said) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	diskFault := end.Code == "internal" && strings.Contains(end.Detail, syscall.EIO.Error())
-	if !diskFault && (end.Code != "lost" || len(k.lost) == 0) {
+	if lost := end.Code == "lost" && k.excusedByLostObject(); !lost && !k.excused(exemptDiskError, diskFault) {
 		k.violated(ruleResponse, "%s: %s: %s", request, end.Code, end.Detail)
 	}
 }
@@ -93,7 +93,7 @@ func (k *checker) consecutive(rule Rule, c *httpClient, lines []line, fromStart 
 			case i > 0 && row.at.Less(next):
 				k.violated(rule, "%s received %s of %q twice or out of order", who, row.at, stream)
 			case !t.has(row):
-				if lines[i].Token != "" && !k.superseded(stream, lines[i].Token) {
+				if lines[i].Token != "" && !k.excused(exemptDroppedRead, k.superseded(stream, lines[i].Token)) {
 					k.violated(rule, "%s received %s of %q, which the history lacks although no takeover followed", who, lines[i].Token, stream)
 				}
 			case i > 0 && !t.has(lines[i-1].row()):

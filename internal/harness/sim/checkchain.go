@@ -89,12 +89,9 @@ func (k *checker) expiredInOrder(v memory.View, old, row *catalog.ChainRow) {
 
 // cursors: those of the row never go back, but for a consumer that was removed and made again.
 func (k *checker) cursors(old, row *catalog.ChainRow) {
-	if k.removed[row.Chain] {
-		return
-	}
 	for _, was := range old.Consumers {
 		for _, now := range row.Consumers {
-			if now.Name == was.Name && now.Cursor < was.Cursor {
+			if now.Name == was.Name && now.Cursor < was.Cursor && !k.excused(exemptNewConsumer, k.removed[row.Chain]) {
 				k.violated("I6", "chain %s: consumer %q went from %d to %d", row.Chain, now.Name, was.Cursor, now.Cursor)
 			}
 		}
@@ -161,7 +158,7 @@ func (k *checker) happened(c segment.Chain, r slotRow) {
 		k.violated("I1", "%q was appended to %q and stands in %q", short(r.payload), rec.stream, r.stream)
 	case rec.deleted:
 		k.violated(ruleSalvage, "%q of %q was deleted, and is back at %s seq %d", short(r.payload), r.stream, c, r.seq)
-	case rec.inHistory && k.hiddenFromSalvage(rec):
+	case rec.inHistory && k.excused(exemptSalvageTwice, k.hiddenFromSalvage(rec)):
 	case rec.inHistory && !k.mayRepeat(rec):
 		k.violated("I1", "%q is twice in the history, the second time at %s seq %d", short(r.payload), c, r.seq)
 	default:

@@ -92,7 +92,7 @@ func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 			return 0, false
 		}
 	}
-	return rows, true
+	return rows, k.excused(exemptTrimmedGap, true)
 }
 
 // checkCleaned follows every change of the refs. It checks what a replay would return at that moment.
@@ -141,11 +141,11 @@ func (k *checker) gapJustified(e, older *entry) {
 	}
 	replaced := k.isReplaced(e)
 	switch {
-	case e.decision != nil && e.decision.outcome == txn.Open && !k.sim.back.stale:
+	case e.decision != nil && e.decision.outcome == txn.Open && !k.excusedAsStale():
 		k.violated(ruleStable, "%q at %s of %q is cleaned, and %v", short(e.payload), e.pos, e.stream, e.decision)
 	case !e.mayClean:
 		k.violated(rulePolicy, "%q at %s of %q is cleaned, but its topic was not compacted", short(e.payload), e.pos, e.stream)
-	case !e.wasCleaned && time.Since(e.attempted) < k.sim.cfg.clean.minLag-time.Millisecond && !k.sim.clockStepped:
+	case !e.wasCleaned && time.Since(e.attempted) < k.sim.cfg.clean.minLag-time.Millisecond && !k.excusedByClock():
 		k.violated(rulePolicy, "%q at %s of %q is cleaned after %v, before min.compaction.lag.ms", short(e.payload), e.pos, e.stream, time.Since(e.attempted))
 	case replaced:
 	case !e.tombstone:

@@ -73,11 +73,11 @@ func (k *checker) topicDeleted(name string, life int) {
 
 // stayDeleted follows each delete, and each step that can add rows or replace the catalog.
 func (k *checker) stayDeleted(v memory.View) {
-	if !k.sim.cfg.topics || k.sim.back.stale {
+	if !k.sim.cfg.topics || k.excusedAsStale() {
 		return
 	}
 	for _, r := range k.model.records {
-		if r.removed && r.inHistory && !r.straddles() && k.isReadable(v, r.entry) && !k.outlivesForced(r) {
+		if r.removed && r.inHistory && k.isReadable(v, r.entry) && !k.excused(exemptStraddles, r.straddles()) && !k.excused(exemptForcedKeeps, k.outlivesForced(r)) {
 			k.violated(ruleFinal, "%q of %q was deleted, and is live at %s", short(r.payload), r.stream, r.entry.pos)
 		}
 	}

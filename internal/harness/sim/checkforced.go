@@ -74,7 +74,7 @@ func (k *checker) readForced(p *process) {
 
 // keptReported checks that each stream in which a completed delete leaves rows of its terms has an event and an alarm.
 func (k *checker) keptReported(f *forcedDelete) {
-	if k.sim.back.stale || f.era < 0 || f.era != k.era() { // the events may be lost
+	if k.excusedAsStale() || k.excusedSince(f.era) { // the events may be lost
 		return
 	}
 	ctx, events := context.Background(), map[string]bool{}

@@ -26,7 +26,9 @@ func (k *checker) beginIsolated(part topics.Partition) isolatedRead {
 }
 
 // overlaps reports whether the read may have used the catalog before the current one.
-func (r isolatedRead) overlaps() bool { return r.began.Before(r.txns.replacedAt.Add(cachedFor)) }
+func (r isolatedRead) overlaps() bool {
+	return r.excusedAsUndone(exemptOverlap, r.began.Before(r.txns.replacedAt.Add(cachedFor)))
+}
 
 // returns checks a record that a reader of committed records got.
 func (r isolatedRead) returns(reader, payload string) {
@@ -46,7 +48,7 @@ func (r isolatedRead) returns(reader, payload string) {
 
 // omits checks the records that a reader has passed without getting them.
 func (r isolatedRead) omits(reader string, committed bool, passed func(*entry) bool) {
-	if r.overlaps() || r.sim.back.stale {
+	if r.overlaps() || r.excusedAsStale() {
 		return
 	}
 	e := r.findEntry(r.part, r.lifeSince(r.part, r.topic), func(v memory.View, e *entry) bool {

@@ -33,7 +33,7 @@ func (k *checker) mayDelete(v memory.View, key string) {
 	if v.Named(key) {
 		k.violated("I2", "delete of %s, which a ref names", key)
 	}
-	if at, ok := k.died[key]; ok && !k.sim.back.stale && time.Since(at) < k.sim.leastGrace() {
+	if at, ok := k.died[key]; ok && time.Since(at) < k.sim.leastGrace() && !k.excusedAsStale() {
 		k.violated("I4", "delete of %s %v after its last ref died", key, time.Since(at))
 	}
 	parsed, err := segment.ParseKey(key)
@@ -77,7 +77,7 @@ func (k *checker) deleted(b *bucket, keys []string) {
 func (k *checker) watched() {
 	k.sim.cat.View(func(v memory.View) {
 		for _, key := range k.sim.mem.Keys() {
-			if !k.isWatched(v, key) && !k.sim.back.loose[key] && !k.sim.back.announced(key) {
+			if !k.isWatched(v, key) && !k.excused(exemptLoose, k.sim.back.loose[key] || k.sim.back.announced(key)) {
 				k.violated("I3", "nothing watches %s", key)
 			}
 		}

@@ -58,7 +58,7 @@ func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 		return int(live)
 	}
 	o := k.objects[r.Key]
-	if k.sim.back.stale {
+	if k.excusedAsStale() {
 		return int(live) // the rebuild replaces these refs
 	}
 	if o == nil {
@@ -95,7 +95,7 @@ func (k *checker) linked(v memory.View, t *timeline, r *catalog.Ref) {
 	if r.PrevLast == before || i >= 0 && r.PrevLast.Less(before) && !k.isLive(v, r.Stream, t.chain[i], before) {
 		return
 	}
-	if k.boundsPrevious(v, r, before) {
+	if k.excused(exemptRebuiltBounds, k.boundsPrevious(v, r, before)) {
 		return
 	}
 	k.violated("I1", "stream %q: ref at %s in %s follows %s, the row before it is %s", r.Stream, r.FirstPos(), r.Key, r.PrevLast, before)

@@ -29,7 +29,7 @@ func (k *checker) offsetIsNew(e *entry) {
 	}
 	for _, old := range k.topics.entries[e.stream] {
 		// Nothing remains of a chain's last slot if both its object and the catalog are destroyed.
-		if old.seen && old.life == e.life && old.offset >= e.offset && !k.isLost(old.stream, old.pos) {
+		if old.seen && old.life == e.life && old.offset >= e.offset && !k.excused(exemptDestroyed, k.isLost(old.stream, old.pos)) {
 			k.violated(ruleOffset, "%q got offset %d of %q after a consumer saw %q at %d", short(e.payload), e.offset, e.stream, short(old.payload), old.offset)
 			return
 		}
@@ -59,8 +59,9 @@ func (k *checker) produced(b *batch, got receipt) {
 		case got.offset < 0:
 			k.sim.cover.hitLocked(k.sim, "retry of a deleted batch")
 		case got.ack == ackLeader:
-		case got.ack == localtier.AckMirrored && r.mirrored && len(k.sim.back.former) > 0: // as in acknowledged
-		case k.entryOf(r.stream, numbered{got.offset + int64(i), r.payload}) == nil:
+		case k.entryOf(r.stream, numbered{got.offset + int64(i), r.payload}) != nil:
+		case got.ack == localtier.AckMirrored && r.mirrored && k.excused(exemptMirrorLost, len(k.sim.back.former) > 0):
+		default:
 			k.violated("I8", "%q was acknowledged as %s at offset %d of %q, where the history does not have it", short(r.payload), got.ack, got.offset+int64(i), r.stream)
 		}
 	}
@@ -73,9 +74,9 @@ func (k *checker) sequenceRefused(w *window, err error) {
 	defer k.sim.applying.Unlock()
 	mayBeLost := func(b *batch) bool {
 		r := b.records[0]
-		return r.acked == ackLeader || r.dropped || b.straddles
+		return k.excused(exemptBatchLost, r.acked == ackLeader || r.dropped) || k.mayRepeat(r)
 	}
-	if len(k.lost) == 0 && !slices.ContainsFunc(w.batches, mayBeLost) {
+	if !slices.ContainsFunc(w.batches, mayBeLost) {
 		k.violated(ruleRetry, "a producer of %q has lost no batch, and got: %v", w.batches[0].records[0].stream, err)
 	}
 }
@@ -164,11 +165,11 @@ func (k *checker) fetchFailed(part topics.Partition, before topicState, at posit
 	case at.life == unknownLife || at.life != k.lifeSince(part, before):
 	case errors.Is(err, topics.ErrOffsetRange):
 		if k.findEntry(part, at.life, func(v memory.View, e *entry) bool {
-			return e.offset >= at.offset && k.isDead(v, e) || e.destroyed
+			return e.offset >= at.offset && k.isDead(v, e) || k.excused(exemptDestroyed, e.destroyed)
 		}) == nil {
 			k.violated(ruleOffset, "a consumer has missed no record, and got: %v", err)
 		}
-	case broker.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) && len(k.lost) == 0 && !k.sim.back.behind:
+	case broker.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) && !k.excusedByLostObject() && !k.excused(exemptAwaitsReplay, k.sim.back.behind):
 		k.violated(ruleOffset, "no object is lost, and a fetch at offset %d got: %v", at.offset, err)
 	}
 }
@@ -205,7 +206,7 @@ func (k *checker) beginCommit(m *member) (accepted func(topics.Partition)) {
 		}
 		k.sim.applying.Lock()
 		defer k.sim.applying.Unlock()
-		if g, ok := owners[part]; ok && g.to != m && g.era >= 0 && g.era == k.era() {
+		if g, ok := owners[part]; ok && g.to != m && !k.excusedSince(g.era) {
 			k.violated(ruleOwner, "%s committed in %q after it was assigned to %s", m.p.name, streamOf(part), g.to.p.name)
 		}
 	}
@@ -214,5 +215,8 @@ func (k *checker) beginCommit(m *member) (accepted func(topics.Partition)) {
 // mayRepeat reports whether a stored batch's retry is new to its leader: it reached the next topic,
 // or every copy of a slot with its producer's state is lost.
 func (k *checker) mayRepeat(r *record) bool {
-	return r.straddles() || r.batch != nil && k.producersDestroyed(&record{chain: r.in, seq: r.at})
+	if r.batch == nil {
+		return false
+	}
+	return k.excused(exemptStraddles, r.straddles()) || k.producersDestroyed(&record{chain: r.in, seq: r.at})
 }

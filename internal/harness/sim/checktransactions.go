@@ -30,10 +30,11 @@ const (
 func (k *checker) decided(d *decision) {
 	s, m, p := k.sim, &k.txns, k.storedProducer(d.id)
 	switch t := m.latest[p.Identity]; {
+	case d.beginVanished && d.outcome.Hidden():
 	case p.Number != d.number || p.State != txn.CompleteCommit:
 		if s.databaseNow().After(d.deadline) {
 			s.cover.hitLocked(s, "transaction timed out")
-		} else if !d.abortRequested && m.aborting[d.id] == 0 && !s.back.behind && !s.clockStepped {
+		} else if !d.abortRequested && m.aborting[d.id] == 0 && !k.excused(exemptEarlyAbort, s.back.behind) && !k.excusedByClock() {
 			k.violated(ruleEnds, "%v before its timeout, and nobody asked for that", d)
 		}
 	case t != nil && t.committed(): // a late request has begun an empty one, and a retry has committed that
@@ -57,6 +58,8 @@ func (k *checker) countCommitted(t *transaction) {
 	has := func(match func(*record) bool) bool { return slices.ContainsFunc(t.records, match) }
 	count("with mirroring", s.cfg.mirror)
 	count("without mirroring", !s.cfg.mirror)
+	count("with automatic writers", s.cfg.auto)
+	count("across an outage", s.outageSince(t.decision.started))
 	count("with offsets", t.offset != offsetKey{})
 	count("across shards", has(func(r *record) bool { return r.chain.Shard != t.records[0].chain.Shard }))
 	count("across a takeover", has(func(r *record) bool { return r.term < k.rows[r.chain].Term }))
@@ -69,7 +72,7 @@ func (k *checker) countCommitted(t *transaction) {
 func (k *checker) commitAcknowledged(t *transaction) {
 	k.update(func() {
 		// A rebuild that has read the old catalog undoes and lists its later commits.
-		if t.acknowledged = t.acknowledged || !k.sim.cfg.mirror || !k.sim.recovery.started; t.decision == nil {
+		if t.acknowledged = t.acknowledged || !k.sim.cfg.mirror || !k.excused(exemptUndoneCommit, k.sim.recovery.started); t.decision == nil {
 			k.violated(ruleDurable, "the commit of %s was acknowledged, and never stored", t.name)
 		}
 	})
@@ -83,7 +86,9 @@ func (k *checker) admits(t *transaction, what string, serve func() error) error 
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	switch {
-	case err != nil || era < 0 || era != k.era():
+	case err != nil && before.Identity == t.Identity:
+		k.refusalJustified(t, what, err)
+	case err != nil || k.excusedSince(era):
 	case before.Identity != t.Identity:
 		k.violated(ruleFenced, "%q of %s succeeded with epoch %d, after epoch %d was issued", what, t.name, t.Epoch, before.Epoch)
 	case (what == "produce" || what == "send offsets") && before.State != txn.Ongoing && k.storedProducer(t.ID).Number == before.Number:
@@ -106,7 +111,7 @@ func (k *checker) tagged(e *entry, n txn.Number) {
 
 // staysHidden checks a live record that its ref or the mirror still has.
 func (k *checker) staysHidden(e *entry) {
-	if d := e.decision; d != nil && !k.sim.back.stale && (d.forgotten || d.visible() && e.transaction().decision != d) {
+	if d := e.decision; d != nil && (d.forgotten || d.visible() && e.transaction().decision != d) && !k.excusedAsStale() {
 		k.violated(ruleAborted, "%q at %s of %q reads as committed, but %s did not commit it; %v", short(e.payload), e.pos, e.stream, e.transaction().name, d)
 	}
 }
@@ -114,13 +119,13 @@ func (k *checker) staysHidden(e *entry) {
 // transactionsWhole follows every change of a lane, and the replacement of the catalog.
 func (k *checker) transactionsWhole() {
 	s := k.sim
-	if s.back.stale || !s.cfg.transacts() {
+	if !s.cfg.transacts() || k.excusedAsStale() {
 		return
 	}
 	last := map[offsetKey]*transaction{}
 	for _, t := range k.txns.all {
 		if !t.committed() {
-			if t.acknowledged && (!s.cfg.mirror || !s.back.commitsLost) {
+			if t.acknowledged && !k.mayBeUndone(t) {
 				k.violated(ruleDurable, "the commit of %s was acknowledged, and %v", t.name, t.decision)
 			}
 			continue
@@ -139,10 +144,10 @@ func (k *checker) transactionsWhole() {
 // committedWith checks a record of a committed transaction.
 func (k *checker) committedWith(t *transaction, r *record) {
 	switch e := r.entry; {
-	case r.removed || r.destroyed || k.mayRepeat(r) || e != nil && e.wasDead:
+	case r.removed || k.excused(exemptDestroyed, r.destroyed) || k.mayRepeat(r) || e != nil && e.wasDead:
 	case e != nil && e.decision != t.decision:
 		k.violated(ruleAtomic, "%s is committed without %q of %q: %v", t.name, short(r.payload), r.stream, e.decision)
-	case !r.inHistory && (!r.was || !k.sim.back.behind): // otherwise its slot will be replayed
+	case !r.inHistory && !k.excused(exemptAwaitsReplay, r.was && k.sim.back.behind):
 		k.violated(ruleAtomic, "%s is committed, and the log lacks %q of %q", t.name, short(r.payload), r.stream)
 	}
 }
@@ -177,14 +182,14 @@ func (k *checker) expectUnstable(t *transaction) func(error) {
 		defer k.sim.applying.Unlock()
 		p, state := k.storedProducer(t.ID), k.topics.states[t.offset.Topic]
 		open := p.Identity == t.Identity && p.State == txn.Ongoing && p.Number == before.Number
-		if err == nil && open && k.era() >= 0 && state.live() && state.id == t.offset.topicID {
+		if err == nil && open && state.live() && state.id == t.offset.topicID && !k.excusedSince(k.era()) {
 			k.violated(ruleStable, "the offset of group %q is reported as stable, and %s is open", t.offset.group, t.name)
 		}
 	}
 }
 
 // originalCatalog reports whether no rollback or rebuild has begun.
-func (k *checker) originalCatalog() bool { return k.era() == 0 && !k.sim.rebuilt }
+func (k *checker) originalCatalog() bool { return !k.excusedSince(0) }
 
 // expectDropped precedes the requests that end a transaction, and returns the check of their result.
 func (k *checker) expectDropped(t *transaction) func(error) {

@@ -71,7 +71,7 @@ func (p *process) watch(ctx context.Context, w *localtier.Writer) {
 func (p *process) closing() bool {
 	p.sim.mu.Lock()
 	defer p.sim.mu.Unlock()
-	return p.sim.terms[p.name]
+	return p.sim.terms[p.name] || time.Now().Before(p.sim.stoppedUntil)
 }
 
 // client appends rows now and then, half of them as a producer that asks again.

@@ -41,6 +41,13 @@ type Config struct {
 	// If it is empty, both are drawn from the seed.
 	failoverAt    string
 	failoverSteps int
+	maintenance   maintenanceLoad
+	// strict marks the recommended configuration; see Recommended.
+	strict bool
+	// sparesPartitions keeps retention and rm away from partitions; see WithEmptiedPartitions.
+	sparesPartitions bool
+	// lossless means that the operator has declared failovers lossless. With Rollback, that is false.
+	lossless bool
 
 	Writers, Auditors, Readers, Followers int
 	Shards                                uint32
@@ -137,6 +144,10 @@ type Hooks struct {
 	NoGeneration bool
 	// UnlimitedIn names a function that overlooks the limits of tokens.
 	UnlimitedIn string
+	// SameTimelineIn names a function to which every failover looks like a restart.
+	SameTimelineIn string
+	// NewTimeline makes every restart look like a failover.
+	NewTimeline bool
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
 	// Skip names guards that the catalog does not ask.

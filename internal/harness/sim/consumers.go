@@ -32,7 +32,7 @@ func (k *checker) era() int {
 
 // isOwner reports whether a writer's shard is in the chain's present term. Sim.applying is held.
 func (k *checker) isOwner(shards []localtier.ShardStatus, c segment.Chain) bool {
-	return k.era() >= 0 && slices.ContainsFunc(shards, func(st localtier.ShardStatus) bool { return st.Chain == c && st.Term == k.rows[c].Term })
+	return !k.excusedSince(k.era()) && slices.ContainsFunc(shards, func(st localtier.ShardStatus) bool { return st.Chain == c && st.Term == k.rows[c].Term })
 }
 
 func (p *process) createConsumer(ctx context.Context, w *localtier.Writer, c segment.Chain) error {
@@ -92,7 +92,7 @@ func (k *checker) pulled(p *process, shards []localtier.ShardStatus, c segment.C
 func (k *checker) consumersKept(v memory.View) {
 	for row := range v.Chains() {
 		promise, made := k.consumers[row.Chain]
-		if !made || promise.era != k.era() {
+		if !made || k.excusedSince(promise.era) {
 			continue
 		}
 		if !slices.ContainsFunc(row.Consumers, func(c segment.Consumer) bool { return c.Name == consumerName }) {

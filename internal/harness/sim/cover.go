@@ -87,6 +87,8 @@ func Wanted() (out []string) {
 	add("duty reclaim: ", "done", "refs retired", "refs straddling", "watermarks raised")
 	add("duty teardown: ", "done", "refs retired")
 	add("duty sweep: ", "done", "uploads aborted")
+	add("database ", "restart", "promotion", "promotion without unacknowledged commits")
+	add("database maintenance with ", string(writersRun), string(oneWriterDies), string(allWritersDie), string(writersStop))
 	add("", "stream forgotten", "forgotten stream used again")
 	add("kept ", "trim-check: clock", "reap-check: clock", "orphan: clock")
 	add("", "read fine", "read trimmed", "read deleted", "scan fine", "scan trimmed", "follow fine", "follow trimmed", "follow deleted", "salvaged", "quarantine judged true",
@@ -147,6 +149,7 @@ func WantedWithTopics() []string {
 		"transaction committed with mirroring", "transaction committed without mirroring", "transaction committed with offsets",
 		"transaction committed across shards", "transaction committed across a takeover", "transaction committed across a delete",
 		"transaction committed after a rollback", "transaction committed after a rebuild", "transaction in doubt", "transaction undone by a rebuild",
+		"transaction committed with automatic writers", "transaction committed across an outage",
 		"transaction fenced", "transaction resumed", "transaction timed out", "transaction outlived its coordinator", "transaction aborted by the operator",
 		"late produce refused", "late commit refused", "late abort refused", "late send offsets refused",
 		"produce after an abort refused", "foreign token refused", "open transaction listed", "open transaction described",

@@ -39,7 +39,7 @@ func (k *checker) writeOff(v memory.View, missing []rebuild.Missing) {
 func (k *checker) producersDestroyed(r *record) bool {
 	for _, o := range k.lost {
 		if slot := o.footer.Slot; slot != nil && slot.Chain == r.chain && slot.Next > r.seq {
-			return true
+			return k.excused(exemptProducersLost, true)
 		}
 	}
 	return false

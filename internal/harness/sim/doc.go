@@ -58,6 +58,9 @@
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
 //	                 rebuild.go the real rebuild; promises.go what must survive both
+//	database.go      restarts and promotions that keep what was acknowledged; maintenance.go when they
+//	                 happen, and Recommended; checkrecommended.go the promises of that configuration
+//	exemptions.go    the cases in which a rule is relaxed; checkcuts.go commits that no loss may undo
 //	script.go        fixed sequences of actions: scriptfaults.go, scriptrecovery.go
 //	model.go         what clients know, and the one history of each chain and stream
 //	content.go       what an object holds

@@ -50,6 +50,7 @@ func (s *Sim) settleAll() {
 	s.check.watched()
 	s.check.strays()
 	s.check.kept()
+	s.check.nothingReported()
 	s.check.mirrorDrained()
 	s.check.erased()
 	s.cat.View(s.check.replacedErased)

@@ -73,15 +73,15 @@ func (k *checker) kept() {
 		case r.acked == localtier.AckMirrored && r.isSafe() && r.inHistory:
 			k.tokenValid(r)
 		case r.acked == "" || r.inHistory:
-		case r.destroyed:
+		case k.excused(exemptDestroyed, r.destroyed):
 			k.sim.cover.hitLocked(k.sim, "row destroyed with its object and the catalog")
-		case !r.isSafe() && r.life != r.machine.life:
+		case !r.isSafe() && k.excused(exemptLostDisk, r.life != r.machine.life):
 			k.sim.cover.hitLocked(k.sim, "row lost with its disk")
-		case !r.isSafe() && k.unproven(r):
+		case !r.isSafe() && k.excused(exemptSalvageUnproven, k.unproven(r)):
 			k.sim.cover.hitLocked(k.sim, "uncommitted record not salvaged")
 		case k.maySkip(i):
 			k.sim.cover.hitLocked(k.sim, "deleted row not salvaged")
-		case k.isOutdated(r):
+		case k.excused(exemptSalvageOutdated, k.isOutdated(r)):
 			k.sim.cover.hitLocked(k.sim, "outdated record not salvaged")
 		default:
 			k.violated("I1", "%q of %q, acknowledged as %s at %s seq %d by %s, is nowhere", short(r.payload), r.stream, r.acked, r.chain, r.seq, r.machine.name)

@@ -118,6 +118,10 @@ type eventKind struct {
 }
 
 func (s *Sim) eventKinds() []eventKind {
+	outside := 1 // the factor for events that the recommended configuration rules out
+	if s.cfg.strict {
+		outside = 0
+	}
 	return []eventKind{
 		{12, "crash", s.eventCrash},
 		{12, "stall", s.eventStall},
@@ -127,10 +131,10 @@ func (s *Sim) eventKinds() []eventKind {
 		{4, "disk full", s.eventDiskFull},
 		{5, "catalog away", s.eventCatalogAway},
 		{5, "store away", s.eventStoreAway},
-		{1, "object lost", s.eventObjectLost},
-		{3, "copy lost", s.eventCopyLost},
+		{outside, "object lost", s.eventObjectLost},
+		{3 * outside, "copy lost", s.eventCopyLost},
 		{2, "loss claimed", s.eventWrongLoss},
-		{5, "database clock steps", s.eventDatabaseClock},
+		{5 * outside, "database clock steps", s.eventDatabaseClock},
 		{4, "process clock steps", s.eventProcessClock},
 		{14, "trim", s.operatorTrim},
 		{5, "rm", s.operatorRemove},
@@ -233,11 +237,7 @@ func (s *Sim) eventTerm() {
 }
 
 func (s *Sim) eventCatalogAway() {
-	d := s.between(time.Second, s.cfg.Rates.AwayCatalogMax)
-	s.note("", "catalog away", d.String())
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.catalogAway = time.Now().Add(d)
+	s.cutOffCatalog(s.between(time.Second, s.cfg.Rates.AwayCatalogMax))
 }
 
 // eventDatabaseClock steps by less than the auditors tolerate, or by far more.

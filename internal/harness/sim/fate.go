@@ -29,6 +29,7 @@ const (
 	FaultCrashBefore Fault = "crash before" // the process dies, the call does not happen
 	FaultCrashAfter  Fault = "crash after"  // it happens, and the process dies
 	FaultDead        Fault = "dead"         // the process had died
+	FaultNoStandby   Fault = "no standby"   // a commit is visible, and its caller sees an error
 	FaultLateApplied Fault = "applied late"
 	FaultDropped     Fault = "dropped"
 	faultUnmade      Fault = "not made" // its caller's ctx ended before it was
@@ -38,7 +39,7 @@ const (
 // applies says that the call happens at once.
 func (f Fault) applies() bool {
 	switch f {
-	case FaultNone, FaultLost, FaultShort, FaultTruncated, FaultSome, FaultCrashAfter:
+	case FaultNone, FaultLost, FaultShort, FaultTruncated, FaultSome, FaultCrashAfter, FaultNoStandby:
 		return true
 	}
 	return false

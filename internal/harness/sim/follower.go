@@ -164,12 +164,11 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 	for i := range lines {
 		rows[i] = lines[i].row()
 	}
-	if k.sim.back.during(p) {
+	if k.switchedDuring(p) {
 		k.everStored(p, f.stream, rows)
 		return // the next request repeats this one
 	}
-	if t := k.model.stream(f.stream); k.sim.back.behind && len(rows) == 0 && f.token != "" &&
-		(k.sim.back.stale || k.sim.back.refused && k.lostTerm(f) || t.find(segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}) == len(t.at)) {
+	if len(rows) == 0 && k.excusedAsUndone(exemptAwaitsReplay, k.tokenAwaitsReplay(f)) {
 		return // its token must be valid again once its row is replayed or rebuilt
 	}
 	k.sim.cat.View(func(v memory.View) {
@@ -191,19 +190,32 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 			k.followedToLoss(v, p, f, end)
 		case "forked":
 			last := segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}
-			if !k.destroyedAt(f.stream, last) && !k.wasDropped(f.stream, last) || end.Forked > last.Seq {
+			gone := k.excused(exemptDestroyed, k.destroyedAt(f.stream, last)) || k.excusedAsUndone(exemptMirrorLost, k.wasDropped(f.stream, last))
+			if !gone || end.Forked > last.Seq {
 				k.violated("I7", "%s followed %q to %s, whose last row was not destroyed: %s", p.name, f.stream, f.next, end.Detail)
 			}
 			f.next.Seq = end.Forked
 			f.token, f.from = "", f.next.String()
 		default:
-			if k.termLostWithRow(f, end) {
+			if k.excused(exemptDestroyed, k.termLostWithRow(f, end)) {
 				f.token, f.from = "", f.next.String() // as the rebuild advises
 				return
 			}
 			k.violated("I7", "%s followed %q to %s: %s: %s", p.name, f.stream, f.next, end.Code, end.Detail)
 		}
 	})
+}
+
+// tokenAwaitsReplay reports whether the catalog has lost the row or the term of a follower's token.
+func (k *checker) tokenAwaitsReplay(f *following) bool {
+	b, t := &k.sim.back, k.model.stream(f.stream)
+	wentBack := b.behind || k.sim.db.vanished > 0
+	if !wentBack || f.token == "" {
+		return false
+	}
+	lacksTerm := b.refused && k.lostTerm(f)
+	lacksRow := t.find(segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}) == len(t.at)
+	return b.stale || lacksTerm || lacksRow
 }
 
 // termLostWithRow reports whether a token is refused because the run destroyed its row's
@@ -232,7 +244,7 @@ func (k *checker) lostTerm(f *following) bool {
 // followedToLoss: a follower is told of what was lost, and, once that was accepted, where to
 // go on.
 func (k *checker) followedToLoss(v memory.View, p *process, f *following, end said) {
-	if !k.atLoss(v, p, f.stream, f.next) && !k.sim.back.stale {
+	if !k.excused(exemptLostRead, k.atLoss(v, p, f.stream, f.next)) && !k.excusedAsStale() {
 		k.violated("I7", "%s followed %q to %s, where nothing was lost: %s", p.name, f.stream, f.next, end.Detail)
 	}
 	if end.From == "" {
@@ -278,7 +290,9 @@ func (k *checker) passedOver(p *process, stream string, at segment.Pos, from, to
 	}
 	t := k.model.stream(stream)
 	if at == (segment.Pos{Epoch: 1, Seq: 1}) { // no read resumes there, so a name that was forgotten starts afresh
-		from = max(from, t.find(k.forgottenEnd(stream)))
+		if end := t.find(k.forgottenEnd(stream)); k.excused(exemptForgottenStart, from < end) {
+			from = end
+		}
 	}
 	for from < to && k.wasCleaned(stream, t.at[from]) {
 		from++

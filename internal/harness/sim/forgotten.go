@@ -97,7 +97,7 @@ func (k *checker) forgot(v memory.View, c *call) {
 			}
 		}
 		for _, key := range sortedKeys(k.objects) {
-			if rows := k.objects[key].streams[name]; rows != nil && rows.find(k.ends[name]) > 0 && k.sim.stands(key) && k.isTracked(v, key) {
+			if rows := k.objects[key].streams[name]; rows != nil && rows.find(k.ends[name]) > 0 && k.sim.stands(key) && !k.excused(exemptLateUpload, !k.isTracked(v, key)) {
 				k.violated(ruleForget, "stream %q was forgotten while %s holds its rows", name, key)
 			}
 		}
@@ -125,7 +125,7 @@ func (k *checker) liveFrom(v memory.View, name string) segment.Pos {
 	s := v.Stream(name)
 	var from segment.Pos
 	for _, end := range k.lives[name] {
-		if !k.sim.back.stale || s == nil || !s.Last.Less(end) {
+		if s == nil || !s.Last.Less(end) || !k.excusedAsStale() {
 			from = later(from, end)
 		}
 	}

@@ -282,7 +282,7 @@ func (c *topicClient) drain() error {
 		if consumed && err == nil && last.life == state.life {
 			err = c.readToEnd(part, last)
 		}
-		if err != nil && (len(k.lost) == 0 || !errors.Is(err, coldload.ErrLost)) {
+		if err != nil && (!errors.Is(err, coldload.ErrLost) || !k.excusedByLostObject()) {
 			return fmt.Errorf("read %s: %w", streamOf(part), err)
 		}
 	}

@@ -136,7 +136,7 @@ func (e *replayEnd) extend(p *mirrortable.Piece) bool {
 func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
 	id := pieceID{p.UUID, p.From, p.To}
 	if !k.sim.mem.stands(mirror.KeyObject(p.Key)) {
-		if !k.sim.back.stale {
+		if !k.excusedAsStale() {
 			k.violated(ruleMirror, "the key of seqs %d to %d of chain %s is deleted", p.First, p.Next-1, p.Chain)
 		}
 		return k.mirror.rows[id]
@@ -190,7 +190,8 @@ func (k *checker) dropMirrored(commitsLost bool) {
 		if r.inHistory && r.at >= k.rows[r.in].NextSeq {
 			r.inHistory = false
 		}
-		r.dropped = r.dropped || commitsLost && r.mirrored && !r.inHistory && !r.was
+		lost := commitsLost && r.mirrored && !r.inHistory && !r.was
+		r.dropped = r.dropped || k.excused(exemptMirrorLost, lost)
 	}
 }
 
@@ -203,7 +204,7 @@ func (k *checker) wasDropped(stream string, at segment.Pos) bool {
 func (k *checker) mayDeleteKey(object string) {
 	status, err := k.mirror.table.Status(context.Background())
 	for _, key := range status.Keys {
-		if mirror.KeyObject(key.ID) == object && key.Retired.IsZero() && !k.sim.back.stale {
+		if mirror.KeyObject(key.ID) == object && key.Retired.IsZero() && !k.excusedAsStale() {
 			err = errors.New("it is not retired")
 		}
 	}
@@ -227,7 +228,7 @@ func (k *checker) mirrorDrained() {
 // tokenValid checks that a mirrored row's token survives failovers.
 func (k *checker) tokenValid(r *record) {
 	terms, err := k.sim.cat.Terms(context.Background(), r.chain)
-	if err == nil && !k.sim.rebuilt { // a rebuild may not recover old terms
+	if err == nil && !k.excused(exemptRebuiltBounds, k.sim.rebuilt) {
 		err = catalog.CheckToken(terms, segment.Token{Epoch: r.chain.Epoch, Term: r.term, Seq: r.seq})
 	}
 	if err != nil {
@@ -243,7 +244,7 @@ func (k *checker) lossReported(p *process, w *localtier.Writer) {
 	shards := w.Status()
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	if !k.sim.back.behind || k.sim.back.stale || p.name[0] != 'w' || !p.alive() {
+	if !k.sim.back.behind || k.excusedAsStale() || p.name[0] != 'w' || !p.alive() {
 		return
 	}
 	failovers, err := stranded.List(context.Background(), k.sim.cat)

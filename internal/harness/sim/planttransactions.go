@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -27,11 +26,7 @@ import (
 func transactionPlants() []Plant {
 	plant := func(name string, rule Rule, bug func(*Config), tunes ...func(*Config)) Plant {
 		return Plant{Name: "transactions: " + name, Rules: []Rule{rule}, plant: bug, tune: func(cfg *Config) {
-			*cfg = cfg.WithTopics()
-			cfg.load, cfg.txns = topicLoad{outage: time.Second}, transactionLoad{producers: 2, readers: 2, aborted: 30, pace: 2 * time.Second, think: 3 * time.Second}
-			cfg.Events, cfg.Reshards, cfg.Shards, cfg.Buckets, cfg.Auditors = 0, 0, 1, 1, 0
-			cfg.Span, cfg.Pace, cfg.Lease, cfg.Rates = 25*time.Second, time.Hour, 6*time.Second, Rates{Wait: 4, Refused: 2, Lost: 2}
-			cfg.auto, cfg.mirror, cfg.mirrorMax, cfg.Rollback, cfg.Drop = false, true, 0, false, false
+			onlyTransactions(cfg)
 			for _, tune := range tunes {
 				tune(cfg)
 			}
@@ -120,9 +115,11 @@ func transactionPlants() []Plant {
 		plant("an unknown transaction has committed", ruleAborted, withoutVoids(reader), rebuilt, unmirrored),
 		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageTopics).committed"), rebuilt, uploadsLate),
 		plant("a failover reuses numbers", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
-		plant("a commit overlooks lost rows", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog {
-			return sameTimeline{verbs.Forward(hidesState{c, ".readShardStates"})}
-		}), uploadsLate, failsOver, losesWriter, above(func(c *verbs.Forwarder) catalog.Catalog { return sameTimeline{c} })),
+		plant("a failover is taken for a restart", ruleUnreported, func(cfg *Config) { cfg.Hooks.SameTimelineIn = "lostcommits.Read" }, uploadsLate, failsOver, losesWriter),
+		plant("a commit overlooks lost rows", ruleAtomic, func(cfg *Config) {
+			cfg.Hooks.SameTimelineIn = "txn.ReadRule" // otherwise a new coordinator fences every earlier producer
+			hiding(".readShardStates")(cfg)
+		}, uploadsLate, failsOver, losesWriter),
 
 		plant("an aborted row replaces a value", ruleLastValue, withoutAborts(".loadOutcomes"), func(cfg *Config) {
 			cfg.clean, cfg.txns.aborted = cleanLoad{keys: 3, maxLag: 20 * time.Second, keyBytes: 4 << 10}, 80
@@ -132,6 +129,15 @@ func transactionPlants() []Plant {
 		}),
 		plant("an abort is forgotten before its rows", ruleAborted, misreading(".eachAbort", `"topics"`, `"other"`)),
 	}
+}
+
+// onlyTransactions makes a short run with mirrored transactions and few faults.
+func onlyTransactions(cfg *Config) {
+	*cfg = cfg.WithTopics()
+	cfg.load, cfg.txns = topicLoad{outage: time.Second}, transactionLoad{producers: 2, readers: 2, aborted: 30, pace: 2 * time.Second, think: 3 * time.Second}
+	cfg.Events, cfg.Reshards, cfg.Shards, cfg.Buckets, cfg.Auditors = 0, 0, 1, 1, 0
+	cfg.Span, cfg.Pace, cfg.Lease, cfg.Rates = 25*time.Second, time.Hour, 6*time.Second, Rates{Wait: 4, Refused: 2, Lost: 2}
+	cfg.auto, cfg.mirror, cfg.mirrorMax, cfg.Rollback, cfg.Drop = false, true, 0, false, false
 }
 
 // failsOver loses about a transaction of each producer, and rarely anything that the witness shows.
@@ -144,19 +150,6 @@ func losesWriter(cfg *Config) {
 	cfg.load.diesWithCatalog, cfg.load.outage = true, 30*time.Second
 	cfg.txns.producers, cfg.txns.aborted, cfg.txns.think, cfg.Span = 8, 0, 6*time.Second, 25*time.Second
 }
-
-// sameTimeline makes every failover look like a restart of the database, as a restored disk snapshot does.
-// Otherwise a new coordinator fences every earlier producer.
-type sameTimeline struct{ *verbs.Forwarder }
-
-func (c sameTimeline) Now(ctx context.Context) (time.Time, error) {
-	if calledFrom(".readTimeline") {
-		unwrap.Offer(ctx, c)
-	}
-	return c.Forwarder.Now(ctx)
-}
-
-func (sameTimeline) Timeline(context.Context) (string, error) { return "1", nil }
 
 // remembersOpen shows a partition's owner an earlier open transaction of an ID.
 type remembersOpen struct {

@@ -63,7 +63,7 @@ type process struct {
 // newBareProcess returns a process without a catalog or buckets.
 func (s *Sim) newBareProcess(name string) *process {
 	s.lives[name]++
-	p := &process{sim: s, name: name, life: s.lives[name], readEra: len(s.back.former), counts: map[string]int{}, uuids: map[string]int{}}
+	p := &process{sim: s, name: name, life: s.lives[name], readEra: s.switches(), counts: map[string]int{}, uuids: map[string]int{}}
 	p.ctx, p.end = context.WithCancel(wakeup.Task{Await: p.yield}.Start(context.Background(), name))
 	return p
 }
@@ -79,7 +79,7 @@ func (s *Sim) newProcess(name string) (*process, error) {
 		}
 		set = append(set, store)
 	}
-	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, p.checkAssignment(s.cat))))
+	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, p.checkAssignment(s.db))))
 	p.classes = objstore.Classes{string(segment.ClassStandard): set}
 	if !s.cfg.Hooks.NoJournal {
 		p.catalog = journal.New(p.guarded(p.catalog), p.classes).Catalog()
@@ -279,6 +279,10 @@ func (p *process) node() *node.Node {
 // runWriter restarts the writer whenever it stops, as a supervisor would.
 func (p *process) runWriter() {
 	for p.ctx.Err() == nil {
+		if d := p.sim.stoppedFor(); d > 0 {
+			p.pause(p.ctx, d+p.jitter(time.Second))
+			continue
+		}
 		if err := p.runEpochs(); err != nil {
 			p.pause(p.ctx, time.Second+p.jitter(4*time.Second))
 		}

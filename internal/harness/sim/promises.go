@@ -32,7 +32,7 @@ func (k *checker) issued(p *process, r *record) {
 	}
 	k.promised.tokens[t] = r
 	// A writer may restart while the bucket rejects the witness. Its tokens are checked anyway.
-	if !p.witnessFailed.Load() && r.term > k.promised.terms[r.chain] {
+	if r.term > k.promised.terms[r.chain] && !k.excused(exemptUnwitnessedTerm, p.witnessFailed.Load()) {
 		k.promised.terms[r.chain] = r.term
 		k.sim.cat.View(k.promisesKept)
 	}
@@ -47,7 +47,7 @@ func (k *checker) trimAcknowledged(s catalog.Stream) {
 }
 
 func (k *checker) promisesKept(v memory.View) {
-	if k.sim.back.stale {
+	if k.excusedAsStale() {
 		return
 	}
 	for _, name := range sortedKeys(k.promised.trims) {

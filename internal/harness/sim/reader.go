@@ -94,7 +94,7 @@ func (k *checker) readFrom(stream string, rng *rand.Rand) (from segment.Pos, tip
 func (k *checker) read(p *process, stream string, from segment.Pos, tip int, rows []got, end error) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	if k.sim.back.during(p) {
+	if k.switchedDuring(p) {
 		k.everStored(p, stream, rows)
 		return
 	}
@@ -132,7 +132,8 @@ func (k *checker) readEnd(p *process, stream string, overtaken, lost bool, end e
 	given = given || e != nil && k.lost[e.Key] != nil
 	lost = lost || given && overtaken // it was lost when the read planned, and a trim took it since
 	switch {
-	case (lost || k.sim.back.stale) && errors.Is(end, coldload.ErrLost):
+	case errors.Is(end, coldload.ErrLost) && k.excused(exemptLostRead, lost):
+	case errors.Is(end, coldload.ErrLost) && k.excusedAsStale():
 	case end == nil, !p.alive():
 	case errors.Is(end, coldload.ErrLost), errors.Is(end, coldload.ErrCorrupt), errors.Is(end, segment.ErrCorrupt):
 		k.violated("I7", "%s read %q: %v", p.name, stream, end)
@@ -200,7 +201,7 @@ func (k *checker) scanOf(rng *rand.Rand) (segment.Chain, int, bool) {
 func (k *checker) scanned(p *process, c segment.Chain, tip int, rows []coldload.ShardRow, end error) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	if k.sim.back.during(p) {
+	if k.switchedDuring(p) {
 		for _, r := range rows {
 			k.everStored(p, r.Stream, []got{{segment.Pos{Epoch: c.Epoch, Seq: r.Seq}, segment.RowSum(r.Row)}})
 		}

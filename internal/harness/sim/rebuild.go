@@ -32,6 +32,7 @@ type recovery struct {
 // dropCatalog destroys the catalog.
 func (s *Sim) dropCatalog() {
 	s.note("", "catalog dropped", "")
+	s.check.update(s.check.noteSafeCommits)
 	s.dropDue, s.back.commitsLost = false, true
 	s.recovery.dropped, s.recovery.requested = true, true
 	s.halt()
@@ -112,6 +113,9 @@ func (p *process) awaitAuditors(ctx context.Context, d time.Duration) error {
 // during it have lost their credentials, and no abandoned delete is still in flight.
 func (s *Sim) endWait() {
 	s.recovery.waited = false
+	if !s.check.excused(exemptRebuildWait, true) {
+		return
+	}
 	for _, name := range sortedKeys(s.processes) {
 		if p := s.processes[name]; p.audits && time.Since(p.stalledUntil) < rebuild.StopWait {
 			s.kill(p, "frozen during the rebuild")

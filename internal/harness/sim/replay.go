@@ -72,7 +72,7 @@ func (k *checker) replayed(r *replay, f *fetched) (over bool) {
 		k.replaySkips(r, next)
 		r.at.offset = next
 	}
-	if over = r.at.offset == f.End; over && time.Since(r.began) <= k.sim.cfg.clean.deleteRetention && !k.sim.clockStepped {
+	if over = r.at.offset == f.End; over && time.Since(r.began) <= k.sim.cfg.clean.deleteRetention && !k.excusedByClock() {
 		k.restored(r)
 	}
 	return over
@@ -120,7 +120,7 @@ func (s *Sim) replayAll() error {
 	}
 	all := func(c *topicClient) error {
 		for _, part := range partitions {
-			if err := c.replay(part, 2000, 0); err != nil && (len(s.check.lost) == 0 || !errors.Is(err, coldload.ErrLost)) {
+			if err := c.replay(part, 2000, 0); err != nil && (!errors.Is(err, coldload.ErrLost) || !s.check.excusedByLostObject()) {
 				return fmt.Errorf("%s: %w", streamOf(part), err)
 			}
 		}

@@ -55,13 +55,18 @@ func (b *rollback) announced(key string) bool {
 	return slices.ContainsFunc(b.former, func(s *memory.Snapshot) bool { return s.View().Intent(key) != nil })
 }
 
-// during reports whether the catalog changed under the process's current read.
-func (b *rollback) during(p *process) bool { return p.readEra != len(b.former) }
+// switches counts how often the catalog has gone back or was replaced.
+func (s *Sim) switches() int { return len(s.back.former) + s.db.vanished }
+
+// switchedDuring reports whether the catalog changed under the process's current read.
+func (k *checker) switchedDuring(p *process) bool {
+	return k.excusedAsUndone(exemptOverlap, p.readEra != k.sim.switches())
+}
 
 func (p *process) beginRead() {
 	p.sim.applying.Lock()
 	defer p.sim.applying.Unlock()
-	p.readEra = len(p.sim.back.former)
+	p.readEra = p.sim.switches()
 	p.readStart = &liveness{maps.Clone(p.sim.check.live), maps.Clone(p.sim.check.rows)}
 }
 
@@ -93,20 +98,22 @@ func (s *Sim) armFailover(c *call) {
 	}
 }
 
+// failoverPause is how long reads rely on their last check of the catalog. docs/guarantees.md assumes
+// that a failover which loses commits takes longer.
+const failoverPause = 500 * time.Millisecond
+
 func (s *Sim) rollBack() {
 	s.note("", "catalog rolled back", "")
 	s.applying.Lock()
 	b := &s.back
+	s.check.noteSafeCommits()
 	b.dueStep, b.behind, b.commitsLost = 0, true, true
 	s.replaceCatalog(b.backup, nil)
-	s.check.failedOver()
 	b.lastValid = b.former[len(b.former)-1]
 	s.applying.Unlock()
 	s.diagnose()
-	if s.cfg.topics { // a guard relies on a failover taking some time
-		s.mu.Lock()
-		s.catalogAway = time.Now().Add(time.Second)
-		s.mu.Unlock()
+	if s.check.excused(exemptFailoverPause, s.cfg.topics) {
+		s.cutOffCatalog(failoverPause)
 	}
 	if s.cfg.load.diesWithCatalog {
 		s.killLeader()
@@ -118,21 +125,24 @@ func (s *Sim) rollBack() {
 
 // replaceCatalog requires s.applying.
 func (s *Sim) replaceCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
-	b := &s.back
-	b.former = append(b.former, s.cat.Snapshot())
+	s.back.former = append(s.back.former, s.cat.Snapshot())
+	s.db.timeline.Add(1)
+	s.switchCatalog(with, missing)
+}
+
+// switchCatalog moves the database and the checker to another state. It requires s.applying.
+func (s *Sim) switchCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	s.cat.View(s.check.noteDead)
-	s.check.dropMirrored(b.commitsLost)
+	s.check.dropMirrored(s.back.commitsLost)
 	claimed := s.check.localClaims()
-	s.cat.Restore(with)
+	s.newSession(with)
 	s.check.noteLostClaims(claimed)
-	s.mu.Lock()
-	s.late = slices.DeleteFunc(s.late, func(c *call) bool { return !c.store() }) // sent to the old database
-	s.mu.Unlock()
 	s.compareMarks()
 	s.check.readTopics()
 	s.check.readForced(nil)
 	s.check.readTransactions(true)
 	s.check.rebase(missing)
+	s.cat.View(s.check.noteRevived)
 	s.cat.View(s.check.stayDeleted)
 	s.check.mirrored()
 	s.check.transactionsWhole()

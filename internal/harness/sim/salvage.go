@@ -80,7 +80,7 @@ func (k *checker) beginCut(stream string, below segment.Pos) (succeeded func()) 
 		k.sim.applying.Lock()
 		defer k.sim.applying.Unlock()
 		for _, r := range covered {
-			r.deleted = r.deleted || era >= 0 && era == k.era()
+			r.deleted = r.deleted || !k.excusedSince(era)
 		}
 	}
 }
@@ -124,10 +124,11 @@ func (k *checker) noteCut(v memory.View, c *call) {
 // the row or after the end of its term.
 func (k *checker) maySkip(i int) bool {
 	r := k.model.records[i]
-	if k.unsalvaged[r.stream] && k.precedesForced(i) {
+	if k.unsalvaged[r.stream] && k.excused(exemptForcedSkips, k.precedesForced(i)) {
 		return true
 	}
-	return k.unsalvaged[r.stream] && slices.ContainsFunc(k.cuts[r.stream], func(c cut) bool { return i < c.attempted || r.term <= c.ended[r.chain] })
+	covered := slices.ContainsFunc(k.cuts[r.stream], func(c cut) bool { return i < c.attempted || r.term <= c.ended[r.chain] })
+	return k.unsalvaged[r.stream] && k.excused(exemptSalvageDeleted, covered)
 }
 
 // expectReported checks that a failover is reported exactly if rows are missing.

@@ -203,6 +203,9 @@ func (s *Sim) decide(c *call, f fate) {
 
 // settle lets a call have its fate.
 func (s *Sim) settle(c *call, f fate) {
+	if f.kind == FaultNone && c.commits() && s.db.standby.Load() != nil {
+		f.kind = FaultNoStandby
+	}
 	s.took(c, f)
 	switch {
 	case f.kind == FaultCrashBefore:

@@ -23,6 +23,7 @@ type Sim struct {
 	mem     *bucket    // the one that decides
 	buckets []*bucket  // of the set, that one first
 	cat     *memory.Catalog
+	db      *database // serves cat to the processes
 	model   *model
 	check   *checker
 	end     time.Time
@@ -30,25 +31,27 @@ type Sim struct {
 
 	applying sync.Mutex // model, checker: one step at a time
 
-	mu          sync.Mutex // all below
-	steps       int
-	arrivals    int // calls that have parked
-	parked      []*call
-	late        []*call
-	yielders    []*yielder
-	doomed      []*process
-	bill        bill
-	direct      bool // calls happen at once: the faults are over
-	mayRaise    bool // retention was set, so writers may raise watermarks
-	trace       trace
-	cover       Coverage
-	terms       map[string]bool // roles that are asked to end in order
-	catalogAway time.Time
-	localFrom   time.Time               // when an incident switches clients to local acknowledgements
-	stepped     time.Duration           // what the database's clock is ahead
-	listeners   map[string]*listener    // by address
-	servers     map[string]*topicServer // likewise
-	placed      map[placement]recordingWriter
+	mu           sync.Mutex // all below
+	steps        int
+	arrivals     int // calls that have parked
+	parked       []*call
+	late         []*call
+	yielders     []*yielder
+	doomed       []*process
+	bill         bill
+	direct       bool // calls happen at once: the faults are over
+	mayRaise     bool // retention was set, so writers may raise watermarks
+	trace        trace
+	cover        Coverage
+	terms        map[string]bool // roles that are asked to end in order
+	catalogAway  time.Time
+	outages      []interval
+	stoppedUntil time.Time               // of all writers
+	localFrom    time.Time               // when an incident switches clients to local acknowledgements
+	stepped      time.Duration           // what the database's clock is ahead
+	listeners    map[string]*listener    // by address
+	servers      map[string]*topicServer // likewise
+	placed       map[placement]recordingWriter
 
 	// The scheduler's own.
 	events    []event
@@ -83,6 +86,8 @@ type Result struct {
 	Coverage Coverage
 	Findings []Finding
 	Tail     []string
+	// Exemptions counts how often each one applied, by name.
+	Exemptions Coverage
 }
 
 // Err is nil if no rule was broken.
@@ -132,7 +137,7 @@ func Run(cfg Config) Result {
 func (s *Sim) result() Result {
 	r := Result{
 		Seed: s.cfg.Seed, Steps: s.steps, Virtual: time.Since(s.trace.began), Hash: s.trace.hash, Coverage: s.cover,
-		Findings: s.check.findings,
+		Findings: s.check.findings, Exemptions: s.check.exempted,
 	}
 	for _, rec := range s.model.records {
 		if rec.acked != "" {
@@ -152,6 +157,7 @@ func (s *Sim) build() {
 	}
 	s.mem = s.buckets[0]
 	s.cat = memory.New(memory.Options{Clock: s.databaseNow, Skip: s.cfg.Hooks.Skip})
+	s.db = &database{Catalog: s.cat, hooks: &s.cfg.Hooks}
 	for i := range s.cfg.Writers {
 		name := fmt.Sprintf("w%d", i+1)
 		disk := powercut.New()
@@ -193,7 +199,10 @@ func (s *Sim) found() error {
 			return err
 		}
 	}
-	return s.enableMirror()
+	if err := s.enableMirror(); err != nil {
+		return err
+	}
+	return p.followChecklist()
 }
 
 // epochs are those of the catalog.
@@ -257,6 +266,7 @@ func (s *Sim) start() {
 		s.begin(fmt.Sprintf("f%d", i+1))
 	}
 	s.drawEvents()
+	s.drawMaintenance()
 	s.drawIncident()
 	s.startCallers()
 	if s.cfg.topics {
@@ -300,6 +310,7 @@ func (s *Sim) stop() {
 	for _, name := range sortedKeys(s.processes) {
 		s.kill(s.processes[name], "the end")
 	}
+	s.db.standby.Store(nil)
 	s.setDirect(true)
 	s.running.Wait()
 	for len(s.late) > 0 && !s.check.broken() {

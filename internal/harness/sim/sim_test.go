@@ -16,17 +16,20 @@ import (
 )
 
 var (
-	seeds      = flag.Int("seeds", 24, "how many seeds to run; 0: until stopped")
-	from       = flag.Uint64("from", 1, "the first of them; 0: drawn at random")
-	one        = flag.Uint64("seed", 0, "run this seed alone")
-	show       = flag.Bool("show", false, "print every step")
-	mirrored   = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
-	forgets    = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
-	short      = flag.Bool("shortwindow", false, "use a directory's window in every seed of TestSim, not in one of 17")
-	onlyTopics = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
-	onlyClean  = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
-	onlyTxns   = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
-	logs       = flag.Bool("logs", false, "print what the processes log")
+	seeds           = flag.Int("seeds", 24, "how many seeds to run; 0: until stopped")
+	from            = flag.Uint64("from", 1, "the first of them; 0: drawn at random")
+	one             = flag.Uint64("seed", 0, "run this seed alone")
+	show            = flag.Bool("show", false, "print every step")
+	mirrored        = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
+	forgets         = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
+	short           = flag.Bool("shortwindow", false, "use a directory's window in every seed of TestSim, not in one of 17")
+	onlyTopics      = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
+	onlyClean       = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
+	onlyTxns        = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
+	onlyRecommended = flag.Bool("recommended", false, "skip the seeds of TestSim that do not run the recommended configuration")
+	emptied         = flag.Bool("emptied", false, "let retention and rm empty partitions in the recommended seeds of TestSim, some of which then fail")
+	noStandby       = flag.Bool("standbyoutages", false, "disconnect the standby in every recommended seed of TestSim, not in half of them")
+	logs            = flag.Bool("logs", false, "print what the processes log")
 )
 
 func TestMain(m *testing.M) {
@@ -78,16 +81,19 @@ type totals struct {
 	coverage   sim.Coverage
 	withTopics sim.Coverage
 	began      time.Time
+	// These count the seeds in which each exemption applied.
+	exempted, exemptedRecommended sim.Coverage
 }
 
 func (s *totals) run(t *testing.T, first uint64, n int) {
 	t.Helper()
 	if s.coverage == nil {
 		s.coverage, s.withTopics, s.began = sim.Coverage{}, sim.Coverage{}, time.Now()
+		s.exempted, s.exemptedRecommended = sim.Coverage{}, sim.Coverage{}
 	}
 	t.Run(fmt.Sprint("from", first), func(t *testing.T) {
 		for i := range uint64(n) {
-			if *onlyTopics && !hasTopics(first+i) || *onlyClean && !hasCleaning(first+i) || *onlyTxns && !hasTransactions(first+i) {
+			if !selected(first + i) {
 				continue
 			}
 			t.Run(fmt.Sprint(first+i), func(t *testing.T) {
@@ -98,13 +104,29 @@ func (s *totals) run(t *testing.T, first uint64, n int) {
 	})
 }
 
-// hasTopics uses a modulus that no other choice does, so topics meet all of those.
-func hasTopics(n uint64) bool { return n%13%3 == 1 }
+// selected applies the flags that skip seeds.
+func selected(n uint64) bool {
+	switch {
+	case *onlyTopics && !hasTopics(n), *onlyClean && !hasCleaning(n), *onlyTxns && !hasTransactions(n), *onlyRecommended && !isRecommended(n):
+		return false
+	}
+	return true
+}
 
-// hasCleaning selects half of those.
+// isRecommended selects a third of the seeds, independently of the choices that depend on n%3.
+func isRecommended(n uint64) bool { return n/3%3 == 2 }
+
+// hasTopics uses a modulus that no other choice does, so topics meet all of those.
+// The recommended configuration has more of them.
+func hasTopics(n uint64) bool {
+	extra := isRecommended(n) && n%13 > 8
+	return n%13%3 == 1 || extra
+}
+
+// hasCleaning selects two in 13 seeds, all with topics.
 func hasCleaning(n uint64) bool { return n%13%6 == 4 }
 
-// hasTransactions selects half of those with cleaning, and half of those without.
+// hasTransactions selects half of those with cleaning, and at least half of those without.
 func hasTransactions(n uint64) bool { return hasTopics(n) && n%13 > 6 }
 
 func hasShortWindow(n uint64) bool { return n%17 == 9 || *short }
@@ -132,6 +154,23 @@ func ordinary(n uint64) sim.Config {
 	}
 	if hasTransactions(n) {
 		cfg = cfg.WithTransactions()
+	}
+	switch {
+	case isRecommended(n):
+		return recommended(cfg)
+	case n%19 < 4:
+		return cfg.WithRestarts()
+	}
+	return cfg
+}
+
+func recommended(cfg sim.Config) sim.Config {
+	cfg = cfg.Recommended()
+	if *noStandby || cfg.Seed%23 < 11 {
+		cfg = cfg.WithStandbyOutages()
+	}
+	if *emptied {
+		cfg = cfg.WithEmptiedPartitions()
 	}
 	return cfg
 }
@@ -161,6 +200,12 @@ func (s *totals) add(r sim.Result) {
 	s.rows += r.Rows
 	s.virtual += r.Virtual
 	s.coverage.Add(r.Coverage)
+	for name := range r.Exemptions {
+		s.exempted[name]++
+		if isRecommended(r.Seed) {
+			s.exemptedRecommended[name]++
+		}
+	}
 	if hasTopics(r.Seed) {
 		s.withTopics.Add(r.Coverage)
 	}
@@ -168,7 +213,7 @@ func (s *totals) add(r sim.Result) {
 
 // print says what was run, if it was many.
 func (s *totals) print() {
-	if s.seeds < round && !*onlyClean && !*onlyTxns {
+	if s.seeds < round && !*onlyClean && !*onlyTxns && !*onlyRecommended {
 		return
 	}
 	took := time.Since(s.began)
@@ -176,6 +221,10 @@ func (s *totals) print() {
 		s.seeds, took.Round(time.Second), float64(s.seeds)/took.Seconds(), s.steps, s.rows, s.virtual.Round(time.Hour))
 	for _, what := range s.coverage.Names() {
 		fmt.Printf("  %9d  %s (%d with topics)\n", s.coverage[what], what, s.withTopics[what])
+	}
+	fmt.Println("seeds in which each exemption applied:")
+	for _, e := range sim.Exemptions() {
+		fmt.Printf("  %9d  %s: %s (%d recommended)\n", s.exempted[e.Name], e.Cause, e.Name, s.exemptedRecommended[e.Name])
 	}
 }
 
@@ -191,7 +240,7 @@ func (s *totals) enough(t *testing.T) {
 	if err := r.Err(); err != nil || r.Coverage[rare] == 0 {
 		t.Errorf("the script for %q reached it %d times: %v", rare, r.Coverage[rare], err)
 	}
-	if s.seeds < coverSeeds || *onlyTopics || *onlyClean || *onlyTxns {
+	if s.seeds < coverSeeds || *onlyTopics || *onlyClean || *onlyTxns || *onlyRecommended {
 		return
 	}
 	s.coverage[rare] += r.Coverage[rare]

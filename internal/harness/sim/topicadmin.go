@@ -61,7 +61,7 @@ func (s *Sim) drawTopicEvents() {
 	for range load.expiries {
 		s.in(s.between(0, s.cfg.Span/2), s.expireTopic)
 	}
-	if load.minAck != "" {
+	if load.minAck != "" && !s.minAckSet {
 		s.in(s.between(0, s.cfg.Span/2), s.setMinAck)
 	}
 }
@@ -159,7 +159,11 @@ func deleteAllBut(part topics.Partition, keep int64) func(context.Context, *topi
 
 // removeStreams deletes a name, a prefix or a topic's prefix.
 func (s *Sim) removeStreams() {
-	o := broker.DeleteOptions{Force: s.rng.IntN(3) > 0, Purge: s.rng.IntN(3) > 0}
+	o := broker.DeleteOptions{Force: s.rng.IntN(3) > 0 && !s.cfg.strict, Purge: s.rng.IntN(3) > 0}
+	if s.cfg.sparesPartitions {
+		s.rm("prefix", jobPrefix, o)
+		return
+	}
 	switch part := s.drawPartition(); s.rng.IntN(6) {
 	case 0:
 		s.rm("name", streamOf(part), o)
@@ -196,6 +200,9 @@ func (s *Sim) rm(kind, target string, o broker.DeleteOptions) {
 }
 
 func (s *Sim) expireTopic() {
+	if s.cfg.sparesPartitions {
+		return
+	}
 	name, age := s.drawPartition().Topic, strconv.FormatInt(s.between(time.Second, 20*time.Second).Milliseconds(), 10)
 	s.check.topics.expiring[name] = true
 	s.administer("set retention.ms", name, true, func(ctx context.Context, t *topicServer) error {

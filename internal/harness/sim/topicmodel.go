@@ -166,6 +166,7 @@ func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 			e.life = max(b.life, k.topics.states[b.Topic].life)
 		}
 		k.offsetIsNew(e)
+		k.offsetFollows(e)
 		k.tagged(e, row.number)
 		e.enteredIn = k.rows[c].Term
 		if k.topics.allow(e); e.salvaged && e.mayClean {
@@ -190,6 +191,17 @@ func (k *checker) noteDead(v memory.View) {
 	for _, entries := range k.topics.entries {
 		for _, e := range entries {
 			e.wasDead = k.isDead(v, e)
+		}
+	}
+}
+
+// noteRevived follows the replacement of the catalog.
+func (k *checker) noteRevived(v memory.View) {
+	for _, entries := range k.topics.entries {
+		for _, e := range entries {
+			if k.isReadable(v, e) {
+				e.wasDead = k.excusedAsUndone(exemptRevived, e.wasDead)
+			}
 		}
 	}
 }

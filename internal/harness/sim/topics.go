@@ -102,7 +102,9 @@ func (p *process) foundTopics() error {
 // guarded adds the check for a stale catalog that every real process has. It takes several steps
 // for each read, so only runs that can need it get it.
 func (p *process) guarded(c catalog.Catalog) catalog.Catalog {
-	if cfg := &p.sim.cfg; !cfg.topics || !cfg.Rollback || !strings.Contains("wor", p.name[:1]) {
+	cfg := &p.sim.cfg
+	goesBack := cfg.Rollback || cfg.maintenance.disconnects > 0
+	if !cfg.topics || !goesBack || !strings.Contains("wor", p.name[:1]) {
 		return c
 	}
 	guard := witness.NewGuard(c, p.classes, p.log())
@@ -202,6 +204,9 @@ func (s *Sim) startTopics() {
 
 // salvageDespiteLosses follows the error's advice if a partition's next offset is in a lost object.
 func (s *Sim) salvageDespiteLosses() error {
+	if s.cfg.strict {
+		return nil // nothing may depend on an operator
+	}
 	err := s.salvage()
 	if s.cfg.topics && errors.Is(err, objstore.ErrNotFound) {
 		if err = s.acceptLosses(); err == nil {

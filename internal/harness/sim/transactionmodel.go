@@ -8,18 +8,21 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // transactionModel is what producers have asked for, and what the catalog has decided. Sim.applying guards it.
 type transactionModel struct {
-	all      []*transaction
-	byName   map[string]*transaction
-	latest   map[txn.Identity]*transaction
-	timeouts map[string]time.Duration // by transactional ID
-	aborting map[string]int           // likewise: requests in service that may abort its transaction
-	inits    map[string]int           // likewise: requests for an epoch that have arrived
+	all       []*transaction
+	byName    map[string]*transaction
+	latest    map[txn.Identity]*transaction
+	timeouts  map[string]time.Duration  // by transactional ID
+	aborting  map[string]int            // likewise: requests in service that may abort its transaction
+	inits     map[string]int            // likewise: requests for an epoch that have arrived
+	initsDone map[string]int            // likewise: those that have succeeded
+	producers map[string]txn.Producer   // likewise: the last stored record, in the recommended configuration
+	cuts      []*journal.TransactionCut // that have reached the bucket
 
 	view       txn.View
 	versions   [txn.Lanes]int64 // of its heads
@@ -33,6 +36,7 @@ func newTransactionModel() transactionModel {
 	return transactionModel{
 		byName: map[string]*transaction{}, latest: map[txn.Identity]*transaction{}, timeouts: map[string]time.Duration{},
 		aborting: map[string]int{}, inits: map[string]int{}, byNumber: map[txn.Number]*decision{},
+		initsDone: map[string]int{}, producers: map[string]txn.Producer{},
 	}
 }
 
@@ -43,13 +47,10 @@ type transaction struct {
 	records []*record
 	offset  offsetKey // zero unless it has one in its ownGroup
 
-	coordinator  *topicServer // that last added to it
-	serial       uint64       // of its ID's record after that
-	lostRequests bool         // in a failover
-
 	requested, acknowledged bool      // its commit
 	decision                *decision // that committed it, or nil
 	order                   int       // of that commit
+	inBucket                bool      // see noteSafeCommits
 }
 
 // offsetKey names a group's offset in one life of a topic.
@@ -64,17 +65,19 @@ func (t *transaction) committed() bool {
 
 // decision is a transaction as the catalog has it. Nil stands for that of a plain record.
 type decision struct {
-	number   txn.Number
-	id       string
-	deadline time.Time
+	number            txn.Number
+	id                string
+	started, deadline time.Time
 
 	outcome txn.Outcome
 	former  txn.Outcome // before the catalog was last replaced
 	// forgotten means that it is aborted, but that any row of it would read as committed.
 	forgotten bool
+	// beginVanished means that a promotion has undone its unacknowledged begin, so its number must become void.
+	beginVanished bool
 
 	wasCommitted, wasAborted, wasHidden bool
-	abortRequested                      bool
+	abortRequested, abortedByOperator   bool
 }
 
 func (d *decision) String() string {
@@ -129,34 +132,6 @@ func (k *checker) storedProducer(id string) txn.Producer {
 	return found[id]
 }
 
-// added follows a request that has added to a transaction.
-func (k *checker) added(t *transaction, at *topicServer) {
-	k.update(func() { t.coordinator, t.serial = at, k.storedProducer(t.ID).Serial })
-}
-
-// failedOver notes what open transactions have lost.
-func (k *checker) failedOver() {
-	for _, t := range k.txns.all {
-		t.lostRequests = k.storedProducer(t.ID).Serial < t.serial
-	}
-}
-
-// looksResumed reports whether a coordinator cannot tell a commit from Flink's repetition of an earlier one.
-// It must refuse both once a takeover has reported that mirrored rows may be lost.
-func (k *checker) looksResumed(t *transaction, at *topicServer) bool {
-	k.sim.applying.Lock()
-	defer k.sim.applying.Unlock()
-	if !t.lostRequests || at == t.coordinator || k.storedProducer(t.ID).Consumes {
-		return false
-	}
-	failovers, _ := stranded.List(context.Background(), k.sim.cat) // no fault reaches this catalog
-	if !k.sim.back.stale && slices.ContainsFunc(failovers, func(f stranded.Failover) bool { return f.Mirrored }) {
-		k.sim.cover.hitLocked(k.sim, "commit of a lost transaction after a takeover")
-		return false
-	}
-	return true
-}
-
 // unproven reports whether salvage cannot know that a record's transaction has committed.
 func (k *checker) unproven(r *record) bool {
 	t := r.transaction()
@@ -180,7 +155,7 @@ func (k *checker) readLanes() error {
 		m.view.Ranges[l], err = txn.ReadRanges(ctx, k.sim.cat, l, 0)
 		for _, r := range h.Open {
 			if m.byNumber[r.Number] == nil {
-				d := &decision{number: r.Number, id: r.ID, deadline: r.Started.Add(m.timeouts[r.ID])}
+				d := &decision{number: r.Number, id: r.ID, started: r.Started, deadline: r.Started.Add(m.timeouts[r.ID])}
 				m.byNumber[r.Number], m.decisions = d, append(m.decisions, d)
 			} else if was.Version != 0 && r.Number >= was.Next {
 				k.violated(ruleAtomic, "number %d is issued again, to %s", r.Number, r.ID)
@@ -214,4 +189,5 @@ func (k *checker) readTransactions(replaced bool) {
 		}
 		d.wasAborted, d.wasHidden = d.wasAborted || d.outcome == txn.Aborted, d.wasHidden || d.outcome.Hidden()
 	}
+	k.epochsJustified(replaced)
 }

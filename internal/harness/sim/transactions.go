@@ -95,6 +95,7 @@ func (s *Sim) abortOldest() {
 			return err
 		}
 		defer s.check.mayAbort(open[0].ID)()
+		s.check.update(func() { s.check.txns.byNumber[open[0].Number].abortedByOperator = true })
 		if err = t.session().AbortTransaction(ctx, open[0].ID, open[0].Number); err == nil {
 			t.p.hit("transaction aborted by the operator")
 		}

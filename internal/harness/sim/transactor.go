@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/internal/service/broker"
@@ -58,10 +57,18 @@ type coordinated struct {
 	accepted time.Time
 }
 
-// retried sends a request up to three times, each after an error on a new connection.
+// tries is how often a request is sent. Without a patient producer, no transaction would outlast an outage.
+func (p *transactor) tries() int {
+	if p.p.sim.cfg.strict {
+		return 16 // about a minute, like Java's max.block.ms
+	}
+	return 3
+}
+
+// retried sends a request several times, each after an error on a new connection.
 func retried[T any](p *transactor, what, name string, handle func(context.Context, coordinated) (T, error)) (response T, err error) {
 	s := p.p.sim
-	for try := 0; try < 3 && p.p.pause(p.p.ctx, p.upTo(50*time.Millisecond+time.Duration(try)*time.Second)); try++ {
+	for try := 0; try < p.tries() && p.p.pause(p.p.ctx, p.upTo(50*time.Millisecond+time.Duration(try)*time.Second)); try++ {
 		p.deliverDelayed()
 		to := p.leaderOf(name)
 		if to == nil {
@@ -107,11 +114,7 @@ func (p *transactor) deliverDelayed() {
 // within is retried for a part of a transaction.
 func (p *transactor) within(t *transaction, what, name string, handle func(context.Context, coordinated) error) error {
 	_, err := retried(p, what, name, func(ctx context.Context, c coordinated) (struct{}, error) {
-		err := p.p.sim.check.admits(t, what, func() error { return handle(ctx, c) })
-		if err == nil && strings.HasPrefix(what, "add ") {
-			p.p.sim.check.added(t, c.topicServer)
-		}
-		return struct{}{}, err
+		return struct{}{}, p.p.sim.check.admits(t, what, func() error { return handle(ctx, c) })
 	})
 	return err
 }
@@ -337,8 +340,6 @@ func (p *transactor) end(t *transaction, commit bool) bool {
 	err := p.within(t, what, t.ID, func(ctx context.Context, c coordinated) error {
 		if !commit {
 			defer k.mayAbort(t.ID)()
-		} else if k.looksResumed(t, c.topicServer) {
-			return errConnReset
 		}
 		return c.End(ctx, t.Identity, commit)
 	})

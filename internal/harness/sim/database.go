@@ -1,0 +1,97 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/state/txn"
+)
+
+// database is the catalog's server, with a synchronous standby. As in PostgreSQL, a restart changes its
+// session, and a promotion also changes its timeline.
+type database struct {
+	*memory.Catalog
+	timeline atomic.Int64
+	hooks    *Hooks
+	// standby is what a disconnected standby has, and nil while it is connected. Until it returns,
+	// commits are visible but not acknowledged.
+	standby atomic.Pointer[memory.Snapshot]
+	// vanished counts the promotions that lost such commits. Sim.applying guards it.
+	vanished int
+}
+
+// Now lets the product find Timeline through its wrappers.
+func (d *database) Now(ctx context.Context) (time.Time, error) {
+	unwrap.Offer(ctx, d)
+	return d.Catalog.Now(ctx)
+}
+
+// Timeline returns the system identifier and the timeline. It fails if ctx is bound to an earlier session.
+func (d *database) Timeline(ctx context.Context) (string, error) {
+	if _, err := d.Session(ctx); err != nil {
+		return "", err
+	}
+	if in := d.hooks.SameTimelineIn; in != "" && calledFrom(in) {
+		return "1/0", nil
+	}
+	return "1/" + strconv.FormatInt(d.timeline.Load(), 10), nil
+}
+
+// commits reports whether the call writes to the catalog.
+func (c *call) commits() bool { return c.mutates && !c.store() && !c.network() }
+
+// newSession ends the database's session, and with it the requests that are still on their way.
+func (s *Sim) newSession(state *memory.Snapshot) {
+	s.cat.Restore(state)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.late = slices.DeleteFunc(s.late, (*call).commits)
+}
+
+func (s *Sim) restartDatabase() {
+	s.note("", "database restarts", "")
+	s.cover.hitLocked(s, "database restart")
+	if s.cfg.Hooks.NewTimeline {
+		s.db.timeline.Add(1)
+	}
+	s.newSession(s.cat.Snapshot())
+}
+
+// promoteStandby keeps every commit that was acknowledged.
+func (s *Sim) promoteStandby() {
+	s.note("", "standby promoted", "")
+	s.cover.hitLocked(s, "database promotion")
+	s.db.timeline.Add(1)
+	standby := s.db.standby.Swap(nil)
+	if standby == nil {
+		s.newSession(s.cat.Snapshot())
+		return
+	}
+	s.cover.hitLocked(s, "database promotion without unacknowledged commits")
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	s.db.vanished++
+	s.switchCatalog(standby, nil)
+	s.check.onlyUnacknowledgedVanished()
+}
+
+// onlyUnacknowledgedVanished follows the promotion of a standby that was disconnected.
+func (k *checker) onlyUnacknowledgedVanished() {
+	for _, r := range k.model.records {
+		if r.isSafe() && !r.inHistory && !r.removed {
+			k.violated("I8", "%q was acknowledged as %s, and the promoted standby lacks it", short(r.payload), r.acked)
+		}
+	}
+	for _, d := range k.txns.decisions {
+		if d.outcome == txn.Open {
+			d.wasCommitted, d.wasAborted, d.wasHidden = false, false, false
+			_, begun := k.txns.view.Lanes[d.number.Lane()].Find(d.number)
+			d.beginVanished = !begun
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package sim
+
+// Cause is the reason for a group of exemptions.
+type Cause string
+
+const (
+	causeOneDisk     Cause = "Rows on one disk"
+	causeLostCommits Cause = "Lost commits"
+	causeLostObjects Cause = "Lost objects"
+	causeClock       Cause = "Clock jumps"
+	// causeDesign is behaviour of every deployment. Only these exemptions apply in the recommended configuration.
+	causeDesign Cause = "By design"
+)
+
+// Exemption is a case in which the checker accepts what a rule forbids, or skips the rule.
+type Exemption struct {
+	Cause        Cause
+	Name, Allows string
+}
+
+type exemptionID int
+
+const (
+	exemptLostDisk exemptionID = iota
+	exemptSalvageDeleted
+	exemptSalvageUnproven
+	exemptSalvageOutdated
+	exemptSalvageTwice
+	exemptDroppedRead
+	exemptForcedKeeps
+	exemptForcedSkips
+	exemptBatchLost
+
+	exemptStale
+	exemptEra
+	exemptOverlap
+	exemptAwaitsReplay
+	exemptMirrorLost
+	exemptRevived
+	exemptLoose
+	exemptLostClaim
+	exemptUnwitnessedTerm
+	exemptRebuiltBounds
+	exemptEarlyAbort
+	exemptUndoneCommit
+	exemptRebuildWait
+	exemptFailoverPause
+
+	exemptDestroyed
+	exemptProducersLost
+	exemptLostRead
+
+	exemptClock
+
+	exemptStraddles
+	exemptTrimmedGap
+	exemptNewConsumer
+	exemptForgottenStart
+	exemptLateUpload
+	exemptDiskError
+	exemptUnacknowledgedRead
+)
+
+var exemptions = [...]Exemption{
+	exemptLostDisk:        {causeOneDisk, "lost-disk", "An unpublished row is lost with its disk"},
+	exemptSalvageDeleted:  {causeOneDisk, "salvage-deleted", "Salvage skips a row that a later delete may cover"},
+	exemptSalvageUnproven: {causeOneDisk, "salvage-unproven", "Salvage skips a record whose commit it cannot verify"},
+	exemptSalvageOutdated: {causeOneDisk, "salvage-outdated", "Salvage skips a compacted partition that has newer records"},
+	exemptSalvageTwice:    {causeOneDisk, "salvage-twice", "Salvage repeats a row whose first copy is expired or lost"},
+	exemptDroppedRead:     {causeOneDisk, "dropped-read", "A client has read a row that a takeover then dropped"},
+	exemptForcedKeeps:     {causeOneDisk, "forced-keeps", "A forced delete keeps a row, and reports it"},
+	exemptForcedSkips:     {causeOneDisk, "forced-skips", "Salvage skips a row from before the end of a forced delete"},
+	exemptBatchLost:       {causeOneDisk, "batch-lost", "A producer gets a sequence error after a batch that only one disk had"},
+
+	exemptStale:           {causeLostCommits, "stale", "A catalog that the witness shows to be stale is not checked"},
+	exemptEra:             {causeLostCommits, "era", "Epochs, assignments, consumers and listings are not checked across a rollback or rebuild"},
+	exemptOverlap:         {causeLostCommits, "overlap", "A read during a rollback or rebuild uses either catalog"},
+	exemptAwaitsReplay:    {causeLostCommits, "awaits-replay", "Rows are unreadable until their slot is registered again"},
+	exemptMirrorLost:      {causeLostCommits, "mirror-lost", "A mirrored row that the catalog has lost is only as safe as a local one"},
+	exemptRevived:         {causeLostCommits, "revived", "Consumers skip a record whose deletion was lost"},
+	exemptLoose:           {causeLostCommits, "loose", "An object is untracked until the next sweep"},
+	exemptLostClaim:       {causeLostCommits, "lost-claim", "A takeover does not wait for local rows whose claim was lost"},
+	exemptUnwitnessedTerm: {causeLostCommits, "unwitnessed-term", "A term that began while the bucket rejected the witness is lost"},
+	exemptRebuiltBounds:   {causeLostCommits, "rebuilt-bounds", "A rebuild does not recover old terms, or the exact positions of deleted rows"},
+	exemptEarlyAbort:      {causeLostCommits, "early-abort", "A transaction is aborted before its timeout"},
+	exemptUndoneCommit:    {causeLostCommits, "undone-commit", "A mirrored commit is undone, unless the bucket has a cut with it and all rows of that cut"},
+	exemptRebuildWait:     {causeLostCommits, "rebuild-wait", "When a rebuild's wait ends, frozen auditors are stopped and delayed deletes have arrived"},
+	exemptFailoverPause:   {causeLostCommits, "failover-pause", "A failover that loses commits takes half a second, in runs with topics"},
+
+	exemptDestroyed:     {causeLostObjects, "destroyed", "A row or its term is lost with both its object and the catalog"},
+	exemptProducersLost: {causeLostObjects, "producers-lost", "A retry is stored again or refused, because an object with its producer's state is lost"},
+	exemptLostRead:      {causeLostObjects, "lost-read", "A read fails at a lost object"},
+
+	exemptClock: {causeClock, "clock", "Timeouts and compaction lags are not checked once the catalog's clock has jumped"},
+
+	exemptStraddles:          {causeDesign, "straddles", "A batch that is in flight while its topic is deleted reaches the next topic of that name"},
+	exemptTrimmedGap:         {causeDesign, "trimmed-gap", "A ref starts after the cleaned rows of a trimmed gap"},
+	exemptNewConsumer:        {causeDesign, "new-consumer", "A consumer that was removed starts again at an earlier position"},
+	exemptForgottenStart:     {causeDesign, "forgotten-start", "A read from the first position does not report the rows of a forgotten stream"},
+	exemptLateUpload:         {causeDesign, "late-upload", "An abandoned upload holds rows of a forgotten stream until it is deleted"},
+	exemptDiskError:          {causeDesign, "disk-error", "A request fails with an injected disk error"},
+	exemptUnacknowledgedRead: {causeDesign, "unacknowledged-read", "A read has seen a commit that was never acknowledged, and that a promotion then lost"},
+}
+
+// Exemptions returns the whole table. Result.Exemptions counts their uses by name.
+func Exemptions() []Exemption {
+	table := exemptions
+	return table[:]
+}
+
+// excused reports whether an exemption applies and is allowed in this run, and then counts it.
+// Call it last in a condition, so that the count means something.
+func (k *checker) excused(id exemptionID, applies bool) bool {
+	if !applies {
+		return false
+	}
+	e := &exemptions[id]
+	if k.sim.cfg.strict && e.Cause != causeDesign {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.exempted.hit(e.Name)
+	return true
+}
+
+func (k *checker) excusedAsStale() bool { return k.excused(exemptStale, k.sim.back.stale) }
+
+func (k *checker) excusedByClock() bool { return k.excused(exemptClock, k.sim.clockStepped) }
+
+func (k *checker) excusedByLostObject() bool { return k.excused(exemptLostRead, len(k.lost) > 0) }
+
+// excusedSince reports whether a promise from an era no longer binds the catalog.
+func (k *checker) excusedSince(era int) bool {
+	return k.excused(exemptEra, era < 0 || era != k.era())
+}
+
+// excusedAsUndone is excused for a reader that has seen what the catalog no longer has.
+// If no acknowledged commit was lost, only a promotion can have removed that.
+func (k *checker) excusedAsUndone(id exemptionID, applies bool) bool {
+	if len(k.sim.back.former) == 0 {
+		id = exemptUnacknowledgedRead
+	}
+	return k.excused(id, applies)
+}

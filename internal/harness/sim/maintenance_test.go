@@ -1,0 +1,46 @@
+package sim
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The database loses acknowledged commits although failovers are declared lossless. The writers
+// survive, so they must report the loss, and every rule must hold.
+func TestFalseLosslessDeclaration(t *testing.T) {
+	t.Parallel()
+	reported := 0
+	for seed := range uint64(4) {
+		cfg := Default(seed + 1)
+		onlyTransactions(&cfg)
+		failsOver(&cfg)
+		cfg.lossless, cfg.SegmentAge = true, time.Minute
+		synctest.Test(t, func(t *testing.T) {
+			r := Run(cfg)
+			if err := r.Err(); err != nil {
+				t.Error(err)
+			}
+			reported += r.Coverage[lossReported]
+		})
+	}
+	if reported == 0 {
+		t.Error("no run reported that commits were lost")
+	}
+}
+
+func TestExemptionsAreDocumented(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/simulator-exemptions.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range Exemptions() {
+		if row := fmt.Sprintf("| %s | `%s` | %s |", e.Cause, e.Name, e.Allows); !strings.Contains(string(page), row) {
+			t.Errorf("the table lacks the row %s", row)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package sim
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/verbs"
+)
+
+// maintenancePlants are bugs that routine database maintenance reveals.
+func maintenancePlants() []Plant {
+	plant := func(name string, rule Rule, bug, tune func(*Config)) Plant {
+		return Plant{Name: "maintenance: " + name, Rules: []Rule{rule}, plant: bug, tune: func(cfg *Config) {
+			onlyTransactions(cfg)
+			cfg.strict, cfg.lossless, cfg.auto, cfg.load.minAck = true, true, true, minack.Mirrored
+			cfg.Span, cfg.txns.readers = 50*time.Second, 0
+			cfg.maintenance = maintenanceLoad{outage: time.Second, writers: []writerFate{writersRun}}
+			tune(cfg)
+		}}
+	}
+	unconfirmed := func(prefix string) func(*Config) {
+		return func(cfg *Config) {
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return readsInstead{verbs.Forward(c), prefix} }
+		}
+	}
+	return []Plant{
+		plant("a restart is taken for a failover", ruleNoFencing, func(cfg *Config) { cfg.Hooks.NewTimeline = true }, func(cfg *Config) {
+			cfg.lossless, cfg.maintenance.restarts, cfg.maintenance.writers = false, 1, []writerFate{allWritersDie}
+			cfg.txns.producers, cfg.txns.think = 4, 30*time.Second
+		}),
+		plant("the declaration is ignored", ruleNoSkip, func(cfg *Config) { cfg.lossless = false }, func(cfg *Config) {
+			cfg.maintenance.promotions, cfg.maintenance.writers, cfg.txns.producers = 1, []writerFate{oneWriterDies}, 0
+		}),
+		plant("a timeout counts an outage", ruleOutage, func(cfg *Config) {
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog {
+				return misreadsState{verbs.Forward(c), "", `"attended"`, `"other"`}
+			}
+		}, func(cfg *Config) {
+			cfg.maintenance.restarts, cfg.maintenance.outage, cfg.txns.producers, cfg.txns.think = 2, 30*time.Second, 4, 10*time.Second
+		}),
+		plant("a repeated commit is not confirmed", ruleDurable, unconfirmed(txn.HeadKeys), func(cfg *Config) { cfg.maintenance.disconnects = 2 }),
+		plant("a pending witness mark is not confirmed", ruleRollback, unconfirmed(statetable.ConfirmKey), func(cfg *Config) { cfg.maintenance.disconnects = 2 }),
+	}
+}
+
+// readsInstead replaces each write of a single record under a prefix with a read. Such writes
+// confirm that the standby has what was read before.
+type readsInstead struct {
+	*verbs.Forwarder
+	prefix string
+}
+
+func (c readsInstead) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	if len(changes) != 1 || !strings.HasPrefix(changes[0].Key, c.prefix) {
+		return c.Forwarder.UpdateState(ctx, changes...)
+	}
+	page, err := c.ListState(ctx, changes[0].Key, "", 1)
+	return []catalog.StateRecord{{Key: changes[0].Key, Version: changes[0].Expect, Updated: page.Now}}, err
+}
