@@ -74,7 +74,8 @@ func (k *checker) sequenceRefused(w *window, err error) {
 	defer k.sim.applying.Unlock()
 	mayBeLost := func(b *batch) bool {
 		r := b.records[0]
-		return k.excused(exemptBatchLost, r.acked == ackLeader || r.dropped) || k.mayRepeat(r)
+		originalLost := r.entry != nil && k.isLost(r.stream, r.entry.pos) // a retry is compared with it
+		return k.excused(exemptBatchLost, r.acked == ackLeader || r.dropped) || k.mayRepeat(r) || k.excused(exemptProducersLost, originalLost)
 	}
 	if !slices.ContainsFunc(w.batches, mayBeLost) {
 		k.violated(ruleRetry, "a producer of %q has lost no batch, and got: %v", w.batches[0].records[0].stream, err)

@@ -88,7 +88,7 @@ var exemptions = [...]Exemption{
 	exemptFailoverPause:   {causeLostCommits, "failover-pause", "A failover that loses commits takes half a second, in runs with topics"},
 
 	exemptDestroyed:     {causeLostObjects, "destroyed", "A row or its term is lost with both its object and the catalog"},
-	exemptProducersLost: {causeLostObjects, "producers-lost", "A retry is stored again or refused, because an object with its producer's state is lost"},
+	exemptProducersLost: {causeLostObjects, "producers-lost", "A retry is stored again or refused, because an object with its producer's state or records is lost"},
 	exemptLostRead:      {causeLostObjects, "lost-read", "A read fails at a lost object"},
 
 	exemptClock: {causeClock, "clock", "Timeouts and compaction lags are not checked once the catalog's clock has jumped"},

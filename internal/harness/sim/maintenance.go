@@ -63,6 +63,9 @@ func (c Config) Recommended() Config {
 }
 
 // WithStandbyOutages adds commits that are visible but unacknowledged, and that a promotion may lose.
+//
+// BUG: a few of these runs with transactions fail, because readers act on an outcome that then vanishes.
+// A group skips the records of an undone abort, and the last stable offset passes an undone commit.
 func (c Config) WithStandbyOutages() Config {
 	c.maintenance.disconnects, c.maintenance.promotions = 2, c.maintenance.promotions/2
 	return c
