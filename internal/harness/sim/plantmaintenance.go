@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/verbs"
 )
@@ -28,7 +29,14 @@ func maintenancePlants() []Plant {
 			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return readsInstead{verbs.Forward(c), prefix} }
 		}
 	}
+	failingEnds := func(cfg *Config, with error) {
+		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return savesNoEnd{verbs.Forward(c), with} }
+	}
 	return []Plant{
+		plant("records are deleted before their end is saved", ruleNoSkip, func(cfg *Config) { failingEnds(cfg, errInjected) }, func(cfg *Config) {
+			failingEnds(cfg, catalog.ErrUnavailable)
+			cfg.load.hastyDeletes, cfg.load.ownerCrashes, cfg.txns.producers = 100, 1, 0
+		}),
 		plant("a restart is taken for a failover", ruleNoFencing, func(cfg *Config) { cfg.Hooks.NewTimeline = true }, func(cfg *Config) {
 			cfg.lossless, cfg.maintenance.restarts, cfg.maintenance.writers = false, 1, []writerFate{allWritersDie}
 			cfg.txns.producers, cfg.txns.think = 4, 30*time.Second
@@ -61,4 +69,17 @@ func (c readsInstead) UpdateState(ctx context.Context, changes ...catalog.StateC
 	}
 	page, err := c.ListState(ctx, changes[0].Key, "", 1)
 	return []catalog.StateRecord{{Key: changes[0].Key, Version: changes[0].Expect, Updated: page.Now}}, err
+}
+
+// savesNoEnd fails to save the ends of partitions. A delete continues unless the error is an outage.
+type savesNoEnd struct {
+	*verbs.Forwarder
+	err error
+}
+
+func (c savesNoEnd) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	if strings.HasPrefix(changes[0].Key, topic.EndKey("")) && calledFrom("topic.SaveEnds") {
+		return nil, c.err
+	}
+	return c.Forwarder.UpdateState(ctx, changes...)
 }

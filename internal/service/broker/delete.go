@@ -241,7 +241,10 @@ func (e conditionError) Error() string {
 func (b *Broker) savingEnd(ctx context.Context, stream string, deletion func() error) func() error {
 	return func() error {
 		if log := b.StreamLog(stream); b.prefix.Get().Has(stream) && log.Exists() {
-			_ = log.Topics().SaveEnd(ctx, stream) // a gap is safe, and unreadable rows must be deletable
+			// Only an outage stops the deletion, because unreadable rows must be deletable.
+			if err := log.Topics().SaveEnd(ctx, stream); IsAny(err, catalog.ErrUnavailable, catalog.ErrAmbiguous) {
+				return fmt.Errorf("save the next offset of stream %q before deleting its rows; repeat the request: %w", stream, err)
+			}
 		}
 		return deletion()
 	}
