@@ -107,14 +107,7 @@ func (b *bank) send(topic string, partition int, value string) {
 }
 
 func (b *bank) readEntries(reader string, level kgo.IsolationLevel, got func(offset int64, entry string)) {
-	c, _ := b.kafkaClient(reader, kgo.ConsumeTopics("entries"), kgo.FetchIsolationLevel(level), kgo.FetchMaxWait(time.Second),
-		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
-	b.following.Go(func() {
-		for fetches := c.PollFetches(b.ctx); b.ctx.Err() == nil; fetches = c.PollFetches(b.ctx) {
-			fetches.EachError(func(_ string, p int32, err error) { b.complain("%s reads partition %d: %v", reader, p, err) })
-			fetches.EachRecord(func(r *kgo.Record) { got(r.Offset, string(r.Value)) })
-		}
-	})
+	b.readTopic(reader, "entries", level, func(r *kgo.Record) { got(r.Offset, string(r.Value)) })
 }
 
 // audit starts a read_committed consumer.

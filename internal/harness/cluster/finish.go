@@ -49,6 +49,9 @@ func (r *run) drain() {
 	if r.bank != nil {
 		r.bank.drain()
 	}
+	if r.transactors != nil {
+		r.transactors.awaitCommits(0)
+	}
 	for _, w := range running(r.writers) {
 		retry(r, w.name+" is ready", func(context.Context) ([]byte, error) {
 			return r.fetch(patience, http.MethodGet, w.url()+"/readyz", nil)

@@ -93,6 +93,10 @@ func (r *run) startFleet() {
 	if r.mirrored {
 		r.ok(r.cli("mirror enable --yes"))
 	}
+	if r.lossless {
+		r.ok(r.cli("min-ack mirrored --yes"))
+		r.ok(r.cli("catalog-failover lossless --yes"))
+	}
 	if !r.kafka {
 		r.keepStreams()
 	}

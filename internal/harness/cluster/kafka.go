@@ -15,9 +15,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 const (
@@ -83,6 +80,18 @@ func (r *run) kafkaClient(name string, options ...kgo.Opt) (_ *kgo.Client, close
 	closeClient = sync.OnceFunc(func() { c.Close(); _ = log.Close() }) // the log is only for diagnosis
 	r.following.Go(func() { <-r.ctx.Done(); closeClient() })
 	return c, closeClient
+}
+
+// readTopic starts a consumer without a group. Any error that it gets is a finding.
+func (r *run) readTopic(reader, topic string, level kgo.IsolationLevel, got func(*kgo.Record)) {
+	c, _ := r.kafkaClient(reader, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(level), kgo.FetchMaxWait(time.Second),
+		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	r.following.Go(func() {
+		for fetches := c.PollFetches(r.ctx); r.ctx.Err() == nil; fetches = c.PollFetches(r.ctx) {
+			fetches.EachError(func(_ string, p int32, err error) { r.complain("%s reads partition %d: %v", reader, p, err) })
+			fetches.EachRecord(got)
+		}
+	})
 }
 
 // startProducer writes to the partitions in turn, with several batches in flight.
@@ -203,14 +212,6 @@ func (k *kafkaLoad) drain() {
 
 func (k *kafkaLoad) judge() {
 	for _, l := range k.partitions {
-		losses, err := topic.LossesOf(k.ctx, catalog.StateOf(k.catalog), l.stream)
-		k.must(err)
-		for _, x := range losses {
-			if x.Term != 0 { // a takeover after a database restart, which excuses a gap but no record
-				l.lose(catalogLoss{resumed: posOf(x.At)})
-				k.add("gaps after a takeover", 1)
-			}
-		}
 		rows := k.readAll("cat " + l.stream)
 		k.add("mirrored records lost with a catalog", l.judge(rows))
 		k.add("rows compared at the end", len(rows))

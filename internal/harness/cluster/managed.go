@@ -82,7 +82,7 @@ func (c *chaos) awaitRecovery() {
 			return c.fetch(callTimeout, http.MethodGet, m.url()+"/readyz", nil)
 		})
 	}
-	if c.bank != nil { // it has no follower, and its transfers were read
+	if c.kafka { // it has no follower, and awaitAppends has waited for its transactions to be read
 		return
 	}
 	stream := c.followers[0].stream
@@ -98,18 +98,27 @@ func (c *chaos) awaitRecovery() {
 
 // promote fails over without closing any connection, and gives the new primary a standby.
 func (c *chaos) promote() {
+	old := c.site.primary
+	c.blackhole(c.site.catalogGate, c.replacePrimary)
+	c.must(errors.Join(old.Close(), c.site.addStandby(c.ctx)))
+}
+
+// switchOver is promote, except that open connections are closed and no process needs to be running.
+func (c *chaos) switchOver() {
+	old := c.site.primary
+	c.replacePrimary()
+	c.must(errors.Join(old.Close(), c.site.addStandby(c.ctx)))
+}
+
+func (c *chaos) replacePrimary() {
 	s := c.site
-	old := s.primary
-	c.blackhole(s.catalogGate, func() {
-		s.catalogGate.Silence()
-		c.must(old.Kill())
-		c.must(s.standby.PromoteNow(c.ctx))
-		s.primary = s.standby
-		s.harnessGate.Redirect(s.primary.Address())
-		s.catalogGate.Redirect(s.primary.Address())
-		s.catalogGate.Open()
-	})
-	c.must(errors.Join(old.Close(), s.addStandby(c.ctx)))
+	s.catalogGate.Silence()
+	c.must(s.primary.Kill())
+	c.must(s.standby.PromoteNow(c.ctx))
+	s.primary = s.standby
+	s.harnessGate.Redirect(s.primary.Address())
+	s.catalogGate.Redirect(s.primary.Address())
+	s.catalogGate.Open()
 }
 
 // rotate makes a server reject the old credential for a while before its file is replaced.

@@ -52,6 +52,9 @@ func (r *run) awaitAppends() {
 	if r.bank != nil {
 		r.bank.awaitTransfers()
 	}
+	if r.transactors != nil {
+		r.transactors.awaitCommits(1)
+	}
 	before := make([]int64, len(r.producers))
 	for i, p := range r.producers {
 		before[i] = p.acked.Load()

@@ -33,6 +33,8 @@ type scenario struct {
 	// mirrored enables the mirror and sends ack=mirrored in place of ack=shared. The ledger
 	// demands the same of both.
 	mirrored bool
+	// lossless sets a minimum acknowledgement, and declares that failovers lose no commit.
+	lossless bool
 	// kafka gives the writers a listener. Its topic replaces the usual streams.
 	kafka bool
 	// strict expects that faults stay invisible: calls of package client never fail, and no
@@ -66,7 +68,9 @@ type run struct {
 	followers []*follower
 	windows   []window
 	topic     *kafkaLoad // nil without Kafka clients
-	bank      *bank      // nil without transactions
+	bank      *bank      // nil without Kafka Streams
+
+	transactors *transactors // nil unless the scenario starts them
 
 	// catalogMu is locked, and catalogFaults is odd, from the loss of the catalog until its rebuild.
 	catalogMu     sync.RWMutex

@@ -123,7 +123,9 @@ func (s *Server) command(ctx context.Context, name string, args ...string) *exec
 }
 
 func (s *Server) runTool(ctx context.Context, name string, args ...string) error {
-	out, err := s.command(ctx, name, args...).CombinedOutput()
+	cmd := s.command(ctx, name, args...)
+	cmd.WaitDelay = stopTimeout // a cancelled pg_basebackup leaves a child that holds its output open
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s: %w\n%s", name, err, tail(out))
 	}
