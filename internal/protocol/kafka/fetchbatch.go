@@ -16,6 +16,10 @@ import (
 // fetchZstd is the first version of Fetch whose clients read zstd.
 const fetchZstd = 10
 
+// maxMergedRecords bounds a batch that is built from rows. KafkaJS overflows its stack on a very
+// large one, and older versions of Sarama refuse more than 131,070 records.
+const maxMergedRecords = 4096
+
 // firstLackingCodec returns the Lacks of a client's fetch. KafkaJS includes only gzip, and no
 // request says whether codecs were added.
 func firstLackingCodec(version int16, clientID string) records.Codec {
@@ -61,13 +65,29 @@ func (b *fetchedBatch) add(r *topic.Record) {
 		return
 	}
 	at := records.Millis(r.Time)
-	if b.open == 0 || r.Offset-b.firstOffset > math.MaxInt32 || r.Codec != b.codec || r.AppendTime != (b.attributes&appendTimeBit != 0) || r.AppendTime && at != b.firstTime {
+	if !b.canMerge(r, at) {
 		b.begin(r.Offset, at, r.AppendTime)
 		b.codec = r.Codec
 	}
 	b.lastDelta = r.Offset - b.firstOffset
 	b.data = records.AppendWire(b.data, (*records.Record)(r), at-b.firstTime, b.lastDelta)
 	b.open, b.count, b.maxTime = b.open+1, b.count+1, max(b.maxTime, at)
+}
+
+// canMerge reports whether the last batch can take a record, whose time is given in milliseconds.
+func (b *fetchedBatch) canMerge(r *topic.Record, at int64) bool {
+	if b.open == 0 || b.open >= maxMergedRecords {
+		return false
+	}
+	deltaFits := r.Offset-b.firstOffset <= math.MaxInt32
+	if !deltaFits || r.Codec != b.codec {
+		return false
+	}
+	hasAppendTime := b.attributes&appendTimeBit != 0
+	if hasAppendTime { // all its records share one time
+		return r.AppendTime && at == b.firstTime
+	}
+	return !r.AppendTime
 }
 
 func (b *fetchedBatch) begin(offset, baseTime int64, appendTime bool) {
