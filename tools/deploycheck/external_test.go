@@ -50,6 +50,11 @@ func TestWritersAdvertiseTheirOwnServices(t *testing.T) {
 			p.checkEncrypted(&f, k)
 			p.checkExec(&f, line, k)
 			s := objects.service(fmt.Sprint("strandline-kafka-", ordinal))
+			for _, key := range []string{"external-dns.alpha.kubernetes.io/hostname", "external-dns.kubernetes.io/hostname"} {
+				if got := s.Annotations[key]; got != s.Name+".example.com" {
+					f.add(s.Name, "has %s=%q", key, got)
+				}
+			}
 			port := s.Spec.Ports[0]
 			if got, want := k["kafka-external-advertise"].value, fmt.Sprint(s.Name, ".example.com:", cmp.Or(port.NodePort, port.Port)); got != want {
 				f.add(name, "advertises %s, want %s", got, want)

@@ -8,7 +8,9 @@ kind: Service
 metadata:
   name: {{ $name }}
   annotations:
-    {{- merge (dict "external-dns.alpha.kubernetes.io/hostname" (print $name "." $external.domain)) ($external.annotations | default dict) | toYaml | nindent 4 }}
+    {{- /* Older versions of ExternalDNS read only the alpha annotation, and newer ones only the other. */}}
+    {{- $host := print $name "." $external.domain }}
+    {{- merge (dict "external-dns.alpha.kubernetes.io/hostname" $host "external-dns.kubernetes.io/hostname" $host) ($external.annotations | default dict) | toYaml | nindent 4 }}
 spec:
   type: {{ $external.type }}
   externalTrafficPolicy: {{ $external.trafficPolicy }}
