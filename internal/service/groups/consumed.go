@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -98,9 +99,16 @@ func (v *consumption) addHead(r *catalog.StateRecord) {
 	v.heads[groupKey(groupMembersPrefix, h.name)] = h
 }
 
+// isFinishedConsole recognises the group that Kafka's console consumer makes up for one run, and in
+// which it never commits. Any other empty group keeps its lag, because its application may have
+// crashed before its first commit.
+func (h groupHead) isFinishedConsole() bool {
+	return h.Members == 0 && strings.HasPrefix(h.name, "console-consumer-")
+}
+
 func (v *consumption) addMembers(r *catalog.StateRecord) {
 	h, ok := v.heads[r.Key]
-	if !ok {
+	if !ok || h.isFinishedConsole() {
 		return
 	}
 	stored := decodeMembers(r.Value)
