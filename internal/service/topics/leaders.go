@@ -88,3 +88,12 @@ func (s *Service) LeaderOf(ctx context.Context, c segment.Chain) (topic.Endpoint
 	}
 	return topic.Endpoint{ID: NoLeader}, fmt.Errorf("%w: shard %d; retry, or see strandline status", ErrNoLeader, c.Shard)
 }
+
+// LeaderOrSelf is LeaderOf, but returns this writer's listener while the chain has no leader.
+func (s *Service) LeaderOrSelf(ctx context.Context, c segment.Chain) (topic.Endpoint, error) {
+	at, err := s.LeaderOf(ctx, c)
+	if self := s.options().self; err != nil && self.ID != NoLeader {
+		return self, nil
+	}
+	return at, err
+}

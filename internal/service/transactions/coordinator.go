@@ -147,5 +147,7 @@ func (s *Session) FindCoordinator(ctx context.Context, id string) (topic.Endpoin
 	if _, err := s.checkID(id, access.Append, access.View); err != nil && !errors.Is(err, ErrID) {
 		return topic.Endpoint{}, err
 	}
-	return s.topics.LeaderOf(ctx, s.chainOf(txn.LaneOf(id)))
+	// Every handover leaves the lane without a coordinator for a moment, and franz-go fails its
+	// transaction if it is told so. This writer returns ErrNotCoordinator instead, which clients retry.
+	return s.topics.LeaderOrSelf(ctx, s.chainOf(txn.LaneOf(id)))
 }
