@@ -54,7 +54,8 @@ func (a *Auditor) pollCatalog(ctx context.Context) {
 // looks again at what was lost, for no longer than the lease allows. Safety does not rest on it.
 func (a *Auditor) keepLease(ctx context.Context) {
 	for {
-		if err := a.register(ctx); err != nil && ctx.Err() == nil {
+		err := a.register(ctx)
+		if err != nil && ctx.Err() == nil {
 			a.fail("auditor", "", err)
 			a.Logger.Warn("auditor's lease not renewed", "error", err)
 		} else {
@@ -69,9 +70,28 @@ func (a *Auditor) keepLease(ctx context.Context) {
 		a.watchVersioning(bound)
 		cancel()
 		a.forget()
-		if a.Wait(ctx, a.cfg.Lease/3) != nil {
+		if a.awaitRenewal(ctx, err != nil) != nil {
 			return
 		}
 		a.pollCatalog(ctx)
 	}
+}
+
+// awaitRenewal waits until the lease is due again. After a failure it keeps trying meanwhile, so that
+// status does not report a missing auditor once a catalog outage is over.
+func (a *Auditor) awaitRenewal(ctx context.Context, failed bool) error {
+	const retries = 10
+	period := a.cfg.Lease / 3
+	if !failed {
+		return a.Wait(ctx, period)
+	}
+	for range retries {
+		if err := a.Wait(ctx, period/retries); err != nil {
+			return err
+		}
+		if a.register(ctx) == nil {
+			break
+		}
+	}
+	return nil
 }
