@@ -16,6 +16,8 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	q := topics.MetadataQuery{
 		All:    req.Topics == nil || req.Version == 0 && len(req.Topics) == 0,
 		Create: req.Version < 4 || req.AllowAutoTopicCreation,
+
+		Connected: c.conn.age.Accepted(),
 	}
 	for _, t := range req.Topics {
 		if t.TopicID != (topics.UUID{}) {

@@ -5,7 +5,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -18,7 +20,14 @@ type MetadataQuery struct {
 	Topics []string
 	IDs    []UUID
 	Create bool // create the missing ones of Topics, if the caller may
+	// Connected is when the client connected, if known. See handoverWait.
+	Connected time.Time
 }
+
+// handoverWait is how long after connecting a client waits for partitions that have no leader.
+// A handover takes a second or two, and a new librdkafka client fails its offset queries if it sees
+// one. Older connections do not wait, because that would hold up their other partitions.
+const handoverWait = 4 * time.Second
 
 // Metadata lists brokers and topics. Brokers has this writer, which is the controller, and every leader.
 type Metadata struct {
@@ -37,7 +46,25 @@ type TopicLeaders struct {
 }
 
 // Metadata needs any scope. It shows every earlier change, except during a catalog outage.
-func (s *Session) Metadata(ctx context.Context, q MetadataQuery) (out Metadata, _ error) {
+func (s *Session) Metadata(ctx context.Context, q MetadataQuery) (Metadata, error) {
+	for {
+		m, err := s.currentMetadata(ctx, q)
+		if err != nil {
+			return m, err
+		}
+		mayWait := time.Since(q.Connected) < handoverWait
+		if !mayWait || !slices.ContainsFunc(m.Topics, TopicLeaders.lacksLeader) {
+			return m, nil
+		}
+		if err := wakeup.Sleep(ctx, leadersAge); err != nil {
+			return m, err
+		}
+	}
+}
+
+func (t TopicLeaders) lacksLeader() bool { return slices.Contains(t.Leaders, NoLeader) }
+
+func (s *Session) currentMetadata(ctx context.Context, q MetadataQuery) (out Metadata, _ error) {
 	r, scope, err := s.rightsOfAny(anyScope...)
 	if err != nil {
 		return out, err

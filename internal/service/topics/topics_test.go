@@ -62,6 +62,22 @@ func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
 		if m = sitetest.Must(a.Metadata(t.Context(), q))(t); len(m.Brokers) != 1 || m.Topics[0].Leaders[p.Index] != NoLeader {
 			t.Fatalf("without the owner: %+v", m)
 		}
+
+		// A new client waits for a handover, but not for a writer that stays away.
+		leaderForNewClient := func() int32 {
+			q.Connected = time.Now()
+			return sitetest.Must(a.Metadata(t.Context(), q))(t).Topics[0].Leaders[p.Index]
+		}
+		if leader := leaderForNewClient(); leader != NoLeader {
+			t.Errorf("without the owner, a new client got the leader %d", leader)
+		}
+		found := make(chan int32)
+		go func() { found <- leaderForNewClient() }()
+		time.Sleep(time.Second)
+		x.start(1)
+		if <-found == NoLeader {
+			t.Error("a new client got no leader during a handover")
+		}
 	})
 }
 
