@@ -67,13 +67,13 @@ func Abort(ctx context.Context, cat Catalog, id string, n Number) (was Producer,
 		if !was.Exists() {
 			return refusal
 		}
-		if refusal != nil {
+		if refusal == nil {
+			n = was.Number // a retry must not abort the next one
+			u.Fence(was, Operator)
+		} else {
 			u.Confirm() // this may repeat an abort that was not acknowledged
-			return nil
 		}
-		n = was.Number // a retry must not abort the next one
-		u.Fence(was, Operator)
-		return nil
+		return nil // a refusal is returned only after the write
 	})
 	return was, cmp.Or(err, refusal)
 }
