@@ -159,6 +159,10 @@ type Ref struct {
 	RowSum           uint64
 	Bytes            int64
 	MinTime, MaxTime int64
+
+	// SentBytes is the size in which a Kafka partition received the rows of the chunks, or 0 if it is
+	// not recorded. From 2 GiB on, a catalog may round it down.
+	SentBytes int64 `json:",omitempty"`
 }
 
 // FirstPos is the position of the ref's first row.

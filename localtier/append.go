@@ -115,7 +115,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			part.LinkTo(segment.Pos{Epoch: s.chain.Epoch, Seq: previous})
 			p.Sequence, digest = part.Sequence, part.Digest
 		}
-		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence}
+		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence, SentBytes: s.partitions.SentBytes(q.partition, i, rows)}
 		// The end of ctx is not looked at again: between two frames it would be too late.
 		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q)})
 		if err != nil {

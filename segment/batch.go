@@ -17,6 +17,9 @@ type Batch struct {
 	Producer string // "" if the append was not idempotent
 	Sequence uint64
 	Rows     []Row // AppendBatch takes their seqs as First, First+1 …
+	// SentBytes is the size in which a Kafka partition received the rows, or 0 if it is not recorded.
+	// Releases before 0.5.0 cannot read a batch that has it.
+	SentBytes int64
 }
 
 // Last is the seq of the last row.
@@ -24,7 +27,7 @@ func (b *Batch) Last() Seq { return b.First + Seq(len(b.Rows)) - 1 }
 
 const (
 	batchHasProducer = 1 << 0
-	batchFlagsKnown  = batchHasProducer | batchPacked | batchExpanded | batchCodecMask
+	batchFlagsKnown  = batchHasProducer | batchHasSent | batchPacked | batchExpanded | batchCodecMask
 	minRowBytes      = 3 // time delta, txn length, payload length
 )
 
@@ -68,12 +71,18 @@ func headBytes(b *Batch) int {
 	if b.Producer != "" {
 		n += uvarintLen(uint64(len(b.Producer))) + len(b.Producer) + uvarintLen(b.Sequence)
 	}
+	if b.SentBytes > 0 {
+		n += uvarintLen(uint64(b.SentBytes))
+	}
 	return n
 }
 
 func appendHead(dst []byte, b *Batch, flags byte) []byte {
 	if b.Producer != "" {
 		flags |= batchHasProducer
+	}
+	if b.SentBytes > 0 {
+		flags |= batchHasSent
 	}
 	dst = append(dst, flags)
 	dst = appendText(dst, b.Stream)
@@ -82,6 +91,9 @@ func appendHead(dst []byte, b *Batch, flags byte) []byte {
 	if b.Producer != "" {
 		dst = appendText(dst, b.Producer)
 		dst = binary.AppendUvarint(dst, b.Sequence)
+	}
+	if b.SentBytes > 0 {
+		dst = binary.AppendUvarint(dst, uint64(b.SentBytes))
 	}
 	return dst
 }
@@ -98,6 +110,9 @@ func checkBatch(b *Batch) error {
 	if len(b.Rows) == 0 || b.First == 0 || uint64(b.First) > math.MaxUint64-uint64(len(b.Rows)) {
 		return fmt.Errorf("%w: batch of %d rows from seq %d", ErrInvalid, len(b.Rows), b.First)
 	}
+	if b.SentBytes < 0 || b.SentBytes > maxSentBytes {
+		return fmt.Errorf("%w: batch that was sent as %d bytes", ErrInvalid, b.SentBytes)
+	}
 	if n := BatchBytes(b); n > MaxFrameBytes {
 		return fmt.Errorf("%w: batch of %d bytes, at most %d; append fewer rows at once", ErrTooLarge, n, MaxFrameBytes)
 	}
@@ -110,6 +125,7 @@ type batchHead struct {
 	first            Seq
 	rows             int
 	sequence         uint64
+	sent             int64
 	flags            byte
 	bytes            int    // of the fields above, as stored
 	original         []byte // the packed frame in an expanded one
@@ -138,6 +154,9 @@ func readBatchHead(r *reader) (h batchHead) {
 	if flags&batchHasProducer != 0 {
 		h.producer = r.text(MaxProducerName, "producer id")
 		h.sequence = r.uvarint()
+	}
+	if flags&batchHasSent != 0 {
+		h.sent = readSent(r, maxSentBytes)
 	}
 	if h.bytes = r.off; flags&batchExpanded != 0 {
 		if h.original = r.text(MaxFrameBytes, "packed frame"); len(h.original) <= FrameHeaderBytes {
@@ -226,7 +245,7 @@ func DecodeBatchInto(p []byte, b *Batch) error {
 	if b.Producer != string(h.producer) {
 		b.Producer = string(h.producer)
 	}
-	b.First, b.Sequence = h.first, h.sequence
+	b.First, b.Sequence, b.SentBytes = h.first, h.sequence, h.sent
 	if cap(b.Rows) < h.rows {
 		b.Rows = make([]Row, h.rows)
 	}

@@ -13,13 +13,14 @@ import (
 const minCompressed = 128
 
 // EncodeChunk makes the stored bytes of a chunk: raw compressed, if that saves at
-// least 12 %, else raw itself. meta says what the rows are; Raw, Stored, Codec, CRC
+// least 12 %, else raw itself. meta says what the rows are; Raw, Stored, SentBytes, Codec, CRC
 // and Sum are filled in here, Offset is not. The bytes alias raw or *room, which is
 // kept for the next call.
 func EncodeChunk(room *[]byte, meta *Chunk, raw []byte) (stored []byte, err error) {
 	if len(raw) == 0 || len(raw) > ChunkRawMax {
 		return nil, fmt.Errorf("%w: chunk of %d raw bytes, 1 to %d", ErrTooLarge, len(raw), ChunkRawMax)
 	}
+	meta.SentBytes = sentBytesOf(raw)
 	if hasGap(raw) {
 		return encodeCleaned(room, meta, raw)
 	}

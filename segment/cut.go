@@ -90,8 +90,9 @@ func cutFrame(out, payload []byte, from, to Seq, sum *tallier) ([]byte, error) {
 	}
 	last := b.Last()
 	lo, hi := max(from, b.First), min(to, last)
+	shareOf := b.SentShares()
 	b.Rows = b.Rows[lo-b.First : hi-b.First+1]
-	b.First = lo
+	b.First, b.SentBytes = lo, shareOf(b.Rows)
 	out, mark := BeginFrame(out)
 	if out, err = AppendBatch(out, &b); err != nil {
 		return nil, err

@@ -110,6 +110,7 @@ type Chunk struct {
 	Generation       uint32 // of a pack: how often its rows were merged
 	RowSum           uint64
 	Ordinals         Ordinals // slots only: where its frames stood in the segment
+	SentBytes        int64    // the sum of Batch.SentBytes, or 0 unless every batch has it
 }
 
 // Tally is what the entry says of its rows.
@@ -224,6 +225,8 @@ func (f *Footer) checkChunk(c *Chunk) error {
 		return fmt.Errorf("raw length %d, 1 to %d", c.Raw, ChunkRawMax)
 	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec != CodecNone && c.Codec <= CodecCleanedZstd && c.Stored >= c.Raw:
 		return fmt.Errorf("%d bytes stored of %d raw with codec %s", c.Stored, c.Raw, c.Codec)
+	case c.SentBytes < 0 || c.SentBytes > maxChunkSentBytes:
+		return fmt.Errorf("%d bytes sent", c.SentBytes)
 	case c.Codec > CodecCleanedZstd, c.Codec.HasGaps() && f.Slot != nil:
 		return fmt.Errorf("unknown %s", c.Codec)
 	}

@@ -81,7 +81,11 @@ func appendChunk(b []byte, prev, c *Chunk, slot bool) []byte {
 	b = binary.AppendUvarint(b, c.Rows)
 	b = binary.AppendUvarint(b, uint64(c.Stored))
 	b = binary.AppendUvarint(b, uint64(c.Raw))
-	b = append(b, byte(c.Codec))
+	if c.SentBytes > 0 {
+		b = binary.AppendUvarint(append(b, byte(c.Codec)|chunkHasSent), uint64(c.SentBytes))
+	} else {
+		b = append(b, byte(c.Codec))
+	}
 	b = le.AppendUint32(b, c.CRC)
 	b = le.AppendUint64(b, c.Sum)
 	b = appendVarint(b, c.MinTime-prev.MinTime)
@@ -194,6 +198,9 @@ func readChunk(r *reader, prev, c *Chunk, slot bool) {
 	c.Stored = int64(r.upTo(math.MaxInt64, "stored length"))
 	c.Raw = int64(r.upTo(ChunkRawMax, "raw length"))
 	c.Codec = Codec(r.u8())
+	if c.Codec&chunkHasSent != 0 {
+		c.Codec, c.SentBytes = c.Codec&^chunkHasSent, readSent(r, maxChunkSentBytes)
+	}
 	c.CRC = r.u32()
 	c.Sum = r.u64()
 	c.MinTime = prev.MinTime + r.varint()

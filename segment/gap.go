@@ -131,7 +131,8 @@ type cleaner struct {
 	cleaned uint64
 	seen    tallier // checks the stream and the order of frames
 	batch   Batch
-	open    Gap // not written yet
+	shareOf func([]Row) int64 // see Batch.SentShares
+	open    Gap               // not written yet
 	// The last gap gets the sum of all. One sum each would be most of their size, and a hash of a
 	// single deleted value.
 	sum    uint64
@@ -160,6 +161,9 @@ func (c *cleaner) take(f *Frame, frame []byte) error {
 		if !c.dead(&rows[i]) {
 			continue
 		}
+		if from == 0 {
+			c.shareOf = c.batch.SentShares()
+		}
 		if err := c.keep(rows[from:i], f.Payload[0]); err != nil {
 			return err
 		}
@@ -181,7 +185,7 @@ func (c *cleaner) keep(rows []Row, flags byte) error {
 	}
 	c.closeGap()
 	part := c.batch
-	part.First, part.Rows = rows[0].Seq, rows
+	part.First, part.Rows, part.SentBytes = rows[0].Seq, rows, c.shareOf(rows)
 	out, mark := BeginFrame(c.out)
 	out, err := AppendBatch(out, &part)
 	if err != nil {

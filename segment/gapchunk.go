@@ -67,6 +67,9 @@ func stripFrames(frames []byte) ([]byte, error) {
 		if h.flags&batchHasProducer != 0 {
 			heads = binary.AppendUvarint(appendText(heads, h.producer), h.sequence)
 		}
+		if h.flags&batchHasSent != 0 {
+			heads = binary.AppendUvarint(heads, uint64(h.sent))
+		}
 		if base.seq, base.offset = h.last(), base.offset+int64(h.rows); !h.packed() {
 			first := r.varint()
 			heads, base.time = appendVarint(heads, first-base.time), first
@@ -111,6 +114,9 @@ func (base *gapBase) restoreFrame(out, stream []byte, heads, bodies *reader) []b
 	out = binary.AppendUvarint(binary.AppendUvarint(appendText(append(out, flags), stream), uint64(first)), rows)
 	if flags&batchHasProducer != 0 {
 		out = binary.AppendUvarint(appendText(out, heads.text(MaxProducerName, "producer id")), heads.uvarint())
+	}
+	if flags&batchHasSent != 0 {
+		out = binary.AppendUvarint(out, heads.uvarint())
 	}
 	if base.seq, base.offset = first+Seq(rows)-1, base.offset+int64(rows); flags&batchPacked == 0 {
 		base.time += heads.varint()

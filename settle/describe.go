@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -206,8 +207,10 @@ func (a *announced) ref(r *run, chunks []segment.Chunk, rows *segment.Tally) cat
 	n.Revision, n.Generation = int32(a.revision), first.Generation
 	n.Chunks, n.Offset, n.Stored = uint32(len(chunks)), first.Offset, last.End()-first.Offset
 	n.Codec, n.CRC, n.Sum, n.Raw = 0, 0, 0, 0
+	var size records.Size
 	for i := range chunks {
 		n.Raw += chunks[i].Raw
+		size = size.Plus(records.Size{Sent: chunks[i].SentBytes, Stored: chunks[i].Stored})
 		if chunks[i].Codec >= segment.CodecPacked {
 			n.Codec = max(n.Codec, chunks[i].Codec)
 		}
@@ -215,7 +218,7 @@ func (a *announced) ref(r *run, chunks []segment.Chunk, rows *segment.Tally) cat
 	if len(chunks) == 1 {
 		n.Codec, n.CRC, n.Sum = first.Codec, first.CRC, first.Sum
 	}
-	n.Rows, n.RowSum, n.Bytes = rows.Rows, rows.RowSum, rows.Raw
+	n.Rows, n.RowSum, n.Bytes, n.SentBytes = rows.Rows, rows.RowSum, rows.Raw, size.Sent
 	n.MinTime, n.MaxTime = rows.MinTime, rows.MaxTime
 	return n
 }

@@ -154,7 +154,7 @@ func chunkOf(r *catalog.Ref) segment.Chunk {
 	return segment.Chunk{
 		Stream: r.Stream, Epoch: r.Epoch, Shard: r.Shard, First: r.First, Last: r.Last, Rows: r.Rows,
 		Offset: r.Offset, Stored: r.Stored, Raw: r.Raw, Codec: r.Codec, CRC: r.CRC, Sum: r.Sum,
-		MinTime: r.MinTime, MaxTime: r.MaxTime, RowSum: r.RowSum,
+		MinTime: r.MinTime, MaxTime: r.MaxTime, RowSum: r.RowSum, SentBytes: r.SentBytes,
 	}
 }
 

@@ -163,6 +163,7 @@ func (m *mover) spread(ctx context.Context, out []source, r *catalog.Ref, of int
 		s.First, s.Last, s.Chunks = max(c.First, r.First), min(c.Last, r.Last), 1
 		s.Offset, s.Stored, s.Raw, s.Codec, s.CRC, s.Sum = c.Offset, c.Stored, c.Raw, c.Codec, c.CRC, c.Sum
 		s.Rows, s.RowSum, s.Bytes, s.MinTime, s.MaxTime = c.Rows, c.RowSum, c.Raw, c.MinTime, c.MaxTime
+		s.SentBytes = c.SentBytes
 		if s.part {
 			s.Bytes = 0 // so that it is never taken for whole
 		}

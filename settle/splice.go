@@ -134,7 +134,10 @@ func (m *mover) spliceChunks(ctx context.Context, sources []source, room []byte)
 		if xxhash.Sum64(frames[i]) != s.Sum {
 			return p, errNotSpliceable
 		}
-		p.meta.Raw += s.Raw
+		p.meta.Raw, p.meta.SentBytes = p.meta.Raw+s.Raw, p.meta.SentBytes+s.SentBytes
+	}
+	if slices.ContainsFunc(sources, func(s source) bool { return s.SentBytes == 0 }) {
+		p.meta.SentBytes = 0 // as in segment.EncodeChunk
 	}
 	if p.stored, err = spliceFrames(frames, p.meta.Raw); err != nil {
 		return p, err

@@ -136,6 +136,7 @@ func cutHead(raw []byte, target int64) (head, rest []byte, err error) {
 // appendFrames encodes a batch as frames of about frameBytes, with at least one row each.
 func appendFrames(out []byte, b segment.Batch, frameBytes int64) (_ []byte, err error) {
 	const rowHeaderBytes = 4
+	shareOf := b.SentShares()
 	for rows := b.Rows; len(rows) > 0; {
 		n := 0
 		for size := int64(0); n < len(rows); n++ {
@@ -144,6 +145,7 @@ func appendFrames(out []byte, b segment.Batch, frameBytes int64) (_ []byte, err 
 			}
 		}
 		b.First, b.Rows, rows = rows[0].Seq, rows[:n], rows[n:]
+		b.SentBytes = shareOf(b.Rows)
 		var mark int
 		out, mark = segment.BeginFrame(out)
 		if out, err = segment.AppendBatch(out, &b); err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/column"
 )
 
 // refColumns are the columns of a ref, in the order of the table, the narrow ones last.
@@ -26,7 +27,7 @@ const (
 func values(r *catalog.Ref, object int64) [allColumns]int64 {
 	return [allColumns]int64{
 		r.StreamID, int64(r.First), int64(r.Last), object, int64(r.PrevLast.Seq), r.Offset, r.Stored, r.Raw, int64(r.Sum),
-		int64(r.Rows), int64(r.RowSum), r.Bytes, r.MinTime, r.MaxTime, int64(r.Chunks),
+		int64(r.Rows), int64(r.RowSum), r.Bytes, r.MinTime, r.MaxTime, column.Chunks(r),
 		int64(r.Epoch), int64(r.Shard), int64(r.PrevLast.Epoch), int64(int32(r.CRC)), int64(r.Codec),
 	}
 }

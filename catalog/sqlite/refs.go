@@ -36,7 +36,7 @@ func (t *tx) insertRefs(refs []catalog.Ref, object func(*catalog.Ref) int64) err
 func appendRef(args []any, r *catalog.Ref, object int64) []any {
 	return append(args, r.StreamID, int64(r.Epoch), int64(r.First), int64(r.Last),
 		int64(r.Shard), int64(r.PrevLast.Epoch), int64(r.PrevLast.Seq), object,
-		int64(r.Chunks), r.Offset, r.Stored, r.Raw,
+		column.Chunks(r), r.Offset, r.Stored, r.Raw,
 		int64(r.Codec), int64(r.CRC), int64(r.Sum),
 		int64(r.Rows), int64(r.RowSum), r.Bytes, r.MinTime, r.MaxTime)
 }

@@ -160,7 +160,7 @@ func (a *app) topicsDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders, offsets and sizes",
 		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see. " +
-			"RECORDS includes those that were aborted or removed by compaction. SIZE is what retention.bytes counts: uploaded records, before compression. " +
+			"RECORDS includes those that were aborted or removed by compaction. SIZE is what retention.bytes counts: uploaded records, as their producers sent them. " +
 			"In a compacted topic, no key occurs twice before the offset CLEANED.",
 		Args: cobra.ExactArgs(1),
 	}
@@ -222,8 +222,11 @@ func partitionRows(t *client.Topic) [][]string {
 // hasSizes is false for an older server, which reports no defaults either.
 func hasSizes(t *client.Topic) bool { return t.Defaults != nil }
 
+// countedBytes returns what retention.bytes limits. On a server before 0.5.0, that is the size before compression.
+func countedBytes(p client.TopicPartition) int64 { return cmp.Or(p.SentBytes, p.Bytes) }
+
 func partitionSize(t *client.Topic, p client.TopicPartition) (records, size string) {
-	if records, size = countText(p.Records), bytesText(p.Bytes); p.Unpublished {
+	if records, size = countText(p.Records), bytesText(countedBytes(p)); p.Unpublished {
 		size += " *"
 	}
 	if p.Start < 0 {
@@ -237,7 +240,7 @@ func partitionSize(t *client.Topic, p client.TopicPartition) (records, size stri
 func (a *app) printTopicTotal(t *client.Topic) {
 	var total client.TopicPartition
 	for _, p := range t.Details {
-		total.Records, total.Bytes = total.Records+p.Records, total.Bytes+p.Bytes
+		total.Records, total.SentBytes = total.Records+p.Records, total.SentBytes+countedBytes(p)
 		total.Start, total.Unpublished = min(total.Start, p.Start), total.Unpublished || p.Unpublished
 	}
 	records, size := partitionSize(t, total)

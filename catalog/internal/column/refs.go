@@ -39,6 +39,7 @@ func Ref(scan Scan, name any, more ...any) (catalog.LiveRef, error) {
 	r.Codec, r.CRC, r.Sum = segment.Codec(v[13]), uint32(v[14]), uint64(v[15])
 	r.Rows, r.RowSum, r.Bytes = uint64(v[16]), uint64(v[17]), v[18]
 	r.MinTime, r.MaxTime = v[19], v[20]
+	r.SentBytes = sentBytesIn(v[9])
 	if r.Kind == "" || liveEpoch < 0 || watermark < 0 {
 		return l, fmt.Errorf("%w: ref %s of stream %d points to a missing object, stream or chain; run fsck", catalog.ErrCorrupt, r.FirstPos(), r.StreamID)
 	}

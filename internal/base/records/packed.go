@@ -6,6 +6,10 @@ import (
 	"slices"
 )
 
+// MaxMerged bounds a batch that is built from rows. KafkaJS overflows its stack on a very
+// large one, and older versions of Sarama refuse more than 131,070 records.
+const MaxMerged = 4096
+
 // Packed is the records of a batch as their producer compressed them.
 type Packed struct {
 	Codec    Codec

@@ -38,6 +38,7 @@ type Append struct {
 	producer    *topic.Producer        // nil unless it is idempotent
 	closed      *atomic.Bool           // see topic.Batch
 	transaction uint64                 // see topic.Batch
+	sentBytes   int64                  // its share of topic.Batch.SentBytes
 	counter     *counter               // set by Shard.Number
 }
 

@@ -44,11 +44,13 @@ func CutBatch(stream, namespace string, b topic.Batch, buffer *topic.RowBuffer) 
 		}
 		parts, first = append(parts, part), first+n
 	}
-	for i, part := range parts {
-		part.Rest = parts[i+1:]
-	}
 	if len(parts) == 1 {
-		parts[0].Packed = b.Packed
+		parts[0].Packed, parts[0].sentBytes = b.Packed, b.SentBytes
+		return parts[0]
+	}
+	shareOf := (&segment.Batch{Rows: rows, SentBytes: b.SentBytes}).SentShares()
+	for i, part := range parts {
+		part.Rest, part.sentBytes = parts[i+1:], shareOf(part.Rows)
 	}
 	return parts[0]
 }

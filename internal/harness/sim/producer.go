@@ -106,6 +106,7 @@ func (p *producer) addBatch(part topics.Partition, w *window) {
 	if p.rng.IntN(3) > 0 {
 		b.Packed = recordstest.Pack(records.Snappy, len(b.Records), func(i int) records.Record { return records.Record(b.Records[i]) })
 	}
+	b.WireBytes = 61 + 30*len(b.Records) // so that frames and footers carry sizes
 	w.batches, w.next.Sequence = append(w.batches, b), w.next.Sequence+int32(len(b.records))
 }
 

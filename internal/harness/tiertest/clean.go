@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -75,6 +76,7 @@ func (x *Tier) cleanStream(w *segment.ObjectWriter, stream string, c Cleaning) c
 	n := plan.Refs[0]
 	n.Last, n.Rows, n.RowSum, n.MinTime, n.MaxTime, n.Bytes, n.Raw = t.Last, t.Rows, t.RowSum, t.MinTime, t.MaxTime, t.Raw, t.Raw
 	n.Kind, n.Offset, n.Chunks, n.Codec = catalog.RefPack, w.Offset(), 0, 0
+	var size records.Size
 	for ; len(raw) > 0; n.Chunks++ {
 		head, rest, err := segment.SplitFrames(raw, c.ChunkBytes)
 		x.must(err)
@@ -86,7 +88,9 @@ func (x *Tier) cleanStream(w *segment.ObjectWriter, stream string, c Cleaning) c
 		x.must(err)
 		x.must(w.AddStored(chunk, stored))
 		raw, n.Stored, n.Codec, n.CRC, n.Sum = rest, w.Offset()-n.Offset, max(n.Codec, chunk.Codec), chunk.CRC, chunk.Sum
+		size = size.Plus(records.Size{Sent: chunk.SentBytes, Stored: chunk.Stored})
 	}
+	n.SentBytes = size.Sent
 	return catalog.Run{Expect: plan.Refs, New: n, Cleaned: true}
 }
 

@@ -1405,6 +1405,7 @@ components:
               cleaned_at: {type: string, format: date-time, description: When the partition was last cleaned.}
               records: {type: integer, format: int64, description: "From start to end, including those that were aborted or removed by compaction."}
               bytes: {type: integer, format: int64, description: The size of the uploaded records before compression.}
+              sent_bytes: {type: integer, format: int64, description: The size of the uploaded records as they were sent. It is what retention.bytes limits.}
               unpublished: {type: boolean, description: A writer may have records that are not uploaded yet.}
     Group:
       type: object

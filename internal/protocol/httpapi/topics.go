@@ -65,7 +65,7 @@ func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topi
 	partitions, err := session.Partitions(r.Context(), t.Name, int(first), limit)
 	for _, p := range partitions {
 		details := sdk.TopicPartition{Stream: p.Stream, Shard: uint32(p.Shard), Start: p.Start, End: p.End, Cleaned: p.Cleaned, CleanedAt: p.CleanedAt}
-		details.Records, details.Bytes, details.Unpublished = p.Records, p.Bytes, p.Unpublished
+		details.Records, details.Bytes, details.SentBytes, details.Unpublished = p.Records, p.Bytes, p.SentBytes, p.Unpublished
 		if p.Leader.ID != topics.NoLeader {
 			details.Leader = addressOf(p.Leader)
 		}

@@ -16,10 +16,6 @@ import (
 // fetchZstd is the first version of Fetch whose clients read zstd.
 const fetchZstd = 10
 
-// maxMergedRecords bounds a batch that is built from rows. KafkaJS overflows its stack on a very
-// large one, and older versions of Sarama refuse more than 131,070 records.
-const maxMergedRecords = 4096
-
 // firstLackingCodec returns the Lacks of a client's fetch. KafkaJS includes only gzip, and no
 // request says whether codecs were added.
 func firstLackingCodec(version int16, clientID string) records.Codec {
@@ -76,7 +72,7 @@ func (b *fetchedBatch) add(r *topic.Record) {
 
 // canMerge reports whether the last batch can take a record, whose time is given in milliseconds.
 func (b *fetchedBatch) canMerge(r *topic.Record, at int64) bool {
-	if b.open == 0 || b.open >= maxMergedRecords {
+	if b.open == 0 || b.open >= records.MaxMerged {
 		return false
 	}
 	deltaFits := r.Offset-b.firstOffset <= math.MaxInt32

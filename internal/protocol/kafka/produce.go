@@ -223,6 +223,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 		return cmp.Or(session.CheckProduce(ctx, batch), err)
 	}
 	batch.Producer, batch.Records, batch.Packed, p.records = b.producer, b.decode(b.memory), b.packed, b.count
+	batch.Codec = b.codec
 	req.largest, req.total = max(req.largest, len(b.records)), req.total+len(b.records)
 	p.pending, err = session.Produce(ctx, batch)
 	return err

@@ -86,6 +86,7 @@ type piece struct {
 	refFirst segment.Seq
 
 	offset, stored, raw int64
+	sent                int64
 	sum                 uint64
 	crc                 uint32
 	codec               segment.Codec

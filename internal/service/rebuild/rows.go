@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -189,6 +190,7 @@ func (p *piece) ref() catalog.Ref {
 	default:
 		ref.Key, ref.Kind, ref.Class, ref.Revision, ref.Generation = o.key, o.kind, o.class, o.revision, o.generation
 		ref.Chunks, ref.Offset, ref.Stored, ref.Raw, ref.Codec, ref.CRC, ref.Sum = 1, p.offset, p.stored, p.raw, p.codec, p.crc, p.sum
+		ref.SentBytes = p.sent
 	}
 	return ref
 }
@@ -200,7 +202,8 @@ func extend(ref *catalog.Ref, p *piece) bool {
 	}
 	ref.Last, ref.MinTime, ref.MaxTime = p.Last, min(ref.MinTime, p.MinTime), max(ref.MaxTime, p.MaxTime)
 	ref.Rows, ref.RowSum, ref.Bytes = ref.Rows+p.Rows, ref.RowSum+p.RowSum, ref.Bytes+p.Raw
-	ref.Chunks, ref.Stored, ref.Raw = ref.Chunks+1, ref.Stored+p.stored, ref.Raw+p.raw
+	size := records.Size{Sent: ref.SentBytes, Stored: ref.Stored}.Plus(records.Size{Sent: p.sent, Stored: p.stored})
+	ref.Chunks, ref.Stored, ref.SentBytes, ref.Raw = ref.Chunks+1, size.Stored, size.Sent, ref.Raw+p.raw
 	if ref.Codec, ref.CRC, ref.Sum = max(ref.Codec, p.codec), 0, 0; ref.Codec < segment.CodecPacked {
 		ref.Codec = 0
 	}

@@ -185,7 +185,7 @@ func (r *run) addFooter(o *object, k segment.Key, t *tail) {
 		c, p := &chunks[i], &o.pieces[i]
 		*p = piece{
 			Tally: c.Tally(), track: r.track(c.Stream, segment.Chain{Epoch: c.Epoch, Shard: c.Shard}), object: o,
-			offset: c.Offset, stored: c.Stored, raw: c.Raw, sum: c.Sum, crc: c.CRC, codec: c.Codec, corrupt: t.corrupt(c),
+			offset: c.Offset, stored: c.Stored, raw: c.Raw, sent: c.SentBytes, sum: c.Sum, crc: c.CRC, codec: c.Codec, corrupt: t.corrupt(c),
 		}
 		if live := p.track.live(); c.First < live && live <= c.Last && t.stored(c) != nil {
 			if rest, err := p.rowsFrom(live, t.stored(c)); err == nil {

@@ -21,13 +21,13 @@ var preparedBuffers sync.Pool // of *[preparedBytes]byte
 
 // preparedBatch is the records after those that a fetch has returned.
 type preparedBatch struct {
-	from   segment.Seq
-	mark   forgetMark
-	encode func() // runs once, and sets the fields below
-	part   fetchPart
-	batch  records.Packed
-	buffer *[preparedBytes]byte
-	mixed  bool // the records need several batches
+	from    segment.Seq
+	mark    forgetMark
+	encode  func() // runs once, and sets the fields below
+	part    fetchPart
+	batches []records.Packed // consecutive in buffer
+	buffer  *[preparedBytes]byte
+	mixed   bool // some records have a codec or a log append time
 
 	transactions []txn.Number // of the records
 }
@@ -66,11 +66,22 @@ func newPrepared(ctx context.Context, after *fetchPart) *preparedBatch {
 	return b
 }
 
-func (b *preparedBatch) add(_ int, r *topic.Record) {
-	out, at := &b.batch, records.Millis(r.Time)
-	if out.Count == 0 {
-		*out = records.Packed{Data: b.buffer[:0], Offset: r.Offset, BaseTime: at, MaxTime: r.Time}
+// batchFor returns the batch that takes the next record.
+func (b *preparedBatch) batchFor(r *topic.Record) *records.Packed {
+	free := b.buffer[:0]
+	if len(b.batches) > 0 {
+		last := &b.batches[len(b.batches)-1]
+		if last.Count < records.MaxMerged {
+			return last
+		}
+		free = last.Data[len(last.Data):]
 	}
+	b.batches = append(b.batches, records.Packed{Data: free, Offset: r.Offset, BaseTime: records.Millis(r.Time), MaxTime: r.Time})
+	return &b.batches[len(b.batches)-1]
+}
+
+func (b *preparedBatch) add(_ int, r *topic.Record) {
+	out, at := b.batchFor(r), records.Millis(r.Time)
 	out.Data = records.AppendWire(out.Data, (*records.Record)(r), at-out.BaseTime, int64(out.Count))
 	out.Count, out.Size, out.MaxTime = out.Count+1, len(out.Data), max(out.MaxTime, r.Time)
 	b.mixed = b.mixed || r.Packed != nil || r.Codec != records.Uncompressed || r.AppendTime
@@ -99,15 +110,17 @@ func (f *fetch) readDisk(ctx context.Context, p *fetchPart, from segment.Seq, la
 func (p *fetchPart) addPrepared(b *preparedBatch) bool {
 	b.encode()
 	defer preparedBuffers.Put(b.buffer)
-	if b.mixed || b.batch.Count == 0 || b.part.bytes > p.limit || b.part.offset > p.readable() {
+	if b.mixed || len(b.batches) == 0 || b.part.bytes > p.limit || b.part.offset > p.readable() {
 		return false
 	}
-	rec := wholeBatch(&b.batch)
+	rec := wholeBatch(&b.batches[0])
 	uncommitted := func(n txn.Number) bool { return p.outcomes == nil || p.outcomes.Of(n) != txn.Committed }
 	if p.req.Committed && slices.ContainsFunc(b.transactions, uncommitted) || !p.admits(&rec) {
 		return false
 	}
-	p.add(rec, p.sizeOfBatch(&b.batch))
+	for i := range b.batches {
+		p.add(wholeBatch(&b.batches[i]), p.sizeOfBatch(&b.batches[i]))
+	}
 	p.left, p.More = b.part.left, p.offset < p.End
 	return true
 }

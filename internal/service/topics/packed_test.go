@@ -59,6 +59,9 @@ func (w *topicWriter) consumeEvents(name string, partitions int32, from, end int
 		switch {
 		case r.Packed != nil:
 			got.packedBytes += len(r.Packed.Data)
+			if r.Packed.Count > records.MaxMerged {
+				t.Errorf("a batch has %d records", r.Packed.Count)
+			}
 		case r.Codec != records.Uncompressed:
 			got.withCodec++
 		default:
@@ -169,7 +172,7 @@ func TestCompactedBatchesAreAboutAsSmallAsRows(t *testing.T) {
 				t.Errorf("%s takes %d bytes, and rows take %d; fetched %+v", name, ref.Stored, rows.Stored, got)
 			}
 			if size := rowBytesOf(&ref); size > rows.Bytes*101/100 || size < rows.Bytes/2 {
-				t.Errorf("%s counts as %d bytes for retention, and its rows as %d", name, size, rows.Bytes)
+				t.Errorf("%s counts as %d bytes before compression, and its rows as %d", name, size, rows.Bytes)
 			}
 		})
 	})
@@ -198,6 +201,19 @@ func TestAnExistingDeploymentPacksOnlyAfterItsUpgrade(t *testing.T) {
 		x.Rebuild(false)
 		w = x.start()
 		want("rebuilt", "snappy", true)
+	})
+}
+
+func TestPreparedBatchesHaveABoundedNumberOfRecords(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		const total = 20_000
+		w := x.start()
+		w.create("orders", 1)
+		w.produceEvents(orders0, records.Uncompressed, total/100, 100)
+		got := w.consumeEvents("orders", 1, 0, total, preparedBytes)
+		if prepared := total - got.plain; prepared <= records.MaxMerged {
+			t.Errorf("only %d records were prepared", prepared)
+		}
 	})
 }
 

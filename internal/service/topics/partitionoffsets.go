@@ -85,9 +85,10 @@ type PartitionStatus struct {
 	Start, End int64
 	// Records is how many offsets in between were used, even by records that were compacted or aborted.
 	Records int64
-	// Bytes is as in PartitionSize. Unpublished means that it may lack acknowledged records.
-	Bytes       int64
-	Unpublished bool
+	// SentBytes is as in PartitionSize, and Bytes is before compression. Unpublished means that they may
+	// lack acknowledged records.
+	SentBytes, Bytes int64
+	Unpublished      bool
 	// No key occurs twice before the offset Cleaned, as of CleanedAt. Both are zero before the first cleaning.
 	Cleaned   int64
 	CleanedAt time.Time
@@ -165,6 +166,7 @@ func (s *Session) addSizes(ctx context.Context, prefix string, partitions []Part
 		for i := range page {
 			for _, run := range runs[page[i].Stream] {
 				page[i].Bytes += run.bytes
+				page[i].SentBytes += run.sent
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
@@ -22,6 +23,8 @@ type Produce struct {
 	topic.Batch
 	// WireBytes is the batch's size as it was sent, which the topic's max.message.bytes limits.
 	WireBytes int
+	// Codec is the compression that it was sent with.
+	Codec records.Codec
 	// Retries means that the client sends a refused batch again, so a slow partition may refuse it.
 	Retries bool
 	// TransactionalID is set for a batch of a transaction, which needs a Producer.
@@ -57,6 +60,9 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 		}
 		if b.Packed != nil && !s.keepsCompression(ctx, rec.Configs, b.Packed.Codec) {
 			b.Packed = nil
+		}
+		if !rec.Configs.kafkaWouldRecompress(p.Codec) {
+			b.SentBytes = int64(p.WireBytes)
 		}
 		if p.TransactionalID != "" {
 			b.Transaction, err = s.verify(ctx, open, &p)

@@ -31,6 +31,16 @@ type upgradeState struct {
 	failed       bool
 }
 
+// kafkaWouldRecompress reports whether Kafka would compress a batch with the topic's codec. The batch
+// could then count for much less than was sent.
+func (o overrides) kafkaWouldRecompress(sent records.Codec) bool {
+	switch o[compressionConfig] {
+	case "", "producer", "uncompressed", sent.String():
+		return false
+	}
+	return true
+}
+
 // keepsCompression reports whether a topic's batch may be stored as its producer compressed it.
 func (s *Service) keepsCompression(ctx context.Context, configs overrides, codec records.Codec) bool {
 	if c := configs[compressionConfig]; c != "" && c != "producer" && c != codec.String() {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -28,7 +29,24 @@ const (
 type storedRun struct {
 	last     segment.Pos
 	bytes    int64 // before compression
-	prorated bool  // some of the object's rows are not included
+	sent     int64 // what retention.bytes counts
+	prorated bool  // some of the object's rows are not included, so the sizes may be too high
+}
+
+// runOf measures a ref's rows from a seq on. Lost rows have no size.
+func runOf(r *catalog.Ref, first segment.Seq) storedRun {
+	run := storedRun{last: r.LastPos(), prorated: first > r.First}
+	if r.Kind == catalog.RefLost {
+		return run
+	}
+	live := float64(r.Last-first+1) / float64(r.Last-r.First+1)
+	run.bytes = int64(live * float64(rowBytesOf(r)))
+	if r.Bytes < r.Raw { // the ref has only some rows of its chunks
+		live, run.prorated = live*float64(r.Bytes)/float64(r.Raw), true
+	}
+	whole := records.Size{Sent: r.SentBytes, Stored: r.Stored}.Counted()
+	run.sent = max(int64(live*float64(whole)), 1)
+	return run
 }
 
 // eachRef visits the refs of each stream in order, through its Last. first is the first seq that
@@ -67,20 +85,16 @@ func (s *Service) eachRef(ctx context.Context, streams []catalog.Stream, visit f
 	return nil
 }
 
-// storedRuns lists each stream's published rows in order. Lost rows have no size.
+// storedRuns lists each stream's published rows in order.
 func (s *Service) storedRuns(ctx context.Context, streams []catalog.Stream) (map[string][]storedRun, error) {
 	runs := map[string][]storedRun{}
 	return runs, s.eachRef(ctx, streams, func(r *catalog.Ref, first segment.Seq) {
-		run := storedRun{last: r.LastPos(), prorated: first > r.First}
-		if r.Kind != catalog.RefLost {
-			run.bytes = int64(float64(r.Last-first+1) / float64(r.Last-r.First+1) * float64(rowBytesOf(r)))
-		}
-		runs[r.Stream] = append(runs[r.Stream], run)
+		runs[r.Stream] = append(runs[r.Stream], runOf(r, first))
 	})
 }
 
 // rowBytesOf leaves out the compressed copy that the raw bytes of packed frames include. Where its size
-// is unknown, the result is too low, so that retention keeps more.
+// is unknown, the result is too low.
 func rowBytesOf(r *catalog.Ref) int64 {
 	switch r.Codec {
 	case segment.CodecPacked:
@@ -103,7 +117,7 @@ func sizeCut(runs []storedRun, limit int64) segment.Pos {
 			return run.last.Next()
 		}
 		if !run.prorated {
-			kept += run.bytes
+			kept += run.sent
 		}
 	}
 	return segment.Pos{}
@@ -121,7 +135,7 @@ func (s *Service) findStreams(ctx context.Context, names []string) (all []catalo
 	return all, nil
 }
 
-// PartitionSize is the bytes of a partition's published records, before compression.
+// PartitionSize is the bytes of a partition's published records, as retention.bytes counts them.
 type PartitionSize struct {
 	Partition
 	Bytes int64
@@ -154,7 +168,7 @@ func (s *Session) Sizes(ctx context.Context, wanted func(Partition) bool) (out [
 		}
 		for stream, runs := range measured {
 			for _, run := range runs {
-				out[index[stream]].Bytes += run.bytes
+				out[index[stream]].Bytes += run.sent
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // RaiseTo04 is for the features that raised the level on first use in release 0.4.0, and for no others.
@@ -56,6 +57,9 @@ func raise(ctx context.Context, cat catalog.Catalog, to Level, despiteOlder bool
 	var records []catalog.StateChange
 	for _, level := range stored[Release04 : to+1] {
 		records = append(records, catalog.StateChange{Key: level.key, Value: []byte("true"), Expect: catalog.AnyVersion})
+	}
+	if to >= Release05 {
+		records = append(records, catalog.StateChange{Key: statetable.WitnessAfter04, Value: []byte("true"), Expect: catalog.AnyVersion})
 	}
 	_, err := catalog.StateOf(cat).UpdateState(ctx, records...)
 	return err

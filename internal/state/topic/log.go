@@ -28,6 +28,8 @@ type Batch struct {
 	Records []Record
 	// Packed is nil, or the same records as their producer compressed them.
 	Packed *segment.Packed
+	// SentBytes is what the batch counts towards retention.bytes, or 0 if that is unknown.
+	SentBytes int64
 	// AckAll waits for the bucket instead of the leader's disk. It makes no difference with
 	// mirroring, or on a writer whose default acknowledgement is shared.
 	AckAll bool
