@@ -17,6 +17,9 @@ type StreamCut struct {
 	// AckedIn, if set, is a chain whose consumers must all have acknowledged the rows before
 	// Below. Otherwise the batch fails with ErrConflict ("consumer") and changes nothing.
 	AckedIn segment.Chain
+	// Through, if set, is the last row that Delete may remove. A stream that has later rows is
+	// trimmed instead. A catalog without its own TrimStreams method ignores it.
+	Through segment.Pos
 }
 
 func (c StreamCut) waitsForConsumers() bool { return c.AckedIn != segment.Chain{} }

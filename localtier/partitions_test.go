@@ -259,7 +259,6 @@ func TestPartitionContinuesWithoutRows(t *testing.T) {
 		next int64
 	}{
 		"quiet":    {func(*fleet, *fleetWriter) { time.Sleep(partitions.QuietTime + 2*pressureLook) }, 2},
-		"saved":    {func(f *fleet, w *fleetWriter) { noError(f.T, w.Topics().SaveEnd(f.Context(), partition0)) }, 2},
 		"released": {func(f *fleet, w *fleetWriter) { noError(f.T, w.Close(f.Context())) }, 2},
 		"unsaved":  {func(*fleet, *fleetWriter) {}, 5}, // the last row's seq
 	} {

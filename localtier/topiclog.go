@@ -58,14 +58,6 @@ func (l topicLog) Begins(ctx context.Context, stream string, ended func(uint64) 
 	return s.Begins(ctx, stream, ended)
 }
 
-func (l topicLog) SaveEnd(ctx context.Context, stream string) error {
-	s, err := l.route(ctx, stream)
-	if err != nil {
-		return err
-	}
-	return s.SaveEnd(ctx, stream)
-}
-
 func (l topicLog) Load(ctx context.Context, streams []string) error {
 	if len(streams) == 0 {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
 )
 
 // CutNames returns the stream names of a batch of cuts.
@@ -25,6 +26,8 @@ func ApplyCuts(cuts []catalog.StreamCut, stored map[string]*catalog.Stream) (row
 			err = fmt.Errorf("%w: stream %q", catalog.ErrNotFound, cut.Name)
 		case seen[cut.Name]:
 			err = catalog.Invalid("TrimStreams", "stream %q is given twice", cut.Name)
+		case cut.Delete && cut.Through != (segment.Pos{}) && cut.Through.Less(s.Last):
+			row, err = catalog.TrimStream(*s, cut.Through.Next())
 		case cut.Delete:
 			row = catalog.DeleteStream(*s)
 		default:

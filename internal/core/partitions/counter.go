@@ -65,12 +65,12 @@ func (c *counter) advance(unabsorbed segment.Pos) {
 	}
 }
 
-// end returns the end of the absorbed rows, or with mirrored that of the mirrored ones. It takes the
+// end returns the end of the absorbed and the mirrored rows. It takes the
 // result of Log.Frontier. The lock is held.
-func (c *counter) end(unabsorbed segment.Pos, unseen segment.Seq, mirrored bool) topic.End {
+func (c *counter) end(unabsorbed segment.Pos, unseen segment.Seq) topic.End {
 	c.advance(unabsorbed)
 	c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
-	if n := c.before(c.seen); mirrored && n > 0 {
+	if n := c.before(c.seen); n > 0 {
 		return c.endAt(c.marks[n-1], unabsorbed.Epoch)
 	}
 	return c.absorbed

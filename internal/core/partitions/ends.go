@@ -11,21 +11,6 @@ import (
 
 // End returns the end of the rows that consumers may see, which are the absorbed and the mirrored ones.
 func (s *Shard) End(ctx context.Context, stream string) (topic.End, error) {
-	return s.end(ctx, stream, true)
-}
-
-// SaveEnd saves the end of a partition's absorbed rows in the catalog.
-func (s *Shard) SaveEnd(ctx context.Context, stream string) error {
-	end, err := s.end(ctx, stream, false)
-	if err != nil {
-		return err
-	}
-	return topic.SaveEnd(ctx, s.opts.State, stream, end)
-}
-
-// end returns the end of a partition's absorbed rows, and with mirrored that of its
-// mirrored ones.
-func (s *Shard) end(ctx context.Context, stream string, mirrored bool) (topic.End, error) {
 	c, err := s.loadCounter(ctx, stream)
 	if err != nil {
 		return topic.End{}, err
@@ -33,7 +18,7 @@ func (s *Shard) end(ctx context.Context, stream string, mirrored bool) (topic.En
 	unabsorbed, unseen := s.log.Frontier()
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
-	return c.end(unabsorbed, unseen, mirrored), nil
+	return c.end(unabsorbed, unseen), nil
 }
 
 // Begins is End with the transactions that this owner has appended to. It first forgets those for
@@ -47,7 +32,7 @@ func (s *Shard) Begins(ctx context.Context, stream string, ended func(uint64) bo
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
 	c.dropBegins(func(b topic.Begin) bool { return ended(b.Transaction) })
-	return topic.Begins{End: c.end(unabsorbed, unseen, true), Since: c.since, Rows: slices.Clip(c.begins)}, nil
+	return topic.Begins{End: c.end(unabsorbed, unseen), Since: c.since, Rows: slices.Clip(c.begins)}, nil
 }
 
 const (
@@ -58,7 +43,7 @@ const (
 )
 
 // SaveEnds saves the ends of the partitions that have been quiet for a time, and drops unused counters.
-// The next owner can also read the last rows, so a failure matters only if those expire first.
+// A failure only costs reads: the next owner, or whoever deletes the last rows, finds the ends in those.
 func (s *Shard) SaveEnds(ctx context.Context, quiet time.Duration) {
 	type unsaved struct {
 		stream string

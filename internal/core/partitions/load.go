@@ -86,7 +86,7 @@ func (s *Shard) readEnd(ctx context.Context, stream string) (topic.End, error) {
 		return topic.End{}, err
 	}
 	end, err := finder.End(ctx, stream)
-	if err == nil && hasUnsavedGap(end) {
+	if err == nil && end.HasUnsavedGap() {
 		err = s.saveGap(ctx, stream, end)
 	}
 	return end, err
@@ -96,8 +96,6 @@ func (s *Shard) finder(ctx context.Context) (topic.Finder, error) {
 	cat, err := s.opts.Catalog(ctx)
 	return topic.Finder{Catalog: cat, Classes: s.opts.Classes, Prefix: s.opts.Topics.prefix.Get()}, err
 }
-
-func hasUnsavedGap(e topic.End) bool { return e.Next > 0 && e.Skipped.To == e.Next && !e.Journaled }
 
 // saveGap stores an end that follows a gap, also in the journal. Once a row follows the gap, nothing
 // else shows where it began. After a crash in here, the next owner starts again.
@@ -154,7 +152,7 @@ func (s *Shard) readEnds(ctx context.Context, begun map[string]*counter) error {
 		return err
 	}
 	found := func(stream string, end topic.End) {
-		if !hasUnsavedGap(end) {
+		if !end.HasUnsavedGap() {
 			s.counters.finish(begun[stream], end, s.opts.Now())
 		}
 	}

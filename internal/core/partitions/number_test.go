@@ -47,7 +47,7 @@ func TestMirroredRowsAreVisibleButNotSaved(t *testing.T) {
 	l.endsAt(2)
 	l.mirrored = 0 // a database failover must not move the end back
 	l.endsAt(2)
-	l.must(l.shard.SaveEnd(t.Context(), partition))
+	l.shard.SaveEnds(t.Context(), 0)
 	if saved, _, err := topic.LoadEnd(t.Context(), l.cat, partition); err != nil || saved.Next != 1 {
 		t.Errorf("saved %+v, %v; want offset 1", saved, err)
 	}

@@ -44,8 +44,6 @@ type Config struct {
 	maintenance   maintenanceLoad
 	// strict marks the recommended configuration; see Recommended.
 	strict bool
-	// sparesPartitions keeps retention and rm away from partitions; see WithEmptiedPartitions.
-	sparesPartitions bool
 	// lossless means that the operator has declared failovers lossless. With Rollback, that is false.
 	lossless bool
 

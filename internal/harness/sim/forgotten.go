@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -54,9 +55,12 @@ type forgettingCatalog struct {
 	forgotten.Store
 }
 
-// TrimStreams makes each trim a step of its own, unless they must check consumers.
+// TrimStreams makes each trim a step of its own, unless they must check consumers or are of partitions.
 func (c forgettingCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
-	if slices.ContainsFunc(cuts, func(cut catalog.StreamCut) bool { return cut.AckedIn != segment.Chain{} }) {
+	needsBatch := func(cut catalog.StreamCut) bool {
+		return cut.AckedIn != segment.Chain{} || topic.DefaultPrefix.Has(cut.Name)
+	}
+	if slices.ContainsFunc(cuts, needsBatch) {
 		return catalog.TrimStreams(ctx, c.mirrored, cuts)
 	}
 	return catalog.TrimStreams(ctx, c.statefulCatalog, cuts)

@@ -50,7 +50,7 @@ func (c Config) Recommended() Config {
 	if rng.IntN(2) == 0 {
 		c = c.WithMirror()
 	}
-	c.strict, c.lossless, c.auto, c.sparesPartitions = true, true, true, c.topics
+	c.strict, c.lossless, c.auto = true, true, true
 	c.load.minAck = minack.Shared
 	if c.mirror && rng.IntN(8) > 0 {
 		c.load.minAck = minack.Mirrored
@@ -68,15 +68,6 @@ func (c Config) Recommended() Config {
 // A group skips the records of an undone abort, and the last stable offset passes an undone commit.
 func (c Config) WithStandbyOutages() Config {
 	c.maintenance.disconnects, c.maintenance.promotions = 2, c.maintenance.promotions/2
-	return c
-}
-
-// WithEmptiedPartitions lets retention and rm delete the records of partitions in a recommended run.
-//
-// BUG: some of these runs fail ruleNoSkip. Offsets skip if a partition's last record is deleted
-// before its end was saved, and its owner then dies or is replaced.
-func (c Config) WithEmptiedPartitions() Config {
-	c.sparesPartitions = false
 	return c
 }
 

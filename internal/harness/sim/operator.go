@@ -115,9 +115,6 @@ func (s *Sim) removeStream(stream string, purge bool) {
 
 // operatorRetention sets a policy that gives up, or one that keeps.
 func (s *Sim) operatorRetention() {
-	if s.cfg.sparesPartitions {
-		return
-	}
 	r := catalog.Retention{Mode: catalog.RetentionInterest, SegmentBytes: 1000, MinSegments: 1}
 	switch s.rng.IntN(4) {
 	case 0:

@@ -63,6 +63,7 @@ func topicPlants() []Plant {
 	forgets := func(cfg *Config) {
 		cfg.forgets, cfg.ReadGrace, cfg.auditPause, cfg.Steps, cfg.Span = true, 4*time.Second, 0, 6000, 2*time.Minute
 	}
+	savesNoEnds := hiding(".partitionPrefix") // as release 0.4.0, whose gaps consumers must still cross
 	removals := topicLoad{ownerCrashes: 1, removals: 6}
 	return []Plant{
 		plant("a deletion overlooks acks=1", ruleFinal, above(func(c *verbs.Forwarder) catalog.Catalog { return trustsClaims{hidesState{c, ".MayResume"}} }), topicLoad{ownerCrashes: 1, topicDeletes: 10}, loneAutoWriter),
@@ -75,7 +76,7 @@ func topicPlants() []Plant {
 		plant("a failover is not reported", ruleUnreported, hiding(".retireMirrorMarks"), topicLoad{diesWithCatalog: true}, failover),
 		plant("a rebuild leaves no gap", ruleOffset, above(hidesEnds), topicLoad{members: 1}, rebuilt, uploadsLate),
 		plant("a rebuild's gap resets a group", ruleOffset, hiding(".skipLeadingGap"), topicLoad{members: 1, recordDeletes: 20, expiries: 3}, rebuilt),
-		plant("the gap after an expiry resets a group", ruleOffset, writer(func(w broker.Writer) broker.Writer { return forgetsGap{w} }), topicLoad{members: 1, ownerCrashes: 3, expiries: 4}),
+		plant("the gap after an expiry resets a group", ruleOffset, writer(func(w broker.Writer) broker.Writer { return forgetsGap{w} }), topicLoad{members: 1, ownerCrashes: 3, expiries: 4}, savesNoEnds),
 		plant("a gap at the end is not crossed", ruleOffset, func(cfg *Config) { cfg.Hooks.Fetched = func(f *topics.Fetched) { f.AtEnd = false } }, topicLoad{members: 1}, rebuilt, uploadsSoon),
 		plant("a commit applies to the next topic", ruleGroup, above(func(c *verbs.Forwarder) catalog.Catalog { return oneTopicID{c} }), topicLoad{members: 2, topicDeletes: 6}),
 		plant("a partition moves before its revocation", ruleOwner, func(cfg *Config) { cfg.Hooks.Beat = func(b *membership.Beat) { clear(b.Owned) } }, topicLoad{members: 3, newProtocol: 70}),

@@ -27,7 +27,6 @@ var (
 	onlyClean       = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	onlyTxns        = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
 	onlyRecommended = flag.Bool("recommended", false, "skip the seeds of TestSim that do not run the recommended configuration")
-	emptied         = flag.Bool("emptied", false, "let retention and rm empty partitions in the recommended seeds of TestSim, some of which then fail")
 	noStandby       = flag.Bool("standbyoutages", false, "disconnect the standby in every recommended seed of TestSim; a few with transactions then fail")
 	logs            = flag.Bool("logs", false, "print what the processes log")
 )
@@ -169,9 +168,6 @@ func recommended(cfg sim.Config) sim.Config {
 	byDefault := cfg.Seed%23 < 11 && !hasTransactions(cfg.Seed) // see the BUG of WithStandbyOutages
 	if *noStandby || byDefault {
 		cfg = cfg.WithStandbyOutages()
-	}
-	if *emptied {
-		cfg = cfg.WithEmptiedPartitions()
 	}
 	return cfg
 }

@@ -160,10 +160,6 @@ func deleteAllBut(part topics.Partition, keep int64) func(context.Context, *topi
 // removeStreams deletes a name, a prefix or a topic's prefix.
 func (s *Sim) removeStreams() {
 	o := broker.DeleteOptions{Force: s.rng.IntN(3) > 0 && !s.cfg.strict, Purge: s.rng.IntN(3) > 0}
-	if s.cfg.sparesPartitions {
-		s.rm("prefix", jobPrefix, o)
-		return
-	}
 	switch part := s.drawPartition(); s.rng.IntN(6) {
 	case 0:
 		s.rm("name", streamOf(part), o)
@@ -200,9 +196,6 @@ func (s *Sim) rm(kind, target string, o broker.DeleteOptions) {
 }
 
 func (s *Sim) expireTopic() {
-	if s.cfg.sparesPartitions {
-		return
-	}
 	name, age := s.drawPartition().Topic, strconv.FormatInt(s.between(time.Second, 20*time.Second).Milliseconds(), 10)
 	s.check.topics.expiring[name] = true
 	s.administer("set retention.ms", name, true, func(ctx context.Context, t *topicServer) error {

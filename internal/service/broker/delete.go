@@ -77,7 +77,6 @@ func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, with
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return nil, err
 	}
-	withinPublished, ofAllRows = s.savingEnd(ctx, stream, withinPublished), s.savingEnd(ctx, stream, ofAllRows)
 	if o.IfLast == "" {
 		if err := withinPublished(); !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
 			return nil, err
@@ -116,7 +115,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}
-	deletePublished := s.savingEnd(ctx, stream, func() error {
+	deletePublished := func() error {
 		err := journal.Batch(ctx, func(ctx context.Context) (err error) {
 			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
 				return err
@@ -130,7 +129,7 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 			return cmp.Or(s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil), err)
 		}
 		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
-	})
+	}
 	deleteAll := func() error {
 		if !o.Force && o.IfLast == "" && !s.StreamLog(stream).Exists() {
 			h, err := s.streamHolder(ctx, stream, nil, true)
@@ -234,18 +233,4 @@ func (e conditionError) Unwrap() error { return e.ConditionError }
 func (e conditionError) Error() string {
 	return fmt.Sprintf("the last row of stream %q is %s, expected %s; nothing was deleted: read the newer rows, then retry with the current position",
 		e.Stream, e.Current, e.Expected)
-}
-
-// savingEnd returns a deletion that first saves the stream's end, if it is a partition that this
-// writer owns. Otherwise a crash soon after the last row's deletion would leave a gap in its offsets.
-func (b *Broker) savingEnd(ctx context.Context, stream string, deletion func() error) func() error {
-	return func() error {
-		if log := b.StreamLog(stream); b.prefix.Get().Has(stream) && log.Exists() {
-			// Only an outage stops the deletion, because unreadable rows must be deletable.
-			if err := log.Topics().SaveEnd(ctx, stream); IsAny(err, catalog.ErrUnavailable, catalog.ErrAmbiguous) {
-				return fmt.Errorf("save the next offset of stream %q before deleting its rows; repeat the request: %w", stream, err)
-			}
-		}
-		return deletion()
-	}
 }

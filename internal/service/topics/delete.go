@@ -21,7 +21,7 @@ import (
 // A topic is deleted in three steps, each of which any process can repeat:
 //
 //  1. Its record is marked, and lists every partition as pending.
-//  2. Each shard's owner stops admitting batches, deletes the rows, restarts the offsets, and takes
+//  2. Each shard's owner stops admitting batches, restarts the offsets, deletes the rows, and takes
 //     its partitions off the list, a page at a time. Anyone may do that for a shard without an
 //     owner or unpublished rows.
 //  3. The record is deleted with the topic's retention rule, after its committed offsets.

@@ -60,8 +60,12 @@ func (d *topicDeletion) deletePartitions(ctx context.Context, names []string) er
 	if err := d.updateTopic(ctx, d.name, topicUpdate{apply: d.check}); err != nil {
 		return err
 	}
-	if err = d.broker.Parts().Streams.DeleteThrough(ctx, streams); err == nil && len(restarts) > 0 {
+	// The offsets restart first, because the delete would otherwise save the old ends.
+	if len(restarts) > 0 {
 		_, err = d.broker.State().UpdateState(ctx, restarts...)
+	}
+	if err == nil {
+		err = d.broker.Parts().Streams.DeleteThrough(ctx, streams)
 	}
 	if log := d.broker.TopicLog(); log != nil {
 		for _, name := range names {

@@ -74,13 +74,13 @@ func TestGapMarkersKeepTheByteLimit(t *testing.T) {
 	})
 }
 
-func TestConsumerCrossesAnExpiryAfterACrash(t *testing.T) {
+func TestConsumerCrossesTheGapOfAnUnsavedEnd(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
-		sitetest.Must(w.CreateTopic(t.Context(), NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{"retention.ms": "60000"}}))(t)
+		w.create("orders", 1)
 		w.Write(orders0Stream, localtier.AckShared, 5, 10)
 		w.Kill()
-		x.Audit()
+		sitetest.Must(x.Cat.DeleteStream(t.Context(), orders0Stream))(t) // as release 0.4.0, which saved no end
 		x.Audit()
 		for added := range 3 {
 			w = x.start()

@@ -156,8 +156,8 @@ func (s *Service) oncePerLog(task func(context.Context, broker.Log) error) func(
 	}
 }
 
-// loadEnds makes a new owner find and save the ends that its predecessor may not have saved. That
-// keeps offsets dense if retention deletes all rows before the next append.
+// loadEnds makes a new owner find and save the ends that its predecessor may not have saved. The first
+// request for each partition then needs no read.
 func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 	all := s.listed.Load()
 	if all == nil {

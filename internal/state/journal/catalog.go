@@ -16,6 +16,7 @@ import (
 
 // Catalog returns the journal's catalog, wrapped so that trims, deletes, accepted losses and
 // changes of settings are in the bucket before they return, or before their Batch does.
+// It also saves a partition's next offset before its last row is deleted (ends.go).
 func (j *Journal) Catalog() catalog.Catalog { return &journaled{verbs.Forward(j.cat), j} }
 
 type journaled struct {
@@ -26,12 +27,14 @@ type journaled struct {
 func (b *batch) noteTrim(s catalog.Stream) { b.trims[s.Name] = s.LiveFrom }
 
 func (c *journaled) TrimStream(ctx context.Context, name string, pos segment.Pos) (catalog.Stream, error) {
-	return change(ctx, c.j, func() (catalog.Stream, error) { return c.j.cat.TrimStream(ctx, name, pos) }, (*batch).noteTrim)
+	return change(ctx, c.j, func() (catalog.Stream, error) { return c.j.commitTrim(ctx, catalog.StreamCut{Name: name, Below: pos}) }, (*batch).noteTrim)
 }
 
 func (c *journaled) DeleteStream(ctx context.Context, name string) (s catalog.Stream, err error) {
 	err = Batch(ctx, func(ctx context.Context) (err error) {
-		s, err = change(ctx, c.j, func() (catalog.Stream, error) { return c.j.cat.DeleteStream(ctx, name) }, (*batch).noteTrim)
+		s, err = change(ctx, c.j, func() (catalog.Stream, error) {
+			return c.j.commitTrim(ctx, catalog.StreamCut{Name: name, Delete: true})
+		}, (*batch).noteTrim)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return cmp.Or(stranded.RecordUnknown(ctx, c, name), err)
 		}
@@ -60,7 +63,7 @@ func (c *journaled) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (
 }
 
 func (c *journaled) trimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
-	commit := func() ([]catalog.Stream, error) { return catalog.TrimStreams(ctx, c.j.cat, cuts) }
+	commit := func() ([]catalog.Stream, error) { return c.j.commitTrims(ctx, cuts) }
 	return change(ctx, c.j, commit, func(b *batch, streams []catalog.Stream) {
 		for _, s := range streams {
 			b.noteTrim(s)

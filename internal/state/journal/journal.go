@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -24,6 +25,7 @@ type Journal struct {
 	classes objstore.Classes
 	witness *witness.Witness
 	ordered atomic.Bool // see ensureOrder
+	prefix  topic.PrefixCache
 }
 
 // New returns the journal of a catalog.

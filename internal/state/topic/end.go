@@ -35,6 +35,9 @@ type End struct {
 	Journaled bool `json:"journaled,omitempty"`
 }
 
+// HasUnsavedGap reports whether e directly follows a gap that a rebuild would not restore.
+func (e End) HasUnsavedGap() bool { return e.Next > 0 && e.Skipped.To == e.Next && !e.Journaled }
+
 // Gap is the offsets in [From, To).
 type Gap struct {
 	From int64 `json:"from"`

@@ -31,6 +31,19 @@ type Finder struct {
 // End returns the end of a partition's absorbed rows. It reads the last of them from the bucket,
 // unless the saved End is current.
 func (f Finder) End(ctx context.Context, stream string) (End, error) {
+	// A delete may save the end and remove the last row between two reads of a search. That looks
+	// like a gap, so a gap counts only if the next search finds it too.
+	var previous End
+	for {
+		end, err := f.search(ctx, stream)
+		if err != nil || !end.HasUnsavedGap() || end == previous {
+			return end, err
+		}
+		previous = end
+	}
+}
+
+func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	state := statetable.Of(f.Catalog)
 	plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {

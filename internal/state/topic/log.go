@@ -112,8 +112,6 @@ type Log interface {
 	// ReadFrames yields the frames that the disk has between two seqs, inclusive. The first can start
 	// earlier. Rows may have been trimmed, and are valid only during the call.
 	ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func(*segment.Frame) bool) error
-	// SaveEnd saves the end of the absorbed rows. Call it before deleting a partition's last row.
-	SaveEnd(ctx context.Context, stream string) error
 	// Reload makes the partition's next use read its End again. Call it while the stream is paused.
 	Reload(stream string)
 	// Evictions counts the producers that the writer's shards have forgotten for lack of space.
