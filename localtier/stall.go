@@ -63,6 +63,30 @@ func (s *shardLog) stallReason() string {
 	return cmp.Or(s.writeStalled(), s.stalls.publishing.Stalled(), s.sealStalled())
 }
 
+// slowUpload is longer than an upload to a working bucket normally takes.
+const slowUpload = 2 * time.Second
+
+func (l topicLog) Acknowledges(shard segment.Shard) bool {
+	needsBucket := l.w.atLeastMinimum(l.w.batchAck(true)) == AckShared
+	for _, s := range l.w.held() {
+		if s.chain.Shard == shard && s.stoppedBy() == nil {
+			return !needsBucket || !s.uploadOverdue()
+		}
+	}
+	return false
+}
+
+// uploadOverdue reports whether a sealed segment has waited for slowUpload, and none was published meanwhile.
+func (s *shardLog) uploadOverdue() bool {
+	p := &s.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.sealed) == 0 {
+		return false
+	}
+	return min(time.Since(p.sealed[0].SealedAt), time.Since(p.lastAbsorbed)) >= slowUpload
+}
+
 func (s *shardLog) writeStalled() string {
 	if d := s.stalls.writing.sample(s.wal.State().Durable, s.wal.Unflushed() > 0); d >= stall.After {
 		return fmt.Sprintf("no write to %s has finished for %v", s.dir, d.Round(time.Second))

@@ -62,7 +62,7 @@ func timeoutText(t *client.Transaction) string {
 
 func (a *app) warnOverdue(open ...client.Transaction) {
 	if slices.ContainsFunc(open, overdue) {
-		fmt.Fprintln(a.err, "strandline: warning: an overdue transaction may still commit, because its timeout does not count outages; without a writer, an auditor aborts it after an hour; to end it now, run strandline transactions abort ID")
+		fmt.Fprintln(a.err, "strandline: warning: an overdue transaction may still commit, because its timeout does not count outages; check the writers with strandline status; to end it now, run strandline transactions abort ID")
 	}
 }
 

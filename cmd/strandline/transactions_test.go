@@ -61,7 +61,7 @@ func TestTransactionsCommand(t *testing.T) {
 		cli(t, "", "events", "--dir", dir).want(t, exitOK, "transaction-abort")
 	}
 	beginWithTimeout(t, dir, "late", -time.Second)
-	cli(t, "", "transactions", "list", "--dir", dir).want(t, exitOK, "(overdue)", "auditor")
+	cli(t, "", "transactions", "list", "--dir", dir).want(t, exitOK, "(overdue)", "transactions abort")
 	cli(t, "", "transactions", "abort", "late", "--dir", dir).want(t, exitOK)
 	exercise("--dir=" + dir)
 	exercise("--server=" + startUp(t, dir).url)

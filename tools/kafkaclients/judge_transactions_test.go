@@ -143,10 +143,16 @@ func (s *session) commitIn(p transactor, m identity, partitions ...int32) {
 			Partition: index, Offset: s.Int64N(50), LeaderEpoch: pick[int32](s, -1, 0), Metadata: mostly(s, new("note"), nil),
 		})
 	}
-	s.verified(&kmsg.TxnOffsetCommitRequest{
+	req := &kmsg.TxnOffsetCommitRequest{
 		Version: s.version(kmsg.TxnOffsetCommit, pick[int16](s, 0, 3)), TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch,
 		Group: s.prefix + "g", MemberID: m.id, Generation: m.generation, InstanceID: m.instance, Topics: []kmsg.TxnOffsetCommitRequestTopic{t},
-	})
+	}
+	s.verified(req)
+	// Strandline closes the connection if offsets of the previous transaction may still arrive. Clients retry.
+	if last := len(s.transcript) - 1; s.transcript[last].reply.text == "closed" {
+		s.transcript = s.transcript[:last]
+		s.verified(req)
+	}
 }
 
 func commitInTransaction(s *session) { s.commitIn(s.transactor(), s.anyone(), some(s.partition)...) }

@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
-// TimeOutTransactions aborts transactions that have long been overdue without a coordinator. The duty
+// TimeOutTransactions aborts overdue transactions whose writer has no Kafka listener. The duty
 // clean finds out that the deployment has transactions. Its passes can be long, so absorb-check calls this too.
 func (c *Cleaner) TimeOutTransactions(ctx context.Context) error {
 	if c.cfg.DryRun || !c.hasTransactions.Load() {

@@ -103,7 +103,8 @@ func (s *Sim) abortOldest() {
 	})
 }
 
-// endTransactions runs an auditor, but no coordinator, once every timeout and its grace have passed.
+// endTransactions runs an auditor, but no coordinator, long after every timeout. That is an outage,
+// so the open transactions must remain until the operator aborts them.
 func (s *Sim) endTransactions() error {
 	if !s.cfg.transacts() {
 		return nil
@@ -118,15 +119,26 @@ func (s *Sim) endTransactions() error {
 		return err
 	}
 	open := func(d *decision) bool { return d.outcome == txn.Open }
-	// The first pass may find a new database session, after which the grace begins again.
-	for pass := 0; pass < 2 && slices.ContainsFunc(s.check.txns.decisions, open); pass++ {
-		for _, r := range s.check.txns.view.Running() {
-			time.Sleep(r.Deadline.Sub(s.databaseNow()))
-			time.Sleep(s.check.txns.view.Lanes[r.Number.Lane()].SessionSince.Sub(s.databaseNow())) // if the clock went back
+	if !slices.ContainsFunc(s.check.txns.decisions, open) {
+		return nil
+	}
+	waiting := s.check.txns.view.Running()
+	for _, r := range waiting {
+		time.Sleep(r.Deadline.Sub(s.databaseNow()))
+	}
+	time.Sleep(txn.UnservedGrace + time.Second)
+	p.hit("transaction outlived its coordinator")
+	_, err = a.Once(p.ctx, auditor.OnceOptions{}) // other duties can fail until losses are accepted
+	for _, r := range waiting {
+		d := s.check.txns.byNumber[r.Number]
+		if !open(d) {
+			s.check.violated(ruleEnds, "%v while no writer ran", d)
+			continue
 		}
-		time.Sleep(txn.UnattendedGrace + time.Second)
-		p.hit("transaction outlived its coordinator")
-		_, err = a.Once(p.ctx, auditor.OnceOptions{}) // other duties can fail until losses are accepted
+		s.check.update(func() { d.abortedByOperator = true })
+		if _, err := txn.Abort(p.ctx, p.catalog, r.ID, r.Number); err != nil {
+			return err
+		}
 	}
 	if i := slices.IndexFunc(s.check.txns.decisions, open); i >= 0 {
 		s.check.violated(ruleEnds, "%v after its timeout and an auditor's pass, which returned %v", s.check.txns.decisions[i], err)

@@ -51,6 +51,8 @@ type Site struct {
 	Gets atomic.Int64
 	// GetDelay slows each GET, and QueryDelay each counted query, by a time.Duration.
 	GetDelay, QueryDelay atomic.Int64
+	// PutsFail makes the bucket refuse writes.
+	PutsFail atomic.Bool
 	// Skew is the time.Duration by which the first catalog's clock is ahead.
 	Skew atomic.Int64
 }
@@ -84,7 +86,7 @@ func Run(t *testing.T, shards uint32, test func(*testing.T, *Site)) {
 		x := &Site{T: t, Bucket: memstore.New(memstore.Options{})}
 		x.Cat = memory.New(memory.Options{Clock: func() time.Time { return time.Now().Add(time.Duration(x.Skew.Load())) }})
 		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets}, objstore.Config{}))(t)
-		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets}, objstore.Config{}))(t)}}
+		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(failingPuts{slowGets{x.Bucket, &x.GetDelay, &x.Gets}, &x.PutsFail}, objstore.Config{}))(t)}}
 		Must(check.Ensure(t.Context(), x.Cat, x.Classes))(t)
 		Must(x.Cat.SeedReadGrace(t.Context(), time.Minute))(t)
 		Must(x.Cat.SeedOrphanGrace(t.Context(), time.Hour))(t)
@@ -269,4 +271,16 @@ func OwnMethods[S, E any]() (names []string) {
 		}
 	}
 	return names
+}
+
+type failingPuts struct {
+	objstore.Driver
+	fail *atomic.Bool
+}
+
+func (d failingPuts) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, opts objstore.PutOptions) (objstore.Info, error) {
+	if d.fail.Load() {
+		return objstore.Info{}, objstore.ErrUnavailable
+	}
+	return d.Driver.Put(ctx, key, body, size, opts)
 }

@@ -84,6 +84,11 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 		return err
 	}
 	defer release()
+	if commit.Transaction != nil {
+		if err := commit.Transaction.Admit(ctx, commit.pending, g.log); err != nil {
+			return err
+		}
+	}
 	if err := c.noteCommitted(ctx, g, t); err != nil {
 		return err
 	}

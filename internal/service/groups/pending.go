@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -22,8 +23,9 @@ import (
 // Transaction is the sender of a commit that takes effect only if its transaction commits.
 type Transaction struct {
 	txn.Identity
-	// Admit may refuse the request. It is called in the order in which the group's commits are stored.
-	Admit func() error
+	// Admit may refuse the request. It is called in the order in which the group's commits are stored,
+	// with the log of the group's shard.
+	Admit func(context.Context, txn.Pending, broker.Log) error
 }
 
 // errRaced means that the end of a transaction changed a record after it was read. Nothing was stored.
@@ -59,9 +61,6 @@ func (c *Coordinator) readPending(ctx context.Context, name string, sender txn.I
 
 // storePending adds a commit to its transaction. The turn is held.
 func (c *Coordinator) storePending(ctx, batch context.Context, g *loadedGroup, commit *Commit, t *offsetTargets, stored map[string]groupOffsets) error {
-	if err := commit.Transaction.Admit(); err != nil {
-		return err
-	}
 	p, order := commit.pending, max(g.head.Order+2, time.Now().UnixMicro())
 	if p.Topics == nil {
 		p.Topics = map[string]topic.Commits{}

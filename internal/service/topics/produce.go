@@ -46,6 +46,19 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 	if err != nil {
 		return nil, err
 	}
+	if p.TransactionalID == "" {
+		return s.produce(ctx, r, p)
+	}
+	end := s.Waits().Begin(p.TransactionalID)
+	pending, err := s.produce(ctx, r, p)
+	if err != nil {
+		end(err)
+		return nil, err
+	}
+	return trackedBatch{pending, end}, nil
+}
+
+func (s *Session) produce(ctx context.Context, r access.Rights, p Produce) (topic.Pending, error) {
 	for {
 		open, err := s.openProduced(ctx, &p)
 		if err == nil && p.Retries {

@@ -19,6 +19,7 @@ const outcomeAge = time.Second
 // either verified its batches, or listed it after taking the shard. Ended ones remain for a while.
 type openTransactions struct {
 	listing chan struct{} // held during listOpen's queries
+	waits   Waits
 
 	mu         sync.Mutex
 	listed     map[segment.Shard]broker.Log

@@ -129,7 +129,9 @@ func (s *Session) AddOffsets(ctx context.Context, from txn.Identity, group strin
 	}
 	return s.add(ctx, from, func(p *txn.Producer) bool {
 		if slices.ContainsFunc(p.Groups, func(g []byte) bool { return string(g) == group }) {
-			return false
+			changed := !p.GroupRepeated
+			p.GroupRepeated = true
+			return changed
 		}
 		p.Groups, p.Consumes = append(slices.Clip(p.Groups), []byte(group)), true
 		return true
@@ -147,7 +149,7 @@ func (s *Session) add(ctx context.Context, from txn.Identity, extend func(*txn.P
 		}
 		next := *p
 		changed := extend(&next)
-		if len(next.Groups) > maxGroups {
+		if len(next.Groups) > txn.MaxGroups {
 			return ErrTooLarge
 		}
 		if p.State != txn.Ongoing {
@@ -158,7 +160,7 @@ func (s *Session) add(ctx context.Context, from txn.Identity, extend func(*txn.P
 			next.LogEpoch, changed = s.chainOf(b.lane.id).Epoch, true
 		}
 		for _, group := range next.Groups[len(p.Groups):] {
-			b.Add(txn.Pending{Identity: from, Number: next.Number, Group: group, Version: catalog.AnyVersion}.Put())
+			b.Add(txn.Pending{Identity: from, Number: next.Number, Group: group, Previous: next.LastUse(group), Version: catalog.AnyVersion}.Put())
 		}
 		if !changed {
 			return nil
@@ -184,31 +186,15 @@ func checkOpenLimit(h *txn.Head) error {
 	return nil
 }
 
-type senderKey struct{ id, group string }
-
-// sender is the newest connection on which a producer has sent a group's offsets.
-type sender struct {
-	txn.Identity
-	serial uint64
-	at     time.Time
-}
-
 // CommitOffsets adds offsets to a transaction that includes the group. The group's coordinator serves it,
 // with the results of groups.Session.CommitOffsets.
 func (s *Session) CommitOffsets(ctx context.Context, from txn.Identity, group string, c groups.Commit) ([]error, error) {
 	if _, err := s.checkID(from.ID, access.Append); err != nil {
 		return nil, err
 	}
-	c.Transaction = &groups.Transaction{Identity: from, Admit: func() error {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		key := senderKey{from.ID, group}
-		if last := s.senders[key]; last.Identity == from && s.conn.serial < last.serial {
-			return ErrOldConnection // it would put an earlier transaction's offsets into this one
-		}
-		s.senders[key] = sender{from, s.conn.serial, time.Now()}
-		return nil
-	}}
+	c.Transaction = &groups.Transaction{Identity: from, Admit: s.admitOffsets}
+	end := s.topics.Waits().Begin(from.ID)
 	results, err := s.groups.For(s.caller).CommitOffsets(ctx, group, c)
+	end(err)
 	return results, txn.ConfirmRefusal(ctx, s.broker.Catalog(), from, err) // a success has always written
 }

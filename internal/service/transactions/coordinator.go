@@ -39,8 +39,6 @@ const (
 	maxIDs = 50_000
 	// These keep a lane's head within catalog.MaxStateValue.
 	maxOpen, maxOpenIDBytes = 1000, 128 << 10
-	// maxGroups is per transaction. Clients use one.
-	maxGroups = 16
 )
 
 // Coordinator serves the lanes of this process's shards. It is safe for concurrent use.
@@ -58,6 +56,9 @@ type Coordinator struct {
 	stopped     atomic.Bool
 	checked     [txn.Lanes]catalog.Session // see fenceAllLost
 
+	reported txn.Report                               // the last that was stored; only Run uses it
+	served   atomic.Pointer[map[txn.Number]time.Time] // see checkOutages
+
 	mu         sync.Mutex
 	bounds     map[boundKey]segment.Pos
 	boundsRead time.Time
@@ -68,6 +69,7 @@ type Coordinator struct {
 // New returns a coordinator. Package stack calls it.
 func New(b *broker.Broker, t *topics.Service, g *groups.Coordinator) *Coordinator {
 	c := &Coordinator{broker: b, topics: t, groups: g, enabling: make(turn, 1), senders: map[senderKey]sender{}, fenced: map[txn.Cause]int64{}}
+	c.served.Store(&map[txn.Number]time.Time{})
 	for l := range txn.Lane(txn.Lanes) {
 		c.lanes[l] = lane{id: l, turn: make(turn, 1), known: map[string]*knownID{}}
 	}

@@ -90,10 +90,12 @@ type batch struct {
 }
 
 // submit returns once the request has been written, by this goroutine or another.
-func (c *Coordinator) submit(ctx context.Context, r *request) error {
+func (c *Coordinator) submit(ctx context.Context, r *request) (err error) {
 	if c.stopped.Load() {
 		return ErrNotCoordinator
 	}
+	end := c.topics.Waits().Begin(r.id)
+	defer func() { end(err) }()
 	l := &c.lanes[txn.LaneOf(r.id)]
 	r.done = make(chan struct{})
 	l.mu.Lock()
@@ -271,7 +273,7 @@ func (c *Coordinator) apply(ctx context.Context, b *batch, requests []*request) 
 	}
 	b.Resume()
 	b.Attend(b.lane.written != b.lane.loaded)
-	late := b.Head.Overdue(b.Now)
+	late := b.CountTime(*c.served.Load())
 	for _, r := range late {
 		ids = append(ids, r.ID)
 	}

@@ -7,11 +7,13 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/catalogfailover"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/localtier"
 )
 
 func (w *world) restartDatabase() { w.db.Restore(w.db.Snapshot()) }
@@ -229,8 +231,10 @@ func TestTimeoutsDoNotCountOutages(t *testing.T) {
 			sitetest.Must(txn.Sweep(w.T.Context(), w.faults))(w.T)
 			return w.start()
 		},
-		"only an auditor runs": func(w *world, c *writer) *writer {
+		"only an auditor runs for a weekend": func(w *world, c *writer) *writer {
 			c.process.Kill()
+			w.Audit()
+			time.Sleep(72 * time.Hour)
 			w.Audit()
 			return w.start()
 		},
@@ -252,12 +256,22 @@ func TestTimeoutsDoNotCountOutages(t *testing.T) {
 	}
 }
 
-func TestTransactionEndsWithoutACoordinator(t *testing.T) {
+func TestTransactionEndsWithoutAListener(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
 		p := c.init("a")
 		n := c.begin(p)
 		c.process.Kill()
-		time.Sleep(txn.UnattendedGrace)
+		plain := func() *sitetest.Writer {
+			return w.Start(func(*node.Node, *localtier.Writer, catalog.Topology) []sitetest.Task { return nil })
+		}
+		brief := plain()
+		w.Audit()
+		brief.Kill()
+		time.Sleep(2 * txn.UnservedGrace)
+		plain()
+		w.Audit()
+		w.wantOutcome(n, txn.Open)
+		time.Sleep(txn.UnservedGrace)
 		w.Audit()
 		w.wantOutcome(n, txn.Aborted)
 		c = w.start()

@@ -55,7 +55,7 @@ func (c *Coordinator) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	failures := c.fenceAllLost(ctx, session)
+	failures := errors.Join(c.fenceAllLost(ctx, session), c.checkOutages(ctx, heads))
 	for i := range c.lanes {
 		if heads.Lanes[i].NeedsCoordinator(heads.Now) {
 			failures = errors.Join(failures, c.writeOwn(ctx, &c.lanes[i], nil))
@@ -72,7 +72,9 @@ func (c *Coordinator) writeCuts(ctx context.Context) {
 		if !c.used.Load() {
 			continue
 		}
+		end := c.topics.Waits().Begin(cutWriter)
 		err := c.broker.Parts().Cuts.Flush(ctx, journal.CutEvery)
+		end(err)
 		if err != nil && !failing && ctx.Err() == nil {
 			c.broker.Options().Logger.WarnContext(ctx, "could not record transactions in the bucket; retrying", "err", err)
 		}

@@ -103,28 +103,20 @@ func TestNothingChangesBeforeFirstUse(t *testing.T) {
 }
 
 func TestTimeouts(t *testing.T) {
-	for name, notice := range map[string]func(*writer) *writer{
-		"sweep":   func(c *writer) *writer { c.runFor(sweepEvery); return c },
-		"request": func(c *writer) *writer { c.init(neighbours(1)[0]); return c },
-	} {
-		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world, c *writer) {
-				p, slow := c.init("a"), sitetest.Must(c.InitProducer(w.T.Context(), newProducer("b"), time.Hour))(w.T)
-				n := c.begin(p)
-				c.begin(slow)
-				w.Must(c.send(p, offsetAt(0, 5)))
-				c.runFor(59 * time.Second)
-				w.wantOutcome(n, txn.Open)
-				time.Sleep(time.Second)
-				c = notice(c)
-				w.wantOutcome(n, txn.Aborted)
-				c.wantOffsets("[]", 0)
-				w.Want(c.commit(p), txn.ErrFenced)
-				equal(w, sitetest.Must(c.tryInit(p))(w.T).Epoch, 1)
-				w.Must(c.commit(slow))
-			})
-		})
-	}
+	inWorld(t, func(w *world, c *writer) {
+		p, slow := c.init("a"), sitetest.Must(c.InitProducer(w.T.Context(), newProducer("b"), time.Hour))(w.T)
+		n := c.begin(p)
+		c.begin(slow)
+		w.Must(c.send(p, offsetAt(0, 5)))
+		c.runFor(59 * time.Second)
+		w.wantOutcome(n, txn.Open)
+		c.runFor(sweepEvery)
+		w.wantOutcome(n, txn.Aborted)
+		c.wantOffsets("[]", 0)
+		w.Want(c.commit(p), txn.ErrFenced)
+		equal(w, sitetest.Must(c.tryInit(p))(w.T).Epoch, 1)
+		w.Must(c.commit(slow))
+	})
 }
 
 func TestIdleIDsExpire(t *testing.T) {
@@ -146,7 +138,7 @@ func TestIdleIDsExpire(t *testing.T) {
 func TestLimits(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
 		p, other := c.init("a"), c.init(neighbours(1)[0])
-		for i := range maxGroups {
+		for i := range txn.MaxGroups {
 			w.Must(c.AddOffsets(w.T.Context(), p, strings.Repeat("g", i)))
 		}
 		w.Want(c.AddOffsets(w.T.Context(), p, "more"), ErrTooLarge)
@@ -198,7 +190,7 @@ func TestRoundTrips(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
 		w.Must(c.topics.For(c.caller).AddPartitions(w.T.Context(), "t", 10_000, false))
 		p := c.init("a")
-		w.Must(errors.Join(c.addFirst(p, "t", 10_000), c.send(p, offsetAt(0, 1)), c.send(p, offsetAt(0, 1)), c.abort(p)))
+		w.Must(errors.Join(c.addFirst(p, "t", 10_000), c.send(p, offsetAt(0, 1)), c.send(p, offsetAt(0, 1)), c.commit(p)))
 		w.Queries.Store(0)
 		w.Gets.Store(0)
 		costs := func(err error, want int64) {

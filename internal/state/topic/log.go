@@ -104,6 +104,8 @@ type Log interface {
 	// Load shares the requests of the first use among some partitions of one shard. Those that it
 	// leaves out are loaded singly.
 	Load(ctx context.Context, streams []string) error
+	// Acknowledges reports false if a shard has stopped, or its transactions' batches need uploads that are stalled.
+	Acknowledges(shard segment.Shard) bool
 	// Loaded reports whether End needs no request.
 	Loaded(stream string) bool
 	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.

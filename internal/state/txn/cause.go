@@ -19,7 +19,7 @@ const (
 func Causes() map[Cause]string {
 	return map[Cause]string{
 		Operator:        "an operator aborted its transaction",
-		NoCoordinator:   "its transaction still had no coordinator an hour after its timeout",
+		NoCoordinator:   "its transaction was overdue, and the writer that should coordinate it ran for an hour without a Kafka listener",
 		RequestsLost:    "the database has lost some of its requests",
 		RequestsInDoubt: "the database failed over and the coordinator changed, so requests may have been lost",
 		RowsInDoubt:     "a writer was replaced after the database failed over, so records may have been lost",

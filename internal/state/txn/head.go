@@ -50,6 +50,8 @@ type Running struct {
 	ID       string    `json:"id"`
 	Started  time.Time `json:"started"`
 	Deadline time.Time `json:"deadline"`
+	// Counted is how far the timeout has run, or zero for Started. It stands still during an outage.
+	Counted time.Time `json:"counted,omitzero"`
 	// Incomplete means that it was open when the database session changed. Its abort is void,
 	// because a loss of some of its partitions could still come to light.
 	Incomplete bool `json:"incomplete,omitempty"`
@@ -84,6 +86,8 @@ type Head struct {
 	IDs int `json:"ids,omitempty"`
 	// Attended is when a coordinator last wrote the head. It is zero after a write by release 0.4.0.
 	Attended time.Time `json:"attended,omitzero"`
+	// Unserved is set if a sweep has since found the lane's shard with a writer that has no Kafka listener.
+	Unserved unserved `json:"unserved,omitzero"`
 
 	// Server has the database session in which the head was written.
 	lostcommits.Server

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -29,9 +30,11 @@ type Pending struct {
 	Number Number `json:"number"`
 	Group  []byte `json:"group"`
 	// Topics is by name, and nil until the producer has sent offsets.
-	Topics map[string]topic.Commits `json:"topics"`
+	Topics   map[string]topic.Commits `json:"topics"`
+	Previous GroupUse                 `json:"previous,omitzero"`
 
-	Version int64 `json:"-"`
+	Version int64     `json:"-"`
+	Updated time.Time `json:"-"`
 }
 
 func pendingPrefix(group []byte) string { return pendingKeys + hex.EncodeToString(group) + "/" }
@@ -81,6 +84,6 @@ func PendingOf(ctx context.Context, state catalog.StateStore, group string) ([]P
 
 func decodePending(r catalog.StateRecord) (Pending, error) {
 	p, err := decode[Pending](r)
-	p.Version = r.Version
+	p.Version, p.Updated = r.Version, r.Updated
 	return p, err
 }

@@ -73,6 +73,10 @@ type Producer struct {
 	// Topics and Groups are empty unless the state is Ongoing.
 	Topics []Topic  `json:"topics,omitempty"`
 	Groups [][]byte `json:"groups,omitempty"`
+	// GroupRepeated means that the open transaction has added a group again, to send further offsets.
+	GroupRepeated bool `json:"group_repeated,omitempty"`
+	// GroupUses covers the epoch's latest MaxGroups groups.
+	GroupUses []GroupUse `json:"group_uses,omitempty"`
 	// Consumes means that a transaction of this ID has had a group. Only release 0.4.0 reads it.
 	Consumes bool `json:"consumes,omitempty"`
 	// Session is the one in which the producer last changed the record.

@@ -16,10 +16,16 @@ func LogTimeouts(ctx context.Context, log *slog.Logger, aborted []Producer) {
 	}
 }
 
-// Sweep aborts and returns the transactions that no coordinator ends. After a database failover it also voids
+// SweepCatalog also shows who owns the lanes' shards.
+type SweepCatalog interface {
+	Catalog
+	Chains(ctx context.Context) ([]catalog.ChainRow, error)
+}
+
+// Sweep aborts and returns the transactions that no coordinator will end. After a database failover it also voids
 // the lost ones, at whose rows readers would wait forever. Call it only if the deployment uses transactions.
 // With nothing to do it makes two queries.
-func Sweep(ctx context.Context, cat Catalog) ([]Producer, error) {
+func Sweep(ctx context.Context, cat SweepCatalog) ([]Producer, error) {
 	session, err := cat.Session(ctx)
 	if err != nil {
 		return nil, err
@@ -32,15 +38,20 @@ func Sweep(ctx context.Context, cat Catalog) ([]Producer, error) {
 }
 
 // SweepHeads is Sweep for a caller that has made those queries.
-func SweepHeads(ctx context.Context, cat Catalog, session catalog.Session, heads *Heads) (aborted []Producer, failures error) {
+func SweepHeads(ctx context.Context, cat SweepCatalog, session catalog.Session, heads *Heads) (aborted []Producer, failures error) {
+	found, failures := readUnserved(ctx, cat, heads)
 	for _, h := range heads.Lanes {
-		due, _ := h.abandoned(heads.Now)
-		if h.Next != 0 && h.Session == session && due == nil {
+		due, _ := h.abandoned(heads.Now, found[h.Lane])
+		if h.Next != 0 && h.Session == session && due == nil && !h.beginsGrace(heads.Now, found[h.Lane]) {
 			continue
 		}
 		var late []Producer
 		err := Change(ctx, cat, h.Lane, func(ctx context.Context, u *Update) (err error) {
-			due, cause := u.Head.abandoned(u.Now)
+			if u.Head.beginsGrace(u.Now, found[h.Lane]) {
+				u.Head.Unserved = found[h.Lane]
+				u.Confirm()
+			}
+			due, cause := u.Head.abandoned(u.Now, found[h.Lane])
 			late, err = ReadOpen(ctx, u.state, due)
 			for _, p := range late {
 				u.Fence(p, cause)

@@ -1,17 +1,18 @@
 package txn
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // A timeout counts only time in which the transaction could have committed. While one is open, the
 // coordinator writes the head regularly. A gap between those writes is an outage, whatever caused it.
+// So is a gap between the times at which its shards are known to have served it.
 const (
 	// attendEvery is how often a coordinator writes a lane with open transactions, at least.
 	attendEvery = 2 * time.Second
 	// minOutage is the shortest gap that counts as an outage without another sign of one.
 	minOutage = 5 * time.Second
-	// UnattendedGrace is how long an overdue transaction waits for a coordinator. It holds up native
-	// readers and cleaning, so it must end even if no Kafka listener ever starts again.
-	UnattendedGrace = time.Hour
 
 	// maxOverdue keeps an update within catalog.MaxPage.
 	maxOverdue = 200
@@ -22,20 +23,51 @@ const (
 func (u *Update) Attend(newCoordinator bool) {
 	h := &u.Head
 	last := h.Attended
-	h.Attended = u.Now
+	h.Attended, h.Unserved = u.Now, unserved{}
 	if len(h.Open) > 0 {
 		u.Confirm()
 	}
-	if last.IsZero() {
+	if last.IsZero() { // release 0.4.0 has counted all the time until now
+		for i := range h.Open {
+			h.Open[i].Counted = u.Now
+		}
 		return
 	}
 	gap := u.Now.Sub(last)
 	newSession := h.SessionSince.After(last) && !h.SessionSince.After(u.Now) // the clock may have gone back
 	if gap >= minOutage || newSession || newCoordinator {
 		for i := range h.Open {
-			h.Open[i].Deadline = h.Open[i].Deadline.Add(max(gap, 0))
+			h.Open[i].skip(max(gap, 0))
 		}
 	}
+}
+
+func (r *Running) counted() time.Time { return cmp.Or(r.Counted, r.Started) }
+
+// skip takes an outage out of the timeout.
+func (r *Running) skip(outage time.Duration) {
+	r.Deadline, r.Counted = r.Deadline.Add(outage), r.counted().Add(outage)
+}
+
+// CountTime advances each timeout to the last time at which the transaction is known to have been served.
+// It returns the first transactions that have timed out. Call it after Attend.
+func (u *Update) CountTime(served map[Number]time.Time) (late []Running) {
+	for i := range u.Head.Open {
+		r := &u.Head.Open[i]
+		at := served[r.Number].UTC()
+		if at.After(u.Now) {
+			at = u.Now
+		}
+		if gap := at.Sub(r.counted()); gap >= minOutage {
+			r.skip(gap)
+		} else if gap > 0 {
+			r.Counted = at
+		}
+		if r.Counted.After(r.Deadline) && len(late) < maxOverdue {
+			late = append(late, *r)
+		}
+	}
+	return late
 }
 
 // NeedsCoordinator reports whether the coordinator must write the lane even without a request.
@@ -43,27 +75,15 @@ func (h *Head) NeedsCoordinator(now time.Time) bool {
 	if len(h.Open) == 0 {
 		return false
 	}
-	return now.Sub(h.Attended).Abs() >= attendEvery || h.Overdue(now) != nil
+	return now.Sub(h.Attended).Abs() >= attendEvery || h.overdue(now) != nil
 }
 
-// Overdue returns the first transactions whose deadline has passed. Call Attend before aborting them.
-func (h *Head) Overdue(now time.Time) (late []Running) {
+// overdue returns the first transactions whose deadline has passed, although an outage may still extend it.
+func (h *Head) overdue(now time.Time) (late []Running) {
 	for _, r := range h.Open {
 		if now.After(r.Deadline) && len(late) < maxOverdue {
 			late = append(late, r)
 		}
 	}
 	return late
-}
-
-// abandoned returns the transactions that a process other than the coordinator may abort, and why.
-func (h *Head) abandoned(now time.Time) ([]Running, Cause) {
-	if h.Attended.IsZero() { // release 0.4.0 extends no deadline
-		return h.Overdue(now), TimedOut
-	}
-	graceBegan := now.Add(-UnattendedGrace)
-	if h.SessionSince.After(graceBegan) { // the database may have been down until then
-		return nil, NoCoordinator
-	}
-	return h.Overdue(graceBegan), NoCoordinator
 }

@@ -198,6 +198,9 @@ func (u *Update) Delete(p *Producer) {
 
 // Begin opens a transaction. The caller then puts p.
 func (u *Update) Begin(p *Producer) {
+	if p.State == Empty { // requests of earlier epochs are fenced
+		p.GroupUses = nil
+	}
 	p.State, p.Number, p.Started = Ongoing, u.Head.Next, u.Now
 	u.Head.Next += Lanes
 	u.Head.Open = append(u.Head.Open, Running{Number: p.Number, ID: p.ID, Started: u.Now, Deadline: u.Now.Add(p.Timeout)})
@@ -228,6 +231,7 @@ func (u *Update) end(p *Producer, s State) {
 		u.Add(remove(key))
 	}
 	u.Head.Open = slices.DeleteFunc(u.Head.Open, func(r Running) bool { return r.Number == p.Number })
+	p.noteGroupUses(s, u.Now.Add(u.Lag))
 	p.State, p.Topics, p.Groups = s, nil, nil
 }
 
