@@ -188,8 +188,7 @@ func (m *Manager) RecordArrivals(ctx context.Context, c segment.Chain) error {
 }
 
 // recordLongChains keeps lookups short in chains whose slots are not being deleted.
-func (m *Manager) recordLongChains(ctx context.Context) error {
-	chains, err := m.cat.Chains(ctx)
+func (m *Manager) recordLongChains(ctx context.Context, chains []catalog.ChainRow) (err error) {
 	for i := range chains {
 		if row := &chains[i]; row.AbsorbedEnd > row.Trimmed+batchSize {
 			err = errors.Join(err, m.recordArrivals(ctx, row.Chain, row.AbsorbedEnd-batchSize))

@@ -23,6 +23,8 @@ type progress struct {
 	// RulesVersion is the version of the rules it is valid for. Other rules start from the oldest ref.
 	RulesVersion int64                      `json:"rules_version"`
 	Ages         map[time.Duration]frontier `json:"ages"`
+	// Dated is the digest of the streams that the frontiers have skipped. It must match likewise.
+	Dated uint64 `json:"dated,omitempty"`
 	// PolicySeq and PolicySlot are where the watermark would be without rules.
 	PolicySeq  segment.Seq `json:"policy_seq"`
 	PolicySlot segment.ID  `json:"policy_slot"`
@@ -49,6 +51,7 @@ type expiredSpan struct {
 type expiry struct {
 	*Manager
 	rules catalog.PrefixRules
+	dated datedStreams // empty in a preview, which may therefore count too much
 	// policy replaces the shard retention of all epochs, in a preview.
 	policy *catalog.Retention
 	// visit receives batches in which each stream's spans are in order.
@@ -66,41 +69,66 @@ var errRulesChanged = errors.New("the retention rules changed")
 // Expire trims the rows that have outlived their rule, and returns the number of trims. It calls
 // allow before each batch of trims, and stops with its error.
 func (m *Manager) Expire(ctx context.Context, allow func(context.Context) error) (trims int, err error) {
+	chains, err := m.cat.Chains(ctx)
+	if err != nil {
+		return 0, err
+	}
 	err = journal.BatchRepeatable(ctx, func(ctx context.Context) (err error) {
-		trims, err = m.expire(ctx, allow)
+		trims, err = m.expire(ctx, chains, allow)
 		return err
 	})
-	return trims, errors.Join(err, m.recordLongChains(ctx))
+	return trims, errors.Join(err, m.recordLongChains(ctx, chains))
 }
 
-func (m *Manager) expire(ctx context.Context, allow func(context.Context) error) (trims int, err error) {
+func (m *Manager) expire(ctx context.Context, chains []catalog.ChainRow, allow func(context.Context) error) (trims int, err error) {
 	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
 	if err != nil || len(rules) == 0 || rules.Held() {
 		return 0, err
 	}
-	stored, err := m.loadProgress(ctx, version)
+	dated, err := m.loadDated(ctx, rules)
 	if err != nil {
 		return 0, err
 	}
-	run := expiry{Manager: m, rules: rules, saveArrivals: true, visit: func(spans []expiredSpan) error {
+	stored, err := m.loadProgress(ctx, version, dated.digest())
+	if err != nil {
+		return 0, err
+	}
+	run := expiry{Manager: m, rules: rules, dated: dated, saveArrivals: true, visit: func(spans []expiredSpan) error {
 		if err := allow(ctx); err != nil {
 			return err
 		}
-		if current, err := m.state.GetState(ctx, catalog.PrefixRulesKey); err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		if err := m.checkRules(ctx, rules, spans); err != nil {
 			return err
-		} else if current.Version != version {
-			return errRulesChanged
 		}
 		trimmed, err := catalog.TrimStreams(ctx, m.cat, cutsOf(spans))
 		trims += len(trimmed)
 		return err
 	}}
-	chains, err := run.scanChains(ctx, stored)
+	if err := run.begin(ctx); err != nil {
+		return 0, err
+	}
+	err = errors.Join(run.scanChains(ctx, chains, stored), run.scanDated(ctx))
 	if errors.Is(err, errRulesChanged) {
 		return trims, nil // the next run applies the new rules
 	}
 	// A crash here repeats the scan, which finds the streams trimmed.
 	return trims, errors.Join(err, run.saveProgress(ctx, chains, version))
+}
+
+// checkRules returns errRulesChanged if another age now applies to a span. Other changes must not
+// end a run: where topics are created all the time, a long one would never finish.
+func (m *Manager) checkRules(ctx context.Context, used catalog.PrefixRules, spans []expiredSpan) error {
+	current, _, err := catalog.ReadPrefixRules(ctx, m.state)
+	if err != nil {
+		return err
+	}
+	for _, s := range spans {
+		_, was := used.Match(s.ref.Stream)
+		if _, age := current.Match(s.ref.Stream); age != was {
+			return errRulesChanged
+		}
+	}
+	return nil
 }
 
 // cutsOf returns one trim per stream, after its last span.
@@ -116,12 +144,12 @@ func cutsOf(spans []expiredSpan) (cuts []catalog.StreamCut) {
 }
 
 // loadProgress returns the usable progress records by key.
-func (m *Manager) loadProgress(ctx context.Context, rulesVersion int64) (map[string]*progress, error) {
+func (m *Manager) loadProgress(ctx context.Context, rulesVersion int64, dated uint64) (map[string]*progress, error) {
 	records, err := catalog.AllState(ctx, m.state, progressPrefix)
 	stored := map[string]*progress{}
 	for _, rec := range records {
 		var p progress
-		if json.Unmarshal(rec.Value, &p) == nil && p.RulesVersion == rulesVersion && p.Ages != nil {
+		if json.Unmarshal(rec.Value, &p) == nil && p.RulesVersion == rulesVersion && p.Dated == dated && p.Ages != nil {
 			stored[rec.Key] = &p
 		}
 	}
@@ -131,9 +159,10 @@ func (m *Manager) loadProgress(ctx context.Context, rulesVersion int64) (map[str
 // saveProgress needs no compare-and-set: overwriting another auditor's record only repeats work.
 func (e *expiry) saveProgress(ctx context.Context, chains []catalog.ChainRow, rulesVersion int64) error {
 	var changes []catalog.StateChange
+	dated := e.dated.digest()
 	for i := range chains {
 		if p := e.progress[chains[i].Chain]; p.changed {
-			p.RulesVersion = rulesVersion
+			p.RulesVersion, p.Dated = rulesVersion, dated
 			value, err := json.Marshal(p)
 			if err != nil {
 				return err
@@ -149,17 +178,17 @@ func (e *expiry) saveProgress(ctx context.Context, chains []catalog.ChainRow, ru
 	return nil
 }
 
-// scanChains visits what has expired since the stored progress. A failed chain does not stop the others.
-func (e *expiry) scanChains(ctx context.Context, stored map[string]*progress) (chains []catalog.ChainRow, err error) {
+// begin reads the time and the epochs.
+func (e *expiry) begin(ctx context.Context) (err error) {
 	if e.now, err = e.cat.Now(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	if chains, err = e.cat.Chains(ctx); err != nil {
-		return nil, err
-	}
-	if e.epochs, err = e.cat.Topologies(ctx); err != nil {
-		return nil, err
-	}
+	e.epochs, err = e.cat.Topologies(ctx)
+	return err
+}
+
+// scanChains visits what has expired since the stored progress. A failed chain does not stop the others.
+func (e *expiry) scanChains(ctx context.Context, chains []catalog.ChainRow, stored map[string]*progress) error {
 	if e.policy != nil {
 		e.epochs = slices.Clone(e.epochs)
 		for i := range e.epochs {
@@ -186,7 +215,7 @@ func (e *expiry) scanChains(ctx context.Context, stored map[string]*progress) (c
 			}
 		}
 	}
-	return chains, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 // window is the rows from one seq up to another, which have reached some ages since the last run.
@@ -292,7 +321,7 @@ func (e *expiry) visitRefs(ctx context.Context, row *catalog.ChainRow, refs []ca
 	for i := range refs {
 		r := &refs[i]
 		_, age := e.rules.Match(r.Stream)
-		if below := w.frontiers[age].Below; r.First < below {
+		if below := w.frontiers[age].Below; r.First < below && !e.dated.has(r.Stream) {
 			s := expiredSpan{ref: r, first: max(r.First, row.WatermarkSeq+1), last: min(r.Last, below-1)}
 			if age == noRule {
 				s.ackedIn = row.Chain

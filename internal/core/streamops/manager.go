@@ -29,6 +29,8 @@ type Manager struct {
 	chunks listCache[refID, segment.Chunk]
 	runs   listCache[chunkID, seqRun]
 	lag    lagCache
+	// keptTimes has the timestamps of the rows at which expiry waits.
+	keptTimes listCache[rowID, int64]
 }
 
 // New returns a Manager. Rules and expiry work with a nil reader.

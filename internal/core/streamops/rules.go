@@ -184,6 +184,12 @@ func (m *Manager) preview(ctx context.Context, rules catalog.PrefixRules, policy
 		}
 		return nil
 	}}
-	_, err := run.scanChains(ctx, nil)
+	chains, err := m.cat.Chains(ctx)
+	if err == nil {
+		err = run.begin(ctx)
+	}
+	if err == nil {
+		err = run.scanChains(ctx, chains, nil)
+	}
 	return Expiring{Streams: len(streams), Rows: size.Rows, Bytes: size.Bytes}, err
 }

@@ -124,6 +124,8 @@ type Write struct {
 	Stream string
 	Rows   int
 	Size   int
+	// Ahead is added to the rows' timestamps.
+	Ahead time.Duration
 }
 
 // Slot seals, publishes and absorbs a segment of these appends and returns its key.
@@ -192,7 +194,7 @@ func (x *Tier) rows(w Write) []segment.Row {
 			h = h*6364136223846793005 + 1442695040888963407
 			p = strconv.AppendUint(p, h, 16)
 		}
-		rows[i] = segment.Row{Seq: x.next, Time: x.Clock.Now().UnixNano() + int64(i), Payload: p[:max(w.Size, 1)]}
+		rows[i] = segment.Row{Seq: x.next, Time: x.Clock.Now().Add(w.Ahead).UnixNano() + int64(i), Payload: p[:max(w.Size, 1)]}
 		x.next++
 	}
 	return rows

@@ -17,16 +17,16 @@ const (
 	maxMessageConfig     = "max.message.bytes"
 	retentionConfig      = "retention.ms"
 	retentionBytesConfig = "retention.bytes"
-	timeTypeConfig       = "message.timestamp.type"
-	timeAfterConfig      = "message.timestamp.after.max.ms"
+	timeTypeConfig       = topic.TimeTypeConfig
+	timeAfterConfig      = topic.TimeAfterConfig
 	timeBeforeConfig     = "message.timestamp.before.max.ms"
-	timeDifferenceConfig = "message.timestamp.difference.max.ms"
+	timeDifferenceConfig = topic.TimeDifferenceConfig
 )
 
 const (
 	// defaultMaxMessageBytes is Kafka's, which the clients' own defaults fit.
 	defaultMaxMessageBytes = 1<<20 + 12
-	logAppendTime          = "LogAppendTime"
+	logAppendTime          = topic.LogAppendTime
 	unlimited              = "9223372036854775807"
 )
 

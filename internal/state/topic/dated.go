@@ -1,0 +1,56 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// The configs of timestamps that retention depends on.
+const (
+	TimeTypeConfig       = "message.timestamp.type"
+	TimeAfterConfig      = "message.timestamp.after.max.ms"
+	TimeDifferenceConfig = "message.timestamp.difference.max.ms"
+	// LogAppendTime is a value of TimeTypeConfig.
+	LogAppendTime = "LogAppendTime"
+)
+
+// isDated reports whether configs explicitly allow timestamps in the future. Retention then waits for
+// them, as in Kafka. It does not by default, or one wrong timestamp would keep a partition forever.
+func isDated(configs map[string]string) bool {
+	if configs[TimeTypeConfig] == LogAppendTime {
+		return false
+	}
+	return cmp.Or(configs[TimeAfterConfig], configs[TimeDifferenceConfig], "0") != "0"
+}
+
+// DatedStreams returns the partitions whose records expire only once their timestamps are old enough too.
+func DatedStreams(ctx context.Context, state catalog.StateStore) (streams []string, _ error) {
+	prefix, err := LoadPrefix(ctx, state)
+	if err != nil || prefix == "" {
+		return nil, err
+	}
+	records, err := catalog.AllState(ctx, state, TopicKeys)
+	if err != nil {
+		return nil, fmt.Errorf("list the topics: %w", err)
+	}
+	for _, r := range records {
+		var t struct {
+			Partitions int32             `json:"partitions"`
+			Configs    map[string]string `json:"configs"`
+		}
+		if err := decode(r, &t); err != nil {
+			return nil, err
+		}
+		if !isDated(t.Configs) {
+			continue
+		}
+		for i := range t.Partitions {
+			streams = append(streams, prefix.Stream(strings.TrimPrefix(r.Key, TopicKeys), i))
+		}
+	}
+	return streams, nil
+}
