@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/internal/protocol/kafka"
+	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -23,6 +25,8 @@ type kafkaFlags struct {
 	prefix, zone string
 	partitions   int32
 	autoCreate   bool
+
+	offsetsRetention time.Duration
 }
 
 // kafkaAddress is where one listener binds, and where its clients reach it.
@@ -36,6 +40,7 @@ func (k *kafkaFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&k.zone, "zone", "", "availability zone of this writer, which Kafka clients see as its rack (default: none)")
 	f.StringVar(&k.prefix, "kafka-prefix", "", "prefix of the streams that store Kafka topics; cannot change after the first start with --kafka (default: "+string(topic.DefaultPrefix)+")")
 	f.Int32Var(&k.partitions, "kafka-partitions", 1, "partitions of a Kafka topic that is created on first use")
+	f.DurationVar(&k.offsetsRetention, "kafka-offsets-retention", groups.DefaultRetention, "delete a Kafka group and its offsets after this long without members or commits")
 	f.BoolVar(&k.autoCreate, "kafka-auto-create", true, "create a Kafka topic when a client first uses it")
 }
 
@@ -53,6 +58,9 @@ func (k *kafkaFlags) validate(listen *listenFlags) error {
 	}
 	if k.partitions < 1 || k.partitions > topics.MaxPartitions {
 		errs = append(errs, fmt.Errorf("--kafka-partitions %d: must be 1 to %d", k.partitions, topics.MaxPartitions))
+	}
+	if k.offsetsRetention < time.Hour {
+		errs = append(errs, fmt.Errorf("--kafka-offsets-retention %v: must be at least 1h", k.offsetsRetention))
 	}
 	return errors.Join(errs...)
 }
@@ -96,7 +104,7 @@ func (s *service) newKafkaServer() *kafka.Server {
 	if s.flags.kafka.listen == "" {
 		return nil
 	}
-	o := kafka.Options{Logger: s.log, Memory: s.bodies.Pool()}
+	o := kafka.Options{Logger: s.log, Memory: s.bodies.Pool(), Heap: memlimit.Current()}
 	if tokens := s.around.access.tokens; tokens != nil {
 		o.Tokens = tokens
 	}
@@ -129,6 +137,7 @@ func (s *service) listenKafka(ctx context.Context) (open []kafkaListener, _ erro
 		}
 		open, o.External = append(open, kafkaListener{listener, s.kafka.ServeExternal}), k.external.advertised(listener.Addr())
 	}
+	s.stack.Groups.SetRetention(k.offsetsRetention)
 	if err := s.stack.Topics.Enable(ctx, o); err != nil {
 		return open, fmt.Errorf("serve Kafka: %w", err)
 	}

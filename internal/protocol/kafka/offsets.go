@@ -3,6 +3,8 @@ package kafka
 import (
 	"context"
 	"errors"
+	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,10 +28,16 @@ func (s offsetSession) nameOf(ctx context.Context, id topics.UUID, ids map[strin
 	return name, err
 }
 
+// requestedRetention is zero unless the client sets one, which only versions 2 to 4 can.
+func requestedRetention(req *kmsg.OffsetCommitRequest) time.Duration {
+	const longest = math.MaxInt64 / int64(time.Millisecond)
+	return time.Duration(min(max(req.RetentionTimeMillis, 0), longest)) * time.Millisecond
+}
+
 func (s offsetSession) commit(ctx context.Context, req *kmsg.OffsetCommitRequest) (_ []error, err error) {
 	commit := groups.Commit{
 		Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation,
-		TopicIDs: map[string]topics.UUID{}, ClassicOnly: req.Version < 9,
+		TopicIDs: map[string]topics.UUID{}, ClassicOnly: req.Version < 9, Retention: requestedRetention(req),
 	}
 	for _, t := range req.Topics {
 		if req.Version >= 10 {

@@ -93,6 +93,8 @@ func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
 			limit = min(limit, max(c.server.memory.maxRequestBytes, maxSyncBytes))
 		} else if key == kmsg.Fetch {
 			limit = min(limit, max(c.server.memory.maxRequestBytes, maxFetchBytes))
+		} else if key == kmsg.IncrementalAlterConfigs {
+			limit = min(limit, alterFactor*c.server.memory.maxRequestBytes)
 		} else if key != kmsg.Produce {
 			limit = min(limit, c.server.memory.maxRequestBytes)
 		}
@@ -202,17 +204,16 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 	h, req, err := c.readHeader(&r)
 	if h.key == kmsg.ApiVersions && errors.Is(err, errUnsupportedVersion) {
 		return c.queue(func() { defer held.release(); c.respond(h, c.server.unsupportedAPIVersions(), nil) }), nil
-	} else if large := err == nil && len(body) > c.server.memory.maxRequestBytes; large && h.key == kmsg.Fetch && !plainFetch(r, h.version) {
-		err = errors.New("it is too large to have tagged fields or topics without partitions")
-	} else if large && h.key != kmsg.Fetch && !fewAssignments(r, h.version) {
-		err = errors.New("it has more assignments than a group has members, or tagged fields")
+	}
+	if err == nil && len(body) > c.server.memory.maxRequestBytes {
+		elements, err = decodeLarge(req, r, held.bytes)
 	} else if err == nil {
 		elements, err = decode(req, r.rest)
 	}
 	if err != nil {
 		return nil, h.malformed(err)
 	}
-	held.shrink(int64(2*len(body) + elements*elementBytes))
+	held.shrink(decodedBytes(len(body), elements))
 	return c.queue(func() {
 		defer held.release()
 		call := &call{session: c.session(), clientID: h.clientID, conn: c}
@@ -241,9 +242,31 @@ func (c *conn) contextOf(req kmsg.Request) (context.Context, context.CancelFunc)
 	return context.WithTimeout(c.open, defaultTimeout)
 }
 
+// decodedBytes is the memory that a request holds until its response is written.
+func decodedBytes(size, elements int) int64 { return int64(2*size + elements*elementBytes) }
+
+// decodeLarge is decode for the requests that may exceed the usual size, if their shape is cheap to decode.
+func decodeLarge(req kmsg.Request, r reader, memory int64) (elements int, _ error) {
+	switch req.(type) {
+	case *kmsg.IncrementalAlterConfigsRequest:
+		return decodeLargeAlteration(req, r, memory)
+	case *kmsg.FetchRequest:
+		if !plainFetch(r, req.GetVersion()) {
+			return 0, errors.New("it is too large to have tagged fields or topics without partitions")
+		}
+	default:
+		if !fewAssignments(r, req.GetVersion()) {
+			return 0, errors.New("it has more assignments than a group has members, or tagged fields")
+		}
+	}
+	return decode(req, r.rest)
+}
+
+var errTruncated = errors.New("it is truncated, or has an invalid length")
+
 func decode(req kmsg.Request, body []byte) (elements int, err error) {
 	if req.ReadFrom(body) != nil { // its error calls every message a response
-		return 0, errors.New("it is truncated, or has an invalid length")
+		return 0, errTruncated
 	}
 	if elements = countElements(reflect.ValueOf(req).Elem()); elements > maxElements {
 		return 0, fmt.Errorf("it has %d array elements, and the limit is %d; split the request", elements, maxElements)

@@ -40,7 +40,9 @@ type Options struct {
 	AuthTimeout time.Duration
 	// StallTimeout limits a pause within a request, and writing a Produce response. The default is 10 seconds.
 	StallTimeout time.Duration
-	// MaxConnections defaults to one per 16 KiB of Memory, which is 64 KiB of the heap.
+	// Heap is the memory limit, if any. Unlike Memory, it has no upper bound.
+	Heap memlimit.Heap
+	// MaxConnections defaults to one per 16 KiB of Memory or per 64 KiB of Heap, whichever is more.
 	MaxConnections int
 }
 
@@ -68,7 +70,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
 	o.AuthTimeout = cmp.Or(o.AuthTimeout, 10*time.Second)
 	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
-	o.MaxConnections = cmp.Or(o.MaxConnections, int(o.Memory.Size>>14))
+	o.MaxConnections = cmp.Or(o.MaxConnections, max(int(o.Memory.Size>>14), int(o.Heap>>16)))
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
 	s.olderWarning.Interval, s.externalWarning.Interval = time.Minute, time.Minute
 	s.codecs.Limit = usualBatchBytes
@@ -102,7 +104,7 @@ func (s *Server) accept(ctx context.Context, l net.Listener, drain time.Duration
 		socket, err := l.Accept()
 		switch {
 		case err == nil && !s.admitConnection():
-			s.noteClose(socket, closedLimit, errors.New("too many connections; add writers, or raise --memory-limit"))
+			s.noteClose(socket, closedLimit, errors.New("too many connections; set --memory-limit to at least 86 KiB per connection"))
 			_ = socket.Close()
 		case err == nil:
 			age := s.stack.Transactions.Connect()

@@ -69,7 +69,7 @@ func (s *Session) openEmpty(ctx context.Context, name string, create bool) (*loa
 		return s.openGroup(ctx, name, create)
 	}
 	if h.version == 0 {
-		err = s.admitGroup()
+		err = s.admitGroup(name)
 	} else if h.EmptySince.IsZero() { // it was unloaded before its last member's departure was stored
 		err = ErrNotCoordinator
 	}

@@ -27,6 +27,8 @@ type Commit struct {
 	TopicIDs map[string]topics.UUID
 	// ClassicOnly means that the response cannot report the errors of the consumer protocol.
 	ClassicOnly bool
+	// Retention keeps the group's offsets for longer than the writer would.
+	Retention time.Duration
 	// Transaction is nil for a commit that takes effect at once.
 	Transaction *Transaction
 
@@ -110,6 +112,9 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 	if commit.Transaction != nil {
 		return c.storePending(ctx, batch, g, commit, t, stored)
 	}
+	if err := c.extendRetention(ctx, g, commit.Retention); err != nil {
+		return err
+	}
 	c.startPaging(ctx, g, t, stored)
 	changed, urgent := applyCommit(stored, commit, t.results, g.head.Order)
 	if urgent {
@@ -119,6 +124,20 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 		return err
 	}
 	return c.writeOffsets(ctx, g, changed)
+}
+
+// extendRetention has its own write, because a commit that repeats its offsets makes none. The turn is held.
+func (c *Coordinator) extendRetention(ctx context.Context, g *loadedGroup, requested time.Duration) error {
+	before := g.head.Retention
+	if requested <= before {
+		return nil
+	}
+	g.head.Retention = requested
+	err := c.writeGroup(ctx, g)
+	if err != nil {
+		g.head.Retention = before
+	}
+	return err
 }
 
 // writeJournaled is writeOffsets in the journal's batch.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -23,8 +24,8 @@ const (
 	groupTick = 100 * time.Millisecond
 	// groupSweepEvery is how often a coordinator looks for groups to delete.
 	groupSweepEvery = 10 * time.Minute
-	// groupRetention is how long a group with committed offsets is kept after it becomes empty.
-	groupRetention = 7 * 24 * time.Hour
+	// DefaultRetention is how long a group with committed offsets is kept after it becomes empty.
+	DefaultRetention = 7 * 24 * time.Hour
 	// unloadAfter is how long a group without members or commits stays in memory.
 	unloadAfter = 2 * commitRefresh
 	// groupWriteTime limits a catalog write, which continues if its caller disconnects.
@@ -42,7 +43,10 @@ type Coordinator struct {
 	groups map[string]*loadedGroup
 	bytes  atomic.Int64 // as of each group's last tick, plus what was added since
 
-	admittedUntil time.Time // see admitGroup
+	admitted allowance // see admitGroup
+	reserved [reserves]allowance
+
+	retention atomic.Int64 // a time.Duration
 
 	cached      clusterCache
 	interrupted atomic.Bool // a group was unloaded whose members must still time out
@@ -51,9 +55,14 @@ type Coordinator struct {
 // New returns a coordinator, and makes each topic's deletion delete its offsets. Package stack calls it.
 func New(b *broker.Broker, t *topics.Service) *Coordinator {
 	c := &Coordinator{broker: b, topics: t, groups: map[string]*loadedGroup{}}
+	c.SetRetention(math.MaxInt64)
 	t.OnDelete(c.dropOffsets)
 	return c
 }
+
+// SetRetention sets how long the offsets of an empty group are kept. Until then none expire, because a
+// writer without a Kafka listener does not know what the others were configured with.
+func (c *Coordinator) SetRetention(d time.Duration) { c.retention.Store(int64(d)) }
 
 // Session is one request's view of the groups.
 type Session struct {
@@ -332,17 +341,18 @@ func (c *Coordinator) sweepGroups(ctx context.Context) error {
 	if own := time.Now(); own.Before(now) { // one clock that is ahead deletes nothing
 		now = own
 	}
+	retention := time.Duration(c.retention.Load())
 	return journal.BatchRepeatable(ctx, func(ctx context.Context) (failures error) {
 		for _, h := range heads {
 			if g := c.find(h.name); g != nil && !h.EmptySince.IsZero() && now.Sub(h.EmptySince) > unloadAfter && g.is((*membership.Group).Idle) {
 				c.unload(g)
 			}
-			if !c.broker.StreamLog(h.name).Exists() || !h.EmptySince.IsZero() && !h.expired(now) {
+			if !c.broker.StreamLog(h.name).Exists() || !h.EmptySince.IsZero() && !h.expired(now, retention) {
 				continue
 			}
 			g, err := c.openGroup(ctx, h.name, false)
-			if err == nil && h.expired(now) {
-				err = c.removeGroup(ctx, g, func(m *membership.Group) bool { return m.Idle() && g.head.expired(now) })
+			if err == nil && h.expired(now, retention) {
+				err = c.removeGroup(ctx, g, func(m *membership.Group) bool { return m.Idle() && g.head.expired(now, retention) })
 				if err == nil {
 					c.broker.Options().Logger.InfoContext(ctx, "deleted an expired consumer group", "group", h.name, "empty_since", h.EmptySince)
 				}

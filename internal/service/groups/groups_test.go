@@ -2,6 +2,7 @@ package groups
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -298,7 +299,9 @@ func TestGroupWithoutStoredMembersKeepsItsOffsets(t *testing.T) {
 	for name, size := range map[string]int{"rebuilt": 1, "too large": catalog.MaxStateValue} {
 		t.Run(name, func(t *testing.T) {
 			inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
-				member := c.join(make([]byte, size))
+				incompressible := make([]byte, size)
+				_, _ = rand.Read(incompressible) // it never fails
+				member := c.join(incompressible)
 				w.want(c.commit(member, "t", 5), nil)
 				for _, r := range w.records(statetable.Members) {
 					if size > 1 || statetable.IsJournaled(r.Key) {
@@ -482,8 +485,8 @@ func TestGroupLimits(t *testing.T) {
 			heads = append(heads, catalog.StateChange{Key: groupKey(groupHeadsPrefix, fmt.Sprint(i)), Value: []byte("{}")})
 		}
 		w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, heads...)), nil)
-		for range newGroupBurst - 1 {
-			w.want(c.admitGroup(), nil)
+		for range newGroupBurst + reserveBurst - 1 {
+			w.want(c.admitGroup("another"), nil)
 		}
 		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "another", joinRequest())), ErrTooManyGroups)
 		time.Sleep(newGroupEvery)
@@ -522,6 +525,7 @@ func TestEmptyGroupsExpire(t *testing.T) {
 		w.want(sitetest.ErrOf(c.JoinGroup(w.ctx, "never committed", joinRequest())), nil)
 		c.writer.term.Store(0)
 		next := w.takeOver() // no member returns, so only the sweep loads the groups
+		next.SetRetention(DefaultRetention)
 		time.Sleep(3*groupSweepEvery + time.Minute)
 		if listed, err := next.ListGroups(w.ctx); err != nil || len(listed) != 1 || listed[0] != (ListedGroup{"g", membership.ConsumerType, membership.Empty, true, 0}) {
 			t.Fatalf("%+v, %v", listed, err)
@@ -529,7 +533,7 @@ func TestEmptyGroupsExpire(t *testing.T) {
 		for _, step := range []struct {
 			empty time.Duration
 			want  int64
-		}{{groupRetention - time.Hour, 5}, {groupRetention, -1}} {
+		}{{DefaultRetention, 5}, {DefaultRetention + commitRefresh, -1}} {
 			w.put(groupKey(groupHeadsPrefix, "g"), fmt.Sprintf(`{"committed":true,"empty_since":%q}`, time.Now().Add(-step.empty).Format(time.RFC3339)))
 			next.unload(next.findOrAdd("g", broker.Log{}))
 			w.want(next.sweepGroups(w.ctx), nil)

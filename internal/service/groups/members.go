@@ -30,7 +30,10 @@ func encodeMembers(s storedMembers) []byte {
 		s.Consumers, s.Members = s.Members, nil
 	}
 	value, _ := json.Marshal(&s) // no field can fail to encode
-	if s.Plan == nil || len(value) < compressFrom {
+	if len(value) < compressFrom {
+		return value
+	}
+	if s.Plan == nil && len(value) <= catalog.MaxStateValue { // release 0.3.0 cannot read gzip
 		return value
 	}
 	var out bytes.Buffer

@@ -27,12 +27,8 @@ const (
 	groupMembersPrefix = statetable.Members
 )
 
-const (
-	// These bound what consumers with generated group names can add to the catalog.
-	newGroupBurst, newGroupEvery = 10_000, time.Second
-	// offsetsPage is small, because each record may have a mebibyte.
-	offsetsPage = 200
-)
+// offsetsPage is small, because each record may have a mebibyte.
+const offsetsPage = 200
 
 func groupKey(prefix, name string) string { return prefix + hex.EncodeToString([]byte(name)) }
 
@@ -47,6 +43,8 @@ type groupHead struct {
 	// EmptySince is when the last member left, or a later commit. It is zero if there are members.
 	EmptySince time.Time `json:"empty_since,omitzero"`
 	Committed  bool      `json:"committed,omitempty"`
+	// Retention is the longest that a commit has requested.
+	Retention time.Duration `json:"retention,omitempty"`
 	// Order is that of the last offsets that a transaction sent, or zero if none has.
 	Order int64 `json:"order,omitempty"`
 
@@ -54,12 +52,16 @@ type groupHead struct {
 	version int64 // 0 if the group does not exist
 }
 
-func (h *groupHead) expired(now time.Time) bool {
-	keep := groupSweepEvery
-	if h.Committed {
-		keep = groupRetention
+// expired reports whether a group has been empty for longer than the writer and its clients keep offsets.
+func (h *groupHead) expired(now time.Time, retention time.Duration) bool {
+	if h.EmptySince.IsZero() {
+		return false
 	}
-	return !h.EmptySince.IsZero() && now.Sub(h.EmptySince) >= keep
+	if !h.Committed {
+		return now.Sub(h.EmptySince) >= groupSweepEvery
+	}
+	lastCommit := h.EmptySince.Add(commitRefresh) // repeated offsets are not stored before then
+	return now.Sub(lastCommit) >= max(retention, h.Retention)
 }
 
 // decodeHead takes an unreadable head for that of a group that may have members and offsets.
@@ -100,7 +102,7 @@ func (c *Coordinator) groupHeads(ctx context.Context) (heads []groupHead, now ti
 // claimGroup makes this process the only one that can write a group. The turn is held.
 func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create bool) (_ *membership.Group, err error) {
 	if g.head, err = c.readHead(ctx, g.name); create && errors.Is(err, ErrNoGroup) {
-		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, c.admitGroup()
+		g.head, err = groupHead{name: g.name, EmptySince: time.Now()}, c.admitGroup(g.name)
 	}
 	if err != nil {
 		return nil, err
@@ -135,18 +137,6 @@ func (c *Coordinator) claimGroup(ctx context.Context, g *loadedGroup, create boo
 	defer g.mu.Unlock()
 	maps.Copy(g.used, stored.Topics)
 	return members, nil
-}
-
-// admitGroup limits the rate of new groups. Together with their expiry, that bounds their number.
-func (c *Coordinator) admitGroup() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	backlog := max(time.Until(c.admittedUntil), 0) + newGroupEvery
-	if backlog > newGroupBurst*newGroupEvery {
-		return fmt.Errorf("%w: after %d, a writer creates one per second; retry, and reuse group names", ErrTooManyGroups, newGroupBurst)
-	}
-	c.admittedUntil = time.Now().Add(backlog)
-	return nil
 }
 
 // writeGroup stores g.head together with other changes. The turn is held.

@@ -98,6 +98,7 @@ func owning() []Knob {
 		{Name: "zone", Unit: unitWord, Class: Tunable, Range: "up to 255 ASCII characters without spaces", Above: "zoné"},
 		{Name: "kafka-prefix", Unit: unitWord, Class: Invariant, Range: "up to 64 bytes, ending with a slash", Above: "~audit/"},
 		{Name: "kafka-auto-create", Unit: unitBool, Class: Tunable},
+		{Name: "kafka-offsets-retention", Unit: unitDuration, Class: Tunable, Least: "1h", Below: "59m"},
 		{Name: "kafka-partitions", Unit: unitCount, Class: Tunable, Least: "1", Below: "0", Most: "10000", Above: "10001"},
 		{Name: "otlp-grpc", Unit: unitAddress, Class: Tunable, Range: "loopback, unless there is authentication and TLS, or --allow-remote", Above: "0.0.0.0:1"},
 		{Name: "otlp-stream-attribute", Unit: unitWord, Class: Tunable, Range: "an attribute name"},
