@@ -118,14 +118,14 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		// their rows lost. With row_security off, such a query fails instead.
 		"row_security = off",
 	}
+	var commits string
+	var server serverRun
+	const ask = "SELECT current_setting('synchronous_commit'), " + isSynchronous + ", (" + askSession + ")"
+	if err := c.QueryRow(ctx, ask).Scan(&commits, &server.synchronous, &server.session); err != nil {
+		return err
+	}
+	c.PgConn().CustomData()[serverKey] = &server
 	if !o.ReadOnly {
-		var commits string
-		var server serverRun
-		const ask = "SELECT current_setting('synchronous_commit'), current_setting('synchronous_standby_names') <> '', (" + askSession + ")"
-		if err := c.QueryRow(ctx, ask).Scan(&commits, &server.synchronous, &server.session); err != nil {
-			return err
-		}
-		c.PgConn().CustomData()[serverKey] = &server
 		if commits != "on" && commits != "remote_apply" {
 			return fmt.Errorf("%w: PostgreSQL has synchronous_commit = %s, so a crash loses what it acknowledged; set it to on (ALTER SYSTEM, ALTER ROLE or ALTER DATABASE … SET synchronous_commit = on)",
 				catalog.ErrInvalid, commits)

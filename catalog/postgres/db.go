@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/standby"
 )
 
 // Options of a database.
@@ -70,7 +71,7 @@ type DB struct {
 	queue       connQueue     // in front of pool
 	appendFull  refusal       // of a connection for appendPool
 	commits     commitWatch
-	restart     restartCheck
+	reads       readCheck
 	vacuum      vacuumDebt
 	mode        mirrorMode
 	dialer      *dialer
@@ -145,7 +146,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		}
 	}
 	d.dialer.db.Store(d)
-	if _, err := d.Now(ctx); err != nil {
+	if _, err := d.Now(standby.Unconfirmed(ctx)); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	if !opt.ReadOnly {

@@ -44,8 +44,8 @@
 // keeps for itself, whatever the server's configuration says later.
 //
 // A commit is never cancelled, because that would show it before the standby has it
-// (commitwait.go). A restart does show it, so the first operation after one waits for the
-// standby (restart.go).
+// (commitwait.go). A restart or an operator can still show it, so a read or a refusal that has seen
+// something new waits for the standby (confirm.go).
 //
 // A connection that stays silent beyond the statement timeout is closed and counts as a lost
 // server (dial.go).

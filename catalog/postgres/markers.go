@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -192,7 +193,8 @@ func (t *tx) postpone(m catalog.MarkerRef, in time.Duration, cause string) {
 // NextDue is when TakeDue will next find something: a leased marker counts from its
 // lease's end on.
 func (d *DB) NextDue(ctx context.Context, duties []catalog.Duty) (due time.Time, ok bool, err error) {
-	err = d.read(ctx, "NextDue", func(t *tx) error {
+	// The result only schedules TakeDue.
+	err = d.read(standby.Unconfirmed(ctx), "NextDue", func(t *tx) error {
 		if err := t.know(); err != nil {
 			return err
 		}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -56,10 +58,9 @@ func (m mirrorStore) Read(ctx context.Context, q mirrortable.Query) (mirrortable
 		if q.Gaps && len(q.After) > 0 {
 			t.askGaps(&page.Gaps, epochs, shards)
 		}
-		var hash *int64
+		var hash pgtype.Int8
 		if q.Stream != "" {
-			hash = new(int64)
-			*hash = mirrortable.StreamHash(q.Stream)
+			hash = pgtype.Int8{Int64: mirrortable.StreamHash(q.Stream), Valid: true}
 		}
 		room := max(1, cmp.Or(q.Bytes, mirrortable.PageBytes))
 		t.ask(readPieces, func(scan column.Scan) error { return scanPiece(scan, &page) }, epochs, shards, bases, ids, offsets, hash, min(room, pagePieces), room)

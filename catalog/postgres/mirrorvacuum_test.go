@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/standby"
 )
 
 func TestOldSnapshotLimitsTheMirror(t *testing.T) {
@@ -47,7 +48,7 @@ func TestOldSnapshotLimitsTheMirror(t *testing.T) {
 	alterSystem(t, admin, "synchronous_standby_names", "standby")
 	defer alterSystem(t, admin, "synchronous_standby_names", "") // or the cleanup waits for it
 	d.pool.Reset()
-	wantSame(t, "no standby", w.status().NoStandby, false)
+	wantSame(t, "no standby", must(w.Status(standby.Unconfirmed(ctx))).NoStandby, false)
 }
 
 func TestVacuumDebtFollowsTheOldestSnapshot(t *testing.T) {

@@ -12,13 +12,19 @@ import (
 // while this process runs, and from then on nothing here knows what the rows mean. It is
 // the server that ends the transaction (by a division by 0, for it has no other way to
 // refuse): a COMMIT behind it in the same round trip is not carried out.
-const moment = "SELECT clock_timestamp(), coalesce(max(version_id), 0) FROM goose_db_version WHERE " + applied + " HAVING 1 / (CASE WHEN max(version_id) > $1::bigint THEN 0 ELSE 1 END) = 1"
+const moment = "SELECT clock_timestamp(), coalesce(max(version_id), 0), " + isSynchronous + ", " + hasWritten +
+	" FROM goose_db_version WHERE " + applied + " HAVING 1 / (CASE WHEN max(version_id) > $1::bigint THEN 0 ELSE 1 END) = 1"
 
 // withSchemaCheck makes a query fail like moment unless the schema has this version. The server
-// evaluates the condition once, also if the query has no rows.
-func withSchemaCheck(query string, version int64) string {
+// evaluates the condition once, also if the query has no rows. It also fails if the server has
+// become synchronous, because the result must then be confirmed.
+func withSchemaCheck(query string, version int64, synchronous bool) string {
+	changed := fmt.Sprint("max(version_id) <> ", version)
+	if !synchronous {
+		changed += " OR " + isSynchronous
+	}
 	return fmt.Sprintf(`WITH q AS (%s) SELECT * FROM q
- WHERE (SELECT 1 / (CASE WHEN max(version_id) <> %d THEN 0 ELSE 1 END) FROM goose_db_version WHERE %s) = 1`, query, version, applied)
+ WHERE (SELECT 1 / (CASE WHEN %s THEN 0 ELSE 1 END) FROM goose_db_version WHERE %s) = 1`, query, changed, applied)
 }
 
 // newerWait bounds the question for the version behind a verb that was refused.

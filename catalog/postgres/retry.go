@@ -75,7 +75,7 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 			d.pool.Reset() // the policies may have changed since these connections checked them
 			again, reconnected = true, true
 		case codeOf(err) == codeByZero && !rechecked:
-			// A single statement does not tell which version it found.
+			// A single statement does not tell which version it found, or whether there is a new standby.
 			fn, again, rechecked = withClock(fn), true, true
 		case errors.Is(err, errNoStandby):
 			d.reconnectIfStalled()
@@ -144,24 +144,22 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) erro
 	defer d.queue.release(c) // one within a transaction is closed, and with it the transaction
 	statements, done := d.queue.statementContext(ctx)
 	defer done()
-	if err := d.confirmRestart(statements, c.Conn()); err != nil {
-		return err
-	}
 	if begin == beginWrite {
 		if err := d.commits.admit(statements, c.Conn()); err != nil {
 			return err
 		}
 	}
 	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
+	t.observe()
 	err = fn(t)
 	if err == nil {
 		err = ctx.Err()
 	}
 	if err == nil {
-		return d.end(ctx, t, c)
+		return d.confirm(statements, t, d.end(ctx, t, c))
 	}
 	rollback(ctx, t, c, err)
-	return err
+	return d.confirm(statements, t, err)
 }
 
 // end commits. What is not known to have failed is ErrAmbiguous.

@@ -35,6 +35,7 @@ func newStandbyWorld(t *testing.T) *standbyWorld {
 	if s := w.probe(w.db); !s.Synchronous() || s.Missing() {
 		t.Fatalf("with a standby: %+v", s)
 	}
+	wantSame(t, "the record", w.swapped(w.db), "old")
 	w.ok(w.standby.Stop())
 	return w
 }
@@ -80,8 +81,16 @@ func (w *standbyWorld) hang(ctx context.Context, writes ...func(context.Context)
 	return results
 }
 
+// interrupt ends an operation's wait for the standby with a function, as an operator would.
+func (w *standbyWorld) interrupt(function string, do operation) error {
+	w.t.Helper()
+	result := w.hang(w.t.Context(), do)
+	run(w.t, w.primary.DSN(), "SELECT "+function+"(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+	return <-result
+}
+
 func (w *standbyWorld) singleStatement(ctx context.Context) error {
-	r, err := w.db.GetState(ctx, "swapped")
+	r, err := w.db.GetState(standby.Unconfirmed(ctx), "swapped")
 	if err == nil {
 		_, err = w.db.UpdateState(ctx, catalog.StateChange{Key: r.Key, Value: []byte("new"), Expect: r.Version})
 	}
@@ -117,7 +126,7 @@ func TestCommitsWithoutTheStandby(t *testing.T) {
 	}
 	w.db.hook, w.db.goneFor = nil, 0
 
-	// They stay invisible, later writes add no sessions, and reads continue.
+	// They stay invisible, later writes add no sessions, and confirmed reads continue.
 	for range 3 {
 		for _, err := range []error{w.singleStatement(ctx), w.confirm(ctx), w.mirroredAppend(ctx)} {
 			w.is(err, catalog.ErrUnavailable)
@@ -126,18 +135,17 @@ func TestCommitsWithoutTheStandby(t *testing.T) {
 	}
 	wantSame(t, "abandoned sessions", w.waiting(), 3)
 	wantSame(t, "the record", w.swapped(w.db), "old")
-	wantSame(t, "mirrored segments", len(w.status().Extents), 0)
+	wantSame(t, "mirrored segments", len(must(w.Status(standby.Unconfirmed(ctx))).Extents), 0)
 
 	// A restart shows them, but not to a process that could act on them.
 	w.ok(w.primary.Restart(ctx))
-	wantSame(t, "the record on the primary", w.swapped(viewer), "new")
+	wantSame(t, "the record on the primary", string(must(viewer.GetState(standby.Unconfirmed(ctx), "swapped")).Value), "new")
+	viewer.goneFor = 0
 	w.db.pool.Reset()
 	w.db.commits.stalledAt.Store(nil) // the restart can take less than stallPoll
-	read := func(ctx context.Context) error { _, err := w.db.GetState(ctx, "swapped"); return err }
-	results = w.hang(ctx, read)
-	w.is(read(ctx), errNoStandby)
-	run(t, w.primary.DSN(), "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
-	w.is(<-results, errNoStandby)
+	for _, d := range []*DB{w.db, viewer} {
+		w.is(w.interrupt("pg_cancel_backend", polls(d)[0]), errNoStandby)
+	}
 
 	w.db.goneFor = time.Minute
 	w.ok(w.standby.Restart(ctx))
@@ -154,9 +162,7 @@ func TestInterruptedCommitsAreNotAcknowledged(t *testing.T) {
 	w, ctx := newStandbyWorld(t), t.Context()
 	interrupt := func(function string, write func(context.Context) error) {
 		t.Helper()
-		result := w.hang(ctx, write)
-		run(t, w.primary.DSN(), "SELECT "+function+"(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
-		w.is(<-result, catalog.ErrAmbiguous)
+		w.is(w.interrupt(function, write), catalog.ErrAmbiguous)
 	}
 	for _, function := range []string{"pg_cancel_backend", "pg_terminate_backend"} {
 		interrupt(function, w.singleStatement)

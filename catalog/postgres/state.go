@@ -5,12 +5,22 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
 	"github.com/strandline/strandline/catalog/internal/staterules"
+	"github.com/strandline/strandline/internal/state/standby"
 )
 
 var _ catalog.StateStore = (*DB)(nil)
+
+// The row with the empty key is no record, and no listing includes it. On a server with a synchronous
+// standby, it has the version and time of the latest delete; see standby.Observation.Records.
+const (
+	askLastDelete = "SELECT " + column.States + " FROM state WHERE key = ''"
+	setLastDelete = "INSERT INTO state VALUES ('', '', $1::int8, $2::int8) ON CONFLICT (key) DO UPDATE SET version = $1, updated = $2"
+)
 
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
@@ -30,7 +40,7 @@ func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (ca
 
 // GetStates returns the records that exist, by key, with one query.
 func (d *DB) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
-	page, _, err := d.queryState(ctx, "GetStates", "key = ANY($1::bytea[])", bytesOf(keys))
+	page, _, err := d.queryState(ctx, "GetStates", len(keys), "key = ANY($1::bytea[])", bytesOf(keys))
 	found := make(map[string]catalog.StateRecord, len(page.Records))
 	for _, r := range page.Records {
 		found[r.Key] = r
@@ -39,12 +49,16 @@ func (d *DB) GetStates(ctx context.Context, keys []string) (map[string]catalog.S
 }
 
 func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (_ catalog.StatePage, exists bool, err error) {
-	page, exists, err := d.queryState(ctx, verb, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(staterules.PageSize(limit)+1))
+	keys := standby.Listing
+	if first == last {
+		keys = 1
+	}
+	page, exists, err := d.queryState(ctx, verb, keys, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(staterules.PageSize(limit)+1))
 	return staterules.Page(page.Records, limit, page.Now), exists, err
 }
 
 // queryState also reports whether the table exists.
-func (d *DB) queryState(ctx context.Context, verb, where string, args ...any) (_ catalog.StatePage, exists bool, err error) {
+func (d *DB) queryState(ctx context.Context, verb string, keys int, where string, args ...any) (_ catalog.StatePage, exists bool, err error) {
 	var records []catalog.StateRecord
 	var done *tx // its clock is read in the round trip that commits
 	read := func(t *tx) (err error) {
@@ -52,11 +66,7 @@ func (d *DB) queryState(ctx context.Context, verb, where string, args ...any) (_
 		if exists, err = d.stateExists(t); err != nil || !exists {
 			return err
 		}
-		t.ask("SELECT "+column.States+" FROM state WHERE "+where, func(scan column.Scan) error {
-			r, err := column.State(scan)
-			records = append(records, r)
-			return err
-		}, args...)
+		t.askState(&records, keys, where, args)
 		return nil
 	}
 	err = d.read(ctx, verb, read)
@@ -69,6 +79,33 @@ func (d *DB) queryState(ctx context.Context, verb, where string, args ...any) (_
 	return catalog.StatePage{Records: records, Now: done.now}, exists, nil
 }
 
+// askState queues a query for so many keys, or for a standby.Listing.
+func (t *tx) askState(records *[]catalog.StateRecord, keys int, where string, args []any) {
+	query := "SELECT " + column.States + " FROM state WHERE " + where
+	observed := t.digest != nil
+	if observed {
+		query = "(" + query + ") UNION ALL " + askLastDelete
+		t.digest = nil // versions identify the commits, whatever the query
+	}
+	t.queue.Queue(query, args...).Query(func(rows pgx.Rows) error {
+		var lastDelete catalog.StateRecord
+		for rows.Next() {
+			switch r, err := column.State(rows.Scan); {
+			case err != nil:
+				return err
+			case r.Key == "":
+				lastDelete = r
+			default:
+				*records = append(*records, r)
+			}
+		}
+		if observed {
+			t.seen.Records(*records, keys, lastDelete)
+		}
+		return rows.Err()
+	})
+}
+
 // UpdateState implements catalog.StateStore.
 func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	if err := staterules.Validate(changes); err != nil {
@@ -77,17 +114,20 @@ func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([
 	// One order for all transactions avoids deadlocks.
 	sorted := slices.SortedFunc(slices.Values(changes), func(a, b catalog.StateChange) int { return strings.Compare(a.Key, b.Key) })
 	out := make([]catalog.StateRecord, len(changes))
+	var commit catalog.StateRecord
 	update := func() error {
 		if err := d.ensureState(ctx); err != nil {
 			return err
 		}
 		if len(changes) == 1 && changes[0].Expect > 0 && !changes[0].Delete {
 			if swapped, err := d.swapState(ctx, changes[0], &out[0]); swapped || err != nil {
+				commit = out[0]
 				return err
 			}
 		}
 		return d.write(ctx, "UpdateState", func(t *tx) error {
 			version, err := t.updateState(sorted)
+			commit = catalog.StateRecord{Version: version, Updated: t.now}
 			for i, c := range changes {
 				out[i] = staterules.Result(c, version, t.now)
 			}
@@ -101,6 +141,7 @@ func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([
 	if err != nil {
 		return nil, err
 	}
+	d.reads.Wrote(commit)
 	return out, nil
 }
 
@@ -152,7 +193,7 @@ func (t *tx) updateState(changes []catalog.StateChange) (version int64, err erro
 	return version, t.writeState(changes, stored, version)
 }
 
-// writeState applies sorted changes with at most three statements.
+// writeState applies sorted changes with at most four statements.
 func (t *tx) writeState(changes []catalog.StateChange, stored map[string]int64, version int64) error {
 	var inserted, insertedValues, updated, updatedValues, deleted [][]byte
 	for _, c := range changes {
@@ -177,6 +218,10 @@ func (t *tx) writeState(changes []catalog.StateChange, stored map[string]int64, 
 	}
 	if len(deleted) > 0 {
 		t.exec("DELETE FROM state WHERE key = ANY($1::bytea[])", deleted)
+	}
+	existed := func(key []byte) bool { return stored[string(key)] != 0 }
+	if serverOf(t.c).synchronous && slices.ContainsFunc(deleted, existed) {
+		t.exec(setLastDelete, version, column.Nanos(t.now)) // last, because all deletes share this row's lock
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog/internal/column"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/standby"
 )
 
 // tx is what a verb works with: one transaction, and the one moment at which the verb
@@ -38,6 +39,11 @@ type tx struct {
 	checks bool // a queued statement may yet say that a row moved
 	// clockless: the operation does not use now. If it is a single query, nothing else is sent.
 	clockless bool
+
+	// These are for DB.confirm.
+	seen   standby.Observation
+	digest *resultDigest
+	wrote  bool
 }
 
 // The two kinds of transactions (see doc.go).
@@ -77,7 +83,9 @@ var errStop = errors.New("stop")
 // errStop from it drops the others.
 func (t *tx) ask(q string, row func(scan column.Scan) error, args ...any) {
 	t.queue.Queue(q, args...).Query(func(rows pgx.Rows) error {
+		t.digest.query(q, args)
 		for rows.Next() {
+			t.digest.row(rows)
 			if err := row(rows.Scan); errors.Is(err, errStop) {
 				break
 			} else if err != nil {
@@ -179,7 +187,7 @@ func (t *tx) readClock(b *pgx.Batch) {
 	}
 	b.Queue(moment, mirrorVersion).QueryRow(func(row pgx.Row) error {
 		var now time.Time
-		if err := row.Scan(&now, &t.version); err != nil {
+		if err := row.Scan(&now, &t.version, &serverOf(t.c).synchronous, &t.wrote); err != nil {
 			return err
 		}
 		if t.clock == nil {
@@ -204,7 +212,9 @@ func (t *tx) end() (committing bool, err error) {
 	if !t.begun && t.clockless && t.queue.Len() == 1 {
 		t.begun, t.timed = true, true
 		q := t.queue.QueuedQueries[0]
-		q.SQL = withSchemaCheck(q.SQL, versionIn(t.began))
+		// The caller of a single statement that changes no row must follow it with a transaction.
+		t.version, t.wrote = versionIn(t.began), t.begin == beginWrite
+		q.SQL = withSchemaCheck(q.SQL, t.version, serverOf(t.c).synchronous)
 		t.recheckPolicies(&t.queue)
 		return t.begin == beginWrite, t.flush()
 	}
@@ -214,6 +224,9 @@ func (t *tx) end() (committing bool, err error) {
 		return false, t.flush()
 	}
 	committed := false
+	if t.begin == beginWrite && t.timed && !t.wrote && serverOf(t.c).synchronous {
+		t.askOne("SELECT "+hasWritten, nil, nil, &t.wrote)
+	}
 	t.readClock(&t.queue)
 	t.queue.Queue("COMMIT").Exec(func(tag pgconn.CommandTag) error {
 		committed = tag.String() == "COMMIT"

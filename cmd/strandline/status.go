@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,7 +33,7 @@ func (a *app) statusCommand() *cobra.Command {
 			if tg.at.server != "" {
 				read = a.serverStatus
 			}
-			report, err := read(cmd.Context(), tg, broker.StatusQuery{Objects: (a.json || verbose) && !noObjects, Writers: true})
+			report, err := read(standby.Unconfirmed(cmd.Context()), tg, broker.StatusQuery{Objects: (a.json || verbose) && !noObjects, Writers: true})
 			switch {
 			case err != nil:
 				return err

@@ -46,15 +46,11 @@ func (c *chaos) maintenanceFaults() []fault {
 }
 
 // isolatePrimary lets commits wait for a stopped standby, makes them visible by restarting the
-// primary, and then promotes the standby, which lacks them.
+// primary, and then promotes the standby, which lacks them. The watch keeps reading, and must never see them.
 func (c *chaos) isolatePrimary() {
 	c.overlapping.Wait()
 	c.must(c.site.standby.Stop())
 	c.sleep(2 * time.Second)
-	// The harness's read-only connection would take those commits for acknowledged ones. It compares
-	// the promoted server with what it read before the restart.
-	c.catalogMu.Lock()
-	defer c.catalogMu.Unlock()
 	c.killPostgres()
 	c.sleep(between(c.rng, 2*time.Second, 5*time.Second))
 	c.must(errors.Join(c.site.primary.Kill(), c.site.standby.Restart(c.ctx)))

@@ -47,6 +47,7 @@ func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Contex
 		if err = do(context.WithoutCancel(ctx)); err == nil && v.Name == "CommitRewrite" {
 			p.sim.committed(p, v.About[0].(catalog.Rewrite))
 		}
+		err = p.confirm(ctx, v, err)
 	}
 	f := p.sim.park(ctx, c)
 	switch f.kind {
@@ -54,7 +55,7 @@ func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Contex
 		return err
 	case FaultNoStandby:
 		if err != nil {
-			return err // a refusal commits nothing, so it does not wait for the standby
+			return err // nothing was committed
 		}
 		return fmt.Errorf("%w: %s: %w: %s", catalog.ErrAmbiguous, v.Name, errInjected, f.kind)
 	case faultUnmade:

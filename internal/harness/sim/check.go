@@ -19,19 +19,22 @@ import (
 // checker holds the world to I1 to I8 after every step. Sim.applying guards all but the
 // findings.
 type checker struct {
-	sim      *Sim
-	model    *model
-	objects  map[string]*content
-	named    map[string]bool      // keys that refs name
-	died     map[string]time.Time // when the last ref of a key went
-	rows     map[segment.Chain]catalog.ChainRow
-	live     map[string]segment.Pos // of streams
-	trims    map[string]segment.Pos // the highest that the operator asked for
-	asked    map[segment.Chain]segment.Seq
-	removed  map[segment.Chain]bool // a consumer's removal was asked for
-	owners   map[termOf]string      // machines
-	doomed   map[string]bool        // keys that were condemned while an object stood there
-	lost     map[string]*content    // keys that an event took out of every bucket
+	sim     *Sim
+	model   *model
+	objects map[string]*content
+	named   map[string]bool      // keys that refs name
+	died    map[string]time.Time // when the last ref of a key went
+	rows    map[segment.Chain]catalog.ChainRow
+	live    map[string]segment.Pos // of streams
+	trims   map[string]segment.Pos // the highest that the operator asked for
+	asked   map[segment.Chain]segment.Seq
+	removed map[segment.Chain]bool // a consumer's removal was asked for
+
+	leftovers []leftover
+
+	owners   map[termOf]string   // machines
+	doomed   map[string]bool     // keys that were condemned while an object stood there
+	lost     map[string]*content // keys that an event took out of every bucket
 	promised promises
 	mirror   mirrorModel
 	topics   topicModel

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
-	"syscall"
 
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
@@ -52,12 +50,11 @@ func (t *timeline) has(r got) bool {
 	return i < len(t.at) && t.row(i) == r
 }
 
-// unexpected reports an error, unless an injected disk fault or a lost object explains it.
+// unexpected reports an error, unless a lost object explains it.
 func (k *checker) unexpected(request string, end said) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	diskFault := end.Code == "internal" && strings.Contains(end.Detail, syscall.EIO.Error())
-	if lost := end.Code == "lost" && k.excusedByLostObject(); !lost && !k.excused(exemptDiskError, diskFault) {
+	if lost := end.Code == "lost" && k.excusedByLostObject(); !lost {
 		k.violated(ruleResponse, "%s: %s: %s", request, end.Code, end.Detail)
 	}
 }

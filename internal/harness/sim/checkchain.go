@@ -91,11 +91,22 @@ func (k *checker) expiredInOrder(v memory.View, old, row *catalog.ChainRow) {
 func (k *checker) cursors(old, row *catalog.ChainRow) {
 	for _, was := range old.Consumers {
 		for _, now := range row.Consumers {
-			if now.Name == was.Name && now.Cursor < was.Cursor && !k.excused(exemptNewConsumer, k.removed[row.Chain]) {
+			if now.Name == was.Name && now.Cursor < was.Cursor && !k.removedBetween(old, row) {
 				k.violated("I6", "chain %s: consumer %q went from %d to %d", row.Chain, now.Name, was.Cursor, now.Cursor)
 			}
 		}
 	}
+}
+
+// removedBetween reports whether a slot between two states of a chain has a requested removal of its
+// consumer. A consumer of that name in the later state is then another one.
+func (k *checker) removedBetween(old, row *catalog.ChainRow) bool {
+	for id := old.AbsorbedEnd; id < row.AbsorbedEnd; id++ {
+		if o := k.objects[segment.SlotKey(row.Chain, id)]; o != nil && o.removesConsumer {
+			return k.removed[row.Chain]
+		}
+	}
+	return false
 }
 
 // absorbed takes a slot's rows into the history (I8).

@@ -92,7 +92,7 @@ func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 			return 0, false
 		}
 	}
-	return rows, k.excused(exemptTrimmedGap, true)
+	return rows, true
 }
 
 // checkCleaned follows every change of the refs. It checks what a replay would return at that moment.

@@ -66,7 +66,7 @@ func (k *checker) topicDeleted(name string, life int) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	for _, r := range k.model.records {
-		r.removed = r.removed || r.batch != nil && r.batch.Topic == name && r.batch.life <= life
+		r.removed = r.removed || r.batch != nil && r.batch.Topic == name && r.topicLife() <= life
 	}
 	k.sim.cat.View(k.stayDeleted)
 }
@@ -77,13 +77,13 @@ func (k *checker) stayDeleted(v memory.View) {
 		return
 	}
 	for _, r := range k.model.records {
-		if r.removed && r.inHistory && k.isReadable(v, r.entry) && !k.excused(exemptStraddles, r.straddles()) && !k.excused(exemptForcedKeeps, k.outlivesForced(r)) {
+		if r.removed && r.inHistory && k.isReadable(v, r.entry) && !k.excused(exemptInherited, r.inherited()) && !k.excused(exemptForcedKeeps, k.outlivesForced(r)) {
 			k.violated(ruleFinal, "%q of %q was deleted, and is live at %s", short(r.payload), r.stream, r.entry.pos)
 		}
 	}
 }
 
-func (r *record) straddles() bool { return r.batch != nil && r.batch.straddles }
+func (r *record) inherited() bool { return r.batch != nil && r.batch.inherited }
 
 // trimAsked checks each row that a step has deleted, from a position on.
 func (k *checker) trimAsked(s *catalog.Stream, from segment.Pos, c *call) {

@@ -27,7 +27,7 @@ func (k *checker) beginIsolated(part topics.Partition) isolatedRead {
 
 // overlaps reports whether the read may have used the catalog before the current one.
 func (r isolatedRead) overlaps() bool {
-	return r.excusedAsUndone(exemptOverlap, r.began.Before(r.txns.replacedAt.Add(cachedFor)))
+	return r.excused(exemptOverlap, r.began.Before(r.txns.replacedAt.Add(cachedFor)))
 }
 
 // returns checks a record that a reader of committed records got.

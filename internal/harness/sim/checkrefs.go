@@ -65,6 +65,9 @@ func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 		k.violated("I2", "stream %q: ref %s to %s names %s, which does not stand", r.Stream, r.FirstPos(), r.LastPos(), r.Key)
 		return 0
 	}
+	if k.isLeftover(r.Key) {
+		k.violated(ruleForget, "a ref of %q names %s, which holds rows of a forgotten stream", r.Stream, r.Key)
+	}
 	var rows, sum uint64
 	if has := o.streams[r.Stream]; has != nil {
 		rows, sum = has.span(r.FirstPos(), r.LastPos())
@@ -81,6 +84,8 @@ func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 	}
 	if !trimmedGap {
 		k.linked(v, t, r)
+	} else if r.Rows < live {
+		k.violated("I2", "stream %q: ref %s to %s starts in a trimmed gap and counts %d rows, but %d are live up to its end", r.Stream, r.FirstPos(), r.LastPos(), r.Rows, live)
 	}
 	return int(live)
 }

@@ -77,7 +77,9 @@ func (k *checker) sequenceRefused(w *window, err error) {
 		originalLost := r.entry != nil && k.isLost(r.stream, r.entry.pos) // a retry is compared with it
 		return k.excused(exemptBatchLost, r.acked == ackLeader || r.dropped) || k.mayRepeat(r) || k.excused(exemptProducersLost, originalLost)
 	}
-	if !slices.ContainsFunc(w.batches, mayBeLost) {
+	// A later topic has its own sequences, which an unacknowledged batch of this one need not continue.
+	forLaterTopic := slices.ContainsFunc(w.batches[w.done:], func(b *batch) bool { return b.lastLife > b.life })
+	if !forLaterTopic && !slices.ContainsFunc(w.batches, mayBeLost) {
 		k.violated(ruleRetry, "a producer of %q has lost no batch, and got: %v", w.batches[0].records[0].stream, err)
 	}
 }
@@ -213,11 +215,11 @@ func (k *checker) beginCommit(m *member) (accepted func(topics.Partition)) {
 	}
 }
 
-// mayRepeat reports whether a stored batch's retry is new to its leader: it reached the next topic,
+// mayRepeat reports whether a stored batch's retry is new to its leader: the next topic inherited it,
 // or every copy of a slot with its producer's state is lost.
 func (k *checker) mayRepeat(r *record) bool {
 	if r.batch == nil {
 		return false
 	}
-	return k.excused(exemptStraddles, r.straddles()) || k.producersDestroyed(&record{chain: r.in, seq: r.at})
+	return k.excused(exemptInherited, r.inherited()) || k.producersDestroyed(&record{chain: r.in, seq: r.at})
 }

@@ -146,6 +146,8 @@ type Hooks struct {
 	SameTimelineIn string
 	// NewTimeline makes every restart look like a failover.
 	NewTimeline bool
+	// UnconfirmedReads shows processes the commits that the standby lacks.
+	UnconfirmedReads bool
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
 	// Skip names guards that the catalog does not ask.

@@ -20,6 +20,8 @@ type content struct {
 	streams map[string]*timeline
 	rows    []slotRow // of a slot, by seq
 
+	removesConsumer bool
+
 	// streams has the rows that gaps stand for too, and cleaned says which those are.
 	cleaned map[streamPos]bool
 	// counted is streams with the positions and sums that gaps give their rows.
@@ -55,14 +57,34 @@ func (k *checker) decode(body []byte) (*content, error) {
 	}
 	out := &content{footer: f, streams: map[string]*timeline{}, counted: map[string]*timeline{}, cleaned: map[streamPos]bool{}}
 	for i := range f.Chunks {
-		if c := &f.Chunks[i]; c.Stream != "" {
-			if err := k.addChunk(out, c, body[c.Offset:c.End()]); err != nil {
-				return nil, fmt.Errorf("chunk of %q at seq %d: %w", c.Stream, c.First, err)
-			}
+		c := &f.Chunks[i]
+		if stored := body[c.Offset:c.End()]; c.Stream == "" {
+			err = out.addControl(c, stored)
+		} else {
+			err = k.addChunk(out, c, stored)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("chunk of %q at seq %d: %w", c.Stream, c.First, err)
 		}
 	}
 	slices.SortFunc(out.rows, func(a, b slotRow) int { return int(a.seq) - int(b.seq) })
 	return out, nil
+}
+
+func (o *content) addControl(c *segment.Chunk, stored []byte) error {
+	raw, err := segment.DecodeChunk(c, stored)
+	if err != nil {
+		return err
+	}
+	for raw = raw[min(len(raw), segment.HeaderBytes):]; len(raw) > 0; {
+		f, n, err := segment.ParseChunkFrame(raw)
+		if err != nil {
+			return err
+		}
+		o.removesConsumer = o.removesConsumer || f.Kind == segment.KindConsumerRemove
+		raw = raw[n:]
+	}
+	return nil
 }
 
 func (k *checker) addChunk(o *content, c *segment.Chunk, stored []byte) error {

@@ -88,6 +88,7 @@ func Wanted() (out []string) {
 	add("duty teardown: ", "done", "refs retired")
 	add("duty sweep: ", "done", "uploads aborted")
 	add("database ", "restart", "promotion", "promotion without unacknowledged commits")
+	add("", readHeldBack, readRepeated)
 	add("database maintenance with ", string(writersRun), string(oneWriterDies), string(allWritersDie), string(writersStop))
 	add("", "stream forgotten", "forgotten stream used again")
 	add("kept ", "trim-check: clock", "reap-check: clock", "orphan: clock")

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -21,8 +22,8 @@ type database struct {
 	// standby is what a disconnected standby has, and nil while it is connected. Until it returns,
 	// commits are visible but not acknowledged.
 	standby atomic.Pointer[memory.Snapshot]
-	// vanished counts the promotions that lost such commits. Sim.applying guards it.
-	vanished int
+	// lastDelete counts the deletes of state records in its version. Sim.applying guards it.
+	lastDelete catalog.StateRecord
 }
 
 // Now lets the product find Timeline through its wrappers.
@@ -75,7 +76,6 @@ func (s *Sim) promoteStandby() {
 	s.cover.hitLocked(s, "database promotion without unacknowledged commits")
 	s.applying.Lock()
 	defer s.applying.Unlock()
-	s.db.vanished++
 	s.switchCatalog(standby, nil)
 	s.check.onlyUnacknowledgedVanished()
 }

@@ -60,6 +60,7 @@
 //	                 rebuild.go the real rebuild; promises.go what must survive both
 //	database.go      restarts and promotions that keep what was acknowledged; maintenance.go when they
 //	                 happen, and Recommended; checkrecommended.go the promises of that configuration
+//	confirm.go       reads of commits that the standby lacks
 //	exemptions.go    the cases in which a rule is relaxed; checkcuts.go commits that no loss may undo
 //	script.go        fixed sequences of actions: scriptfaults.go, scriptrecovery.go
 //	model.go         what clients know, and the one history of each chain and stream

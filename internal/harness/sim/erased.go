@@ -22,6 +22,11 @@ func (c *Config) purges() bool { return !c.calm && c.Seed%5 == 2 }
 
 // erased checks, once all deadlines have passed, that no object stores a deleted row.
 func (k *checker) erased() {
+	for _, l := range k.leftovers {
+		if k.sim.stands(l.key) && k.isLeftover(l.key) {
+			k.violated(ruleForget, "%s still holds rows of a forgotten stream", l.key)
+		}
+	}
 	if k.sim.cfg.gcMaxAge() == 0 {
 		return
 	}

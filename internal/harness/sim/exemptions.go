@@ -8,8 +8,6 @@ const (
 	causeLostCommits Cause = "Lost commits"
 	causeLostObjects Cause = "Lost objects"
 	causeClock       Cause = "Clock jumps"
-	// causeDesign is behaviour of every deployment. Only these exemptions apply in the recommended configuration.
-	causeDesign Cause = "By design"
 )
 
 // Exemption is a case in which the checker accepts what a rule forbids, or skips the rule.
@@ -37,6 +35,7 @@ const (
 	exemptAwaitsReplay
 	exemptMirrorLost
 	exemptRevived
+	exemptInherited
 	exemptLoose
 	exemptLostClaim
 	exemptUnwitnessedTerm
@@ -51,14 +50,6 @@ const (
 	exemptLostRead
 
 	exemptClock
-
-	exemptStraddles
-	exemptTrimmedGap
-	exemptNewConsumer
-	exemptForgottenStart
-	exemptLateUpload
-	exemptDiskError
-	exemptUnacknowledgedRead
 )
 
 var exemptions = [...]Exemption{
@@ -78,6 +69,7 @@ var exemptions = [...]Exemption{
 	exemptAwaitsReplay:    {causeLostCommits, "awaits-replay", "Rows are unreadable until their slot is registered again"},
 	exemptMirrorLost:      {causeLostCommits, "mirror-lost", "A mirrored row that the catalog has lost is only as safe as a local one"},
 	exemptRevived:         {causeLostCommits, "revived", "Consumers skip a record whose deletion was lost"},
+	exemptInherited:       {causeLostCommits, "inherited", "A new topic gets the records of one whose creation was lost"},
 	exemptLoose:           {causeLostCommits, "loose", "An object is untracked until the next sweep"},
 	exemptLostClaim:       {causeLostCommits, "lost-claim", "A takeover does not wait for local rows whose claim was lost"},
 	exemptUnwitnessedTerm: {causeLostCommits, "unwitnessed-term", "A term that began while the bucket rejected the witness is lost"},
@@ -92,14 +84,6 @@ var exemptions = [...]Exemption{
 	exemptLostRead:      {causeLostObjects, "lost-read", "A read fails at a lost object"},
 
 	exemptClock: {causeClock, "clock", "Timeouts and compaction lags are not checked once the catalog's clock has jumped"},
-
-	exemptStraddles:          {causeDesign, "straddles", "A batch that is in flight while its topic is deleted reaches the next topic of that name"},
-	exemptTrimmedGap:         {causeDesign, "trimmed-gap", "A ref starts after the cleaned rows of a trimmed gap"},
-	exemptNewConsumer:        {causeDesign, "new-consumer", "A consumer that was removed starts again at an earlier position"},
-	exemptForgottenStart:     {causeDesign, "forgotten-start", "A read from the first position does not report the rows of a forgotten stream"},
-	exemptLateUpload:         {causeDesign, "late-upload", "An abandoned upload holds rows of a forgotten stream until it is deleted"},
-	exemptDiskError:          {causeDesign, "disk-error", "A request fails with an injected disk error"},
-	exemptUnacknowledgedRead: {causeDesign, "unacknowledged-read", "A read has seen a commit that was never acknowledged, and that a promotion then lost"},
 }
 
 // Exemptions returns the whole table. Result.Exemptions counts their uses by name.
@@ -108,19 +92,15 @@ func Exemptions() []Exemption {
 	return table[:]
 }
 
-// excused reports whether an exemption applies and is allowed in this run, and then counts it.
+// excused reports whether an exemption applies, and then counts it. The recommended configuration allows none.
 // Call it last in a condition, so that the count means something.
 func (k *checker) excused(id exemptionID, applies bool) bool {
-	if !applies {
-		return false
-	}
-	e := &exemptions[id]
-	if k.sim.cfg.strict && e.Cause != causeDesign {
+	if !applies || k.sim.cfg.strict {
 		return false
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.exempted.hit(e.Name)
+	k.exempted.hit(exemptions[id].Name)
 	return true
 }
 
@@ -133,13 +113,4 @@ func (k *checker) excusedByLostObject() bool { return k.excused(exemptLostRead, 
 // excusedSince reports whether a promise from an era no longer binds the catalog.
 func (k *checker) excusedSince(era int) bool {
 	return k.excused(exemptEra, era < 0 || era != k.era())
-}
-
-// excusedAsUndone is excused for a reader that has seen what the catalog no longer has.
-// If no acknowledged commit was lost, only a promotion can have removed that.
-func (k *checker) excusedAsUndone(id exemptionID, applies bool) bool {
-	if len(k.sim.back.former) == 0 {
-		id = exemptUnacknowledgedRead
-	}
-	return k.excused(id, applies)
 }

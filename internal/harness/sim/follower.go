@@ -168,7 +168,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 		k.everStored(p, f.stream, rows)
 		return // the next request repeats this one
 	}
-	if len(rows) == 0 && k.excusedAsUndone(exemptAwaitsReplay, k.tokenAwaitsReplay(f)) {
+	if len(rows) == 0 && k.excused(exemptAwaitsReplay, k.tokenAwaitsReplay(f)) {
 		return // its token must be valid again once its row is replayed or rebuilt
 	}
 	k.sim.cat.View(func(v memory.View) {
@@ -190,7 +190,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 			k.followedToLoss(v, p, f, end)
 		case "forked":
 			last := segment.Pos{Epoch: f.next.Epoch, Seq: f.next.Seq - 1}
-			gone := k.excused(exemptDestroyed, k.destroyedAt(f.stream, last)) || k.excusedAsUndone(exemptMirrorLost, k.wasDropped(f.stream, last))
+			gone := k.excused(exemptDestroyed, k.destroyedAt(f.stream, last)) || k.excused(exemptMirrorLost, k.wasDropped(f.stream, last))
 			if !gone || end.Forked > last.Seq {
 				k.violated("I7", "%s followed %q to %s, whose last row was not destroyed: %s", p.name, f.stream, f.next, end.Detail)
 			}
@@ -209,8 +209,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 // tokenAwaitsReplay reports whether the catalog has lost the row or the term of a follower's token.
 func (k *checker) tokenAwaitsReplay(f *following) bool {
 	b, t := &k.sim.back, k.model.stream(f.stream)
-	wentBack := b.behind || k.sim.db.vanished > 0
-	if !wentBack || f.token == "" {
+	if !b.behind || f.token == "" {
 		return false
 	}
 	lacksTerm := b.refused && k.lostTerm(f)
@@ -289,10 +288,10 @@ func (k *checker) passedOver(p *process, stream string, at segment.Pos, from, to
 		return // the first live row, whichever that is
 	}
 	t := k.model.stream(stream)
-	if at == (segment.Pos{Epoch: 1, Seq: 1}) { // no read resumes there, so a name that was forgotten starts afresh
-		if end := t.find(k.forgottenEnd(stream)); k.excused(exemptForgottenStart, from < end) {
-			from = end
-		}
+	// No read resumes at 1.1. That position is the start of the stream that now has the name, so the
+	// reader must be told of all its deleted rows, and of none of a forgotten stream.
+	if at == (segment.Pos{Epoch: 1, Seq: 1}) {
+		from = max(from, t.find(k.forgottenEnd(stream)))
 	}
 	for from < to && k.wasCleaned(stream, t.at[from]) {
 		from++

@@ -101,8 +101,8 @@ func (k *checker) forgot(v memory.View, c *call) {
 			}
 		}
 		for _, key := range sortedKeys(k.objects) {
-			if rows := k.objects[key].streams[name]; rows != nil && rows.find(k.ends[name]) > 0 && k.sim.stands(key) && !k.excused(exemptLateUpload, !k.isTracked(v, key)) {
-				k.violated(ruleForget, "stream %q was forgotten while %s holds its rows", name, key)
+			if rows := k.objects[key].streams[name]; rows != nil && rows.find(k.ends[name]) > 0 && k.sim.stands(key) {
+				k.outlivesStream(v, key, name)
 			}
 		}
 		if k.live[name].Less(k.ends[name]) { // it has expired, and salvage now treats it as deleted
@@ -112,6 +112,30 @@ func (k *checker) forgot(v memory.View, c *call) {
 		delete(k.live, name)
 		k.sim.cover.hitLocked(k.sim, "stream forgotten")
 	}
+}
+
+// leftover is an upload with rows of a forgotten stream.
+type leftover struct {
+	key     string
+	content *content
+	era     int
+}
+
+// outlivesStream checks an object that has rows of a stream when that is forgotten. No catalog can
+// keep a delayed upload from arriving, but it must never use that object, and must delete it.
+func (k *checker) outlivesStream(v memory.View, key, stream string) {
+	if k.isTracked(v, key) {
+		k.violated(ruleForget, "stream %q was forgotten while %s holds its rows", stream, key)
+		return
+	}
+	k.leftovers = append(k.leftovers, leftover{key, k.objects[key], k.era()})
+}
+
+// isLeftover reports whether a stored object is such an upload.
+func (k *checker) isLeftover(key string) bool {
+	return slices.ContainsFunc(k.leftovers, func(l leftover) bool {
+		return l.key == key && l.content == k.objects[key] && !k.excusedSince(l.era)
+	})
 }
 
 // isTracked is false for an upload that arrived after the catalog had given it up.

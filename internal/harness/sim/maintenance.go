@@ -39,7 +39,7 @@ func (c Config) WithRestarts() Config {
 }
 
 // Recommended returns the run in the configuration for which docs/guarantees.md makes its five promises.
-// Bucket and database keep what they acknowledged, nobody salvages, and no exemption for a loss applies.
+// Bucket and database keep what they acknowledged, nobody salvages, and no exemption applies.
 // Call it after the methods that choose the workload.
 func (c Config) Recommended() Config {
 	rng := rand.New(rand.NewPCG(c.Seed, 63))
@@ -63,9 +63,6 @@ func (c Config) Recommended() Config {
 }
 
 // WithStandbyOutages adds commits that are visible but unacknowledged, and that a promotion may lose.
-//
-// BUG: a few of these runs with transactions fail, because readers act on an outcome that then vanishes.
-// A group skips the records of an undone abort, and the last stable offset passes an undone commit.
 func (c Config) WithStandbyOutages() Config {
 	c.maintenance.disconnects, c.maintenance.promotions = 2, c.maintenance.promotions/2
 	return c

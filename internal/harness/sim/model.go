@@ -55,6 +55,8 @@ type record struct {
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at
 	at        segment.Seq
+
+	laterLife int // see enterLaterTopic
 }
 
 // history is a chain's rows, from seq 1 on.

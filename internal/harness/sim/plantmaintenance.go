@@ -7,9 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/minack"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/verbs"
 )
 
@@ -23,11 +21,6 @@ func maintenancePlants() []Plant {
 			cfg.maintenance = maintenanceLoad{outage: time.Second, writers: []writerFate{writersRun}}
 			tune(cfg)
 		}}
-	}
-	unconfirmed := func(prefix string) func(*Config) {
-		return func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return readsInstead{verbs.Forward(c), prefix} }
-		}
 	}
 	failingEnds := func(cfg *Config, with error) {
 		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return savesNoEnd{verbs.Forward(c), with} }
@@ -51,24 +44,10 @@ func maintenancePlants() []Plant {
 		}, func(cfg *Config) {
 			cfg.maintenance.restarts, cfg.maintenance.outage, cfg.txns.producers, cfg.txns.think = 2, 30*time.Second, 4, 10*time.Second
 		}),
-		plant("a repeated commit is not confirmed", ruleDurable, unconfirmed(txn.HeadKeys), func(cfg *Config) { cfg.maintenance.disconnects = 2 }),
-		plant("a pending witness mark is not confirmed", ruleRollback, unconfirmed(statetable.ConfirmKey), func(cfg *Config) { cfg.maintenance.disconnects = 2 }),
+		plant("reads are not confirmed", ruleStable, func(cfg *Config) { cfg.Hooks.UnconfirmedReads = true }, func(cfg *Config) {
+			cfg.maintenance.disconnects, cfg.txns.readers = 3, 2
+		}),
 	}
-}
-
-// readsInstead replaces each write of a single record under a prefix with a read. Such writes
-// confirm that the standby has what was read before.
-type readsInstead struct {
-	*verbs.Forwarder
-	prefix string
-}
-
-func (c readsInstead) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	if len(changes) != 1 || !strings.HasPrefix(changes[0].Key, c.prefix) {
-		return c.Forwarder.UpdateState(ctx, changes...)
-	}
-	page, err := c.ListState(ctx, changes[0].Key, "", 1)
-	return []catalog.StateRecord{{Key: changes[0].Key, Version: changes[0].Expect, Updated: page.Now}}, err
 }
 
 // savesNoEnd fails to save the ends of partitions. A delete continues unless the error is an outage.

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -54,6 +55,8 @@ type process struct {
 
 	resharding atomic.Pointer[epochConstants]   // what its latest reshard requested
 	writer     atomic.Pointer[localtier.Writer] // the last one it served
+
+	acknowledged standby.Acknowledged
 
 	catalog catalog.Catalog
 	classes objstore.Classes

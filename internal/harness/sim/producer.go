@@ -61,9 +61,11 @@ type batch struct {
 	records []*record
 	life    int // of the topic that it was sent to
 	serving int // attempts that a writer has received and not yet enqueued
-	// straddles means that the topic's life changed during such an attempt, which may therefore
-	// store the batch in the next topic too.
-	straddles bool
+	// lastLife is the newest later topic that existed during such an attempt. A request names its topic,
+	// so it is for whichever topic has that name when the batch is enqueued.
+	lastLife int
+	// inherited means that the catalog has lost the creation of its topic.
+	inherited bool
 
 	transaction *transaction // nil for none
 }

@@ -56,11 +56,11 @@ func (b *rollback) announced(key string) bool {
 }
 
 // switches counts how often the catalog has gone back or was replaced.
-func (s *Sim) switches() int { return len(s.back.former) + s.db.vanished }
+func (s *Sim) switches() int { return len(s.back.former) }
 
 // switchedDuring reports whether the catalog changed under the process's current read.
 func (k *checker) switchedDuring(p *process) bool {
-	return k.excusedAsUndone(exemptOverlap, p.readEra != k.sim.switches())
+	return k.excused(exemptOverlap, p.readEra != k.sim.switches())
 }
 
 func (p *process) beginRead() {

@@ -27,7 +27,6 @@ var (
 	onlyClean       = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	onlyTxns        = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
 	onlyRecommended = flag.Bool("recommended", false, "skip the seeds of TestSim that do not run the recommended configuration")
-	noStandby       = flag.Bool("standbyoutages", false, "disconnect the standby in every recommended seed of TestSim; a few with transactions then fail")
 	logs            = flag.Bool("logs", false, "print what the processes log")
 )
 
@@ -80,15 +79,15 @@ type totals struct {
 	coverage   sim.Coverage
 	withTopics sim.Coverage
 	began      time.Time
-	// These count the seeds in which each exemption applied.
-	exempted, exemptedRecommended sim.Coverage
+	// exempted counts the seeds in which each exemption applied.
+	exempted sim.Coverage
 }
 
 func (s *totals) run(t *testing.T, first uint64, n int) {
 	t.Helper()
 	if s.coverage == nil {
 		s.coverage, s.withTopics, s.began = sim.Coverage{}, sim.Coverage{}, time.Now()
-		s.exempted, s.exemptedRecommended = sim.Coverage{}, sim.Coverage{}
+		s.exempted = sim.Coverage{}
 	}
 	t.Run(fmt.Sprint("from", first), func(t *testing.T) {
 		for i := range uint64(n) {
@@ -165,8 +164,7 @@ func ordinary(n uint64) sim.Config {
 
 func recommended(cfg sim.Config) sim.Config {
 	cfg = cfg.Recommended()
-	byDefault := cfg.Seed%23 < 11 && !hasTransactions(cfg.Seed) // see the BUG of WithStandbyOutages
-	if *noStandby || byDefault {
+	if cfg.Seed%23 < 11 {
 		cfg = cfg.WithStandbyOutages()
 	}
 	return cfg
@@ -199,9 +197,6 @@ func (s *totals) add(r sim.Result) {
 	s.coverage.Add(r.Coverage)
 	for name := range r.Exemptions {
 		s.exempted[name]++
-		if isRecommended(r.Seed) {
-			s.exemptedRecommended[name]++
-		}
 	}
 	if hasTopics(r.Seed) {
 		s.withTopics.Add(r.Coverage)
@@ -221,7 +216,7 @@ func (s *totals) print() {
 	}
 	fmt.Println("seeds in which each exemption applied:")
 	for _, e := range sim.Exemptions() {
-		fmt.Printf("  %9d  %s: %s (%d recommended)\n", s.exempted[e.Name], e.Cause, e.Name, s.exemptedRecommended[e.Name])
+		fmt.Printf("  %9d  %s: %s\n", s.exempted[e.Name], e.Cause, e.Name)
 	}
 }
 

@@ -122,8 +122,8 @@ func (k *checker) readTopics() {
 			m.marked[name] = max(m.marked[name], now.life+1)
 		}
 		for _, r := range k.model.records {
-			if b := r.batch; b != nil && b.Topic == name && b.serving > 0 && b.life < now.life {
-				b.straddles = true
+			if b := r.batch; b != nil && b.Topic == name && b.serving > 0 && b.life < now.life && now.live() {
+				b.lastLife = max(b.lastLife, now.life)
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func (k *checker) readTopics() {
 func (k *checker) inherit(name string, life int) {
 	for _, r := range k.model.records {
 		if r.batch != nil && r.batch.Topic == name && r.batch.life >= life {
-			r.batch.straddles = true
+			r.batch.inherited = true
 		}
 	}
 	for _, p := range partitionsOf(name) {
@@ -162,7 +162,8 @@ func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 		}
 	}
 	if b := r.batch; b != nil {
-		if e.life = b.life; b.straddles || k.salvaging {
+		k.enterLaterTopic(r)
+		if e.life = r.topicLife(); k.salvaging || k.excused(exemptInherited, b.inherited) {
 			e.life = max(b.life, k.topics.states[b.Topic].life)
 		}
 		k.offsetIsNew(e)
@@ -175,6 +176,17 @@ func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 	}
 	r.entry, k.topics.entries[r.stream] = e, append(k.topics.entries[r.stream], e)
 }
+
+// enterLaterTopic makes a record a new one of the current topic, if its request was in flight when that
+// topic was created. From then on it must be stored once, and be deleted with that topic.
+func (k *checker) enterLaterTopic(r *record) {
+	if now := k.topics.states[r.batch.Topic].life; r.topicLife() < now && now <= r.batch.lastLife {
+		r.laterLife, r.inHistory, r.removed = now, false, false
+	}
+}
+
+// topicLife is the life of the topic that a batch's record belongs to.
+func (r *record) topicLife() int { return max(r.batch.life, r.laterLife) }
 
 // isReadable reports whether an entry is in the history and not deleted.
 func (k *checker) isReadable(v memory.View, e *entry) bool {
@@ -200,7 +212,7 @@ func (k *checker) noteRevived(v memory.View) {
 	for _, entries := range k.topics.entries {
 		for _, e := range entries {
 			if k.isReadable(v, e) {
-				e.wasDead = k.excusedAsUndone(exemptRevived, e.wasDead)
+				e.wasDead = k.excused(exemptRevived, e.wasDead)
 			}
 		}
 	}

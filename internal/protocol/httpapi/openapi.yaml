@@ -1628,6 +1628,7 @@ components:
             - corrupt
             - cross-origin
             - deleted
+            - disk-error
             - disk-full
             - epoch-over
             - fenced

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -144,6 +145,7 @@ var kinds = []struct {
 	{objstore.ErrShort, http.StatusServiceUnavailable, "store-unavailable"},
 	{context.DeadlineExceeded, http.StatusServiceUnavailable, "timeout"},
 	{context.Canceled, http.StatusServiceUnavailable, "cancelled"},
+	{syscall.EIO, http.StatusServiceUnavailable, "disk-error"},
 }
 
 // The faults that this package finds itself.

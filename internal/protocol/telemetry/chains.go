@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -59,7 +60,7 @@ func (c *catalogLook[T]) look(ctx context.Context, ask func(context.Context) ([]
 }
 
 func (c *catalogLook[T]) ask(ctx context.Context, ask func(context.Context) ([]T, error)) {
-	ctx, cancel := context.WithTimeout(ctx, chainsTimeout)
+	ctx, cancel := context.WithTimeout(standby.Unconfirmed(ctx), chainsTimeout)
 	defer cancel()
 	rows, err := ask(ctx)
 	c.mu.Lock()

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -31,6 +32,7 @@ type nodeInspector struct {
 }
 
 func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Status, error) {
+	ctx = standby.Unconfirmed(ctx)
 	st, err := health.Read(ctx, n.Node, n.alarms, q.Objects)
 	if err != nil {
 		return nil, err
@@ -74,7 +76,7 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 	if st.Shards = own; q.Writers && s.opts.Writers != nil {
 		s.queryWriters(ctx, st)
 	}
-	return s.opts.Process.Report(ctx, st, s.Ready(ctx))
+	return s.opts.Process.Report(standby.Unconfirmed(ctx), st, s.Ready(ctx))
 }
 
 // OwnShards returns the state of this process's shards. It makes no request.

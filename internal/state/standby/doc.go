@@ -1,3 +1,4 @@
-// Package standby reports whether the catalog's commits wait for a synchronous standby, and whether
-// that standby is missing. It only reads, needs no special privileges, and works while commits hang.
+// Package standby deals with the catalog's synchronous standby. Acknowledged keeps a process from
+// seeing commits that the standby lacks. Probe reports whether the standby is missing; it only reads,
+// needs no special privileges, and works while commits hang.
 package standby

@@ -14,6 +14,8 @@ type Verb struct {
 	// About is what it was called with, but for owners, nonces and upload ids, which differ
 	// between two runs of one scenario.
 	About []any
+	// Result points to the result of a verb that has exactly one. It is valid once the call is made.
+	Result any
 }
 
 // Func makes a call by do, at most once, or does not.
@@ -41,6 +43,7 @@ func (x *around) Close() error { return x.catalog.Close() }
 // one is a verb with a result beside its error.
 func one[A any](ctx context.Context, x *around, v Verb, do func(context.Context) (A, error)) (A, error) {
 	var a A
+	v.Result = &a
 	err := x.call(ctx, v, func(ctx context.Context) (err error) {
 		a, err = do(ctx)
 		return err
