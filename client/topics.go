@@ -12,7 +12,7 @@ import (
 type Topic struct {
 	Name       string `json:"topic"`
 	Partitions int    `json:"partitions"`
-	// Configs are the main Kafka configs, such as retention.ms, and all others that are set.
+	// Configs are the main Kafka configs, such as retention.ms, and all others that are set on the topic or for the cluster.
 	Configs map[string]string `json:"configs,omitempty"`
 	// Deleting means that a writer has yet to confirm the topic's deletion.
 	Deleting bool `json:"deleting,omitempty"`
@@ -20,6 +20,8 @@ type Topic struct {
 	Details []TopicPartition `json:"details,omitempty"`
 	// Defaults are the values of the configs that are not set. Only DescribeTopic sets it.
 	Defaults map[string]string `json:"defaults,omitzero"`
+	// ClusterDefaults are set for all topics, and apply unless the topic sets the config. Only DescribeTopic sets it.
+	ClusterDefaults map[string]string `json:"cluster_defaults,omitempty"`
 }
 
 // TopicPartition is where a partition is stored, and its offsets.

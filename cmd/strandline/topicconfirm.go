@@ -55,7 +55,10 @@ func (a *app) confirmTopic(ctx context.Context, c *client.Client, yes bool, name
 		}
 	}
 	_, ages := changed["retention.ms"]
-	if !valid || !ages && changed["retention.bytes"] == "" && changed[topic.PolicyConfig] == "" {
+	_, sizes := changed["retention.bytes"] // a reset may let a lower default apply
+	onlySize := !ages && changed[topic.PolicyConfig] == ""
+	harmless := onlySize && !sizes
+	if !valid || harmless {
 		return "", nil
 	}
 	var exempt map[string]string // the new configs, if retention applies neither before nor after
@@ -64,11 +67,23 @@ func (a *app) confirmTopic(ctx context.Context, c *client.Client, yes bool, name
 		if err != nil {
 			return client.Expiring{}, err
 		}
+		for name := range strings.SplitSeq(change.Reset, ",") {
+			// The preview of a rule's removal finds the default of retention.ms.
+			if value, ok := t.ClusterDefaults[name]; ok && name != topic.RetentionConfig {
+				changed[name] = value
+			}
+		}
+		if harmless = onlySize && changed["retention.bytes"] == ""; harmless {
+			return client.Expiring{}, nil
+		}
 		if configs := changedConfigs(&t, changed); !topic.Expires(t.Configs) && !topic.Expires(configs) {
 			exempt = configs
 		}
 		return dueInTopic(ctx, c, &t, changed)
 	})
+	if harmless {
+		return "", err
+	}
 	if exempt != nil {
 		return topicEffect(exempt), err
 	}

@@ -34,6 +34,8 @@ func TestTopicsCommand(t *testing.T) {
 		topics("list").wantOut(t, "TOPIC PARTITIONS RETENTION STATE orders 3 7d, compacted active")
 		topics("alter orders --partitions 3 --reset retention.ms").want(t, exitOK, "retention.ms=-1")
 		topics("describe orders").want(t, exitOK, "CLEANED", "never")
+		topics("alter orders --set replication.factor=0").want(t, exitUsage, "replication.factor")
+		topics("alter orders --set replication.factor=3").want(t, exitOK, "replication.factor=3")
 		topics("delete orders").want(t, exitOK)
 		topics("describe orders").want(t, exitFailed, "no such topic")
 		topics("list --json").wantOut(t, "[]")

@@ -18,6 +18,8 @@ var cases = []script{
 	onTopic("fetch sessions by name", fetchSessions(7, 13)),
 	onTopic("fetch sessions by ID", fetchSessions(18, 12)),
 	onTopic("cleanup policies", changePolicies),
+	onTopic("reassignments", reassignments),
+	{"pages of partitions", pagesOfPartitions},
 	onTopic("acks=0", func(s *session) {
 		s.produceOne(12, 0, encode(single("unanswered")))
 		s.put(single("answered"))
@@ -48,6 +50,7 @@ var cases = []script{
 		s.ask(&kmsg.CreatePartitionsRequest{TimeoutMillis: waitMillis, Topics: []kmsg.CreatePartitionsRequestTopic{
 			{Topic: s.prefix + "b", Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{77}}}},
 		}})
+		s.reassign(0, "b", 0, []int32{77, 77})
 		for _, factor := range []int16{0, 3} {
 			s.validate(kmsg.CreateTopicsRequestTopic{Topic: s.prefix + "a", NumPartitions: 1, ReplicationFactor: factor})
 		}
@@ -74,7 +77,9 @@ var cases = []script{
 		s.ask(&kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true, Resources: []kmsg.IncrementalAlterConfigsRequestResource{
 			change(kmsg.ConfigResourceTypeBroker, fmt.Sprint(s.broker.id), "message.max.bytes"), change(kmsg.ConfigResourceTypeGroupConfig, "g", "consumer.heartbeat.interval.ms"),
 		}})
+		s.alterDefaults(kmsg.IncrementalAlterConfigOpSet, true, "max.connections=9000")
 	}},
+	{"Resetting the cluster's min.insync.replicas", func(s *session) { s.alterDefaults(kmsg.IncrementalAlterConfigOpDelete, true, "min.insync.replicas") }},
 	{"A broker's other configs", func(s *session) {
 		s.send(&kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{
 			{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(s.broker.id), ConfigNames: []string{"num.io.threads"}},

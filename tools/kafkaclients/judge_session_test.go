@@ -52,7 +52,7 @@ func connect(t *testing.T, address, password string) *judged {
 	})
 	m := peek[*kmsg.MetadataResponse](s, &kmsg.MetadataRequest{Version: 9})
 	b.id, b.own = m.Brokers[0].NodeID, map[string]string{"ClusterID": *m.ClusterID, "Port": fmt.Sprint(m.Brokers[0].Port)}
-	for _, field := range []string{"NodeID", "ControllerID", "Leader", "Replicas", "ISR", "ResourceName", "Name"} {
+	for _, field := range []string{"NodeID", "ControllerID", "Leader", "LeaderID", "Replicas", "ISR", "ResourceName", "Name"} {
 		b.own[field] = fmt.Sprint(b.id)
 	}
 	return b

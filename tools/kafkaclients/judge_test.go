@@ -121,6 +121,7 @@ func TestAgainstApacheKafka(t *testing.T) {
 		})
 	}
 	running.Wait()
+	onTopic("cluster defaults", clusterDefaults).judge(t, len(scripts)+1, theirs, ours, intended)
 
 	compared, total := map[string]bool{}, 0
 	for _, e := range slices.Concat(results...) {

@@ -18,6 +18,7 @@ var toolClasses = map[string]string{
 	"consumer-groups": toolsPackage + "consumer.group.ConsumerGroupCommand", "delete-records": toolsPackage + "DeleteRecordsCommand",
 	"get-offsets": toolsPackage + "GetOffsetShell", "groups": toolsPackage + "GroupsCommand", "log-dirs": toolsPackage + "LogDirsCommand",
 	"producer-perf-test": toolsPackage + "ProducerPerformance", "topics": toolsPackage + "TopicCommand", "transactions": toolsPackage + "TransactionsCommand",
+	"reassign-partitions": toolsPackage + "reassign.ReassignPartitionsCommand",
 }
 
 // toolRuns have a pattern for the output, because several tools exit with 0 after an error.
@@ -26,13 +27,18 @@ var toolRuns = []struct {
 	command, output string
 	fails           bool
 }{
-	{command: "topics --create --topic sales --partitions 2 --config retention.bytes=5000000 --config min.insync.replicas=1", output: "Created topic"},
+	{command: "topics --create --topic sales --partitions 2 --replication-factor 3 --config retention.bytes=5000000 --config min.insync.replicas=2", output: "Created topic"},
 	{command: "topics --alter --topic sales --partitions 3"},
-	{command: "topics --describe --topic sales", output: `TopicId: \S{22}.*PartitionCount: 3.*retention.bytes=5000000`},
+	{command: "topics --describe --topic sales", output: `TopicId: \S{22}.*PartitionCount: 3.*ReplicationFactor: 3.*retention.bytes=5000000`},
 	{command: "topics --describe --under-min-isr-partitions", output: "^exit"},
 	{command: "configs --topic sales --alter --add-config segment.ms=90000 --delete-config retention.bytes", output: "Completed"},
-	{command: "configs --topic sales --describe", output: `are:\n +min.insync.replicas=1 [^\n]*\n +segment.ms=90000`},
+	{command: "configs --topic sales --describe", output: `are:\n +min.insync.replicas=2 [^\n]*\n +segment.ms=90000`},
 	{command: "configs --entity-type brokers --describe --all", output: "message.max.bytes=1048588"},
+	{command: "configs --entity-type brokers --entity-default --alter --add-config message.max.bytes=2000000", output: "Completed"},
+	{command: "configs --entity-type brokers --entity-default --describe", output: "DYNAMIC_DEFAULT_BROKER_CONFIG:message.max.bytes=2000000"},
+	{command: "configs --topic sales --describe --all", output: "max.message.bytes=2000000"},
+	{command: "configs --entity-type brokers --entity-default --alter --delete-config message.max.bytes", output: "Completed"},
+	{command: "reassign-partitions --list", output: "No partition reassignments"},
 	{command: "producer-perf-test --topic sales --num-records 50 --record-size 100 --throughput -1", output: "50 records sent"},
 	{command: "get-offsets --topic history --time max-timestamp", output: "history:0:9"},
 	{command: "console-consumer --topic history --group audit --from-beginning --max-messages 4 --command-property group.protocol=consumer", output: "value0\n.*value3\n"},

@@ -74,7 +74,8 @@ func threeZones(t *testing.T, topic string, m *zoneMeter) endpoint {
 		(&kafkaProxy{count: m.counter(zone)}).serve(t, front, s.Address)
 		writers = append(writers, s)
 	}
-	writers[0].newTopic(t, topic, zonePartitions)
+	// Replicas in all three zones would make every partition look local to an assignor.
+	writers[0].cli(t, "topics", "create", topic, "--partitions", fmt.Sprint(zonePartitions), "--set", "replication.factor=3")
 	for _, s := range writers {
 		broker := openFranz(t, s.endpoint).SeedBrokers()[0]
 		await(t, "list every leader", func() bool {

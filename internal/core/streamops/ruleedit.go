@@ -94,6 +94,9 @@ func (e *RuleEdit) Apply(c RuleChange) (undo func(), err error) {
 	return nil, err
 }
 
+// Touch makes the caller's transaction conditional on the rules, even if it changes none.
+func (e *RuleEdit) Touch() { e.changes++ }
+
 func (e *RuleEdit) stored() catalog.PrefixRules {
 	rules := maps.Clone(e.Rules)
 	if e.held {

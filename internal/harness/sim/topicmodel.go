@@ -96,8 +96,8 @@ func (k *checker) readTopics() {
 		if r, err := k.sim.cat.GetState(context.Background(), topic.TopicKeys+name); err == nil && json.Unmarshal(r.Value, &def) != nil {
 			k.violated("format", "topic %q is stored as %q", name, r.Value)
 		}
-		m.configs[name] = def.Configs
-		m.wasCompacted[def.ID] = m.wasCompacted[def.ID] || topic.Compacts(def.Configs)
+		m.configs[name] = def.Own
+		m.wasCompacted[def.ID] = m.wasCompacted[def.ID] || topic.Compacts(def.Own)
 		for _, p := range partitionsOf(name) {
 			for _, e := range m.entries[streamOf(p)] {
 				m.allow(e)

@@ -1388,6 +1388,7 @@ components:
         configs: {type: object, additionalProperties: {type: string}}
         deleting: {type: boolean}
         defaults: {type: object, additionalProperties: {type: string}, description: The configs that are not set.}
+        cluster_defaults: {type: object, additionalProperties: {type: string}, description: The defaults that are set for all topics.}
         details:
           description: The partitions, in order.
           type: array

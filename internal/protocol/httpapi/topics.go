@@ -25,9 +25,12 @@ var mainConfigs = []string{"cleanup.policy", "max.message.bytes", "message.times
 func topicOut(t topics.Topic) sdk.Topic {
 	out := sdk.Topic{Name: t.Name, Partitions: int(t.Partitions), Configs: map[string]string{}, Deleting: t.Deleting}
 	for _, c := range t.Configs {
-		if !c.Default || slices.Contains(mainConfigs, c.Name) {
+		if !c.Default || c.Cluster != nil || slices.Contains(mainConfigs, c.Name) {
 			out.Configs[c.Name] = c.Value
 		}
+	}
+	if factor := t.Factors.Of(0); factor > 1 {
+		out.Configs[topics.FactorSetting] = strconv.Itoa(factor)
 	}
 	return out
 }
@@ -56,8 +59,11 @@ func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topi
 		return sdk.Topic{}, err
 	}
 	out := topicOut(t)
-	out.Defaults = map[string]string{}
+	out.Defaults, out.ClusterDefaults = map[string]string{}, map[string]string{}
 	for _, c := range t.Configs {
+		if c.Cluster != nil {
+			out.ClusterDefaults[c.Name] = *c.Cluster
+		}
 		if c.Default {
 			out.Defaults[c.Name] = c.Value
 		}
@@ -105,6 +111,12 @@ func (s *server) createTopic(w http.ResponseWriter, r *http.Request) (_ sdk.Topi
 	}
 	if err := AddConfigs(t.Configs, q.Get("configs")); err != nil {
 		return sdk.Topic{}, err
+	}
+	if text, named := t.Configs[topics.FactorSetting]; named {
+		delete(t.Configs, topics.FactorSetting)
+		if t.Factor, err = topics.ParseFactor(text); err != nil {
+			return sdk.Topic{}, err
+		}
 	}
 	created, err := s.Stack.Topics.For(s.session(w, r)).CreateTopic(r.Context(), t)
 	return topicOut(created), err

@@ -43,23 +43,47 @@ func (c *call) alterResources(ctx context.Context, resources []alteredResource, 
 	errs, repeated := make([]error, len(resources)), refuseRepeats(resources, key)
 	var valid []topics.Alteration
 	var places []int
+	var defaults topics.Alteration
+	cluster := -1 // the index of that resource
 	for i, r := range resources {
 		if errs[i] = repeated[key(r)]; errs[i] == nil {
 			a.Changes, errs[i] = configChanges(r)
 		}
-		if a.Name = r.ResourceName; errs[i] == nil {
-			valid, places = append(valid, a), append(places, i)
+		if errs[i] != nil {
+			continue
 		}
+		a.Name = r.ResourceName
+		if isCluster(r) {
+			defaults, cluster = a, i
+			continue
+		}
+		valid, places = append(valid, a), append(places, i)
 	}
 	for i, result := range c.topics().AlterTopics(ctx, valid...) {
 		errs[places[i]] = result.Err
 	}
+	if cluster >= 0 { // last, because the request may exempt topics from a lower default
+		errs[cluster] = c.alterDefaults(ctx, defaults)
+	}
 	return errs
 }
 
+func isCluster(r alteredResource) bool {
+	return r.ResourceType == kmsg.ConfigResourceTypeBroker && r.ResourceName == ""
+}
+
+func (c *call) alterDefaults(ctx context.Context, a topics.Alteration) error {
+	err := c.topics().AlterDefaults(ctx, a)
+	if clusterCode(err) == codeClusterAuthorizationFailed {
+		return refuse(codeClusterAuthorizationFailed, "%v", err)
+	}
+	return err
+}
+
 func configChanges(r alteredResource) (changes []topics.ConfigChange, _ error) {
-	if r.ResourceType != kmsg.ConfigResourceTypeTopic || r.ResourceName == "" {
-		return nil, refuse(codeInvalidRequest, "only a named topic's configs can be changed; set a writer's options with its flags")
+	isTopic := r.ResourceType == kmsg.ConfigResourceTypeTopic && r.ResourceName != ""
+	if !isTopic && !isCluster(r) {
+		return nil, refuse(codeInvalidRequest, "only a named topic's configs and the defaults of all brokers can be changed; use --entity-default, or a writer's flags")
 	}
 	repeated := refuseRepeats(r.Configs, func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return c.Name })
 	for _, config := range r.Configs {

@@ -34,6 +34,7 @@ const (
 	codeUnsupportedVersion                 int16 = 35
 	codeTopicAlreadyExists                 int16 = 36
 	codeInvalidPartitions                  int16 = 37
+	codeInvalidReplicationFactor           int16 = 38
 	codeInvalidReplicaAssignment           int16 = 39
 	codeInvalidConfig                      int16 = 40
 	codeInvalidRequest                     int16 = 42
@@ -52,6 +53,7 @@ const (
 	codeMemberIDRequired                   int16 = 79
 	codeGroupMaxSizeReached                int16 = 81
 	codeFencedInstanceID                   int16 = 82
+	codeNoReassignmentInProgress           int16 = 85
 	codeGroupSubscribedToTopic             int16 = 86
 	codeInvalidRecord                      int16 = 87
 	codeUnknownTopicID                     int16 = 100

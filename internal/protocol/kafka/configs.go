@@ -16,8 +16,17 @@ type (
 	configSynonym   = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
 )
 
-// clusterConfig is the one default that Kafka 4 stores for the whole cluster.
+// clusterConfig is the default that Kafka 4 always stores for the whole cluster.
 const clusterConfig = "min.insync.replicas"
+
+// fallbackNames are the broker configs to which Kafka falls back from those without a default of their own.
+// It lists them as synonyms only once the latter are set.
+var fallbackNames = map[string]struct{ name, value string }{
+	"log.flush.interval.ms": {"log.flush.scheduler.interval.ms", "9223372036854775807"},
+	"log.retention.ms":      {"log.retention.hours", "-1"},
+	"log.roll.jitter.ms":    {"log.roll.jitter.hours", "0"},
+	"log.roll.ms":           {"log.roll.hours", "168"},
+}
 
 var errResourceType = refuse(codeInvalidRequest, "the request names an unknown resource type; ask for topics or brokers")
 
@@ -73,7 +82,7 @@ func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name
 	case err != nil:
 		return nil, err
 	case kind == kmsg.ConfigResourceTypeBroker && name == "":
-		return slices.DeleteFunc(c.conn.server.brokerConfigs(d), func(config describedConfig) bool { return config.Name != clusterConfig }), nil
+		return clusterConfigs(d), nil
 	case kind == kmsg.ConfigResourceTypeBroker && name == fmt.Sprint(d.Broker):
 		return c.conn.server.brokerConfigs(d), nil
 	case kind == kmsg.ConfigResourceTypeBroker: // another broker: clients of release 0.3.0 expect no error
@@ -92,11 +101,35 @@ func topicConfig(c topics.TopicConfig) describedConfig {
 	if !c.Default {
 		add(c.Name, &c.Value, kmsg.ConfigSourceDynamicTopicConfig)
 	}
-	if c.Name == clusterConfig {
-		add(c.Name, &c.BrokerValue, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	if value := clusterValue(c); value != nil {
+		add(c.BrokerName, value, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	}
-	if c.BrokerName != "" {
+	switch fallback, indirect := fallbackNames[c.BrokerName]; {
+	case indirect && c.Cluster != nil:
+		add(fallback.name, &fallback.value, kmsg.ConfigSourceDefaultConfig)
+	case !indirect && c.BrokerName != "":
 		add(c.BrokerName, &c.BrokerValue, kmsg.ConfigSourceDefaultConfig)
+	}
+	return out
+}
+
+func clusterValue(c topics.TopicConfig) *string {
+	if c.Cluster == nil && c.Name == clusterConfig {
+		return &c.BrokerValue
+	}
+	return c.Cluster
+}
+
+// clusterConfigs returns the defaults that are set for all brokers.
+func clusterConfigs(d topics.Defaults) (out []describedConfig) {
+	const source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
+	for _, c := range d.Configs {
+		if value := clusterValue(c); value != nil {
+			out = append(out, describedConfig{
+				Name: c.BrokerName, Value: value, Source: source, ConfigType: kmsg.ConfigType(c.Type),
+				ConfigSynonyms: []configSynonym{{Name: c.BrokerName, Value: value, Source: source}},
+			})
+		}
 	}
 	return out
 }
@@ -104,9 +137,6 @@ func topicConfig(c topics.TopicConfig) describedConfig {
 // brokerConfigs returns the defaults of topics and this writer's limits, under Kafka's names.
 func (s *Server) brokerConfigs(d topics.Defaults) (out []describedConfig) {
 	for _, c := range d.Configs {
-		if c.Name == "retention.ms" {
-			c.BrokerName, c.BrokerValue = "log.retention.ms", c.Value
-		}
 		if c.Name = c.BrokerName; c.Name != "" {
 			out = append(out, topicConfig(c))
 		}

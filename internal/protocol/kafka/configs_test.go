@@ -142,3 +142,26 @@ func TestBatchBeyondAFrame(t *testing.T) {
 	}
 	wantRecords(t, recordsOf(t, c.fetch(fetchOf("t", 16, patience)).RecordBatches), records[:1], 16)
 }
+
+func TestDefaultRecordLimit(t *testing.T) {
+	t.Parallel()
+	c := startServer(t, testOptions{}).dial(t)
+	c.createTopic("t")
+	large := produceOf("t", 1, batchOf(nil, kmsg.Record{Value: make([]byte, 2<<20)}))
+	for _, step := range []struct {
+		name, value       string
+		altered, produced int16
+	}{
+		{"max.message.bytes", "3000000", codeInvalidRequest, codeMessageTooLarge},
+		{"message.max.bytes", "3000000", codeNone, codeNone},
+		{"log.retention.ms", "0", codeInvalidRequest, codeNone},
+		{"log.retention.ms", "-1", codeNone, codeMessageTooLarge}, // this request resets the others
+	} {
+		altered := roundTrip[*kmsg.AlterConfigsResponse](c, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{
+			{ResourceType: kmsg.ConfigResourceTypeBroker, Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: step.name, Value: &step.value}}},
+		}}).Resources[0].ErrorCode
+		if produced := c.produce(large).ErrorCode; altered != step.altered || produced != step.produced {
+			t.Errorf("%+v: got the codes %d and %d", step, altered, produced)
+		}
+	}
+}

@@ -72,6 +72,8 @@ func errorCode(err error) int16 {
 		return codePolicyViolation
 	case is(topics.ErrPartitions):
 		return codeInvalidPartitions
+	case is(topics.ErrReplicas):
+		return codeInvalidReplicationFactor
 	case is(topics.ErrTopicConfig):
 		return codeInvalidConfig
 	case is(topics.ErrTimestamp):

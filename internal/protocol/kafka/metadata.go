@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -38,12 +37,8 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 		return resp
 	}
 	m, err := c.listenerMetadata(ctx, q)
-	size := 0
-	for _, t := range m.Topics {
-		size += (1+len(t.Leaders))*listedBytes + len(t.Name)*listedCopies
-	}
-	if err == nil && size > smallResponseBytes { // m is a small fraction of that, so it can wait
-		c.held, err = c.conn.server.memory.responses.reserve(ctx, int64(size))
+	if err == nil {
+		err = c.reserveListing(ctx, m.Topics)
 	}
 	if err != nil {
 		// The response has no code for this, and an empty one would make the client forget every broker.
@@ -54,34 +49,38 @@ func (c *call) metadata(ctx context.Context, req *kmsg.MetadataRequest) *kmsg.Me
 	for _, b := range m.Brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port, Rack: rackOf(b)})
 	}
-	resp.AuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
+	resp.AuthorizedOperations = c.authorizedForCluster(req.IncludeClusterAuthorizedOperations)
+	lists := newReplicaLists(m)
 	for _, t := range m.Topics {
-		out := describeLeaders(t)
+		out := describeLeaders(t, lists)
 		if out.ErrorCode == codePolicyViolation { // the response has no field for the reason
 			c.conn.server.warn("refused to create a Kafka topic", "from", c.conn.host, "error", t.Err)
 		}
-		if out.ErrorCode != codeTopicAuthorizationFailed { // rights apply to a name, also without a topic
-			t.Err = nil
-		}
-		out.AuthorizedOperations = c.authorizedIf(req.IncludeTopicAuthorizedOperations && out.ErrorCode != codeUnknownTopicID, topicOperations, t.Err,
-			func(r access.Rights) bool { return c.topics().VisibleTo(r, t.Name) })
+		out.AuthorizedOperations = c.authorizedForTopic(req.IncludeTopicAuthorizedOperations && out.ErrorCode != codeUnknownTopicID, t)
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp
 }
 
+// reserveListing waits for the memory of a response. The listing is a small fraction of that, so it can wait.
+func (c *call) reserveListing(ctx context.Context, listed []topics.TopicLeaders) (err error) {
+	size := 0
+	for _, t := range listed {
+		size += (1+len(t.Leaders))*listedBytes + (len(t.Name)+followerBytes(t))*listedCopies
+	}
+	if size > smallResponseBytes {
+		c.held, err = c.conn.server.memory.responses.reserve(ctx, int64(size))
+	}
+	return err
+}
+
 // describeLeaders gives an unknown ID an empty name. After a null one, a Java consumer with a pattern
 // never refreshes its metadata again.
-func describeLeaders(t topics.TopicLeaders) kmsg.MetadataResponseTopic {
+func describeLeaders(t topics.TopicLeaders, lists replicaLists) kmsg.MetadataResponseTopic {
 	out := kmsg.MetadataResponseTopic{Topic: &t.Name, TopicID: t.ID, ErrorCode: metadataCode(t.Err)}
 	out.Partitions = slices.Grow(out.Partitions, len(t.Leaders))
-	for i, leader := range t.Leaders {
-		p := kmsg.MetadataResponseTopicPartition{Partition: int32(i), Leader: leader, LeaderEpoch: -1, ErrorCode: codeLeaderNotAvailable}
-		if leader != topics.NoLeader {
-			p.ErrorCode, p.Replicas = codeNone, []int32{leader}
-			p.ISR = p.Replicas
-		}
-		out.Partitions = append(out.Partitions, p)
+	for i := range t.Leaders {
+		out.Partitions = append(out.Partitions, lists.describe(t, int32(i)))
 	}
 	return out
 }
@@ -115,7 +114,7 @@ func (c *call) describeCluster(ctx context.Context, req *kmsg.DescribeClusterReq
 		return resp
 	}
 	resp.ClusterID, resp.ControllerID = c.clusterID(), m.Controller
-	resp.ClusterAuthorizedOperations = c.authorized(req.IncludeClusterAuthorizedOperations, clusterOperations, nil)
+	resp.ClusterAuthorizedOperations = c.authorizedForCluster(req.IncludeClusterAuthorizedOperations)
 	for _, b := range m.Brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.ID, Host: b.Host, Port: b.Port, Rack: rackOf(b)})
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/topics"
 )
 
 // operations is a set of Kafka's ACL operations, one bit each.
@@ -31,6 +32,26 @@ const (
 // describing it failed. A client that asked may fail on the value that means "not requested".
 func (c *call) authorized(requested bool, of operations, describeErr error) int32 {
 	return c.authorizedIf(requested, of, describeErr, func(access.Rights) bool { return true })
+}
+
+// authorizedForCluster reports the right to alter the cluster only to an administrator of all topics.
+func (c *call) authorizedForCluster(requested bool) int32 {
+	if !requested {
+		return math.MinInt32
+	}
+	r, err := c.session.Rights(access.Admin)
+	if err == nil && r.Streams.Has(string(c.conn.server.stack.Broker.PrefixCache().Get())) {
+		return c.authorized(requested, clusterOperations|opAlter|opAlterConfigs, nil)
+	}
+	return c.authorized(requested, clusterOperations, nil)
+}
+
+// authorizedForTopic reports the rights for a name, also without a topic.
+func (c *call) authorizedForTopic(requested bool, t topics.TopicLeaders) int32 {
+	if metadataCode(t.Err) != codeTopicAuthorizationFailed {
+		t.Err = nil
+	}
+	return c.authorizedIf(requested, topicOperations, t.Err, func(r access.Rights) bool { return c.topics().VisibleTo(r, t.Name) })
 }
 
 // authorizedIf counts only the scopes whose limits cover the resource.

@@ -56,6 +56,9 @@ func table() []api {
 		serve(0, 2, (*call).saslAuthenticate),
 		serve(0, 3, (*call).createPartitions),
 		serve(0, 0, (*call).describeProducers),
+		serve(0, 0, (*call).describeTopicPartitions),
+		serve(0, 1, (*call).alterReassignments),
+		serve(0, 0, (*call).listReassignments),
 
 		// Always refused.
 		serve(0, 3, (*call).describeACLs),

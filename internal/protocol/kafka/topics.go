@@ -43,11 +43,11 @@ func (c *call) createTopics(ctx context.Context, req *kmsg.CreateTopicsRequest) 
 	return resp
 }
 
-// newTopic ignores the replication factor. It takes only the partition count from an assignment.
+// newTopic takes only the numbers of partitions and replicas from an assignment.
 func newTopic(t kmsg.CreateTopicsRequestTopic, dryRun bool) topics.NewTopic {
-	spec := topics.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Configs: map[string]string{}, DryRun: dryRun}
+	spec := topics.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, Factor: int(t.ReplicationFactor), Configs: map[string]string{}, DryRun: dryRun}
 	if len(t.ReplicaAssignment) > 0 {
-		spec.Partitions = int32(len(t.ReplicaAssignment))
+		spec.Partitions, spec.Factor = int32(len(t.ReplicaAssignment)), len(t.ReplicaAssignment[0].Replicas)
 	}
 	for _, config := range t.Configs {
 		if config.Value != nil {
@@ -70,7 +70,7 @@ func (c *call) createdTopic(spec topics.NewTopic, r topics.Result) kmsg.CreateTo
 		return out
 	}
 	t := r.Topic()
-	out.TopicID, out.NumPartitions, out.ReplicationFactor = t.ID, t.Partitions, 1
+	out.TopicID, out.NumPartitions, out.ReplicationFactor = t.ID, t.Partitions, int16(t.Factors.Of(0))
 	if out.ConfigErrorCode = errorCode(c.charge(len(t.Configs), 0)); out.ConfigErrorCode != codeNone {
 		return out
 	}
@@ -92,13 +92,17 @@ func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsR
 		if err == nil {
 			err = c.topics().AddPartitions(ctx, t.Topic, t.Count, req.ValidateOnly)
 		}
-		out := kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
-		if out.ErrorCode == codeInvalidTopic {
-			out.ErrorCode = codeUnknownTopicOrPartition
-		}
-		resp.Topics = append(resp.Topics, out)
+		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: existingTopicCode(err), ErrorMessage: errorMessage(err)})
 	}
 	return resp
+}
+
+// existingTopicCode is errorCode for a request in which Kafka does not validate names.
+func existingTopicCode(err error) int16 {
+	if code := errorCode(err); code != codeInvalidTopic {
+		return code
+	}
+	return codeUnknownTopicOrPartition
 }
 
 func (c *call) topics() *topics.Session { return c.conn.server.stack.Topics.For(c.session) }

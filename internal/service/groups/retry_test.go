@@ -43,6 +43,13 @@ var retriedRequests = map[string]retriedRequest{
 	"reset retention.ms": {send: func(ctx context.Context, w realWriter) error {
 		return w.topics.For(w.caller).AlterTopic(ctx, "t", map[string]*string{"retention.ms": nil}, false)
 	}},
+	"reassign": {send: func(ctx context.Context, w realWriter) error {
+		return sitetest.ErrOf(w.topics.For(w.caller).Reassign(ctx, topics.Reassignment{Name: "t", Factors: map[int32]int{0: 3}}))
+	}},
+	"set defaults": {send: func(ctx context.Context, w realWriter) error {
+		changes := []topics.ConfigChange{{Name: "log.cleanup.policy", Value: "compact"}, {Name: "log.retention.ms", Value: "7200000"}}
+		return w.topics.For(w.caller).AlterDefaults(ctx, topics.Alteration{Changes: changes})
+	}},
 	"delete rule": {func(ctx context.Context, w realWriter) error {
 		return w.broker.Parts().Streams.ChangeRule(ctx, streamops.RuleChange{Prefix: "s", Remove: true})
 	}, streamops.ErrNoRule},
@@ -54,7 +61,7 @@ var retriedRequests = map[string]retriedRequest{
 // requestedState prints all that retriedRequests change.
 func requestedState(x *sitetest.Site) string {
 	var lines []string
-	for _, prefix := range []string{topic.TopicKeys, topic.CommitKeys, statetable.Cursors} {
+	for _, prefix := range []string{topic.TopicKeys, topic.DefaultsKey, topic.CommitKeys, statetable.Cursors} {
 		for _, r := range sitetest.Must(catalog.AllState(x.T.Context(), catalog.StateOf(x.Cat), prefix))(x.T) {
 			lines = append(lines, r.Key+" "+string(r.Value))
 		}

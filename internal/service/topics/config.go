@@ -20,8 +20,10 @@ type TopicConfig struct {
 	Name, Value string
 	Default     bool
 	Type        ConfigType
-	// BrokerName and BrokerValue are the broker config that has the default, if any.
+	// BrokerName is the broker config that has the default, if any, and BrokerValue the built-in default.
 	BrokerName, BrokerValue string
+	// Cluster is the default that is set for the cluster, as it was sent, or nil.
+	Cluster *string
 }
 
 // ConfigOp has Kafka's numbers.
@@ -77,6 +79,10 @@ func (o overrides) apply(changes []ConfigChange) error {
 			return fmt.Errorf("%w: %.64s=%.64s: %s", ErrTopicConfig, c.Name, c.Value, advice)
 		}
 	}
+	return nil
+}
+
+func (o overrides) checkLags() error {
 	if least, most := o.number(topic.MinLagConfig, 0), o.number(topic.MaxLagConfig, math.MaxInt64); least > most {
 		return fmt.Errorf("%w: %s=%d: use a whole number from 0 to %d, or raise %s", ErrTopicConfig, topic.MinLagConfig, least, most, topic.MaxLagConfig)
 	}
@@ -176,23 +182,24 @@ func (o overrides) excludes03() bool {
 }
 
 func (r Definition) maxMessageBytes() int {
-	return int(r.Configs.number(maxMessageConfig, int64(cmp.Or(r.MaxMessageBytes, defaultMaxMessageBytes))))
+	return cmp.Or(r.MaxMessageBytes, int(r.Configs.number(maxMessageConfig, defaultMaxMessageBytes)))
 }
 
-// overrides returns a copy of the topic's configs, given the age of its own retention rule or 0.
+// overrides returns a copy of the topic's own configs, given the age of its own retention rule or 0.
 // The rule decides, because strandline retention and release 0.3.0 change only that.
 func (r Definition) overrides(age time.Duration) overrides {
 	o := overrides{}
-	maps.Copy(o, r.Configs)
+	maps.Copy(o, r.Own)
 	if r.MaxMessageBytes != 0 {
 		o[maxMessageConfig] = strconv.Itoa(r.MaxMessageBytes)
 	}
-	if o.age() == age || o.onlyCompacts() {
+	effective := r.effective(o)
+	if effective.age() == age || effective.onlyCompacts() {
 		return o
 	}
-	if o.keepsAll() {
-		delete(o, cleanupConfig)
-		delete(o, retentionBytesConfig) // it is still suspended
+	if effective.keepsAll() {
+		r.setBuiltIn(o, cleanupConfig)
+		r.setBuiltIn(o, retentionBytesConfig) // it is still suspended
 	}
 	if delete(o, retentionConfig); age != 0 {
 		o[retentionConfig] = retentionValue(age)
@@ -200,10 +207,34 @@ func (r Definition) overrides(age time.Duration) overrides {
 	return o
 }
 
-func (r *Definition) setOverrides(o overrides) {
-	r.WasCompacted = r.WasCompacted || o.compacts()
-	r.Configs, r.MaxMessageBytes = o, int(o.number(maxMessageConfig, 0))
+// setBuiltIn gives a config its built-in default, whatever the cluster's is.
+func (r Definition) setBuiltIn(o overrides, name string) {
+	delete(o, name)
+	if _, inherited := r.defaults.Configs[name]; inherited {
+		o[name] = configs[name].fallback
+	}
 }
+
+func (r Definition) effective(own overrides) overrides { return r.defaults.Effective(own) }
+
+func (r *Definition) setOverrides(o overrides) {
+	r.Own, r.Configs, r.MaxMessageBytes = o, r.effective(o), int(o.number(maxMessageConfig, 0))
+	r.WasCompacted = r.WasCompacted || r.Configs.compacts()
+}
+
+// checkPartitionRules refuses the policy compact while a rule would override the topic's exemption.
+func (r Definition) checkPartitionRules(name, streams string, rules catalog.PrefixRules) error {
+	if !r.Configs.onlyCompacts() {
+		return nil
+	}
+	if found := topic.PartitionRules(rules, streams); found != nil {
+		return fmt.Errorf("%w: %s=compact: a retention rule would expire records of topic %q; first run strandline retention rm %s", ErrTopicConfig, cleanupConfig, name, found[0])
+	}
+	return nil
+}
+
+// prefixOf returns the topic prefix, given what a topic's streams start with.
+func prefixOf(name, streams string) string { return strings.TrimSuffix(streams, name+"/") }
 
 func retentionValue(age time.Duration) string {
 	if age == 0 || age == streamops.Forever {
@@ -214,16 +245,24 @@ func retentionValue(age time.Duration) string {
 
 // describe reports the retention of the rule that applies, which may be one for a shorter prefix.
 func (r Definition) describe(name, streams string, rules catalog.PrefixRules) Topic {
-	t, o := Topic{Name: name, ID: r.UUID(), Partitions: r.Partitions, Deleting: r.Deleting}, r.overrides(rules[streams])
+	t, o := Topic{Name: name, ID: r.UUID(), Partitions: r.Partitions, Factors: r.Factors, Deleting: r.Deleting}, r.overrides(rules[streams])
+	cluster, effective := withRule(r.defaults, rules[prefixOf(name, streams)]), r.effective(o)
 	names := slices.AppendSeq(slices.Collect(maps.Keys(configs)), maps.Keys(o))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		spec, _ := specOf(name)
 		_, set := o[name]
-		c := TopicConfig{name, o.value(name), !set, spec.values.kind, spec.broker, spec.fallback}
+		c := TopicConfig{name, effective.value(name), !set, spec.values.kind, spec.broker, spec.fallback, nil}
+		if sent, ok := cluster.Sent[name]; ok {
+			c.Cluster = &sent
+		}
 		if name == retentionConfig && !set {
 			_, age := rules.Match(streams)
 			c.Value = retentionValue(age)
+			// As in Kafka, a topic reports the default even while its policy suspends it.
+			if age == defaultAge(cluster) || effective.keepsAll() {
+				c.Value = cmp.Or(cluster.Configs[name], c.Value)
+			}
 		}
 		t.Configs = append(t.Configs, c)
 	}

@@ -15,7 +15,7 @@ import (
 const (
 	cleanupConfig        = topic.PolicyConfig
 	maxMessageConfig     = "max.message.bytes"
-	retentionConfig      = "retention.ms"
+	retentionConfig      = topic.RetentionConfig
 	retentionBytesConfig = "retention.bytes"
 	timeTypeConfig       = topic.TimeTypeConfig
 	timeAfterConfig      = topic.TimeAfterConfig
@@ -55,7 +55,7 @@ type configSpec struct {
 var configs = map[string]configSpec{
 	cleanupConfig:        {configValues{List, "delete, compact or compact,delete", parsePolicy}, "delete", "log.cleanup.policy"},
 	maxMessageConfig:     {ints(0, math.MaxInt32), strconv.Itoa(defaultMaxMessageBytes), "message.max.bytes"},
-	retentionConfig:      {longs(-1), "-1", ""},
+	retentionConfig:      {longs(-1), "-1", "log.retention.ms"},
 	retentionBytesConfig: {byteLimits(), "-1", "log.retention.bytes"},
 	timeTypeConfig:       {oneOf("CreateTime", logAppendTime), "CreateTime", "log.message.timestamp.type"},
 	timeAfterConfig:      {longs(0), unlimited, "log.message.timestamp.after.max.ms"},
@@ -72,7 +72,7 @@ var configs = map[string]configSpec{
 	"compression.zstd.level":                  {ints(-1<<17, 22), "3", "compression.zstd.level"},
 	"file.delete.delay.ms":                    {longs(0), "60000", "log.segment.delete.delay.ms"},
 	"flush.messages":                          {longs(1), unlimited, "log.flush.interval.messages"},
-	"flush.ms":                                {longs(0), unlimited, ""},
+	"flush.ms":                                {longs(0), unlimited, "log.flush.interval.ms"},
 	"follower.replication.throttled.replicas": {replicas, "", ""},
 	"index.interval.bytes":                    {ints(0, math.MaxInt32), "4096", "log.index.interval.bytes"},
 	"leader.replication.throttled.replicas":   {replicas, "", ""},
@@ -85,8 +85,8 @@ var configs = map[string]configSpec{
 	"remote.storage.enable":                   {booleans, "false", ""},
 	"segment.bytes":                           {ints(14, math.MaxInt32), "1073741824", "log.segment.bytes"}, // the minimum of Kafka 3
 	"segment.index.bytes":                     {ints(4, math.MaxInt32), "10485760", "log.index.size.max.bytes"},
-	"segment.jitter.ms":                       {longs(0), "0", ""},
-	"segment.ms":                              {longs(1), "604800000", ""},
+	"segment.jitter.ms":                       {longs(0), "0", "log.roll.jitter.ms"},
+	"segment.ms":                              {longs(1), "604800000", "log.roll.ms"},
 	"unclean.leader.election.enable":          {booleans, "false", "unclean.leader.election.enable"},
 }
 

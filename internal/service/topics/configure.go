@@ -28,6 +28,7 @@ const editPage = 500
 type NewTopic struct {
 	Name       string
 	Partitions int32 // -1 is the default
+	Factor     int   // of replication; 0 or less is the default
 	Configs    map[string]string
 	DryRun     bool
 }
@@ -46,7 +47,7 @@ type Result struct {
 
 	name, streams string
 	rec           Definition
-	rules         catalog.PrefixRules // only the one that applies
+	rules         catalog.PrefixRules // only the one that applies, and that of the topic prefix
 }
 
 // Topic describes the topic. That takes a few kilobytes, so it is done on demand.
@@ -181,9 +182,10 @@ func (e *topicEdit) event() (kind, detail string) {
 // apply changes rec, and returns the change of its retention rule, if any.
 func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *streamops.RuleChange, _ error) {
 	var refusal error
+	var was Definition // no default has applied to a new topic yet
 	switch {
 	case e.create == nil:
-		refusal = rec.checkLive(e.Name)
+		was, refusal = *rec, rec.checkLive(e.Name)
 	case rec.Deleting:
 		return nil, fmt.Errorf("%w: %q; create it again once strandline topics list no longer shows it", ErrTopicDeleting, e.Name)
 	case rec.exists():
@@ -191,26 +193,28 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	case reserved(e.Name):
 		return nil, reservedName(e.Name)
 	default:
-		rec.ID, rec.Partitions = e.id, e.create.Partitions
-		refusal = checkPartitions(rec.Partitions)
+		factor := max(e.create.Factor, 1)
+		rec.ID, rec.Partitions, rec.Factors = e.id, e.create.Partitions, Factors{int16(factor)}.shortest()
+		refusal = cmp.Or(checkPartitions(rec.Partitions), checkFactor(factor))
 	}
-	o := rec.overrides(rules[e.streams])
-	before := maps.Clone(o)
+	o := was.overrides(rules[e.streams])
+	before, ageBefore := maps.Clone(o), was.effective(o).age()
 	if e.Replace {
 		clear(o)
 	}
-	if err := cmp.Or(o.apply(e.Changes), refusal); err != nil {
+	if err := cmp.Or(o.apply(e.Changes), rec.effective(o).checkLags(), refusal); err != nil {
 		return nil, err
 	}
-	if o.onlyCompacts() {
-		if found := topic.PartitionRules(rules, e.streams); found != nil {
-			return nil, fmt.Errorf("%w: %s=compact: a retention rule would expire records of topic %q; first run strandline retention rm %s", ErrTopicConfig, cleanupConfig, e.Name, found[0])
-		}
-	}
 	rec.setOverrides(o)
+	if err := rec.checkPartitionRules(e.Name, e.streams, rules); err != nil {
+		return nil, err
+	}
 	e.changed = slices.Concat(e.changed, o.notIn(before), before.notIn(o))
 	// An unchanged rule is written too, because its journal entry may have failed the last time.
-	if age := o.age(); age != before.age() || age != 0 && (o.keepsAll() || slices.Contains(e.names(), retentionConfig)) {
+	age := rec.Configs.age()
+	requested := rec.Configs.keepsAll() || slices.Contains(e.names(), retentionConfig)
+	repeated := requested && age != 0
+	if repeated || age != ageBefore {
 		rule = &streamops.RuleChange{Prefix: e.streams, Age: age, Remove: age == 0}
 	}
 	return rule, nil
@@ -242,11 +246,21 @@ func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
 	if len(tx.changes) == 0 {
 		return nil
 	}
+	announcement := tx.count.announce(s)
+	if tx.inherited != nil {
+		if err := tx.requireDefaults(ctx, *tx.inherited, &announcement); err != nil {
+			return err
+		}
+	}
+	defer s.close(func(p Partition, _ *partition) bool { return tx.names[p.Topic] })
+	return tx.commit(ctx, announcement)
+}
+
+func (tx *editTransaction) commit(ctx context.Context, announcement catalog.StateChange) error {
 	if tx.compacts {
 		tx.changes = append(tx.changes, catalog.StateChange{Key: witness.CompactedKey, Value: []byte(rand.Text()), Expect: catalog.AnyVersion})
 	}
-	defer s.close(func(p Partition, _ *partition) bool { return tx.names[p.Topic] })
-	_, err = s.broker.State().UpdateState(ctx, append(append(tx.changes, tx.count.announce(s)), tx.rules.Changes()...)...)
+	_, err := tx.broker.State().UpdateState(ctx, append(append(tx.changes, announcement), tx.rules.Changes()...)...)
 	return err
 }
 
@@ -263,16 +277,18 @@ func (s *Service) retryEdits(ctx context.Context, page []*topicEdit) error {
 // editTransaction collects the changes of one page.
 type editTransaction struct {
 	*Service
-	rules    *streamops.RuleEdit
-	count    partitionCount
-	changes  []catalog.StateChange
-	names    map[string]bool
-	excluded bool
-	compacts bool // a topic becomes compacted
+	rules     *streamops.RuleEdit
+	count     partitionCount
+	changes   []catalog.StateChange
+	names     map[string]bool
+	excluded  bool
+	compacts  bool            // a topic becomes compacted
+	inherited *topic.Defaults // set if a topic starts to inherit its policy
 }
 
 func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition) Result {
 	before, compacted, undo := rec.Partitions, rec.Configs.compacts(), func() {}
+	inherited := rec.inheritsPolicy()
 	rule, err := e.apply(&rec, tx.rules.Rules)
 	added := int(rec.Partitions - before)
 	if err == nil && added > 0 {
@@ -297,8 +313,15 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 		tx.changes, tx.names[e.Name] = append(tx.changes, rec.changes(e.Name, rec.version)...), true
 		tx.count.added += added
 		tx.compacts = tx.compacts || !compacted && rec.Configs.compacts()
+		if !inherited && rec.inheritsPolicy() {
+			tx.inherited = &rec.defaults
+		}
 	}
-	return Result{name: e.Name, streams: e.streams, rec: rec, rules: catalog.PrefixRules{matched: age}}
+	rules, prefix := catalog.PrefixRules{matched: age}, prefixOf(e.Name, e.streams)
+	if age, ok := tx.rules.Rules[prefix]; ok {
+		rules[prefix] = age
+	}
+	return Result{name: e.Name, streams: e.streams, rec: rec, rules: rules}
 }
 
 func (tx *editTransaction) exclude03(ctx context.Context, name string) error {

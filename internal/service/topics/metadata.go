@@ -42,6 +42,7 @@ type TopicLeaders struct {
 	Name    string
 	ID      UUID
 	Leaders []int32
+	Factors Factors
 	Err     error
 }
 
@@ -97,7 +98,7 @@ func (s *Session) currentMetadata(ctx context.Context, q MetadataQuery) (out Met
 		if err = cmp.Or(err, rec.checkLive(name)); err != nil {
 			return TopicLeaders{Name: name, Err: err}
 		}
-		t := TopicLeaders{Name: name, ID: rec.UUID()}
+		t := TopicLeaders{Name: name, ID: rec.UUID(), Factors: rec.Factors}
 		for i := range rec.Partitions {
 			t.Leaders = append(t.Leaders, byShard[s.caller.ChainOf(prefix.Stream(name, i)).Shard])
 		}

@@ -202,7 +202,7 @@ func (w *topicWatch) step(ctx context.Context) error {
 		w.applied = d
 		w.close(func(p Partition, open *partition) bool {
 			rec := open.record.Load()
-			return rec == nil || rec.version != d.ByName[p.Topic].version
+			return rec == nil || !rec.sameVersion(d.ByName[p.Topic])
 		})
 	}
 	w.close(func(_ Partition, open *partition) bool { return !w.broker.Owns(open.log.Chain()) })

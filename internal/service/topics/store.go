@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -26,12 +25,23 @@ type Definition struct {
 	Deleting        bool   `json:"deleting,omitempty"`
 	// Pending are the partitions whose rows have yet to be deleted.
 	Pending []int32 `json:"pending,omitempty"`
-	// Configs is dropped when release 0.3.0 changes the topic, so MaxMessageBytes repeats one of them.
-	Configs overrides `json:"configs,omitempty"`
+	// Own are the configs that are set on the topic. They are dropped when release 0.3.0 changes it, so
+	// MaxMessageBytes repeats one of them.
+	Own overrides `json:"configs,omitempty"`
+	// Configs are those that apply: Own, and the cluster's defaults for the others.
+	Configs overrides `json:"-"`
+	// Factors are dropped when release 0.4.0 changes the topic, which only makes them read back as 1.
+	Factors Factors `json:"replicas,omitempty"`
 	// WasCompacted tells salvage that gaps may stand for replaced records, and not only for aborted ones.
 	WasCompacted bool `json:"was_compacted,omitempty"`
 
-	version int64
+	version  int64
+	defaults topic.Defaults // also in the result of a lookup that found no topic
+}
+
+// sameVersion reports whether neither the topic nor the defaults changed between two lookups.
+func (r Definition) sameVersion(other Definition) bool {
+	return r.version == other.version && r.defaults.Version == other.defaults.Version
 }
 
 func (r Definition) exists() bool { return r.ID != "" }
@@ -51,24 +61,28 @@ func (r Definition) CheckPartition(p Partition) error {
 	return fmt.Errorf("%w: topic %q has no partition %d", ErrNoTopic, p.Topic, p.Index)
 }
 
-func decodeTopic(r *catalog.StateRecord) (Definition, error) {
-	rec := Definition{version: r.Version}
+func decodeTopic(r catalog.StateRecord, defaults topic.Defaults) (Definition, error) {
+	rec := Definition{version: r.Version, defaults: defaults}
+	if r.Version == 0 {
+		return rec, nil
+	}
 	if json.Unmarshal(r.Value, &rec) != nil || !rec.exists() || checkPartitions(rec.Partitions) != nil {
 		return Definition{}, fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, r.Key)
 	}
+	rec.Configs = defaults.Effective(rec.Own)
 	return rec, nil
 }
 
 // Cached is Definition as of the last poll.
 func (s *Service) Cached(name string) Definition { return s.LastDirectory().ByName[name] }
 
-// Definition returns the zero record if there is no such topic.
+// Definition returns a record without an ID if there is no such topic.
 func (s *Service) Definition(ctx context.Context, name string) (rec Definition, _ error) {
-	stored, err := s.broker.State().GetState(ctx, topic.TopicKeys+name)
+	stored, defaults, err := topic.Read(ctx, s.broker.State(), name)
 	if err == nil {
-		rec, err = decodeTopic(&stored)
+		rec, err = decodeTopic(stored[topic.TopicKeys+name], defaults)
 	}
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	if err != nil {
 		return rec, fmt.Errorf("look up topic %q: %w", name, err)
 	}
 	return rec, nil
@@ -76,18 +90,16 @@ func (s *Service) Definition(ctx context.Context, name string) (rec Definition, 
 
 // DefinitionsOf is Definition for many names, with one query.
 func (s *Service) DefinitionsOf(ctx context.Context, names []string) (map[string]Definition, error) {
-	var keys []string
 	defined := map[string]Definition{}
-	for _, name := range names {
-		if _, seen := defined[name]; !seen && len(name) <= topic.MaxName {
-			keys, defined[name] = append(keys, topic.TopicKeys+name), Definition{}
-		}
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return len(name) > topic.MaxName })
+	if len(names) == 0 {
+		return defined, nil
 	}
-	stored, err := statetable.GetStates(ctx, s.broker.State(), keys)
-	for _, key := range keys {
-		if r, ok := stored[key]; ok && err == nil {
-			defined[key[len(topic.TopicKeys):]], err = decodeTopic(&r)
-		}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	stored, defaults, err := topic.Read(ctx, s.broker.State(), names...)
+	for i := 0; err == nil && i < len(names); i++ {
+		defined[names[i]], err = decodeTopic(stored[topic.TopicKeys+names[i]], defaults)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look up topics: %w", err)
@@ -97,10 +109,10 @@ func (s *Service) DefinitionsOf(ctx context.Context, names []string) (map[string
 
 // Definitions returns every topic by name, including those that are being deleted.
 func (s *Service) Definitions(ctx context.Context) (map[string]Definition, error) {
-	stored, err := catalog.AllState(ctx, s.broker.State(), topic.TopicKeys)
+	stored, defaults, err := topic.List(ctx, s.broker.State())
 	all := make(map[string]Definition, len(stored))
 	for i := 0; err == nil && i < len(stored); i++ {
-		all[strings.TrimPrefix(stored[i].Key, topic.TopicKeys)], err = decodeTopic(&stored[i])
+		all[strings.TrimPrefix(stored[i].Key, topic.TopicKeys)], err = decodeTopic(stored[i], defaults)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
@@ -161,9 +173,13 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 	})
 }
 
-// resumeJournal records the changes of some topics whose requests failed after the commit.
+// resumeJournal records the changes of some topics whose requests failed after the commit. It includes
+// the defaults, because a topic that drops a config relies on them.
 func (s *Service) resumeJournal(ctx context.Context, names ...string) error {
 	return journal.Resume(ctx, s.broker.State(), func(key string) bool {
+		if key == topic.DefaultsKey {
+			return len(names) > 0
+		}
 		name, ok := strings.CutPrefix(key, topic.TopicKeys)
 		return ok && slices.Contains(names, name)
 	})

@@ -43,6 +43,7 @@ type Topic struct {
 	Name       string
 	ID         UUID
 	Partitions int32
+	Factors    Factors
 	Configs    []TopicConfig
 	Deleting   bool // only in the result of Topics
 }
@@ -76,6 +77,15 @@ func (s *Session) rightsOfAny(scopes ...string) (r access.Rights, scope string, 
 
 // authorizeTopic requires one of the scopes for all streams of a topic, and returns the topic prefix.
 func (s *Session) authorizeTopic(ctx context.Context, name string, scopes ...string) (topic.Prefix, error) {
+	prefix, err := s.authorizePrefix(ctx, func(p topic.Prefix) string { return p.Streams(name) }, scopes...)
+	if err != nil {
+		return "", err
+	}
+	return prefix, prefix.CheckName(name)
+}
+
+// authorizePrefix requires one of the scopes for all streams that start with what streams returns.
+func (s *Session) authorizePrefix(ctx context.Context, streams func(topic.Prefix) string, scopes ...string) (topic.Prefix, error) {
 	r, scope, err := s.rightsOfAny(scopes...)
 	if err != nil {
 		return "", err
@@ -87,28 +97,7 @@ func (s *Session) authorizeTopic(ctx context.Context, name string, scopes ...str
 	if prefix == "" {
 		return "", fmt.Errorf("%w: topics are not enabled in this deployment; start a writer with --kafka first", ErrNoTopic)
 	}
-	if err := s.caller.CheckStream(r, scope, prefix.Streams(name)); err != nil {
-		return "", err
-	}
-	return prefix, prefix.CheckName(name)
-}
-
-// Defaults is what a topic gets from this writer if it is created without settings.
-type Defaults struct {
-	Topic
-	Broker     int32
-	AutoCreate bool
-}
-
-// Defaults needs any scope.
-func (s *Session) Defaults(ctx context.Context) (Defaults, error) {
-	if _, _, err := s.rightsOfAny(anyScope...); err != nil {
-		return Defaults{}, err
-	}
-	rules, err := s.broker.Parts().Streams.Rules(ctx)
-	o := s.options()
-	t := Definition{Partitions: cmp.Or(o.Partitions, 1)}.describe("", s.broker.PrefixCache().Get().Streams(""), rules)
-	return Defaults{t, o.self.ID, !o.NoAutoCreate}, err
+	return prefix, s.caller.CheckStream(r, scope, streams(prefix))
 }
 
 // Topic returns one topic.
@@ -172,9 +161,13 @@ func (s *Session) AddPartitions(ctx context.Context, name string, total int32, d
 }
 
 // Reconfigure is AlterTopic, and then AddPartitions unless the count is -1 or the current one. It
-// changes nothing if either is invalid, and refuses to reset an unknown config.
+// changes nothing if either is invalid, and refuses to reset an unknown config. The configs may include FactorSetting.
 func (s *Session) Reconfigure(ctx context.Context, name string, configs map[string]*string, partitions int32) (Topic, error) {
 	if _, err := s.authorizeTopic(ctx, name, access.Admin); err != nil {
+		return Topic{}, err
+	}
+	configs, factor, err := splitFactor(configs)
+	if err != nil {
 		return Topic{}, err
 	}
 	for _, config := range slices.Sorted(maps.Keys(configs)) {
@@ -192,6 +185,9 @@ func (s *Session) Reconfigure(ctx context.Context, name string, configs map[stri
 	}
 	if err == nil && grows {
 		err = s.AddPartitions(ctx, name, partitions, false)
+	}
+	if err == nil && factor != 0 {
+		err = s.setFactor(ctx, name, factor)
 	}
 	if err != nil {
 		return Topic{}, err

@@ -94,7 +94,7 @@ func TestTopicConfigs(t *testing.T) {
 		created := sitetest.Must(w.CreateTopic(ctx, create))(t)
 		x.Want(sitetest.ErrOf(w.CreateTopic(ctx, create)), ErrTopicExists)
 		x.Want(w.AddPartitions(ctx, "orders", 1, false), ErrPartitions)
-		if got := sitetest.Must(w.Topic(ctx, "orders"))(t); !slices.Equal(got.Configs, created.Configs) || !slices.Contains(got.Configs, TopicConfig{Name: "retention.ms", Value: "5000", Type: Long, BrokerValue: "-1"}) {
+		if got := sitetest.Must(w.Topic(ctx, "orders"))(t); !slices.Equal(got.Configs, created.Configs) || !slices.Contains(got.Configs, TopicConfig{Name: "retention.ms", Value: "5000", Type: Long, BrokerName: "log.retention.ms", BrokerValue: "-1"}) {
 			t.Fatalf("%+v, created as %+v", got, created)
 		}
 		limit := func() int {
@@ -295,6 +295,8 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"DeleteTopics":  {admin, func(s *Session) error { return s.DeleteTopics(ctx, []string{p.Topic})[0] }},
 		"DeleteListed":  {admin, func(s *Session) error { return s.DeleteListed(ctx, &Directory{}, []string{p.Topic})[0] }},
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
+		"AlterDefaults": {admin, func(s *Session) error { return s.AlterDefaults(ctx, Alteration{}) }},
+		"Reassign":      {admin, func(s *Session) error { return sitetest.ErrOf(s.Reassign(ctx, Reassignment{Name: p.Topic})) }},
 		"Reconfigure":   {admin, func(s *Session) error { return sitetest.ErrOf(s.Reconfigure(ctx, p.Topic, nil, 2)) }},
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
 		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},

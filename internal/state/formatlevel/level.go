@@ -47,6 +47,10 @@ func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
 
 // levelOf returns the level that a journal's state records require.
 func levelOf(state map[string][]byte) Level {
+	// The defaults of topics can reach the journal before the level's record.
+	if _, ok := state[topic.DefaultsKey]; ok {
+		return Release05
+	}
 	for level := Newest; level > Release03; level-- {
 		if _, ok := state[stored[level].key]; ok {
 			return level

@@ -130,7 +130,9 @@ func Encode(r *Record) ([]byte, error) {
 	}) {
 		r.Version = after03Version
 	}
-	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter04 }) {
+	if slices.ContainsFunc(r.State, func(s State) bool {
+		return string(s.Key) == statetable.RebuildAfter04 || string(s.Key) == topic.DefaultsKey
+	}) {
 		r.Version = after04Version
 	}
 	var b bytes.Buffer

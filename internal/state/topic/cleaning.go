@@ -69,7 +69,9 @@ func cleaningOf(configs map[string]string) Cleaning {
 	if err != nil || math.IsNaN(ratio) { // Kafka accepts NaN
 		ratio = 0.5
 	}
-	return Cleaning{duration(DeleteRetentionConfig, 24*time.Hour), duration(MinLagConfig, 0), duration(MaxLagConfig, Never), ratio, Expires(configs)}
+	// A default can raise the minimum lag above a topic's maximum. The one that keeps records wins.
+	minLag := duration(MinLagConfig, 0)
+	return Cleaning{duration(DeleteRetentionConfig, 24*time.Hour), minLag, max(minLag, duration(MaxLagConfig, Never)), ratio, Expires(configs)}
 }
 
 // Compacted is a compacted topic that is not being deleted. Values can be compared.
@@ -86,26 +88,30 @@ type Compacted struct {
 func (c Compacted) Stream(partition int32) string { return c.Prefix.Stream(c.Name, partition) }
 
 // decodeCompacted reads the part of a topic's record that cleaning needs.
-func (p Prefix) decodeCompacted(r catalog.StateRecord) (_ Compacted, ok bool, _ error) {
+func (p Prefix) decodeCompacted(r catalog.StateRecord, d Defaults) (_ Compacted, ok bool, _ error) {
 	var t struct {
 		ID         string            `json:"id"`
 		Partitions int32             `json:"partitions"`
 		Deleting   bool              `json:"deleting"`
 		Configs    map[string]string `json:"configs"`
 	}
-	if err := decode(r, &t); err != nil || t.Deleting || !Compacts(t.Configs) {
+	if err := decode(r, &t); err != nil || t.Deleting || len(r.Value) == 0 {
 		return Compacted{}, false, err
 	}
-	return Compacted{strings.TrimPrefix(r.Key, TopicKeys), t.ID, p, t.Partitions, cleaningOf(t.Configs)}, true, nil
+	configs := d.Effective(t.Configs)
+	if !Compacts(configs) {
+		return Compacted{}, false, nil
+	}
+	return Compacted{strings.TrimPrefix(r.Key, TopicKeys), t.ID, p, t.Partitions, cleaningOf(configs)}, true, nil
 }
 
 // LoadCompacted reads one topic with one query. It reports false unless that is compacted.
 func (p Prefix) LoadCompacted(ctx context.Context, state catalog.StateStore, name string) (_ Compacted, ok bool, _ error) {
-	r, err := state.GetState(ctx, TopicKeys+name)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	found, defaults, err := Read(ctx, state, name)
+	if err != nil {
 		return Compacted{}, false, fmt.Errorf("look up topic %q: %w", name, err)
 	}
-	return p.decodeCompacted(r)
+	return p.decodeCompacted(found[TopicKeys+name], defaults)
 }
 
 // WasCompacted reports false only for a topic that exists and has never been compacted.
@@ -157,12 +163,12 @@ func (l *CompactedList) Load(ctx context.Context, state catalog.StateStore) ([]C
 	} else if l.listed && l.changed == now.changed {
 		return l.topics, nil
 	}
-	records, err := catalog.AllState(ctx, state, TopicKeys)
+	records, defaults, err := List(ctx, state)
 	if err != nil {
 		return nil, fmt.Errorf("list compacted topics: %w", err)
 	}
 	for _, r := range records {
-		if c, ok, err := prefix.decodeCompacted(r); err != nil {
+		if c, ok, err := prefix.decodeCompacted(r, defaults); err != nil {
 			return nil, err
 		} else if ok {
 			now.topics = append(now.topics, c)

@@ -52,8 +52,9 @@ func RestoreExemptions(state map[string][]byte) {
 		return
 	}
 	p := Prefix(state[PrefixKey])
+	defaults, _ := decodeDefaults(catalog.StateRecord{Version: 1, Value: state[DefaultsKey]}) // missing, or reported by their users
 	exempt := func(name string) bool {
-		c, ok, _ := p.decodeCompacted(catalog.StateRecord{Version: 1, Value: state[TopicKeys+name]}) // its users report an unreadable topic
+		c, ok, _ := p.decodeCompacted(catalog.StateRecord{Version: 1, Value: state[TopicKeys+name]}, defaults) // its users report an unreadable topic
 		return ok && !c.Expires
 	}
 	for prefix, age := range rules {

@@ -38,6 +38,7 @@ const EVENTS = {
   "consumer-create": ["", "A consumer was created on %."],
   "consumer-delete": ["", "A consumer of % was deleted."],
   "topic-create": ["", "Topic % was created."],
+  "topic-defaults": ["", "The defaults of the topics in % were changed."],
   "topic-change": ["", "Topic % was changed."],
   "topic-delete": ["", "Topic % was deleted."],
   "transaction-abort": ["warn", "An operator aborted the Kafka transaction of %."],
