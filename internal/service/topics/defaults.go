@@ -205,8 +205,8 @@ func copyDefaults(d topic.Defaults) topic.Defaults {
 	return out
 }
 
-// withRule returns the defaults, given the age of the topic prefix's rule or 0. The rule decides,
-// because strandline retention changes only that.
+// withRule returns the defaults, given the age of the topic prefix's rule or 0. A rule that strandline
+// retention has set is like a static config of Kafka: a request that replaces all defaults leaves it.
 func withRule(d topic.Defaults, age time.Duration) topic.Defaults {
 	if defaultAge(d) == age {
 		return d
@@ -214,9 +214,6 @@ func withRule(d topic.Defaults, age time.Duration) topic.Defaults {
 	d = copyDefaults(d)
 	delete(d.Configs, retentionConfig)
 	delete(d.Sent, retentionConfig)
-	if age != 0 {
-		d.Configs[retentionConfig], d.Sent[retentionConfig] = retentionValue(age), retentionValue(age)
-	}
 	return d
 }
 

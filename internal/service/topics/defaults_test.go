@@ -105,6 +105,17 @@ func TestDefaultPolicyCleansAndExempts(t *testing.T) {
 	})
 }
 
+func TestReplacingDefaultsKeepsAnOperatorsRule(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx, w := t.Context(), x.start()
+		x.Must(setDefaults(t, w.Session, "log.retention.ms=1000"))
+		x.Must(w.caller.ChangeRule(ctx, streamops.RuleChange{Prefix: string(topic.DefaultPrefix), Age: streamops.Forever}))
+		x.Must(setDefaults(t, w.Session, "message.max.bytes=5"))
+		x.Must(w.AlterDefaults(ctx, Alteration{Replace: true}))
+		wantAges(t, w.Session, catalog.PrefixRules{"orders": streamops.Forever})
+	})
+}
+
 // wantAges takes the ages by topic.
 func wantAges(t *testing.T, s *Session, want catalog.PrefixRules) {
 	t.Helper()
