@@ -80,6 +80,17 @@ func TestResettingTheTimestampLimitExpiresKeptRows(t *testing.T) {
 	w.wantRows(datedStream)
 }
 
+func TestADefaultAllowsTimestampsAhead(t *testing.T) {
+	w := newWorld(t)
+	w.configureTopic("{}")
+	_, err := w.state.UpdateState(w.ctx, catalog.StateChange{Key: topic.DefaultsKey, Value: []byte(`{"configs":` + allowsAhead + "}")})
+	w.ok(err)
+	w.rule("topics/", day)
+	w.writeAhead(0, 30*day)
+	w.expireAfter(2 * day)
+	w.wantRows(datedStream, 2)
+}
+
 func TestOtherRulesDoNotStopARun(t *testing.T) {
 	w := newWorld(t)
 	w.write("a")

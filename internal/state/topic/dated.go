@@ -33,7 +33,7 @@ func DatedStreams(ctx context.Context, state catalog.StateStore) (streams []stri
 	if err != nil || prefix == "" {
 		return nil, err
 	}
-	records, err := catalog.AllState(ctx, state, TopicKeys)
+	records, defaults, err := List(ctx, state)
 	if err != nil {
 		return nil, fmt.Errorf("list the topics: %w", err)
 	}
@@ -45,7 +45,7 @@ func DatedStreams(ctx context.Context, state catalog.StateStore) (streams []stri
 		if err := decode(r, &t); err != nil {
 			return nil, err
 		}
-		if !isDated(t.Configs) {
+		if !isDated(defaults.Effective(t.Configs)) {
 			continue
 		}
 		for i := range t.Partitions {
