@@ -73,7 +73,7 @@ func (m *sizeModel) encode(p *Produce) {
 	}
 }
 
-// produce sends some batches to each partition, in a transaction or not, and retries each.
+// produce sends some batches to each partition, in a transaction or not.
 func (m *sizeModel) produce(w *topicWriter, batches int) {
 	transactional := m.rng.IntN(2) == 0
 	if transactional {
@@ -87,13 +87,19 @@ func (m *sizeModel) produce(w *topicWriter, batches int) {
 				p.TransactionalID = ""
 			}
 			m.fill(p.Records)
-			m.encode(&p)
-			m.x.Must(w.store(p))
-			m.x.Must(w.store(p))
-			m.client.next[i] += int32(len(p.Records))
-			m.sent[i] = append(m.sent[i], sentBatch{int64(m.client.next[i]), int64(p.WireBytes)})
+			m.send(w, p)
 		}
 	}
+}
+
+// send stores a batch, and retries it.
+func (m *sizeModel) send(w *topicWriter, p Produce) {
+	i := p.Partition
+	m.encode(&p)
+	m.x.Must(w.store(p))
+	m.x.Must(w.store(p))
+	m.client.next[i] += int32(len(p.Records))
+	m.sent[i] = append(m.sent[i], sentBatch{int64(m.client.next[i]), int64(p.WireBytes)})
 }
 
 // commit also records the outcome for a rebuild, as a coordinator does.
@@ -246,5 +252,31 @@ func TestABatchThatKafkaWouldCompressCountsAsCompressed(t *testing.T) {
 		if got := m.describe()[0].SentBytes; got == 0 || got > int64(p.WireBytes)/20 {
 			t.Errorf("%d bytes of equal records count as %d", p.WireBytes, got)
 		}
+	})
+}
+
+// The writer stores the largest batch in parts. Compaction divides those, and joins the small batches.
+func TestLargeBatchesCountAsSent(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		m, random := newSizeModel(w, 0), rand.NewChaCha8([32]byte{})
+		x.Must(setConfig(t, w.Session, maxMessageConfig, "20000000"))
+		for _, n := range append(slices.Repeat([]int{20}, 90), 1700, 300) {
+			p := m.client.batch(0, n)
+			p.AckAll, p.TransactionalID = true, ""
+			for i := range p.Records {
+				p.Records[i].Value = make([]byte, 10_000)
+				sitetest.Must(random.Read(p.Records[i].Value[:3000]))(t)
+			}
+			m.send(w, p)
+		}
+		w.Stop()
+		x.Audit()
+		m.wantCounted("compacted", 99)
+		if r := x.refsOf(orders0Stream)[0]; r.Chunks < 2 || runOf(&r, r.First).prorated {
+			t.Errorf("want a whole ref of several chunks, got %+v", r)
+		}
+		x.Rebuild(false)
+		m.wantCounted("rebuilt", 99)
 	})
 }
