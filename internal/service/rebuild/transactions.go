@@ -96,21 +96,12 @@ func (r *run) readCuts(ctx context.Context, entries []journalEntry) (cuts []*sto
 			c.history, c.Seen = c.history-1, 0
 		}
 	}
-	slices.SortStableFunc(cuts, func(a, b *storedCut) int {
-		return cmp.Or(cmp.Compare(a.history, b.history), cmp.Compare(a.Serial(), b.Serial()), cmp.Compare(a.Seen, b.Seen))
-	})
+	slices.SortStableFunc(cuts, compareCuts)
 	return cuts, nil
 }
 
-// continues reports whether a stale catalog's cut has every outcome of its generation's newest other cut.
-func (c *storedCut) continues(cuts []*storedCut) bool {
-	newest := &journal.TransactionCut{}
-	for _, other := range cuts {
-		if other != c && other.history == c.history && other.Serial() > newest.Serial() {
-			newest = other.TransactionCut
-		}
-	}
-	return !slices.ContainsFunc(newest.Heads[:], func(h txn.Head) bool { return h.Next != 0 && !c.Heads[h.Lane].Continues(&h) })
+func compareCuts(a, b *storedCut) int {
+	return cmp.Or(cmp.Compare(a.history, b.history), cmp.Compare(a.Serial(), b.Serial()), cmp.Compare(a.Seen, b.Seen))
 }
 
 // decode visits the valid records.

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -205,6 +206,50 @@ func TestRepeatedRebuildKeepsTheCommitsOfAHealthyCatalog(t *testing.T) {
 		s.restores(s.rebuild(), 2)
 		s.expect(txn.Committed, last)
 	})
+}
+
+func TestRepeatedRebuildKeepsCommitsAcrossADatabaseRestart(t *testing.T) {
+	t.Parallel()
+	onTxnSite(t, true, func(s *txnSite) {
+		aborted := s.aborted()
+		s.cut()
+		last := s.committed(2)
+		s.change(func(u *txn.Update) { u.Jump(0) })
+		must(witness.Revoke(s.ctx, s.Classes, 1)) // by a rebuild that got no further
+		s.restores(s.rebuild(s.withPrevious), 2)
+		s.expect(txn.Committed, last)
+		s.expect(txn.Aborted, aborted)
+	})
+}
+
+func TestRestoredCatalogDoesNotChangeOutcomes(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []string{"begin", "commit", "abort"} {
+		onTxnSite(t, false, func(s *txnSite) {
+			db := s.Direct.(*memory.Catalog)
+			backup := db.Snapshot()
+			n, want := s.begin(), txn.Committed
+			if s.stop(); lost != "begin" {
+				backup = db.Snapshot()
+			}
+			if lost == "abort" {
+				want = txn.Aborted
+				s.change(func(u *txn.Update) { u.Abort(&s.producer) })
+			} else {
+				s.commit(1)
+			}
+			s.cut()
+			db.Restore(backup)
+			for range 5 { // the lane's serial overtakes the cut's
+				s.change(func(u *txn.Update) { u.Jump(0) })
+			}
+			if lost == "abort" {
+				s.commit(1)
+			}
+			s.rebuild(s.withPrevious)
+			s.expect(want, n)
+		})
+	}
 }
 
 type neverOpens struct{ *memory.Catalog }
