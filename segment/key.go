@@ -38,6 +38,8 @@ const (
 
 	stampKey   = MetaPrefix + "strandline"
 	witnessKey = MetaPrefix + "witness"
+	// furtherWitnessPrefix is in the journal's folder, which the access policies of earlier releases let processes write.
+	furtherWitnessPrefix = JournalPrefix + "witness."
 )
 
 // maxEscapedName is the longest escaped stream name that stands in a key as it
@@ -81,7 +83,7 @@ type Key struct {
 	Fan        string // stream: the three hex digits its directory stands under
 	First      Seq    // stream
 	Revision   uint32 // stream, pack; journal: the generation
-	N          uint64 // trim, journal
+	N          uint64 // trim, journal; witness: 0 for the first object, or 1 to 15
 	Probe      string // doctor: all after its prefix, the run first; mirror key: its UUID
 }
 
@@ -216,6 +218,9 @@ func (k Key) String() string {
 	case KeyProducers:
 		return ProducersKey(k.Chain)
 	case KeyWitness:
+		if k.N != 0 {
+			return fmt.Sprintf("%s%x", furtherWitnessPrefix, k.N)
+		}
 		return witnessKey
 	case KeyJournal:
 		return JournalKey(k.Revision, k.N, uint32(k.ID))

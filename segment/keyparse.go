@@ -16,6 +16,9 @@ func ParseKey(s string) (Key, error) {
 		return Key{Kind: KeyStamp}, nil
 	case s == witnessKey:
 		return Key{Kind: KeyWitness}, nil
+	case p.lit(furtherWitnessPrefix):
+		k = Key{Kind: KeyWitness, N: p.hex(1)}
+		p.ok = p.ok && k.N != 0
 	case p.lit(JournalPrefix):
 		k = Key{Kind: KeyJournal, Revision: uint32(p.hex(8))}
 		p.must(".")

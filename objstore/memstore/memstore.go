@@ -41,7 +41,7 @@ type Options struct {
 	Shuffle uint64 // not 0: listings in an order drawn from this seed (S3 Express)
 
 	// Mutable says which keys may be overwritten, and created anew with other
-	// bytes; default: keys under "rw/" and "meta/producers/", "meta/witness" and "meta/strandline".
+	// bytes; default: keys under "rw/" and "meta/producers/", the witness objects and "meta/strandline".
 	Mutable func(key string) bool
 	// CheckDelete is asked before a key is deleted; its error is a violation, e.g.
 	// "a ref names it". It runs with the store unlocked.
@@ -86,7 +86,7 @@ func New(opts Options) *Driver {
 	}
 	if opts.Mutable == nil {
 		opts.Mutable = func(key string) bool {
-			return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "meta/producers/") || key == "meta/witness" || key == "meta/strandline"
+			return strings.HasPrefix(key, "rw/") || strings.HasPrefix(key, "meta/producers/") || key == "meta/witness" || strings.HasPrefix(key, "meta/journal/witness.") || key == "meta/strandline"
 		}
 	}
 	if opts.MayReadDeleted == nil {

@@ -8,10 +8,12 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -44,7 +46,7 @@ type abortRound struct {
 }
 
 // loadOutcomes must precede the planning of rows, so that an abort that it lacks has left none.
-func (c *pass) loadOutcomes(ctx context.Context) (*txn.View, error) {
+func (c *pass) loadOutcomes(ctx context.Context) (*journal.Proven, error) {
 	proven, err := journal.ReadProven(ctx, c.Catalog)
 	if err != nil {
 		return nil, err
@@ -59,7 +61,7 @@ func (c *pass) loadOutcomes(ctx context.Context) (*txn.View, error) {
 		}
 		return view.Of(n)
 	}
-	return view, nil
+	return &proven, nil
 }
 
 // removeAborts takes the round's next step, if it can.
@@ -150,20 +152,28 @@ func (r *abortRound) step(ctx context.Context) (cleaned.Step, error) {
 
 // chooseAborts raises the fence over the aborts that are final and a read grace old.
 func (r *abortRound) chooseAborts(ctx context.Context) (found bool, _ error) {
-	view, err := r.loadOutcomes(ctx)
+	proven, err := r.loadOutcomes(ctx)
 	if err != nil {
 		return false, err
 	}
-	var stopped [txn.Lanes]bool
+	level := sync.OnceValues(func() (formatlevel.Level, error) { return formatlevel.Read(ctx, r.Catalog) })
+	var ended [txn.Lanes]txn.Number
 	err = txn.EachAbort(ctx, r.state, func(a txn.AbortRecord) error {
-		l := a.Number.Lane()
-		if a.Number >= view.Lanes[l].Oldest() || r.outcomes.Of(a.Number) == txn.Open {
-			stopped[l] = true
-		} else if !stopped[l] && r.timing.Now.Sub(a.At).Abs() >= r.readGrace() {
-			r.Ended[l], found = max(r.Ended[l], a.Number), true
+		recent := r.timing.Now.Sub(a.At).Abs() < r.readGrace()
+		if recent || r.outcomes.Of(a.Number) == txn.Open {
+			return nil
 		}
+		l := a.Number.Lane()
+		if open := proven[l].Open; len(open) > 0 && open[0] < a.Number {
+			// Release 0.4.0 ignores the fence's exceptions, and would refuse the open transaction's rows.
+			if at, err := level(); err != nil || at < formatlevel.Release05 {
+				return err
+			}
+		}
+		ended[l], found = max(ended[l], a.Number), true
 		return nil
 	})
+	r.Raise(ended, *proven)
 	return found, err
 }
 

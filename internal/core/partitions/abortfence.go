@@ -55,7 +55,7 @@ func (t *Topics) ConfirmFence(ctx context.Context, state catalog.StateStore, sha
 	if err != nil {
 		return err
 	}
-	if current, err := cleaned.DecodeFence(found[statetable.WitnessAborts].Value); err != nil || *current != *f {
+	if current, err := cleaned.DecodeFence(found[statetable.WitnessAborts].Value); err != nil || !current.Equal(f) {
 		return err
 	}
 	var errs []error

@@ -173,6 +173,9 @@ func (k *checker) written(p *process, key string) {
 		k.journaled(key)
 		return
 	case segment.KeyWitness:
+		if parsed.N != 0 {
+			k.sim.cover.hit("witness rotated")
+		}
 		k.sim.compareMarks()
 		return
 	default:

@@ -22,6 +22,9 @@ func (k *checker) journaled(key string) {
 	}
 	if r.Cut != nil {
 		k.txns.cuts = append(k.txns.cuts, r.Cut)
+		if r.Cut.OffsetsSince != 0 {
+			k.sim.cover.hit("cut without dormant offsets")
+		}
 	}
 }
 

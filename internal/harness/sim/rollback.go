@@ -148,11 +148,22 @@ func (s *Sim) switchCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	s.check.transactionsWhole()
 }
 
+func isWitness(key string) bool {
+	k, err := segment.ParseKey(key)
+	return err == nil && k.Kind == segment.KeyWitness
+}
+
 // compareMarks updates back.stale from the real bucket and catalog.
 func (s *Sim) compareMarks() {
-	body, _, _ := s.mem.body(witness.Key)
+	var published witness.Mark
+	for i := range uint64(witness.Keys) {
+		if body, _, ok := s.mem.body(witness.KeyAt(i)); ok {
+			if m, _ := witness.Decode(body); m.Includes(published) {
+				published = m
+			}
+		}
+	}
 	record, _ := s.cat.GetState(context.Background(), witness.StateKey)
-	published, _ := witness.Decode(body) // a missing mark is the zero one
 	committed, _ := witness.Decode(record.Value)
 	if !s.back.stale && published.Generation > committed.Generation {
 		s.back.lastValid = s.cat.Snapshot()

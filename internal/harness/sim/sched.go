@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -232,7 +231,7 @@ func (s *Sim) took(c *call, f fate) {
 	s.steps++
 	s.trace.add(c, f)
 	s.count(f, c)
-	if f.kind != FaultNone && c.object == witness.Key {
+	if f.kind != FaultNone && isWitness(c.object) {
 		c.p.witnessFailed.Store(true)
 	}
 	if c.p.audits && c.store() {

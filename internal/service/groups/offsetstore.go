@@ -28,6 +28,7 @@ type groupOffsets struct {
 	key      string // of the main record
 	records  map[string]topic.Commits
 	changed  map[string]bool  // keys of records
+	shrunk   map[string]bool  // those of them that have lost an offset
 	versions map[string]int64 // also of an earlier topic's records
 	paged    bool             // commits go to pages
 	updated  time.Time
@@ -35,7 +36,7 @@ type groupOffsets struct {
 
 // mergeOffsets takes the main record first. It ignores the records of an earlier topic of that name.
 func mergeOffsets(key, topicID string, stored []catalog.StateRecord) (groupOffsets, error) {
-	o := groupOffsets{key: key, records: map[string]topic.Commits{}, changed: map[string]bool{}, versions: map[string]int64{}}
+	o := groupOffsets{key: key, records: map[string]topic.Commits{}, changed: map[string]bool{}, shrunk: map[string]bool{}, versions: map[string]int64{}}
 	o.TopicID, o.Partitions = topicID, map[int32]CommittedOffset{}
 	for _, r := range stored {
 		c, ok := topic.DecodeCommits(r.Value)
@@ -69,7 +70,7 @@ func (o groupOffsets) remove(index int32) {
 	for _, key := range []string{o.key, topic.CommitPageKey(o.key, index)} {
 		if _, has := o.records[key].Partitions[index]; has {
 			delete(o.records[key].Partitions, index)
-			o.changed[key] = true
+			o.changed[key], o.shrunk[key] = true, true
 		}
 	}
 }
@@ -83,10 +84,18 @@ func (o groupOffsets) changes(transactional bool) (all []catalog.StateChange) {
 			forCuts := change
 			forCuts.Key, change.Expect = txn.OffsetKey(key), o.versions[key]
 			all = append(all, forCuts)
+			if o.shrunk[key] {
+				all = append(all, deleteRecord(txn.DormantKey(key)))
+			}
 		}
 		all = append(all, change)
 	}
 	return all
+}
+
+// deleteWithCopies deletes a record of offsets, and its copies for cuts.
+func deleteWithCopies(key string) []catalog.StateChange {
+	return []catalog.StateChange{deleteRecord(key), deleteRecord(txn.OffsetKey(key)), deleteRecord(txn.DormantKey(key))}
 }
 
 // liveOffsets returns a group's offsets by topic, with one query. Only those of the targets are valid.
@@ -196,7 +205,7 @@ func (c *Coordinator) dropOffsets(ctx context.Context, name string) error {
 		}
 		var changes []catalog.StateChange
 		for _, r := range l.records {
-			changes = append(changes, deleteRecord(r.Key), deleteRecord(txn.OffsetKey(r.Key)))
+			changes = append(changes, deleteWithCopies(r.Key)...)
 		}
 		_, err := c.broker.State().UpdateState(ctx, changes...)
 		return true, err

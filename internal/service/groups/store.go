@@ -17,7 +17,6 @@ import (
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // Each prefix is followed by a group's name in hex.
@@ -212,7 +211,7 @@ func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove
 		}
 		changes := []catalog.StateChange{deleteRecord(groupKey(groupMembersPrefix, g.name))}
 		for i := range page.Records {
-			changes = append(changes, deleteRecord(page.Records[i].Key), deleteRecord(txn.OffsetKey(page.Records[i].Key)))
+			changes = append(changes, deleteWithCopies(page.Records[i].Key)...)
 		}
 		if !page.More {
 			return c.writeFenced(ctx, g, catalog.StateChange{Delete: true}, changes)

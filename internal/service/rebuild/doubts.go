@@ -62,7 +62,11 @@ func (d doubts) addIssued() {
 func (r *run) findDoubts(ctx context.Context, o *outcomes) ([]InDoubt, error) {
 	d, prefix := doubts{o.view(o.chosen), o.view(o.newest), map[txn.Number]InDoubt{}}, topic.Prefix(r.state[topic.PrefixKey])
 	d.addIssued()
-	for _, c := range append([]*storedCut{o.chosen}, o.later...) {
+	// An incremental cut leaves the partitions of unchanged transactions to earlier ones.
+	earlier := slices.DeleteFunc(slices.Clone(o.earlier), func(c *storedCut) bool {
+		return !slices.ContainsFunc((&txn.Heads{Lanes: c.Heads}).Running(), func(r txn.Running) bool { return d.chosen.Of(r.Number) == txn.Open })
+	})
+	for _, c := range slices.Concat(earlier, []*storedCut{o.chosen}, o.later) {
 		for _, open := range (&txn.Heads{Lanes: c.Heads}).Running() {
 			d.add(open.Number, open.ID, "")
 		}

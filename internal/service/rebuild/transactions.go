@@ -24,10 +24,11 @@ type storedCut struct {
 
 // outcomes is what the journal knows about transactions.
 type outcomes struct {
-	chosen *storedCut   // empty if no cut can be used
-	later  []*storedCut // oldest first
-	newest *storedCut   // the last cut whose ranges are known
-	hidden map[txn.Number]journal.Hidden
+	chosen  *storedCut   // empty if no cut can be used
+	earlier []*storedCut // of its history, oldest first
+	later   []*storedCut // oldest first
+	newest  *storedCut   // the last cut whose ranges are known
+	hidden  map[txn.Number]journal.Hidden
 }
 
 // restoreTransactions returns the transactions and their group offsets to the newest cut whose rows
@@ -138,7 +139,7 @@ func (r *run) chooseCut(cuts []*storedCut) *outcomes {
 			}
 			rowsInLog := c.Serial() <= proven || !slices.ContainsFunc(c.Mirrored, r.lacksRows)
 			if rowsInLog {
-				return &outcomes{chosen: c, later: cuts[i+1:], newest: cuts[start+known-1], hidden: hidden}
+				return &outcomes{chosen: c, earlier: cuts[start:i], later: cuts[i+1:], newest: cuts[start+known-1], hidden: hidden}
 			}
 		}
 		end = start
@@ -158,7 +159,7 @@ func (r *run) outdatesBucket(c, before *storedCut) bool {
 		return false
 	}
 	for l := range c.Heads {
-		if n := c.Heads[l].Forgotten; n > before.Heads[l].Forgotten {
+		if now, was := &c.Heads[l], &before.Heads[l]; now.Forgotten > was.Forgotten || now.Forgets > was.Forgets {
 			return true
 		}
 	}

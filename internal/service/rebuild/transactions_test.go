@@ -103,7 +103,7 @@ func (s *txnSite) reset(offset int64) {
 
 func (s *txnSite) plain(ctx context.Context, offset int64) error {
 	c := s.offsets(offset, 0)
-	_, err := catalog.StateOf(s.Catalog).UpdateState(ctx, c.Put(offsetsKey), c.Put(txn.OffsetKey(offsetsKey)))
+	_, err := catalog.StateOf(s.Catalog).UpdateState(ctx, c.Put(offsetsKey), c.Put(txn.OffsetKey(offsetsKey)), topic.Commits{}.Put(txn.DormantKey(offsetsKey)))
 	return err
 }
 

@@ -17,28 +17,65 @@ type groupOffsets struct {
 	records map[string]topic.Commits
 }
 
-// restoreOffsets applies the cut's offsets at their place in the journal, so that later resets and deletions hold.
-func (r *run) restoreOffsets(entries []journalEntry, o *outcomes) error {
-	g := groupOffsets{o.view(o.chosen), map[string]topic.Commits{}}
-	before := slices.IndexFunc(entries, func(e journalEntry) bool {
-		return cmp.Or(cmp.Compare(uint64(e[0].Revision), o.chosen.history/2), cmp.Compare(e[0].N, o.chosen.Seen)) > 0
-	})
-	if before < 0 {
-		before = len(entries)
-	}
-	inCut := map[string]bool{}
-	err := cmp.Or(
-		slices.Concat(entries[:before]...).decode(g.replay),
-		o.chosen.entry.decode(func(rec *journal.Record) {
+// cutRecord is a record of offsets, with the Seen of the newest cut that has it.
+type cutRecord struct {
+	journal.State
+	seen uint64
+}
+
+// cutOffsets returns the records of the chosen cut, and those that it leaves to earlier ones, by key.
+// After lost entries some may be outdated. Going back to an older cut would instead undo acknowledged commits.
+func (r *run) cutOffsets(o *outcomes) (map[string]cutRecord, error) {
+	records, cuts := map[string]cutRecord{}, append(slices.Clone(o.earlier), o.chosen)
+	complete := true
+	for i, c := range slices.Backward(cuts) {
+		err := c.entry.decode(func(rec *journal.Record) {
 			for _, s := range rec.Offsets {
-				inCut[string(s.Key)] = true
-				g.commit(s)
+				if _, newer := records[string(s.Key)]; !newer {
+					records[string(s.Key)] = cutRecord{s, c.Seen}
+				}
 			}
-		}),
-		slices.Concat(entries[before:]...).decode(g.replay),
-	)
+		})
+		if err != nil {
+			return nil, err
+		}
+		if c.OffsetsSince == 0 {
+			break
+		}
+		if i == 0 || cuts[i-1].Serial() < c.OffsetsSince {
+			complete = false
+		}
+	}
+	if !complete {
+		r.caveat("Journal entries with offsets that transactions committed are missing. Some groups may have older offsets or none, and process records again. Check their offsets before you start them.")
+	}
+	return records, nil
+}
+
+// restoreOffsets applies each cut's offsets at their place in the journal, so that later resets and deletions hold.
+func (r *run) restoreOffsets(entries []journalEntry, o *outcomes) error {
+	inCuts, err := r.cutOffsets(o)
+	if err != nil {
+		return err
+	}
+	g := groupOffsets{o.view(o.chosen), map[string]topic.Commits{}}
+	waiting := slices.SortedFunc(maps.Values(inCuts), func(a, b cutRecord) int { return cmp.Compare(a.seen, b.seen) })
+	for _, e := range entries {
+		generation := cmp.Compare(uint64(e[0].Revision), o.chosen.history/2)
+		for len(waiting) > 0 && cmp.Or(generation, cmp.Compare(e[0].N, waiting[0].seen)) > 0 {
+			g.commit(waiting[0].State)
+			waiting = waiting[1:]
+		}
+		if err := e.decode(g.replay); err != nil {
+			return err
+		}
+	}
+	for _, rest := range waiting {
+		g.commit(rest.State)
+	}
 	for key, c := range g.records {
-		if _, exists := r.state[key]; !exists && !inCut[key] {
+		_, inCut := inCuts[key]
+		if _, exists := r.state[key]; !exists && !inCut {
 			continue
 		}
 		if delete(r.state, key); len(c.Partitions) > 0 {
@@ -48,7 +85,7 @@ func (r *run) restoreOffsets(entries []journalEntry, o *outcomes) error {
 			r.state[txn.OffsetKey(key)] = r.state[key]
 		}
 	}
-	return err
+	return nil
 }
 
 // held returns the offsets so far, unless they are those of another topic of the same name.

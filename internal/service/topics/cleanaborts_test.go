@@ -123,6 +123,48 @@ func TestOnlyFinalCommitsReplaceValues(t *testing.T) {
 	})
 }
 
+// inLaneOf returns another transactional ID of the same lane.
+func inLaneOf(id string) string {
+	for i := 0; ; i++ {
+		if other := fmt.Sprint(id, i); txn.LaneOf(other) == txn.LaneOf(id) {
+			return other
+		}
+	}
+}
+
+func TestOpenTransactionDoesNotStopCompactionElsewhere(t *testing.T) {
+	inCleanSite(t, "max.compaction.lag.ms=1", func(_ *testing.T, x *cleanSite) {
+		x.begin(inLaneOf("table"))
+		x.begin("table", "a=1", "a=2").end(commitRows)
+		x.w.publishPairs("b=1")
+		x.audit("clean")
+		x.wantStored("a=2 b=1")
+	})
+}
+
+func TestAbortsAreRemovedPastAnOpenTransaction(t *testing.T) {
+	for _, upgraded := range []bool{false, true} {
+		inCleanSite(t, "cleanup.policy=delete", func(t *testing.T, x *cleanSite) {
+			if !upgraded {
+				x.CreatedBy04()
+			}
+			open := x.begin(inLaneOf("aborted"))
+			aborted := x.begin("aborted", "a=secret").abort()
+			if x.idle(12, time.Hour); upgraded {
+				aborted.wantForgotten()
+			} else {
+				aborted.want(txn.Aborted)
+			}
+			x.w = x.start()
+			sitetest.Must(sitetest.Must(open.enqueue("b=secret"))(t).Wait(t.Context()))(t)
+			open.abort()
+			x.idle(12, time.Hour)
+			open.wantForgotten()
+			aborted.wantForgotten()
+		})
+	}
+}
+
 func TestOpenTransactionsDoNotKeepAPartitionDue(t *testing.T) {
 	inCleanSite(t, "max.compaction.lag.ms=120000 min.cleanable.dirty.ratio=1", func(t *testing.T, x *cleanSite) {
 		x.w.publishPairs("a=0")

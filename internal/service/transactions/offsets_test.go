@@ -92,11 +92,15 @@ func TestDeletedOffsetsStayDeleted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world, c *writer) {
 				p := c.init("a")
+				w.Must(errors.Join(c.send(p, offsetAt(0, 0)), c.commit(p)))
+				c.begin(p)
+				w.Must(c.commit(p))
+				equal(w, w.records(txn.DormantKeys), 1)
 				w.Must(errors.Join(c.send(p, offsetAt(0, 1)), c.commit(p), c.send(p, offsetAt(0, 2))))
 				n := c.begin(p)
 				w.before(txn.HeadKeys, func() {
 					w.Must(remove(c))
-					equal(w, w.records(txn.OffsetKeys), 0)
+					equal(w, w.records(txn.OffsetKeys)+w.records(txn.DormantKeys), 0)
 					c.wantOffsets("[]", 0)
 					c.commitPlain(1, 0)
 				})

@@ -3,28 +3,23 @@ package journal
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
-
-// snapshotTries bounds the listings of offsets in a catalog that returns them in pages.
-const snapshotTries = 16
 
 // TransactionCut is the outcome of every transaction at one moment. Its entry also has the CutItems.
 type TransactionCut struct {
 	Heads [txn.Lanes]txn.Head `json:"heads"`
 	// Base counts each lane's ranges that are left to earlier cuts. It is zero in a full cut.
 	Base [txn.Lanes]uint64 `json:"base,omitzero"`
+	// OffsetsSince is zero if the cut has all offsets. It omits only records that are unchanged since that Serial.
+	OffsetsSince uint64 `json:"offsets_since,omitempty"`
 	// Seen is an entry number. Every entry above it read the catalog after the cut did.
 	Seen uint64 `json:"seen"`
 	// Starts precedes the rows of later transactions. They have none in an older epoch.
@@ -78,16 +73,18 @@ type OpenTransaction struct {
 type snapshot struct {
 	TransactionCut
 	CutItems
-	slots segment.ID // registered, over all chains
+	slots    segment.ID       // registered, over all chains
+	versions map[string]int64 // of the records under txn.OffsetKeys, by commit key
 }
 
-// readCut leaves out the ranges that base has.
-func readCut(ctx context.Context, cat catalog.Catalog, base *cutSummary) (*snapshot, error) {
+// readCut leaves out the ranges that base has. An incremental cut also leaves out the dormant offsets,
+// and the partitions that base has.
+func readCut(ctx context.Context, cat catalog.Catalog, base *cutSummary, incremental bool) (*snapshot, error) {
 	s, state := &snapshot{}, catalog.StateOf(cat)
 	if err := s.readStarts(ctx, cat); err != nil {
 		return nil, err
 	}
-	heads, err := s.readOutcomes(ctx, state)
+	heads, err := s.readOutcomes(ctx, state, incremental)
 	if err != nil {
 		return nil, err
 	}
@@ -96,12 +93,16 @@ func readCut(ctx context.Context, cat catalog.Catalog, base *cutSummary) (*snaps
 	}
 	for l, was := range base.Lanes {
 		if s.Base[l] = was.Aborts; was.Aborts != s.Heads[l].Aborts {
-			if err := s.readHidden(ctx, state, &s.Heads[l], was.Oldest); err != nil {
+			if err := s.readHidden(ctx, state, &s.Heads[l], was.frontier()); err != nil {
 				return nil, err
 			}
 		}
 	}
-	open, err := txn.ReadOpen(ctx, state, heads.Running())
+	running := heads.Running()
+	if incremental {
+		running = slices.DeleteFunc(running, base.hasPartitionsOf)
+	}
+	open, err := txn.ReadOpen(ctx, state, running)
 	for _, p := range open {
 		for _, t := range p.Topics {
 			s.Open = append(s.Open, OpenTransaction{p.Number, t.Name, slices.Sorted(maps.Keys(t.After))})
@@ -148,82 +149,12 @@ func (s *snapshot) readMirrored(ctx context.Context, cat catalog.Catalog) error 
 	return err
 }
 
-func (s *snapshot) readOutcomes(ctx context.Context, state catalog.StateStore) (*txn.Heads, error) {
-	before, err := lastNumber(ctx, state)
-	if err != nil {
-		return nil, err
-	}
-	heads, offsets, err := listOutcomes(ctx, state)
-	if err != nil {
-		return nil, err
-	}
-	if s.Seen, err = lastNumber(ctx, state); err != nil {
-		return nil, err
-	}
-	remaining := offsets
-	if s.Seen != before && len(offsets) > 0 { // the cut ranks after that entry, which may record a deletion
-		if _, remaining, err = listOutcomes(ctx, state); err != nil {
-			return nil, err
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(offsets)) {
-		maps.DeleteFunc(offsets[key].Partitions, func(i int32, _ topic.CommittedOffset) bool {
-			_, exists := remaining[key].Partitions[i]
-			return !exists
-		})
-		if change := offsets[key].Put(key); !change.Delete {
-			s.Offsets = append(s.Offsets, State{Key: []byte(key), Value: change.Value})
-		}
-	}
-	s.Heads = heads.Lanes
-	return heads, nil
-}
-
-// listOutcomes returns the heads and the offsets of one moment. The built-in catalogs need one query.
-// In another, the heads sort first, and a later page belongs to them unless it has an offset of a
-// transaction that they do not show as ended.
-func listOutcomes(ctx context.Context, state catalog.StateStore) (*txn.Heads, map[string]topic.Commits, error) {
-	for range snapshotTries {
-		records, err := statetable.ListAtOnce(ctx, state, txn.CutKeys)
-		if err != nil {
-			return nil, nil, err
-		}
-		n := 0
-		for n < len(records) && strings.HasPrefix(records[n].Key, txn.HeadKeys) {
-			n++
-		}
-		heads, err := txn.DecodeHeads(records[:n], time.Time{})
-		if err != nil {
-			return nil, nil, err
-		}
-		offsets, consistent := map[string]topic.Commits{}, true
-		for _, r := range records[n:] {
-			c, ok := topic.DecodeCommits(r.Value)
-			if !ok {
-				return nil, nil, fmt.Errorf("%w: state record %q; upgrade this process, or delete the group", txn.ErrUnreadable, r.Key)
-			}
-			offsets[topic.CommitKeys+strings.TrimPrefix(r.Key, txn.OffsetKeys)] = c
-			for _, o := range c.Partitions {
-				by := txn.Number(o.Transaction)
-				newerThanHeads := by != 0 && !heads.Lanes[by.Lane()].Ended(by)
-				if newerThanHeads {
-					consistent = false
-				}
-			}
-		}
-		if consistent {
-			return heads, offsets, nil
-		}
-	}
-	return nil, nil, fmt.Errorf("%w: transactions keep changing more than %d records of group offsets; delete unused groups", catalog.ErrUnavailable, catalog.MaxPage)
-}
-
-func (s *snapshot) readHidden(ctx context.Context, state catalog.StateStore, h *txn.Head, from txn.Number) error {
-	ranges, err := txn.ReadRanges(ctx, state, h.Lane, from)
+func (s *snapshot) readHidden(ctx context.Context, state catalog.StateStore, h *txn.Head, since txn.Frontier) error {
+	ranges, err := txn.ReadRangesSince(ctx, state, since, h)
 	if err != nil {
 		return err
 	}
-	for page := range slices.Chunk(slices.DeleteFunc(ranges, func(r txn.Range) bool { return !h.Ended(r.Last) }), pageSize) {
+	for page := range slices.Chunk(ranges, pageSize) {
 		var keys []string
 		for _, r := range page {
 			if !r.Void {
@@ -279,7 +210,7 @@ func (e *entry) addFullCut(ctx context.Context) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := readCut(ctx, e.cat, &cutSummary{})
+	s, err := readCut(ctx, e.cat, &cutSummary{}, false)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func TestCutOfManyOffsetsDuringCommits(t *testing.T) {
 		head.Version = stored[0].Version
 		return do(ctx)
 	})
-	s, err := readCut(t.Context(), busy, &cutSummary{})
+	s, err := readCut(t.Context(), busy, &cutSummary{}, false)
 	if ok(t, err); len(s.Offsets) != catalog.MaxPage+1 {
 		t.Fatalf("the cut has %d records of offsets", len(s.Offsets))
 	}

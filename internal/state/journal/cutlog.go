@@ -31,13 +31,32 @@ type laneSummary struct {
 	Aborts uint64     `json:"aborts,omitempty"`
 	Jumped txn.Number `json:"jumped,omitempty"`
 	Oldest txn.Number `json:"oldest,omitempty"`
+	// Steps lead from Oldest over the other open Numbers to the next one, in units of txn.Lanes. Whole Numbers
+	// could overflow the record. Release 0.4.0 drops them, which only moves the frontier back to Oldest.
+	Steps []txn.Number `json:"steps,omitempty"`
+}
+
+func summarizeLane(h *txn.Head) laneSummary {
+	sum := laneSummary{Serial: h.Serial, Aborts: h.Aborts, Jumped: h.Jumped, Oldest: h.Oldest()}
+	numbers := append(h.Frontier().Open, h.Next)
+	for i, n := range numbers[1:] {
+		sum.Steps = append(sum.Steps, (n-numbers[i])/txn.Lanes)
+	}
+	return sum
+}
+
+func (s laneSummary) frontier() txn.Frontier {
+	f := txn.Frontier{Next: s.Oldest}
+	for _, step := range s.Steps {
+		f.Open, f.Next = append(f.Open, f.Next), f.Next+step*txn.Lanes
+	}
+	return f
 }
 
 func (s *snapshot) summary(entry uint64) cutSummary {
 	sum := cutSummary{Entry: entry, Serial: s.Serial(), Slots: s.slots, Mirrored: s.Mirrored}
 	for l := range s.Heads {
-		h := &s.Heads[l]
-		sum.Lanes[l] = laneSummary{h.Serial, h.Aborts, h.Jumped, h.Oldest()}
+		sum.Lanes[l] = summarizeLane(&s.Heads[l])
 	}
 	return sum
 }
@@ -47,6 +66,11 @@ func (s *cutSummary) has(heads ...txn.Head) bool {
 	return !slices.ContainsFunc(heads, func(h txn.Head) bool {
 		return s.Lanes[h.Lane].Jumped != h.Jumped || s.Lanes[h.Lane].Serial < h.Serial
 	})
+}
+
+// hasPartitionsOf reports whether an open transaction is unchanged since the cut.
+func (s *cutSummary) hasPartitionsOf(r txn.Running) bool {
+	return r.Changed != 0 && r.Changed <= s.Lanes[r.Number.Lane()].Serial
 }
 
 // published reports whether the cut's mirrored rows have left the mirror.
@@ -128,11 +152,11 @@ func (j *Journal) logCut(ctx context.Context, sum *cutSummary) error {
 	}
 }
 
-// Proven has a Number for each lane. No rebuild or failover changes the outcome of a lower one.
-type Proven [txn.Lanes]txn.Number
+// Proven has a frontier for each lane. No rebuild or failover changes the outcome of what has ended in it.
+type Proven [txn.Lanes]txn.Frontier
 
 // Has reports whether an outcome is final. That of zero is.
-func (p Proven) Has(n txn.Number) bool { return n == 0 || n < p[n.Lane()] }
+func (p Proven) Has(n txn.Number) bool { return n == 0 || p[n.Lane()].Ended(n) }
 
 // ReadProven makes no bucket request. Maintain and Cuts advance its result.
 func ReadProven(ctx context.Context, cat catalog.Catalog) (p Proven, _ error) {
@@ -141,7 +165,7 @@ func ReadProven(ctx context.Context, cat catalog.Catalog) (p Proven, _ error) {
 		return p, err
 	}
 	for l := range p {
-		p[l] = log.Proven.Lanes[l].Oldest
+		p[l] = log.Proven.Lanes[l].frontier()
 	}
 	return p, nil
 }

@@ -149,7 +149,14 @@ func (j *Journal) writeCut(ctx context.Context, skip func(*cutLog) bool) (*cutSu
 	if skip(log) {
 		return &log.Last, nil
 	}
-	s, err := readCut(ctx, cat, &log.Before)
+	incremental, err := j.cutsIncrementally(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if incremental && j.store.Counters().Throttled > 0 { // commits wait, and the store may limit the writes per key
+		j.witness.Rotate()
+	}
+	s, err := readCut(ctx, cat, &log.Before, incremental)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +169,13 @@ func (j *Journal) writeCut(ctx context.Context, skip func(*cutLog) bool) (*cutSu
 	if err != nil {
 		return nil, err
 	}
-	return &sum, j.logCut(ctx, &sum)
+	if err := j.logCut(ctx, &sum); err != nil {
+		return nil, err
+	}
+	if incremental {
+		_ = j.moveIdleOffsets(ctx, &storedOffsets{session, sum.Serial, s.versions}) // the cut is stored, and the next one tries again
+	}
+	return &sum, nil
 }
 
 // addCheckpointCut ends a checkpoint with a full cut, under the rule of writeCut. It returns nil if

@@ -26,6 +26,8 @@ type Journal struct {
 	witness *witness.Witness
 	ordered atomic.Bool // see ensureOrder
 	prefix  topic.PrefixCache
+
+	lastOffsets atomic.Pointer[storedOffsets] // of the last incremental cut
 }
 
 // New returns the journal of a catalog.

@@ -188,7 +188,7 @@ func (j *Journal) list(ctx context.Context) (records []objstore.Info, checkpoint
 		if err != nil {
 			return nil, checkpoint, err
 		}
-		if k, err := segment.ParseKey(info.Key); err == nil {
+		if k, err := segment.ParseKey(info.Key); err == nil && k.Kind == segment.KeyJournal {
 			records = append(records, info)
 			if k.ID == CheckpointPart && info.Key > checkpoint.String() {
 				checkpoint = k

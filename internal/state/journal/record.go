@@ -25,7 +25,7 @@ const (
 	horizonVersion = 2
 	// after03Version likewise marks a record that release 0.3.0 would not honour.
 	after03Version = 3
-	// after04Version marks a record with the format level that excludes release 0.4.0.
+	// after04Version marks a record with the format level that excludes release 0.4.0, or with a cut that omits offsets.
 	after04Version = 4
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
@@ -133,6 +133,9 @@ func Encode(r *Record) ([]byte, error) {
 	if slices.ContainsFunc(r.State, func(s State) bool {
 		return string(s.Key) == statetable.RebuildAfter04 || string(s.Key) == topic.DefaultsKey
 	}) {
+		r.Version = after04Version
+	}
+	if r.Cut != nil && r.Cut.OffsetsSince != 0 {
 		r.Version = after04Version
 	}
 	var b bytes.Buffer

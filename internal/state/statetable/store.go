@@ -99,14 +99,3 @@ func GetStates(ctx context.Context, s catalog.StateStore, keys []string) (map[st
 // Unpaged is a limit for ListState. The built-in catalogs then return every record from one snapshot, and
 // others return a page. It is not a method, so that it passes through every wrapper of a catalog.
 const Unpaged = math.MinInt
-
-// ListAtOnce is catalog.AllState with one query, if the catalog supports Unpaged.
-func ListAtOnce(ctx context.Context, s catalog.StateStore, prefix string) ([]catalog.StateRecord, error) {
-	return catalog.AllState(ctx, unpaged{s}, prefix)
-}
-
-type unpaged struct{ catalog.StateStore }
-
-func (s unpaged) ListState(ctx context.Context, prefix, after string, _ int) (catalog.StatePage, error) {
-	return s.StateStore.ListState(ctx, prefix, after, Unpaged)
-}

@@ -52,6 +52,8 @@ type Running struct {
 	Deadline time.Time `json:"deadline"`
 	// Counted is how far the timeout has run, or zero for Started. It stands still during an outage.
 	Counted time.Time `json:"counted,omitzero"`
+	// Changed is the Serial of its Producer record. It is zero after release 0.4.0 has written the head.
+	Changed uint64 `json:"changed,omitempty"`
 	// Incomplete means that it was open when the database session changed. Its abort is void,
 	// because a loss of some of its partitions could still come to light.
 	Incomplete bool `json:"incomplete,omitempty"`

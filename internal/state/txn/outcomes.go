@@ -84,17 +84,17 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 	}
 	var changed []Lane
 	for l := range Lane(Lanes) {
-		was, now, from := &v.Lanes[l], &heads.Lanes[l], Number(0)
-		if now.Continues(was) {
-			if from = was.Oldest(); now.Aborts == was.Aborts {
-				continue
-			}
+		was, now, known := &v.Lanes[l], &heads.Lanes[l], v.Ranges[l]
+		if !now.Continues(was) {
+			was, known = &Head{}, nil
+		} else if now.Aborts == was.Aborts {
+			continue
 		}
-		added, err := ReadRanges(ctx, state, l, from)
+		added, err := ReadRangesSince(ctx, state, was.Frontier(), now)
 		if err != nil {
 			return nil, err
 		}
-		next.Ranges[l], changed = slices.Concat(v.Ranges[l][:rangeAt(v.Ranges[l], from)], added), append(changed, l)
+		next.Ranges[l], changed = mergeRanges(known, added), append(changed, l)
 	}
 	if changed != nil {
 		if heads, err = ReadHeads(ctx, state); err != nil {

@@ -14,13 +14,21 @@ import (
 
 const (
 	// OffsetKeys replaces topic.CommitKeys in the copies that groups with transactions keep for cuts.
-	OffsetKeys  = CutKeys + "offsets/"
+	OffsetKeys = CutKeys + "offsets/"
+	// DormantKeys replaces OffsetKeys in the copies that earlier cuts have. A copy under OffsetKeys overrides
+	// a dormant one. They sort before HeadKeys, so that a listing can skip them.
+	DormantKeys = CutKeys + "dormant/"
 	pendingKeys = statetable.Transactions + "pending/"
 )
 
 // OffsetKey returns the key of the copy of a group's record of offsets.
 func OffsetKey(commitKey string) string {
 	return OffsetKeys + strings.TrimPrefix(commitKey, topic.CommitKeys)
+}
+
+// DormantKey returns the key that the journal moves that copy to. Whoever deletes offsets must delete it too.
+func DormantKey(commitKey string) string {
+	return DormantKeys + strings.TrimPrefix(commitKey, topic.CommitKeys)
 }
 
 // Pending is the offsets of one group in an open transaction. The lane creates and deletes the record,

@@ -186,6 +186,9 @@ func (u *Update) PutUnchecked(p *Producer) {
 		u.Head.IDs++
 	}
 	p.Serial, p.Updated = u.Head.Serial, u.Now.Add(u.Lag)
+	if i := slices.IndexFunc(u.Head.Open, func(r Running) bool { return r.Number == p.Number }); i >= 0 {
+		u.Head.Open[i].Changed = p.Serial
+	}
 	u.Add(put(ProducerKey(p.ID), p, catalog.AnyVersion))
 }
 

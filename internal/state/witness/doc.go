@@ -11,6 +11,8 @@
 // A healthy catalog is therefore never behind the bucket, wherever a process crashes. A catalog
 // that lost a published mark can never catch up, because it cannot repeat the random nonce.
 //
+// The bucket's mark can rotate over several keys (rotation.go).
+//
 // Registering a slot does not advance the mark, since it can be replayed from the bucket.
 // CheckChain finds such losses, and those of deployments whose processes predate the witness.
 package witness

@@ -98,7 +98,7 @@ func compare(published, committed Mark) error {
 // object is one version of the witness object. The zero value means that there is none.
 type object struct {
 	Mark
-	etag     string
+	etag     string    // of the object that the next mark replaces; empty if that is missing or unknown
 	modified time.Time // by the store's clock; zero if it did not say
 }
 
@@ -110,10 +110,10 @@ func home(classes objstore.Classes) (*objstore.Store, error) {
 	return set.First(), nil
 }
 
-// readObject returns the ETag even if the object is corrupt.
-func readObject(ctx context.Context, store *objstore.Store) (object, error) {
+// readKey returns the object's own ETag, even if it is corrupt.
+func readKey(ctx context.Context, store *objstore.Store, key string) (object, error) {
 	for retried := false; ; retried = true {
-		body, info, err := store.ReadAll(ctx, Key, maxMarkBytes)
+		body, info, err := store.ReadAll(ctx, key, maxMarkBytes)
 		if errors.Is(err, objstore.ErrNotFound) {
 			return object{}, nil
 		}
@@ -125,7 +125,11 @@ func readObject(ctx context.Context, store *objstore.Store) (object, error) {
 			return object{m, info.ETag, info.Modified}, nil
 		}
 		if retried {
-			return object{etag: info.ETag}, fmt.Errorf("%s in %s: %w; delete the object if the catalog is current, otherwise run `strandline rebuild`", Key, store.Name(), err)
+			remove := "the object"
+			if key != Key { // otherwise the bucket would look like an outdated copy
+				remove += " and " + Key
+			}
+			return object{etag: info.ETag}, fmt.Errorf("%s in %s: %w; delete %s if the catalog is current, otherwise run `strandline rebuild`", key, store.Name(), err, remove)
 		}
 	}
 }
@@ -153,18 +157,22 @@ func Revoke(ctx context.Context, classes objstore.Classes, generation uint32) (M
 	}
 	for round := 1; ; round++ {
 		o, err := readObject(ctx, store)
+		key := o.successorKey()
 		if errors.Is(err, objstore.ErrCorrupt) {
-			err = DeleteUnreadable(ctx, store, Key)
+			err = DeleteUnreadable(ctx, store, key)
 		}
 		if err != nil && o.etag == "" {
 			return Mark{}, err
 		}
 		m := o.next(Entry{})
 		m.Generation = max(m.Generation, generation)
-		if _, err = store.PutIfMatch(ctx, Key, m.encode(), o.etag); err == nil {
-			return m, nil
+		if _, err = store.PutIfMatch(ctx, key, m.encode(), o.etag); err == nil {
+			if key == Key {
+				return m, nil
+			}
+			continue // that ended a rotation; every check reads Key, even if another object is lost
 		}
-		if !lostRace(err) || round == maxRounds {
+		if !lostRace(err) || round >= maxRounds {
 			return Mark{}, fmt.Errorf("write the witness: %w", err)
 		}
 	}

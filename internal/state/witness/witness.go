@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 )
@@ -25,6 +26,7 @@ type Witness struct {
 	turn  turn // held while advancing
 
 	hasState   atomic.Bool   // a state store has responded
+	rotates    atomic.Bool   // see Rotate
 	generation atomic.Uint32 // of the catalog's mark, when it was last read
 	topics     atomic.Pointer[string]
 	minAck     atomic.Pointer[string]
@@ -174,7 +176,7 @@ func (w *Witness) readBoth(ctx context.Context) (object, record, error) {
 	if w.store == nil {
 		return object{}, record{}, catalog.ErrNoState
 	}
-	o, err := readObject(ctx, w.store)
+	o, err := readSince(ctx, w.store, w.lastPublished())
 	if err != nil {
 		return o, record{}, err
 	}
@@ -195,7 +197,7 @@ func (w *Witness) Superseded(ctx context.Context) (bool, error) {
 	if w.store == nil {
 		return false, nil
 	}
-	o, err := readObject(ctx, w.store)
+	o, err := readSince(ctx, w.store, w.lastPublished())
 	return o.Generation > w.generation.Load(), err
 }
 
@@ -262,7 +264,7 @@ func (w *Witness) Advance(ctx context.Context) error { return unlessUnsupported(
 // that is a reading of the store's clock. It costs at most one GET.
 func (w *Witness) Written(ctx context.Context) (_ time.Time, err error) {
 	o := w.lastPublished()
-	if o.etag != "" && o.modified.IsZero() { // S3 omits it from the response to a PUT
+	if o.Count > 0 && o.modified.IsZero() { // S3 omits it from the response to a PUT
 		o, err = readObject(ctx, w.store)
 	}
 	return o.modified, err
@@ -283,7 +285,7 @@ func (w *Witness) advance(ctx context.Context) error {
 		return err
 	}
 	var raced error
-	for range maxRounds {
+	for round, pauses := 0, 0; round < maxRounds+pauses; round++ {
 		mayBeOutdated := raced != nil || o.Mark != r.Mark || o.etag == ""
 		if mayBeOutdated {
 			if o, r, err = w.readBoth(ctx); err != nil {
@@ -292,6 +294,13 @@ func (w *Witness) advance(ctx context.Context) error {
 			if o.after(start.Mark) {
 				return nil // a mark that was committed during this call is already published
 			}
+		}
+		if r.Mark != o.Mark && w.rotates.Load() && pauses < pendingPauses {
+			if err := wakeup.Sleep(ctx, firstPause<<pauses); err != nil {
+				return err
+			}
+			pauses++
+			continue
 		}
 		raced = w.publishNext(ctx, &o, &r)
 		if raced == nil {
@@ -324,7 +333,7 @@ func (w *Witness) confirmPending(ctx context.Context, published, pending Mark) e
 // publishNext publishes the catalog's pending mark, after committing one if there is none.
 func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 	if r.Mark == o.Mark {
-		next := r.next(w.recordedEntry())
+		next := w.nextMark(r.Mark)
 		put, err := w.state.UpdateState(ctx, append(next.changes(r.version), catalog.StateChange{Key: r.guardKey(), Expect: r.version, Delete: true})...)
 		if err != nil {
 			return err
@@ -334,10 +343,11 @@ func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 		return err
 	}
 	// A crash here leaves the catalog one mark ahead. The next Advance publishes it.
-	info, err := w.store.PutIfMatch(ctx, Key, r.encode(), o.etag)
+	key := o.successorKey()
+	info, err := w.store.PutIfMatch(ctx, key, r.encode(), o.etag)
 	if errors.Is(err, objstore.ErrAmbiguous) {
 		// Another process may have replaced our write before it could be read back.
-		if now, rerr := readObject(ctx, w.store); rerr == nil && now.etag != o.etag {
+		if now, rerr := readKey(ctx, w.store, key); rerr == nil && now.etag != o.etag {
 			return objstore.ErrPrecondition
 		}
 	}
@@ -345,6 +355,9 @@ func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 		return err
 	}
 	*o = object{r.Mark, info.ETag, info.Modified}
+	if o.successorKey() != key {
+		o.etag = ""
+	}
 	w.remember(*o)
 	return nil
 }
