@@ -90,7 +90,7 @@ func TestDeletedOffsetsStayDeleted(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world, c *writer) {
+			inWorldWith(t, false, func(w *world, c *writer) {
 				p := c.init("a")
 				w.Must(errors.Join(c.send(p, offsetAt(0, 0)), c.commit(p)))
 				c.begin(p)
