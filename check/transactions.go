@@ -31,7 +31,9 @@ func (w *walk) transactionFaults(ctx context.Context) (faults []string, _ error)
 	recorded := map[txn.Number]bool{}
 	for l := range txn.Lane(txn.Lanes) {
 		err := txn.EachProducer(ctx, state, l, func(p txn.Producer) error {
-			recorded[p.Number] = p.State == txn.Ongoing
+			if p.State == txn.Ongoing {
+				recorded[p.Number] = true
+			}
 			return nil
 		})
 		if err != nil {

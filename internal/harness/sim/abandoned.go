@@ -36,12 +36,20 @@ func (p *transactor) findAbandoned(t *transaction) {
 	_ = p.do("describe producers", streamOf(part), func(ctx context.Context, to *topicServer) error { return to.describeProducers(ctx, t, part) })
 }
 
+func listIDs(ctx context.Context, s *transactions.Session, q transactions.ListQuery) (all []txn.Producer, _ error) {
+	err := s.List(ctx, q, func(p txn.Producer) error {
+		all = append(all, p)
+		return nil
+	})
+	return all, err
+}
+
 // listTransactions checks that a coordinator lists a transaction that is open throughout the request.
 func (t *topicServer) listTransactions(ctx context.Context, id string) error {
 	k, session := t.p.sim.check, t.session()
 	chain := segment.Chain{Epoch: session.Epoch(), Shard: shardOf(id, max(session.Shards(), 1))}
 	log, before := t.stack.Broker.LogOf(chain), k.storedProducer(id)
-	listed, err := t.stack.Transactions.For(session, transactions.Connection{}).List(ctx)
+	listed, err := listIDs(ctx, t.stack.Transactions.For(session, transactions.Connection{}), transactions.ListQuery{OnlyOpen: true})
 	if err != nil || !log.Exists() || log != t.stack.Broker.LogOf(chain) {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -53,7 +54,7 @@ func (p *transactor) intrude(t *transaction) {
 			_, err = c.Describe(ctx, t.ID)
 		case "list":
 			var listed []txn.Producer
-			if listed, err = c.List(ctx); len(listed) == 0 {
+			if listed, err = listIDs(ctx, c, transactions.ListQuery{}); len(listed) == 0 {
 				return err
 			}
 		default:

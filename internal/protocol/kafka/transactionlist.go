@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -10,11 +11,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/groups/membership"
+	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // kafkaStates are valid in a filter. Only the first four occur here.
 var kafkaStates = []string{"Empty", "Ongoing", "CompleteCommit", "CompleteAbort", "PrepareCommit", "PrepareAbort", "PrepareEpochFence", "Dead"}
+
+var finishedStates = []string{string(txn.Empty), string(txn.CompleteCommit), string(txn.CompleteAbort)}
 
 func (c *call) listTransactions(ctx context.Context, req *kmsg.ListTransactionsRequest) *kmsg.ListTransactionsResponse {
 	resp := &kmsg.ListTransactionsResponse{}
@@ -23,21 +27,24 @@ func (c *call) listTransactions(ctx context.Context, req *kmsg.ListTransactionsR
 			resp.UnknownStateFilters = append(resp.UnknownStateFilters, state)
 		}
 	}
-	var all []txn.Producer
 	wanted, err := transactionFilter(req)
-	if err == nil {
-		all, err = c.transactions().List(ctx)
+	if err != nil {
+		return &kmsg.ListTransactionsResponse{ErrorCode: transactionCode(err)}
 	}
-	contents := 0
-	for _, p := range all {
-		if wanted(p) {
-			contents += len(p.ID)
-			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
-				TransactionalID: p.ID, ProducerID: p.ProducerID, TransactionState: string(p.State),
-			})
+	listsFinished := slices.ContainsFunc(finishedStates, oneOf(req.StateFilters))
+	err = c.transactions().List(ctx, transactions.ListQuery{OnlyOpen: !listsFinished}, func(p txn.Producer) error {
+		if !wanted(p) {
+			return nil
 		}
+		resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
+			TransactionalID: p.ID, ProducerID: p.ProducerID, TransactionState: string(p.State),
+		})
+		return c.charge(1, len(p.ID))
+	})
+	if errors.Is(err, errResponseMemory) {
+		c.conn.server.warn("a list of transactional IDs does not fit in memory; filter it by state or pattern, or raise --memory-limit", "listed", len(resp.TransactionStates))
 	}
-	if err = cmp.Or(err, c.charge(len(resp.TransactionStates), contents)); err != nil {
+	if err != nil {
 		return &kmsg.ListTransactionsResponse{ErrorCode: transactionCode(err)}
 	}
 	return resp

@@ -9,22 +9,44 @@ import (
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
-// List returns the transactional IDs that this process coordinates, without their partitions and groups.
+// ListQuery selects transactional IDs. The zero value selects all.
+type ListQuery struct {
+	// OnlyOpen leaves the IDs without an open transaction unread.
+	OnlyOpen bool
+}
+
+// List visits the transactional IDs that this process coordinates, without their partitions and groups.
 // Clients query every broker. A producer may list too, because Flink's recovery does.
-func (s *Session) List(ctx context.Context) (out []txn.Producer, _ error) {
+func (s *Session) List(ctx context.Context, q ListQuery, visit func(txn.Producer) error) error {
 	r, err := s.rights(access.View, access.Append)
-	for l := txn.Lane(0); err == nil && l < txn.Lanes; l++ {
-		if !s.broker.Owns(s.chainOf(l)) {
-			continue
-		}
-		err = txn.EachProducer(ctx, s.broker.State(), l, func(p txn.Producer) error {
-			if p.Topics, p.Groups = nil, nil; r.Cursors.Has(p.ID) {
-				out = append(out, p)
-			}
-			return nil
-		})
+	if err != nil {
+		return err
 	}
-	return out, err
+	visitAllowed := func(p txn.Producer) error {
+		if !r.Cursors.Has(p.ID) {
+			return nil
+		}
+		p.Topics, p.Groups = nil, nil
+		return visit(p)
+	}
+	if q.OnlyOpen {
+		heads, err := txn.ReadHeads(ctx, s.broker.State())
+		if err != nil {
+			return err
+		}
+		return txn.EachOpen(ctx, s.broker.State(), s.inOwnLanes(heads.Running()), visitAllowed)
+	}
+	for l := txn.Lane(0); err == nil && l < txn.Lanes; l++ {
+		if s.broker.Owns(s.chainOf(l)) {
+			err = txn.EachProducer(ctx, s.broker.State(), l, visitAllowed)
+		}
+	}
+	return err
+}
+
+// inOwnLanes filters transactions in place.
+func (c *Coordinator) inOwnLanes(all []txn.Running) []txn.Running {
+	return slices.DeleteFunc(all, func(r txn.Running) bool { return !c.broker.Owns(c.chainOf(r.Number.Lane())) })
 }
 
 // Describe returns a transactional ID, with the topics and groups that the caller may see. Any process serves it.

@@ -35,8 +35,6 @@ const (
 	// IDRetention is how long an unused transactional ID is kept, as in Kafka.
 	IDRetention = 7 * 24 * time.Hour
 
-	// maxIDs is per lane. Flink can use an ID per checkpoint and task.
-	maxIDs = 50_000
 	// These keep a lane's head within catalog.MaxStateValue.
 	maxOpen, maxOpenIDBytes = 1000, 128 << 10
 )

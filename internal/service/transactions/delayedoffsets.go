@@ -54,9 +54,7 @@ func (s *Session) admitOffsets(ctx context.Context, p txn.Pending, log broker.Lo
 			next.serial = s.connections.Load() + 1
 		}
 	}
-	s.mu.Lock()
-	s.senders[key] = next
-	s.mu.Unlock()
+	s.rememberSender(key, next)
 	if s.conn.serial < next.serial {
 		return ErrOldConnection
 	}

@@ -15,7 +15,10 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 	if err != nil {
 		return err
 	}
-	r := &request{id: from.ID, commits: commit, apply: func(b *batch, p *txn.Producer) error {
+	r := &request{id: from.ID, commits: commit, producerID: from.ProducerID, apply: func(b *batch, p *txn.Producer) error {
+		if b.pruned[from.ID] { // success cannot be verified, and any other error would fail a restored Flink job
+			return fmt.Errorf("transactional ID %q has finished, and later IDs have replaced it: %w", from.ID, txn.ErrFenced)
+		}
 		if err := s.checkSender(b, p, from, commit); err != nil {
 			return b.refuseEnd(p, from, err)
 		}

@@ -24,7 +24,8 @@ import (
 // lostIn reports whether a stored record lacks requests that the database has acknowledged to this process.
 func (k *knownID) lostIn(p *txn.Producer, now time.Time) bool {
 	mayHaveExpired := now.Sub(k.Updated) > IDRetention
-	if !k.Exists() || mayHaveExpired {
+	mayBePruned := now.Sub(k.Updated) > pruneAfter && k.SingleUse()
+	if !k.Exists() || mayHaveExpired || mayBePruned {
 		return false
 	}
 	wentBack := p.Serial < k.Serial || p.Number < k.Number

@@ -2,7 +2,6 @@ package transactions
 
 import (
 	"context"
-	"fmt"
 	"math"
 
 	"github.com/strandline/strandline/internal/state/txn"
@@ -82,9 +81,6 @@ func (b *batch) fenceFatally(p *txn.Producer, last txn.Identity, cause txn.Cause
 // fenceDropped stores the fencing of an ID that a rebuild has dropped. The sender's producer ID cannot
 // be verified and may be another client's, so the record gets a new one.
 func (c *Coordinator) fenceDropped(b *batch, p *txn.Producer, from txn.Identity, commit bool) error {
-	if b.Head.IDs >= maxIDs {
-		return fmt.Errorf("transactional ID %q was dropped by a rebuild: %w", from.ID, txn.ErrLost)
-	}
 	err := b.fenceFatally(p, c.newIdentity(from.ID), txn.Rebuild)
 	if !commit { // so its transaction has certainly not committed
 		p.Previous = &from

@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -35,9 +34,6 @@ func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout t
 	}
 	var next txn.Identity
 	err = s.submit(ctx, &request{id: from.ID, apply: func(b *batch, p *txn.Producer) error {
-		if !p.Exists() && b.Head.IDs >= maxIDs {
-			return fmt.Errorf("%w: about %d transactional IDs were used in the last 7 days; reuse them", broker.ErrBusy, maxIDs*txn.Lanes)
-		}
 		fromPrevious := sameIdentity(p.Previous, &from)
 		if fromPrevious && p.Epoch < math.MaxInt16 {
 			b.resumeEpoch(p, timeout)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -39,7 +40,8 @@ func (t turn) with(ctx context.Context, f func() error) error {
 
 // lane caches a lane's records. No response rests on the cache, or on a read, unless a conditional write confirms it.
 type lane struct {
-	id txn.Lane
+	id      txn.Lane
+	crowded atomic.Bool // known has more than maxKnown entries
 
 	mu    sync.Mutex
 	queue []*request
@@ -67,9 +69,10 @@ type knownID struct {
 // request is a change of one transactional ID. If apply fails, it has left the batch consistent. It may
 // be called again, and must not modify the slices and maps that p came with.
 type request struct {
-	id      string
-	commits bool
-	apply   func(b *batch, p *txn.Producer) error
+	id         string
+	commits    bool
+	producerID int64 // of a sender that commits
+	apply      func(b *batch, p *txn.Producer) error
 
 	done chan struct{} // closed once the results are set
 	head txn.Head
@@ -83,6 +86,7 @@ type batch struct {
 	producers map[string]*txn.Producer
 	pending   map[string]txn.Pending // by key, for the requests that commit
 	shards    *shardStates           // nil unless one of those spans a failover
+	pruned    map[string]bool        // the IDs of those whose producer's record was pruned
 	committed []txn.Pending
 	timedOut  []txn.Producer
 	fenced    []fencing
@@ -289,6 +293,9 @@ func (c *Coordinator) apply(ctx context.Context, b *batch, requests []*request) 
 	if err := c.readLosses(ctx, b, requests); err != nil {
 		return err
 	}
+	if err := c.readPruned(ctx, b, requests); err != nil {
+		return err
+	}
 	for _, r := range requests {
 		if r.commits {
 			keys = append(keys, b.producers[r.id].PendingKeys()...)
@@ -385,6 +392,7 @@ func (c *Coordinator) remember(ctx context.Context, b *batch, log broker.Log) {
 			delete(l.known, id)
 		}
 	}
+	l.crowded.Store(len(l.known) > maxKnown)
 	c.used.Store(true)
 	txn.LogTimeouts(ctx, c.broker.Options().Logger, b.timedOut)
 	for _, f := range b.fenced {

@@ -86,7 +86,7 @@ func (c *Coordinator) checkOutages(ctx context.Context, heads *txn.Heads) error 
 			return err
 		}
 	}
-	lasting = slices.DeleteFunc(lasting, func(r txn.Running) bool { return !c.broker.Owns(c.chainOf(r.Number.Lane())) })
+	lasting = c.inOwnLanes(lasting)
 	if len(lasting) == 0 {
 		return nil
 	}
@@ -198,14 +198,8 @@ func (c *Coordinator) servedTimes(ctx context.Context, a *availability, open []t
 	if err != nil {
 		return nil, err
 	}
-	for page := range slices.Chunk(open, maxBatch) {
-		producers, err := txn.ReadOpen(ctx, c.broker.State(), page)
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range producers {
-			served[p.Number] = a.of(p, prefix)
-		}
-	}
-	return served, nil
+	return served, txn.EachOpen(ctx, c.broker.State(), open, func(p txn.Producer) error {
+		served[p.Number] = a.of(p, prefix)
+		return nil
+	})
 }

@@ -3,7 +3,6 @@ package transactions
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -14,12 +13,8 @@ import (
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
-const (
-	// sweepEvery is the precision of timeouts.
-	sweepEvery = time.Second
-	// expireEvery is how often idle IDs are dropped from memory and expired ones from the catalog.
-	expireEvery = time.Hour
-)
+// sweepEvery is the precision of timeouts.
+const sweepEvery = time.Second
 
 // Run applies timeouts and deletes expired IDs in this process's lanes, until ctx ends. In a deployment
 // without transactions it makes one query whenever this process has taken shards.
@@ -27,15 +22,13 @@ func (c *Coordinator) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { c.writeCuts(wakeup.Of(ctx).Start(ctx, "cuts")) })
+	running.Go(func() { c.expireIDs(wakeup.Of(ctx).Start(ctx, "transactional IDs")) })
 	var resumed [txn.Lanes]broker.Log
-	expireAt, failing := time.Now().Add(expireEvery/6), false
+	failing := false
 	for wakeup.Sleep(ctx, max(sweepEvery, c.broker.Options().MinPoll)) == nil {
 		err := c.resume(ctx, &resumed)
 		if c.used.Load() || c.broker.Outcomes().Cached().Used() {
 			err = errors.Join(err, c.sweep(ctx))
-		}
-		if time.Now().After(expireAt) {
-			err, expireAt = errors.Join(err, c.expire(ctx)), time.Now().Add(expireEvery)
 		}
 		if err != nil && !failing && ctx.Err() == nil {
 			c.broker.Options().Logger.WarnContext(ctx, "could not check for expired transactions; retrying", "err", err)
@@ -75,6 +68,9 @@ func (c *Coordinator) writeCuts(ctx context.Context) {
 		end := c.topics.Waits().Begin(cutWriter)
 		err := c.broker.Parts().Cuts.Flush(ctx, journal.CutEvery)
 		end(err)
+		if err == nil {
+			err = c.shrinkCaches(ctx)
+		}
 		if err != nil && !failing && ctx.Err() == nil {
 			c.broker.Options().Logger.WarnContext(ctx, "could not record transactions in the bucket; retrying", "err", err)
 		}
@@ -125,49 +121,4 @@ func (c *Coordinator) writeInPages(ctx context.Context, l *lane, requests []*req
 		}
 	}
 	return nil
-}
-
-func (c *Coordinator) expire(ctx context.Context) (failures error) {
-	c.mu.Lock()
-	maps.DeleteFunc(c.senders, func(_ senderKey, s sender) bool { return time.Since(s.at) > txn.MaxTimeout })
-	c.mu.Unlock()
-	for i := 0; i < txn.Lanes && c.used.Load(); i++ {
-		failures = errors.Join(failures, c.expireLane(ctx, &c.lanes[i]))
-	}
-	return failures
-}
-
-func (c *Coordinator) expireLane(ctx context.Context, l *lane) error {
-	var now time.Time
-	var ids int
-	err := l.turn.with(ctx, func() error {
-		now, ids = l.clock(time.Now()), l.head.IDs
-		maps.DeleteFunc(l.known, func(_ string, k *knownID) bool {
-			return now.Sub(k.Updated) > txn.MaxTimeout && l.head.Ended(k.Number)
-		})
-		return nil
-	})
-	if err != nil || ids == 0 || !c.broker.Owns(c.chainOf(l.id)) {
-		return err
-	}
-	expired := func(p *txn.Producer) bool {
-		return p.Exists() && p.State != txn.Ongoing && now.Sub(p.Updated) > IDRetention
-	}
-	remove := func(b *batch, p *txn.Producer) error {
-		if expired(p) {
-			b.Delete(p)
-		}
-		return nil
-	}
-	var requests []*request
-	err = txn.EachProducer(ctx, c.broker.State(), l.id, func(p txn.Producer) error {
-		if expired(&p) {
-			requests = append(requests, &request{id: p.ID, apply: remove})
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return c.writeInPages(ctx, l, requests)
 }

@@ -127,7 +127,7 @@ func TestIdleIDsExpire(t *testing.T) {
 			c.init(busy) // the lane learns the time
 			c.init(busy)
 			w.Must(c.expire(w.T.Context()))
-			equal(w, len(sitetest.Must(c.List(w.T.Context()))(w.T)), 2-i)
+			equal(w, c.count(ListQuery{}), 2-i)
 			equal(w, c.lanes[txn.LaneOf("a")].head.IDs, 2-i)
 		}
 		w.Want(c.addFirst(idle, "t", 1), txn.ErrProducerID)
@@ -143,11 +143,11 @@ func TestLimits(t *testing.T) {
 		}
 		w.Want(c.AddOffsets(w.T.Context(), p, "more"), ErrTooLarge)
 		c.edit("a", func(h *txn.Head, _ *txn.Producer) {
-			for h.IDs = maxIDs; len(h.Open) < maxOpen; h.Next += txn.Lanes {
+			for h.IDs = 10_000_000; len(h.Open) < maxOpen; h.Next += txn.Lanes {
 				h.Open = append(h.Open, txn.Running{Number: h.Next, Deadline: time.Now().Add(time.Hour)})
 			}
 		})
-		w.Want(sitetest.ErrOf(c.tryInit(newProducer(neighbours(2)[1]))), broker.ErrBusy)
+		c.init(neighbours(2)[1])
 		w.Want(c.addFirst(other, "t", 1), broker.ErrBusy)
 		w.Must(c.commit(p))
 		c.begin(c.init(other.ID))
@@ -161,7 +161,7 @@ func TestTokens(t *testing.T) {
 		w.Want(sitetest.ErrOf(limited.tryInit(newProducer("b"))), ErrIDForbidden)
 		w.Want(sitetest.ErrOf(limited.Describe(ctx, "b")), ErrIDForbidden)
 		p := limited.init("a")
-		equal(w, len(sitetest.Must(limited.List(ctx))(w.T)), 1)
+		equal(w, limited.count(ListQuery{}), 1)
 		w.Want(limited.addFirst(p, "t", 1), access.ErrLimited)
 		w.Want(limited.AddOffsets(ctx, p, "g"), access.ErrLimited)
 		c.begin(p)

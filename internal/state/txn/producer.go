@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -68,6 +69,8 @@ type Producer struct {
 	// Number and Started are those of the latest transaction.
 	Number  Number    `json:"number,omitempty"`
 	Started time.Time `json:"started,omitzero"`
+	// Reused means that it is not the ID's first.
+	Reused bool `json:"reused,omitempty"`
 	// LogEpoch is the epoch of the log in which it began. Earlier ones have none of its rows.
 	LogEpoch segment.Epoch `json:"log_epoch,omitempty"`
 	// Topics and Groups are empty unless the state is Ongoing.
@@ -164,7 +167,23 @@ func ReadOpen(ctx context.Context, state catalog.StateStore, running []Running) 
 	return open, err
 }
 
-// EachProducer visits the transactional IDs of a lane.
+// EachOpen is ReadOpen for any number of transactions, a page at a time.
+func EachOpen(ctx context.Context, state catalog.StateStore, running []Running, visit func(Producer) error) error {
+	for page := range slices.Chunk(running, largePage) {
+		open, err := ReadOpen(ctx, state, page)
+		if err != nil {
+			return err
+		}
+		for _, p := range open {
+			if err := visit(p); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// EachProducer visits the transactional IDs of a lane, in order.
 func EachProducer(ctx context.Context, state catalog.StateStore, l Lane, visit func(Producer) error) error {
 	return each(ctx, state, l.key(ProducerKeys), "", largePage, visit)
 }

@@ -204,6 +204,7 @@ func (u *Update) Begin(p *Producer) {
 	if p.State == Empty { // requests of earlier epochs are fenced
 		p.GroupUses = nil
 	}
+	p.Reused = p.Number != 0
 	p.State, p.Number, p.Started = Ongoing, u.Head.Next, u.Now
 	u.Head.Next += Lanes
 	u.Head.Open = append(u.Head.Open, Running{Number: p.Number, ID: p.ID, Started: u.Now, Deadline: u.Now.Add(p.Timeout)})
