@@ -90,7 +90,8 @@ func (s *Sim) startTransactions() {
 
 func (s *Sim) abortOldest() {
 	s.administer("abort transaction", "", true, func(ctx context.Context, t *topicServer) error {
-		open, _, err := t.session().OpenTransactions(ctx, "")
+		var open []txn.Producer
+		err := t.session().OpenTransactions(ctx, "", func(p txn.Producer, _ time.Duration) { open = append(open, p) })
 		if err != nil || len(open) == 0 {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -13,21 +14,20 @@ import (
 )
 
 func (s *server) listTransactions(w http.ResponseWriter, r *http.Request) ([]sdk.Transaction, error) {
-	open, now, err := s.session(w, r).OpenTransactions(r.Context(), r.URL.Query().Get("id"))
-	out := make([]sdk.Transaction, len(open))
-	for i := range open {
-		p := &open[i]
-		out[i] = sdk.Transaction{
+	out := []sdk.Transaction{}
+	err := s.session(w, r).OpenTransactions(r.Context(), r.URL.Query().Get("id"), func(p txn.Producer, age time.Duration) {
+		open := sdk.Transaction{
 			ID: p.ID, Number: uint64(p.Number), ProducerID: p.ProducerID, Epoch: p.Epoch, Started: p.Started,
-			AgeSeconds: max(now.Sub(p.Started), 0).Seconds(), TimeoutSeconds: p.Timeout.Seconds(), Partitions: map[string][]int32{},
+			AgeSeconds: age.Seconds(), TimeoutSeconds: p.Timeout.Seconds(), Partitions: map[string][]int32{},
 		}
 		for _, t := range p.Topics {
-			out[i].Partitions[t.Name] = slices.Sorted(maps.Keys(t.After))
+			open.Partitions[t.Name] = slices.Sorted(maps.Keys(t.After))
 		}
 		for _, group := range p.Groups {
-			out[i].Groups = append(out[i].Groups, string(group))
+			open.Groups = append(open.Groups, string(group))
 		}
-	}
+		out = append(out, open)
+	})
 	return out, err
 }
 

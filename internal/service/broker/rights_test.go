@@ -84,8 +84,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"PublishShards":    {TakesPrefix, access.Admin, func(s *Session) error { return s.PublishShards(ctx, nil) }},
 		"AbortTransaction": {SpansStreams, access.Admin, func(s *Session) error { return s.AbortTransaction(ctx, "id", 1) }},
 		"OpenTransactions": {SpansStreams, access.View, func(s *Session) error {
-			_, _, err := s.OpenTransactions(ctx, "")
-			return err
+			return s.OpenTransactions(ctx, "", nil) // there are none
 		}},
 	}
 	// These are checks, or route a request that an operation then checks.

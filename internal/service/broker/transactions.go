@@ -12,21 +12,27 @@ import (
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
-// OpenTransactions returns the open Kafka transactions of all coordinators, oldest first, and the
-// catalog's time. Unless id is empty, it returns that transactional ID's, or txn.ErrNotOpen.
-func (s *Session) OpenTransactions(ctx context.Context, id string) (_ []txn.Producer, now time.Time, _ error) {
+// OpenTransactions visits the open Kafka transactions of all coordinators with their ages, oldest first.
+// Unless id is empty, it visits that transactional ID's, or returns txn.ErrNotOpen.
+func (s *Session) OpenTransactions(ctx context.Context, id string, visit func(txn.Producer, time.Duration)) error {
 	if err := s.Authorize(access.View); err != nil {
-		return nil, now, err
+		return err
 	}
 	heads, err := txn.ReadHeads(ctx, s.State())
 	if err != nil {
-		return nil, now, err
+		return err
 	}
-	open, err := txn.ReadOpen(ctx, s.State(), slices.DeleteFunc(heads.Running(), func(r txn.Running) bool { return id != "" && r.ID != id }))
-	if err == nil && id != "" && len(open) == 0 {
-		err = fmt.Errorf("%w: transactional ID %.200q", txn.ErrNotOpen, id)
+	found := false
+	wanted := slices.DeleteFunc(heads.Running(), func(r txn.Running) bool { return id != "" && r.ID != id })
+	err = txn.EachOpen(ctx, s.State(), wanted, func(p txn.Producer) error {
+		found = true
+		visit(p, max(heads.Now.Sub(p.Started), 0))
+		return nil
+	})
+	if err == nil && id != "" && !found {
+		return fmt.Errorf("%w: transactional ID %.200q", txn.ErrNotOpen, id)
 	}
-	return open, heads.Now, err
+	return err
 }
 
 // AbortTransaction ends a transaction as its timeout would. It needs no coordinator.

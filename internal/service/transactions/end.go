@@ -40,6 +40,11 @@ func (b *batch) refuseEnd(p *txn.Producer, from txn.Identity, err error) error {
 	if epochLost {
 		return fmt.Errorf("transactional ID %q has no epoch %d: %w", p.ID, from.Epoch, txn.ErrLost)
 	}
+	// With pooled IDs, Flink takes an epoch per checkpoint, and uses them up within weeks.
+	retired := p.Retired != 0 && from.ProducerID == p.Retired
+	if retired && errors.Is(err, txn.ErrProducerID) {
+		return fmt.Errorf("transactional ID %q: %w", from.ID, txn.ErrFenced)
+	}
 	// The rebuild has undone nothing in this lane, or a new producer has accepted that.
 	recentlyRebuilt := b.Now.Sub(b.Head.Rebuilt) < IDRetention
 	mayLackID := !p.Exists() && b.InDoubt()

@@ -85,7 +85,7 @@ func (c *Coordinator) nextEpoch(b *batch, p *txn.Producer, from txn.Identity) {
 	if p.Exists() && p.Epoch < math.MaxInt16-1 {
 		p.Epoch++
 	} else {
-		p.Identity = c.newIdentity(from.ID)
+		p.Retired, p.Identity = p.ProducerID, c.newIdentity(from.ID)
 	}
 	p.State, p.Started, p.Previous, p.FencedFor = txn.Empty, time.Time{}, nil, ""
 	if from.Epoch != -1 {

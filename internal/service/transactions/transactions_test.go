@@ -66,7 +66,7 @@ func TestEpochs(t *testing.T) {
 				sitetest.Must(txn.Abort(w.T.Context(), w.db, "a", n))(w.T)
 			}
 			equal(w, bump(p).Epoch, 0)
-			w.Want(c.commit(p), txn.ErrProducerID)
+			w.wantMerelyFenced(c.commit(p))
 			w.wantOutcome(n, txn.Aborted)
 		}
 	})

@@ -64,6 +64,8 @@ type Producer struct {
 	Previous *Identity     `json:"previous,omitempty"`
 	Timeout  time.Duration `json:"timeout"`
 	State    State         `json:"state"`
+	// Retired is the producer ID that last used up its epochs.
+	Retired int64 `json:"retired,omitempty"`
 	// FencedFor is why the epoch was last raised. It is cleared when a producer gets an epoch.
 	FencedFor Cause `json:"fenced_for,omitempty"`
 	// Number and Started are those of the latest transaction.
