@@ -115,7 +115,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	cfg = cfg.withDefaults()
 	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger}
 	del := orphan.NewDeleter(d.Classes)
-	var trims reap.TrimCatalog = savingProducers{d.Catalog, d.Classes}
+	var trims reap.TrimCatalog = savingProducers{d.Catalog, d.Classes, cfg.ProducerWindow}
 	if cfg.DryRun {
 		del, trims = orphan.NewDryRun(d.Classes), d.Catalog
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/probe"
 )
@@ -71,6 +72,9 @@ type Config struct {
 	CleanEvery time.Duration
 	// CleanKeyBytes bounds the memory for their keys, 30 bytes each. More keys take more passes.
 	CleanKeyBytes int64
+
+	// ProducerWindow has the writers' limits. Leave it zero, except in the simulator.
+	ProducerWindow producerwindow.Limits
 }
 
 func (c Config) withDefaults() Config {

@@ -6,6 +6,9 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -15,6 +18,7 @@ import (
 type savingProducers struct {
 	catalog.Catalog
 	classes objstore.Classes
+	limits  producerwindow.Limits
 }
 
 func (c savingProducers) DueSlots(ctx context.Context, chain segment.Chain, limit int) (catalog.TrimPlan, error) {
@@ -41,5 +45,11 @@ func (c savingProducers) save(ctx context.Context, row catalog.ChainRow) error {
 	if err != nil {
 		return err
 	}
-	return slotread.SaveProducers(ctx, absorb.Bucket{Set: set, Class: epoch.Class}, row)
+	window := slotread.WindowPolicy{Limits: c.limits.WithDefaults(), Allowed: c.hasCheckpoints}
+	return slotread.SaveProducers(ctx, absorb.Bucket{Set: set, Class: epoch.Class}, row, window)
+}
+
+func (c savingProducers) hasCheckpoints(ctx context.Context) (bool, error) {
+	level, err := formatlevel.ReadState(ctx, statetable.Of(c.Catalog))
+	return level >= formatlevel.Release05, err
 }

@@ -15,6 +15,8 @@ func (f *KeyFacts) recordIs(e *Explanation) {
 		e.is(IsRecord, "the deployment ID object: records the bucket's deployment and class")
 	case segment.KeyProducers:
 		e.is(IsRecord, "the producer table of chain %s: used to recognise retries after its slots are deleted", k.Chain)
+	case segment.KeyProducerWindow:
+		e.is(IsRecord, "the producer checkpoint of chain %s: used to recognise retries of more producers than its slots list", k.Chain)
 	case segment.KeyWitness:
 		e.is(IsRecord, "the witness: used to detect a catalog that has lost commits")
 	case segment.KeyJournal:

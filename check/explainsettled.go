@@ -21,7 +21,7 @@ func explainKey(f *KeyFacts) (*Explanation, error) {
 	case segment.KeyStream, segment.KeyPack:
 		f.places(e)
 		f.settledIs(e)
-	case segment.KeyHead, segment.KeyTopology, segment.KeyStamp, segment.KeyTrim, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers, segment.KeyMirror:
+	case segment.KeyHead, segment.KeyTopology, segment.KeyStamp, segment.KeyTrim, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers, segment.KeyProducerWindow, segment.KeyMirror:
 		f.places(e)
 		f.recordIs(e)
 	default:

@@ -52,7 +52,7 @@ func judge(s standing) finding {
 			return finding{state: Unknown, why: "a record of an epoch that the catalog does not have: was the catalog rolled back?"}
 		}
 		return finding{}
-	case segment.KeyStamp, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers:
+	case segment.KeyStamp, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers, segment.KeyProducerWindow:
 		return finding{}
 	case segment.KeyMirror:
 		if s.unregistered {

@@ -3,14 +3,17 @@ package localtier
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/segment"
 )
@@ -28,6 +31,22 @@ type closedProducers struct {
 	chain   segment.Chain
 	term    segment.Term
 	table   *segment.Producers
+	// compacted returns table in the form of a window.
+	compacted func() *producerwindow.Table
+
+	loadingWindow chan struct{}                         // a lock, like loading
+	window        atomic.Pointer[slotread.StoredWindow] // see closedWindow
+	windowUsers   atomic.Int64
+}
+
+func newClosedProducers(chain segment.Chain) *closedProducers {
+	c := &closedProducers{chain: chain, loading: make(chan struct{}, 1), loadingWindow: make(chan struct{}, 1)}
+	c.compacted = sync.OnceValue(func() *producerwindow.Table {
+		t := &producerwindow.Table{}
+		t.PutRecent(producerwindow.RecentOf(c.table))
+		return t
+	})
+	return c
 }
 
 // closedTables lets a writer's shards share the tables of closed chains.
@@ -43,7 +62,7 @@ func (c *closedTables) get(chain segment.Chain) *closedProducers {
 		c.chains = map[segment.Chain]*closedProducers{}
 	}
 	if c.chains[chain] == nil {
-		c.chains[chain] = &closedProducers{chain: chain, loading: make(chan struct{}, 1)}
+		c.chains[chain] = newClosedProducers(chain)
 	}
 	return c.chains[chain]
 }
@@ -54,9 +73,28 @@ type ancestorEpoch struct {
 	chains map[segment.Shard]*closedProducers
 }
 
-// loadAncestors reads the producers of earlier epochs, newest first, until they fill the
-// deduplication window. It runs before the shard serves, so that no append needs the bucket.
-func (s *shardLog) loadAncestors(ctx context.Context, shards uint32) error {
+// sizes returns the sizes of the smallest and the largest table.
+func (e ancestorEpoch) sizes() (fewest, most int) {
+	fewest = math.MaxInt
+	for _, c := range e.chains {
+		fewest, most = min(fewest, c.table.Len()), max(most, c.table.Len())
+	}
+	return fewest, most
+}
+
+// loadAncestors reads the producers of earlier epochs, newest first, until they fill a
+// recent table. It runs before the shard serves, so that no append needs the bucket.
+func (s *shardLog) loadAncestors(ctx context.Context) error {
+	remembered := s.carried.producerCount()
+	return s.eachAncestorEpoch(ctx, func() bool { return remembered < s.limits.windows.Recent }, func(_ absorb.Bucket, epoch ancestorEpoch) error {
+		fewest, _ := epoch.sizes()
+		s.ancestors, remembered = append(s.ancestors, epoch), remembered+fewest
+		return nil
+	})
+}
+
+// eachAncestorEpoch loads and visits the earlier epochs that have producers, newest first, while more is true.
+func (s *shardLog) eachAncestorEpoch(ctx context.Context, more func() bool, visit func(absorb.Bucket, ancestorEpoch) error) error {
 	if s.chain.Epoch == 1 {
 		return nil
 	}
@@ -64,19 +102,19 @@ func (s *shardLog) loadAncestors(ctx context.Context, shards uint32) error {
 	if err != nil {
 		return err
 	}
-	remembered := s.carried.producerCount()
+	visited := 0
 	for _, top := range slices.Backward(epochs) {
 		if top.Epoch >= s.chain.Epoch {
 			continue
 		}
 		b := absorb.Bucket{Set: s.classes[string(top.Class)], Class: top.Class}
-		if len(b.Set) == 0 || remembered >= segment.MaxProducers || len(s.ancestors) == maxAncestorEpochs {
+		if len(b.Set) == 0 || !more() || visited == maxAncestorEpochs {
 			break
 		}
 		epoch := ancestorEpoch{shards: top.Shards, chains: map[segment.Shard]*closedProducers{}}
 		var g errgroup.Group
 		g.SetLimit(ancestorReads)
-		for _, shard := range catalog.Feeding(top.Shards, shards, s.chain.Shard) {
+		for _, shard := range catalog.Feeding(top.Shards, s.shards, s.chain.Shard) {
 			c := s.limits.closed.get(segment.Chain{Epoch: top.Epoch, Shard: shard})
 			epoch.chains[shard] = c
 			g.Go(func() error { return s.loadClosed(ctx, b, c) })
@@ -84,12 +122,12 @@ func (s *shardLog) loadAncestors(ctx context.Context, shards uint32) error {
 		if err := g.Wait(); err != nil {
 			return err
 		}
-		fewest, most := segment.MaxProducers, 0
-		for _, c := range epoch.chains {
-			fewest, most = min(fewest, c.table.Len()), max(most, c.table.Len())
+		if _, most := epoch.sizes(); most == 0 {
+			continue
 		}
-		if most > 0 {
-			s.ancestors, remembered = append(s.ancestors, epoch), remembered+fewest
+		visited++
+		if err := visit(b, epoch); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -127,20 +165,21 @@ func (s *shardLog) loadClosed(ctx context.Context, b absorb.Bucket, c *closedPro
 }
 
 // ancestorOf finds the producer's last append in the chains that held the stream before.
-func (s *shardLog) ancestorOf(stream, producer string) (*closedProducers, segment.Producer) {
-	if len(s.ancestors) == 0 {
-		return nil, segment.Producer{}
+func (s *shardLog) ancestorOf(stream, producer string) (*producerwindow.Ancestor, producerwindow.Append) {
+	if s.chain.Epoch == 1 {
+		return nil, producerwindow.Append{}
 	}
 	// A full table may have evicted a newer append than the one an older table has.
 	newer := s.carried.producerCount()
-	for i := 0; i < len(s.ancestors) && newer < segment.MaxProducers; i++ {
+	for i := 0; i < len(s.ancestors) && newer < s.limits.windows.Recent; i++ {
 		c := s.ancestors[i].chains[segment.ShardOf(stream, s.ancestors[i].shards)]
 		if last, ok := c.table.Get(producer); ok {
-			return c, last
+			digest, _ := c.table.Digest(last)
+			return &producerwindow.Ancestor{Chain: c.chain, Term: c.term}, producerwindow.Append{Producer: last, Digest: digest}
 		}
 		newer += c.table.Len()
 	}
-	return nil, segment.Producer{}
+	return s.producers.Inherited(stream, producer)
 }
 
 // retryOfAncestor returns the original result if q repeats an append of an earlier epoch, and
@@ -156,29 +195,29 @@ func (s *shardLog) retryOfAncestor(ctx context.Context, q *request) (Result, err
 	if known && p.Sequence == here.Sequence+1 {
 		return Result{}, nil
 	}
-	same, err := s.repeats(ctx, q, c, last)
+	same, err := s.repeats(ctx, q, c.Chain.Epoch, &last)
 	switch {
 	case err != nil:
 		return Result{}, err
 	case same:
-		return s.repeated(q, Result{Epoch: c.chain.Epoch, Shard: c.chain.Shard, Term: c.term, First: last.First, Last: last.Last}), nil
+		return s.repeated(q, Result{Epoch: c.Chain.Epoch, Shard: c.Chain.Shard, Term: c.Term, First: last.First, Last: last.Last}), nil
 	case known, p.Sequence == last.Sequence+1, p.Sequence > last.Sequence && s.followsAlias(p):
 		return Result{}, nil
 	}
-	return Result{}, &SequenceError{Chain: c.chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1, Others: p.Sequence == last.Sequence}
+	return Result{}, &SequenceError{Chain: c.Chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1, Others: p.Sequence == last.Sequence}
 }
 
 // repeats reports whether q has the sequence and rows of an append to a closed chain.
-func (s *shardLog) repeats(ctx context.Context, q *request, c *closedProducers, last segment.Producer) (bool, error) {
+func (s *shardLog) repeats(ctx context.Context, q *request, epoch segment.Epoch, last *producerwindow.Append) (bool, error) {
 	same := q.Producer.Sequence == last.Sequence && segment.Seq(len(q.rows)) == last.Last-last.First+1
 	if !same || q.Keyed {
 		return same, nil
 	}
-	if d, ok := c.table.Digest(last); ok {
-		return q.matches(d), nil
+	if last.HasDigest() {
+		return q.matches(last.Digest), nil
 	}
-	stored := comparison{q: q, last: last, from: last.First}
-	if err := s.compareShared(ctx, c.chain.Epoch, &stored); err != nil {
+	stored := comparison{q: q, last: last.Producer, from: last.First}
+	if err := s.compareShared(ctx, epoch, &stored); err != nil {
 		return false, fmt.Errorf("read the last append of producer %q to verify the retry: %w", last.ID, err)
 	}
 	return stored.same(), nil

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -17,7 +18,8 @@ func (w *world) deleteSlots(chain segment.Chain, keep segment.ID) {
 	noError(w.t, err)
 	row.Condemned = row.AbsorbedEnd - keep
 	w.recreatable[segment.ProducersKey(chain)] = true
-	noError(w.t, slotread.SaveProducers(ctx, w.bucket(), row))
+	window := slotread.WindowPolicy{Limits: w.window.WithDefaults(), Allowed: func(context.Context) (bool, error) { return true, nil }}
+	noError(w.t, slotread.SaveProducers(ctx, w.bucket(), row, window))
 	for id := segment.ID(1); id < row.Condemned; id++ {
 		key := segment.SlotKey(chain, id)
 		w.recreatable[key] = true

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,13 +18,13 @@ import (
 //
 // Frames are numbered under shardLog.number, and so are the changes here. mu is the
 // last lock of all: the log asks for a SegmentStart with its own lock held, so nothing is
-// called from under mu that takes another.
+// called from under mu that takes another, except the window.
 type carried struct {
 	mu        sync.Mutex
 	cursors   map[string]segment.Seq // durable
 	producers *segment.Producers     // durable
 
-	evictions *atomic.Int64 // nil until the shard serves
+	window *producerwindow.Window // has what producers evicts; nil until the shard serves
 
 	pending []*carriedChange // queued behind them
 	// The last pending change of each name.
@@ -67,10 +67,25 @@ func (c *carried) restart(consumers []segment.Consumer, producers []segment.Prod
 	c.removed, c.unconfirmed = make(map[string]segment.ID), make(map[string]segment.ID)
 }
 
-func (c *carried) countEvictions(total *atomic.Int64) {
+func (c *carried) evictInto(window *producerwindow.Window, limit int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.evictions = total
+	c.window = window
+	c.producers.EvictTo(limit, window.Add)
+}
+
+// recent copies the durable producers. They include every append before next, which is at most durable.
+func (c *carried) recent(durable segment.Seq) (_ producerwindow.Recent, next segment.Seq) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.settle()
+	next = durable
+	for _, ch := range c.pending {
+		if ch.kind == segment.KindBatch {
+			next = min(next, ch.producer.First)
+		}
+	}
+	return producerwindow.RecentOf(c.producers), next
 }
 
 // fill sets the consumers, producers and digests of a SegmentStart that is queued now.
@@ -99,7 +114,12 @@ func (c *carried) digest(p segment.Producer) (d segment.RowsDigest, found, curre
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.settle()
-	last, _ := c.producers.Get(p.ID)
+	last, known := c.producers.Get(p.ID)
+	if !known && c.window != nil {
+		evicted, _ := c.window.Get(p.ID)
+		current = evicted.Producer == p
+		return evicted.Digest, current && evicted.HasDigest(), current
+	}
 	d, found = c.producers.Digest(p)
 	return d, found, last == p
 }
@@ -187,11 +207,6 @@ func (c *carried) settle() {
 		ch := c.pending[n]
 		// The ticket is done, so this does not wait.
 		if end, err := ch.ticket.Wait(context.Background()); err == nil {
-			if ch.kind == segment.KindBatch && c.evictions != nil && c.producers.Len() == segment.MaxProducers {
-				if _, known := c.producers.Get(ch.producer.ID); !known {
-					c.evictions.Add(1)
-				}
-			}
 			ch.apply(c.cursors, c.producers)
 			c.trackCreation(ch, end.Segment)
 		}
@@ -258,8 +273,11 @@ func (c *carried) producer(id string) (p segment.Producer, known bool, ch *carri
 	if c.producers == nil {
 		return p, false, nil
 	}
-	p, known = c.producers.Get(id)
-	return p, known, nil
+	if p, known = c.producers.Get(id); known || c.window == nil {
+		return p, known, nil
+	}
+	evicted, known := c.window.Get(id)
+	return evicted.Producer, known, nil
 }
 
 func (c *carried) producerCount() int {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -108,6 +109,10 @@ type Config struct {
 	Jitter func(window time.Duration) time.Duration
 	// WriterVersion is recorded in the footers of slots.
 	WriterVersion string
+	// ProducerWindow bounds the producers that the writer remembers beyond each shard's last
+	// segment.MaxProducers. By default that is five minutes, for 1,000,000 pairs of Kafka producer
+	// and partition and 500,000 other producers.
+	ProducerWindow producerwindow.Limits
 
 	outageBackoff time.Duration // replaces MaxBackoff where a retry is cheap
 	pacing        pacing
@@ -172,6 +177,7 @@ func (c Config) Validate() error {
 	bad(c.RetentionEvery < 10*time.Millisecond, "retention every %v: must be 10ms or more", c.RetentionEvery)
 	bad(c.TopologyEvery < 10*time.Millisecond, "topology every %v: must be 10ms or more", c.TopologyEvery)
 	bad(c.Backoff < 0 || c.MaxBackoff < c.Backoff, "backoff %v to %v: must be ascending", c.Backoff, c.MaxBackoff)
+	errs = append(errs, c.ProducerWindow.Validate())
 	if err := c.WAL.Validate(); err != nil {
 		errs = append(errs, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -77,6 +78,7 @@ type shardLog struct {
 
 	mark      localMark
 	carried   carried
+	producers shardWindow
 	aliases   aliases
 	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
@@ -143,8 +145,9 @@ type limits struct {
 
 	blockedWarning rate.Sometimes
 
-	topics    *partitions.Topics
-	evictions atomic.Int64 // from the producer tables
+	topics      *partitions.Topics
+	windows     *producerwindow.Budget
+	windowReads chan struct{}
 }
 
 func newLimits(o Options) *limits {
@@ -154,6 +157,7 @@ func newLimits(o Options) *limits {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
 	l.blockedWarning.Interval = reportFor
+	l.windows, l.windowReads = producerwindow.NewBudget(c.ProducerWindow), make(chan struct{}, 2*c.Hydrating)
 	l.topics = partitions.NewTopics(o.witness)
 	return l
 }
@@ -181,7 +185,7 @@ func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Sh
 	if err != nil {
 		return nil, errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
-	if err := s.loadAncestors(ctx, o.Topology.Shards); err != nil {
+	if err := s.loadAncestors(ctx); err != nil {
 		return nil, errors.Join(s.opening("read the producers of earlier epochs", err), s.closeLog())
 	}
 	return s, nil
@@ -289,12 +293,13 @@ func (s *shardLog) opening(doing string, err error) error {
 func (s *shardLog) serve() {
 	ctx, end := context.WithCancel(s.task.Start(context.Background(), s.chain.String()))
 	s.end = end
-	s.carried.countEvictions(&s.limits.evictions)
 	s.boundSpares()
 	s.findAliases()
+	s.beginWindow()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop, s.forcedLoop} {
 		s.running.Go(func() { loop(ctx) })
 	}
+	s.running.Go(func() { s.windowLoop(wakeup.Of(ctx).Start(ctx, "window")) })
 	// Closing ends it first, so that it holds nothing up.
 	hydrating, endHydrate := context.WithCancel(ctx)
 	s.endHydrate = endHydrate

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -69,9 +70,9 @@ func (l partitionLog) ReadLocal(ctx context.Context, stream string, from, to seg
 
 // lastAppend is a producer's entry, and where it was found.
 type lastAppend struct {
-	segment.Producer
-	closed  *closedProducers // nil if the append is in this chain
-	pending *carriedChange   // nil if it is durable
+	producerwindow.Append                          // with a digest only if the chain is closed
+	closed                *producerwindow.Ancestor // nil if the append is in this chain
+	pending               *carriedChange           // nil if it is durable
 }
 
 func (l partitionLog) find(stream, producer string) (last lastAppend, known bool) {
@@ -79,14 +80,14 @@ func (l partitionLog) find(stream, producer string) (last lastAppend, known bool
 	if known {
 		return last, true
 	}
-	last.closed, last.Producer = l.s.ancestorOf(stream, producer)
+	last.closed, last.Append = l.s.ancestorOf(stream, producer)
 	return last, last.closed != nil
 }
 
 func (l partitionLog) entry(last *lastAppend) partitions.Entry {
 	at := segment.Pos{Epoch: l.s.chain.Epoch, Seq: last.First}
 	if last.closed != nil {
-		at.Epoch = last.closed.chain.Epoch
+		at.Epoch = last.closed.Chain.Epoch
 	}
 	return partitions.Entry{At: at, Rows: int(last.Last - last.First + 1), Sequence: last.Sequence}
 }
@@ -111,7 +112,7 @@ func (l partitionLog) AwaitLastAppend(ctx context.Context, stream, producer stri
 	}
 	digest, found, _ := l.s.carried.digest(last.Producer)
 	if last.closed != nil {
-		digest, found = last.closed.table.Digest(last.Producer)
+		digest, found = last.Digest, last.HasDigest()
 	}
 	entry := l.entry(&last)
 	if found {

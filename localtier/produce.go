@@ -106,6 +106,9 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 
 // placePart finds a part that is already stored, or else queues it with those after it.
 func (s *shardLog) placePart(ctx context.Context, q *request) (_ placement, queued bool, _ error) {
+	if err := s.admitProducer(q); err != nil {
+		return placement{}, false, err
+	}
 	original, err := s.salvagedBatch(ctx, q)
 	if err != nil {
 		return placement{}, false, err

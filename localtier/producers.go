@@ -32,7 +32,7 @@ var errTaken = errors.New("not the producer's next sequence")
 //
 // *SequenceError: a sequence before the last one, whose result is forgotten, one with
 // a gap before it, or the last one with different rows. A shard remembers the last append of its segment.MaxProducers most
-// recently used producers; a retry is no use. One that it does not know, new or
+// recently used producers, and of others within Config.ProducerWindow; a retry is no use. One that it does not know, new or
 // forgotten, may begin anywhere: so may a retry whose producer was forgotten, and its
 // rows are there twice. Producers survive restarts, takeovers and changes of epoch.
 //
@@ -47,7 +47,7 @@ func (w *Writer) AppendAs(ctx context.Context, p Producer, stream string, rows [
 func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 	ack := q.Ack
 	for {
-		if err := s.refusal(); err != nil {
+		if err := s.awaitAdmission(ctx, q); err != nil {
 			return Result{}, err
 		}
 		res, err := s.appendAsAlias(ctx, q)

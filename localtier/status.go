@@ -33,6 +33,7 @@ func (s *shardLog) status() ShardStatus {
 	out.Unabsorbed = uint64(max(st.DurableNext, out.Row.NextSeq) - out.Row.NextSeq)
 	out.Behind = s.behind(out.Consumers)
 	out.State, out.Stalled = s.stateOf(stopped), s.stallReason()
+	out.ProducerWindow, out.ProducerWarning = s.windowStatus()
 	out.Blocked = s.blocked.report(time.Now())
 	if stopped != nil {
 		last = stopped

@@ -19,7 +19,7 @@ type topicLog struct{ w *Writer }
 
 func (l topicLog) Prefix() *topic.PrefixCache { return l.w.limits.topics.Prefix() }
 
-func (l topicLog) Evictions() int64 { return l.w.limits.evictions.Load() }
+func (l topicLog) Evictions() int64 { return l.w.limits.windows.Forgotten() }
 
 // check returns ErrInvalid unless a stream is a partition.
 func (l topicLog) check(ctx context.Context, stream string) error {

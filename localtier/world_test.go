@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"
@@ -41,6 +42,7 @@ type world struct {
 
 	// recreatable are keys that the referee lets be created anew after a delete.
 	recreatable map[string]bool
+	window      producerwindow.Limits // of deleteSlots
 
 	mu    sync.Mutex
 	acked map[string][]string // by stream, in order of seq

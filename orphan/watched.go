@@ -78,7 +78,7 @@ func (s *Sweeper) unwatched(ctx context.Context, k segment.Key, info objstore.In
 			return "the catalog has no such chain: was it rolled back?", nil
 		}
 		return "", nil
-	case segment.KeyStamp, segment.KeyTopology, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers:
+	case segment.KeyStamp, segment.KeyTopology, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers, segment.KeyProducerWindow:
 		return "", nil
 	case segment.KeyDoctor:
 		if info.Modified.After(seen.old) {

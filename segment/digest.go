@@ -13,6 +13,7 @@ type RowsDigest struct {
 	First Seq    `json:"first"` // of the append's rows
 	Sum   uint64 `json:"sum"`   // SumRows of the rows as stored
 	// Assigned is the time that the writer gave to rows without one; 0 if there were none.
+	// For a Kafka batch, it is the number of its transaction instead, or 0.
 	Assigned int64 `json:"assigned"`
 }
 

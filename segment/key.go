@@ -32,6 +32,7 @@ const (
 
 	// ProducersPrefix holds the producer tables of chains whose slots were deleted.
 	ProducersPrefix = MetaPrefix + "producers/"
+	windowSuffix    = ".window"
 
 	// MirrorPrefix holds the encryption keys of mirrored rows.
 	MirrorPrefix = MetaPrefix + "mirror/"
@@ -64,13 +65,14 @@ const (
 	KeyJournal
 	KeyProducers
 	KeyMirror
+	KeyProducerWindow
 )
 
 func (k KeyKind) String() string {
-	if k < KeySlot || k > KeyMirror {
+	if k < KeySlot || k > KeyProducerWindow {
 		return fmt.Sprintf("key(%d)", uint8(k))
 	}
-	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor", "witness", "journal", "producers", "mirror-key"}[k-KeySlot]
+	return [...]string{"slot", "head", "stamp", "topology", "trim", "stream", "pack", "doctor", "witness", "journal", "producers", "mirror-key", "producer-window"}[k-KeySlot]
 }
 
 // Key is a parsed key. Which fields count depends on Kind.
@@ -215,6 +217,8 @@ func (k Key) String() string {
 		return TrimKey(k.Chain, k.N)
 	case KeyPack:
 		return PackKey(k.Chain, k.ID, k.LastID, k.Revision)
+	case KeyProducerWindow:
+		return ProducersKey(k.Chain) + windowSuffix
 	case KeyProducers:
 		return ProducersKey(k.Chain)
 	case KeyWitness:

@@ -27,6 +27,9 @@ func ParseKey(s string) (Key, error) {
 		k.ID = ID(p.hex(8))
 	case p.lit(ProducersPrefix):
 		k = Key{Kind: KeyProducers, Chain: p.chain()}
+		if p.lit(windowSuffix) {
+			k.Kind = KeyProducerWindow
+		}
 	case p.lit(MirrorPrefix):
 		k = Key{Kind: KeyMirror, Probe: p.uuid()}
 	case p.lit(DoctorPrefix):

@@ -29,8 +29,8 @@ const (
 	MaxProducerName = 200
 	// MaxConsumers is how many durable consumers a chain may have.
 	MaxConsumers = 10_000
-	// MaxProducers is how many idempotent producers a chain remembers; the least
-	// recently used are forgotten first.
+	// MaxProducers is how many idempotent producers a segment lists; the least
+	// recently used are evicted first. The writer remembers those for five minutes.
 	MaxProducers = 10_000
 	// MaxHeadBytes bounds a chain head: 10,000 consumers of 200 bytes, escaped.
 	MaxHeadBytes = 16 << 20

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/strandline/strandline/internal/base/namespace"
@@ -20,6 +21,9 @@ type Producers struct {
 
 	digests map[Seq]RowsDigest // by the append's first row
 	idBytes int
+
+	limit   int // 0 for MaxProducers
+	onEvict func(Producer, RowsDigest)
 }
 
 type producerEntry struct {
@@ -78,6 +82,17 @@ func NewProducers(ps []Producer) *Producers {
 	}
 	return s
 }
+
+// EvictTo passes the entries that exceed limit, which is at most MaxProducers, to a function.
+// The digest is zero for an append without one.
+func (s *Producers) EvictTo(limit int, evicted func(Producer, RowsDigest)) {
+	s.limit, s.onEvict = min(max(limit, 1), MaxProducers), evicted
+	for s.used.len > s.limit {
+		s.evict()
+	}
+}
+
+func (s *Producers) capacity() int { return cmp.Or(s.limit, MaxProducers) }
 
 // Get is a producer's last append; it does not count as use.
 func (s *Producers) Get(id string) (Producer, bool) {
@@ -155,7 +170,7 @@ func ApplyProducer(s *Producers, p Producer) {
 	e.Producer, e.lastUse = p, s.uses
 	s.used.pushBack(e)
 	e.namespace.pushBack(e)
-	if s.used.len > MaxProducers {
+	if s.used.len > s.capacity() {
 		s.evict()
 	}
 }
@@ -183,7 +198,7 @@ func (s *Producers) add(id string) *producerEntry {
 // Half of the table is shared out equally, so one team cannot displace another's newest producers,
 // and a busy team can still use the other half.
 func (s *Producers) evict() {
-	share := MaxProducers / 2 / len(s.namespaces)
+	share := s.capacity() / 2 / len(s.namespaces)
 	var oldest *producerEntry
 	for _, l := range s.namespaces {
 		if e := l.front; l.len > share && (oldest == nil || e.lastUse < oldest.lastUse) {
@@ -193,6 +208,9 @@ func (s *Producers) evict() {
 	if oldest.namespace.remove(oldest); oldest.namespace.len == 0 {
 		own, _ := namespace.Split(oldest.ID)
 		delete(s.namespaces, own)
+	}
+	if s.onEvict != nil {
+		s.onEvict(oldest.Producer, s.digests[oldest.First])
 	}
 	s.used.remove(oldest)
 	delete(s.byID, oldest.ID)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -132,6 +133,12 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 		})
 	case segment.KeyMirror:
 		return a.printText(mirrorKeyInfo{Key: key, Kind: k.Kind.String(), Bytes: info.Size})
+	case segment.KeyProducerWindow:
+		table, at, _, err := producerwindow.Read(ctx, store, k.Chain)
+		if err != nil {
+			return err
+		}
+		return a.printJSON(map[string]uint64{"producers": uint64(table.Len()), "next_seq": uint64(at.Next), "slot": uint64(at.Slot)})
 	case segment.KeyJournal:
 		body, _, err := store.ReadAll(ctx, key, journal.MaxRecordBytes)
 		if err != nil {

@@ -66,9 +66,11 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	}
 	warned := map[string]bool{"": true}
 	for i := range st.Shards {
-		if text := st.Shards[i].Blocked; !warned[text] {
-			warned[text] = true
-			fmt.Fprintf(a.out, "Warning: %s.\n", printable.Text(text))
+		for _, text := range []string{st.Shards[i].Blocked, st.Shards[i].ProducerWarning} {
+			if !warned[text] {
+				warned[text] = true
+				fmt.Fprintf(a.out, "Warning: %s.\n", printable.Text(text))
+			}
 		}
 	}
 	if st.MinAck != "" && st.MinAck != minack.Local {

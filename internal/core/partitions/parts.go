@@ -40,7 +40,7 @@ func CutBatch(stream, namespace string, b topic.Batch, buffer *topic.RowBuffer) 
 				rows[first] = topic.Rows(b.Records[first:first+1], &topic.Link{Sequence: p.Sequence, Records: int32(n), Continues: first > 0})[0]
 			}
 			part.Sequence, part.producer = sequenceAfter(&p, n), &p
-			part.Digest = &segment.RowsDigest{Sum: topic.SumContents(part.Rows)}
+			part.Digest = &segment.RowsDigest{Sum: topic.SumContents(part.Rows), Assigned: int64(b.Transaction)}
 		}
 		parts, first = append(parts, part), first+n
 	}

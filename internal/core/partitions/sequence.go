@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -17,7 +18,7 @@ import (
 // process owns the shard by then.
 
 const (
-	producerMark = "~p"
+	producerMark = producerwindow.KafkaMark
 	// RetriedBatches is how many batches a Kafka producer may have in flight.
 	RetriedBatches = 5
 	// sequenceMask wraps a record's sequence, which is the low part of the table's. The epoch is above it.
@@ -71,7 +72,7 @@ func (s *Shard) TakeSequence(a *Append) bool {
 }
 
 // follows decides whether a batch is its producer's next one, and returns the batch before it, if any.
-// An unknown producer may start at any sequence, because the table may have evicted it.
+// An unknown producer may start at any sequence, because its entry may have expired.
 func (s *Shard) follows(a *Append) (previous segment.Pos, next bool) {
 	p := a.producer
 	if p == nil {

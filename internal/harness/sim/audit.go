@@ -23,6 +23,7 @@ func (p *process) newAuditor(sweep bool, only ...catalog.Duty) (*auditor.Auditor
 		Interval: 5 * time.Second, Lease: 10 * time.Second, Concurrency: 1, Backoff: time.Second, BackoffMax: 30 * time.Second,
 		SweepEvery: 2 * time.Minute, AbsorbEvery: 10 * time.Second, RetentionEvery: 20 * time.Second, Sweep: sweep, GCLeast: 300,
 		GCMaxAge: p.sim.cfg.gcMaxAge(), Duties: duties, CleanEvery: 10 * time.Second, CleanKeyBytes: p.sim.cfg.clean.keyBytes,
+		ProducerWindow: p.sim.cfg.window,
 	}})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -42,6 +43,8 @@ type Config struct {
 	failoverAt    string
 	failoverSteps int
 	maintenance   maintenanceLoad
+	// window is zero, except for WithSmallWindow.
+	window producerwindow.Limits
 	// strict marks the recommended configuration; see Recommended.
 	strict bool
 	// lossless means that the operator has declared failovers lossless. With Rollback, that is false.

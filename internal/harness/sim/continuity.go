@@ -47,7 +47,7 @@ func (s *Sim) checkContinuity() {
 	s.note("", "end", "retry on an empty disk")
 	err := s.calmly(func() error {
 		return s.withWriter(newEmptyMachine(), func(p *process, w *localtier.Writer) error {
-			s.retryLastAppends(p.ctx, w)
+			s.retryThroughWindow(p.ctx, w)
 			rows, err := p.catalog.Chains(p.ctx)
 			if err == nil {
 				for _, shard := range w.Status() {

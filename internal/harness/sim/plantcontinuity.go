@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/backlog"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -24,6 +25,15 @@ func continuityPlants() []Plant {
 		plant("producers not saved before slots are deleted", ruleRetry, Hooks{
 			Requests: func(_ string, d objstore.Driver) objstore.Driver { return dropsRecords{d, segment.ProducersPrefix} },
 		}),
+		{
+			Name: "continuity: producer checkpoints not written", Rules: []Rule{ruleRetry},
+			tune: func(cfg *Config) { *cfg = cfg.Recommended().WithSmallWindow() },
+			plant: func(cfg *Config) {
+				cfg.Hooks.Requests = func(_ string, d objstore.Driver) objstore.Driver {
+					return dropsRecords{d, producerwindow.Key(segment.Chain{Epoch: 1})}
+				}
+			},
+		},
 		plant("producers of the first epoch not read", ruleRetry, Hooks{
 			Above: func(name string, c catalog.Catalog) catalog.Catalog {
 				if name == emptyMachine {

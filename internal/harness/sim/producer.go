@@ -205,5 +205,9 @@ func (t *topicServer) enqueue(ctx context.Context, b *batch, connected time.Time
 	defer serving(-1)
 	req := b.Produce
 	req.Connected, req.Burst = connected, burst
-	return t.topics().Produce(ctx, req)
+	pending, err := t.topics().Produce(ctx, req)
+	if errors.Is(err, topic.ErrProducerLimit) {
+		t.p.hit("producer delayed")
+	}
+	return pending, err
 }

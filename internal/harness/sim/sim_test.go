@@ -26,6 +26,7 @@ var (
 	onlyTopics      = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
 	onlyClean       = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	onlyTxns        = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
+	smallWindow     = flag.Bool("small-window", false, "give every recommended seed small producer tables")
 	onlyRecommended = flag.Bool("recommended", false, "skip the seeds of TestSim that do not run the recommended configuration")
 	logs            = flag.Bool("logs", false, "print what the processes log")
 )
@@ -164,6 +165,9 @@ func ordinary(n uint64) sim.Config {
 
 func recommended(cfg sim.Config) sim.Config {
 	cfg = cfg.Recommended()
+	if cfg.Seed%7 < 3 || *smallWindow {
+		cfg = cfg.WithSmallWindow()
+	}
 	if cfg.Seed%23 < 11 {
 		cfg = cfg.WithStandbyOutages()
 	}

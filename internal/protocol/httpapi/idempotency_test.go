@@ -136,8 +136,7 @@ func TestIdempotencyKeyAtOnce(t *testing.T) {
 	}
 }
 
-// TestIdempotencyWindow: a key is remembered until as many others were used since, and
-// forgotten then: a retry's rows are there twice. The window is documented so.
+// TestIdempotencyWindow: a key is remembered also after the recent table has evicted it.
 func TestIdempotencyWindow(t *testing.T) {
 	s := newSite(t, 1)
 	append1 := func(key string) localtier.Result {
@@ -167,8 +166,8 @@ func TestIdempotencyWindow(t *testing.T) {
 	}
 	others(segment.MaxProducers, 2*segment.MaxProducers)
 	got, p := s.keyed("a", "first", "", "", []byte("first"))
-	if p != nil || got.First <= first.First {
-		t.Errorf("remembered beyond the window: %+v %+v", got, p)
+	if p != nil || got.First != first.First {
+		t.Errorf("forgotten within the window: %+v %+v", got, p)
 	}
 }
 

@@ -96,7 +96,7 @@ func errorCode(err error) int16 {
 		return codeInvalidRequest
 	case broker.Moved(err), broker.LogStopped(err), is(topics.ErrNoLeader, broker.ErrStopping, net.ErrClosed):
 		return codeNotLeaderOrFollower
-	case broker.Rejected(err), is(broker.ErrUnpublished, context.DeadlineExceeded, context.Canceled,
+	case broker.Rejected(err), is(broker.ErrUnpublished, topic.ErrProducerLimit, context.DeadlineExceeded, context.Canceled,
 		catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort):
 		return codeRequestTimedOut
 	case is(wal.ErrPoisoned, catalog.ErrNoSpace, objstore.ErrDenied):

@@ -23,6 +23,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -41,6 +42,7 @@ type testServer struct {
 type testOptions struct {
 	Options
 	tokens *access.Tokens
+	window producerwindow.Limits
 }
 
 // uploadGate delays uploads while it is closed.
@@ -69,6 +71,7 @@ func startServer(t testing.TB, o testOptions) *testServer {
 	uploads := &uploadGate{}
 	wo.Address, wo.Cut = "http://127.0.0.1:1", uploads.pass
 	wo.Config.MinFreeDisk, wo.Config.SharedWindow = -1, time.Millisecond
+	wo.Config.ProducerWindow = o.window
 	w := must(localtier.Open(ctx, wo))
 	var bo broker.Options
 	if o.tokens != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -24,6 +25,9 @@ const (
 	produceByID      = 13
 	// maxBatchBytes limits a batch's records after decompression, if there is enough memory.
 	maxBatchBytes = 64 << 20
+	// producerLimitDelay paces the retries of a producer that the writer has no space for. Some
+	// clients count their attempts, and would use them up in under a second.
+	producerLimitDelay = 5 * time.Second
 )
 
 var errAcks = refuse(codeInvalidRequiredAcks, "acks is invalid; use 0, 1 or all")
@@ -155,6 +159,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 		session, req.connected = c.pipeline.forProduce(session, req.transactionalID), c.age.Accepted()
 	}
 	var stalled error
+	var delay time.Duration
 	for i := range req.topics {
 		t, refusal := &req.topics[i], req.refusal
 		if refusal == nil && h.version >= produceByID {
@@ -169,11 +174,20 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 			if p.err != nil && (ctx.Err() != nil || req.acks == 0 || errors.Is(p.err, topics.ErrOldConnection) || p.first && retriable(produceCode(p.err))) {
 				stalled = p.closeError(t.name)
 			}
+			if errors.Is(p.err, topic.ErrProducerLimit) {
+				stalled, delay = p.closeError(t.name), min(producerLimitDelay, req.timeout/2)
+			}
 		}
 	}
 	c.backlog.judge(prompt && req.acks != 0, req.largest, h.clientID, c.host)
 	c.burst.leave(&c.backlog, req.total, time.Now())
-	respond = func() { c.finishProduce(h, req, deadline) }
+	respond = func() {
+		if delay > 0 {
+			held.release()                 // waiting producers must not use up the memory of the others
+			_ = wakeup.Wait(c.open, delay) // finishProduce handles a closed connection
+		}
+		c.finishProduce(h, req, deadline)
+	}
 	// Closing keeps the batches that the client has sent since from overtaking its retry. That matters
 	// after a timeout, and after a producer's first batch, because an unknown producer may start at any
 	// sequence. With acks=0, closing is the only way to make the client refresh its metadata.

@@ -138,7 +138,7 @@ func everything(t *testing.T, now time.Time) Sources {
 		Chain: segment.Chain{Epoch: 1, Shard: 2}, State: localtier.StateLeaseLost, Term: 3, NextSeq: 100, LeaseEnd: now.Add(-time.Second),
 		UnpublishedBytes: 5, UnpublishedSegments: 1, Unabsorbed: 40, UnabsorbedSince: now.Add(-90 * time.Second), Behind: now.Add(-time.Minute),
 		Consumers: []localtier.ConsumerStatus{{Name: "a", Lag: 7}, {Name: "b", Lag: 9}}, Hydrated: 1, HydrateTotal: 2, Owed: 4, Corrupt: 1, LastAbsorbed: now,
-		MirrorAcks: 21, MirrorFallbacks: 22, MirrorBytes: 23,
+		MirrorAcks: 21, MirrorFallbacks: 22, MirrorBytes: 23, ProducerWindow: 24 * time.Second,
 		Log: wal.Metrics{Frames: 11, Syncs: 3, SyncTime: time.Second, SyncBuckets: []int64{1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0}, Checkpoint: wal.Offset{Segment: 6, Byte: 7}},
 	}
 	sum := auditor.Summary{

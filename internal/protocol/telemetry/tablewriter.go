@@ -26,7 +26,7 @@ func writerTable() []Group {
 		{Title: "Kafka listener", From: from, Metrics: []Metric{
 			{Name: "strandline_kafka_connections", Kind: Gauge, Unit: None, Help: "Open Kafka connections.", optional: true},
 			{Name: "strandline_kafka_pending_bytes", Kind: Gauge, Unit: Bytes, Help: "Memory held by Produce requests that are not acknowledged yet.", optional: true},
-			{Name: "strandline_kafka_producer_evictions_total", Kind: Counter, Unit: None, Help: "Idempotent producers and keys that a shard forgot because its table was full. Their retries may be stored twice.", optional: true},
+			{Name: "strandline_kafka_producer_evictions_total", Kind: Counter, Unit: None, Help: "Native producers and idempotency keys that a shard forgot early because its producer window was full. Their retries may be stored twice.", optional: true},
 			{Name: "strandline_kafka_producers_fenced_total", Kind: Counter, Unit: None, Labels: []string{"cause"}, Help: "Transactional producers that were fenced other than by their timeout or a successor: requests-lost, requests-in-doubt, rows-in-doubt, offsets-in-doubt, no-coordinator, rebuild or operator.", optional: true},
 			{Name: "strandline_kafka_requests_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Kafka requests by name, such as Produce.", optional: true},
 			{Name: "strandline_kafka_records_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Records acknowledged by Produce, including retries, and returned by Fetch.", optional: true},
@@ -85,6 +85,7 @@ func shardTable() []Metric {
 		{Name: "strandline_shard_unpublished_segments", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Segments stored only on this writer's disk."},
 		{Name: "strandline_shard_last_absorbed_timestamp_seconds", Kind: Gauge, Unit: Seconds, Labels: chainLabels, Help: "When this writer last registered a slot in the catalog; 0 if none since startup."},
 		{Name: "strandline_shard_hydrate_slots", Kind: Gauge, Unit: None, Labels: chainAnd("state"), Help: "Slots downloaded to the local disk (done) and to be downloaded (wanted)."},
+		{Name: "strandline_shard_producer_window_seconds", Kind: Gauge, Unit: Seconds, Labels: chainLabels, Help: "Age up to which the shard recognises every retry. Below 300, older retries may be stored twice."},
 		{Name: "strandline_shard_owed_copies", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Slot copies still missing from other buckets of the set."},
 		{Name: "strandline_consumers", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Durable consumers of the shard."},
 		{Name: "strandline_cursor_lag_rows", Kind: Gauge, Unit: None, Labels: chainAnd("cursor"), Help: "Rows not yet registered in the catalog (absorbed) or not yet acknowledged by the slowest consumer (consumer)."},

@@ -47,6 +47,7 @@ func TestValues(t *testing.T) {
 		{"strandline_mirror_acks_total", chain, 21},
 		{"strandline_mirror_fallbacks_total", chain, 22},
 		{"strandline_mirror_bytes", chain, 23},
+		{"strandline_shard_producer_window_seconds", chain, 24},
 		{"strandline_mirror_oldest_age_seconds", nil, 45},
 		{"strandline_kafka_transaction_oldest_age_seconds", nil, 60},
 		{"strandline_lag_records", []string{"name=g"}, 7},

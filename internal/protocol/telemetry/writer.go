@@ -120,6 +120,7 @@ func observeShard(s sink, st *localtier.ShardStatus, now time.Time) {
 		{"strandline_shard_unpublished_segments", float64(st.UnpublishedSegments)},
 		{"strandline_shard_last_absorbed_timestamp_seconds", stamp(st.LastAbsorbed)},
 		{"strandline_shard_owed_copies", float64(st.Owed)},
+		{"strandline_shard_producer_window_seconds", st.ProducerWindow.Seconds()},
 		{"strandline_mirror_acks_total", float64(st.MirrorAcks)},
 		{"strandline_mirror_fallbacks_total", float64(st.MirrorFallbacks)},
 		{"strandline_mirror_bytes", float64(st.MirrorBytes)},

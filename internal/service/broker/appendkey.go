@@ -13,14 +13,14 @@ import (
 // and the key, and its sequence from the rows. The shard itself can therefore tell a retry from
 // other rows under the same key, durably and on whichever process owns it by then.
 //
-// A shard remembers its segment.MaxProducers most recently used producers, including keys. A retry
-// after that many others is stored again. Rows that are lost with a disk take their key with them.
+// A shard remembers its segment.MaxProducers most recently used producers, including keys, and others
+// within its producer window. A later retry is stored again. Rows that are lost with a disk take their key with them.
 
 // keyPrefix distinguishes keys from producers that clients name.
 const keyPrefix = "~k"
 
 // ProducerOfKey returns the producer that represents a key. Each segment repeats all of a chain's
-// producers, so the name is short: 96 bits are enough to tell 10,000 keys apart.
+// producers, so the name is short: 96 bits are enough to tell millions of keys apart.
 func ProducerOfKey(stream, key string, rows []segment.Row) localtier.Producer {
 	// Numbers and length-prefixed texts are hashed, so that different lists never have the same input.
 	le := binary.LittleEndian

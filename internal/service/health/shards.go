@@ -13,21 +13,22 @@ import (
 
 // Shard is a shard as its writer sees it.
 type Shard struct {
-	Epoch        segment.Epoch   `json:"epoch"`
-	Shard        segment.Shard   `json:"shard"`
-	State        localtier.State `json:"state"`
-	Term         segment.Term    `json:"term"`
-	NextSeq      segment.Seq     `json:"next_seq"`
-	Unpublished  int             `json:"unpublished_segments"`
-	UnpublishedB int64           `json:"unpublished_bytes"`
-	Hydrated     int             `json:"hydrated"`
-	HydrateTotal int             `json:"hydrate_total"`
-	Consumers    []Consumer      `json:"consumers"`
-	LastError    string          `json:"last_error,omitempty"`
-	Stalled      string          `json:"stalled,omitempty"`
-	Blocked      string          `json:"blocked,omitempty"`
-	Dir          string          `json:"dir"`
-	Log          Log             `json:"log"`
+	Epoch           segment.Epoch   `json:"epoch"`
+	Shard           segment.Shard   `json:"shard"`
+	State           localtier.State `json:"state"`
+	Term            segment.Term    `json:"term"`
+	NextSeq         segment.Seq     `json:"next_seq"`
+	Unpublished     int             `json:"unpublished_segments"`
+	UnpublishedB    int64           `json:"unpublished_bytes"`
+	Hydrated        int             `json:"hydrated"`
+	HydrateTotal    int             `json:"hydrate_total"`
+	Consumers       []Consumer      `json:"consumers"`
+	LastError       string          `json:"last_error,omitempty"`
+	Stalled         string          `json:"stalled,omitempty"`
+	Blocked         string          `json:"blocked,omitempty"`
+	ProducerWarning string          `json:"producer_warning,omitempty"`
+	Dir             string          `json:"dir"`
+	Log             Log             `json:"log"`
 }
 
 // Log are the local log's counters since it was opened.
@@ -71,7 +72,7 @@ func ShardsOf(list []localtier.ShardStatus) []Shard {
 		s := Shard{
 			Epoch: st.Chain.Epoch, Shard: st.Chain.Shard, State: st.State, Term: st.Term, NextSeq: st.NextSeq,
 			Unpublished: st.UnpublishedSegments, UnpublishedB: st.UnpublishedBytes,
-			Hydrated: st.Hydrated, HydrateTotal: st.HydrateTotal, LastError: st.LastError, Stalled: st.Stalled, Blocked: st.Blocked, Dir: st.Dir, Consumers: []Consumer{}, Log: logOf(st.Log),
+			Hydrated: st.Hydrated, HydrateTotal: st.HydrateTotal, LastError: st.LastError, Stalled: st.Stalled, Blocked: st.Blocked, ProducerWarning: st.ProducerWarning, Dir: st.Dir, Consumers: []Consumer{}, Log: logOf(st.Log),
 		}
 		for _, c := range st.Consumers {
 			s.Consumers = append(s.Consumers, Consumer{c.Name, c.Cursor, c.Lag})

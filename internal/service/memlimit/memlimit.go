@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/settle"
@@ -69,12 +70,15 @@ func (h Heap) Store() objstore.Config {
 	return objstore.Config{Concurrency: h.tasks(384<<20, objstore.DefaultConcurrency)}
 }
 
-// Writer bounds uploads, downloads and the write buffers that shards keep.
+// Writer bounds uploads, downloads, the producer window and the write buffers that shards keep.
 func (h Heap) Writer(c localtier.Config, shards uint32) localtier.Config {
 	if h != 0 {
 		c.Publishing = cmp.Or(c.Publishing, h.tasks(512<<20, localtier.DefaultPublishing))
 		c.Hydrating = cmp.Or(c.Hydrating, h.tasks(512<<20, localtier.DefaultHydrating))
 		c.WAL.SpareBufferBytes = max(int64(h)/16/int64(max(shards, 1)), 1)
+		// An entry takes about 55 bytes, and 30 more during a checkpoint.
+		c.ProducerWindow.Kafka = cmp.Or(c.ProducerWindow.Kafka, h.tasks(384, producerwindow.DefaultKafka))
+		c.ProducerWindow.Native = cmp.Or(c.ProducerWindow.Native, h.tasks(768, producerwindow.DefaultNative))
 	}
 	return c
 }

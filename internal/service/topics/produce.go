@@ -38,7 +38,7 @@ type Produce struct {
 // until the next epoch is served. It keeps none of the records' bytes.
 //
 // After an error, nothing was stored. Its kinds are ErrNoTopic, ErrNoTopicID, *RecordError, access.ErrForbidden,
-// topic.ErrSequence, topic.ErrProducerEpoch, localtier.ErrTooLarge, localtier.ErrInvalid,
+// topic.ErrSequence, topic.ErrProducerEpoch, topic.ErrProducerLimit, localtier.ErrTooLarge, localtier.ErrInvalid,
 // txn.ErrFenced, txn.ErrProducerID, txn.ErrState, ErrOldConnection, ErrTransactionalID,
 // localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {

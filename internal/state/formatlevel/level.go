@@ -33,8 +33,13 @@ var stored = [...]struct {
 
 // Read returns the highest level that the catalog has a record of.
 func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
+	return ReadState(ctx, catalog.StateOf(cat))
+}
+
+// ReadState is Read for a caller that has only the state records.
+func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 	for level := Newest; level > Release03; level-- {
-		_, err := catalog.StateOf(cat).GetState(ctx, stored[level].key)
+		_, err := state.GetState(ctx, stored[level].key)
 		if err == nil {
 			return level, nil
 		}

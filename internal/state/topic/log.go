@@ -15,6 +15,9 @@ var (
 	ErrSequence = errors.New("the batch is out of sequence")
 	// ErrProducerEpoch means that the producer has used a later epoch. Nothing was stored.
 	ErrProducerEpoch = errors.New("the producer's epoch is out of date")
+	// ErrProducerLimit means that the writer cannot remember another producer yet. Nothing was stored.
+	// The caller must not pass on the producer's later batches, which could overtake its retry.
+	ErrProducerLimit = errors.New("too many producers")
 	// ErrClosed means that Batch.Closed was set. Nothing was stored.
 	ErrClosed = errors.New("the topic has changed")
 	// ErrUncertain means that a batch may have been stored. Test for it before any other kind.

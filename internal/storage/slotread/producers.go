@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -102,6 +104,25 @@ func fetchProducers(ctx context.Context, b absorb.Bucket, chain segment.Chain, l
 	return out
 }
 
+// fetchFooters is fetchProducers without the slots' contents.
+func fetchFooters(ctx context.Context, b absorb.Bucket, chain segment.Chain, last, n segment.ID) []*slotProducers {
+	out := make([]*slotProducers, n)
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() {
+			p := &slotProducers{store: b.Set.First()}
+			if p.slot, p.err = absorb.Read(ctx, b, chain, last-i); errors.Is(p.err, objstore.ErrNotFound) {
+				if replica, copied := findCopy(ctx, b, chain, last-i); replica != nil {
+					p = &slotProducers{store: replica, slot: copied}
+				}
+			}
+			out[i] = p
+		})
+	}
+	wg.Wait()
+	return out
+}
+
 func readProducers(ctx context.Context, store *objstore.Store, slot absorb.Standing) *slotProducers {
 	p := &slotProducers{store: store, slot: slot, last: make(map[string]producerAt)}
 	p.err = p.read(ctx)
@@ -131,8 +152,10 @@ type slotProducers struct {
 	start []segment.Producer
 	kept  int // the size of last after it was last pruned
 	last  map[string]producerAt
+	each  func(producerwindow.Append) // if set, it gets every append instead of last
 
 	digests       []segment.RowsDigest
+	startDigests  int        // how many of them belong to start
 	sinceSnapshot segment.ID // segments; 0 if start is the table
 	err           error      // of reading the slot
 }
@@ -180,7 +203,7 @@ func (p *slotProducers) chunk(c *segment.Chunk, raw []byte) error {
 			if err != nil {
 				return err
 			}
-			p.start, p.digests = start.Producers, start.Digests
+			p.start, p.digests, p.startDigests = start.Producers, start.Digests, len(start.Digests)
 			if start.ProducersFrom != 0 {
 				p.sinceSnapshot = start.ID - start.ProducersFrom
 			}
@@ -195,12 +218,25 @@ func (p *slotProducers) chunk(c *segment.Chunk, raw []byte) error {
 			if err != nil {
 				return err
 			}
-			if ok {
+			if ok && p.each != nil {
+				p.each(producerwindow.Append{Producer: x, Digest: p.digestOf(x)})
+			} else if ok {
 				p.add(producerAt{x, ordinal})
 			}
 		}
 	}
 	return nil
+}
+
+// digestOf returns the digest of a batch in the slot, or zero. The chunks with the digests precede those
+// with batches. A crash can leave a digest without its batch, so the last one for a seq counts.
+func (p *slotProducers) digestOf(x segment.Producer) segment.RowsDigest {
+	own := p.digests[p.startDigests:]
+	after := sort.Search(len(own), func(i int) bool { return own[i].First > x.First })
+	if after == 0 || own[after-1].First != x.First {
+		return segment.RowsDigest{}
+	}
+	return own[after-1]
 }
 
 // add notes a producer's batch. Only those used last are remembered, so no more than a

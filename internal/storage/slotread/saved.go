@@ -11,11 +11,17 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// SaveProducers stores the chain's producer table if deleting its condemned slots would lose it.
+// SaveProducers stores the chain's producer table and window if deleting its condemned slots would lose them.
 // Corrupt slots do not prevent their own deletion: whatever can be read is saved.
-func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) error {
-	if safe, err := snapshotSurvives(ctx, b, row); err != nil || safe {
+func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, window WindowPolicy) error {
+	last, tableSurvives, err := snapshotSurvives(ctx, b, row)
+	if err != nil {
 		return err
+	}
+	if tableSurvives {
+		if safe, err := window.survives(ctx, b, row, last); err != nil || safe {
+			return err
+		}
 	}
 	table, err := Producers(ctx, b, row)
 	if err != nil && !segment.IsStructural(err) {
@@ -23,6 +29,10 @@ func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) e
 	}
 	if table.Len() == 0 {
 		return nil
+	}
+	// The window comes first, because its replay may need the table that was saved before.
+	if err := window.save(ctx, b, row, table); err != nil || tableSurvives {
+		return err
 	}
 	saved, etag, err := readSaved(ctx, b, row.Chain)
 	if err != nil && !segment.IsStructural(err) {
@@ -44,25 +54,34 @@ func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) e
 
 // snapshotSurvives reports whether the last slot's table is in a slot that is not condemned.
 // That is the normal case for an active shard, and reads no rows.
-func snapshotSurvives(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) (bool, error) {
+// It also returns that slot's SegmentStart.
+func snapshotSurvives(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) (segment.Start, bool, error) {
 	if row.Condemned >= row.AbsorbedEnd {
-		return false, nil
+		return segment.Start{}, false, nil
 	}
-	var start segment.Start
-	last, err := absorb.Read(ctx, b, row.Chain, row.AbsorbedEnd-1)
-	if err == nil {
-		start, err = NewChunks(ctx, b.Set.First(), last.Key, &segment.Footer{Chunks: last.Footer.Chunks[:1]}).Start()
-	}
+	last, start, err := readStart(ctx, b, row.Chain, row.AbsorbedEnd-1)
 	switch {
-	case segment.IsStructural(err), errors.Is(err, objstore.ErrNotFound):
-		return false, nil
+	case isDamage(err):
+		return start, false, nil
 	case err != nil:
-		return false, err
-	case last.Footer.Slot.UUID != row.LastUUID, last.Footer.Slot.Fence && len(start.Producers) == 0:
-		return false, nil
+		return start, false, err
+	case last.UUID != row.LastUUID, last.Fence && len(start.Producers) == 0:
+		return start, false, nil
 	}
 	// A segment's position is never below its ID.
-	return start.ProducersFrom == 0 || start.ProducersFrom >= row.Condemned, nil
+	return start, start.ProducersFrom == 0 || start.ProducersFrom >= row.Condemned, nil
+}
+
+func readStart(ctx context.Context, b absorb.Bucket, chain segment.Chain, at segment.ID) (*segment.Slot, segment.Start, error) {
+	slot, err := absorb.Read(ctx, b, chain, at)
+	if err != nil {
+		return nil, segment.Start{}, err
+	}
+	start, err := NewChunks(ctx, b.Set.First(), slot.Key, &segment.Footer{Chunks: slot.Footer.Chunks[:1]}).Start()
+	if err != nil {
+		return nil, segment.Start{}, err
+	}
+	return slot.Footer.Slot, start, nil
 }
 
 // readSaved returns the saved table and its ETag, or nil if there is none.

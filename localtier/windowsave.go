@@ -1,0 +1,97 @@
+package localtier
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/segment"
+)
+
+// A tick is one second by default.
+const (
+	// checkpointSlots and checkpointBytes bound what the next owner replays.
+	checkpointSlots = 64
+	checkpointBytes = 32 << 20
+	// checkpointTicks keeps the checkpoint ahead of the deletion of slots, so that the auditor need not read them.
+	checkpointTicks = 60
+	// checkpointRate is the most bytes per tick that a shard spends on checkpoints.
+	checkpointRate = 2 << 20
+	// checkpointRetryTicks is the pause after a failure, and between checks of the format level.
+	checkpointRetryTicks = 10
+)
+
+// windowSaves schedules a shard's checkpoints.
+type windowSaves struct {
+	// covered and state describe the stored checkpoint.
+	covered segment.Seq
+	state   producerwindow.State
+
+	// These are as of the last check for evicted appends. slot is 0 if a check is due.
+	slot  segment.ID
+	bytes int64
+	ticks int // since then
+
+	rest    int // ticks to skip
+	pending *pendingCheckpoint
+}
+
+// pendingCheckpoint waits until the rows before needs are published, because a takeover could discard them.
+type pendingCheckpoint struct {
+	body          []byte
+	covers, needs segment.Seq
+	state         producerwindow.State
+}
+
+// saveWindow runs once per tick. A crash at any point leaves the previous checkpoint and the slots after it.
+func (s *shardLog) saveWindow(ctx context.Context) {
+	v := &s.producers.saves
+	if v.ticks++; v.rest > 0 {
+		v.rest--
+		return
+	}
+	if v.pending == nil {
+		v.pending = s.nextCheckpoint(ctx)
+	}
+	p := v.pending
+	if p == nil || s.chainRow().NextSeq < p.needs {
+		return
+	}
+	v.pending = nil
+	if s.windowFailed(ctx, producerwindow.Write(ctx, s.bucket.Set.First(), s.chain, p.body)) {
+		v.slot, v.rest = 0, checkpointRetryTicks
+		return
+	}
+	v.covered, v.state, v.rest = p.covers, p.state, len(p.body)/checkpointRate
+}
+
+// nextCheckpoint returns nil unless a checkpoint is due.
+func (s *shardLog) nextCheckpoint(ctx context.Context) *pendingCheckpoint {
+	w, v, limits := &s.producers, &s.producers.saves, s.limits.windows
+	row, state, bytes := s.chainRow(), w.State(), s.wal.Metrics().Bytes
+	// The next owner would keep the stored entries for another window.
+	shrunk := state.Entries+limits.Recent < v.state.Entries/2
+	leftAncestors := v.state.Inherits && !state.Inherits
+	outdated := shrunk || leftAncestors
+	aged := v.ticks >= checkpointTicks && bytes > v.bytes
+	grown := row.AbsorbedEnd >= v.slot+checkpointSlots || bytes-v.bytes >= checkpointBytes
+	if due := v.slot == 0 || outdated || aged || grown; !due {
+		return nil
+	}
+	if allowed, err := s.hasCheckpoints(ctx); err != nil || !allowed {
+		v.rest = checkpointRetryTicks
+		return nil
+	}
+	s.number.Lock() // so that carried has every queued frame
+	recent, next := s.carried.recent(s.wal.State().DurableNext)
+	s.number.Unlock()
+	if next < row.NextSeq {
+		return nil // a published frame has not been reported as durable yet
+	}
+	v.slot, v.bytes, v.ticks = row.AbsorbedEnd, bytes, 0
+	if !outdated && limits.CompleteFrom(recent.Producers) <= v.covered {
+		w.failure.set(nil)
+		return nil
+	}
+	body := w.Encode(producerwindow.Position{Next: next, Slot: row.AbsorbedEnd}, recent)
+	return &pendingCheckpoint{body: body, covers: next, needs: s.wal.State().DurableNext, state: state}
+}
