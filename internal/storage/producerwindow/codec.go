@@ -78,11 +78,13 @@ func (t *Table) header(at Position) []byte {
 	return appendChecksum(h)
 }
 
-func appendChecksum(b []byte) []byte { return le.AppendUint32(b, crc32.ChecksumIEEE(b)) }
+func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
+
+func appendChecksum(b []byte) []byte { return le.AppendUint32(b, checksum(b)) }
 
 func hasChecksum(b []byte) bool {
 	end := len(b) - crcBytes
-	return crc32.ChecksumIEEE(b[:end]) == le.Uint32(b[end:])
+	return checksum(b[:end]) == le.Uint32(b[end:])
 }
 
 // Encode returns the table as a checkpoint.
