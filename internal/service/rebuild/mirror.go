@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,17 +23,19 @@ const replaysAtOnce = 4
 
 // previousMirror is the mirror of the catalog that is being replaced.
 type previousMirror struct {
-	current bool // it was read, and has lost no commits
-	table   mirrortable.Store
-	status  mirrortable.Status // read after the gates were closed
-	keys    *mirror.Keyring
-	replays chan struct{}
+	current bool // it was read, and passes the witness check
+	// unverified are the chains whose last mirrored rows a failover may have lost, which the witness does not show.
+	unverified []segment.Chain
+	table      mirrortable.Store
+	status     mirrortable.Status // read after the gates were closed
+	keys       *mirror.Keyring
+	replays    chan struct{}
 }
 
 // mayLackMirroredRows reports whether acknowledged rows may have been only in commits that the
 // previous catalog has lost.
 func (r *run) mayLackMirroredRows() bool {
-	if r.mirror.current {
+	if r.mirror.current && len(r.mirror.unverified) == 0 {
 		return false
 	}
 	// The key of a mirrored row stays in the bucket until the row is published.
@@ -70,6 +73,9 @@ func (r *run) closeMirror(ctx context.Context) error {
 	}
 	if err == nil {
 		m.status, err = table.Status(ctx)
+	}
+	if err == nil {
+		m.unverified, err = stranded.UnverifiedChains(ctx, r.Previous)
 	}
 	switch {
 	case errors.Is(err, catalog.ErrCorrupt), errors.Is(err, catalog.ErrNotFound):
@@ -185,6 +191,8 @@ func (r *run) reportMirror(context.Context) error {
 		r.note("A rebuild would also publish %s, which this dry run did not verify. It would turn mirroring off until you run strandline mirror enable.", printable.Count(rows, "mirrored row"))
 	case !m.current && r.stoppedCleanly():
 		r.note("The writers published all mirrored rows before they stopped. " + enable)
+	case m.current && r.mayLackMirroredRows():
+		r.note("The previous catalog failed over before some mirrored rows were published. Those may be only on their writers' disks; salvage them. " + enable)
 	case r.mayLackMirroredRows(), !m.current && r.CanMirror:
 		r.note("The previous catalog is unavailable or stale. If mirroring was on, unpublished mirrored rows may be only on their writers' disks; salvage them. " + enable)
 	case m.status.Enabled:

@@ -31,7 +31,7 @@ func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
 
 // offsetGaps returns the gaps that this rebuild leaves.
 func (r *run) offsetGaps() (gaps []topic.OffsetGap) {
-	if r.mayLackMirroredRows() {
+	if r.mayLackMirroredRows() && !r.mirror.current {
 		return []topic.OffsetGap{{At: segment.Pos{Epoch: r.nextEpoch().Epoch}}}
 	}
 	for _, c := range r.ordered {
@@ -63,8 +63,11 @@ func (r *run) reportOffsetGaps(rep *Report) {
 }
 
 // unknownBefore returns the position after a chain's last rows whose streams are unknown, or zero.
-// They are missing, or have expired without a journal entry.
+// They are missing, may have been lost in a failover, or have expired without a journal entry.
 func (r *run) unknownBefore(c *chain) (at segment.Pos) {
+	if r.mayLackMirroredRows() && slices.Contains(r.mirror.unverified, c.Chain) {
+		return segment.Pos{Epoch: c.Epoch + 1}
+	}
 	for _, in := range c.described.gaps(interval{1, c.row.WatermarkSeq + 1}) {
 		at = segment.Pos{Epoch: c.Epoch, Seq: in.next}
 	}
