@@ -2,7 +2,6 @@ package streamops
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -97,13 +96,21 @@ func (m *Manager) UpgradeIfAllowed(ctx context.Context) (packing.Stage, error) {
 	return stage, err
 }
 
-// DeleteStranded keeps salvage from restoring a stream's rows. It returns the position of its last
+// DeleteStranded keeps salvage from restoring the rows of streams. Each has the position of its last
 // published row, which is zero if there is none.
-func (m *Manager) DeleteStranded(ctx context.Context, name string) (last segment.Pos, _ error) {
-	s, err := m.cat.Stream(ctx, name)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return last, err
-	}
-	s.Name = name
-	return s.Last, journal.Batch(ctx, func(ctx context.Context) error { return stranded.RecordDeletes(ctx, m.cat, []catalog.Stream{s}) })
+func (m *Manager) DeleteStranded(ctx context.Context, streams []catalog.Stream) error {
+	return journal.Batch(ctx, func(ctx context.Context) error {
+		for page := range slices.Chunk(streams, batchSize) {
+			if err := stranded.RecordDeletes(ctx, m.cat, page); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Trim applies up to catalog.MaxPage cuts in one transaction.
+func (m *Manager) Trim(ctx context.Context, cuts []catalog.StreamCut) error {
+	_, err := catalog.TrimStreams(ctx, m.cat, cuts)
+	return err
 }

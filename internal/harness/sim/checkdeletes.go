@@ -101,7 +101,7 @@ func (k *checker) trimAsked(s *catalog.Stream, from segment.Pos, c *call) {
 			k.expiredWrongly(e)
 		case c.p.audits && e.batch != nil && k.topics.expiring[e.batch.Topic]:
 			k.sim.cover.hitLocked(k.sim, "record expired")
-		case c.what == "cat TrimStreams" && k.sim.retained: // with rules, a shard's retention trims
+		case c.p.audits && c.what == "cat TrimStreams" && k.sim.retained: // with rules, a shard's retention trims
 		default:
 			k.violated(ruleFinal, "%s deleted %q at %s of %q, which nobody asked for", c.p.name, short(e.payload), e.pos, s.Name)
 		}
@@ -136,4 +136,17 @@ func (k *checker) deletionsFinished() {
 			k.violated(ruleFinal, "the deletion of topic %q does not finish", name)
 		}
 	}
+}
+
+// duringAll is during for the partitions of one request, each of which has its own result.
+func (k *checker) duringAll(requests []*topics.RecordDeletion, send func()) {
+	if len(requests) == 0 {
+		send()
+		return
+	}
+	r := requests[0]
+	_ = k.during(&deletion{target: streamOf(r.Partition), before: r.Before}, func() error {
+		k.duringAll(requests[1:], send)
+		return r.Err
+	})
 }

@@ -137,24 +137,37 @@ func (s *Sim) deleteTopic() {
 
 func (s *Sim) deleteRecords() {
 	part := s.drawPartition()
-	s.administer("delete records", streamOf(part), false, deleteAllBut(part, max(s.rng.Int64N(8)-4, 0)))
+	var others []topics.Partition
+	for range s.rng.IntN(3) {
+		others = append(others, s.drawPartition())
+	}
+	s.administer("delete records", streamOf(part), false, deleteAllBut(part, max(s.rng.Int64N(8)-4, 0), others...))
 }
 
-// deleteAllBut returns a request that deletes a partition's records, except for the last few.
-func deleteAllBut(part topics.Partition, keep int64) func(context.Context, *topicServer) error {
+// deleteAllBut returns a request that deletes the records of partitions, except for the last few. The
+// others may have another leader, so only the first one's error is returned.
+func deleteAllBut(first topics.Partition, keep int64, others ...topics.Partition) func(context.Context, *topicServer) error {
 	return func(ctx context.Context, t *topicServer) error {
-		d := &deletion{target: streamOf(part), before: topics.Latest}
-		if keep > 0 {
-			end, _, err := t.topics().ListOffset(ctx, part, topics.Latest)
-			if d.before = max(end-keep, 0); err != nil {
+		var requests []*topics.RecordDeletion
+		for i, part := range append([]topics.Partition{first}, others...) {
+			before, err := t.offsetToKeep(ctx, part, keep)
+			if err == nil {
+				requests = append(requests, &topics.RecordDeletion{Partition: part, Before: before})
+			} else if i == 0 {
 				return err
 			}
 		}
-		return t.p.sim.check.during(d, func() error {
-			_, err := t.topics().DeleteRecords(ctx, part, d.before)
-			return err
-		})
+		t.p.sim.check.duringAll(requests, func() { t.topics().DeleteRecordsOf(ctx, requests) })
+		return requests[0].Err
 	}
+}
+
+func (t *topicServer) offsetToKeep(ctx context.Context, part topics.Partition, keep int64) (int64, error) {
+	if keep == 0 {
+		return topics.Latest, nil
+	}
+	end, _, err := t.topics().ListOffset(ctx, part, topics.Latest)
+	return max(end-keep, 0), err
 }
 
 // removeStreams deletes a name, a prefix or a topic's prefix.

@@ -49,6 +49,8 @@ type Site struct {
 	Queries atomic.Int64
 	// Gets counts the reads of the bucket with such a context.
 	Gets atomic.Int64
+	// Puts counts all writes to the bucket.
+	Puts atomic.Int64
 	// GetDelay slows each GET, and QueryDelay each counted query, by a time.Duration.
 	GetDelay, QueryDelay atomic.Int64
 	// PutsFail makes the bucket refuse writes.
@@ -60,7 +62,7 @@ type Site struct {
 // slowGets is the bucket with Site.GetDelay.
 type slowGets struct {
 	*memstore.Driver
-	delay, count *atomic.Int64
+	delay, count, puts *atomic.Int64
 }
 
 func (d slowGets) Get(ctx context.Context, key string, r objstore.Range, ifMatch string) (io.ReadCloser, objstore.Info, error) {
@@ -71,6 +73,11 @@ func (d slowGets) Get(ctx context.Context, key string, r objstore.Range, ifMatch
 		return nil, objstore.Info{}, err
 	}
 	return d.Driver.Get(ctx, key, r, ifMatch)
+}
+
+func (d slowGets) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, o objstore.PutOptions) (objstore.Info, error) {
+	d.puts.Add(1)
+	return d.Driver.Put(ctx, key, body, size, o)
 }
 
 type countedKey struct{}
@@ -85,8 +92,8 @@ func Run(t *testing.T, shards uint32, test func(*testing.T, *Site)) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &Site{T: t, Bucket: memstore.New(memstore.Options{})}
 		x.Cat = memory.New(memory.Options{Clock: func() time.Time { return time.Now().Add(time.Duration(x.Skew.Load())) }})
-		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets}, objstore.Config{}))(t)
-		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(failingPuts{slowGets{x.Bucket, &x.GetDelay, &x.Gets}, &x.PutsFail}, objstore.Config{}))(t)}}
+		x.Reads = Must(objstore.New(slowGets{x.Bucket, &x.GetDelay, &x.Gets, &x.Puts}, objstore.Config{}))(t)
+		x.Classes = objstore.Classes{string(segment.ClassStandard): {Must(objstore.New(failingPuts{slowGets{x.Bucket, &x.GetDelay, &x.Gets, &x.Puts}, &x.PutsFail}, objstore.Config{}))(t)}}
 		Must(check.Ensure(t.Context(), x.Cat, x.Classes))(t)
 		Must(x.Cat.SeedReadGrace(t.Context(), time.Minute))(t)
 		Must(x.Cat.SeedOrphanGrace(t.Context(), time.Hour))(t)

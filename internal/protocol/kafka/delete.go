@@ -59,17 +59,21 @@ func deletedTopic(t kmsg.DeleteTopicsRequestTopic, err error) kmsg.DeleteTopicsR
 }
 
 func (c *call) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest) *kmsg.DeleteRecordsResponse {
+	var deletions []*topics.RecordDeletion
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			deletions = append(deletions, &topics.RecordDeletion{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Before: p.Offset})
+		}
+	}
+	c.topics().DeleteRecordsOf(ctx, deletions)
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	for _, t := range req.Topics {
 		out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			start, err := c.topics().DeleteRecords(ctx, topics.Partition{Topic: t.Topic, Index: p.Partition}, p.Offset)
-			if err != nil {
-				start = -1
-			}
-			code := c.conn.server.report(kmsg.DeleteRecords, t.Topic, errorCode(err), err)
-			out.Partitions = append(out.Partitions, kmsg.DeleteRecordsResponseTopicPartition{Partition: p.Partition, LowWatermark: start, ErrorCode: code})
+		for _, d := range deletions[:len(t.Partitions)] {
+			code := c.conn.server.report(kmsg.DeleteRecords, t.Topic, errorCode(d.Err), d.Err)
+			out.Partitions = append(out.Partitions, kmsg.DeleteRecordsResponseTopicPartition{Partition: d.Index, LowWatermark: d.Start, ErrorCode: code})
 		}
+		deletions = deletions[len(t.Partitions):]
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp

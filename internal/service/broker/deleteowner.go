@@ -220,7 +220,7 @@ func (s *Session) whilePaused(ctx context.Context, name string, prefix bool, del
 		return err
 	}
 	defer resume()
-	return s.withoutFailover(ctx, func() error { return deletion(paused) })
+	return s.WithoutFailover(ctx, func() error { return deletion(paused) })
 }
 
 // reachHolder is streamHolder for a request that needs all of a stream's rows. It returns an error

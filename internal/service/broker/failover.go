@@ -9,10 +9,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// withoutFailover runs a delete that depends on what it reads from the catalog, and fails if the
+// WithoutFailover runs a delete that depends on what it reads from the catalog, and fails if the
 // database session ends meanwhile. Checks before and after the delete cannot replace that: a failover
 // can lose a slot or a trim after the first, and another process can commit it again before the second.
-func (b *Broker) withoutFailover(ctx context.Context, deletion func() error) error {
+func (b *Broker) WithoutFailover(ctx context.Context, deletion func() error) error {
 	before, err := b.catalog.Session(ctx)
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (b *Broker) withoutFailover(ctx context.Context, deletion func() error) err
 // WithUploadedRows runs a delete or a read while the catalog has every row that this writer has uploaded to
 // the log's shard. Unlike Session.WithAllRows, it neither holds appends nor uploads pending rows.
 func (l Log) WithUploadedRows(ctx context.Context, run func() error) error {
-	return l.epoch.withoutFailover(ctx, func() error {
+	return l.epoch.WithoutFailover(ctx, func() error {
 		if err := l.CheckUploads(ctx); err != nil {
 			return err
 		}

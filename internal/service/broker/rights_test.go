@@ -46,6 +46,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Read":         {NamesStreams, access.View, func(s *Session) error { return readErr(s.Read(ctx, other, Range{})) }},
 		"Follow":       {NamesStreams, access.View, func(s *Session) error { return s.Follow(ctx, other, Range{}, nil) }},
 		"FollowRows":   {NamesStreams, access.View, func(s *Session) error { return firstErr(s.FollowRows(ctx, other, Range{}, nil)) }},
+		"TrimOwned":    {NamesStreams, access.Admin, func(s *Session) error { return s.TrimOwned(ctx, map[string]segment.Pos{other: {}})[other] }},
 		"Trim":         {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Trim(ctx, other, Position{}, DeleteOptions{})) }},
 		"TrimBefore":   {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.TrimBefore(ctx, other, time.Now(), DeleteOptions{})) }},
 		"Delete":       {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Delete(ctx, other, DeleteOptions{})) }},

@@ -15,7 +15,6 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/witness"
 )
 
 // A topic is deleted in three steps, each of which any process can repeat:
@@ -144,9 +143,14 @@ func (d *topicDeletion) mark(rec *Definition) error {
 
 func (s *Session) awaitDeletions(ctx context.Context, left []*requestedDeletion) {
 	for began := time.Now(); ; {
-		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool {
+		deletions := make([]*topicDeletion, len(left))
+		for i, d := range left {
 			d.Session = s.For(s.caller.Renew()) // the epoch may change meanwhile
-			*d.result = d.advance(ctx)
+			deletions[i] = &d.topicDeletion
+		}
+		results := advanceAll(ctx, deletions)
+		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool {
+			*d.result = results[d.id]
 			return *d.result == nil
 		})
 		if len(left) == 0 || time.Since(began) > s.broker.Options().Hold || wakeup.Sleep(ctx, deletePoll) != nil {
@@ -180,29 +184,6 @@ func (d *topicDeletion) load(ctx context.Context) (Definition, error) {
 	return rec, cmp.Or(err, d.check(&rec))
 }
 
-// advance does what this process can, and returns nil once the topic is gone.
-func (d *topicDeletion) advance(ctx context.Context) error {
-	release, err := d.takeTurn(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
-	for done := false; err == nil && !done; {
-		done, err = d.confirmPage(ctx)
-	}
-	if err == nil {
-		err = d.finish(ctx)
-	}
-	if errors.Is(err, journal.ErrUndone) { // also when another process has finished first
-		_, now := d.load(ctx)
-		err = cmp.Or(now, err)
-	}
-	if errors.Is(err, errDeletionOver) { // a catalog that has lost the mark looks the same
-		return witness.New(d.broker.State(), d.broker.Parts().Classes).Check(ctx)
-	}
-	return err
-}
-
 // takeTurn keeps a request and the background task from doing the same work twice.
 func (d *topicDeletion) takeTurn(ctx context.Context) (release func(), _ error) {
 	for ctx.Err() == nil {
@@ -222,15 +203,16 @@ func (d *topicDeletion) takeTurn(ctx context.Context) (release func(), _ error) 
 	return nil, context.Cause(ctx)
 }
 
-func (d *topicDeletion) finish(ctx context.Context) error {
-	// The name is free before the last entry is written. If a rebuild then restores the record, it
-	// must list no partition, because those may have a new topic's rows.
-	if err := d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
+// clearPending must be journaled before finish, which frees the name before its own entry is written. If
+// a rebuild then restores the record, it must list no partition, because those may have a new topic's rows.
+func (d *topicDeletion) clearPending(ctx context.Context) error {
+	return d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
 		rec.Pending = nil
 		return d.check(rec)
-	}}); err != nil {
-		return err
-	}
+	}})
+}
+
+func (d *topicDeletion) finish(ctx context.Context) error {
 	return journal.Batch(ctx, func(ctx context.Context) error {
 		if _, err := d.load(ctx); err != nil {
 			return err

@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -16,34 +15,31 @@ import (
 // reads up to three records for each, which must fit well into topicsStepTime.
 const deletePage = 256
 
-// confirmPage deletes the rows of some pending partitions, and reports whether they were the last.
-// It fails if it can make no progress.
-func (d *topicDeletion) confirmPage(ctx context.Context) (last bool, _ error) {
+// deletePending deletes the rows of up to limit pending partitions, and reports whether they were the
+// last. It fails if it can make no progress.
+func (d *topicDeletion) deletePending(ctx context.Context, limit int) (page []string, last bool, _ error) {
 	rec, err := d.load(ctx)
 	if err != nil || len(rec.Pending) == 0 {
-		return true, err
+		return nil, true, err
 	}
 	d.close(func(p Partition, _ *partition) bool { return p.Topic == d.name })
-	var pending, page []string
+	var pending []string
 	for _, i := range rec.Pending {
 		pending = append(pending, d.prefix.Stream(d.name, i))
 	}
-	var obstacle error
-	// The deletes are journaled first, so that no rebuild restores their rows into a new topic.
-	err = journal.Batch(ctx, func(ctx context.Context) (err error) {
-		obstacle, err = d.caller.WithAllRowsOf(ctx, d.prefix.Streams(d.name), pending, func(covered []string) error {
-			page = covered[:min(len(covered), deletePage)]
-			return d.deletePartitions(ctx, page)
-		})
-		return err
+	obstacle, err := d.caller.WithAllRowsOf(ctx, d.prefix.Streams(d.name), pending, func(covered []string) error {
+		page = covered[:min(len(covered), limit)]
+		return d.deletePartitions(ctx, page)
 	})
-	switch {
-	case err != nil || len(page) == 0:
-		return false, cmp.Or(err, obstacle)
-	case len(page) == len(pending):
-		return true, nil
+	if err != nil || len(page) == 0 {
+		return nil, false, cmp.Or(err, obstacle)
 	}
-	return false, d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
+	return page, len(page) == len(pending), nil
+}
+
+// confirmPage takes partitions off the pending list.
+func (d *topicDeletion) confirmPage(ctx context.Context, page []string) error {
+	return d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
 		rec.Pending = slices.DeleteFunc(rec.Pending, func(i int32) bool { return slices.Contains(page, d.prefix.Stream(d.name, i)) })
 		return d.check(rec)
 	}})

@@ -31,6 +31,7 @@ type partition struct {
 
 	wasEmpty      atomic.Bool // it was viewed before its stream's first row
 	transactional atomic.Bool // it is known to have rows of transactions
+	deleted       atomic.Pointer[finalDelete]
 	live          atomic.Pointer[liveRows]
 	bookmarkLimit int
 

@@ -3,8 +3,6 @@ package topics
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -14,68 +12,11 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
 // describeAtOnce bounds the partitions of a topic whose offsets are looked up in parallel.
 const describeAtOnce = 8
-
-// DeleteRecords permanently deletes the records before an offset, or all for Latest. It returns
-// the partition's first offset.
-func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) (start int64, _ error) {
-	open, err := s.openPartition(ctx, access.Admin, p)
-	if err != nil {
-		return -1, err
-	}
-	// The partition's copy of the policy can be a second old.
-	if rec, err := s.Definition(ctx, p.Topic); err != nil {
-		return -1, err
-	} else if rec.Configs.onlyCompacts() {
-		return -1, fmt.Errorf("%w: to delete records of %q, produce tombstones, or set %s=compact,delete", ErrCompacted, p.Topic, cleanupConfig)
-	}
-	v, err := open.view(ctx)
-	if err == nil && (before == Latest || before > v.end.Next) {
-		// Records with acks=1 are acknowledged before they are visible.
-		_, err = s.caller.WithAllRows(ctx, open.stream, broker.DeleteOptions{}, func() (err error) {
-			if v, err = open.view(ctx); err != nil || before != Latest {
-				return err
-			}
-			last, err := s.broker.Parts().Streams.DeleteStranded(ctx, open.stream)
-			if err == nil && v.end.Last.Less(last) { // this writer has been replaced
-				return &localtier.NotOwnerError{Stream: open.stream, Shard: open.log.Chain().Shard}
-			}
-			return err
-		})
-	}
-	if err != nil {
-		return -1, err
-	}
-	if before == Latest {
-		before = v.end.Next
-	}
-	if before < 0 || before > v.end.Next {
-		return -1, v.outOfRange(before)
-	}
-	if err := open.log.WithUploadedRows(ctx, func() error { return s.trimToOffset(ctx, &v, before) }); err != nil {
-		return -1, err
-	}
-	open.forgetLosses()
-	return s.start(ctx, open, &v)
-}
-
-func (s *Session) trimToOffset(ctx context.Context, v *partitionView, before int64) (err error) {
-	keep := bookmarkAtEnd(v.end)
-	if before < v.end.Next {
-		keep, err = v.seek(ctx, before)
-	}
-	if errors.Is(err, ErrOffsetRange) { // they are deleted already
-		err = s.broker.Parts().Streams.RepeatTrim(ctx, v.stream)
-	} else if err == nil && keep.pos != (segment.Pos{}) {
-		_, err = s.caller.Trim(ctx, v.stream, broker.Position{Pos: keep.pos}, broker.DeleteOptions{})
-	}
-	return err
-}
 
 // PartitionStatus describes a partition. Start is -1 if its first row cannot be read.
 type PartitionStatus struct {

@@ -223,11 +223,19 @@ func (s *Service) continueDeletions(ctx context.Context) (failed error) {
 	}
 	slices.Sort(marked)
 	began := time.Now()
-	for _, name := range marked {
-		if rec := all.ByName[name]; time.Since(began) < topicsStepTime/2 { // the next round takes the others
-			d := topicDeletion{Session: s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})), prefix: s.broker.PrefixCache().Get(), name: name, id: rec.ID}
-			if err := d.advance(ctx); err != nil && !broker.Moved(err) {
-				failed = fmt.Errorf("delete topic %q: %w", name, err)
+	for names := range slices.Chunk(marked, topicsPerRound) {
+		if time.Since(began) >= topicsStepTime/2 { // the next round takes the others
+			break
+		}
+		var deletions []*topicDeletion
+		for _, name := range names {
+			session := s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined}))
+			deletions = append(deletions, &topicDeletion{Session: session, prefix: s.broker.PrefixCache().Get(), name: name, id: all.ByName[name].ID})
+		}
+		results := advanceAll(ctx, deletions)
+		for _, d := range deletions {
+			if err := results[d.id]; err != nil && !broker.Moved(err) {
+				failed = fmt.Errorf("delete topic %q: %w", d.name, err)
 			}
 		}
 	}

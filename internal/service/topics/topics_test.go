@@ -300,10 +300,15 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Reconfigure":   {admin, func(s *Session) error { return sitetest.ErrOf(s.Reconfigure(ctx, p.Topic, nil, 2)) }},
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
 		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},
-		"SeekOffsets":   {admin, func(s *Session) error { return sitetest.ErrOf(s.SeekOffsets(ctx, []Partition{p}, Seek{})) }},
-		"Partitions":    {view, func(s *Session) error { return sitetest.ErrOf(s.Partitions(ctx, p.Topic, 0, 1)) }},
-		"Fetch":         {view, func(s *Session) error { return fetchOne(ctx, s, p, 0, 1, 0).Err }},
-		"Describer":     {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Describer(ctx, []string{p.Topic})(p.Topic)) }},
+		"DeleteRecordsOf": {admin, func(s *Session) error {
+			r := &RecordDeletion{Partition: p}
+			s.DeleteRecordsOf(ctx, []*RecordDeletion{r})
+			return r.Err
+		}},
+		"SeekOffsets": {admin, func(s *Session) error { return sitetest.ErrOf(s.SeekOffsets(ctx, []Partition{p}, Seek{})) }},
+		"Partitions":  {view, func(s *Session) error { return sitetest.ErrOf(s.Partitions(ctx, p.Topic, 0, 1)) }},
+		"Fetch":       {view, func(s *Session) error { return fetchOne(ctx, s, p, 0, 1, 0).Err }},
+		"Describer":   {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Describer(ctx, []string{p.Topic})(p.Topic)) }},
 		"Preload": {view, func(s *Session) error {
 			return sitetest.ErrOf(s.Preload(ctx, access.View, []Partition{p, p}).openPartition(ctx, access.View, p))
 		}},

@@ -172,7 +172,12 @@ func (c *journaled) SetClosedConsumer(ctx context.Context, chain segment.Chain, 
 	return change(ctx, c.j, commit, (*batch).noteChain)
 }
 
-func (b *batch) noteChain(row catalog.ChainRow) { b.chains = append(b.chains, row) }
+func (b *batch) noteChain(row catalog.ChainRow) {
+	noted := func(old catalog.ChainRow) bool { return old.Chain == row.Chain && old.WatermarkSeq >= row.WatermarkSeq }
+	if !slices.ContainsFunc(b.chains, noted) {
+		b.chains = append(b.chains, row)
+	}
+}
 
 type watermarkKey struct{}
 

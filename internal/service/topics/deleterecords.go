@@ -1,0 +1,228 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/segment"
+)
+
+// RecordDeletion has the arguments and the results of one DeleteRecords.
+type RecordDeletion struct {
+	Partition
+	Before int64
+	Start  int64
+	Err    error
+}
+
+// finalDelete is a partition's latest DeleteRecords that succeeded in this term, and is therefore in the
+// journal. The catalog cannot show that, because a request can fail between its commit and its entry.
+type finalDelete struct {
+	topicID  string
+	before   int64
+	stranded bool // it also covered the rows that await salvage
+}
+
+// partitionDelete is a RecordDeletion in progress.
+type partitionDelete struct {
+	*RecordDeletion
+	open    *partition
+	topicID string
+	view    partitionView
+	// keep is the first position to keep. It is zero if the records are deleted already.
+	keep segment.Pos
+}
+
+// offset returns the first offset to keep.
+func (d *partitionDelete) offset() int64 {
+	if d.Before == Latest {
+		return d.view.end.Next
+	}
+	return d.Before
+}
+
+// final returns what earlier requests have deleted permanently.
+func (d *partitionDelete) final() finalDelete {
+	if last := d.open.deleted.Load(); last != nil && last.topicID == d.topicID {
+		return *last
+	}
+	return finalDelete{}
+}
+
+// needsAllRows is true if the request may cover records with acks=1, which are acknowledged before they are visible.
+func (d *partitionDelete) needsAllRows() bool {
+	return d.Before == Latest || d.Before > d.view.end.Next
+}
+
+func (d *partitionDelete) deletesMore() bool { return d.offset() > d.final().before }
+
+// partitionDeletes is some partitions of one request.
+type partitionDeletes []*partitionDelete
+
+// where returns those that match and have not failed.
+func (all partitionDeletes) where(matches func(*partitionDelete) bool) partitionDeletes {
+	return slices.DeleteFunc(slices.Clone(all), func(d *partitionDelete) bool { return d.Err != nil || !matches(d) })
+}
+
+// fail gives an error, unless it is nil, to those that have none.
+func (all partitionDeletes) fail(err error) {
+	for _, d := range all {
+		d.Err = cmp.Or(d.Err, err)
+	}
+}
+
+// each runs a step concurrently for those that have not failed.
+func (all partitionDeletes) each(ctx context.Context, step func(context.Context, *partitionDelete) error) {
+	inParallel(ctx, all, func(ctx context.Context, d *partitionDelete) {
+		defer confinePanic(&d.Err)
+		if d.Err == nil {
+			d.Err = step(ctx, d)
+		}
+	})
+}
+
+// inParallel gives each of up to maxLookups workers a fixed share, so that a simulated run can be repeated.
+func inParallel[T any](ctx context.Context, items []T, do func(context.Context, T)) {
+	if len(items) == 1 {
+		do(ctx, items[0])
+		return
+	}
+	var workers sync.WaitGroup
+	for first := range min(len(items), maxLookups) {
+		workers.Go(func() {
+			ctx := wakeup.Of(ctx).Start(ctx, strconv.Itoa(first))
+			wakeup.Yield(ctx)
+			for i := first; i < len(items); i += maxLookups {
+				do(ctx, items[i])
+			}
+		})
+	}
+	workers.Wait()
+}
+
+// DeleteRecords permanently deletes the records before an offset, or all for Latest. It returns
+// the partition's first offset.
+func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) (start int64, _ error) {
+	r := &RecordDeletion{Partition: p, Before: before}
+	s.DeleteRecordsOf(ctx, []*RecordDeletion{r})
+	return r.Start, r.Err
+}
+
+// DeleteRecordsOf is DeleteRecords for many partitions, which share uploads and journal entries.
+// It fills in the results.
+func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletion) {
+	all := s.openDeletes(ctx, requests)
+	all.each(ctx, readView)
+	s.includeUnpublished(ctx, all.where((*partitionDelete).needsAllRows))
+	for _, d := range all {
+		if d.offset() < 0 || d.offset() > d.view.end.Next {
+			d.Err = cmp.Or(d.Err, d.view.outOfRange(d.offset()))
+		}
+	}
+	if due := all.where((*partitionDelete).deletesMore); len(due) > 0 {
+		due.fail(s.broker.WithoutFailover(ctx, func() error { return s.trimPartitions(ctx, due) }))
+	}
+	all.each(ctx, func(ctx context.Context, d *partitionDelete) (err error) {
+		d.open.forgetLosses()
+		if d.Start, err = s.start(ctx, d.open, &d.view); err == nil {
+			d.noteFinal()
+		}
+		return err
+	})
+}
+
+// openDeletes returns the requests that this caller may make on this writer.
+func (s *Session) openDeletes(ctx context.Context, requests []*RecordDeletion) (opened partitionDeletes) {
+	partitions := make([]Partition, len(requests))
+	for i, r := range requests {
+		partitions[i], r.Start = r.Partition, -1
+	}
+	s = s.Preload(ctx, access.Admin, partitions)
+	current := map[string]Definition{} // a partition's copy of the policy can be a second old
+	for _, r := range requests {
+		d := &partitionDelete{RecordDeletion: r}
+		if d.open, r.Err = s.openPartition(ctx, access.Admin, r.Partition); r.Err != nil {
+			continue
+		}
+		rec, known := current[r.Topic]
+		if !known {
+			if rec, r.Err = s.Definition(ctx, r.Topic); r.Err != nil {
+				continue
+			}
+			current[r.Topic] = rec
+		}
+		if rec.Configs.onlyCompacts() {
+			r.Err = fmt.Errorf("%w: to delete records of %q, produce tombstones, or set %s=compact,delete", ErrCompacted, r.Topic, cleanupConfig)
+			continue
+		}
+		d.topicID, opened = rec.ID, append(opened, d)
+	}
+	return opened
+}
+
+func readView(ctx context.Context, d *partitionDelete) (err error) {
+	d.view, err = d.open.view(ctx)
+	return err
+}
+
+// noteFinal claims no offset past the partition's start, because a trim stops before lost rows.
+func (d *partitionDelete) noteFinal() {
+	was := d.final()
+	d.open.deleted.Store(&finalDelete{
+		topicID:  d.topicID,
+		before:   max(was.before, min(d.offset(), d.Start)),
+		stranded: was.stranded || d.Before == Latest,
+	})
+}
+
+// trimPartitions writes one journal entry. Its error applies to all partitions.
+func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) error {
+	checked := map[broker.Log]error{}
+	for _, d := range all {
+		if _, done := checked[d.open.log]; !done {
+			checked[d.open.log] = d.open.log.CheckUploads(ctx)
+		}
+		d.Err = checked[d.open.log]
+	}
+	all.each(ctx, seekFirstKept)
+	repeats := all.where(func(d *partitionDelete) bool { return d.keep == segment.Pos{} })
+	trims := all.where(func(d *partitionDelete) bool { return d.keep != segment.Pos{} })
+	below := map[string]segment.Pos{}
+	for _, d := range trims {
+		if below[d.open.stream].Less(d.keep) { // a request can name a partition twice
+			below[d.open.stream] = d.keep
+		}
+	}
+	return journal.Batch(ctx, func(ctx context.Context) error {
+		repeats.each(ctx, func(ctx context.Context, d *partitionDelete) error {
+			return s.broker.Parts().Streams.RepeatTrim(ctx, d.open.stream)
+		})
+		failed := s.caller.TrimOwned(ctx, below)
+		for _, d := range trims {
+			d.Err = failed[d.open.stream]
+		}
+		return nil
+	})
+}
+
+func seekFirstKept(ctx context.Context, d *partitionDelete) error {
+	if d.offset() == d.view.end.Next {
+		d.keep = bookmarkAtEnd(d.view.end).pos
+		return nil
+	}
+	at, err := d.view.seek(ctx, d.offset())
+	if errors.Is(err, ErrOffsetRange) {
+		return nil
+	}
+	d.keep = at.pos
+	return err
+}
