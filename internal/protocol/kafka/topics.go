@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -87,11 +88,15 @@ func (c *call) createdTopic(spec topics.NewTopic, r topics.Result) kmsg.CreateTo
 func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsRequest) *kmsg.CreatePartitionsResponse {
 	name := func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic }
 	resp, refused := kmsg.NewPtrCreatePartitionsResponse(), refuseRepeats(req.Topics, name)
-	for _, t := range distinct(req.Topics, name) {
-		err := refused[t.Topic]
-		if err == nil {
-			err = c.topics().AddPartitions(ctx, t.Topic, t.Count, req.ValidateOnly)
+	var growths []topics.Growth
+	for _, t := range req.Topics {
+		if refused[t.Topic] == nil {
+			growths = append(growths, topics.Growth{Name: t.Topic, Total: t.Count})
 		}
+	}
+	failed := c.topics().GrowTopics(ctx, growths, req.ValidateOnly)
+	for _, t := range distinct(req.Topics, name) {
+		err := cmp.Or(refused[t.Topic], failed[t.Topic])
 		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: existingTopicCode(err), ErrorMessage: errorMessage(err)})
 	}
 	return resp

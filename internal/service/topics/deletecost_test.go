@@ -97,15 +97,20 @@ func TestRetryOfAnUnjournaledDeleteRecordsIsFinal(t *testing.T) {
 	})
 }
 
-func TestDeleteTopicsSharesItsWrites(t *testing.T) {
+func TestGrowingAndDeletingTopicsSharesWrites(t *testing.T) {
 	for _, count := range []int{3, 30} {
 		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 			w := x.start()
 			var names []string
+			var growths []Growth
 			for i := range count {
 				names = append(names, fmt.Sprint("t", i))
-				w.create(names[i], 2)
+				growths = append(growths, Growth{names[i], 2})
+				w.create(names[i], 1)
 				w.Write(topic.DefaultPrefix.Stream(names[i], 0), localtier.AckShared, 1, 10)
+			}
+			if puts := x.putsOf(func() { x.Must(w.GrowTopics(t.Context(), growths, false)[names[count-1]]) }); puts != putsPerEntry {
+				t.Errorf("%d writes to grow %d topics", puts, count)
 			}
 			if puts := x.putsOf(func() { x.Must(errors.Join(w.DeleteTopics(t.Context(), names)...)) }); puts > 4*putsPerEntry {
 				t.Errorf("%d writes for %d topics", puts, count)

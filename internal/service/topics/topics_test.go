@@ -297,6 +297,7 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
 		"AlterDefaults": {admin, func(s *Session) error { return s.AlterDefaults(ctx, Alteration{}) }},
 		"Reassign":      {admin, func(s *Session) error { return sitetest.ErrOf(s.Reassign(ctx, Reassignment{Name: p.Topic})) }},
+		"GrowTopics":    {admin, func(s *Session) error { return s.GrowTopics(ctx, []Growth{{p.Topic, 2}}, false)[p.Topic] }},
 		"Reconfigure":   {admin, func(s *Session) error { return sitetest.ErrOf(s.Reconfigure(ctx, p.Topic, nil, 2)) }},
 		"AlterTopic":    {admin, func(s *Session) error { return s.AlterTopic(ctx, p.Topic, nil, false) }},
 		"DeleteRecords": {admin, func(s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, p, 0)) }},
