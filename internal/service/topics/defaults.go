@@ -126,8 +126,13 @@ func (e *defaultsEdit) try(ctx context.Context) error {
 	e.changed = slices.Concat(e.changed, now.notIn(was), was.notIn(now))
 	value, _ := json.Marshal(after) // no field can fail to encode
 	tx.changes = append(tx.changes, catalog.StateChange{Key: topic.DefaultsKey, Value: value, Expect: stored.Version})
-	defer e.close(func(Partition, *partition) bool { return true })
-	return tx.commit(ctx, announcement)
+	if err := tx.commit(ctx, announcement); err != nil {
+		return err
+	}
+	if d, err := e.Directory(ctx); err == nil { // otherwise the next poll applies them, as in other writers
+		e.follow(d)
+	}
+	return nil
 }
 
 // changePolicy adds the topics that inherit their cleanup policy, because a topic's retention rule and

@@ -26,7 +26,7 @@ type partition struct {
 	index  int32
 	log    broker.Log
 	ended  func(transaction uint64) bool
-	record atomic.Pointer[Definition] // set once
+	record atomic.Pointer[Definition] // set once, and replaced only for new defaults
 	closed atomic.Bool
 
 	wasEmpty      atomic.Bool // it was viewed before its stream's first row

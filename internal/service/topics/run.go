@@ -200,13 +200,30 @@ func (w *topicWatch) step(ctx context.Context) error {
 	}
 	if d != w.applied {
 		w.applied = d
-		w.close(func(p Partition, open *partition) bool {
-			rec := open.record.Load()
-			return rec == nil || !rec.sameVersion(d.ByName[p.Topic])
-		})
+		w.follow(d)
 	}
 	w.close(func(_ Partition, open *partition) bool { return !w.broker.Owns(open.log.Chain()) })
 	return nil
+}
+
+// follow closes the partitions whose topic has changed. New defaults are applied in place, because
+// closing every partition would make all consumers seek at once.
+func (s *Service) follow(d *Directory) {
+	shared := map[string]*Definition{}
+	s.close(func(p Partition, open *partition) bool {
+		rec, listed := open.record.Load(), d.ByName[p.Topic]
+		if rec == nil || rec.ID != listed.ID || rec.version != listed.version || rec.defaults.Version > listed.defaults.Version {
+			return true
+		}
+		if rec.defaults.Version == listed.defaults.Version {
+			return false
+		}
+		if shared[p.Topic] == nil {
+			shared[p.Topic] = new(listed)
+		}
+		open.record.Store(shared[p.Topic])
+		return false
+	})
 }
 
 // continueDeletions is a task of its own, so that a long deletion delays no change of other topics.

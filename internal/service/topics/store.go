@@ -39,11 +39,6 @@ type Definition struct {
 	defaults topic.Defaults // also in the result of a lookup that found no topic
 }
 
-// sameVersion reports whether neither the topic nor the defaults changed between two lookups.
-func (r Definition) sameVersion(other Definition) bool {
-	return r.version == other.version && r.defaults.Version == other.defaults.Version
-}
-
 func (r Definition) exists() bool { return r.ID != "" }
 
 func (r Definition) checkLive(name string) error {
