@@ -52,12 +52,13 @@ type readCheck struct {
 }
 
 // resultDigest hashes the queries of a transaction and their rows. A nil one does nothing.
-type resultDigest struct{ hash *xxhash.Digest }
+type resultDigest struct{ queries, rows *xxhash.Digest }
 
 // query needs arguments without pointers, whose addresses it would hash.
 func (r *resultDigest) query(sql string, args []any) {
 	if r != nil {
-		fmt.Fprintf(r.hash, "%s%#v", sql, args)
+		fmt.Fprintf(r.queries, "%s%#v", sql, args)
+		_, _ = r.rows.WriteString(";") // keeps the rows of two queries apart
 	}
 }
 
@@ -68,8 +69,8 @@ func (r *resultDigest) row(rows pgx.Rows) {
 	var size [8]byte
 	for _, value := range rows.RawValues() {
 		binary.BigEndian.PutUint64(size[:], uint64(len(value)))
-		_, _ = r.hash.Write(size[:]) // a hash never fails
-		_, _ = r.hash.Write(value)
+		_, _ = r.rows.Write(size[:]) // a hash never fails
+		_, _ = r.rows.Write(value)
 	}
 }
 
@@ -79,7 +80,7 @@ func (t *tx) observe() {
 		t.seen.Incomplete = true
 		return
 	}
-	t.digest = &resultDigest{xxhash.New()}
+	t.digest = &resultDigest{xxhash.New(), xxhash.New()}
 }
 
 // confirm follows every transaction, and returns its outcome once the standby has what that rests on.
@@ -96,9 +97,9 @@ func (d *DB) confirm(ctx context.Context, t *tx, outcome error) error {
 		return outcome
 	}
 	// The first read after a restart or a change of the schema is always confirmed.
-	t.seen.Result(xxhash.Sum64String(fmt.Sprint(server.session, " ", t.version)))
+	t.seen.Result(xxhash.Sum64String(string(server.session)), uint64(t.version))
 	if t.digest != nil {
-		t.seen.Result(t.digest.hash.Sum64())
+		t.seen.Result(t.digest.queries.Sum64(), t.digest.rows.Sum64())
 	}
 	if err := d.reads.Confirm(ctx, t.seen, func() error { return d.commitNothing(ctx, t.c) }); err != nil {
 		return err

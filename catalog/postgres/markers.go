@@ -96,7 +96,8 @@ func (d *DB) TakeDue(ctx context.Context, k catalog.Take) (out []catalog.Marker,
 	if err := catalog.ValidateTake(&k); err != nil {
 		return nil, err
 	}
-	err = d.write(ctx, "TakeDue", func(t *tx) error {
+	// Taking a marker is a commit, and nothing follows from finding none.
+	err = d.write(standby.Unconfirmed(ctx), "TakeDue", func(t *tx) error {
 		if err := t.know(); err != nil {
 			return err
 		}

@@ -85,12 +85,16 @@ func (d *database) observe(v verbs.Verb, outcome error) (seen standby.Observatio
 		if v.Name == "Now" || v.Name == "NextDue" {
 			return seen
 		}
-		text, err := json.Marshal([]any{v.Name, v.About, result, fmt.Sprint(outcome)})
-		if err != nil { // a map with a struct as its key
-			text = fmt.Append(nil, v.Name, v.About, result, outcome)
-		}
-		seen.Result(digest(text))
+		seen.Result(digestOf(v.Name, v.About), digestOf(result, fmt.Sprint(outcome)))
 		seen.Incomplete = seen.Incomplete || result == nil
 	}
 	return seen
+}
+
+func digestOf(values ...any) uint64 {
+	text, err := json.Marshal(values)
+	if err != nil { // a map with a struct as its key
+		text = fmt.Append(nil, values...)
+	}
+	return digest(text)
 }

@@ -10,14 +10,21 @@ import (
 // generationSize bounds Acknowledged to a few MiB. A forgotten fact only costs another commit.
 const generationSize = 1 << 15
 
-// fact is either the commit that wrote a state record, or the digest of a query and its result.
-type fact struct {
-	version int64 // zero for a digest
+// subject is either the commit that wrote a state record, or the digest of a query.
+type subject struct {
+	version int64 // zero for a query
 	detail  uint64
 }
 
+type fact struct {
+	subject
+	result uint64 // of a query
+}
+
 // commitOf includes the time, because a restored catalog can repeat a version.
-func commitOf(r *catalog.StateRecord) fact { return fact{r.Version, uint64(r.Updated.UnixNano())} }
+func commitOf(r *catalog.StateRecord) fact {
+	return fact{subject: subject{r.Version, uint64(r.Updated.UnixNano())}}
+}
 
 // Observation is what one catalog operation has read.
 type Observation struct {
@@ -41,9 +48,12 @@ func (o *Observation) Records(found []catalog.StateRecord, keys int, lastDelete 
 // Listing is the number of keys in a query for a range.
 const Listing = -1
 
-// Result notes a digest of a query of other tables, its arguments and its rows. Terms, positions and
-// bounds only advance (I6), so a result that equals a confirmed one rests on no newer commit.
-func (o *Observation) Result(digest uint64) { o.facts = append(o.facts, fact{detail: digest}) }
+// Result notes the digests of a query of other tables and of its rows. Terms, positions and bounds
+// only advance (I6), so an unchanged result rests on no newer commit. Only a query's latest result
+// is remembered, because a setting can return to an earlier value.
+func (o *Observation) Result(query, rows uint64) {
+	o.facts = append(o.facts, fact{subject{detail: query}, rows})
+}
 
 // Acknowledged is what one process knows the standby to have. It is safe for concurrent use, and its
 // zero value knows nothing.
@@ -53,7 +63,7 @@ func (o *Observation) Result(digest uint64) { o.facts = append(o.facts, fact{det
 // acknowledged commit confirms everything that was visible before it.
 type Acknowledged struct {
 	mu            sync.Mutex
-	recent, older map[fact]struct{}
+	recent, older map[subject]uint64
 }
 
 // Confirm returns nil once no promotion can undo what an operation has read. If any of that is new to
@@ -79,10 +89,11 @@ func (a *Acknowledged) hasAll(facts []fact) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, f := range facts {
-		if _, ok := a.recent[f]; ok {
-			continue
+		result, ok := a.recent[f.subject]
+		if !ok {
+			result, ok = a.older[f.subject]
 		}
-		if _, ok := a.older[f]; !ok {
+		if !ok || result != f.result {
 			return false
 		}
 		a.keep(f)
@@ -101,9 +112,9 @@ func (a *Acknowledged) add(facts ...fact) {
 // keep requires a.mu.
 func (a *Acknowledged) keep(f fact) {
 	if a.recent == nil || len(a.recent) >= generationSize {
-		a.older, a.recent = a.recent, map[fact]struct{}{}
+		a.older, a.recent = a.recent, map[subject]uint64{}
 	}
-	a.recent[f] = struct{}{}
+	a.recent[f.subject] = f.result
 }
 
 type unconfirmedKey struct{}

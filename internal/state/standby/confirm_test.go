@@ -18,13 +18,13 @@ func records(keys int, lastDelete int64, versions ...int64) (o Observation) {
 }
 
 func result(digest uint64) (o Observation) {
-	o.Result(digest)
+	o.Result(1, digest)
 	return o
 }
 
 func TestOnlyNewObservationsNeedTheStandby(t *testing.T) {
 	var a Acknowledged
-	for _, seen := range []Observation{records(Listing, 1, 2, 3), result(7)} {
+	for _, seen := range []Observation{records(Listing, 1, 2, 3), result(6), result(7)} {
 		if err := a.Confirm(t.Context(), seen, func() error { return nil }); err != nil {
 			t.Fatal(err)
 		}
@@ -48,6 +48,7 @@ func TestOnlyNewObservationsNeedTheStandby(t *testing.T) {
 		"a listing after a delete":     {records(Listing, 5, 2, 3), true},
 		"a repeated version":           {restored, true},
 		"another result":               {result(8), true},
+		"an earlier result":            {result(6), true},
 		"a refusal":                    {Observation{Incomplete: true}, true},
 	} {
 		for range 2 { // neither a diagnostic read nor a failure confirms anything
