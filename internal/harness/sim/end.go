@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 // settleAll is the end of a run: the faults are over, every process is opened again on
@@ -174,6 +175,22 @@ func o(w *localtier.Writer) uint32 { return uint32(len(w.Status())) }
 // and the day of a burned key come by.
 const dryRounds = 60
 
+// compactedObjects counts the stream objects and packs in all buckets.
+func (s *Sim) compactedObjects() (n int) {
+	for _, b := range s.buckets {
+		for _, key := range b.Keys() {
+			parsed, err := segment.ParseKey(key)
+			if err != nil {
+				continue
+			}
+			if parsed.Kind == segment.KeyStream || parsed.Kind == segment.KeyPack {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // runDry runs an auditor with time passing until the tier owes nothing but its daily looks.
 func (s *Sim) runDry() error {
 	p, err := s.endProcess(nil)
@@ -192,7 +209,11 @@ func (s *Sim) runDry() error {
 		duties = append(duties, catalog.DutyDeadBytes)
 	}
 	for n := range dryRounds {
+		before := s.compactedObjects()
 		_, err = a.Once(p.ctx, auditor.OnceOptions{})
+		if s.compactedObjects() < before {
+			quiet = min(quiet, 1) // a tombstone may have waited for that object, so the cleaner needs another pass
+		}
 		due, owed, nerr := s.cat.NextDue(p.ctx, duties)
 		if nerr != nil {
 			return nerr
