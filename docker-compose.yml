@@ -4,8 +4,8 @@
 #   docker compose up --build --wait --remove-orphans
 #
 # nginx listens on 127.0.0.1:8420, and the reader on 127.0.0.1:8423. This is a trial: there is no TLS,
-# and the passwords and the token are in this file. See docs/walkthrough.md.
-# If you ran an earlier version of this file, read docs/upgrading.md first.
+# and the passwords and the token are in this file. See docs/guides/walkthrough.md.
+# If you ran an earlier version of this file, read docs/guides/upgrading.md first.
 name: strandline
 
 x-strandline: &strandline

@@ -58,5 +58,5 @@
 //   - p99 holds the neighbours' bursts, if the machine has neighbours.
 //
 // It runs on Linux only, and its module is apart from the root's, so that no peer is
-// a dependency of ours (docs/decisions/0004-bench-peers.md).
+// a dependency of ours (docs/internals/decisions/0004-bench-peers.md).
 package main

@@ -22,7 +22,7 @@ const (
 	pathChanged = "path-changed"
 	// pathCheckLife is how long a successful test is trusted.
 	pathCheckLife = time.Minute
-	proxyAdvice   = `configure the proxy to pass the path without decoding %2F and %2E; see "Behind a load balancer" in docs/writers.md`
+	proxyAdvice   = `configure the proxy to pass the path without decoding %2F and %2E; see "Behind a load balancer" in docs/guides/writers.md`
 )
 
 // The paths of the test. A GET returns 405 if they arrive intact, and matches no route otherwise.

@@ -60,7 +60,7 @@ func (b *blockedReport) report(now time.Time) string {
 
 // blockedBy returns the cause and its remedies.
 func blockedBy(mirrored bool) string {
-	const batches = "raise the client's batch.size and linger.ms; docs/kafka.md lists the settings of each client"
+	const batches = "raise the client's batch.size and linger.ms; docs/reference/kafka.md lists the settings of each client"
 	if mirrored {
 		return "--mirror-rate; raise that if the database can take more, or " + batches
 	}

@@ -33,7 +33,7 @@
 //	beneath          codec.go, crc.go, zstd.go, limits.go, errors.go
 //	for people       inspect.go, inspectobject.go
 //
-// docs/formats.md has the tables of bytes.
+// docs/internals/formats.md has the tables of bytes.
 //
 // What it does not do: open, sync or name files on disk, talk to a store,
 // decide what is live.

@@ -1,6 +1,6 @@
 package main
 
-// examples returns the example command lines for help and docs/cli.md, by command path.
+// examples returns the example command lines for help and docs/reference/cli.md, by command path.
 func examples() map[string][]string {
 	return map[string][]string{
 		"": {

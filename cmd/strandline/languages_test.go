@@ -22,7 +22,7 @@ import (
 
 var markedFile = regexp.MustCompile("(?ms)^<!-- file: (\\S+) -->\n```\\w+\n(.*?)^```")
 
-// exampleDir is a directory with the files of docs/languages.md.
+// exampleDir is a directory with the files of docs/guides/languages.md.
 type exampleDir struct {
 	dir string
 	env []string
@@ -37,7 +37,7 @@ func newExamples(t *testing.T, probe ...string) *exampleDir {
 	if err := exec.CommandContext(t.Context(), probe[0], probe[1:]...).Run(); err != nil {
 		t.Skipf("%q failed: %v; .ci/run shows what to install", probe, err)
 	}
-	page, err := os.ReadFile("../../docs/languages.md")
+	page, err := os.ReadFile("../../docs/guides/languages.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
-// docs/testing.md describes the marker syntax.
+// docs/internals/testing.md describes the marker syntax.
 var (
 	markedSnippet  = regexp.MustCompile("(?ms)^<!-- test: ([a-z, -]+?)(?: after ([a-z-]+))? -->\n```sh\n(.*?)^```")
 	expectedOutput = regexp.MustCompile(`(?m)^(.*\S) +# prints: (.*)$`)

@@ -15,7 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/settings"
 )
 
-var updateDocs = flag.Bool("update-docs", false, "regenerate docs/cli.md and docs/settings.md")
+var updateDocs = flag.Bool("update-docs", false, "regenerate docs/reference/cli.md and docs/reference/settings.md")
 
 const (
 	regenerateDocs  = "go test ./cmd/strandline -run TestReferenceDocs -update-docs"
@@ -24,7 +24,7 @@ const (
 
 // TestReferenceDocs compares the generated part of each reference page with the commands.
 func TestReferenceDocs(t *testing.T) {
-	for page, want := range map[string]string{"docs/cli.md": cliReference(), "docs/settings.md": settingsReference()} {
+	for page, want := range map[string]string{"docs/reference/cli.md": cliReference(), "docs/reference/settings.md": settingsReference()} {
 		text, err := os.ReadFile("../../" + page)
 		if err != nil {
 			t.Fatal(err)

@@ -223,7 +223,7 @@ func (d *dataSet) checkLedgerContents(t *testing.T) {
 	}
 }
 
-// codecsIn returns the codecs of the chunks under some prefixes. docs/formats.md lists them.
+// codecsIn returns the codecs of the chunks under some prefixes. docs/internals/formats.md lists them.
 func (d *dataSet) codecsIn(t *testing.T, prefixes ...string) map[segment.Codec]bool {
 	codecs := map[segment.Codec]bool{}
 	d.withNode(t, func(n *node.Node) {

@@ -1,5 +1,5 @@
 # Rendered from deploy/helm by make manifests.
-# The settings of all processes. docs/settings.md lists the keys.
+# The settings of all processes. docs/reference/settings.md lists the keys.
 # The catalog's password belongs in the secret strandline-database-password, not in its URL.
 apiVersion: v1
 kind: ConfigMap

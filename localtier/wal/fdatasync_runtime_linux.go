@@ -19,7 +19,7 @@ func fdatasyncWithoutProcessor(fd uintptr) syscall.Errno {
 }
 
 // The runtime keeps these two functions available to other modules (go.dev/issue/67401).
-// docs/decisions/0019-fdatasync.md says how to allow another Go version.
+// docs/internals/decisions/0019-fdatasync.md says how to allow another Go version.
 
 //go:linkname entersyscallblock runtime.entersyscallblock
 func entersyscallblock()

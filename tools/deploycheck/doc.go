@@ -3,7 +3,7 @@
 // kustomize, Compose's loader, and our own binary. It is a module of its own, so that
 // nothing of theirs is a dependency of the product.
 //
-//	names_test.go      every metric and label in a rule or panel is in docs/telemetry.md
+//	names_test.go      every metric and label in a rule or panel is in docs/reference/telemetry.md
 //	rules_test.go      the rules parse, and each has its section in docs/operations.md
 //	alerts_test.go     each alert fires on what it is for, and is quiet otherwise
 //	dashboard_test.go  the dashboard's JSON, its layout, and its queries over a real scrape

@@ -61,7 +61,7 @@ func manifestFiles(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := map[string]string{readme: read(t, "../../docs/"+readme)}
+	out := map[string]string{readme: read(t, "../../docs/guides/"+readme)}
 	for _, e := range entries {
 		out[e.Name()] = read(t, filepath.Join(manifests, e.Name()))
 	}

@@ -17,7 +17,7 @@ const (
 	rulesFile  = "../../deploy/prometheus/rules.yaml"
 	runbook    = "../../docs/operations.md"
 	runbookURL = "https://github.com/strandline/strandline/blob/main/docs/operations.md#"
-	metricsDoc = "../../docs/telemetry.md"
+	metricsDoc = "../../docs/reference/telemetry.md"
 	dashboard  = "../../deploy/grafana/strandline.json"
 )
 

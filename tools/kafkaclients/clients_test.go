@@ -182,7 +182,7 @@ func eachClient(t *testing.T, s server, test func(*testing.T, entry, job), needs
 func skipWithout(t *testing.T, name string, probe []string) {
 	t.Helper()
 	if err := apachekafka.Run(probe...); err != nil {
-		t.Skipf("%s is not installed (%v); see docs/kafka-testing.md", name, err)
+		t.Skipf("%s is not installed (%v); see docs/internals/kafka-testing.md", name, err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const differencesPage = "../../docs/kafka-differences.md"
+const differencesPage = "../../docs/reference/kafka-differences.md"
 
 // difference is one field of a row in that page's table.
 type difference struct {

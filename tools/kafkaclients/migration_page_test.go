@@ -32,7 +32,7 @@ CLUSTER.scheduled.rebalance.max.delay.ms = 0
 CLUSTER.plugin.discovery = service_load
 `
 
-// migrationPage runs the blocks of docs/coming-from-kafka.md in one shell, in a directory like Kafka's.
+// migrationPage runs the blocks of docs/guides/coming-from-kafka.md in one shell, in a directory like Kafka's.
 type migrationPage struct {
 	t     *testing.T
 	dir   string
@@ -44,7 +44,7 @@ type migrationPage struct {
 
 func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
 	var blocks []string
-	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(fileText(t, "../../docs/coming-from-kafka.md"), -1) {
+	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(fileText(t, "../../docs/guides/coming-from-kafka.md"), -1) {
 		blocks = append(blocks, m[1])
 	}
 	if len(blocks) != 5 {

@@ -40,7 +40,7 @@ var (
 	payments   = topicPartition{"payments", 0}
 )
 
-// TestComingFromKafka follows docs/coming-from-kafka.md to Strandline and back.
+// TestComingFromKafka follows docs/guides/coming-from-kafka.md to Strandline and back.
 func TestComingFromKafka(t *testing.T) {
 	t.Parallel()
 	kafka, ours := endpoint{Address: startApache(t, "secret"), Password: "secret"}, secured(t, "append,read,admin")

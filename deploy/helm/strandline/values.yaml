@@ -1,4 +1,4 @@
-# See docs/kubernetes.md. Object names are fixed, so install one release per namespace.
+# See docs/guides/kubernetes.md. Object names are fixed, so install one release per namespace.
 
 image:
   repository: "" # required
@@ -12,12 +12,12 @@ store: []
 # The chart adds sslrootcert and passfile from the secrets below, unless the URL has them.
 # A password here or in settings makes the settings file a Secret instead of a ConfigMap.
 catalog: ""
-# lossless declares that a database failover keeps every commit; see docs/deployment.md before you choose it.
+# lossless declares that a database failover keeps every commit; see docs/guides/production.md before you choose it.
 # A hook stores lossless or lossy after every install and upgrade, and "" leaves the declaration as it is.
 # If release 0.4.0 or older created the deployment, run strandline upgrade first, or the hook fails.
 catalogFailover: ""
 
-# Further keys of the settings file (docs/settings.md). A change restarts the pods.
+# Further keys of the settings file (docs/reference/settings.md). A change restarts the pods.
 # Keys under writer, reader or auditor apply to that role only.
 settings:
   # 7 pods, 2 more during a rollout and 3 mirrors use at most 75 of PostgreSQL's default 100 connections.

@@ -31,7 +31,7 @@ type Header struct {
 	Value []byte
 }
 
-// The attributes of a record are stored in its row's Txn. docs/kafka-internals.md has the layout. The
+// The attributes of a record are stored in its row's Txn. docs/internals/kafka-internals.md has the layout. The
 // offset and the link have fixed places, so that a writer can set them while it holds its lock.
 const (
 	marker   = "\xffKR\x01" // the last byte is the version

@@ -22,7 +22,7 @@ import (
 )
 
 // A row whose abort is forgotten reads as committed, so aborts are removed in rounds whose steps rule
-// out every copy. See docs/transaction-internals.md.
+// out every copy. See docs/internals/transaction-internals.md.
 
 // abortsItem names the round among the failures of the duty.
 const abortsItem = "aborted transactions"

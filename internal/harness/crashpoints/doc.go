@@ -6,7 +6,7 @@
 // call took effect, and lets others go on. Every one ends the same way: duties run dry,
 // fsck is clean, no marker and no intent stands, the bucket holds what refs name, and
 // every row reads back. The rooms have their own tests of their steps, in all forms;
-// docs/crashpoints.md lists both for each row, and table_test.go fails if what it lists is
+// docs/internals/crashpoints.md lists both for each row, and table_test.go fails if what it lists is
 // not there.
 //
 //	rewrite_test.go   seed rows: announce, PUT, commit, resolve
@@ -16,7 +16,7 @@
 //	world_test.go     a tier with known rows, cuts of its auditor, how all ends
 //	rooms_test.go     the auditor's duties one by one
 //	site_test.go      writers on simulated disks and an auditor, in virtual time
-//	table_test.go     docs/crashpoints.md names tests and code that exist
+//	table_test.go     docs/internals/crashpoints.md names tests and code that exist
 //
 // It does not search for cuts that nobody thought of: internal/harness/sim does.
 package crashpoints

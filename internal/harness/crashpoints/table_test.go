@@ -18,7 +18,7 @@ import (
 const root = "../../.."
 
 // document lists the crash points for who reads; this file holds it to the code.
-const document = "docs/crashpoints.md"
+const document = "docs/internals/crashpoints.md"
 
 // point is a row of the document: where the cut falls, and the tests of it.
 type point struct {

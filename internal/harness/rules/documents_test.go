@@ -2,6 +2,7 @@ package rules
 
 import (
 	"go/build"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -92,13 +93,7 @@ func TestComposeParses(t *testing.T) {
 // run is one that there is, and so is one that a page tells of.
 func TestTextsNameCommands(t *testing.T) {
 	known := subcommands(t)
-	files, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range files {
-		files[i] = strings.TrimPrefix(files[i], root+"/")
-	}
+	files := slices.Sorted(maps.Keys(markdownPages(t)))
 	for _, file := range append(files, goFiles(t)...) {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
@@ -111,9 +106,9 @@ func TestTextsNameCommands(t *testing.T) {
 	}
 }
 
-// TestArchitectureNamesFiles: a file that docs/architecture.md names exists.
+// TestArchitectureNamesFiles: a file that docs/internals/architecture.md names exists.
 func TestArchitectureNamesFiles(t *testing.T) {
-	text := string(read(t, "docs/architecture.md"))
+	text := string(read(t, "docs/internals/architecture.md"))
 	room := ""
 	for _, m := range regexp.MustCompile("`([a-z0-9/]+\\.go|[a-z0-9]+(?:/[a-z0-9]+)*)`").FindAllStringSubmatch(text, -1) {
 		name := m[1]
@@ -126,12 +121,12 @@ func TestArchitectureNamesFiles(t *testing.T) {
 		_, asRoom := os.Stat(filepath.Join(root, room, name))
 		_, asPath := os.Stat(filepath.Join(root, name))
 		if asRoom != nil && asPath != nil {
-			t.Errorf("docs/architecture.md names %s in %s, which does not exist", name, room)
+			t.Errorf("docs/internals/architecture.md names %s in %s, which does not exist", name, room)
 		}
 	}
 }
 
-// TestInvariantsNameTests checks that each test named in docs/invariants.md is compiled
+// TestInvariantsNameTests checks that each test named in docs/internals/invariants.md is compiled
 // by a plain go test of the package named before it. A trailing * matches a prefix.
 func TestInvariantsNameTests(t *testing.T) {
 	sources := map[string]string{}
@@ -147,12 +142,12 @@ func TestInvariantsNameTests(t *testing.T) {
 		}
 	}
 	dir := ""
-	for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(string(read(t, "docs/invariants.md")), -1) {
+	for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(string(read(t, "docs/internals/invariants.md")), -1) {
 		switch name := m[1]; {
 		case sources[name] != "":
 			dir = name
 		case strings.HasPrefix(name, "Test") && !strings.Contains(sources[dir], "\nfunc "+strings.TrimSuffix(name+"(", "*(")):
-			t.Errorf("docs/invariants.md names %s, which go test does not run in %s", name, dir)
+			t.Errorf("docs/internals/invariants.md names %s, which go test does not run in %s", name, dir)
 		}
 	}
 }

@@ -11,11 +11,11 @@ import (
 // importRules maps each folder to the folders that its packages may import, besides their own.
 type importRules map[string][]string
 
-// readImportRules parses the tables of docs/architecture.md, which are the only copy of the rules.
+// readImportRules parses the tables of docs/internals/architecture.md, which are the only copy of the rules.
 func readImportRules(t *testing.T) importRules {
 	t.Helper()
 	row := regexp.MustCompile("(?m)^\\| `([a-z./]+)/` \\|.*\\| ([^|]+) \\|$")
-	page := string(read(t, "docs/architecture.md"))
+	page := string(read(t, "docs/internals/architecture.md"))
 	_, coreTable, _ := strings.Cut(page, "\n### The storage core\n")
 	var core []string
 	for _, m := range row.FindAllStringSubmatch(coreTable, -1) {
@@ -70,7 +70,7 @@ func TestImportTable(t *testing.T) {
 	for _, file := range files {
 		dir := path.Dir(file)
 		if rules.folderOf(dir) == "" {
-			t.Errorf("%s is in no layer; move it to a folder that docs/architecture.md lists", file)
+			t.Errorf("%s is in no layer; move it to a folder that docs/internals/architecture.md lists", file)
 			continue
 		}
 		if strings.HasSuffix(file, "_test.go") {
@@ -78,7 +78,7 @@ func TestImportTable(t *testing.T) {
 		}
 		for _, imported := range importsOf(t, file) {
 			if target := path.Clean("." + strings.TrimPrefix(imported, module)); within(imported, module) && !rules.allows(dir, target) {
-				t.Errorf("%s imports %s; see the rule for %s/ in docs/architecture.md", file, imported, rules.folderOf(dir))
+				t.Errorf("%s imports %s; see the rule for %s/ in docs/internals/architecture.md", file, imported, rules.folderOf(dir))
 			}
 			if imported == "github.com/twmb/franz-go/pkg/kgo" && !isHarness(dir) {
 				t.Errorf("%s imports a Kafka client, which is only for tests", file)

@@ -14,7 +14,7 @@ import (
 func markdownPages(t *testing.T) map[string]string {
 	t.Helper()
 	pages := map[string]string{}
-	for _, pattern := range []string{"*.md", "[a-z]*/*.md", "[a-z]*/*/*.md"} {
+	for _, pattern := range []string{"*.md", "[a-z]*/*.md", "[a-z]*/*/*.md", "docs/*/*/*.md"} {
 		names, err := fs.Glob(os.DirFS(root), pattern)
 		if err != nil || len(names) == 0 {
 			t.Fatalf("found no pages matching %s: %v", pattern, err)
@@ -88,23 +88,23 @@ func TestPageCommands(t *testing.T) {
 // TestProtocolSections checks that the sections cited in comments exist.
 func TestProtocolSections(t *testing.T) {
 	citation := regexp.MustCompile(`\b03 §(\d+)`)
-	page := string(read(t, "docs/protocols.md"))
+	page := string(read(t, "docs/internals/protocols.md"))
 	for _, file := range goFiles(t) {
 		for _, m := range citation.FindAllStringSubmatch(string(read(t, file)), -1) {
 			if !strings.Contains(page, "\n## "+m[1]+". ") {
-				t.Errorf("%s cites section %s, which docs/protocols.md does not have", file, m[1])
+				t.Errorf("%s cites section %s, which docs/internals/protocols.md does not have", file, m[1])
 			}
 		}
 	}
 }
 
-// TestReadmeFigures checks that the README quotes docs/performance.md: the numbers of each
+// TestReadmeFigures checks that the README quotes docs/reference/performance.md: the numbers of each
 // table row, and of each bold phrase, must follow one another in a row of that page.
 func TestReadmeFigures(t *testing.T) {
 	number := regexp.MustCompile(`\b\d+(?:[.,]\d+)*k?`)
 	numbers := func(text string) string { return " " + strings.Join(number.FindAllString(text, -1), " ") + " " }
 	var rows []string
-	for line := range strings.Lines(string(read(t, "docs/performance.md"))) {
+	for line := range strings.Lines(string(read(t, "docs/reference/performance.md"))) {
 		if cells := strings.SplitN(line, "|", 3); len(cells) == 3 {
 			rows = append(rows, numbers(cells[2]))
 		}
@@ -118,7 +118,7 @@ func TestReadmeFigures(t *testing.T) {
 	for _, m := range figures {
 		want := numbers(m[1] + m[2])
 		if !slices.ContainsFunc(rows, func(row string) bool { return strings.Contains(row, want) }) {
-			t.Errorf("README.md has %q, which is in no table of docs/performance.md", m[0])
+			t.Errorf("README.md has %q, which is in no table of docs/reference/performance.md", m[0])
 		}
 	}
 }

@@ -25,7 +25,7 @@ const (
 const newcomer = "w2"
 
 // scenario tunes a run for an incident that states when a shard must move. Takers are not
-// delayed, so the waits in docs/writers.md apply.
+// delayed, so the waits in docs/guides/writers.md apply.
 func scenario(i incident, writers int, shards uint32) func(*Config) {
 	return func(cfg *Config) {
 		i.tune(cfg)

@@ -34,7 +34,7 @@ func TestFalseLosslessDeclaration(t *testing.T) {
 
 func TestExemptionsAreDocumented(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/simulator-exemptions.md")
+	page, err := os.ReadFile("../../../docs/internals/simulator-exemptions.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,6 @@
 // Package httpapi is the HTTP protocol of package broker. A handler parses and limits a request,
 // calls a broker session, and encodes the result. Every error is a problem+json with a stable code.
-// docs/http.md describes the interface, openapi.yaml specifies it, and decision 0010 has the reasons.
+// docs/reference/http.md describes the interface, openapi.yaml specifies it, and decision 0010 has the reasons.
 //
 //	routes.go, server.go, session.go   routes, scopes and parameters; Deps; the caller
 //	limits.go, room.go, linger.go      limits on memory, time and requests in flight

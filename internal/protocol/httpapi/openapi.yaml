@@ -6,7 +6,7 @@ info:
   description: |
     Send any request to any writer, which forwards it to the shard's owner unless the request has the
     header `Strandline-Forward: false`. Readers serve published rows. Every error is a
-    problem+json document with a stable code; docs/http.md describes each route with an example.
+    problem+json document with a stable code; docs/reference/http.md describes each route with an example.
 servers:
   - url: http://127.0.0.1:8420
 security:

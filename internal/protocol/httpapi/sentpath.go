@@ -13,7 +13,7 @@ import (
 // %2E in a name can turn the path into that of another resource, but leaves headers alone.
 const pathHeader = "Strandline-Path"
 
-const proxyAdvice = `configure the proxy to pass the path without decoding %2F and %2E; see "Behind a load balancer" in docs/writers.md`
+const proxyAdvice = `configure the proxy to pass the path without decoding %2F and %2E; see "Behind a load balancer" in docs/guides/writers.md`
 
 var errPathChanged = errors.New("a proxy changed the request's path")
 

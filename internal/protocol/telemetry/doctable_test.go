@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// DocRow is a metric as docs/telemetry.md has it.
+// DocRow is a metric as docs/reference/telemetry.md has it.
 func DocRow(m *Metric) string {
 	labels := ""
 	if len(m.Labels) > 0 {

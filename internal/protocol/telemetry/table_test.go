@@ -109,7 +109,7 @@ func TestPromlint(t *testing.T) {
 }
 
 // document is the page of the metrics.
-const document = "../../../docs/telemetry.md"
+const document = "../../../docs/reference/telemetry.md"
 
 var tableRow = regexp.MustCompile("(?m)^\\| `(strandline_[a-z_]+)[^`]*` \\|.*$")
 

@@ -56,7 +56,7 @@ func (st *Status) promise() *Promise {
 	}
 	if st.canFailOver && st.CatalogFailover != lostcommits.Lossless {
 		add(conditionLossless, "PostgreSQL's failovers are not declared lossless, so one can skip offsets and fail transactions.",
-			"Set up synchronous replication (see docs/deployment.md), then run: strandline catalog-failover lossless")
+			"Set up synchronous replication (see docs/guides/production.md), then run: strandline catalog-failover lossless")
 	}
 	if st.LostCommits != nil {
 		add(conditionNoLoss, "The database has lost commits that it had acknowledged.", "Repair its replication, then run: "+dismissLoss)

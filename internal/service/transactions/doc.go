@@ -3,5 +3,5 @@
 // A lane of package txn is served by the owner of one shard. Requests that wait for a lane share its
 // next conditional write. Every request may be repeated after an error with an unknown outcome.
 //
-// See docs/transaction-internals.md.
+// See docs/internals/transaction-internals.md.
 package transactions

@@ -1,4 +1,4 @@
 // Package statetable declares the key families of the catalog's state table and whether each
 // survives a rebuild. It also gives safety checks access to that table when a program's wrapper
-// hides it. docs/formats.md lists the same families, and a test compares the two.
+// hides it. docs/internals/formats.md lists the same families, and a test compares the two.
 package statetable

@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 )
 
-// The prefixes of the key families. To add one, list it in Families and in docs/formats.md.
+// The prefixes of the key families. To add one, list it in Families and in docs/internals/formats.md.
 const (
 	Arrivals     = "arrivals/"
 	Clean        = "clean/"

@@ -17,7 +17,7 @@ import (
 
 func TestFamiliesMatchTheManual(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/formats.md")
+	page, err := os.ReadFile("../../../docs/internals/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestFamiliesMatchTheManual(t *testing.T) {
 		listed = append(listed, statetable.Family{Prefix: m[1], Durability: statetable.Durability(m[2])})
 	}
 	if !slices.Equal(listed, statetable.Families) {
-		t.Errorf("docs/formats.md lists %v, the code declares %v", listed, statetable.Families)
+		t.Errorf("docs/internals/formats.md lists %v, the code declares %v", listed, statetable.Families)
 	}
 	for i, f := range statetable.Families[1:] {
 		if before := statetable.Families[i].Prefix; f.Prefix <= before || strings.HasPrefix(f.Prefix, before) {

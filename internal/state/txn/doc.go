@@ -4,5 +4,5 @@
 // the lane's Head conditionally, so any process may make one. Each row of a transaction has its Number.
 // A Number that the head has issued and no longer lists has committed, unless a Range covers it.
 //
-// See docs/transaction-internals.md.
+// See docs/internals/transaction-internals.md.
 package txn

@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// A checkpoint is a header, entries and a checksum. docs/formats.md has the fields.
+// A checkpoint is a header, entries and a checksum. docs/internals/formats.md has the fields.
 const (
 	magic       = "SLPW\x01" // with the version
 	crcBytes    = 4

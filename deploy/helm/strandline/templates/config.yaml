@@ -1,7 +1,7 @@
 {{- $secret := include "strandline.hasPassword" . }}
 {{- $external := include "strandline.external" . | default "{}" | fromJson }}
 {{- $zones := (.Values.zones).byOrdinal | default list -}}
-# The settings of all processes. docs/settings.md lists the keys.
+# The settings of all processes. docs/reference/settings.md lists the keys.
 # The catalog's password belongs in the secret strandline-database-password, not in its URL.
 apiVersion: v1
 kind: {{ if $secret }}Secret{{ else }}ConfigMap{{ end }}
