@@ -82,11 +82,20 @@ func (o overrides) apply(changes []ConfigChange) error {
 	return nil
 }
 
-func (o overrides) checkLags() error {
-	if least, most := o.number(topic.MinLagConfig, 0), o.number(topic.MaxLagConfig, math.MaxInt64); least > most {
-		return fmt.Errorf("%w: %s=%d: use a whole number from 0 to %d, or raise %s", ErrTopicConfig, topic.MinLagConfig, least, most, topic.MaxLagConfig)
+func (o overrides) lags() (least, most int64) {
+	return o.number(topic.MinLagConfig, 0), o.number(topic.MaxLagConfig, math.MaxInt64)
+}
+
+// checkLags refuses a change that leaves the minimum compaction lag above the maximum. A new default
+// can do that to an existing topic. The minimum then wins, and the topic's other configs can still change.
+func (o overrides) checkLags(before overrides) error {
+	least, most := o.lags()
+	leastBefore, mostBefore := before.lags()
+	unchanged := least == leastBefore && most == mostBefore
+	if least <= most || unchanged {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w: %s=%d: use a whole number from 0 to %d, or raise %s", ErrTopicConfig, topic.MinLagConfig, least, most, topic.MaxLagConfig)
 }
 
 // checkOperations refuses an operation that its config cannot have.

@@ -202,7 +202,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	if e.Replace {
 		clear(o)
 	}
-	if err := cmp.Or(o.apply(e.Changes), rec.effective(o).checkLags(), refusal); err != nil {
+	if err := cmp.Or(o.apply(e.Changes), rec.effective(o).checkLags(was.effective(before)), refusal); err != nil {
 		return nil, err
 	}
 	rec.setOverrides(o)

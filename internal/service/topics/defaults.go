@@ -250,6 +250,10 @@ func (a Alteration) applyToDefaults(d topic.Defaults) (topic.Defaults, error) {
 			d.Sent[name] = c.Value
 		}
 	}
+	if least, most := overrides(d.Configs).lags(); least > most {
+		return d, fmt.Errorf("%w: %s=%d: use a whole number from 0 to %d, or raise %s",
+			broker.ErrInvalid, configs[topic.MinLagConfig].broker, least, most, configs[topic.MaxLagConfig].broker)
+	}
 	return d, nil
 }
 

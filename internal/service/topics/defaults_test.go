@@ -243,3 +243,15 @@ func FuzzDefaultValue(f *testing.F) {
 		}
 	})
 }
+
+func TestDefaultLagsBlockNoTopic(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		x.Want(setDefaults(t, w.Session, "log.cleaner.min.compaction.lag.ms=100", "log.cleaner.max.compaction.lag.ms=10"), broker.ErrInvalid)
+		w.create("orders", 1)
+		x.Must(setConfig(t, w.Session, topic.MinLagConfig, "5000"))
+		x.Must(setDefaults(t, w.Session, "log.cleaner.max.compaction.lag.ms=1000"))
+		x.Must(setConfig(t, w.Session, retentionConfig, "60000"))
+		x.Want(setConfig(t, w.Session, topic.MinLagConfig, "4000"), ErrTopicConfig)
+	})
+}
