@@ -65,7 +65,7 @@ func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork 
 		return false, nil // the stream is only named like a partition
 	}
 	name, _, _ := prefix.Parse(stream)
-	_, compacted, err := prefix.LoadCompacted(ctx, statetable.Of(t.cat), name)
+	compacted, err := topic.KeepsLastValues(ctx, statetable.Of(t.cat), name)
 	if err != nil || compacted {
 		return compacted, err
 	}

@@ -38,7 +38,7 @@ func (s *Shard) checkCompacted(ctx context.Context, n Native) error {
 	name, _, _ := prefix.Parse(n.Stream)
 	if n.Salvaged {
 		if decode = topic.FromRow; n.Order == nil {
-			_, compacted, err := prefix.LoadCompacted(ctx, s.opts.State, name)
+			compacted, err := topic.KeepsLastValues(ctx, s.opts.State, name)
 			if compacted {
 				return &InvalidError{fmt.Errorf("topic %q is compacted, and these rows could replace newer values; run strandline salvage or SalvageWith of this release", name)}
 			}

@@ -53,7 +53,7 @@ func cleaningPlants() []Plant {
 		plant("tombstones are dropped early", ruleTombstone, misreading(auditor, `"300000"`, `"0"`), func(cfg *Config) {
 			cfg.clean.deleteRetention, cfg.clean.replayers, cfg.Span = 300*time.Second, 40, 200*time.Second
 		}),
-		plant("salvage replaces newer values", ruleLastValue, misreading(".LoadCompacted", `"compact"`, `"delete"`), func(cfg *Config) {
+		plant("salvage replaces newer values", ruleLastValue, misreading(".KeepsLastValues", `"compact"`, `"delete"`), func(cfg *Config) {
 			cfg.load.ownerCrashes, cfg.Span, cfg.Auditors = 2, 90*time.Second, 0
 		}),
 	}

@@ -32,6 +32,23 @@ func TestSalvageRestoresNoCleanedValueAfterAPolicyChange(t *testing.T) {
 	})
 }
 
+func TestSalvageReplacesNoNewerValueDuringADeletion(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx := t.Context()
+		w, q := x.strandPairs("a=1")
+		w.publishPairs("a=2")
+		deletion := &topicDeletion{name: "orders"}
+		x.Must(w.updateTopic(ctx, "orders", topicUpdate{apply: deletion.mark}))
+		result, err := localtier.SalvageWith(ctx, q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+		if err != nil || result.Rows > 0 || result.Outdated[orders0Stream] != 1 {
+			t.Errorf("salvage returned %+v, %v", result, err)
+		}
+		x.Want(sitetest.ErrOf(localtier.Salvage(ctx, q, 1, func(ctx context.Context, p localtier.Producer, stream string, rows []segment.Row) error {
+			return sitetest.ErrOf(w.Log.AppendWith(ctx, stream, rows, localtier.AppendOptions{Producer: p}))
+		})), localtier.ErrInvalid)
+	})
+}
+
 func TestCleaningSetsNoDeadlineOnARebuildsFence(t *testing.T) {
 	inCleanSite(t, "", func(t *testing.T, x *cleanSite) {
 		x.w.Stop()

@@ -114,6 +114,23 @@ func (p Prefix) LoadCompacted(ctx context.Context, state catalog.StateStore, nam
 	return p.decodeCompacted(found[TopicKeys+name], defaults)
 }
 
+// KeepsLastValues reports whether a topic is compacted, even if it is being deleted. Its streams stay
+// readable until that finishes, and a failover can undo an unacknowledged deletion.
+func KeepsLastValues(ctx context.Context, state catalog.StateStore, name string) (bool, error) {
+	found, defaults, err := Read(ctx, state, name)
+	if err != nil {
+		return false, fmt.Errorf("look up topic %q: %w", name, err)
+	}
+	var t struct {
+		Configs map[string]string `json:"configs"`
+	}
+	r := found[TopicKeys+name]
+	if err := decode(r, &t); err != nil || len(r.Value) == 0 {
+		return false, err
+	}
+	return Compacts(defaults.Effective(t.Configs)), nil
+}
+
 // WasCompacted reports false only for a topic that exists and has never been compacted.
 func WasCompacted(ctx context.Context, state catalog.StateStore, name string) (bool, error) {
 	r, err := state.GetState(ctx, TopicKeys+name)
