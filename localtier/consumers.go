@@ -198,14 +198,29 @@ type numbered struct {
 	refused error
 }
 
+// lockCursors stops waiting when ctx ends. Retention holds the lock while it saves the ends of
+// partitions, which can take long in a bucket outage.
+func (s *shardLog) lockCursors(ctx context.Context) error {
+	select {
+	case s.cursors <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (s *shardLog) unlockCursors() { <-s.cursors }
+
 // numberConsumer decides on a request and hands its frame to the log, in one place and
 // one order with all others. A consumer is made with the cursors lock held: retention,
 // which holds it from its plan to its commit, either counts the new one or has moved the
 // watermark that it starts at.
 func (s *shardLog) numberConsumer(ctx context.Context, r consumerRequest) (numbered, error) {
 	if r.making {
-		s.cursors.Lock()
-		defer s.cursors.Unlock()
+		if err := s.lockCursors(ctx); err != nil {
+			return numbered{}, err
+		}
+		defer s.unlockCursors()
 	}
 	s.number.Lock()
 	defer s.number.Unlock()

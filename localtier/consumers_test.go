@@ -295,9 +295,11 @@ func TestRetentionCountsConsumersInTheMaking(t *testing.T) {
 	}()
 	<-disk.syncing
 	disk.stall.Store(false)
-	s.cursors.Lock()
+	if err := s.lockCursors(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	holding := fmt.Sprint(s.carried.holding())
-	s.cursors.Unlock()
+	s.unlockCursors()
 	if holding != "[{new 2} {old 5}]" {
 		t.Errorf("retention sees %s", holding)
 	}
@@ -308,6 +310,23 @@ func TestRetentionCountsConsumersInTheMaking(t *testing.T) {
 	if err := <-made; err != nil {
 		t.Fatal(err)
 	}
+	w.mustClose(a)
+}
+
+func TestCreateConsumerStopsWaitingForRetention(t *testing.T) {
+	w := newWorld(t, 1)
+	a := w.open("a")
+	s := a.shards[0]
+	if err := s.lockCursors(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if _, err := a.CreateConsumer(ctx, 0, "new", 0); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("CreateConsumer returned %v, want its deadline", err)
+	}
+	s.unlockCursors()
+	mustCreate(t, a, "new", 0)
 	w.mustClose(a)
 }
 

@@ -98,7 +98,7 @@ type shardLog struct {
 	pausesEnded        atomic.Uint64  // changed under number
 	// cursors: held while a consumer is made, and while retention plans and commits. Taken
 	// before number.
-	cursors sync.Mutex
+	cursors chan struct{}
 
 	hiddenThrough segment.Seq // progress.mu; see hideBefore
 
@@ -227,6 +227,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 		chain: chain, shards: o.Topology.Shards, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
 		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
+		cursors: make(chan struct{}, 1),
 	}
 	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
 	s.contact.window = lease{life: stranded.ContactTime, now: o.Now}

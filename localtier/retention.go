@@ -139,8 +139,10 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	if _, err := witness.CheckHead(ctx, s.catalog, s.bucket.Set.First(), s.chain); err != nil {
 		return catalog.ChainRow{}, false, err
 	}
-	s.cursors.Lock()
-	defer s.cursors.Unlock()
+	if err := s.lockCursors(ctx); err != nil {
+		return catalog.ChainRow{}, false, err
+	}
+	defer s.unlockCursors()
 	mark, row, ok := plan()
 	if !ok {
 		return row, false, nil
