@@ -22,12 +22,12 @@ func maintenancePlants() []Plant {
 			tune(cfg)
 		}}
 	}
-	failingEnds := func(cfg *Config, with error) {
-		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return savesNoEnd{verbs.Forward(c), with} }
+	losingEnds := func(cfg *Config, from string) {
+		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return savesNoEnd{verbs.Forward(c), from} }
 	}
 	return []Plant{
-		plant("records are deleted before their end is saved", ruleNoSkip, func(cfg *Config) { failingEnds(cfg, errInjected) }, func(cfg *Config) {
-			failingEnds(cfg, catalog.ErrUnavailable)
+		plant("records are deleted before their end is saved", ruleNoSkip, func(cfg *Config) { losingEnds(cfg, "topic.SaveEnds") }, func(cfg *Config) {
+			losingEnds(cfg, "(*Shard).SaveEnds") // a delete must not depend on the owner's saves
 			cfg.load.hastyDeletes, cfg.load.ownerCrashes, cfg.txns.producers = 100, 1, 0
 		}),
 		plant("a restart is taken for a failover", ruleNoFencing, func(cfg *Config) { cfg.Hooks.NewTimeline = true }, func(cfg *Config) {
@@ -50,15 +50,15 @@ func maintenancePlants() []Plant {
 	}
 }
 
-// savesNoEnd fails to save the ends of partitions. A delete continues unless the error is an outage.
+// savesNoEnd drops the ends of partitions that a function saves, and reports success.
 type savesNoEnd struct {
 	*verbs.Forwarder
-	err error
+	from string
 }
 
 func (c savesNoEnd) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	if strings.HasPrefix(changes[0].Key, topic.EndKey("")) && calledFrom("topic.SaveEnds") {
-		return nil, c.err
+	if strings.HasPrefix(changes[0].Key, topic.EndKey("")) && calledFrom(c.from) {
+		return make([]catalog.StateRecord, len(changes)), nil
 	}
 	return c.Forwarder.UpdateState(ctx, changes...)
 }
