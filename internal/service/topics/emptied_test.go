@@ -70,6 +70,23 @@ func TestEmptiedPartitionKeepsItsOffsets(t *testing.T) {
 	}
 }
 
+func TestForcedDeleteOfUnpublishedRecordsKeepsTheOffsets(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 1)
+		w.Write(orders0Stream, localtier.AckShared, 5, 10)
+		w.Write("other", localtier.AckLocal, 10, 10) // an estimate would count these rows
+		w.Write(orders0Stream, localtier.AckLocal, 2, 10)
+		w.Kill()
+		time.Sleep(2 * localtier.DefaultLeaseTime)
+		x.Must(emptyings["rm"](t.Context(), x))
+		x.NextDir = w.Dir
+		w = x.start()
+		time.Sleep(time.Minute)
+		w.wantRange(7, 7)
+	})
+}
+
 // interrupted returns the site's catalog, which runs event once, before the first call that matches.
 func (x *topicSite) interrupted(matches func(verbs.Verb) bool, event func()) catalog.Catalog {
 	var once sync.Once

@@ -33,6 +33,15 @@ type End struct {
 	Skipped Gap `json:"skipped,omitzero"`
 	// Journaled means that a rebuild restores Skipped. It is set only while no row follows the gap.
 	Journaled bool `json:"journaled,omitempty"`
+	// Trimmed describes a later row that is deleted as its slot is absorbed. It is saved before that,
+	// so it counts only once the catalog has the row.
+	Trimmed TrimmedRow `json:"trimmed,omitzero"`
+}
+
+// TrimmedRow is a row's position, and the offset after it.
+type TrimmedRow struct {
+	At   segment.Pos `json:"at"`
+	Next int64       `json:"next"`
 }
 
 // HasUnsavedGap reports whether e directly follows a gap that a rebuild would not restore.
@@ -79,6 +88,24 @@ func SaveGap(ctx context.Context, state catalog.StateStore, stream string, e End
 }
 
 func saveOver(ctx context.Context, state catalog.StateStore, ends map[string]End, replaces func(saved, e End) bool) error {
+	return updateEnds(ctx, state, ends, func(saved, e End) (End, bool) {
+		e.Trimmed = TrimmedRow{}
+		if e.Last.Less(saved.Trimmed.At) {
+			e.Trimmed = saved.Trimmed
+		}
+		return e, replaces(saved, e)
+	})
+}
+
+// saveTrimmed stores each end as the Trimmed row of the saved one.
+func saveTrimmed(ctx context.Context, state catalog.StateStore, ends map[string]End) error {
+	return updateEnds(ctx, state, ends, func(saved, e End) (End, bool) {
+		saved.Trimmed = TrimmedRow{At: e.Last, Next: e.Next}
+		return saved, saved.Last.Less(e.Last)
+	})
+}
+
+func updateEnds(ctx context.Context, state catalog.StateStore, ends map[string]End, merge func(saved, e End) (_ End, write bool)) error {
 	streams, keys := slices.Sorted(maps.Keys(ends)), make([]string, len(ends))
 	for i, stream := range streams {
 		keys[i] = EndKey(stream)
@@ -88,8 +115,9 @@ func saveOver(ctx context.Context, state catalog.StateStore, ends map[string]End
 		var changes []catalog.StateChange
 		for i := 0; err == nil && i < len(keys); i++ {
 			var saved End
-			if err = decode(stored[keys[i]], &saved); replaces(saved, ends[streams[i]]) {
-				changes = append(changes, ends[streams[i]].Put(streams[i], stored[keys[i]].Version))
+			err = decode(stored[keys[i]], &saved)
+			if merged, write := merge(saved, ends[streams[i]]); write {
+				changes = append(changes, merged.Put(streams[i], stored[keys[i]].Version))
 			}
 		}
 		if err != nil || len(changes) == 0 {

@@ -118,6 +118,9 @@ func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segm
 			return End{}, 0, false, err
 		}
 		if len(plan.Refs) == 0 || plan.Dead(at) {
+			if saved.Trimmed.At == at {
+				return End{Last: at, Next: saved.Trimmed.Next}, rows, false, nil
+			}
 			n, err := f.seqsBetween(ctx, stream, saved.Last, at)
 			return saved, rows + n, rows == 0, err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -49,6 +50,48 @@ func (f Finder) readableEnds(ctx context.Context, streams []string) (map[string]
 		case end.HasUnsavedGap(): // this is an estimate, and the owner may know the exact end
 		default:
 			ends[stream] = end
+		}
+	}
+	return ends, nil
+}
+
+// KeepTrimmed is KeepEnds for a slot that is about to be absorbed. It takes the last ref of each
+// partition whose rows are deleted in the same transaction.
+func (f Finder) KeepTrimmed(ctx context.Context, refs []*catalog.Ref) error {
+	for page := range slices.Chunk(refs, Page) {
+		ends, err := f.endsOfRefs(ctx, page)
+		if err != nil {
+			return err
+		}
+		if err := saveTrimmed(ctx, statetable.Writable(f.Catalog), ends); err != nil && !isDamage(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// endsOfRefs returns the zero End for a ref that is damaged or has no offset.
+func (f Finder) endsOfRefs(ctx context.Context, refs []*catalog.Ref) (map[string]End, error) {
+	picked, picks := make([]End, len(refs)), make([]slotread.Pick, len(refs))
+	for i, ref := range refs {
+		picks[i] = slotread.Pick{Ref: ref, From: ref.Last, Found: func(row segment.Row) {
+			if r, numbered := FromRow(row); numbered {
+				picked[i] = End{Last: ref.LastPos(), Next: r.Offset + 1}
+			}
+		}}
+	}
+	slotread.PickRows(ctx, f.Classes, picks)
+	ends := map[string]End{}
+	for i, ref := range refs {
+		if ends[ref.Stream] = picked[i]; picked[i] != (End{}) {
+			continue
+		}
+		switch end, rows, err := f.read(ctx, ref, segment.Pos{}, ref.LastPos()); {
+		case isDamage(err):
+		case err != nil:
+			return nil, err
+		case end != End{}:
+			ends[ref.Stream] = End{Last: ref.LastPos(), Next: end.Next + rows}
 		}
 	}
 	return ends, nil
