@@ -7,8 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -79,18 +81,91 @@ func (k *keyUses) takePublished() (ids []mirrortable.KeyID) {
 // proveCleanStop lets a rebuild without this catalog continue the offsets of partitions. Call it after
 // run has returned and the shards are closed. A failure is only logged, because it endangers no row.
 func (m *mirrorSender) proveCleanStop(ctx context.Context) {
-	keys := m.keys.uses.takePublished()
-	if len(keys) == 0 || ctx.Err() != nil {
+	if m.ended.Swap(true) || ctx.Err() != nil {
 		return
 	}
 	err := within(ctx, proofTimeout, func(ctx context.Context) error {
-		// After a rebuild the proof comes too late, and only a sweep would find it.
-		if late, err := m.opts.witness.Superseded(ctx); late || err != nil {
+		if err := m.prove(ctx, m.keys.uses.takePublished()); err != nil {
 			return err
 		}
-		return mirror.ProvePublished(ctx, m.opts.mirror, m.opts.Classes, keys)
+		abandoned, err := m.revokeAbandonedKeys(ctx)
+		if err != nil {
+			return err
+		}
+		return m.prove(ctx, abandoned)
 	})
 	if err != nil {
 		m.opts.Logger.Warn("cannot finish recording the clean stop; a rebuild without this catalog may skip Kafka offsets", "error", err)
 	}
+}
+
+func (m *mirrorSender) prove(ctx context.Context, keys []mirrortable.KeyID) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	// After a rebuild the proof comes too late, and only a sweep would find it.
+	if late, err := m.opts.witness.Superseded(ctx); late || err != nil {
+		return err
+	}
+	return mirror.ProvePublished(ctx, m.opts.mirror, m.opts.Classes, keys)
+}
+
+// revokeAbandonedKeys returns the keys that other writers have left without a proof, once no row can
+// depend on them. Nothing records which shards a key served, so it returns none until all are finished.
+func (m *mirrorSender) revokeAbandonedKeys(ctx context.Context) ([]mirrortable.KeyID, error) {
+	if m.opts.mirror.Known() != mirrortable.Enabled {
+		return nil, nil
+	}
+	session, err := m.opts.Catalog.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx = catalog.Within(ctx, session)
+	status, finished, err := m.mirrorFinished(ctx)
+	if err != nil || !finished {
+		return nil, err
+	}
+	var abandoned, usable []mirrortable.KeyID
+	for _, key := range mirror.UnprovenKeys(&status) {
+		abandoned = append(abandoned, key.ID)
+		if key.Retired.IsZero() {
+			usable = append(usable, key.ID)
+		}
+	}
+	if len(abandoned) == 0 {
+		return nil, nil
+	}
+	// A key's writer may be alive without a shard, and take one later.
+	if err := m.opts.mirror.RevokeKeys(ctx, usable); err != nil {
+		return nil, err
+	}
+	// This fails if the catalog has lost a mark, and keeps it from losing the revocation unnoticed.
+	if err := m.opts.witness.Advance(ctx); err != nil {
+		return nil, err
+	}
+	// That writer may also have taken a shard just before the revocation.
+	if _, finished, err = m.mirrorFinished(ctx); err != nil || !finished {
+		return nil, err
+	}
+	return abandoned, nil
+}
+
+// mirrorFinished reports whether no term can have unpublished mirrored rows. A term's mark remains
+// until its rows are published, or a successor has journaled a gap for those in doubt.
+func (m *mirrorSender) mirrorFinished(ctx context.Context) (status mirrortable.Status, finished bool, _ error) {
+	marks, err := stranded.AllMirrorMarks(ctx, m.opts.Catalog)
+	if err != nil {
+		return status, false, err
+	}
+	for i := range marks {
+		if marks[i].InDoubt {
+			return status, false, nil
+		}
+		// A crash can leave a mark on a closed chain, where no successor retires it.
+		if row, err := m.opts.Catalog.Chain(ctx, marks[i].Chain()); err != nil || !row.Closed {
+			return status, false, err
+		}
+	}
+	status, err = m.opts.mirror.Status(ctx)
+	return status, status.Enabled && len(status.Extents) == 0, err
 }

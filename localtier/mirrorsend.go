@@ -38,6 +38,7 @@ type mirrorSender struct {
 	budget *mirrorBudget
 	held   atomic.Int64 // bytes of this writer's pieces
 	keys   mirrorKeys
+	ended  atomic.Bool // proveCleanStop has been called
 
 	lastServer atomic.Pointer[lostcommits.Server] // see currentServer
 

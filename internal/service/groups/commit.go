@@ -123,6 +123,9 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 	if err := c.resumeJournal(batch, g, t); err != nil {
 		return err
 	}
+	if len(changed) > 0 {
+		c.unjournaled.Store(true)
+	}
 	return c.writeOffsets(ctx, g, changed)
 }
 

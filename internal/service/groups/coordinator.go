@@ -50,6 +50,7 @@ type Coordinator struct {
 
 	cached      clusterCache
 	interrupted atomic.Bool // a group was unloaded whose members must still time out
+	unjournaled atomic.Bool // a commit did not wait for the journal; see SaveOffsets
 }
 
 // New returns a coordinator, and makes each topic's deletion delete its offsets. Package stack calls it.

@@ -13,6 +13,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+const restoredOffsetsNote = "Group offsets are those last saved in the bucket, by an auditor (every 5 minutes) or a writer that stopped cleanly. Any later commits are undone, and consumers then read those records again."
+
 // commits is a record of a group's offsets in one topic.
 type commits struct {
 	key, topic string

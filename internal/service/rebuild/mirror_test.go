@@ -146,6 +146,17 @@ func TestRebuildStopsIfTheMirrorIsUnreachable(t *testing.T) {
 	}
 }
 
+func TestRebuildWithoutKeysAsksForNoSalvage(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.slot("a")
+		s.stop()
+		if report := s.rebuild(func(o *rebuild.Options) { o.CanMirror = true }); hasNote(report, "salvage") {
+			s.Errorf("notes: %q", report.Notes)
+		}
+	})
+}
+
 func TestRebuildWithoutTheMirrorAsksForSalvage(t *testing.T) {
 	t.Parallel()
 	onSite(t, func(s *site) {

@@ -134,6 +134,9 @@ func (r *run) finishReport() *Report {
 	if rep.InDoubt = r.caveats.InDoubt; r.caveats.Unlisted > 0 {
 		rep.Notes = append(rep.Notes, fmt.Sprintf("An interrupted rebuild undid %s than it could list.", printable.Count(r.caveats.Unlisted, "more transaction")))
 	}
+	if !r.previousCurrent && len(r.restoredCommits()) > 0 {
+		rep.Notes = append(rep.Notes, restoredOffsetsNote)
+	}
 	slices.Sort(rep.Notes)
 	slices.SortFunc(rep.Damaged, func(a, b Damaged) int { return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Reason, b.Reason)) })
 	rep.Notes, rep.Damaged = slices.Compact(rep.Notes), slices.Compact(rep.Damaged)

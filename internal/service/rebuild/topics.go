@@ -57,9 +57,20 @@ func (r *run) reportOffsetGaps(rep *Report) {
 	slices.Sort(names)
 	for _, gap := range gaps {
 		listed := topic.ListedGap{OffsetGap: gap, Topics: names}
-		rep.OffsetGaps, rep.Notes = append(rep.OffsetGaps, listed), append(rep.Notes, listed.String())
+		rep.OffsetGaps, rep.Notes = append(rep.OffsetGaps, listed), append(rep.Notes, listed.String()+" "+r.causeOfGap(gap))
 	}
 	rep.Notes = append(rep.Notes, topic.GapAdvice)
+}
+
+func (r *run) causeOfGap(gap topic.OffsetGap) string {
+	if gap.Shards == 0 {
+		return "Every shard is affected: a writer that mirrored rows has no record of a clean stop, and the bucket does not show which shards it served."
+	}
+	endsUnverified := gap.At.Seq == 0 && slices.Contains(r.mirror.unverified, segment.Chain{Epoch: gap.At.Epoch - 1, Shard: gap.Shard})
+	if endsUnverified && r.mayLackMirroredRows() {
+		return "The previous catalog failed over before the shard's mirrored rows were published."
+	}
+	return "Rows of the shard are missing or have expired, and the bucket does not show their partitions."
 }
 
 // unknownBefore returns the position after a chain's last rows whose streams are unknown, or zero.

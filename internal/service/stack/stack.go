@@ -44,5 +44,6 @@ func (s *Stack) Run(ctx context.Context) error {
 		s.Transactions.Stop(ctx)
 	})
 	s.Groups.Run(ctx)
+	s.Groups.SaveOffsets(ctx)
 	return nil
 }

@@ -158,9 +158,19 @@ func TestRebuildAfterACleanStopSkipsNoOffset(t *testing.T) {
 		then func(*topicSite, *topicWriter)
 		gaps int
 	}{
-		"stopped":                    {func(_ *topicSite, w *topicWriter) { w.Stop() }, 0},
-		"killed":                     {func(_ *topicSite, w *topicWriter) { w.Kill() }, 1},
-		"stopped with two keys":      {func(_ *topicSite, w *topicWriter) { time.Sleep(10 * time.Minute); w.produce(1); w.Stop() }, 0},
+		"stopped":               {func(_ *topicSite, w *topicWriter) { w.Stop() }, 0},
+		"killed":                {func(_ *topicSite, w *topicWriter) { w.Kill() }, 1},
+		"stopped with two keys": {func(_ *topicSite, w *topicWriter) { time.Sleep(10 * time.Minute); w.produce(1); w.Stop() }, 0},
+		"killed and restarted":  {func(x *topicSite, w *topicWriter) { w.Kill(); x.NextDir = w.Dir; x.start().Stop() }, 0},
+		"killed and replaced":   {func(x *topicSite, w *topicWriter) { w.Kill(); w = x.start(); w.produce(1); w.Stop() }, 0},
+		"killed and resharded": {func(x *topicSite, w *topicWriter) {
+			w.Kill()
+			x.start().Kill()
+			time.Sleep(6 * time.Minute)
+			x.Reshard(2)
+			x.start().Stop()
+		}, 0},
+		"the successor is killed":    {func(x *topicSite, w *topicWriter) { w.Kill(); next := x.start(); next.produce(1); next.Kill() }, 1},
 		"a later owner was idle":     {func(x *topicSite, w *topicWriter) { w.Stop(); x.start().Kill() }, 0},
 		"a later owner had mirrored": {func(x *topicSite, w *topicWriter) { w.Stop(); w = x.start(); w.produce(1); w.Kill() }, 1},
 	} {
@@ -175,4 +185,26 @@ func TestRebuildAfterACleanStopSkipsNoOffset(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCleanStopKeepsTheGapOfAnEarlierTerm(t *testing.T) {
+	withMirroredTopic(t, lostcommits.Lossy, func(x *topicSite, w *topicWriter, db *serverPair) {
+		w.Kill()
+		db.startFrom(db.Snapshot(), promotedTimeline)
+		x.start().Stop()
+		x.Rebuild(true)
+		x.wantGaps(1)
+	})
+}
+
+func TestCleanStopDoesNotCoverATermInDoubt(t *testing.T) {
+	withMirroredTopic(t, lostcommits.Lossy, func(x *topicSite, w *topicWriter, db *serverPair) {
+		w.Kill()
+		w = x.start()
+		doubtful := stranded.MirrorMark{Holder: stranded.Holder{Epoch: 1, Term: 1}, Server: lostcommits.Server{Session: "lost", Timeline: "system/0"}}
+		sitetest.Must(db.UpdateState(x.T.Context(), doubtful.Put()))(x.T)
+		w.Stop()
+		x.Rebuild(true)
+		x.wantGaps(1)
+	})
 }

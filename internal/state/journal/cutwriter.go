@@ -45,6 +45,9 @@ func NewCuts(cat catalog.Catalog, classes objstore.Classes) *Cuts {
 	return c
 }
 
+// Journal returns the journal that the cuts are written to.
+func (c *Cuts) Journal() *Journal { return c.journal }
+
 // Start returns once the journal has a cut. Call it after a lane was written, before a transaction can begin.
 func (c *Cuts) Start(ctx context.Context) error {
 	c.used.Store(true)

@@ -45,20 +45,37 @@ func (j *Journal) Maintain(ctx context.Context) error {
 	if err := j.ensureOrder(ctx); err != nil {
 		return err
 	}
-	state := catalog.StateOf(j.cat)
-	page, err := state.ListState(ctx, progressKey, "", 1)
+	was, readAt, err := j.readProgress(ctx)
 	if err != nil || j.store == nil {
 		return err
 	}
-	var was progress
-	if len(page.Records) == 1 && json.Unmarshal(page.Records[0].Value, &was) != nil {
-		was = progress{} // start again with a checkpoint
-	}
-	now, err := j.catchUp(ctx, was, page.Now)
+	now, err := j.catchUp(ctx, was, readAt)
 	if err != nil || now == was {
 		return err
 	}
 	return j.saveProgress(ctx, now)
+}
+
+// SaveChanges writes one entry with what has changed since Maintain last did so. It never writes a
+// checkpoint or deletes anything, so a process can call it while it stops.
+func (j *Journal) SaveChanges(ctx context.Context) error {
+	p, _, err := j.readProgress(ctx)
+	if err != nil {
+		return err
+	}
+	return j.writeChanges(ctx, p)
+}
+
+func (j *Journal) writeChanges(ctx context.Context, p progress) error {
+	return j.write(ctx, false, func(e *entry) error { return e.addChanges(ctx, p.Synced.Add(-commitSlack)) })
+}
+
+func (j *Journal) readProgress(ctx context.Context) (p progress, now time.Time, _ error) {
+	page, err := catalog.StateOf(j.cat).ListState(ctx, progressKey, "", 1)
+	if len(page.Records) == 1 && json.Unmarshal(page.Records[0].Value, &p) != nil {
+		p = progress{} // start again with a checkpoint
+	}
+	return p, page.Now, err
 }
 
 // writeFirst writes a new deployment's first entry as a checkpoint, so that Maintain owes none.
@@ -128,7 +145,7 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 			_ = j.resumeAbandoned(ctx) // the checkpoint has their changes, and the next one tries again
 		}
 	case digest != p.Digest:
-		err = j.write(ctx, false, func(e *entry) error { return e.addChanges(ctx, p.Synced.Add(-commitSlack)) })
+		err = j.writeChanges(ctx, p)
 	default:
 		return p, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,7 +13,8 @@ import (
 )
 
 // A key in the bucket tells a rebuild that rows may exist only in the lost catalog. A writer that stops
-// cleanly therefore stores a proof for each of its keys: every row under that key is published.
+// cleanly therefore stores a proof for each of its keys: every row under that key is published. The last
+// writer to stop also does so for the keys of writers that have been replaced.
 //
 // No writer of any release uses another's key, and each stores its own before it mirrors a row. So a
 // later owner ends the clean state without knowing of proofs. A proof is itself an unused key, whose ID
@@ -30,8 +32,8 @@ func proofOf(key mirrortable.KeyID) (proof mirrortable.KeyID) {
 
 func isProof(id mirrortable.KeyID) bool { return bytes.HasPrefix(id[:], []byte(proofPrefix)) }
 
-// ProvePublished stores a proof for each of the keys that is still in the bucket. The caller created
-// them, has published every row that it encrypted with them, and will never use them again.
+// ProvePublished stores a proof for each of the keys that is still in the bucket. Every row under them
+// must be published, or covered by a journaled gap in offsets, and no writer may use them again.
 func ProvePublished(ctx context.Context, table mirrortable.Store, classes objstore.Classes, keys []mirrortable.KeyID) error {
 	store, err := KeyStore(classes)
 	if err != nil {
@@ -43,7 +45,8 @@ func ProvePublished(ctx context.Context, table mirrortable.Store, classes objsto
 	}
 	stored = slices.DeleteFunc(stored, func(id mirrortable.KeyID) bool { return !slices.Contains(keys, id) })
 	for _, id := range stored {
-		if _, err := store.PutOnce(ctx, KeyObject(proofOf(id)), newKeyObject(), nil); err != nil {
+		_, err := store.PutOnce(ctx, KeyObject(proofOf(id)), newKeyObject(), nil)
+		if err != nil && !errors.Is(err, objstore.ErrExists) { // writers that stop together may store the same proof
 			return fmt.Errorf("store the proof of a clean stop: %w", err)
 		}
 	}
@@ -55,6 +58,16 @@ func ProvePublished(ctx context.Context, table mirrortable.Store, classes objsto
 		}
 	}
 	return nil
+}
+
+// UnprovenKeys returns the registered keys that have no registered proof.
+func UnprovenKeys(status *mirrortable.Status) (keys []mirrortable.Key) {
+	for _, key := range status.Keys {
+		if _, proven := status.Key(proofOf(key.ID)); !proven && !isProof(key.ID) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // AllPublished reports whether a listing of KeyPrefix has a proof for each of its keys.

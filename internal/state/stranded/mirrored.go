@@ -62,6 +62,11 @@ func UnverifiedChains(ctx context.Context, cat SessionCatalog) (chains []segment
 	return chains, err
 }
 
+// AllMirrorMarks returns the marks of every chain and term.
+func AllMirrorMarks(ctx context.Context, cat SessionCatalog) ([]MirrorMark, error) {
+	return listMirrorMarks(ctx, cat, mirrorMarks)
+}
+
 func listMirrorMarks(ctx context.Context, cat SessionCatalog, prefix string) (marks []MirrorMark, _ error) {
 	records, err := catalog.AllState(ctx, statetable.Of(cat), prefix)
 	if err != nil {
