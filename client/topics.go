@@ -38,11 +38,11 @@ type TopicPartition struct {
 	CleanedAt time.Time `json:"cleaned_at,omitzero"`
 	// Records are those from Start to End, including any that were aborted or removed by compaction.
 	Records int64 `json:"records,omitempty"`
-	// SentBytes is the size of the uploaded records as they were sent, which retention.bytes limits. Servers before 0.5.0 omit it.
-	SentBytes int64 `json:"sent_bytes,omitempty"`
 	// Bytes is the size of the uploaded records before compression. Unpublished means that a writer may have more.
 	Bytes       int64 `json:"bytes,omitempty"`
 	Unpublished bool  `json:"unpublished,omitempty"`
+	// SentBytes is the size of the uploaded records as they were sent, which retention.bytes limits. Servers before 0.5.0 omit it.
+	SentBytes int64 `json:"sent_bytes,omitempty"`
 }
 
 // TopicOptions configure a new topic. Zero values select the server's defaults.
