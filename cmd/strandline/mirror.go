@@ -57,7 +57,8 @@ func (a *app) mirrorCommand() *cobra.Command {
 	disable := f.command("disable", node.ModeWrite, a.disableMirror)
 	disable.Short = "Upload the mirrored rows, delete their keys and disable the mirror"
 	disable.Long = "Asks each shard's owner to upload its mirrored rows, and waits until they are published. A shard whose writer is down needs a new owner first. " +
-		"Afterwards, writers without --ack acknowledge locally, and older versions can use the catalog again unless it has had Kafka topics, forgotten streams or a minimum acknowledgement.\n\n" +
+		"Afterwards, writers without --ack acknowledge locally, or wait for the bucket if a minimum acknowledgement is set. " +
+		"Older versions can use the catalog again unless its format level excludes them.\n\n" +
 		"If the command is interrupted, mirrored appends wait for the bucket until you run it again or run mirror enable."
 	f.caller.register(disable.Flags())
 	for _, change := range []*cobra.Command{enable, disable} {
