@@ -235,7 +235,7 @@ func (a *assigner) cutOff() error {
 	if slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.refusal() == nil }) {
 		return nil
 	}
-	return fmt.Errorf("%w: this writer's heartbeats fail, and no shard can accept appends without them; restore its connection to the catalog", catalog.ErrUnavailable)
+	return fmt.Errorf("%w: this writer's heartbeats fail, and no shard can accept appends without them; run strandline status to see whether the catalog waits for a synchronous standby, and otherwise check the connection to it", catalog.ErrUnavailable)
 }
 
 // Assignment reports on automatic assignment. It is zero without Options.Auto.

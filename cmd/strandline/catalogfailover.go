@@ -24,6 +24,8 @@ const unsupportedDeclaration = "PostgreSQL has no synchronous standby, so failov
 type catalogFailoverReport struct {
 	Declared    lostcommits.Failover  `json:"catalog_failover"`
 	LostCommits *lostcommits.Evidence `json:"lost_commits,omitempty"`
+	// Dismissed is set only with --dismiss-loss. It is false if there was no report.
+	Dismissed *bool `json:"dismissed,omitempty"`
 }
 
 func (r catalogFailoverReport) text() string {
@@ -31,7 +33,13 @@ func (r catalogFailoverReport) text() string {
 	if r.LostCommits != nil {
 		text += " The database has lost commits, so they count as lossy until that report is dismissed; see strandline status."
 	}
-	return text
+	if r.Dismissed == nil {
+		return text
+	}
+	if *r.Dismissed {
+		return "Dismissed the report of lost commits. " + text
+	}
+	return "There is no report of lost commits to dismiss. " + text
 }
 
 func (a *app) catalogFailoverCommand() *cobra.Command {
@@ -68,12 +76,14 @@ func (a *app) catalogFailoverCommand() *cobra.Command {
 				return err
 			}
 		}
-		if dismiss {
-			if err := a.dismissLostCommits(ctx, t, yes); err != nil {
-				return err
-			}
+		if !dismiss {
+			return a.showFailover(ctx, t, nil)
 		}
-		return a.showFailover(ctx, t)
+		dismissed, err := a.dismissLostCommits(ctx, t, yes)
+		if err != nil {
+			return err
+		}
+		return a.showFailover(ctx, t, &dismissed)
 	}
 	return cmd
 }
@@ -99,21 +109,21 @@ func (a *app) declareFailover(ctx context.Context, t *tier, to lostcommits.Failo
 	return catalogfailover.Set(ctx, t.Catalog, to)
 }
 
-func (a *app) dismissLostCommits(ctx context.Context, t *tier, yes bool) error {
+func (a *app) dismissLostCommits(ctx context.Context, t *tier, yes bool) (dismissed bool, _ error) {
 	evidence, err := lostcommits.ReadEvidence(ctx, t.Catalog)
 	if err != nil || evidence == nil {
-		return err
+		return false, err
 	}
 	fmt.Fprintln(a.err, "The database lost commits:", printable.Text(evidence.Detail))
 	fmt.Fprintln(a.err, "Dismissing this report restores nothing. It ends the alert, and a lossless declaration is trusted again.")
 	if !yes && !a.confirmed(ctx, "Dismiss the report?") {
-		return usage("the report was kept: pass --yes to confirm")
+		return false, usage("the report was kept: pass --yes to confirm")
 	}
-	return lostcommits.Dismiss(ctx, t.Catalog)
+	return true, lostcommits.Dismiss(ctx, t.Catalog)
 }
 
-func (a *app) showFailover(ctx context.Context, t *tier) (err error) {
-	var report catalogFailoverReport
+func (a *app) showFailover(ctx context.Context, t *tier, dismissed *bool) (err error) {
+	report := catalogFailoverReport{Dismissed: dismissed}
 	if report.Declared, err = lostcommits.ReadFailover(ctx, t.Catalog); err != nil {
 		return err
 	}

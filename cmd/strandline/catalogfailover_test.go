@@ -56,7 +56,9 @@ func TestStatusReportsLostCommitsAndGaps(t *testing.T) {
 		_, text := get(t, http.MethodGet, auditor.url+"/metrics", "")
 		return strings.Contains(text, "\nstrandline_catalog_lost_commits 1\n")
 	})
-	run("catalog-failover --dismiss-loss --yes").want(t, exitOK)
+	run("catalog-failover --dismiss-loss --yes").want(t, exitOK, "Dismissed")
+	run("catalog-failover --dismiss-loss --yes").want(t, exitOK, "no report")
+	run("catalog-failover --dismiss-loss --json").want(t, exitOK, `"dismissed": false`)
 	run("status --json").want(t, exitOK, `"met": true`, `"offset_gaps"`)
 }
 
@@ -72,9 +74,14 @@ func TestStatusNamesAMissingStandby(t *testing.T) {
 	run("status").want(t, exitOK, "strandline catalog-failover lossless")
 	run("catalog-failover lossless --yes").want(t, exitOK, "no synchronous standby")
 	run("status").want(t, exitOK, "no synchronous standby")
+	run("mirror enable --yes").want(t, exitOK)
+	if out := run("status").out; strings.Count(out, "no synchronous standby") != 1 {
+		t.Errorf("want one warning about the standby:\n%s", out)
+	}
 
 	standby := primary.Standby(t, true)
 	run("status --json").want(t, exitOK, `"missing": false`)
 	stopOnError(t, standby.Kill())
 	eventually(t, "status names the standby", func() bool { return strings.Contains(run("status").out, "SyncRep") })
+	run("status").want(t, exitOK, "1 problem.", "auditors unknown")
 }

@@ -203,6 +203,10 @@ func nextStep(r *check.Report) string {
 		return "\nnext: strandline auditor --once --sweep deletes leaked objects"
 	case r.OwedTotal > 0 && r.GarbageTotal == 0:
 		return "\nnext: strandline auditor --once runs due work (add --settle-age 0 to compact recent slots); the rest waits for its grace; strandline status shows failing jobs"
+	case r.UnknownTotal > 0:
+		return "\nnext: run strandline explain KEY for each unknown object, because no auditor deletes those"
+	case r.PendingTotal > 0:
+		return "\nnext: pending objects are harmless, and normal after a delete, compaction or rebuild; keep an auditor running, which deletes them after their grace; strandline explain KEY shows when"
 	}
 	return ""
 }

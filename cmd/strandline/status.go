@@ -60,7 +60,7 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 		fmt.Fprintln(a.out, "Mirroring is being turned off; see strandline mirror status.")
 	} else if m != nil && m.Enabled {
 		fmt.Fprintln(a.out, "Mirroring is on.")
-		if m.NoStandby {
+		if m.NoStandby && !losslessWithoutStandby(st) { // otherwise printPromise warns
 			fmt.Fprintln(a.out, noStandbyWarning)
 		}
 	}
@@ -78,7 +78,11 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	}
 	a.printPromise(report)
 	a.printOffsetGaps(st.OffsetGaps)
-	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, countOf(st.Auditors, "auditor"))
+	auditors := countOf(st.Auditors, "auditor")
+	if st.CommitsStalled() {
+		auditors = "auditors unknown"
+	}
+	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, auditors)
 	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
 	if verbose {
 		fmt.Fprintf(a.out, "%s, %s deleted\n", countOf(st.Streams, "stream"), countText(st.DeletedStreams))
@@ -131,7 +135,7 @@ func shardLines(st *health.Status) [][]string {
 			continue
 		}
 		state, writer, last, pending := "no writer", "-", "-", "-"
-		if st.Time.Before(c.LeaseEnd) {
+		if st.MayBeOwned(c) {
 			state, writer = "unknown", cmp.Or(c.Address, "-")
 		}
 		if s := views[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}]; s != nil {

@@ -13,10 +13,14 @@ func (a *app) printPromise(report *health.Report) {
 		return // an older server
 	}
 	fmt.Fprint(a.out, "\n", printable.Text(report.Promise.String()))
-	asynchronous := report.Standby != nil && report.Standby.Names == ""
-	if asynchronous && report.CatalogFailover == lostcommits.Lossless {
+	if losslessWithoutStandby(report.Status) {
 		fmt.Fprintf(a.out, "Warning: %s.\n", unsupportedDeclaration)
 	}
+}
+
+func losslessWithoutStandby(st *health.Status) bool {
+	asynchronous := st.Standby != nil && st.Standby.Names == ""
+	return asynchronous && st.CatalogFailover == lostcommits.Lossless
 }
 
 func (a *app) printOffsetGaps(gaps *health.OffsetGaps) {

@@ -31,7 +31,11 @@ func (a *app) topicsCommand() *cobra.Command {
 }
 
 func (a *app) topicsCreate() *cobra.Command {
-	cmd := &cobra.Command{Use: "create TOPIC", Short: "Create a topic", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use: "create TOPIC", Short: "Create a topic",
+		Long: "Use --set replication.factor=N to choose the factor that Kafka tools read back. It has no effect on storage or durability.",
+		Args: cobra.ExactArgs(1),
+	}
 	tg, f := newTarget(cmd.Flags()), cmd.Flags()
 	var o client.TopicOptions
 	f.IntVar(&o.Partitions, "partitions", 1, "number of partitions; it can be raised later, but not lowered")

@@ -24,6 +24,8 @@ const upgradeEffects = `The upgrade has these effects:
 // upgradeReport is what upgrade prints with --json.
 type upgradeReport struct {
 	Upgraded bool `json:"upgraded"`
+	// Changed is false if the deployment was already at the newest level.
+	Changed bool `json:"changed"`
 }
 
 func (a *app) upgradeCommand() *cobra.Command {
@@ -45,41 +47,46 @@ func (a *app) upgradeCommand() *cobra.Command {
 			return err
 		}
 		defer func() { err = closing(err, t) }()
-		if err := a.upgrade(cmd.Context(), t, yes); err != nil {
+		changed, err := a.upgrade(cmd.Context(), t, yes)
+		if err != nil {
 			return err
 		}
-		return printResult(a, upgradeReport{true}, "The deployment is upgraded to the newest format level.")
+		text := "The deployment is already at the newest format level."
+		if changed {
+			text = "Upgraded the deployment to the newest format level."
+		}
+		return printResult(a, upgradeReport{Upgraded: true, Changed: changed}, text)
 	}
 	return cmd
 }
 
-func (a *app) upgrade(ctx context.Context, t *tier, yes bool) error {
+func (a *app) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ error) {
 	level, err := formatlevel.Read(ctx, t.Catalog)
 	if err != nil {
-		return err
+		return false, err
 	}
 	stage, err := packing.Read(ctx, t.Catalog)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if level == formatlevel.Newest && stage == packing.Done {
 		// Nothing is left to confirm, but an interrupted run may not have recorded the level in the bucket.
-		return formatlevel.Upgrade(ctx, t.Catalog)
+		return false, formatlevel.Upgrade(ctx, t.Catalog)
 	}
 	fmt.Fprint(a.err, upgradeEffects)
 	if !yes && !a.confirmed(ctx, "Upgrade the deployment?") {
-		return usage("nothing was changed: pass --yes to confirm")
+		return false, usage("nothing was changed: pass --yes to confirm")
 	}
 	// PostgreSQL shows the release of a session only once that is a second old.
 	if err := wakeup.Wait(ctx, time.Second); err != nil {
-		return err
+		return false, err
 	}
 	err = formatlevel.Upgrade(ctx, t.Catalog)
 	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return fmt.Errorf("nothing was changed: %w", err)
+		return false, fmt.Errorf("nothing was changed: %w", err)
 	}
 	if err != nil || stage == packing.Done {
-		return err
+		return err == nil, err
 	}
-	return packing.Apply(ctx, t.Catalog)
+	return true, packing.Apply(ctx, t.Catalog)
 }

@@ -34,11 +34,12 @@ func TestReleasedDataKeepsCompressionAfterTheUpgrade(t *testing.T) {
 	cli(t, "", d.args("catalog-failover", "lossless", "--yes")...).want(t, exitFailed, "strandline upgrade")
 	cli(t, "", d.args("status")...).want(t, exitOK, "strandline upgrade")
 	before := d.formatLevel(t)
-	cli(t, "", d.args("upgrade", "--yes")...).want(t, exitOK)
+	cli(t, "", d.args("upgrade", "--yes")...).want(t, exitOK, "Upgraded")
 	if after := d.formatLevel(t); before != formatlevel.Release03 || after != formatlevel.Newest {
 		t.Errorf("format level %d before the upgrade, and %d after it", before, after)
 	}
-	cli(t, "", d.args("upgrade", "--json")...).want(t, exitOK, `"upgraded": true`)
+	cli(t, "", d.args("upgrade", "--json")...).want(t, exitOK, `"upgraded": true`, `"changed": false`)
+	cli(t, "", d.args("upgrade")...).want(t, exitOK, "already")
 	eventually(t, "a batch keeps its compression", compressed)
 	d.checkConsistent(t)
 }

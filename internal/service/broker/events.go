@@ -50,7 +50,7 @@ func (s *Session) record(ctx context.Context, e event, changeErr error) error {
 // RecordEvents stores the events of the changes that succeeded or may have. It also runs after the
 // caller has disconnected. Events that the catalog refuses are logged.
 func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
-	caller := " without a token"
+	var caller string
 	if name := s.tokenName.Load(); name != nil {
 		caller = " by token " + *name
 	}

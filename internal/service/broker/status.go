@@ -96,7 +96,7 @@ func (s *Session) queryWriters(ctx context.Context, st *health.Status) {
 	for i := range st.Chains {
 		c := &st.Chains[i]
 		own := func(x health.Shard) bool { return x.Epoch == c.Epoch && x.Shard == c.Shard && x.Term >= c.Term }
-		if c.Address != "" && !c.Closed && st.Time.Before(c.LeaseEnd) && !slices.ContainsFunc(st.Shards, own) {
+		if c.Address != "" && !c.Closed && st.MayBeOwned(c) && !slices.ContainsFunc(st.Shards, own) {
 			others[c.Address] = true
 		}
 	}

@@ -56,12 +56,15 @@ func (st *Status) readDatabase(ctx context.Context, n *node.Node) (err error) {
 
 // databaseProblems come first in the verdict, because they cause many of the others.
 func (st *Status) databaseProblems() (out []Problem) {
-	if s := st.Standby; s != nil && s.Missing {
+	if s := st.Standby; st.CommitsStalled() {
 		what := fmt.Sprintf("No synchronous standby confirms PostgreSQL's commits (synchronous_standby_names = %q), so all writes to the catalog stall", s.Names)
 		if s.Waiting > 0 {
 			what += ", with " + printable.Count(s.Waiting, "commit") + " waiting"
 		}
-		out = append(out, Problem{what + ".", "Fix this first, because other problems may follow from it: " + standby.Advice + "."})
+		out = append(out, Problem{
+			what + ". Heartbeats, leases, readiness and background jobs are not judged meanwhile.",
+			"Fix this first: " + standby.Advice + ". Then check the status again.",
+		})
 	}
 	if e := st.LostCommits; e != nil {
 		what := "The database lost commits that it had acknowledged"

@@ -21,6 +21,7 @@ const (
 	memberDraining memberState = "draining"
 	memberDegraded memberState = "degraded"
 	memberSilent   memberState = "silent"
+	memberUnknown  memberState = "unknown" // see CommitsStalled
 )
 
 // Member is a writer started with --shards auto.

@@ -111,7 +111,7 @@ func (st *Status) mirrorProblems() (out []Problem) {
 		serving := view != nil && view.State == localtier.StateServing
 		if age := st.Time.Sub(s.Oldest); s.Damage != "" && !serving {
 			halted, cause = append(halted, s.Shard), s.Damage
-		} else if age > mirrorOverdue {
+		} else if age > mirrorOverdue && !st.CommitsStalled() {
 			overdue, oldest = append(overdue, s.Shard), max(oldest, age)
 		}
 	}

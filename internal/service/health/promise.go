@@ -40,9 +40,12 @@ func (st *Status) promise() *Promise {
 	add := func(c Condition, what, next string) { unmet = append(unmet, UnmetCondition{c, Problem{what, next}}) }
 
 	const automatic = "For every writer, run: strandline writer --shards auto"
-	if len(st.staticShards) > 0 {
+	switch {
+	case len(st.staticShards) > 0:
 		add(conditionAutomatic, fmt.Sprintf("The writer of %s is not automatic.", ShardList(st.staticShards)), automatic)
-	} else if len(st.Members) == 0 {
+	case len(st.Members) == 0 && st.CommitsStalled():
+		add(conditionAutomatic, "It is unknown whether the writers are automatic.", "Restore the standby, then run: strandline status")
+	case len(st.Members) == 0:
 		add(conditionAutomatic, "No automatic writer is running.", automatic)
 	}
 	if st.MinAck == minack.Local {

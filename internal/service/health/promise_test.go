@@ -54,10 +54,10 @@ func TestPromiseNamesEachUnmetCondition(t *testing.T) {
 	}
 }
 
-func TestAMissingStandbyIsNamedBeforeItsEffects(t *testing.T) {
+func TestAMissingStandbyIsNamedFirst(t *testing.T) {
 	t.Parallel()
 	st := recommended()
-	st.Unregistered, st.Standby = []string{"seg/1"}, &Standby{Names: "standby_a", Missing: true}
+	st.ExpiryHeld, st.Standby = true, &Standby{Names: "standby_a", Missing: true}
 	if got := st.problems(); len(got) != 2 || !strings.Contains(got[0].What, "standby_a") {
 		t.Errorf("problems %q", got)
 	}

@@ -58,11 +58,14 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 		out.Audit, out.Activity = p.Audit()
 	}
 	st.mergeStalls(out.Audit)
+	if st.CommitsStalled() {
+		st.dropStallEffects()
+	}
 	out.Problems = append([]Problem{}, st.problems()...)
 	shared := len(out.Problems)
 	out.Problems = append(out.Problems, st.quarantineProblems()...)
 	add := func(what, next string) { out.Problems = append(out.Problems, Problem{what, next}) }
-	if notReady != nil {
+	if notReady != nil && !st.CommitsStalled() {
 		add("This server is not ready: "+notReady.Error(), "Fix the cause, then run: strandline ready")
 	}
 	if p.RewritingHeld != nil {

@@ -133,20 +133,20 @@ func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 	if err != nil {
 		return nil, err
 	}
-	out, err := read(ctx, n, alarms, objects)
+	out, err := read(ctx, n, standby, alarms, objects)
 	if err != nil {
 		return nil, standby.explain(err)
 	}
-	out.Standby = standby
 	return out, nil
 }
 
-func read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*Status, error) {
+func read(ctx context.Context, n *node.Node, standby *Standby, alarms *AlarmLog, objects bool) (*Status, error) {
 	st, err := n.Catalog.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := countsOf(&st)
+	out.Standby = standby
 	rows, err := n.Catalog.Chains(ctx)
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*S
 	out.ExpiryHeld = rules.Held()
 	delete(rules, catalog.ExpiryHold)
 	out.RetentionRules = len(rules)
-	if n.Witness != nil {
+	if n.Witness != nil && !out.CommitsStalled() {
 		slots, err := n.Witness.Unregistered(ctx)
 		if err != nil {
 			return nil, err

@@ -224,6 +224,10 @@ func (st *Status) shardProblems() (out []Problem) {
 		if s.State == localtier.StateClosed || s.State == localtier.StateServing && s.LastError == "" {
 			continue
 		}
+		waitsForCatalog := s.State == localtier.StateServing || s.State == localtier.StateLeaseLost
+		if waitsForCatalog && st.CommitsStalled() {
+			continue
+		}
 		shards[s.State] = append(shards[s.State], s.Shard)
 		if s.LastError != "" {
 			cause[s.State] = ": " + s.LastError
@@ -245,6 +249,9 @@ func (st *Status) shardProblems() (out []Problem) {
 }
 
 func (st *Status) auditorProblems() (out []Problem) {
+	if st.CommitsStalled() {
+		return nil
+	}
 	if st.Auditors == 0 {
 		out = append(out, Problem{"No auditor is running, so nothing is compacted or removed from the bucket.", "Run: strandline auditor (strandline up includes one)"})
 	}

@@ -103,7 +103,7 @@ func TestEventsNameOnlyChangedConfigs(t *testing.T) {
 				got = append(got, e.Detail)
 			}
 		}
-		if want := slices.Repeat([]string{"configs [retention.ms] changed without a token"}, 2); !slices.Equal(got, want) {
+		if want := slices.Repeat([]string{"configs [retention.ms] changed"}, 2); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

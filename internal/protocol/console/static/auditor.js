@@ -98,7 +98,8 @@ function blockers(status) {
   const condemned = status.chains.reduce((n, chain) => n + chain.condemned - chain.trimmed, 0);
   const checks = status.markers["reap-check"]?.standing;
   const reasons = [
-    !status.auditors && ["No auditor is running. Run ", code("strandline auditor"), "."],
+    status.standby?.missing && "PostgreSQL is waiting for a synchronous standby.",
+    !status.auditors && !status.standby?.missing && ["No auditor is running. Run ", code("strandline auditor"), "."],
     own?.holds && `The auditor at ${status.server?.address} has paused deletion: ${own.held || own.holds.join(", ")}.`,
     status.rewriting_held && `Compaction is paused: ${status.rewriting_held}.`,
     ...Object.entries(status.markers).map(([duty, m]) => m.last_error && `The ${duty} job is failing; see the backlog.`),

@@ -118,6 +118,7 @@ function writerState(status, chain) {
   const { local } = chain;
   if (!local && deadWriters(status).some((v) => v.address === chain.address)) return ["dead", "bad"];
   if (member?.state === "silent") return ["no heartbeat", "bad"];
+  if (!local && status.standby?.missing) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["unknown", "warn"];
   if (!local && !(Date.parse(chain.lease_end) > Date.parse(status.time))) return ["no writer", "bad"];
   if (!local) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["lease valid, not queried", ""];
   if (local.state !== "serving") return [local.state, "bad"];

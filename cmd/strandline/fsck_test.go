@@ -1,0 +1,21 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/check"
+)
+
+func TestFsckGivesANextStepForAllGarbage(t *testing.T) {
+	t.Parallel()
+	for want, report := range map[string]*check.Report{
+		"keep an auditor running": {GarbageTotal: 1, PendingTotal: 1},
+		"--sweep":                 {GarbageTotal: 2, PendingTotal: 1, LeakedTotal: 1},
+		"unknown object":          {GarbageTotal: 2, PendingTotal: 1, UnknownTotal: 1},
+	} {
+		if got := nextStep(report); !strings.Contains(got, want) {
+			t.Errorf("the next step %q lacks %q", got, want)
+		}
+	}
+}
