@@ -16,8 +16,9 @@ import (
 
 // accessFlags say who may call a server, and over what.
 type accessFlags struct {
-	tokens string
-	tls    tlsfiles.Config
+	tokens   string
+	tls      tlsfiles.Config
+	profiles bool
 }
 
 func (f *accessFlags) register(fs *pflag.FlagSet) {
@@ -25,6 +26,7 @@ func (f *accessFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tls.Cert, "tls-cert", "", "PEM certificate chain for serving TLS; reloaded on change")
 	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM private key for --tls-cert")
 	fs.StringVar(&f.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in this PEM file; reloaded on change")
+	fs.BoolVar(&f.profiles, "pprof", false, "serve Go's profiles at /debug/pprof/ to unlimited admin tokens; without --token-file, only on a loopback address")
 }
 
 // validate joins every fault.
@@ -66,13 +68,14 @@ func (f *accessFlags) missing(address string) string {
 // openAccess is what the flags' files say, followed while the process runs. Its fields
 // are nil where a flag is not given.
 type openAccess struct {
-	tokens *access.Tokens
-	tls    *tlsfiles.Server
+	tokens   *access.Tokens
+	tls      *tlsfiles.Server
+	profiles bool
 }
 
 // open reads the files.
 func (f *accessFlags) open(log *slog.Logger) (_ *openAccess, err error) {
-	o := &openAccess{}
+	o := &openAccess{profiles: f.profiles}
 	if f.tokens != "" {
 		if o.tokens, err = access.Open(f.tokens, log); err != nil {
 			return nil, usage("--token-file: %w", err)

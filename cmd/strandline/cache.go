@@ -60,7 +60,7 @@ func (a *app) cacheCommand() *cobra.Command {
 // validate reports every fault at once.
 func (f *cacheFlags) validate() ([]node.ClassSpec, error) {
 	f.config.Bytes = int64(f.bytes)
-	errs := []error{f.config.Validate(), f.access.validate(), f.watch.validate()}
+	errs := []error{f.config.Validate(), f.access.validate(), f.access.checkProfiles("--listen", f.listen), f.watch.validate()}
 	if f.bytes == 0 {
 		errs = append(errs, errors.New("--cache-bytes 0: must be 64MiB or more"))
 	}
@@ -121,7 +121,7 @@ func (a *app) cache(ctx context.Context, f *cacheFlags) (err error) {
 	t.watch.Watch(src)
 	t.watch.SetAddress(withHostName(listener.Addr().String()))
 	surviveHangups()
-	err = serveCache(ctx, withMetrics(c.Handler(), t.watch.Metrics(), f.config.Guard), listener, log)
+	err = serveCache(ctx, open.withProfiles(withMetrics(c.Handler(), t.watch.Metrics(), f.config.Guard)), listener, log)
 	log.Info("stopped", "stats", c.Stats())
 	return err
 }

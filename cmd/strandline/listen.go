@@ -74,7 +74,7 @@ const (
 
 // validate joins every fault.
 func (l *listenFlags) validate() error {
-	errs := []error{l.access.validate(), l.telemetry.validate()}
+	errs := []error{l.access.validate(), l.access.checkProfiles("--http", l.http), l.telemetry.validate()}
 	if l.http != "" {
 		_, _, err := net.SplitHostPort(l.http)
 		switch {
@@ -177,7 +177,7 @@ func (l *listenFlags) surround(log *slog.Logger) (*surroundings, error) {
 func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
 	d.Origins = s.origins
-	return httpapi.Handler(d)
+	return s.access.withProfiles(httpapi.Handler(d))
 }
 
 // newBroker returns the broker of a server.

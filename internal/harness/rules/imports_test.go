@@ -96,6 +96,15 @@ func TestSQLStaysInCatalog(t *testing.T) {
 	}
 }
 
+// Importing net/http/pprof would publish the profiles of any program that embeds the library and serves the default mux.
+func TestOnlyTheCommandImportsPprof(t *testing.T) {
+	for _, file := range goFiles(t) {
+		if !within(path.Dir(file), "cmd") && slices.Contains(importsOf(t, file), "net/http/pprof") {
+			t.Errorf("%s imports net/http/pprof", file)
+		}
+	}
+}
+
 func goFiles(t *testing.T) []string {
 	t.Helper()
 	var files []string

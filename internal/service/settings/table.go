@@ -57,6 +57,7 @@ func listening() []Knob {
 		{Name: "drain-delay", Unit: unitDuration, Class: Tunable, Range: "below --shutdown-timeout", Least: "0s", Most: "5m", Below: "-1s", Above: "301s"},
 		{Name: "shutdown-timeout", Unit: unitDuration, Class: Tunable, Least: "1ms", Most: "1h", Below: "0s", Above: "61m"},
 		{Name: "memory-limit", Unit: unitSize, Class: Tunable, Least: "128MiB", Below: "127MiB"},
+		{Name: "pprof", Unit: unitBool, Class: Tunable},
 		{Name: "token-file", Unit: unitFile, Class: Tunable},
 		{Name: "tls-cert", Unit: unitFile, Class: Tunable, Range: "together with --tls-key", Above: "no-key-beside-it"},
 		{Name: "tls-key", Unit: unitFile, Class: Tunable, Range: "together with --tls-cert", Above: "no-cert-beside-it"},
