@@ -22,6 +22,8 @@ type piece struct {
 	holds *holds
 	// alone is set if other chunks of the ref are skipped, so that holds replaces the ref's tally.
 	alone bool
+	// sparse is set if the chunk decodes to its sparse frames; see leaveSparse.
+	sparse bool
 }
 
 // first and last bound the ref's rows in the chunk.

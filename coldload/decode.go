@@ -19,17 +19,18 @@ func isCorrupt(err error) bool {
 // span follows one ref while its rows are delivered and proves at its end that
 // they were all there: the row count and the row sum are the catalog's.
 type span struct {
-	ref   *catalog.Ref
-	whole bool // the read began at or before the ref's first row
-	gaps  bool // the current chunk has cleaned rows
-	rows  uint64
-	sum   uint64
-	last  segment.Seq
-	batch segment.Batch // scratch
+	ref    *catalog.Ref
+	whole  bool // the read began at or before the ref's first row
+	gaps   bool // the current chunk has cleaned rows
+	rows   uint64
+	sum    uint64
+	last   segment.Seq
+	batch  segment.Batch // scratch
+	frames []byte        // scratch for one sparse frame
 }
 
 func (s *span) begin(ref *catalog.Ref, next segment.Seq) {
-	*s = span{ref: ref, whole: next <= ref.First, batch: s.batch}
+	*s = span{ref: ref, whole: next <= ref.First, batch: s.batch, frames: s.frames}
 }
 
 // deliver yields the rows of one decoded chunk that lie in the span and between

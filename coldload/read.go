@@ -305,7 +305,7 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 	if sp.ref != pc.ref {
 		sp.begin(pc.ref, next)
 	}
-	if sp.gaps = pc.chunk.Codec.HasGaps(); pc.alone {
+	if sp.gaps = pc.sparse || pc.chunk.Codec.HasGaps(); pc.alone {
 		sp.whole = false
 		if err := pc.verify(raw); err != nil {
 			return sp.corrupt(next, err.Error())
@@ -317,7 +317,7 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 		if !rd.times.contains(r.Time) {
 			return true
 		}
-		if rows++; rows%clockEvery == 1 || rd.takesWhole() && rd.watcher.Data != nil {
+		if rows++; rows%clockEvery == 1 || rd.takesBatch() {
 			if stale = rd.revalidate(ctx, r.Pos()); stale != nil {
 				return false
 			}

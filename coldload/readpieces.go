@@ -33,8 +33,11 @@ func (rd *reading) collect(ctx context.Context, refs []catalog.Ref) ([]piece, er
 		if err != nil {
 			return out, err
 		}
-		for i := 0; i < len(ps) && rd.takesWhole(); i++ {
-			ps[i].leavePacked()
+		for i := range ps {
+			ps[i].leaveSparse()
+			if rd.takesWhole() {
+				ps[i].leavePacked()
+			}
 		}
 		out = append(out, ps...)
 	}

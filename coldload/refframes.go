@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -23,6 +24,9 @@ func (r *Reader) RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, 
 		}
 		pieces[i] = piece{ref: ref, chunk: chunkOf(ref), holds: &holds{ref.Rows, ref.RowSum}}
 		pieces[i].leavePacked()
+		if w := records.WatcherOf(ctx); w != nil && w.WholeSparse {
+			pieces[i].leaveSparse()
+		}
 	}
 	// The gaps are other streams' rows, and can be many.
 	groups := coalesce(pieces, r.cfg.GapBytes/8, leastShare)

@@ -12,6 +12,16 @@ const fetchAheadBytes = 48 << 20
 
 func (rd *reading) takesWhole() bool { return rd.watcher != nil && rd.watcher.Whole }
 
+func (rd *reading) takesBatch() bool { return rd.watcher != nil && rd.watcher.TakesBatch() }
+
+// leaveSparse makes a sparse chunk decode to its stored bytes. Every read of one stream does so, and
+// expands only the frames that it needs. The chunk that a seek leaves in the cache then suits a fetch.
+func (p *piece) leaveSparse() {
+	if c := &p.chunk; c.Codec == segment.CodecSparse {
+		c.Codec, c.Raw, p.sparse = segment.CodecNone, c.Stored, true
+	}
+}
+
 // leavePacked makes a chunk of packed frames decode to its stored bytes.
 func (p *piece) leavePacked() {
 	if c := &p.chunk; c.Codec == segment.CodecPacked {
@@ -41,10 +51,16 @@ func (s *span) deliverWatched(w *records.Watcher, raw []byte, next, to segment.S
 			w.Data = nil
 		}
 		switch {
+		case !s.whole && last < min(next, s.ref.Last): // an earlier page had it, and no tally needs it
 		case w.Gap:
 			next, more, err = s.deliverGap(w, &f, next, to, yield)
-		case w.Data != nil && (last < next || w.Whole && first >= next):
+		case w.Data != nil && last < next, w.TakesBatch() && first >= next:
 			next, more, err = s.deliverWhole(raw[:n], next, yield)
+		case w.Sparse:
+			if s.frames, err = segment.Unpack(s.frames[:0], raw[:n]); err != nil {
+				return next, false, s.corrupt(next, err.Error())
+			}
+			next, more, err = s.deliverWatched(w, s.frames, next, to, yield)
 		default:
 			next, more, err = s.deliver(raw[:n], next, to, yield)
 		}
@@ -55,7 +71,7 @@ func (s *span) deliverWatched(w *records.Watcher, raw []byte, next, to segment.S
 	return next, more, nil
 }
 
-// deliverWhole counts a packed frame, and yields one row for it unless it is before next.
+// deliverWhole counts a packed or sparse frame, and yields one row for it unless it is before next.
 func (s *span) deliverWhole(frame []byte, next segment.Seq, yield func(Row) bool) (_ segment.Seq, more bool, _ error) {
 	t, err := segment.TallyFrames(frame)
 	if stream, _, _, _ := segment.BatchSpan(frame[segment.FrameHeaderBytes:]); err != nil || stream != s.ref.Stream || t.First <= s.last {

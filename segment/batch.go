@@ -258,6 +258,10 @@ func DecodeBatchInto(p []byte, b *Batch) error {
 
 // BatchSpan reads only what a scan needs of a batch frame's payload.
 func BatchSpan(p []byte) (stream string, first Seq, rows int, err error) {
+	if isSparse(p) {
+		s, err := decodeSparse(p)
+		return string(s.stream), s.whole.First, int(s.whole.Rows), err
+	}
 	r := newReader(p, "batch")
 	h := readBatchHead(&r)
 	return string(h.stream), h.first, h.rows, r.err

@@ -81,6 +81,11 @@ func DecodeChunkInto(dst []byte, c *Chunk, stored []byte) (raw []byte, err error
 			return nil, c.corrupt(err, "cleaned frames do not decode")
 		}
 		return raw, nil
+	case CodecSparse:
+		if raw, err = decodeSparseChunk(dst, c, stored); err != nil {
+			return nil, c.corrupt(err, "sparse frames do not expand")
+		}
+		return raw, nil
 	case CodecZstd:
 		if raw, err = decompress(dst, stored, c.Raw); err != nil {
 			return nil, c.corrupt(err, "stored bytes do not decompress")
@@ -223,8 +228,8 @@ func (t *tallier) follow(stream []byte, first Seq) error {
 }
 
 func (t *tallier) add(payload []byte) error {
-	if isGap(payload) {
-		stream, g, err := decodeGap(payload)
+	if isGap(payload) || isSparse(payload) {
+		stream, g, err := recordedTally(payload)
 		if err == nil {
 			err = t.follow(stream, g.First)
 		}

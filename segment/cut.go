@@ -52,6 +52,9 @@ func (c *cutter) take(payload []byte, off, n int) error {
 		c.out = make([]byte, 0, len(c.raw)+FrameHeaderBytes)
 		c.out = append(c.out, c.raw[c.begin:c.end]...)
 	}
+	if isSparse(payload) {
+		return c.cutSparse(payload)
+	}
 	if isGap(payload) {
 		stream, g, _ := decodeGap(payload) // spanOf has checked it
 		if g = g.Cut(c.from, c.to); g.Rows == 0 {
@@ -62,6 +65,19 @@ func (c *cutter) take(payload []byte, off, n int) error {
 		return c.sum.add(c.out[mark+FrameHeaderBytes:])
 	}
 	c.out, err = cutFrame(c.out, payload, c.from, c.to, &c.sum)
+	return err
+}
+
+// cutSparse takes some of the frames that a sparse frame stands for.
+func (c *cutter) cutSparse(payload []byte) error {
+	frames, err := expandSparse(nil, payload)
+	if err == nil {
+		frames, _, err = CutRows(frames, c.from, c.to)
+	}
+	c.out = append(c.out, frames...)
+	for ; err == nil && len(frames) > 0; frames = frames[FrameLen(frames):] {
+		err = c.sum.add(frames[FrameHeaderBytes:FrameLen(frames)])
+	}
 	return err
 }
 

@@ -42,6 +42,8 @@ const (
 	// These have gaps, and may have packed frames too.
 	CodecCleaned     Codec = 4
 	CodecCleanedZstd Codec = 5
+	// CodecSparse has gaps too, and keeps the rows between them as compressed Kafka batches.
+	CodecSparse Codec = 6
 )
 
 func (c Codec) String() string {
@@ -58,6 +60,8 @@ func (c Codec) String() string {
 		return "cleaned"
 	case CodecCleanedZstd:
 		return "cleaned+zstd"
+	case CodecSparse:
+		return "sparse"
 	}
 	return fmt.Sprintf("codec(%d)", uint8(c))
 }
@@ -223,11 +227,11 @@ func (f *Footer) checkChunk(c *Chunk) error {
 	switch {
 	case c.Raw <= 0 || c.Raw > ChunkRawMax:
 		return fmt.Errorf("raw length %d, 1 to %d", c.Raw, ChunkRawMax)
-	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec != CodecNone && c.Codec <= CodecCleanedZstd && c.Stored >= c.Raw:
+	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec != CodecNone && c.Codec <= CodecSparse && c.Stored >= c.Raw:
 		return fmt.Errorf("%d bytes stored of %d raw with codec %s", c.Stored, c.Raw, c.Codec)
 	case c.SentBytes < 0 || c.SentBytes > maxChunkSentBytes:
 		return fmt.Errorf("%d bytes sent", c.SentBytes)
-	case c.Codec > CodecCleanedZstd, c.Codec.HasGaps() && f.Slot != nil:
+	case c.Codec > CodecSparse, c.Codec.HasGaps() && f.Slot != nil:
 		return fmt.Errorf("unknown %s", c.Codec)
 	}
 	if f.Slot != nil {

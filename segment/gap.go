@@ -236,10 +236,19 @@ func (c *cleaner) finish() []byte {
 	return slices.Replace(c.out, c.lastAt, c.lastAt+int(FrameLen(c.out[c.lastAt:])), c.last.appendFrame(nil, c.seen.stream)...)
 }
 
+// recordedTally reads the fields that a gap and a sparse frame share.
+func recordedTally(payload []byte) (stream []byte, _ Gap, _ error) {
+	if isGap(payload) {
+		return decodeGap(payload)
+	}
+	s, err := decodeSparse(payload)
+	return s.stream, s.whole, err
+}
+
 // spanOf reads the stream and the seqs of a batch or gap.
 func spanOf(payload []byte) (stream []byte, first, last Seq, _ error) {
-	if isGap(payload) {
-		stream, g, err := decodeGap(payload)
+	if isGap(payload) || isSparse(payload) {
+		stream, g, err := recordedTally(payload)
 		return stream, g.First, g.Last, err
 	}
 	r := newReader(payload, "batch")

@@ -14,7 +14,7 @@ import (
 // seq, time and offset relative to the frame before. DecodeChunk restores the frames.
 
 // HasGaps reports whether a chunk, or any chunk of a ref, has cleaned rows.
-func (c Codec) HasGaps() bool { return c == CodecCleaned || c == CodecCleanedZstd }
+func (c Codec) HasGaps() bool { return c == CodecCleaned || c == CodecCleanedZstd || c == CodecSparse }
 
 // hasGap reports whether raw consists of batch and gap frames, with at least one gap.
 func hasGap(raw []byte) (found bool) {
@@ -38,10 +38,14 @@ func encodeCleaned(room *[]byte, meta *Chunk, raw []byte) (stored []byte, _ erro
 	if stored, err = stripFrames(s.frames); err != nil {
 		return nil, err
 	}
+	sparse := encodeSparse(s.frames, min(len(stored)*maxSparsePercent/100, s.expanded-1)) // before room is used again
 	if *room, meta.Codec = s.frames, CodecCleaned; len(stored) >= minCompressed {
 		if *room = compress(*room, stored); saves(len(*room), len(stored)) {
 			stored, meta.Codec = *room, CodecCleanedZstd
 		}
+	}
+	if sparse != nil && len(sparse) <= len(stored)*maxSparsePercent/100 {
+		stored, meta.Codec = sparse, CodecSparse
 	}
 	meta.Raw, meta.Stored = int64(s.expanded), int64(len(stored))
 	meta.CRC, meta.Sum = checksums(stored)
@@ -58,25 +62,38 @@ func stripFrames(frames []byte) ([]byte, error) {
 			r.fail("rows of stream %q in a chunk of %q", h.stream, stream)
 			return
 		}
-		if stream, heads = h.stream, append(heads, h.flags); h.flags == gapFlags {
+		if stream = h.stream; h.flags == gapFlags {
 			_, g, _ := decodeGap(r.b) // eachBatch has checked it
-			heads, base = g.appendFields(heads, base), baseAfter(&g)
+			heads = base.describeGap(heads, &g)
 			return
 		}
-		heads = binary.AppendUvarint(binary.AppendUvarint(heads, uint64(h.first-base.seq)), uint64(h.rows))
-		if h.flags&batchHasProducer != 0 {
-			heads = binary.AppendUvarint(appendText(heads, h.producer), h.sequence)
-		}
-		if h.flags&batchHasSent != 0 {
-			heads = binary.AppendUvarint(heads, uint64(h.sent))
-		}
-		if base.seq, base.offset = h.last(), base.offset+int64(h.rows); !h.packed() {
-			first := r.varint()
-			heads, base.time = appendVarint(heads, first-base.time), first
-		}
+		heads = base.describeBatch(heads, h, r)
 		bodies = appendText(bodies, r.b[r.off:])
 	})
 	return slices.Insert(bodies, 0, appendText(appendText(nil, stream), heads)...), err
+}
+
+func (base *gapBase) describeGap(heads []byte, g *Gap) []byte {
+	heads = g.appendFields(append(heads, gapFlags), *base)
+	*base = baseAfter(g)
+	return heads
+}
+
+// describeBatch takes a reader that is after the head, and reads the first time of a plain frame from it.
+func (base *gapBase) describeBatch(heads []byte, h *batchHead, r *reader) []byte {
+	heads = append(heads, h.flags)
+	heads = binary.AppendUvarint(binary.AppendUvarint(heads, uint64(h.first-base.seq)), uint64(h.rows))
+	if h.flags&batchHasProducer != 0 {
+		heads = binary.AppendUvarint(appendText(heads, h.producer), h.sequence)
+	}
+	if h.flags&batchHasSent != 0 {
+		heads = binary.AppendUvarint(heads, uint64(h.sent))
+	}
+	if base.seq, base.offset = h.last(), base.offset+int64(h.rows); !h.packed() {
+		first := r.varint()
+		heads, base.time = appendVarint(heads, first-base.time), first
+	}
+	return heads
 }
 
 // decodeCleaned writes at most c.Raw bytes to dst.
@@ -105,12 +122,26 @@ func decodeCleaned(dst []byte, c *Chunk, stored []byte) (_ []byte, err error) {
 func (base *gapBase) restoreFrame(out, stream []byte, heads, bodies *reader) []byte {
 	flags := heads.u8()
 	if flags == gapFlags {
-		g := readGap(heads, *base)
-		*base = baseAfter(&g)
-		return g.appendFrame(out, stream)
+		return base.restoreGap(out, stream, heads)
 	}
+	mark := len(out)
+	out, _ = base.restoreHead(out, stream, flags, heads)
+	out = append(out, bodies.text(MaxFrameBytes, "rows")...)
+	sealFrame(out[mark:], KindBatch)
+	return out
+}
+
+// restoreGap undoes describeGap, after the flags.
+func (base *gapBase) restoreGap(out, stream []byte, heads *reader) []byte {
+	g := readGap(heads, *base)
+	*base = baseAfter(&g)
+	return g.appendFrame(out, stream)
+}
+
+// restoreHead undoes describeBatch, after the flags. The caller completes the frame.
+func (base *gapBase) restoreHead(out, stream []byte, flags byte, heads *reader) (_ []byte, rows uint64) {
 	first, rows := base.seq+Seq(heads.uvarint()), heads.uvarint()
-	out, mark := BeginFrame(out)
+	out, _ = BeginFrame(out)
 	out = binary.AppendUvarint(binary.AppendUvarint(appendText(append(out, flags), stream), uint64(first)), rows)
 	if flags&batchHasProducer != 0 {
 		out = binary.AppendUvarint(appendText(out, heads.text(MaxProducerName, "producer id")), heads.uvarint())
@@ -122,9 +153,7 @@ func (base *gapBase) restoreFrame(out, stream []byte, heads, bodies *reader) []b
 		base.time += heads.varint()
 		out = appendVarint(out, base.time)
 	}
-	out = append(out, bodies.text(MaxFrameBytes, "rows")...)
-	sealFrame(out[mark:], KindBatch)
-	return out
+	return out, rows
 }
 
 // decompressUpTo is for stored bytes that decompress to less than their chunk's raw length.

@@ -178,6 +178,10 @@ func expandRows(r *reader, h *batchHead) {
 
 // Origin describes a batch or gap frame to the Kafka listener. It decodes no row.
 func (f *Frame) Origin() (records.Origin, error) {
+	if isSparse(f.Payload) {
+		s, err := decodeSparse(f.Payload)
+		return records.Origin{First: uint64(s.whole.First), Last: uint64(s.whole.Last), Sparse: true, Packed: s.Packed}, err
+	}
 	if isGap(f.Payload) {
 		_, g, err := f.Gap()
 		return records.Origin{First: uint64(g.First), Last: uint64(g.Last), Gap: true, Packed: Packed{Offset: g.Offset, Count: int(g.Rows)}}, err

@@ -25,7 +25,7 @@ func hasPacked(raw []byte) bool {
 }
 
 // eachBatch verifies the frames of a chunk, and visits each with a reader that is after its head.
-// A gap's head has only the flags and the stream, and its reader is at the start.
+// The head of a gap or sparse frame has only the flags and the stream, and its reader is at the start.
 func eachBatch(raw []byte, visit func(frame []byte, h *batchHead, r *reader)) error {
 	var r reader
 	var h batchHead
@@ -35,9 +35,9 @@ func eachBatch(raw []byte, visit func(frame []byte, h *batchHead, r *reader)) er
 			return err
 		}
 		r = newReader(f.Payload, "batch")
-		if f.Kind == KindGap {
-			h = batchHead{flags: gapFlags}
-			h.stream, _, r.err = f.Gap()
+		if f.Kind == KindGap || isSparse(f.Payload) {
+			h = batchHead{flags: f.Payload[0]}
+			h.stream, _, r.err = recordedTally(f.Payload)
 		} else {
 			h = readBatchHead(&r)
 		}
@@ -69,6 +69,9 @@ type storedFrames struct {
 func collapse(dst, raw []byte) (s storedFrames, err error) {
 	s.frames = dst[:0]
 	err = eachBatch(raw, func(frame []byte, h *batchHead, r *reader) {
+		if h.flags == sparseFlags {
+			r.fail("a sparse frame in a chunk's raw bytes")
+		}
 		if s.expanded += len(frame) + growth(r, h); h.original != nil {
 			frame = h.original
 		}
@@ -134,6 +137,10 @@ func decodePacked(dst []byte, c *Chunk, stored []byte) (_ []byte, err error) {
 // Unpack appends a chunk's raw bytes without their producers' compressed records. The rows stay the same.
 func Unpack(dst, raw []byte) ([]byte, error) {
 	err := eachBatch(raw, func(frame []byte, h *batchHead, r *reader) {
+		if h.flags == sparseFlags {
+			dst, r.err = expandSparse(dst, r.b)
+			return
+		}
 		if h.packed() {
 			expandRows(r, h)
 		}

@@ -37,6 +37,9 @@ func (m *mover) splitPacked(whole segment.Chunk, raw []byte, ratio float64, smal
 	if err != nil {
 		return nil, err
 	}
+	if len(rows) == len(raw) { // cleaning has left no packed frame
+		return kept, nil
+	}
 	if size := storedBytes(kept); len(rows) > 2*sampleBytes && float64(largeBatches(raw)) >= 0.9*size {
 		sample, err := m.compress(whole, rows[len(rows)/2:][:sampleBytes])
 		if err == nil && size/float64(len(rows)) <= maxSampledCost*float64(sample.meta.Stored)/sampleBytes {

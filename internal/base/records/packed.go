@@ -10,7 +10,7 @@ import (
 // large one, and older versions of Sarama refuse more than 131,070 records.
 const MaxMerged = 4096
 
-// Packed is the records of a batch as their producer compressed them.
+// Packed is the records of a batch as their producer, or a cleaning, compressed them.
 type Packed struct {
 	Codec    Codec
 	Data     []byte
@@ -19,29 +19,34 @@ type Packed struct {
 
 	// A stored batch also has these.
 	Count       int
+	Cleaned     int    // offsets without a record, between the first record and the last
 	Offset      int64  // of the first record
 	MaxTime     int64  // in nanoseconds
 	AppendTime  bool   // every record has MaxTime
 	Transaction uint64 // of every record
 }
 
+// Offsets returns how many offsets a stored batch spans.
+func (p *Packed) Offsets() int64 { return int64(p.Count + p.Cleaned) }
+
 var errRecords = errors.New("the compressed records differ from their description")
 
 // Each visits the records of a stored batch, given its decompressed bytes. A record is valid only during its visit.
 func (p *Packed) Each(plain []byte, visit func(*Record)) error {
 	r, rec := NewReader(plain, p.BaseTime), &Record{AppendTime: p.AppendTime, Transaction: p.Transaction}
-	for i := range p.Count {
+	r.cleaned = int64(p.Cleaned)
+	for range p.Count {
 		previous, n := rec.Headers, r.Next(rec)
 		rec.Headers = slices.Grow(previous[:0], n)[:n]
 		if r.Headers(rec.Headers, previous); !r.End() {
 			return errRecords
 		}
-		if rec.Offset = p.Offset + int64(i); p.AppendTime {
+		if rec.Offset = p.Offset + r.index - 1; p.AppendTime {
 			rec.Time = p.MaxTime
 		}
 		visit(rec)
 	}
-	if len(plain) != p.Size || r.Left() > 0 || r.Irregular {
+	if len(plain) != p.Size || r.Left() > 0 || r.Irregular || r.cleaned > 0 {
 		return errRecords
 	}
 	return nil
@@ -52,7 +57,9 @@ type Origin struct {
 	First, Last uint64 // seqs
 	// Gap means that the rows were cleaned. Packed then has only their Count and first Offset, or -1.
 	Gap bool
-	// Packed has no Data unless the frame has the producer's bytes. Its Codec can be set anyway.
+	// Sparse means that the frame joins what a cleaning left of some batches. Its seqs need not be consecutive.
+	Sparse bool
+	// Packed has no Data unless the frame has compressed records. Its Codec can be set anyway.
 	Packed
 }
 
@@ -63,9 +70,22 @@ type Watcher struct {
 	// Whole lets a read of the bucket yield a packed frame as one row, which has only the first seq.
 	// The caller must take the batch instead. It is not for reads with a time bound.
 	Whole bool
+	// WholeSparse is Whole for sparse frames only.
+	WholeSparse bool
 	// Gaps makes a read yield one row for each run of cleaned rows, with only their first seq and
 	// greatest time. A search for the last N rows then counts cleaned rows too.
 	Gaps bool
+}
+
+// TakesBatch reports whether the caller takes the current frame as one row.
+func (w *Watcher) TakesBatch() bool {
+	if w.Data == nil {
+		return false
+	}
+	if w.Sparse && w.WholeSparse {
+		return true
+	}
+	return w.Whole
 }
 
 type watcherKey struct{}

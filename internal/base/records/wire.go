@@ -23,6 +23,7 @@ type Reader struct {
 	at, end  int // end is that of the current record
 	baseTime int64
 	index    int64
+	cleaned  int64 // how many more offsets may be skipped
 	failed   bool
 	// Irregular means that consumers could read a record differently, or not at all.
 	Irregular bool
@@ -46,10 +47,11 @@ func (r *Reader) Next(rec *Record) (headers int) {
 	} else {
 		rec.Time = millis * int64(time.Millisecond)
 	}
-	if r.varint() != r.index || attributes != 0 {
-		r.Irregular = true
+	skipped := r.varint() - r.index
+	if skipped < 0 || skipped > r.cleaned || attributes != 0 {
+		r.Irregular, skipped = true, 0
 	}
-	r.index++
+	r.index, r.cleaned = r.index+skipped+1, r.cleaned-skipped
 	rec.Key = r.field()
 	rec.Value = r.field()
 	n := r.varint()

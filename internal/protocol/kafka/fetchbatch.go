@@ -107,7 +107,7 @@ func (b *fetchedBatch) addPacked(p *records.Packed) {
 			b.err = fmt.Errorf("decompress the batch at offset %d: %w", p.Offset, err)
 		}
 	}
-	b.lastDelta = int64(p.Count - 1)
+	b.lastDelta = p.Offsets() - 1
 	b.open, b.count, b.maxTime = p.Count, b.count+p.Count, records.Millis(p.MaxTime)
 	b.close()
 }

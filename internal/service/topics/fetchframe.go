@@ -21,6 +21,13 @@ func recordsIn(r *topic.Record) int {
 	return 1
 }
 
+func offsetAfter(r *topic.Record) int64 {
+	if r.Packed != nil {
+		return r.Offset + r.Packed.Offsets()
+	}
+	return r.Offset + 1
+}
+
 // sizeOfBatch is sizeOf for a packed frame.
 func (p *progress) sizeOfBatch(b *records.Packed) int {
 	size := len(b.Data)
@@ -44,6 +51,9 @@ func (p *fetchPart) addFrame(f *segment.Frame, from segment.Pos) (found, ended b
 	if from.Seq = max(from.Seq, first); o.Gap {
 		return false, p.passCleaned(f, from)
 	}
+	if o.Sparse {
+		return p.addSparse(f, &o, from)
+	}
 	before := p.Count
 	switch {
 	case o.Data != nil && o.Offset+int64(from.Seq-first) != p.rowOffset():
@@ -65,6 +75,41 @@ func (p *fetchPart) addFrame(f *segment.Frame, from segment.Pos) (found, ended b
 	from.Seq += segment.Seq(n)
 	p.left = bookmark{offset: p.offset, pos: from, rowBytes: max(p.bytes/p.Count, 1)}
 	return true, from.Seq == end
+}
+
+// addSparse is addFrame for a sparse frame, which has a row from that position on.
+func (p *fetchPart) addSparse(f *segment.Frame, o *records.Origin, from segment.Pos) (found, ended bool) {
+	if uint64(from.Seq) > o.First || o.Offset+o.Offsets() > p.End {
+		return p.addPartOfSparse(f, from)
+	}
+	if o.Offset != p.rowOffset() {
+		return false, false
+	}
+	rec, size := wholeBatch(new(o.Packed)), p.sizeOfBatch(&o.Packed)
+	if !p.fits(size) || !p.admits(&rec) {
+		return true, false
+	}
+	p.add(rec, size)
+	if o.Offset == 0 {
+		p.open.noteFirst(bookmark{pos: from})
+	}
+	from.Seq = segment.Seq(o.Last + 1)
+	p.left = bookmark{offset: p.offset, pos: from, rowBytes: max(p.bytes/p.Count, 1)}
+	return true, true
+}
+
+// addPartOfSparse adds the frames that a sparse one stands for. It leaves any damage for a partitionRead to report.
+func (p *fetchPart) addPartOfSparse(f *segment.Frame, from segment.Pos) (found, ended bool) {
+	frames, err := segment.AppendFrame(nil, segment.UUID{}, 0, segment.KindBatch, 0, f.Payload)
+	if err == nil {
+		frames, err = segment.Unpack(nil, frames)
+	}
+	for ended = err == nil; ended && len(frames) > 0; frames = frames[segment.FrameLen(frames):] {
+		var here bool
+		here, ended = p.addFrame(&segment.Frame{Payload: frames[segment.FrameHeaderBytes:segment.FrameLen(frames)]}, from)
+		found = found || here
+	}
+	return found, ended
 }
 
 // addRows reports whether it stopped at the part's limit, or at a record that it does not admit.

@@ -65,8 +65,7 @@ func (p *progress) fits(size int) bool {
 }
 
 func (p *progress) advance(rec *topic.Record, size int) {
-	n := recordsIn(rec)
-	p.Count, p.bytes, p.offset = p.Count+n, max(p.bytes, batchAllowance)+size, rec.Offset+int64(n)
+	p.Count, p.bytes, p.offset = p.Count+recordsIn(rec), max(p.bytes, batchAllowance)+size, offsetAfter(rec)
 }
 
 // partitionRead is one round of a fetch in one partition.
@@ -239,7 +238,8 @@ func (r *partitionRead) read(ctx context.Context) error {
 func (r *partitionRead) readPage(ctx context.Context) error {
 	room := r.limit - r.bytes
 	rows := int(min(max(int64(room-room/8)/int64(cmp.Or(r.at.rowBytes, guessedRowBytes)), 1), r.end.Next-r.at.offset))
-	seen, surplus, watcher := 0, 0, &records.Watcher{Gaps: true}
+	seen, surplus, watcher := 0, 0, &records.Watcher{Gaps: true, WholeSparse: true}
+	pageEnd := r.at.rowOffset() + int64(rows)
 	for row, err := range r.Rows(records.Watch(ctx, watcher), r.at.pos, coldload.Bounds{Limit: rows}) {
 		if err == nil && !r.More {
 			err = r.add(&row, &watcher.Origin)
@@ -247,7 +247,12 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if seen++; r.More {
+		seen++
+		// A sparse frame is one row to the read, which would pass its limit. It caches such a chunk wherever it ends.
+		if pageDone := r.More || r.offset >= pageEnd; pageDone && watcher.Sparse {
+			break
+		}
+		if r.More {
 			if surplus += fetchedBytes(&row.Row); surplus > r.limit {
 				break
 			}
@@ -306,7 +311,11 @@ func (r *partitionRead) add(row *coldload.ShardRow, o *records.Origin) error {
 		return nil
 	}
 	r.advance(&rec, size)
+	last := row.Seq
+	if rec.Packed != nil {
+		last = segment.Seq(o.Last)
+	}
 	r.at.cleaned = 0
-	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, segment.Pos{Epoch: row.Epoch, Seq: row.Seq + segment.Seq(r.Count-n)}, max((r.bytes-batchAllowance)/r.Count, 1)
+	r.at.offset, r.at.pos, r.at.rowBytes = r.offset, segment.Pos{Epoch: row.Epoch, Seq: last + 1}, max((r.bytes-batchAllowance)/r.Count, 1)
 	return nil
 }

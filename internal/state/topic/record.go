@@ -98,36 +98,7 @@ func FromRow(row segment.Row) (r Record, numbered bool) {
 
 // Decode is FromRow without its copies. If it reports false, r is undefined.
 func (r *Record) Decode(row *segment.Row) (numbered bool) {
-	if !Marked(row.Txn) || row.Txn[records.FlagsAt]&^records.KnownFlags != 0 {
-		return false
-	}
-	flags, d := row.Txn[records.FlagsAt], decoder{rest: row.Txn[records.LinkAt:]}
-	r.Offset, r.AppendTime = int64(le.Uint64(row.Txn[records.OffsetAt:])), flags&records.HasAppendTime != 0
-	r.Time, r.Key, r.Value, r.Headers = row.Time, nil, row.Payload, nil
-	if flags&records.HasLink != 0 {
-		d.take(LinkBytes)
-	}
-	if r.Transaction = 0; flags&records.HasTransaction != 0 {
-		if r.Transaction = records.TransactionIn(row.Txn); r.Transaction == 0 {
-			return false
-		}
-		d.take(records.TransactionBytes)
-	}
-	if flags&records.HasKey != 0 {
-		r.Key = d.take(d.number())
-	}
-	if flags&records.NullValue != 0 {
-		r.Value = nil
-	} else if r.Value == nil {
-		r.Value = []byte{}
-	}
-	if flags&records.HasHeaders != 0 {
-		r.Headers = d.headers()
-	}
-	if r.Txn = d.rest; len(r.Txn) == 0 {
-		r.Txn = nil
-	}
-	return !d.failed && r.Offset >= 0 && (r.Value != nil || len(row.Payload) == 0)
+	return (*records.Record)(r).SetRow(row.Time, row.Txn, row.Payload)
 }
 
 // Native returns the record for a row whose Txn is not attributes, whatever it looks like. Its
@@ -198,43 +169,3 @@ func SumContents(rows []segment.Row) uint64 {
 }
 
 func sameBytes(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
-
-type decoder struct {
-	rest   []byte
-	failed bool
-}
-
-func (d *decoder) number() uint64 {
-	v, n := binary.Uvarint(d.rest)
-	if n <= 0 {
-		d.failed = true
-		return 0
-	}
-	d.rest = d.rest[n:]
-	return v
-}
-
-func (d *decoder) take(n uint64) (b []byte) {
-	if n > uint64(len(d.rest)) {
-		d.failed = true
-		return nil
-	}
-	b, d.rest = d.rest[:n:n], d.rest[n:]
-	return b
-}
-
-func (d *decoder) headers() []Header {
-	n := d.number()
-	if n == 0 || n > uint64(len(d.rest))/2 {
-		d.failed = true
-		return nil
-	}
-	headers := make([]Header, n)
-	for i := 0; i < len(headers) && !d.failed; i++ {
-		headers[i].Key = string(d.take(d.number()))
-		if size := d.number(); size > 0 {
-			headers[i].Value = d.take(size - 1)
-		}
-	}
-	return headers
-}
