@@ -128,9 +128,9 @@ bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS
 	-cd bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail
 	$(GO) run ./internal/harness/e2e/figures s3 -rows '$(ROWS)' -scale $(or $(SCALE),1) -jitter $(or $(JITTER),0) $(if $(DIR),-dir '$(DIR)')
 
-bench-kafka: $(if $(BINARY),,build) ## Kafka's Java client against Apache Kafka and Strandline (about 45 minutes, or 4 with ROWS='basic*'; SETUPS= ROUNDS= SCALE= BINARY= DIR=)
+bench-kafka: $(if $(BINARY),,build) ## Kafka's Java client against Apache Kafka and Strandline (about 45 minutes, or 4 with ROWS='basic*'; SETUPS= ROUNDS= SCALE= DURATION= RATE= BINARY= DIR=)
 	$(GO) run ./internal/harness/e2e/figures kafka -rows '$(ROWS)' -setups '$(SETUPS)' -rounds $(or $(ROUNDS),3) -scale $(or $(SCALE),1) \
-		$(if $(BINARY),-binary '$(BINARY)') $(if $(DIR),-dir '$(DIR)')
+		-duration $(or $(DURATION),0) -rate $(or $(RATE),0) $(if $(BINARY),-binary '$(BINARY)') $(if $(DIR),-dir '$(DIR)')
 
 bench-check: ## build and test the bench module
 	cd bench && $(GOTEST) ./...

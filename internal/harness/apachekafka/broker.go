@@ -9,14 +9,19 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/harness/child"
 )
 
-// Broker is a single broker that is its own controller.
+// Broker is a broker that is also a controller.
 type Broker struct {
 	*child.Process
 	Address string
@@ -26,9 +31,42 @@ type Broker struct {
 // StartBroker starts a broker in the empty directory dir, with the JVM's options and further
 // settings. Clients use the protocol in inter.broker.listener.name, by default PLAINTEXT.
 func (j Java) StartBroker(ctx context.Context, dir string, options []string, settings map[string]string) (*Broker, error) {
-	address, addressErr := child.ReserveAddress()
 	controller, err := child.ReserveAddress()
-	if err = errors.Join(addressErr, err); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	return j.start(ctx, dir, controller, options, settings)
+}
+
+// StartCluster is StartBroker for n brokers that form one quorum. The caller kills those that it returns, also after an error.
+func (j Java) StartCluster(ctx context.Context, dir string, n int, options []string, settings map[string]string) (_ []*Broker, err error) {
+	controllers, voters := make([]*net.TCPAddr, n), make([]string, n)
+	for i := range n {
+		if controllers[i], err = child.ReserveAddress(); err != nil {
+			return nil, err
+		}
+		voters[i] = fmt.Sprint(i+1, "@", controllers[i])
+	}
+	brokers := make([]*Broker, n)
+	g, ctx := errgroup.WithContext(ctx) // none listens until a majority runs
+	for i := range n {
+		g.Go(func() error {
+			own := map[string]string{"node.id": fmt.Sprint(i + 1), "controller.quorum.voters": strings.Join(voters, ",")}
+			maps.Copy(own, settings)
+			home, err := os.MkdirTemp(dir, "broker-*")
+			if err == nil {
+				brokers[i], err = j.start(ctx, home, controllers[i], options, own)
+			}
+			return err
+		})
+	}
+	err = g.Wait()
+	return slices.DeleteFunc(brokers, func(b *Broker) bool { return b == nil || b.Process == nil }), err
+}
+
+func (j Java) start(ctx context.Context, dir string, controller *net.TCPAddr, options []string, settings map[string]string) (*Broker, error) {
+	address, err := child.ReserveAddress()
+	if err != nil {
 		return nil, err
 	}
 	b := &Broker{Address: address.String(), Data: filepath.Join(dir, "data")}

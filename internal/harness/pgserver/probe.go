@@ -44,6 +44,16 @@ func (s *Server) TableBytes(ctx context.Context, database, table string) (size i
 	return size, errors.Join(err, conn.Close(ctx))
 }
 
+// TableRows counts the rows of a table.
+func (s *Server) TableRows(ctx context.Context, database, table string) (rows int64, err error) {
+	conn, err := pgx.Connect(ctx, DSN(database, s))
+	if err != nil {
+		return 0, err
+	}
+	err = conn.QueryRow(ctx, "SELECT count(*) FROM "+pgx.Identifier{table}.Sanitize()).Scan(&rows)
+	return rows, errors.Join(err, conn.Close(ctx))
+}
+
 // PIDs lists the processes of a running server.
 func (s *Server) PIDs() []int {
 	s.mu.Lock()

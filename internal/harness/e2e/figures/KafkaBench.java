@@ -82,7 +82,7 @@ public class KafkaBench {
             if (job.operation.equals("delete")) admin.deleteTopics(List.of(job.topic)).all().get();
             else if (job.operation.equals("configure")) admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.TOPIC, job.topic),
                 job.settings.entrySet().stream().map(s -> new AlterConfigOp(new ConfigEntry(s.getKey(), s.getValue()), AlterConfigOp.OpType.SET)).toList())).all().get();
-            else admin.createTopics(List.of(new NewTopic(job.topic, job.partitions, (short) 1).configs(job.settings))).all().get();
+            else admin.createTopics(List.of(new NewTopic(job.topic, Optional.of(job.partitions), Optional.empty()).configs(job.settings))).all().get();
         }
     }
 

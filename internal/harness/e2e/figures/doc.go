@@ -32,8 +32,13 @@
 // With the argument kafka it runs Kafka's Java client against Apache Kafka and Strandline in
 // alternating rounds. This is `make bench-kafka`:
 //
-//	kafka.go       flags, rounds and the tables
-//	kafkaloads.go  the workloads and their targets
-//	kafkatrial.go  the setups, and their CPU and memory
-//	kafkajava.go   the broker's JVM, and the client's, which runs KafkaBench.java
+//	kafka.go           flags, rounds and the tables
+//	kafkaloads.go      the workloads and their targets
+//	kafkacleaned.go    the read of a cleaned partition
+//	kafkasustained.go  the workloads that run only on request
+//	kafkakeyed.go      their keyed load and its replay
+//	kafkatrial.go      the setups
+//	kafkaservers.go    their servers
+//	kafkausage.go      the servers' CPU, memory, SQL statements and refs
+//	kafkajava.go       the broker's JVM, and the client's, which runs KafkaBench.java
 package main

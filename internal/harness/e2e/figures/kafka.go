@@ -25,8 +25,13 @@ type kafkaBench struct {
 	scratch string // a directory on a disk
 	rounds  int
 	setups  []setup
+	jvm     apachekafka.Java
 	apache  *apachekafka.Broker
 	client  *net.TCPAddr
+
+	// These override the sustained loads, unless they are 0.
+	duration time.Duration
+	rate     int
 
 	topics  int           // how many were created
 	warmed  time.Duration // how long the JVMs have run unmeasured loads
@@ -36,11 +41,12 @@ type kafkaBench struct {
 
 // figure has a row for each of Strandline's setups.
 type figure struct {
-	name    string
-	peer    string  // the name of Kafka's figure, if it differs
-	ratios  targets // to Kafka with an fsync per batch
-	ceiling float64 // a target for the value itself
-	floor   float64 // likewise
+	name     string
+	peer     string  // the name of Kafka's figure, if it differs
+	ratios   targets // to the baseline
+	baseline setup   // by default Kafka with an fsync per batch
+	ceiling  float64 // a target for the value itself
+	floor    float64 // likewise
 }
 
 type targets map[setup]target
@@ -54,22 +60,31 @@ func runKafka(ctx context.Context, args []string) error {
 	b := &kafkaBench{s3Bench: &s3Bench{profile: faultproxy.S3Profile(), out: os.Stdout}, samples: map[series][]float64{}}
 	all := []setup{apacheDefault, apacheFsync, plainUp, mirroredS3, plainS3}
 	fs := flag.NewFlagSet("figures kafka", flag.ExitOnError)
-	rows := fs.String("rows", "", fmt.Sprint("comma-separated names or patterns (default: all) of ", workloads()))
+	rows := fs.String("rows", "", fmt.Sprint("comma-separated names or patterns of ", workloads(), "; by default all but ", sustainedWorkloads()))
 	setups := fs.String("setups", "", fmt.Sprint("the same of ", all))
 	dir := fs.String("dir", os.TempDir(), "directory for MinIO; everything else is in TMPDIR, which must be on a disk")
 	fs.StringVar(&b.binary, "binary", "bin/strandline", "the binary to measure")
 	fs.Float64Var(&b.scale, "scale", 1, "factor on durations and on the buffer that drains; the targets apply at 1")
 	fs.IntVar(&b.rounds, "rounds", 3, "rounds of each short load")
-	fs.DurationVar(&b.timeout, "timeout", time.Hour, "time limit per deployment")
+	fs.DurationVar(&b.duration, "duration", 0, fmt.Sprint("length of each load of ", sustainedWorkloads(), " (default: 5 to 15 minutes)"))
+	fs.IntVar(&b.rate, "rate", 0, "records per second of their keyed loads (default: 2000, or 10000 in busy-10000)")
+	fs.DurationVar(&b.timeout, "timeout", time.Hour, "time limit per deployment, besides -duration")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if b.scale < 0.01 || b.rounds < 1 || fs.NArg() > 0 {
 		return errors.New("kafka takes only flags, with -scale at least 0.01 and -rounds at least 1; see kafka -h")
 	}
+	if b.duration < 0 || b.rate < 0 {
+		return errors.New("-duration and -rate must not be negative")
+	}
+	b.timeout += 2 * b.duration // a cluster runs two loads
 	selected, err := matching("-rows", cmp.Or(*rows, "*"), workloads())
 	if err != nil {
 		return err
+	}
+	if *rows == "" {
+		selected = slices.DeleteFunc(selected, func(w workload) bool { return w.sustained })
 	}
 	if b.setups, err = matching("-setups", cmp.Or(*setups, "*"), all); err != nil {
 		return err
@@ -79,8 +94,8 @@ func runKafka(ctx context.Context, args []string) error {
 
 // tables prints a table per group. A missed target is reported; only a failed measurement is an error.
 func (b *kafkaBench) tables(ctx context.Context, selected []workload) error {
-	b.printf("Medians of %d rounds at scale %g, on %d cores. Ratios are to Kafka with flush.messages=1.\n", b.rounds, b.scale, runtime.NumCPU())
-	b.printf("Sizes are those of the values before compression. CPU is that of the server and PostgreSQL.\n")
+	b.printf("Medians of %d rounds at scale %g, on %d cores. Ratios are to Kafka with flush.messages=1, or in wide-* and cluster to its defaults.\n", b.rounds, b.scale, runtime.NumCPU())
+	b.printf("Sizes are those of the values before compression. CPU is that of all servers and PostgreSQL.\n")
 	start := time.Now()
 	for len(selected) > 0 {
 		n, name := 1, selected[0].group()
@@ -98,6 +113,9 @@ func (b *kafkaBench) tables(ctx context.Context, selected []workload) error {
 
 func (b *kafkaBench) measureGroup(ctx context.Context, group []workload) error {
 	w := group[0]
+	if w.sustained {
+		return b.sustain(ctx, w)
+	}
 	if !w.long {
 		return b.alternate(ctx, group, b.setups)
 	}
@@ -147,9 +165,9 @@ func (b *kafkaBench) printFigures() error {
 				continue
 			}
 			var ratio, bound, verdict string
-			if synced != nil {
-				ratio = number(median(own)/median(synced)) + " x"
-				if bound, verdict = b.judge(f.ratios[s], median(own)/median(synced)); bound != "" {
+			if base := b.samples[series{peer, cmp.Or(f.baseline, apacheFsync)}]; base != nil {
+				ratio = number(median(own)/median(base)) + " x"
+				if bound, verdict = b.judge(f.ratios[s], median(own)/median(base)); bound != "" {
 					bound += " x"
 				}
 			}

@@ -86,17 +86,24 @@ func (b *kafkaBench) withJVMs(ctx context.Context, work func() error) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Kill()) }()
-	// The heap and collector are those of Kafka's start script. The settings free a deleted topic's disk at once.
-	b.apache, err = java.StartBroker(ctx, dir, []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC"},
-		map[string]string{
-			"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "0",
-			"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
-		})
+	b.jvm = java
+	b.apache, err = java.StartBroker(ctx, dir, brokerOptions(), brokerSettings())
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.apache.Kill()) }()
 	return work()
+}
+
+// brokerOptions are the heap and collector of Kafka's start script.
+func brokerOptions() []string { return []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC"} }
+
+// brokerSettings free the disk of deleted and expired records at once.
+func brokerSettings() map[string]string {
+	return map[string]string{
+		"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "10000",
+		"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
+	}
 }
 
 // java runs a job on the trial's broker and topic.

@@ -27,10 +27,15 @@ import (
 type workload struct {
 	name       string
 	partitions int
-	setups     []setup // Strandline's
+	setups     []setup // Strandline's, and Kafka's too if it is sustained
 	run        func(context.Context, *trial) error
-	long       bool      // runs once, and not on Kafka
+	long       bool      // runs once, and not on Kafka unless it is sustained
 	peer       *workload // what Kafka runs in its place
+
+	sustained bool // runs only on request, once on each of its setups
+	// writers run with a separate auditor, in place of up. Several get a synchronous standby, and Kafka as many brokers.
+	writers int
+	maxRefs float64 // a target
 }
 
 func (w workload) String() string { return w.name }
@@ -72,7 +77,8 @@ func workloads() []workload {
 			all = append(all, workload{name: name, partitions: w.partitions, setups: []setup{s}, run: steadyLoad, long: true, peer: w})
 		}
 	}
-	return all
+	all = append(all, workload{name: "cleaned", partitions: 1, setups: up, run: cleanedRead, long: true})
+	return append(all, sustainedWorkloads()...)
 }
 
 func sendToReceive(ctx context.Context, t *trial) error {
@@ -164,14 +170,13 @@ func (l largeBatches) run(ctx context.Context, t *trial) error {
 	return nil
 }
 
-// restartCold compacts everything, and replaces the server with one that has an empty disk.
+// restartCold compacts everything, and replaces the servers with ones that have empty disks.
 func (t *trial) restartCold(ctx context.Context) error {
-	t.peak = max(t.peak, highWater(t.pid))
 	t.site.proxy.SetProfile(faultproxy.Profile{})
-	if err := errors.Join(t.server.shutdown(), t.site.prepare(ctx, "auditor", "--once", "--settle-age", "0s", "--linger", "1ms")); err != nil {
+	if err := errors.Join(t.stopServers(), t.site.prepare(ctx, "auditor", "--once", "--settle-age", "0s", "--linger", "1ms")); err != nil {
 		return err
 	}
-	return t.startUp(ctx)
+	return t.startServers(ctx)
 }
 
 func drainBuffer(ctx context.Context, t *trial) error {

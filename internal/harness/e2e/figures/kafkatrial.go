@@ -12,13 +12,12 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/strandline/strandline/internal/harness/apachekafka"
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
-// setup is a broker and its configuration. Strandline always runs as up, without tuning flags.
+// setup is a broker and its configuration. Strandline always runs without tuning flags.
 type setup string
 
 const (
@@ -35,17 +34,19 @@ func (s setup) ours() bool     { return s != apacheDefault && s != apacheFsync }
 // trial is one setup's turn in a round. Strandline gets a new deployment for each.
 type trial struct {
 	*kafkaBench
-	setup   setup
-	discard bool // a warm-up
+	setup    setup
+	discard  bool     // a warm-up
+	workload workload // the first of its group, which decides the servers
 
-	address, topic  string
-	pid, partitions int
-	peak            int64
+	address, topic string
+	partitions     int
+	peak           int64
 
 	// These are nil where the setup has none.
-	site   *deployment
-	server *server
-	pg     *pgserver.Server
+	site      *deployment
+	server    *server
+	databases []*pgserver.Server // the primary is first
+	brokers   []*apachekafka.Broker
 }
 
 func (t *trial) note(f figure, value float64) {
@@ -60,20 +61,23 @@ func (t *trial) note(f figure, value float64) {
 }
 
 func (t *trial) run(ctx context.Context, group []workload) error {
-	const defaultShards = 4
+	t.workload = group[0]
+	if !t.setup.ours() && t.workload.clustered() {
+		return t.withKafkaCluster(ctx, func() error { return t.runWorkloads(ctx, group) })
+	}
 	if !t.setup.ours() {
-		t.address, t.pid = t.apache.Address, t.apache.PID()
+		t.address, t.brokers = t.apache.Address, []*apachekafka.Broker{t.apache}
 		return t.runWorkloads(ctx, group)
 	}
 	serve := func(ctx context.Context, d *deployment) error {
 		t.site = d
-		if err := t.startUp(ctx); err != nil {
+		if err := t.startServers(ctx); err != nil {
 			return err
 		}
 		return t.runWorkloads(ctx, group)
 	}
 	if t.setup == plainUp {
-		return t.deploy(ctx, defaultShards, func(ctx context.Context, d *deployment) (err error) {
+		return t.deploy(ctx, t.workload.shards(), func(ctx context.Context, d *deployment) (err error) {
 			// They are deleted at the end, because ext4 creates files slowly after many were deleted.
 			defer func() { d.disks = "" }()
 			if d.disks, err = os.MkdirTemp(t.scratch, "up-*"); err != nil {
@@ -83,27 +87,27 @@ func (t *trial) run(ctx context.Context, group []workload) error {
 			return serve(ctx, d)
 		})
 	}
-	return t.deploy(ctx, defaultShards, onDisk(nil, func(ctx context.Context, d *durable) error {
-		if t.pg = d.pg; t.setup == mirroredS3 {
+	var settings map[string]string
+	if t.workload.sustained {
+		settings = pgserver.CountingCalls()
+	}
+	return t.deploy(ctx, t.workload.shards(), onDisk(settings, func(ctx context.Context, d *durable) (err error) {
+		t.databases = []*pgserver.Server{d.pg}
+		if t.workload.clustered() {
+			var standby *pgserver.Server
+			if standby, err = d.pg.OpenStandby(ctx, true); err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, standby.Close()) }()
+			t.databases = append(t.databases, standby)
+		}
+		if t.setup == mirroredS3 {
 			if err := errors.Join(d.create(ctx), d.prepare(ctx, "mirror", "enable", "--yes")); err != nil {
 				return err
 			}
 		}
 		return serve(ctx, d.deployment)
 	}))
-}
-
-// startUp starts Strandline on an empty directory, and then turns the S3 profile on.
-func (t *trial) startUp(ctx context.Context) error {
-	d := t.site
-	s, address, err := kafkaWriter(ctx, func(ctx context.Context, flags ...string) (*server, error) {
-		return d.serve(ctx, append([]string{"up", "--dir", d.writerDir(len(d.servers))}, flags...)...)
-	})
-	if err == nil {
-		t.server, t.address, t.pid = s, address, s.PID()
-		d.proxy.SetProfile(t.profile)
-	}
-	return err
 }
 
 func (t *trial) runWorkloads(ctx context.Context, group []workload) error {
@@ -124,9 +128,9 @@ func (t *trial) runWorkloads(ctx context.Context, group []workload) error {
 		if err := errors.Join(w.run(ctx, t), t.cleanUp(ctx)); err != nil {
 			return err
 		}
-		t.peak = max(t.peak, highWater(t.pid))
+		t.notePeak()
 	}
-	t.note(figure{name: group[0].group() + ": peak memory, MiB", ceiling: 300}, float64(t.peak)/(1<<20))
+	t.report(figure{name: "peak memory, MiB", ceiling: 300}, float64(t.peak)/(1<<20))
 	return nil
 }
 
@@ -138,39 +142,22 @@ func (t *trial) cleanUp(ctx context.Context) error {
 	if _, err := t.java(ctx, javaJob{Operation: opDelete}); err != nil {
 		return err
 	}
-	return child.Poll(ctx, time.Minute, "Kafka deletes "+t.topic, func() (bool, error) {
-		left, err := filepath.Glob(filepath.Join(t.apache.Data, t.topic+"-*"))
+	return child.Poll(ctx, 5*time.Minute, "Kafka deletes "+t.topic, func() (bool, error) {
+		left, err := filepath.Glob(filepath.Join(t.brokers[0].Data, t.topic+"-*"))
 		return len(left) == 0, err
 	})
 }
 
-// metered runs a job, and also returns the CPU seconds per GB of the server and PostgreSQL.
+// metered runs a job, and also returns the CPU seconds per GB of the servers and PostgreSQL.
 // They include the uploads that follow the last acknowledgement.
 func (t *trial) metered(ctx context.Context, job javaJob) (r javaResult, cpu float64, err error) {
-	before := t.cpuSeconds()
+	before := cpuSeconds(t.allPIDs())
 	if r, err = t.java(ctx, job); err == nil && t.setup.ours() {
 		err = t.server.client.Flush(ctx)
 	}
-	for pid, seconds := range t.cpuSeconds() {
-		cpu += seconds - before[pid]
-	}
+	cpu = cpuSeconds(t.allPIDs()) - before
 	if err == nil && cpu == 0 {
 		err = errors.New("cannot read the server's CPU clock; run this on Linux")
 	}
 	return r, cpu / r.Bytes * 1e9, err
-}
-
-// cpuSeconds reads each process's CPU clock. The ticks in /proc are too coarse for Kafka's fetches.
-func (t *trial) cpuSeconds() map[int]float64 {
-	pids, seconds := []int{t.pid}, map[int]float64{}
-	if t.pg != nil {
-		pids = append(pids, t.pg.PIDs()...)
-	}
-	for _, pid := range pids {
-		var spent unix.Timespec
-		if clock := int32(^pid<<3 | 2); unix.ClockGettime(clock, &spent) == nil { // as clock_getcpuclockid
-			seconds[pid] = float64(spent.Nano()) / 1e9
-		}
-	}
-	return seconds
 }
