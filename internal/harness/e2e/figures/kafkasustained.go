@@ -71,9 +71,11 @@ func (t *trial) measureKeyed(ctx context.Context, usualRate int, length time.Dur
 	if err != nil {
 		return nil, err
 	}
-	t.report(figure{name: "acknowledgement, p50, ms"}, median(r.acked))
-	t.report(figure{name: "acknowledgement, p99, ms"}, p99(r.acked))
-	t.report(figure{name: "send to receive, p50, ms"}, median(r.received))
+	warm := len(r.acked) / intervals // the first part warms Kafka's JVM
+	t.report(figure{name: "acknowledgement, p50, ms"}, median(r.acked[warm:]))
+	t.report(figure{name: "acknowledgement, p99, ms"}, p99(r.acked[warm:]))
+	t.report(figure{name: "send to receive, p50, ms"}, median(r.received[warm:]))
+	t.report(figure{name: "send to receive, p99, ms"}, p99(r.received[warm:]))
 	for i := range intervals {
 		t.report(figure{name: fmt.Sprintf("send to receive, part %d of %d, p99, ms", i+1, intervals)}, p99(interval(r.received, i)))
 	}
