@@ -37,6 +37,8 @@ type Window struct {
 	Refs  []Ref          // at or above live_from, by (stream, first)
 	// LiveFrom is the effective one of every stream in Refs, by stream id.
 	LiveFrom map[int64]segment.Pos
+	// PendingRefs counts the chain's refs from the first of Slots to its end, up to DefaultWindowRefs.
+	PendingRefs int
 }
 
 // Holder names who holds the lease of a marker or of a chain's duty.

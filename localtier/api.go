@@ -172,6 +172,8 @@ type ShardStatus struct {
 	Stalled string
 	// Blocked names a Kafka producer that upload latency or MirrorRate has limited within the last minute, and the remedies.
 	Blocked string
+	// RefWarning has the remedies while the shard uploads less often because too many of its refs await compaction.
+	RefWarning string
 	// ProducerWindow is the age up to which the shard recognises every retry. ProducerWarning is set
 	// if that is shorter than it should be, or if new producers are delayed.
 	ProducerWindow  time.Duration

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/storage/reflimit"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -113,6 +114,8 @@ type Config struct {
 	// segment.MaxProducers. By default that is five minutes, for 1,000,000 pairs of Kafka producer
 	// and partition and 500,000 other producers.
 	ProducerWindow producerwindow.Limits
+	// RefLimits must equal the auditors'. Leave it zero, except in the simulator.
+	RefLimits reflimit.Limits
 
 	outageBackoff time.Duration // replaces MaxBackoff where a retry is cheap
 	pacing        pacing

@@ -53,7 +53,7 @@ func withSlowBucket(t *testing.T, shards uint32, cfg Config, test func(*testing.
 		_, err = cat.Init(ctx, uuid.New())
 		noError(t, err)
 		topo, err := cat.EnsureTopology(ctx, catalog.Topology{
-			Epoch: 1, Shards: shards, Class: segment.ClassStandard, Buckets: []string{"mem"}, State: catalog.TopologyOpen,
+			Epoch: 1, Shards: shards, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: true, State: catalog.TopologyOpen,
 		})
 		noError(t, err)
 		cfg.WAL.FS, cfg.MinFreeDisk = powercut.New(), -1

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/storage/reflimit"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -111,6 +112,7 @@ type shardLog struct {
 	bursts       shardBursts
 	lastBurst    atomic.Value // the topic.Batch.Burst of the last batch that had one
 	tooManyFiles atomic.Bool
+	refs         reflimit.Backlog
 	checkpoints  lazyCheckpoint
 	offered      chan *syncingSegment // capacity 1
 
@@ -144,6 +146,7 @@ type limits struct {
 	mirror  *mirrorSender
 
 	blockedWarning rate.Sometimes
+	refWarning     rate.Sometimes
 
 	topics      *partitions.Topics
 	windows     *producerwindow.Budget
@@ -156,7 +159,7 @@ func newLimits(o Options) *limits {
 	if c.SharedWindow <= shortWindow {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
-	l.blockedWarning.Interval = reportFor
+	l.blockedWarning.Interval, l.refWarning.Interval = reportFor, reportFor
 	l.windows, l.windowReads = producerwindow.NewBudget(c.ProducerWindow), make(chan struct{}, 2*c.Hydrating)
 	l.topics = partitions.NewTopics(o.witness)
 	return l

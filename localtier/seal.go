@@ -112,6 +112,10 @@ func (s *shardLog) openAhead(ctx context.Context) {
 // untilSeal is the wait before the shard may reserve an early seal.
 func (s *shardLog) untilSeal(now, last time.Time, bursts burstWait) time.Duration {
 	wait := s.window() - now.Sub(last)
+	// A blocked producer sends a fixed amount per upload, so its buffered records would expire.
+	if !bursts.blocked {
+		wait = max(s.window(), s.refs.Interval(now)) - now.Sub(last)
+	}
 	if bursts.blocked && s.cfg.pacing == paceBucket {
 		wait = min(wait, untilSpare(s.limits.seals, now))
 	}

@@ -34,7 +34,7 @@ func (s *shardLog) status() ShardStatus {
 	out.Behind = s.behind(out.Consumers)
 	out.State, out.Stalled = s.stateOf(stopped), s.stallReason()
 	out.ProducerWindow, out.ProducerWarning = s.windowStatus()
-	out.Blocked = s.blocked.report(time.Now())
+	out.Blocked, out.RefWarning = s.blocked.report(time.Now()), s.refWarning()
 	if stopped != nil {
 		last = stopped
 	}

@@ -78,6 +78,7 @@ func (s *shardLog) absorbMine(ctx context.Context, standing absorb.Standing) err
 		return s.absorbError(err)
 	}
 	s.chainMoved(done.Chain)
+	s.countRefs(standing, &done.Chain)
 	return s.at(StepAbsorbed)
 }
 

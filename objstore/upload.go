@@ -29,6 +29,8 @@ type UploadOptions struct {
 	// BeforeComplete is asked right before each request that would publish the
 	// object, repeats included; its error aborts.
 	BeforeComplete func(ctx context.Context) error
+	// Concurrency, if positive, lowers Config.Concurrency for this upload.
+	Concurrency int
 }
 
 // Writer creates one object of a length not known ahead: what is written and the
@@ -75,7 +77,11 @@ func (s *Store) NewWriter(ctx context.Context, key string, opts UploadOptions) *
 	w := &Writer{s: s, ctx: ctx, key: key, opts: opts, nonce: s.cfg.Nonce(), next: 1, err: CheckKey(key), caps: s.Capabilities()}
 	w.part = max(s.cfg.PartSize, w.caps.MinPart) // doctor may have found a larger minimum than the driver told
 	w.parts, w.partCtx = errgroup.WithContext(ctx)
-	w.parts.SetLimit(s.cfg.Concurrency)
+	limit := s.cfg.Concurrency
+	if opts.Concurrency > 0 {
+		limit = min(limit, opts.Concurrency)
+	}
+	w.parts.SetLimit(limit)
 	return w
 }
 

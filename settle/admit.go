@@ -12,32 +12,63 @@ import (
 // largeBatchRefs is the number of refs, some 30 MB of memory, above which a batch is large.
 const largeBatchRefs = 10_000
 
+// bulkMergeBytes is the size above which pack merges run one at a time and spool most of their sources.
+// Evenly loaded shards reach each generation together, and each merge would fill its own buffers.
+const bulkMergeBytes = 8 << 20
+
+// turn admits one batch at a time.
+type turn struct {
+	*semaphore.Weighted
+	queue stalls.Queue
+}
+
+func newTurn() *turn { return &turn{Weighted: semaphore.NewWeighted(1)} }
+
 // admission bounds the memory that a Settler spends on refs. The catalog bounds one batch,
 // but an auditor runs a dozen at once, so large batches take turns. Small ones do not wait
 // for them to finish.
 type admission struct {
 	largeRefs int
-	large     *semaphore.Weighted // held while a large batch runs
+	large     *turn               // held while a large batch runs
+	bulk      *turn               // held while a bulk merge runs
 	loading   *semaphore.Weighted // held while the refs of packs, of unknown number, are loaded
-	queue     stalls.Queue        // of large
 }
 
 func newAdmission() *admission {
-	return &admission{largeRefs: largeBatchRefs, large: semaphore.NewWeighted(1), loading: semaphore.NewWeighted(1)}
+	return &admission{largeRefs: largeBatchRefs, large: newTurn(), bulk: newTurn(), loading: semaphore.NewWeighted(1)}
+}
+
+// hugeRefs is exceeded only after a backlog, or with tens of thousands of streams on a shard.
+func (a *admission) hugeRefs() int { return 3 * a.largeRefs }
+
+// turnOf returns nil for a batch that need not wait. A bulk merge can take minutes, during which slots
+// must still be settled, so it counts as large only with several times the refs.
+func (a *admission) turnOf(b *batch) *turn {
+	switch refs := b.refs(); {
+	case b.bulk && refs <= a.hugeRefs():
+		return a.bulk
+	case refs > a.largeRefs:
+		return a.large
+	}
+	return nil
 }
 
 // admit plans a batch and waits until it may run; the caller calls done afterwards. A batch
 // that has to wait drops its plan, which is what takes the memory, and plans again.
 func (a *admission) admit(ctx context.Context, l *lease, plan func() (batch, error)) (b batch, done func(), err error) {
-	if b, err = plan(); err != nil || b.refs() <= a.largeRefs {
-		return b, func() {}, err
+	if b, err = plan(); err != nil {
+		return batch{}, nil, err
 	}
-	done = func() { a.large.Release(1) }
-	if a.large.TryAcquire(1) {
-		a.queue.Hold(ctx)
+	t := a.turnOf(&b)
+	if t == nil {
+		return b, func() {}, nil
+	}
+	done = func() { t.Release(1) }
+	if t.TryAcquire(1) {
+		t.queue.Hold(ctx)
 		return b, done, nil
 	}
-	if err := a.wait(ctx, l); err != nil {
+	if err := t.wait(ctx, l); err != nil {
 		return batch{}, nil, err
 	}
 	if b, err = plan(); err != nil {
@@ -47,24 +78,31 @@ func (a *admission) admit(ctx context.Context, l *lease, plan func() (batch, err
 	return b, done, nil
 }
 
-// wait acquires the turn of a large batch and keeps the lease meanwhile.
-func (a *admission) wait(ctx context.Context, l *lease) error {
+// wait acquires the turn and keeps the lease meanwhile.
+func (t *turn) wait(ctx context.Context, l *lease) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
 		l.hold(ctx, cancel)
 	}()
-	defer a.queue.Wait(ctx)()
-	err := a.large.Acquire(ctx, 1)
+	defer t.queue.Wait(ctx)()
+	err := t.Acquire(ctx, 1)
 	if err != nil {
 		err = context.Cause(ctx)
 	} else {
-		a.queue.Hold(ctx)
+		t.queue.Hold(ctx)
 	}
 	cancel(nil)
 	<-stopped
 	return err
+}
+
+func (b *batch) storedBytes() (n int64) {
+	for _, j := range b.jobs {
+		j.each(func(r *catalog.Ref) { n += r.Stored })
+	}
+	return n
 }
 
 func (b *batch) refs() (n int) {

@@ -72,6 +72,7 @@ func (a *announced) alive(now time.Time) error {
 // recorded cannot be aborted).
 func (m *mover) upload(ctx context.Context, a *announced) objstore.UploadOptions {
 	return objstore.UploadOptions{
+		Concurrency: m.transfers,
 		OnCreate: func(id string) error {
 			return again(ctx, func() error { return m.Catalog.AddUpload(ctx, a.key, a.nonce, id) })
 		},

@@ -26,7 +26,7 @@ func (m *mover) commit(ctx context.Context, a *announced, d *durable, o *outcome
 	}
 	req := catalog.Rewrite{
 		Key: a.key, Nonce: a.nonce, Runs: runs, UploadsGone: a.uploadsGone(),
-		Next: catalog.Next{TailTarget: m.cfg.TailTarget, PackFan: m.cfg.PackFan},
+		Next: catalog.Next{TailTarget: m.cfg.TailTarget, PackFan: a.job.mergeFan(&m.cfg)},
 	}
 	var done catalog.Rewritten
 	// A lost answer is asked for again: refs that name the key are the proof (K13).

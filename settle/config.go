@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/strandline/strandline/internal/storage/reflimit"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -93,6 +94,9 @@ type Config struct {
 	Outputs         int    // outputs under way at once; default Workers+1
 	Fetches         int    // source GETs in flight; default: by their size, see DefaultFetches
 	Writer          string // version in the footers; default "strandline"
+
+	// RefLimits must equal the writers'. Leave it zero, except in the simulator.
+	RefLimits reflimit.Limits
 
 	scaleObjectMin bool // StreamObjectMin was not set
 }

@@ -7,6 +7,7 @@
 //	      gc          a mostly dead object       gc.go          RunMarker (marker.go): a marker
 //	      tail-fill   a small tail, its window   tailfill.go          "
 //	      pack-merge  eight packs                packmerge.go         "
+//	                  or three wide ones         widepacks.go         "
 //	      clean       rows that the caller names clean.go       Clean, after the caller's scans (scan.go)
 //	      |
 //	  1 announce   the output's intent   announce.go

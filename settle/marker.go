@@ -22,6 +22,7 @@ const (
 type debt struct {
 	jobs []*job
 	idle string // why there are no jobs
+	more bool   // the marker needs another batch afterwards
 }
 
 // order is what every plan of a marker goes by.
@@ -29,6 +30,13 @@ type order struct {
 	holder catalog.Holder
 	bound  int64 // stored bytes of a batch
 	cfg    *Config
+}
+
+// streamJob rewrites a member's settled refs into one object.
+func (o order) streamJob(mem *member) *job {
+	j := streamJob(mem)
+	j.holder, j.revision = o.holder, nextRevision(j.members)
+	return j
 }
 
 // RunMarker serves a marker of the policies gc, tail-fill and pack-merge as owner:
@@ -78,11 +86,14 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 		return Report{}, fmt.Errorf("read the safety margins: %w", err)
 	}
 	var idle string
+	var more bool
 	b, done, err := s.admission.admit(ctx, lease, func() (batch, error) {
 		planned := s.Clock()
 		d, err := s.owed(ctx, m, order{lease.holder, s.bound(deadline), &s.cfg})
-		idle = d.idle
-		return batch{jobs: d.jobs, planned: planned}, err
+		idle, more = d.idle, d.more
+		b := batch{jobs: d.jobs, planned: planned}
+		b.bulk = m.Duty == catalog.DutyPackMerge && b.storedBytes() > bulkMergeBytes
+		return b, err
 	})
 	if err != nil {
 		return Report{}, err
@@ -101,12 +112,17 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 		return rep, err
 	}
 	s.Logger.Info("rewrite task completed", "duty", string(m.Duty), "id", m.ID, "rows", rep.Rows, "outputs", rep.Outputs,
-		"through", rep.Through, "server_side", rep.ServerSide, "members_failed", len(rep.Failures))
+		"through", rep.Through, "server_side", rep.ServerSide, "members_failed", len(rep.Failures), "continues", more)
 	if len(rep.Failures) > 0 {
 		return rep, nil // it stands, with the reason that its caller gives it
 	}
 	if rep.Outputs == 0 {
 		rep.Idle = IdleTrimmed
+	}
+	if more {
+		if err := again(ctx, func() error { return s.Catalog.Arm(ctx, m.Duty, m.ID, m.Class, 0) }); err != nil {
+			return rep, fmt.Errorf("schedule the next batch: %w", err)
+		}
 	}
 	// A crash here leaves the marker due: the re-run finds nothing owed, and resolves.
 	return rep, s.discharge(ctx, m, &rep)

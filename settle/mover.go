@@ -30,6 +30,10 @@ type mover struct {
 	deadline time.Duration       // a job's, from its announce
 	planned  time.Time           // the batch's
 
+	// transfers limits the full-sized downloads and parts in flight, for a bulk merge or a batch whose
+	// refs need the memory. Otherwise it is 0.
+	transfers int
+
 	spare  sync.Pool // *[]byte: room for raw bytes
 	packed sync.Pool // *[]byte: room for compressed ones
 }
@@ -62,6 +66,10 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 		return nil, err
 	}
 	m.planned = b.planned
+	if b.bulk || b.refs() > s.admission.hugeRefs() {
+		m.transfers = max(m.cfg.Workers/2, 1)
+		m.sources.memory = min(m.sources.memory, int64(m.transfers)*windowBytes)
+	}
 	generation, err := catalog.Generation(ctx, statetable.Of(s.Catalog))
 	if err != nil {
 		return nil, err

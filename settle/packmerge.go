@@ -36,6 +36,9 @@ func (s *Settler) owedMerge(ctx context.Context, m catalog.Marker, o order) (deb
 
 // planMerge is the pack-merge policy: pure.
 func planMerge(w *catalog.PackWindow, generation uint32, o order) (debt, error) {
+	if jobs := planExtraction(w, o); len(jobs) > 0 {
+		return debt{jobs: jobs, more: true}, nil
+	}
 	packs := mergeable(w, o.bound)
 	if len(packs) == 0 {
 		return debt{idle: IdlePacks}, nil
@@ -50,14 +53,14 @@ func planMerge(w *catalog.PackWindow, generation uint32, o order) (debt, error) 
 	}
 	var d debt
 	pack := chainPack(w.Chain.Chain, first, last)
-	for _, mem := range membersOf(refs, w.LiveFrom) {
-		if mem.bytes() < o.cfg.StreamObjectMin {
+	members := membersOf(refs, w.LiveFrom)
+	least := mergedObjectMin(members, o.cfg)
+	for _, mem := range members {
+		if mem.bytes() < least {
 			pack.members = append(pack.members, mem)
 			continue
 		}
-		j := streamJob(mem)
-		j.holder, j.revision = o.holder, nextRevision(j.members)
-		d.jobs = append(d.jobs, j)
+		d.jobs = append(d.jobs, o.streamJob(mem))
 	}
 	if len(pack.members) > 0 {
 		pack.holder, pack.generation, pack.revision = o.holder, generation+1, nextRevision(pack.members)

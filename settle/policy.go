@@ -26,12 +26,13 @@ type batch struct {
 	jobs  []*job
 
 	planned time.Time // before the refs were read
+	bulk    bool      // a pack merge of over bulkMergeBytes
 }
 
 // plan is the settle policy: pure, so that a test can read every decision.
 //
 // A chain is due when its earliest standing slot is SettleAge old, or when its
-// standing transit passes SettleBytes. Then all of the window goes: slots that are
+// standing transit passes SettleBytes or RefLimits. Then all of the window goes: slots that are
 // younger ride along, so that the number of objects depends on bytes, not on how
 // often slots come of age.
 func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) {
@@ -44,7 +45,8 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	}
 	age := w.Now.Sub(slots[0].Sealed)
 	many := w.Chain.AbsorbedEnd >= slots[0].ID+manySlots && cfg.SettleAge <= DefaultSettleAge
-	if age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes && !many {
+	manyRefs := cfg.RefLimits.Load(w.PendingRefs, int(w.Chain.AbsorbedEnd-slots[0].ID)) >= 1
+	if age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes && !many && !manyRefs {
 		return batch{}, IdleYoung
 	}
 	b := batch{slots: slots}

@@ -55,10 +55,20 @@ func planTail(key string, refs []catalog.Ref, liveFrom segment.Pos, o order) deb
 	if !tailDue(key, run, o.cfg.TailTarget) {
 		return debt{idle: IdleTail}
 	}
+	// Newer rows stay in their packs. Taking them would make a concurrent merge of those packs fail,
+	// and thousands of streams can leave older packs at once.
+	if objects := withoutTrailingPacks(run); tailDue(key, objects, o.cfg.TailTarget) {
+		run = objects
+	}
 	mem := &member{stream: run[0].Stream, liveFrom: liveFrom, runs: runsOf(run, liveFrom)}
-	j := streamJob(mem)
-	j.holder, j.revision = o.holder, nextRevision(j.members)
-	return debt{jobs: []*job{j}}
+	return debt{jobs: []*job{o.streamJob(mem)}}
+}
+
+func withoutTrailingPacks(run []catalog.Ref) []catalog.Ref {
+	for len(run) > 0 && run[len(run)-1].Kind == catalog.RefPack {
+		run = run[:len(run)-1]
+	}
+	return run
 }
 
 // tailRun is the last run of settled refs that the tail object begins: up to the first

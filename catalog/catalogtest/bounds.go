@@ -22,6 +22,7 @@ func testWindowRefs(t *testing.T, open Open) {
 		win, err := w.C.Window(w.Ctx, w.Chain, 1<<30)
 		w.OK(err)
 		Equal(t, "slots", len(win.Slots), c.slots)
+		Equal(t, "pending refs", win.PendingRefs, 20)
 		w.whole(win)
 	}
 }

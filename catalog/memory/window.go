@@ -46,5 +46,13 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 		}
 	}
 	catalog.SortRefs(w.Refs)
+	if len(w.Slots) == 0 {
+		return w, nil
+	}
+	for range t.chainRefs(c, w.Slots[0].First) {
+		if w.PendingRefs++; w.PendingRefs == catalog.DefaultWindowRefs {
+			break
+		}
+	}
 	return w, nil
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -38,11 +39,11 @@ func (t *tx) commitRewrite(r *catalog.Rewrite) (out catalog.Rewritten, err error
 	t.askKinds("CommitRewrite")
 	var before []catalog.LiveRef
 	t.askRefs(&before, naming+"WHERE o.key = $1 ORDER BY r.stream, r.epoch, r.first", r.Key)
-	expect := make([]catalog.Ref, 0, len(r.Runs))
+	expect := make([][]catalog.Ref, len(r.Runs))
 	for i := range r.Runs {
-		expect = append(expect, r.Runs[i].Expect...)
+		expect[i] = r.Runs[i].Expect
 	}
-	have := t.askStanding(expect)
+	have := t.askStanding(slices.Concat(expect...))
 	live, found := t.askLiveFroms(r)
 	settings := t.askSettings("")
 	if err := t.flush(); err != nil {

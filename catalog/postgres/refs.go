@@ -88,8 +88,9 @@ func (t *tx) deleteRefs(refs []catalog.Ref, objects map[string]int64) {
 func (t *tx) lockObjects(come, gone []catalog.Ref) (map[string]int64, error) {
 	created := distinct(come)
 	t.createObjects(created)
-	keys := catalog.KeysOf(slices.Concat(come, gone), nil)
+	keys := append(catalog.KeysOf(created, nil), catalog.KeysOf(gone, nil)...)
 	slices.Sort(keys)
+	keys = slices.Compact(keys)
 	out := make(map[string]int64, len(keys))
 	have := make(map[string]catalog.Ref, len(keys))
 	err := t.query("SELECT id, key, kind, class, revision, generation FROM object WHERE key = ANY($1::text[]) ORDER BY key FOR UPDATE", func(scan column.Scan) error {

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
@@ -41,7 +42,15 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 	if len(w.Slots) == 0 {
 		return w, nil
 	}
-	return w, t.windowRefs(&w, maxRefs)
+	t.askPendingRefs(&w)
+	err = t.windowRefs(&w, maxRefs)
+	return w, err
+}
+
+// askPendingRefs orders the refs so that the planner uses the index.
+func (t *tx) askPendingRefs(w *catalog.Window) {
+	t.askOne("SELECT count(*) FROM (SELECT 1 FROM ref WHERE epoch = $1::int8 AND shard = $2::int8 AND last >= $3 ORDER BY last LIMIT $4) pending",
+		[]any{int64(w.Chain.Epoch), int64(w.Chain.Shard), int64(w.Slots[0].First), int64(catalog.DefaultWindowRefs)}, nil, &w.PendingRefs)
 }
 
 // windowSlots reads the window's slots, of the first limit that owe; full says that more
@@ -51,8 +60,9 @@ func (t *tx) windowSlots(w *catalog.Window, maxBytes int64, limit int) (full boo
 	w.Slots = nil
 	var bytes int64
 	seen := 0
-	err = t.query("SELECT "+column.StandingSlots+` FROM slot s JOIN marker m ON m.duty = 'settle'
- AND m.id = lpad(to_hex(s.epoch), 8, '0') || '.' || lpad(to_hex(s.shard), 8, '0') || '.' || lpad(to_hex(s.id), 16, '0')
+	// The inner LIMIT forces a lookup by key. With a plain join, the planner may scan all due markers for each slot.
+	err = t.query("SELECT "+column.StandingSlots+` FROM slot s CROSS JOIN LATERAL (SELECT * FROM marker m WHERE m.duty = 'settle'
+ AND m.id = lpad(to_hex(s.epoch), 8, '0') || '.' || lpad(to_hex(s.shard), 8, '0') || '.' || lpad(to_hex(s.id), 16, '0') LIMIT 1) m
  WHERE s.epoch = $1::int8 AND s.shard = $2::int8 AND s.owed AND m.due <= $3 ORDER BY s.id LIMIT $4`, func(scan column.Scan) error {
 		s, err := column.StandingSlot(scan)
 		if err != nil {
@@ -98,6 +108,7 @@ func (t *tx) windowRefs(w *catalog.Window, max int) error {
 			return err
 		}
 	}
+	w.Refs = slices.Grow(w.Refs, refs)
 	err := t.query("SELECT "+refCols+of, func(scan column.Scan) error {
 		l, err := scanRef(scan)
 		w.Refs = append(w.Refs, l.Ref)

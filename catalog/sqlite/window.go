@@ -42,6 +42,10 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 	if err != nil || len(w.Slots) == 0 {
 		return w, err
 	}
+	if _, err := t.one("SELECT count(*) FROM (SELECT 1 FROM ref WHERE epoch = ? AND shard = ? AND last >= ? LIMIT ?)",
+		[]any{c.Epoch, c.Shard, int64(w.Slots[0].First), catalog.DefaultWindowRefs}, &w.PendingRefs); err != nil {
+		return w, err
+	}
 	return w, t.windowRefs(&w, maxRefs)
 }
 

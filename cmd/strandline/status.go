@@ -66,7 +66,7 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	}
 	warned := map[string]bool{"": true}
 	for i := range st.Shards {
-		for _, text := range []string{st.Shards[i].Blocked, st.Shards[i].ProducerWarning} {
+		for _, text := range []string{st.Shards[i].Blocked, st.Shards[i].RefWarning, st.Shards[i].ProducerWarning} {
 			if !warned[text] {
 				warned[text] = true
 				fmt.Fprintf(a.out, "Warning: %s.\n", printable.Text(text))

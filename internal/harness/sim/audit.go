@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/strandline/strandline/auditor"
@@ -17,8 +18,8 @@ func (p *process) newAuditor(sweep bool, only ...catalog.Duty) (*auditor.Auditor
 		duties = append(duties, string(d))
 	}
 	return p.node().NewAuditor(node.AuditorConfig{Settle: settle.Config{
-		SettleAge: 3 * time.Second, SettleBytes: 4 << 10, StreamObjectMin: 600, BatchMax: 6 << 10, TailTarget: 6 << 10, PackFan: 3,
-		Lease: 12 * time.Second, Backoff: time.Second, BackoffMax: 30 * time.Second, Workers: 1, Outputs: 4, Fetches: 16,
+		SettleAge: 3 * time.Second, SettleBytes: 4 << 10, StreamObjectMin: 600, BatchMax: cmp.Or(p.sim.cfg.batchMax, 6<<10), TailTarget: 6 << 10, PackFan: 3,
+		Lease: 12 * time.Second, Backoff: time.Second, BackoffMax: 30 * time.Second, Workers: 1, Outputs: 4, Fetches: 16, RefLimits: p.sim.cfg.refLimits,
 	}, Duties: auditor.Config{
 		Interval: 5 * time.Second, Lease: 10 * time.Second, Concurrency: 1, Backoff: time.Second, BackoffMax: 30 * time.Second,
 		SweepEvery: 2 * time.Minute, AbsorbEvery: 10 * time.Second, RetentionEvery: 20 * time.Second, Sweep: sweep, GCLeast: 300,

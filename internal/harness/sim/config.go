@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/storage/reflimit"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -96,6 +97,9 @@ type Config struct {
 	gracesUnset bool
 	// sharedWindow replaces the writers' default.
 	sharedWindow time.Duration
+	// refLimits and batchMax are zero, except for WithFewRefs.
+	refLimits reflimit.Limits
+	batchMax  int64
 
 	// Hooks plant faults, which the run has to notice.
 	Hooks Hooks
@@ -214,6 +218,13 @@ func Default(seed uint64) Config {
 // graces, and readers can rely only on the minimum.
 func (c Config) WithGracesUnset() Config {
 	c.gracesUnset, c.ReadGrace, c.OrphanGrace = true, catalog.DefaultReadGrace, catalog.DefaultOrphanGrace
+	return c
+}
+
+// WithFewRefs returns the run with limits at which a few streams count as many: shards are compacted by
+// their refs, packs outgrow a batch, and writers slow down when the auditors fall behind.
+func (c Config) WithFewRefs() Config {
+	c.refLimits, c.batchMax = reflimit.Limits{Refs: 3, Slots: 2, Streams: 2, Fan: 2}, 2<<10
 	return c
 }
 

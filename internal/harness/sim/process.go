@@ -257,7 +257,7 @@ func (p *process) writerOptions(t catalog.Topology) localtier.Options {
 			LeaseTime: s.cfg.Lease, MinFreeDisk: -1,
 			Housekeeping: 7 * time.Second, RetentionEvery: 11 * time.Second, TopologyEvery: 3 * time.Second,
 			Backoff: 100 * time.Millisecond, MaxBackoff: 5 * time.Second, Jitter: p.jitter, MaxStreams: 4 + s.cfg.extraStreams,
-			MirrorMax: s.cfg.mirrorMax, SharedWindow: s.cfg.sharedWindow, ProducerWindow: p.producerWindow(),
+			MirrorMax: s.cfg.mirrorMax, SharedWindow: s.cfg.sharedWindow, ProducerWindow: p.producerWindow(), RefLimits: s.cfg.refLimits,
 			Hydrating: 1000, // who waits for whose turn would be in the Go scheduler's hands
 		},
 	}

@@ -23,6 +23,7 @@ var (
 	mirrored        = flag.Bool("mirror", false, "enable mirroring in every seed of TestSim, not in every fifth")
 	forgets         = flag.Bool("forget", false, "forget streams in every seed of TestSim, not in every fourth")
 	short           = flag.Bool("shortwindow", false, "use a directory's window in every seed of TestSim, not in one of 17")
+	fewRefs         = flag.Bool("fewrefs", false, "use small limits on refs in every seed of TestSim, not in three of 29")
 	onlyTopics      = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
 	onlyClean       = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	onlyTxns        = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
@@ -144,6 +145,9 @@ func ordinary(n uint64) sim.Config {
 	}
 	if hasShortWindow(n) {
 		cfg = cfg.WithShortWindow()
+	}
+	if n%29/3 == 5 || *fewRefs {
+		cfg = cfg.WithFewRefs()
 	}
 	if hasTopics(n) {
 		cfg = cfg.WithTopics()

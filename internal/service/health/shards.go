@@ -26,6 +26,7 @@ type Shard struct {
 	LastError       string          `json:"last_error,omitempty"`
 	Stalled         string          `json:"stalled,omitempty"`
 	Blocked         string          `json:"blocked,omitempty"`
+	RefWarning      string          `json:"ref_warning,omitempty"`
 	ProducerWarning string          `json:"producer_warning,omitempty"`
 	Dir             string          `json:"dir"`
 	Log             Log             `json:"log"`
@@ -72,7 +73,7 @@ func ShardsOf(list []localtier.ShardStatus) []Shard {
 		s := Shard{
 			Epoch: st.Chain.Epoch, Shard: st.Chain.Shard, State: st.State, Term: st.Term, NextSeq: st.NextSeq,
 			Unpublished: st.UnpublishedSegments, UnpublishedB: st.UnpublishedBytes,
-			Hydrated: st.Hydrated, HydrateTotal: st.HydrateTotal, LastError: st.LastError, Stalled: st.Stalled, Blocked: st.Blocked, ProducerWarning: st.ProducerWarning, Dir: st.Dir, Consumers: []Consumer{}, Log: logOf(st.Log),
+			Hydrated: st.Hydrated, HydrateTotal: st.HydrateTotal, LastError: st.LastError, Stalled: st.Stalled, Blocked: st.Blocked, RefWarning: st.RefWarning, ProducerWarning: st.ProducerWarning, Dir: st.Dir, Consumers: []Consumer{}, Log: logOf(st.Log),
 		}
 		for _, c := range st.Consumers {
 			s.Consumers = append(s.Consumers, Consumer{c.Name, c.Cursor, c.Lag})

@@ -1,0 +1,38 @@
+package localtier
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/storage/reflimit"
+)
+
+// countRefs adds a registered slot to the backlog that paces the shard's early seals.
+func (s *shardLog) countRefs(slot absorb.Standing, row *catalog.ChainRow) {
+	streams := make([]string, len(slot.Footer.Chunks))
+	for i := range streams {
+		streams[i] = slot.Footer.Chunks[i].Stream
+	}
+	s.refs.Add(s.cfg.RefLimits, reflimit.Slot{Streams: streams, Bytes: slot.Info.Size, TransitBytes: row.TransitBytes}, time.Now())
+	if warning := s.refWarning(); warning != "" {
+		s.limits.refWarning.Do(func() {
+			s.log.Warn("uploading less often, to limit the catalog's load", "chain", s.chain.String(), "reason", warning)
+		})
+	}
+}
+
+// refWarning is ShardStatus.RefWarning. All shards have the same text, so that status prints it once.
+func (s *shardLog) refWarning() string {
+	if s.refs.Interval(time.Now()) <= s.window() {
+		return ""
+	}
+	remedy := "turn mirroring on (strandline mirror enable)"
+	if s.mirrorTable.Known() == mirrortable.Enabled {
+		remedy = "use ack=mirrored within --mirror-rate"
+	}
+	return fmt.Sprintf("busy partitions or streams add refs to the catalog faster than they are compacted, so uploads wait for up to %v; "+
+		"start or add an auditor, give the database more CPU, %s, or use fewer partitions", reflimit.MaxInterval, remedy)
+}
