@@ -30,6 +30,16 @@ func Ref(scan Scan, name any, more ...any) (catalog.LiveRef, error) {
 	}, more...)...); err != nil {
 		return l, err
 	}
+	SetRefNumbers(r, &v)
+	if r.Kind == "" || liveEpoch < 0 || watermark < 0 {
+		return l, DanglingRef(r)
+	}
+	l.LiveFrom = catalog.EffectiveLiveFrom(segment.Pos{Epoch: segment.Epoch(liveEpoch), Seq: segment.Seq(liveSeq)}, r.Chain, segment.Seq(watermark))
+	return l, nil
+}
+
+// SetRefNumbers sets the numeric columns of Ref, from the stream to the max time.
+func SetRefNumbers(r *catalog.Ref, v *[21]int64) {
 	r.StreamID = v[0]
 	r.Chain = segment.Chain{Epoch: segment.Epoch(v[1]), Shard: segment.Shard(v[2])}
 	r.First, r.Last = segment.Seq(v[3]), segment.Seq(v[4])
@@ -40,11 +50,11 @@ func Ref(scan Scan, name any, more ...any) (catalog.LiveRef, error) {
 	r.Rows, r.RowSum, r.Bytes = uint64(v[16]), uint64(v[17]), v[18]
 	r.MinTime, r.MaxTime = v[19], v[20]
 	r.SentBytes = sentBytesIn(v[9])
-	if r.Kind == "" || liveEpoch < 0 || watermark < 0 {
-		return l, fmt.Errorf("%w: ref %s of stream %d points to a missing object, stream or chain; run fsck", catalog.ErrCorrupt, r.FirstPos(), r.StreamID)
-	}
-	l.LiveFrom = catalog.EffectiveLiveFrom(segment.Pos{Epoch: segment.Epoch(liveEpoch), Seq: segment.Seq(liveSeq)}, r.Chain, segment.Seq(watermark))
-	return l, nil
+}
+
+// DanglingRef is the error for a ref that names a missing row.
+func DanglingRef(r *catalog.Ref) error {
+	return fmt.Errorf("%w: ref %s of stream %d points to a missing object, stream or chain; run fsck", catalog.ErrCorrupt, r.FirstPos(), r.StreamID)
 }
 
 // RefID is a ref's primary key: stream, epoch, first.
