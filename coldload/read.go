@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
@@ -48,6 +50,8 @@ type Reader struct {
 	reads   atomic.Int64 // under way
 	pages   pages
 	spooled atomic.Int64 // bytes in temporary files
+
+	frameGets *semaphore.Weighted // see frameGetBytes
 }
 
 // New wires a Reader.
@@ -58,7 +62,7 @@ func New(cat Catalog, classes objstore.Classes, cfg Config) (*Reader, error) {
 	}
 	footers := newFooterCache(cfg.Footers)
 	footers.maxWeight = cfg.Footers * weightPerFooter
-	return &Reader{catalog: cat, classes: classes, cfg: cfg, footers: footers, mirror: mirror.NewSource(cat, classes)}, nil
+	return &Reader{catalog: cat, classes: classes, cfg: cfg, footers: footers, mirror: mirror.NewSource(cat, classes), frameGets: semaphore.NewWeighted(frameGetBytes)}, nil
 }
 
 // Row is a row with the epoch of its position. Its bytes are those of the chunk it came in,

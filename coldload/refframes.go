@@ -12,6 +12,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// frameGetBytes bounds the GETs that all calls of RefFrames have in flight, including their gaps.
+const frameGetBytes = 16 << 20
+
 // RefFrames returns the verified frames of refs that have one chunk each, including trimmed rows.
 // Consecutive refs that are close together in one object share a GET, whatever their streams. The
 // caller may keep the frames. After an error, those of the refs that could not be read are nil.
@@ -41,18 +44,26 @@ func (r *Reader) RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, 
 }
 
 func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte) error {
+	cost := min(g.length, frameGetBytes)
+	if err := r.frameGets.Acquire(ctx, cost); err != nil {
+		return err
+	}
+	defer r.frameGets.Release(cost)
 	ref, body := g.pieces[0].ref, make([]byte, g.length)
 	return r.eachBucket(ctx, ref, func(s *objstore.Store) error {
 		_, err := s.ReadInto(ctx, ref.Key, g.offset, body)
 		for i := 0; i < len(g.pieces) && err == nil; i++ {
 			p := &g.pieces[i]
 			frames[i], err = p.frames(body[p.chunk.Offset-g.offset:][:p.chunk.Stored])
+			if p.chunk.Codec == segment.CodecNone && len(g.pieces) > 1 {
+				frames[i] = bytes.Clone(frames[i]) // so that it does not keep the whole body
+			}
 		}
 		return err
 	})
 }
 
-// frames decodes a ref's only chunk. The result does not share the stored bytes.
+// frames decodes a ref's only chunk. Without a codec, the result can share the stored bytes.
 func (p *piece) frames(stored []byte) ([]byte, error) {
 	raw, err := segment.DecodeChunk(&p.chunk, stored)
 	if err == nil {
@@ -64,8 +75,43 @@ func (p *piece) frames(stored []byte) ([]byte, error) {
 	if err != nil {
 		return nil, &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}
 	}
-	if p.chunk.Codec == segment.CodecNone {
-		raw = bytes.Clone(raw)
-	}
 	return raw, nil
+}
+
+// SplitRefs returns for each ref one ref per chunk, which only RefFrames may use. It reads their
+// objects' footers. After an error, those of the refs that could not be split are nil.
+func (r *Reader) SplitRefs(ctx context.Context, refs []*catalog.Ref) ([][]catalog.Ref, error) {
+	footers := r.loadFooters(ctx, refs)
+	split, errs := make([][]catalog.Ref, len(refs)), make([]error, len(refs))
+	for i, ref := range refs {
+		split[i], errs[i] = footers.split(ref)
+	}
+	return split, errors.Join(errs...)
+}
+
+func (fs footerSet) split(ref *catalog.Ref) ([]catalog.Ref, error) {
+	if ref.Chunks == 1 {
+		return []catalog.Ref{*ref}, nil
+	}
+	pieces, err := fs.pieces(ref, 0)
+	if err == nil {
+		err = expect(ref, pieces)
+	}
+	if err != nil {
+		return nil, err
+	}
+	split := make([]catalog.Ref, len(pieces))
+	for i, p := range pieces {
+		if p.holds == nil {
+			return nil, fmt.Errorf("%w: the ref of stream %q at %s can only be verified as a whole; use Rows", segment.ErrInvalid, ref.Stream, ref.FirstPos())
+		}
+		r, c := *ref, &p.chunk
+		r.Chunks, r.First, r.Last, r.Rows, r.RowSum = 1, p.first(), p.last(), p.holds.rows, p.holds.sum
+		r.Offset, r.Stored, r.Raw, r.Codec, r.CRC, r.Sum = c.Offset, c.Stored, c.Raw, c.Codec, c.CRC, c.Sum
+		if r.Bytes = c.Raw; r.First != c.First || r.Last != c.Last {
+			r.Bytes = 0 // unknown, so that the chunk is cut
+		}
+		split[i] = r
+	}
+	return split, nil
 }

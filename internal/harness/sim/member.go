@@ -75,7 +75,7 @@ func (m *member) turn() {
 			m.owned[part], _ = m.resume(part) // the next turn retries
 		}
 		if at := m.owned[part]; at != nil {
-			_, _ = m.fetch(part, at, 150+m.rng.IntN(2000)) // likewise
+			_, _ = m.fetch(part, at, 150+m.rng.IntN(2000), m.sameLeader(part)...) // likewise
 		}
 	}
 	if m.rng.IntN(6) == 0 {
@@ -88,6 +88,20 @@ func (m *member) partitions() []topics.Partition {
 		_, owns := m.owned[p]
 		return !owns
 	})
+}
+
+// sameLeader returns what a fetch lists after its partition, so that it uses shared downloads. That
+// includes the partition again, because few share a shard. Later fetches check what is prefetched.
+func (m *member) sameLeader(part topics.Partition) (others []topics.FetchPartition) {
+	if m.owned[part].offset%4 == 3 {
+		return nil // some fetches read alone
+	}
+	for _, p := range m.partitions() {
+		if at := m.owned[p]; at != nil && m.leaders[streamOf(p)] == m.leaders[streamOf(part)] {
+			others = append(others, topics.FetchPartition{Partition: p, Offset: at.offset})
+		}
+	}
+	return others
 }
 
 // own replaces the member's partitions, and keeps its positions in those that it had.
@@ -220,17 +234,22 @@ func (f *fetched) skipsTo() (int64, bool) {
 }
 
 // sendFetch uses read_committed in a run with transactions.
-func (c *topicClient) sendFetch(part topics.Partition, from int64, maxBytes int) (fetched, error) {
-	return c.fetchIsolated(part, from, maxBytes, c.p.sim.cfg.transacts())
+func (c *topicClient) sendFetch(part topics.Partition, from int64, maxBytes int, others ...topics.FetchPartition) (fetched, error) {
+	return c.fetchIsolated(part, from, maxBytes, c.p.sim.cfg.transacts(), others...)
 }
 
-func (c *topicClient) fetchIsolated(part topics.Partition, from int64, maxBytes int, committed bool) (fetched, error) {
+func (c *topicClient) fetchIsolated(part topics.Partition, from int64, maxBytes int, committed bool, others ...topics.FetchPartition) (fetched, error) {
 	s, wait := c.p.sim, c.upTo(500*time.Millisecond)
 	return send(c, "fetch", streamOf(part), func(ctx context.Context, t *topicServer) (f fetched, _ error) {
 		check := s.check.beginIsolated(part)
 		result := t.topics().Fetch(ctx, topics.FetchRequest{
-			Partitions: []topics.FetchPartition{{Partition: part, Offset: from, MaxBytes: maxBytes}}, MinBytes: 1, MaxBytes: maxBytes, MaxWait: wait,
-			Committed: committed, Emit: func(_ int, r *topic.Record) { f.take(t.p, r) },
+			Partitions: append([]topics.FetchPartition{{Partition: part, Offset: from, MaxBytes: maxBytes}}, others...),
+			MinBytes:   1, MaxBytes: maxBytes, MaxWait: wait,
+			Committed: committed, Emit: func(i int, r *topic.Record) {
+				if i == 0 {
+					f.take(t.p, r)
+				}
+			},
 		})
 		if f.Fetched, f.from = result[0], from; s.cfg.Hooks.Fetched != nil {
 			s.cfg.Hooks.Fetched(&f.Fetched)
@@ -243,10 +262,10 @@ func (c *topicClient) fetchIsolated(part topics.Partition, from int64, maxBytes 
 }
 
 // fetch advances a position, and reports whether it is at the partition's end.
-func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int) (atEnd bool, _ error) {
+func (c *topicClient) fetch(part topics.Partition, at *position, maxBytes int, others ...topics.FetchPartition) (atEnd bool, _ error) {
 	s := c.p.sim
 	before := s.check.topicNow(part.Topic)
-	f, err := c.sendFetch(part, at.offset, maxBytes)
+	f, err := c.sendFetch(part, at.offset, maxBytes, others...)
 	if err == nil {
 		*at = s.check.fetched(part, before, *at, &f)
 		return at.offset == f.End, nil

@@ -171,6 +171,10 @@ func (b *bucket) RefFrames(context.Context, []*catalog.Ref) ([][]byte, error) {
 	panic("only Kafka fetches read refs")
 }
 
+func (b *bucket) SplitRefs(context.Context, []*catalog.Ref) ([][]catalog.Ref, error) {
+	panic("only Kafka fetches read refs")
+}
+
 func (b *bucket) TailStart(context.Context, string, segment.Pos, coldload.Bounds, int) (segment.Pos, int, error) {
 	return segment.Pos{}, 0, fmt.Errorf("%w: tails are tested on a real bucket", broker.ErrInvalid)
 }

@@ -54,6 +54,7 @@ type Writer interface {
 type Reader interface {
 	RowsWithin(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.Row, error]
 	TailStart(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, n int) (segment.Pos, int, error)
+	SplitRefs(ctx context.Context, refs []*catalog.Ref) ([][]catalog.Ref, error)
 	RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, error)
 	ShardScanner
 	Check(ctx context.Context, stream string, tok segment.Token) error

@@ -78,10 +78,11 @@ type fetch struct {
 	bytes int
 
 	// These describe the last round.
-	hasty     bool // it detached a read
-	delayed   bool // a partition waits for a detached read
-	unchecked bool // a query for deleted rows failed or was slow
-	sharing   map[broker.Log]sharing
+	hasty     bool               // it detached a read
+	delayed   bool               // a partition waits for a detached read
+	unchecked bool               // a query for deleted rows failed or was slow
+	replays   []*replay          // one for each log in which a part needs the bucket
+	checked   map[*prefetch]bool // their leases began during the round
 
 	outcomesAge time.Duration // what the round has asked of recentOutcomes, or 0
 	outcomesErr error
@@ -135,6 +136,7 @@ func (f *fetch) addActive() []*fetchPart {
 	added := make([]fetchPart, len(f.set.active)-first)
 	for i, e := range f.set.active[first:] {
 		p := &added[i]
+		e.idle = false
 		p.fetchEntry, p.req, p.index, p.offset, p.Start, p.End = e, f.req, first+i, e.from, -1, -1
 		p.lacks, p.stable, f.parts = f.req.Lacks, -1, append(f.parts, p)
 	}
@@ -151,8 +153,12 @@ func (f *fetch) starved() bool { return f.delayed && f.bytes == 0 }
 // round reads what is new in each partition, and reports whether the response is due.
 func (f *fetch) round(ctx context.Context) (due bool) {
 	began, full := time.Now(), false
-	f.hasty, f.delayed, f.unchecked, f.sharing, f.outcomesAge = false, false, false, nil, 0
+	f.hasty, f.delayed, f.unchecked, f.outcomesAge = false, false, false, 0
+	f.replays, f.checked = nil, nil
 	for _, p := range f.parts {
+		if p.idle && !p.open.closed.Load() {
+			continue
+		}
 		if p.Err == nil {
 			before := p.bytes
 			p.limit, p.exempt = min(p.maxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
@@ -169,9 +175,18 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 			// Each further partition would read a frame for the little space that is left.
 			full = full || p.More && p.limit < p.maxBytes && f.bytes >= max(minFrameStop, f.req.MaxBytes/2)
 		}
+		p.idle = p.awaitsSignal()
 		due = due || p.EndsWait() || p.resume > 0
 	}
+	for _, r := range f.replays {
+		f.startDownloads(ctx, r)
+	}
 	return due || f.bytes >= f.req.MinBytes && !f.starved()
+}
+
+// awaitsSignal reports whether another read is useless until the part's subscription signals.
+func (p *fetchPart) awaitsSignal() bool {
+	return p.sub != nil && p.Err == nil && p.offset == p.End && p.stable == p.End
 }
 
 // EndsWait reports whether the response is due whatever its size. Lost records do not end the wait,
@@ -209,8 +224,13 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 		}
 	}
 	// The view of a closed partition may show a later topic.
-	if inRange && !p.open.closed.Load() && (f.readLocal(ctx, p, v.end.Last) || !running && f.readShared(ctx, p, &v)) {
-		return nil
+	if inRange && !p.open.closed.Load() {
+		if !f.prefetches.view(p.prefetchKey()).active() && f.readLocal(ctx, p, v.end.Last) {
+			return nil
+		}
+		if !running && f.readShared(ctx, p, &v) {
+			return nil
+		}
 	}
 	crowded, refused := f.detached.count() == maxDetached, p.open.refused.Load()
 	if running || crowded && (refused != nil && *refused == p.offset || loaded && !v.endsOnDisk(ctx, p.open.log)) {

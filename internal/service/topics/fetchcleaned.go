@@ -2,7 +2,6 @@ package topics
 
 import (
 	"context"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -88,16 +87,4 @@ func (f *fetch) hideCleaned(ctx context.Context, trims catalog.Trims, parts []*f
 		}
 	}
 	return nil
-}
-
-// isCurrent reports whether prefetched rows have been neither deleted nor cleaned since their download.
-func (s *Service) isCurrent(ctx context.Context, v *partitionView, p *partition, chunks []prefetchedChunk) (bool, error) {
-	from := chunks[0].from
-	if !p.record.Load().Configs.compacts() {
-		return v.IsLive(ctx, from)
-	}
-	plan, err := s.broker.Catalog().Plan(ctx, catalog.PlanRequest{Stream: v.stream, From: from, To: chunks[len(chunks)-1].from, Limit: len(chunks)})
-	return err == nil && !plan.Dead(from) && !slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool {
-		return r.Codec.HasGaps() && !slices.ContainsFunc(chunks, func(c prefetchedChunk) bool { return c.object == r.Key })
-	}), err
 }

@@ -173,7 +173,7 @@ func (w *topicWriter) drain(req FetchRequest, records int) (gets, bytes int64) {
 }
 
 func TestLaggingConsumerReadsEachUploadOnce(t *testing.T) {
-	const uploads, rows = firstPlanRefs + 4, 60
+	const uploads, rows = 36, 60
 	for _, n := range []int32{3, 30} {
 		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 			w := x.start()
@@ -244,9 +244,9 @@ func TestSharedDownloadReportsALostUpload(t *testing.T) {
 func TestDownloadServesAPartitionThatIsFarAhead(t *testing.T) {
 	d := &sharedDownload{bytes: 1000}
 	for _, first := range []segment.Seq{1000, 1} {
-		s := &sharedStream{}
+		s := &sharedStream{prefetchPlan: &prefetchPlan{}, share: &downloadShare{free: d.bytes, starved: true}}
 		for seq := first; seq < first+20; seq++ {
-			s.planned = append(s.planned, catalog.Ref{First: seq, Key: fmt.Sprint(seq), Raw: 100 - chunkBytes})
+			s.planned = append(s.planned, catalog.Ref{First: seq, Chunks: 1, Key: fmt.Sprint(seq), Raw: 100 - chunkBytes})
 		}
 		d.streams = append(d.streams, s)
 	}

@@ -144,7 +144,7 @@ func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segme
 		return ended && p.offset < p.readable() && (p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes-before)
 	})
 	if found {
-		p.leaveBookmark()
+		p.leaveBookmark(true)
 	}
 	return found
 }
@@ -153,9 +153,9 @@ func (p *fetchPart) readFrames(ctx context.Context, from segment.Seq, last segme
 const minFrameStop = 128 << 10
 
 // leaveBookmark follows addFrame.
-func (p *fetchPart) leaveBookmark() {
+func (p *fetchPart) leaveBookmark(behind bool) {
 	if p.More = p.offset < p.End; p.More && p.Count > 0 && p.left.offset == p.offset {
-		p.left.behind = true
+		p.left.behind = behind
 		p.open.remember(p.offset, p.left)
 	}
 }

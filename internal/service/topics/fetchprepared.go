@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -23,6 +24,7 @@ var preparedBuffers sync.Pool // of *[preparedBytes]byte
 type preparedBatch struct {
 	from    segment.Seq
 	mark    forgetMark
+	stored  time.Time
 	encode  func() // runs once, and sets the fields below
 	part    fetchPart
 	batches []records.Packed // consecutive in buffer
@@ -40,7 +42,7 @@ func (f *fetch) prepareNext() {
 			continue
 		}
 		b := newPrepared(f.running, p)
-		if b.mark = f.forgetMark(); f.prefetches.putPrepared(p.prefetchKey(), b, f.prefetchLimit()/2) {
+		if b.mark = f.forgetMark(); f.prefetches.putPrepared(p.prefetchKey(), b) {
 			started = append(started, b)
 		}
 	}
@@ -92,7 +94,7 @@ func (b *preparedBatch) add(_ int, r *topic.Record) {
 
 // readDisk is readFrames, unless the records are prepared. The rows from a seq on must be live.
 func (f *fetch) readDisk(ctx context.Context, p *fetchPart, from segment.Seq, last segment.Pos) (found bool) {
-	if b := f.prefetches.get(p.prefetchKey()).prepared; b != nil && b.from >= from && p.Count == 0 {
+	if b := f.prefetches.preparedAt(p.prefetchKey()); b != nil && b.from >= from && p.Count == 0 {
 		if p.More = !p.exempt && p.limit < b.part.limit && p.limit < p.maxBytes; p.More {
 			return true // the next response has space for it
 		}
@@ -125,14 +127,20 @@ func (p *fetchPart) addPrepared(b *preparedBatch) bool {
 	return true
 }
 
-// putPrepared reports whether the offset had no prefetch, and there was memory for one.
-func (ps *prefetches) putPrepared(key prefetchKey, b *preparedBatch, limit int64) bool {
+func (ps *prefetches) preparedAt(key prefetchKey) *preparedBatch {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if _, exists := ps.byKey[key]; exists || ps.bytes+preparedBytes > limit {
+	return ps.prepared[key]
+}
+
+// putPrepared reports whether the offset had no batch, and there was memory for one.
+func (ps *prefetches) putPrepared(key prefetchKey, b *preparedBatch) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.prepared[key] != nil || ps.free()-preparedBytes < ps.limit/2 {
 		return false
 	}
-	ps.replace(key, &prefetch{prepared: b})
+	b.stored, ps.prepared[key] = time.Now(), b
 	return true
 }
 
@@ -140,9 +148,9 @@ func (ps *prefetches) putPrepared(key prefetchKey, b *preparedBatch, limit int64
 func (ps *prefetches) takePrepared(key prefetchKey, b *preparedBatch) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if ps.byKey[key].prepared != b {
+	if ps.prepared[key] != b {
 		return false
 	}
-	ps.replace(key, nil)
+	delete(ps.prepared, key)
 	return true
 }

@@ -19,6 +19,15 @@ type FetchKey struct {
 	ID UUID
 }
 
+// Key returns that of one of r.Partitions.
+func (r *FetchRequest) Key(i int) FetchKey {
+	key := FetchKey{Partition: r.Partitions[i].Partition}
+	if r.IDs != nil {
+		key.ID = r.IDs[i]
+	}
+	return key
+}
+
 // FetchSession has the partitions and offsets of one consumer between its fetches. A fetch reads only
 // the active ones. A partition is idle from when the consumer is at its end until something changes.
 // One goroutine may use a session at a time.
@@ -28,6 +37,7 @@ type FetchSession struct {
 	active   []*fetchEntry            // in the order of the last fetch's results
 	maxBytes int                      // the sum of the entries' limits
 	turns    int64
+	listed   []*fetchEntry          // in the order of the last SetAll
 	logs     []*broker.Subscription // one for each watcher that announces the entries' rows
 	changes  uint64                 // Service.changes when the idle entries were last examined
 	swept    time.Time
@@ -50,6 +60,7 @@ type fetchEntry struct {
 
 	sentStart, sentEnd, sentStable int64
 	sent, active, forgotten        bool
+	idle                           bool // the later rounds of a fetch skip it
 	woken                          bool // guarded by FetchSession.mu
 }
 
@@ -63,10 +74,8 @@ func sessionOf(req *FetchRequest) *FetchSession {
 	s := &FetchSession{byID: req.IDs != nil, wake: make(chan struct{}, 1), active: make([]*fetchEntry, len(req.Partitions))}
 	entries := make([]fetchEntry, len(req.Partitions))
 	for i, p := range req.Partitions {
-		entries[i] = fetchEntry{key: FetchKey{Partition: p.Partition}, from: p.Offset, maxBytes: p.MaxBytes, active: true}
-		if s.active[i] = &entries[i]; s.byID {
-			entries[i].key.ID = req.IDs[i]
-		}
+		entries[i] = fetchEntry{key: req.Key(i), from: p.Offset, maxBytes: p.MaxBytes, active: true}
+		s.active[i] = &entries[i]
 	}
 	return s
 }
@@ -91,6 +100,51 @@ func (s *FetchSession) Set(key FetchKey, offset int64, maxBytes int) {
 	s.maxBytes += maxBytes - e.maxBytes
 	e.from, e.maxBytes = offset, maxBytes
 	s.activate(e)
+}
+
+// SetAll replaces the partitions by those that a request lists, for a client without sessions. One
+// that is unchanged stays idle. If a partition repeats, it reports false, and the caller must close s.
+func (s *FetchSession) SetAll(req *FetchRequest) bool {
+	before := s.turns
+	s.listed = s.listed[:0]
+	for i, p := range req.Partitions {
+		key := req.Key(i)
+		e := s.entries[key]
+		if e != nil && e.turn > before {
+			return false
+		}
+		if e == nil || e.from != p.Offset || e.maxBytes != p.MaxBytes {
+			s.Set(key, p.Offset, p.MaxBytes)
+			e = s.entries[key]
+		}
+		s.turns++
+		e.turn, s.listed = s.turns, append(s.listed, e)
+	}
+	if len(s.entries) > len(s.listed) {
+		for key, e := range s.entries {
+			if e.turn <= before {
+				s.Forget(key)
+			}
+		}
+	}
+	return true
+}
+
+// RespondAll is Respond after SetAll. It calls send for every partition in the request's order.
+// i is the index of its result, or -1 if the partition was idle.
+func (s *FetchSession) RespondAll(results []Fetched, send func(i int, key FetchKey, f Fetched)) {
+	indexes := make(map[*fetchEntry]int, len(results))
+	for i := range results {
+		indexes[s.active[i]] = i
+	}
+	for _, e := range s.listed {
+		if e.active {
+			send(indexes[e], e.key, results[indexes[e]])
+		} else {
+			send(-1, e.key, Fetched{Start: e.sentStart, End: e.sentEnd, Stable: e.sentStable})
+		}
+	}
+	s.Respond(results, func(int, FetchKey) {})
 }
 
 // Forget removes a partition, if the session has it.
@@ -164,7 +218,7 @@ func (s *FetchSession) begin(ctx context.Context, changes uint64) {
 func (s *FetchSession) activateWoken(keep int) {
 	s.mu.Lock()
 	for _, e := range s.woken {
-		e.woken = false
+		e.woken, e.idle = false, false
 		s.activate(e)
 	}
 	clear(s.woken)

@@ -43,6 +43,9 @@ type OffsetLookup struct {
 // ListOffsets fills in the results. Lookups that stall fail instead of withholding the others.
 // Clients repeat only those, which then have the whole time of a request.
 func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
+	if len(lookups) == 1 && s.listLone(ctx, lookups[0]) {
+		return
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stalled := time.AfterFunc(math.MaxInt64, func() { cancel(context.DeadlineExceeded) })

@@ -33,6 +33,7 @@ type partition struct {
 	transactional atomic.Bool // it is known to have rows of transactions
 	deleted       atomic.Pointer[finalDelete]
 	live          atomic.Pointer[liveRows]
+	startLease    atomic.Pointer[broker.ReadLease] // under which first was confirmed; see loadNeighbours
 	bookmarkLimit int
 
 	viewed, startChecked, loadStarted instant

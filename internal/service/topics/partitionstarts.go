@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -37,18 +38,32 @@ func (s *Service) starts(ctx context.Context, partitions []*partition) []int64 {
 			}
 		}
 	}
+	// A shard's partitions start in the same objects.
+	slices.SortStableFunc(searches, func(a, b startSearch) int { return cmp.Compare(a.log.Chain().Shard, b.log.Chain().Shard) })
 	for page := range slices.Chunk(searches, topic.Page) {
-		ctx, cancel := context.WithTimeout(ctx, lookupTime)
-		left, err := s.confirmStarts(ctx, page)
-		if err == nil && len(left) > 0 {
-			err = s.readStarts(ctx, left)
-			s.changes.Add(1)
-		}
-		if cancel(); err != nil {
+		if s.searchStarts(ctx, page) != nil {
 			break
 		}
 	}
 	return offsets
+}
+
+// searchStarts continues after a timeout for as long as it makes progress. Single lookups would be slower still.
+func (s *Service) searchStarts(ctx context.Context, searches []startSearch) error {
+	for {
+		attempt, cancel := context.WithTimeout(ctx, lookupTime)
+		left, err := s.confirmStarts(attempt, searches)
+		if err == nil && len(left) > 0 {
+			err = s.readStarts(attempt, left)
+			s.changes.Add(1)
+		}
+		cancel()
+		sought := len(left)
+		searches = slices.DeleteFunc(left, func(p startSearch) bool { return *p.offset >= 0 })
+		if err == nil || ctx.Err() != nil || len(searches) == sought {
+			return err
+		}
+	}
 }
 
 // confirmStarts returns the searches whose first row is unknown or has been deleted.

@@ -22,15 +22,18 @@ type Service struct {
 	leaders  atomic.Pointer[leaders]
 	readers  readerPool
 	detached detachedReads
+	lone     loneLookups
 	upgrade  upgradeState
 
 	transactions  *openTransactions
 	beginSearches *semaphore.Weighted
 
-	recent     recentRows
-	prefetches prefetches
-	liveChecks *semaphore.Weighted // see checkLive
-	changes    atomic.Uint64       // counts closed partitions and new first offsets, for fetch sessions
+	recent         recentRows
+	prefetches     *prefetches
+	plans          *semaphore.Weighted // see planStreams
+	prefetchChecks *semaphore.Weighted // see checkPrefetches
+	liveChecks     *semaphore.Weighted // see checkLive
+	changes        atomic.Uint64       // counts closed partitions and new first offsets, for fetch sessions
 
 	lookups, startRefreshes *semaphore.Weighted
 	retrying                *semaphore.Weighted // see retryEdits
@@ -46,7 +49,9 @@ type Service struct {
 func New(b *broker.Broker) *Service {
 	s := &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
 	s.lookups, s.startRefreshes = semaphore.NewWeighted(maxLookups), semaphore.NewWeighted(maxStartRefreshes)
-	s.liveChecks, s.prefetches.byKey = semaphore.NewWeighted(1), map[prefetchKey]prefetch{}
+	s.liveChecks, s.plans = semaphore.NewWeighted(1), semaphore.NewWeighted(plansAtOnce)
+	s.prefetchChecks = semaphore.NewWeighted(1)
+	s.prefetches = newPrefetches(min(b.Options().Reads.WithDefaults().TotalBytes/2, maxPrefetched))
 	s.retrying = semaphore.NewWeighted(1)
 	s.transactions, s.beginSearches = newOpenTransactions(), semaphore.NewWeighted(maxLookups)
 	s.running, s.stop = context.WithCancel(context.Background())
