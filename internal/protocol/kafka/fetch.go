@@ -35,6 +35,7 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 		return resp
 	default:
 		listPartitions(&q, req)
+		q.Session = c.conn.fetchSession.applyImplicit(&q, server.memory.sessions)
 	}
 	q.MaxBytes = max(min(q.MaxBytes, int(req.MaxBytes), int(server.memory.responses.size/16)), 1)
 	ctx, cancel := context.WithTimeout(ctx, max(q.MaxWait, 0)+defaultTimeout)
@@ -42,24 +43,32 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 	got := c.fetchOrWait(ctx, q)
 	c.conn.lastFetch = got.size()
 	size := framingBytes
-	send := func(i int, key topics.FetchKey) {
+	var noRecords fetchedBatch
+	send := func(i int, key topics.FetchKey, f topics.Fetched) {
+		batch := &noRecords
+		if i >= 0 {
+			batch = &got.batches[i]
+		}
 		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != key.Topic || resp.Topics[n-1].TopicID != key.ID {
 			resp.Topics, size = append(resp.Topics, kmsg.FetchResponseTopic{Topic: key.Topic, TopicID: key.ID}), size+framingBytes+len(key.Topic)
 		}
 		t := &resp.Topics[len(resp.Topics)-1]
-		part := server.fetchedPartition(req, key, got.results[i], &got.batches[i])
+		if n := len(resp.Topics); t.Partitions == nil && n <= len(req.Topics) {
+			t.Partitions = make([]kmsg.FetchResponseTopicPartition, 0, len(req.Topics[n-1].Partitions))
+		}
+		part := server.fetchedPartition(req, key, f, batch)
 		part.RecordBatches = c.splices.standIn(part.RecordBatches)
 		t.Partitions, size = append(t.Partitions, part), size+framingBytes+len(part.RecordBatches)
 	}
-	if q.Session != nil {
-		q.Session.Respond(got.results, send)
-	}
-	for i, p := range q.Partitions {
-		key := topics.FetchKey{Partition: p.Partition}
-		if q.IDs != nil {
-			key.ID = q.IDs[i]
+	switch {
+	case q.Session == nil:
+		for i, f := range got.results {
+			send(i, q.Key(i), f)
 		}
-		send(i, key)
+	case resp.SessionID == 0:
+		q.Session.RespondAll(got.results, send)
+	default:
+		q.Session.Respond(got.results, func(i int, key topics.FetchKey) { send(i, key, got.results[i]) })
 	}
 	c.frame = server.buffers.get(size)
 	return resp
@@ -67,6 +76,7 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 
 func listPartitions(q *topics.FetchRequest, req *kmsg.FetchRequest) {
 	for _, t := range req.Topics {
+		q.Partitions = slices.Grow(q.Partitions, len(t.Partitions))
 		for _, p := range t.Partitions {
 			limit := max(int(p.PartitionMaxBytes), 0)
 			q.Partitions = append(q.Partitions, topics.FetchPartition{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Offset: p.FetchOffset, MaxBytes: limit})

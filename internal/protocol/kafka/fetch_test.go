@@ -64,6 +64,34 @@ func TestIdlePartitionsCostNoBytes(t *testing.T) {
 	}
 }
 
+func TestImplicitSessionListsEveryPartition(t *testing.T) {
+	t.Parallel()
+	const n = minImplicitPartitions + 2
+	s := startServer(t, testOptions{})
+	c, req := s.dial(t), wideFetch(12, "t", n)
+	c.createWide("t", n)
+	req.SessionEpoch = noSessionEpoch
+	all := req.Topics[0].Partitions
+	reversed := slices.Clone(all)
+	slices.Reverse(reversed)
+	for i, listed := range [][]kmsg.FetchRequestTopicPartition{all, all, reversed, all[1:], all, slices.Concat(all, all[:1])} {
+		c.produce(produceOf("t", -1, valueBatch("v")))
+		req.Topics[0].Partitions = listed
+		eventually(t, "a full response in the request's order", func() bool {
+			resp := roundTrip[*kmsg.FetchResponse](c, req)
+			return resp.SessionID == 0 && slices.EqualFunc(listed, resp.Topics[0].Partitions, func(want kmsg.FetchRequestTopicPartition, got kmsg.FetchResponseTopicPartition) bool {
+				if want.Partition == 0 {
+					return got.Partition == 0 && got.HighWatermark == int64(i+1) && len(got.RecordBatches) > 0
+				}
+				return got.Partition == want.Partition && got.HighWatermark == 0 && len(got.RecordBatches) == 0
+			})
+		})
+		if kept, repeats := s.memory.sessions.used.Load() > 0, len(listed) > n; kept == repeats {
+			t.Errorf("request %d: a session is kept: %v", i, kept)
+		}
+	}
+}
+
 func TestSessionsStayWithinTheirMemory(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testOptions{Options: Options{Memory: memlimit.NewPool(24 << 20)}}) // as with --memory-limit 128MiB

@@ -14,6 +14,8 @@ const (
 	sessionPartitionBytes = 640
 	// A request with either epoch lists all its partitions.
 	newSessionEpoch, noSessionEpoch = 0, -1
+	// minImplicitPartitions is the size from which a request gets an implicit session.
+	minImplicitPartitions = 32
 	// maxFetchBytes holds a topic's 10,000 partitions under any memory limit; see plainFetch.
 	maxFetchBytes = 384 << 10
 )
@@ -45,7 +47,7 @@ func (s *fetchSession) apply(req *kmsg.FetchRequest, memory *budget) (_ *topics.
 		s.close()
 		*s = fetchSession{FetchSession: topics.NewFetchSession(byID), id: 1 + rand.Int32N(math.MaxInt32)}
 	case req.SessionEpoch <= noSessionEpoch || req.SessionID == 0:
-		if req.SessionID == s.id {
+		if s.id != 0 && req.SessionID == s.id {
 			s.close()
 		}
 		return nil, codeNone
@@ -57,8 +59,7 @@ func (s *fetchSession) apply(req *kmsg.FetchRequest, memory *budget) (_ *topics.
 		return nil, codeFetchSessionTopicIDError
 	}
 	s.update(req)
-	need := max(int64(s.Len())*int64(sessionPartitionBytes+s.longestName), s.held.bytes) // its map does not shrink
-	switch fits := s.held.tryGrow(memory, need); {
+	switch fits := s.held.tryGrow(memory, s.bytesFor(s.Len())); {
 	case fits && (starts || s.Len() > 0):
 		s.epoch = s.epoch%math.MaxInt32 + 1
 		return s.FetchSession, codeNone
@@ -69,6 +70,35 @@ func (s *fetchSession) apply(req *kmsg.FetchRequest, memory *budget) (_ *topics.
 	}
 	s.close()
 	return nil, code
+}
+
+func (s *fetchSession) bytesFor(partitions int) int64 {
+	return max(int64(partitions)*int64(sessionPartitionBytes+s.longestName), s.held.bytes) // its map does not shrink
+}
+
+// applyImplicit keeps a session with the ID 0 for a client that lists many partitions in every request,
+// as librdkafka does. It returns nil if there is none. Half of the memory is left to requested sessions.
+func (s *fetchSession) applyImplicit(q *topics.FetchRequest, memory *budget) *topics.FetchSession {
+	if s.id != 0 {
+		return nil
+	}
+	if len(q.Partitions) < minImplicitPartitions {
+		s.close()
+		return nil
+	}
+	if byID := q.IDs != nil; s.FetchSession == nil || s.ByID() != byID {
+		s.close()
+		s.FetchSession = topics.NewFetchSession(byID)
+	}
+	for _, p := range q.Partitions {
+		s.longestName = max(s.longestName, len(p.Topic))
+	}
+	need := s.bytesFor(len(q.Partitions))
+	crowded := memory.used.Load()+need-s.held.bytes > memory.size/2
+	if crowded || !s.held.tryGrow(memory, need) || !s.SetAll(q) {
+		s.close()
+	}
+	return s.FetchSession
 }
 
 func (s *fetchSession) update(req *kmsg.FetchRequest) {
