@@ -19,7 +19,7 @@ func (s *Sim) isBurned(key string) bool {
 // knows any more that it had some, or a writer who was overtaken sends its own so late that
 // the bucket lost the slot meanwhile, or is having it deleted (K1).
 func (s *Sim) mayComeAgain(key string) bool {
-	if s.isBurned(key) || s.back.condemned(key) || s.beingDeleted(key) {
+	if s.isBurned(key) || s.back.condemned(key) || s.beingDeleted(key) || s.check.arrivesAfterPurge(key) {
 		return true
 	}
 	return slices.ContainsFunc(s.buckets, func(b *bucket) bool { return b.taken[key] })

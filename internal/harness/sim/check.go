@@ -34,6 +34,7 @@ type checker struct {
 
 	owners   map[termOf]string   // machines
 	doomed   map[string]bool     // keys that were condemned while an object stood there
+	burnedIn map[string]int      // the era in which each key was burned
 	lost     map[string]*content // keys that an event took out of every bucket
 	promised promises
 	mirror   mirrorModel
@@ -70,7 +71,7 @@ func newChecker(s *Sim) *checker {
 		closing: map[segment.Epoch]time.Time{}, consumers: map[segment.Chain]consumerPromise{}, cuts: map[string][]cut{}, unsalvaged: map[string]bool{},
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
-		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, lost: map[string]*content{}, promised: newPromises(),
+		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, burnedIn: map[string]int{}, lost: map[string]*content{}, promised: newPromises(),
 	}
 }
 
@@ -207,6 +208,9 @@ func (k *checker) written(p *process, key string) {
 	}
 	o.etag, o.size, o.digest = etag, int64(len(body)), digest(body)
 	k.objects[key] = o
+	if k.arrivesAfterPurge(key) {
+		k.leftovers = append(k.leftovers, leftover{key, o, k.era()})
+	}
 	if len(o.cleaned) > 0 {
 		k.sim.cleanedUploaded()
 	}

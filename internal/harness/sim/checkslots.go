@@ -48,6 +48,9 @@ func (k *checker) burned(v memory.View, c *call) {
 		}
 	case "cat BurnKey", "cat BurnIntent":
 		for in := range v.Intents() {
+			if in.State == catalog.IntentBurned {
+				k.burnedIn[in.Key] = k.era()
+			}
 			if in.State == catalog.IntentBurned && k.doomed[in.Key] && k.objects[in.Key] != nil && !k.sim.mem.gone[in.Key] {
 				k.violated("I3", "%s is burned, stands, and was never deleted", in.Key)
 			}

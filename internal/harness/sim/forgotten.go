@@ -131,6 +131,21 @@ func (k *checker) outlivesStream(v memory.View, key, stream string) {
 	k.leftovers = append(k.leftovers, leftover{key, k.objects[key], k.era()})
 }
 
+// arrivesAfterPurge reports whether this step is a delayed upload of deleted rows, to a burned key
+// whose record a purge has erased with the stream's name. The object becomes a leftover.
+func (k *checker) arrivesAfterPurge(key string) bool {
+	era, burned := k.burnedIn[key]
+	if !k.sim.delayed || !burned || era != k.era() || k.sim.isBurned(key) {
+		return false
+	}
+	parsed, err := segment.ParseKey(key)
+	if err != nil || parsed.Kind != segment.KeyStream {
+		return false
+	}
+	first := segment.Pos{Epoch: parsed.Chain.Epoch, Seq: parsed.First}
+	return first.Less(later(k.live[parsed.Stream], k.forgottenEnd(parsed.Stream)))
+}
+
 // isLeftover reports whether a stored object is such an upload.
 func (k *checker) isLeftover(key string) bool {
 	return slices.ContainsFunc(k.leftovers, func(l leftover) bool {

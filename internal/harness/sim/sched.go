@@ -244,8 +244,10 @@ func (s *Sim) perform(c *call, f fate) {
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	s.armFailover(c)
+	s.delayed = f.kind == FaultLateApplied
 	c.apply(f)
 	s.check.after(c)
+	s.delayed = false
 }
 
 // applyLate lets the nth call happen that its caller has given up, or drops it.

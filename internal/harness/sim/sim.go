@@ -30,6 +30,7 @@ type Sim struct {
 	wake    chan struct{} // a call parked; capacity 1
 
 	applying sync.Mutex // model, checker: one step at a time
+	delayed  bool       // that step is a call which its caller has given up
 
 	mu           sync.Mutex // all below
 	steps        int
