@@ -30,6 +30,10 @@ func proofOf(key mirrortable.KeyID) (proof mirrortable.KeyID) {
 	return proof
 }
 
+// proofObject is a key of zeros, which encrypts nothing. Several writers can store one proof, and a
+// name in the bucket must always get the same bytes.
+func proofObject() []byte { return append([]byte{formatVersion}, make([]byte, secretBytes)...) }
+
 func isProof(id mirrortable.KeyID) bool { return bytes.HasPrefix(id[:], []byte(proofPrefix)) }
 
 // ProvePublished stores a proof for each of the keys that is still in the bucket. Every row under them
@@ -45,7 +49,7 @@ func ProvePublished(ctx context.Context, table mirrortable.Store, classes objsto
 	}
 	stored = slices.DeleteFunc(stored, func(id mirrortable.KeyID) bool { return !slices.Contains(keys, id) })
 	for _, id := range stored {
-		_, err := store.PutOnce(ctx, KeyObject(proofOf(id)), newKeyObject(), nil)
+		_, err := store.PutOnce(ctx, KeyObject(proofOf(id)), proofObject(), nil)
 		if err != nil && !errors.Is(err, objstore.ErrExists) { // writers that stop together may store the same proof
 			return fmt.Errorf("store the proof of a clean stop: %w", err)
 		}
