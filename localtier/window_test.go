@@ -166,6 +166,27 @@ func TestOnlyUnknownProducersWaitForTheWindow(t *testing.T) {
 	})
 }
 
+func TestKafkaBatchIsNeverStoredUnchecked(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
+		createTopic(f.T, f.cat)
+		w := f.start("a", smallWindow(producerwindow.Limits{}))
+		for n := range 10 {
+			producesAt(f.T, w.Writer, firstBatchOf(n), int64(n))
+		}
+		w.kill()
+		faults := &unreadableKey{Driver: f.mem, key: producerwindow.Key(segment.Chain{Epoch: 1})}
+		w = f.start("b", smallWindow(producerwindow.Limits{}), func(o *Options) {
+			o.Classes = objstore.Classes{string(segment.ClassStandard): {newStore(f.T, faults)}}
+		})
+		time.AfterFunc(2*localPatience, func() { faults.repaired.Store(true) })
+		retry := firstBatchOf(0)
+		retry.AckAll = false // the level that is closest to ack=local
+		producesAt(f.T, w.Writer, retry, 0)
+	})
+}
+
 // unreadableKey denies the reads of one key until it is repaired.
 type unreadableKey struct {
 	objstore.Driver
