@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
@@ -156,6 +157,62 @@ func TestRefsOfSeveralChunksAreShared(t *testing.T) {
 			w.wantSurvivors(fetchOfAll(n), 0, 8, left)
 		})
 	}
+}
+
+func TestPrefetchThatSpansACleaningIsDiscarded(t *testing.T) {
+	const partitions, uploads, last = 2, 60, 119
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.history(partitions, uploads)
+		x.Must(setConfig(t, x.command(), cleanupConfig, "compact"))
+		w, req := x.startIdle(), fetchOfAll(partitions)
+		w.prefetches.mu.Lock()
+		w.prefetches.limit = 64 << 10
+		w.prefetches.mu.Unlock()
+		req.MaxBytes = 1
+		w.poll(&req)
+		synctest.Wait()
+		x.keepOnly(partitions, 1<<20, []int64{last})
+		cleanedKey := sitetest.Must(x.Cat.Plan(t.Context(), catalog.PlanRequest{Stream: orders0Stream}))(t).Refs[0].Key
+
+		// A larger allowance lets the downloads continue into the cleaned object.
+		key := prefetchKey{sitetest.Must(w.openPartition(t.Context(), access.View, orders0))(t), 1}
+		w.prefetches.mu.Lock()
+		w.prefetches.limit = maxPrefetched
+		r := w.prefetches.byKey[key].replay
+		w.prefetches.mu.Unlock()
+		w.startDownloads(t.Context(), r)
+		time.Sleep(2 * broker.ReadLeaseTime)
+		chunks := w.prefetches.view(key).chunks
+		if slices.IndexFunc(chunks, func(c prefetchedChunk) bool { return c.object == cleanedKey }) < 1 {
+			t.Fatalf("the %d prefetched chunks are not from both before and after the cleaning", len(chunks))
+		}
+		w.wantSurvivors(req, 1, last+1, []int64{last})
+	})
+}
+
+func TestStuckConsumersDoNotStopAReplay(t *testing.T) {
+	const partitions, uploads = 6, 40
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.history(partitions, uploads)
+		lost := sitetest.Must(x.Cat.Plan(t.Context(), catalog.PlanRequest{Stream: orders0Stream}))(t).Refs[0]
+		sitetest.Must(x.Reads.Delete(t.Context(), []string{lost.Key}))(t)
+		w := x.startIdle()
+		w.prefetches.mu.Lock()
+		w.prefetches.limit = 64 << 10
+		w.prefetches.mu.Unlock()
+		member := func(i int) FetchRequest {
+			return FetchRequest{Partitions: fetchOfAll(partitions).Partitions[2*i:][:2], MinBytes: 1, MaxBytes: 1 << 20}
+		}
+		w.replay(member(0), 2, 3, 0) // it then stops reading
+		x.GetDelay.Store(int64(30 * time.Millisecond))
+		failed := make(chan error)
+		go func() { failed <- fetchAll(t.Context(), w.Session, member(1))[0].Err }()
+		w.replay(member(2), 2, 2*uploads, 0)
+		if err := <-failed; !Unreadable(err) {
+			t.Errorf("the fetch of the lost object: %v", err)
+		}
+		w.wantNoPrefetches()
+	})
 }
 
 func TestWaitingFetchReadsOnlyChangedPartitions(t *testing.T) {

@@ -109,9 +109,22 @@ func (f *fetch) renewLeases(ctx context.Context, views []prefetchView) error {
 }
 
 func cleanedSince(chunks []prefetchedChunk, now []catalog.Ref) bool {
-	return slices.ContainsFunc(now, func(r catalog.Ref) bool {
-		return r.Codec.HasGaps() && !slices.ContainsFunc(chunks, func(c prefetchedChunk) bool { return c.object == r.Key })
-	})
+	return slices.ContainsFunc(now, func(r catalog.Ref) bool { return r.Codec.HasGaps() && !downloadedFrom(chunks, &r) })
+}
+
+// downloadedFrom reports whether chunks have a ref's rows from its object and no other. They come
+// from several plans, so a cleaning can have replaced the first ones and supplied the later ones.
+func downloadedFrom(chunks []prefetchedChunk, r *catalog.Ref) (found bool) {
+	for _, c := range chunks {
+		if c.from.Less(r.FirstPos()) || r.LastPos().Less(c.from) {
+			continue
+		}
+		if c.object != r.Key {
+			return false
+		}
+		found = true
+	}
+	return found
 }
 
 func (ps *prefetches) renew(p *prefetch, lease broker.ReadLease, through segment.Pos) {
