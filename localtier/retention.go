@@ -180,6 +180,11 @@ func (s *shardLog) commitWatermark(ctx context.Context, mark catalog.Watermark) 
 			break
 		}
 	}
+	// The catalog does not check the term of a watermark that it already has. A later owner's
+	// chain row would make this owner's unpublished rows count as published.
+	if err == nil && row.Term != s.term {
+		err = catalog.Conflict("RaiseWatermark", "term", s.term, row.Term)
+	}
 	if err != nil {
 		// Another owner's term, or a cursor of the row that is not published yet: no more than
 		// that nothing was given up. The lease's loop finds out about the first.
