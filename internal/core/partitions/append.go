@@ -39,6 +39,7 @@ type Append struct {
 	closed      *atomic.Bool           // see topic.Batch
 	transaction uint64                 // see topic.Batch
 	sentBytes   int64                  // its share of topic.Batch.SentBytes
+	first       *firstBatch            // set by Shard.TakeSequence if no batch precedes it
 	counter     *counter               // set by Shard.Number
 }
 

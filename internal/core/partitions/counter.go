@@ -24,6 +24,7 @@ type counter struct {
 	absorbed topic.End
 	marks    []offsetMark           // one for each append after absorbed
 	order    *stranded.SalvageOrder // of the last append, if it had one; the append lock guards it
+	refused  map[string]uint64      // by producer, the start of a firstBatch that the disk has refused
 
 	since  topic.End     // see topic.Begins
 	begins []topic.Begin // only appended to, or replaced
@@ -35,8 +36,9 @@ type counter struct {
 
 // offsetMark is the end of a frame.
 type offsetMark struct {
-	last segment.Seq
-	next int64
+	last  segment.Seq
+	next  int64
+	first *firstBatch // nil unless the append is one
 }
 
 func (c *counter) next() int64 {

@@ -43,7 +43,8 @@ func (s *Shard) Queued(a *Append, first, last segment.Seq) {
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
 	c := a.counter
-	c.marks = append(c.marks, offsetMark{last: last, next: a.Offset + int64(last-first) + 1})
+	c.marks = append(c.marks, offsetMark{last: last, next: a.Offset + int64(last-first) + 1, first: a.first})
+	delete(c.refused, a.ProducerName)
 	if a.transaction == 0 {
 		return
 	}
@@ -60,6 +61,7 @@ func (s *Shard) RollBack(from segment.Seq) {
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
 	for _, c := range s.counters.byStream {
+		c.noteRefused(c.marks[c.before(from):])
 		c.marks = c.marks[:c.before(from)]
 		c.dropBegins(func(b topic.Begin) bool { return b.Pos.Seq >= from })
 	}

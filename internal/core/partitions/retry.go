@@ -34,6 +34,9 @@ func (s *Shard) FindRetry(ctx context.Context, a *Append) (StoredBatch, error) {
 	if err != nil {
 		return StoredBatch{}, err
 	}
+	if !known && s.overtakesRefused(a) {
+		return StoredBatch{}, s.refuse(ctx, a, fmt.Errorf("%w: the disk refused an earlier batch; send that one again first", topic.ErrSequence))
+	}
 	if s.IsNext(a) || !known {
 		return StoredBatch{}, ErrRecheck
 	}

@@ -82,3 +82,21 @@ func TestSequencesAreOrderedAcrossTheWrap(t *testing.T) {
 		}
 	}
 }
+
+func TestNoBatchOvertakesAFirstOneThatTheDiskRefused(t *testing.T) {
+	t.Parallel()
+	for _, start := range []int32{0, 70} { // a producer whose entry has expired starts anywhere
+		l := newFakeLog(t)
+		refuseFirst := func() {
+			l.producesAt(sequenced(0, start, "a"), 0)
+			l.rows = nil
+			clear(l.producers)
+			l.shard.RollBack(1)
+		}
+		refuseFirst()
+		l.refuses(sequenced(0, start+1, "b"), topic.ErrSequence)
+		refuseFirst()
+		l.producesAt(sequenced(1, 0, "c"), 0)
+		l.producesAt(sequenced(1, 1, "d"), 1)
+	}
+}

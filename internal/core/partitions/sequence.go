@@ -65,10 +65,14 @@ func (s *Shard) IsNext(a *Append) bool {
 // TakeSequence is IsNext for an idempotent batch under the append lock. It links the batch to the one before.
 func (s *Shard) TakeSequence(a *Append) bool {
 	previous, next := s.follows(a)
-	if next {
-		a.LinkTo(previous)
+	if !next {
+		return false
 	}
-	return next
+	a.LinkTo(previous)
+	if previous == (segment.Pos{}) {
+		a.first = &firstBatch{a.ProducerName, sequenceAfter(a.producer, 0)}
+	}
+	return true
 }
 
 // follows decides whether a batch is its producer's next one, and returns the batch before it, if any.
@@ -80,7 +84,7 @@ func (s *Shard) follows(a *Append) (previous segment.Pos, next bool) {
 	}
 	last, known := s.log.LastAppend(a.Stream, a.ProducerName)
 	if !known {
-		return segment.Pos{}, true
+		return segment.Pos{}, !s.overtakesRefused(a)
 	}
 	start := sequenceAfter(p, 0)
 	leavesGap := last.Sequence != start && NotAfter(a.ProducerName, last.Sequence, start)
