@@ -37,7 +37,8 @@ const (
 // serverRun is what a connection knows about its server.
 type serverRun struct {
 	session     catalog.Session
-	synchronous bool // as of the latest transaction, because a reload can change it
+	database    int64 // its OID
+	synchronous bool  // as of the latest transaction, because a reload can change it
 }
 
 func serverOf(c *pgx.Conn) *serverRun { return c.PgConn().CustomData()[serverKey].(*serverRun) }

@@ -120,8 +120,8 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 	}
 	var commits string
 	var server serverRun
-	const ask = "SELECT current_setting('synchronous_commit'), " + isSynchronous + ", (" + askSession + ")"
-	if err := c.QueryRow(ctx, ask).Scan(&commits, &server.synchronous, &server.session); err != nil {
+	const ask = "SELECT current_setting('synchronous_commit'), " + isSynchronous + ", (" + askSession + "), (" + askDatabaseOID + ")"
+	if err := c.QueryRow(ctx, ask).Scan(&commits, &server.synchronous, &server.session, &server.database); err != nil {
 		return err
 	}
 	c.PgConn().CustomData()[serverKey] = &server

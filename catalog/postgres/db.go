@@ -72,6 +72,7 @@ type DB struct {
 	appendFull  refusal       // of a connection for appendPool
 	commits     commitWatch
 	reads       readCheck
+	reached     incarnations
 	vacuum      vacuumDebt
 	mode        mirrorMode
 	dialer      *dialer
@@ -130,6 +131,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	}
 	d := &DB{dialer: config.dialer, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly}
 	d.pooled = found.pooled || config.pooler != poolerAuto
+	d.reached.countOnConnect(config.Config)
 	if !opt.ReadOnly {
 		d.sequences.checkOnConnect(config.Config)
 	}

@@ -36,6 +36,9 @@ type Guard struct {
 	scope       atomic.Pointer[scope]
 	interrupted atomic.Bool // the catalog failed or paused since the last scan
 	rechecked   time.Time   // when that last made all chains due; guarded by refreshing
+
+	incarnations func() int64 // see WatchIncarnations
+	scanned      atomic.Int64 // its value before the last scan that finished
 }
 
 // scope is what the last scan covered. It is immutable.
@@ -91,8 +94,19 @@ func (s *scope) covers(read subject) bool {
 func NewGuard(cat catalog.Catalog, classes objstore.Classes, log *slog.Logger) *Guard {
 	g := &Guard{Monitor: NewMonitor(cat, classes), raw: cat, log: log, refreshing: make(turn, 1)}
 	g.scope.Store(&scope{chains: map[segment.Chain]bool{}})
+	g.WatchIncarnations(func() int64 { return 0 })
 	return g
 }
+
+// WatchIncarnations treats every rise of count as an interruption. A pause alone does not reveal every
+// restore, because the driver can wait it out in a call that is not guarded. Call it before the first check.
+func (g *Guard) WatchIncarnations(count func() int64) {
+	g.incarnations = count
+	g.scanned.Store(count())
+}
+
+// replaced reports whether the driver has reached a database that no scan has checked.
+func (g *Guard) replaced() bool { return g.incarnations() != g.scanned.Load() }
 
 // Start compares the witness once, and fails only if the catalog is stale.
 func (g *Guard) Start(ctx context.Context) error {
@@ -150,6 +164,7 @@ func (g *Guard) Catalog() catalog.Catalog {
 // guarded makes a catalog call that depends on some subjects.
 func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, needsRows bool, reads ...subject) error {
 	needsRows = needsRows && ctx.Value(registeredKey{}) == nil
+	before := g.incarnations()
 	for _, read := range reads {
 		if err := g.admit(ctx, read); err != nil {
 			return err
@@ -164,7 +179,8 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 		}
 	}
 	err := g.timed(func() error { return do(ctx) })
-	if !g.interrupted.Load() || errors.Is(err, catalog.ErrUnavailable) {
+	interrupted := g.interrupted.Load() || g.incarnations() != before
+	if !interrupted || errors.Is(err, catalog.ErrUnavailable) {
 		return err
 	}
 	// The driver may have waited out a restore and read the restored catalog.
@@ -211,7 +227,7 @@ func (g *Guard) Run(ctx context.Context) {
 // can have been a restore or a failover.
 func (g *Guard) current(read subject) bool {
 	s := g.scope.Load()
-	if g.Err() != nil || g.interrupted.Load() {
+	if g.replaced() || g.Err() != nil || g.interrupted.Load() {
 		return false
 	}
 	recent := time.Now().Before(s.until)
@@ -250,7 +266,8 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 	for _, c := range read.chains(s.epochs) {
 		s.chains[c] = true
 	}
-	if g.interrupted.Load() {
+	scanning := g.incarnations()
+	if g.interrupted.Load() || g.replaced() {
 		g.distrust(old)
 	}
 	bounded, cancel := context.WithTimeout(ctx, patience)
@@ -267,6 +284,7 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 	default:
 		g.failOpen(s, err)
 	}
+	g.scanned.Store(scanning)
 	return nil
 }
 

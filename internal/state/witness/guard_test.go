@@ -96,6 +96,32 @@ func TestFirstReadAfterARestore(t *testing.T) {
 	}
 }
 
+// No guarded call sees a pause here, so only the driver's count reveals the restore.
+func TestRestoreWithoutAPause(t *testing.T) {
+	for _, during := range []string{"Settings", "Chains", "Plan"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.guard(1)
+			var restores int64
+			g := witness.NewGuard(verbs.Around(s.cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+				if v.Name == during && restores == 0 {
+					restores++
+					backup := s.cat.Snapshot()
+					s.must(s.process().Advance(ctx))
+					s.cat.Restore(backup)
+				}
+				return do(ctx)
+			}), s.classes, slog.New(slog.DiscardHandler))
+			g.WatchIncarnations(func() int64 { return restores })
+			s.must(g.Start(t.Context()))
+			_, err := g.Catalog().Settings(t.Context())
+			s.must(err)
+			_, err = g.Catalog().Plan(t.Context(), catalog.PlanRequest{Stream: "s"})
+			s.stale(err)
+		})
+	}
+}
+
 func TestStandbyMayLagBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
