@@ -98,7 +98,11 @@ func (d *DB) confirm(ctx context.Context, t *tx, outcome error) error {
 		return outcome
 	}
 	// The first read after a restart or a change of the schema is always confirmed.
-	t.seen.Result(xxhash.Sum64String(string(server.session)), uint64(t.version))
+	run := string(server.session)
+	if run == "" { // any new connection may follow a restart
+		run = fmt.Sprint(t.c.PgConn().PID(), t.c.PgConn().SecretKey())
+	}
+	t.seen.Result(xxhash.Sum64String(run), uint64(t.version))
 	if t.digest != nil {
 		t.seen.Result(t.digest.queries.Sum64(), t.digest.rows.Sum64())
 	}

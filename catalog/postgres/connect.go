@@ -96,6 +96,21 @@ func hostValidator(c *pgconn.Config, readOnly bool) pgconn.ValidateConnectFunc {
 	}
 }
 
+// askServer also returns synchronous_commit. It leaves the session and database zero if the role may
+// not look them up, because reading the catalog needs no such right.
+func askServer(ctx context.Context, c *pgx.Conn) (server serverRun, commits string, err error) {
+	const settings = "SELECT current_setting('synchronous_commit'), " + isSynchronous
+	const session, database = ", (" + askSession + ")", ", (" + askDatabaseOID + ")"
+	err = c.QueryRow(ctx, settings+session+database).Scan(&commits, &server.synchronous, &server.session, &server.database)
+	if codeOf(err) == codeNoRight {
+		err = c.QueryRow(ctx, settings+session).Scan(&commits, &server.synchronous, &server.session)
+	}
+	if codeOf(err) == codeNoRight {
+		err = c.QueryRow(ctx, settings).Scan(&commits, &server.synchronous)
+	}
+	return server, commits, err
+}
+
 // prepareConn configures every new connection, which after a failover leads to another server.
 // Session settings override those of the role, the database and the server, also after a reload.
 func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
@@ -118,10 +133,8 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		// their rows lost. With row_security off, such a query fails instead.
 		"row_security = off",
 	}
-	var commits string
-	var server serverRun
-	const ask = "SELECT current_setting('synchronous_commit'), " + isSynchronous + ", (" + askSession + "), (" + askDatabaseOID + ")"
-	if err := c.QueryRow(ctx, ask).Scan(&commits, &server.synchronous, &server.session, &server.database); err != nil {
+	server, commits, err := askServer(ctx, c)
+	if err != nil {
 		return err
 	}
 	c.PgConn().CustomData()[serverKey] = &server
