@@ -92,11 +92,16 @@ func (d *dataSet) restartTopics(t *testing.T) {
 	d.checkConsistent(t)
 }
 
-func (d *dataSet) takeOverTopics(t *testing.T) {
-	// The catalog is a dump in another server. Without the old disk, nothing shows that it has all mirrored rows.
+// loseDisk expects a gap after the stored records. The catalog is a dump in another server, and
+// without the old disk, nothing shows that it has all mirrored rows.
+func (d *dataSet) loseDisk() {
 	if d.mirrors() && d.Topics.marksSessions {
 		d.Topics.gap = topic.LossGap
 	}
+}
+
+func (d *dataSet) takeOverTopics(t *testing.T) {
+	d.loseDisk()
 	_, c := d.serveTopics(t, t.TempDir(), storedOrders, "--steal")
 	d.checkMember(t, c, nil)
 	d.checkProducer(t, c)
@@ -105,6 +110,7 @@ func (d *dataSet) takeOverTopics(t *testing.T) {
 
 // rebuildTopics has the previous catalog, whose mirrored rows keep their offsets.
 func (d *dataSet) rebuildTopics(t *testing.T) {
+	d.loseDisk()
 	d.rebuild(t)
 	_, c := d.serveTopics(t, t.TempDir(), storedOrders)
 	d.checkMember(t, c, kerr.UnknownMemberID)
