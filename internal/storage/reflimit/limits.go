@@ -6,7 +6,7 @@ import "cmp"
 type Limits struct {
 	// A shard is compacted once it has this many Refs in at least this many Slots.
 	Refs, Slots int
-	// A pack of at least Streams streams is wide, and is merged in groups of Fan.
+	// A pack of at least Streams streams is wide, and may be merged in groups of Fan.
 	Streams, Fan int
 }
 
@@ -31,9 +31,11 @@ func (l Limits) Wide(streams int) bool { return streams >= l.streams() }
 
 // MergeFan returns how many packs make a merge due, after a pack has joined so many refs of so many
 // streams. Streams that rarely recur keep the usual fan, because merging them would save few refs.
+// Earlier merges cost more requests, so they also need a generation that would exceed Refs.
 func (l Limits) MergeFan(usual, refs, streams int) int {
 	recur := 2*refs >= 3*streams
-	if recur && l.Wide(streams) {
+	tooManyRefs := usual*streams > l.refs()
+	if recur && tooManyRefs && l.Wide(streams) {
 		return min(usual, cmp.Or(l.Fan, defaultFan))
 	}
 	return usual
