@@ -100,7 +100,7 @@ func (d *DB) confirm(ctx context.Context, t *tx, outcome error) error {
 	// The first read after a restart or a change of the schema is always confirmed.
 	run := string(server.session)
 	if run == "" { // any new connection may follow a restart
-		run = fmt.Sprint(t.c.PgConn().PID(), t.c.PgConn().SecretKey())
+		run = fmt.Sprintf("%d %x", t.c.PgConn().PID(), t.c.PgConn().SecretKey())
 	}
 	t.seen.Result(xxhash.Sum64String(run), uint64(t.version))
 	if t.digest != nil {
