@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sort"
 	"sync"
-	"time"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
@@ -56,7 +55,7 @@ func slotsSinceSnapshot(ctx context.Context, b absorb.Bucket, row catalog.ChainR
 	remaining, skipped := segment.ID(1), 0
 	for id := row.AbsorbedEnd - 1; id >= lowest && want != (segment.UUID{}) && skipped < producerWalk; id-- {
 		if len(fetched) == 0 {
-			fetched = fetchProducers(ctx, b, row.Chain, id, min(remaining, id-lowest+1, producerReads))
+			fetched = fetchProducers(ctx, b, row, id, min(remaining, id-lowest+1, producerReads))
 		}
 		p := fetched[0]
 		fetched = fetched[1:]
@@ -84,37 +83,15 @@ func slotsSinceSnapshot(ctx context.Context, b absorb.Bucket, row catalog.ChainR
 }
 
 // fetchProducers reads n slots concurrently, from position last downwards.
-func fetchProducers(ctx context.Context, b absorb.Bucket, chain segment.Chain, last, n segment.ID) []*slotProducers {
+func fetchProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, last, n segment.ID) []*slotProducers {
 	out := make([]*slotProducers, n)
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() {
-			slot, err := absorb.Read(ctx, b, chain, last-i)
-			if out[i] = (&slotProducers{err: err}); err == nil {
-				out[i] = readProducers(ctx, b.Set.First(), slot)
-			}
-			if errors.Is(out[i].err, objstore.ErrNotFound) {
-				if replica, copied := findCopy(ctx, b, chain, last-i); replica != nil {
-					out[i] = readProducers(ctx, replica, copied)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return out
-}
-
-// fetchFooters is fetchProducers without the slots' contents.
-func fetchFooters(ctx context.Context, b absorb.Bucket, chain segment.Chain, last, n segment.ID) []*slotProducers {
-	out := make([]*slotProducers, n)
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() {
-			p := &slotProducers{store: b.Set.First()}
-			if p.slot, p.err = absorb.Read(ctx, b, chain, last-i); errors.Is(p.err, objstore.ErrNotFound) {
-				if replica, copied := findCopy(ctx, b, chain, last-i); replica != nil {
-					p = &slotProducers{store: replica, slot: copied}
-				}
+			p := openSlot(ctx, b, row, last-i)
+			if p.err == nil {
+				p.last = make(map[string]producerAt)
+				p.err = p.readAnyCopy(ctx, b, row)
 			}
 			out[i] = p
 		})
@@ -123,25 +100,15 @@ func fetchFooters(ctx context.Context, b absorb.Bucket, chain segment.Chain, las
 	return out
 }
 
-func readProducers(ctx context.Context, store *objstore.Store, slot absorb.Standing) *slotProducers {
-	p := &slotProducers{store: store, slot: slot, last: make(map[string]producerAt)}
-	p.err = p.read(ctx)
-	return p
-}
-
-// replicaPatience bounds how long an unreachable replica bucket can delay a takeover.
-const replicaPatience = 2 * time.Second
-
-// findCopy returns a replica bucket that has a slot which the first bucket lost, or nil.
-func findCopy(ctx context.Context, b absorb.Bucket, chain segment.Chain, id segment.ID) (*objstore.Store, absorb.Standing) {
-	ctx, cancel := context.WithTimeout(ctx, replicaPatience)
-	defer cancel()
-	for _, replica := range b.Set[1:] {
-		if slot, err := absorb.Read(ctx, absorb.Bucket{Set: objstore.Set{replica}, Class: b.Class}, chain, id); err == nil {
-			return replica, slot
-		}
+// fetchFooters is fetchProducers without the slots' contents.
+func fetchFooters(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, last, n segment.ID) []*slotProducers {
+	out := make([]*slotProducers, n)
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { out[i] = openSlot(ctx, b, row, last-i) })
 	}
-	return nil, absorb.Standing{}
+	wg.Wait()
+	return out
 }
 
 // slotProducers gathers the producers of one slot. A slot is a permutation of its

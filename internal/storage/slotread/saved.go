@@ -23,7 +23,7 @@ func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, w
 			return err
 		}
 	}
-	table, err := Producers(ctx, b, row)
+	table, err := Producers(ctx, b, beforeDeletion(row))
 	if err != nil && !segment.IsStructural(err) {
 		return err
 	}

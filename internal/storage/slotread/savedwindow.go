@@ -54,7 +54,7 @@ func (w WindowPolicy) save(ctx context.Context, b absorb.Bucket, row catalog.Cha
 	if needed, err := w.needsCheckpoint(ctx, b, row, recent.Producers); err != nil || !needed {
 		return err
 	}
-	stored, err := Window(ctx, b, WindowRequest{Limits: w.Limits, Row: row, Recent: recent, End: row.NextSeq})
+	stored, err := Window(ctx, b, WindowRequest{Limits: w.Limits, Row: beforeDeletion(row), Recent: recent, End: row.NextSeq})
 	if err != nil {
 		return err
 	}

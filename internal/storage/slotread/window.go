@@ -109,7 +109,7 @@ func (r *windowReplay) run(ctx context.Context) error {
 		if end > r.checkpoint.Slot {
 			n = min(n, end-r.checkpoint.Slot)
 		}
-		slots, continues, err := r.lineage(fetchFooters(ctx, r.bucket, r.Row.Chain, end-1, n))
+		slots, continues, err := r.lineage(fetchFooters(ctx, r.bucket, r.Row, end-1, n))
 		if err != nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func (r *windowReplay) replay(ctx context.Context, slots []*slotProducers) (inta
 		var wg sync.WaitGroup
 		for _, p := range group {
 			p.each = r.put
-			wg.Go(func() { p.err = p.read(ctx) })
+			wg.Go(func() { p.err = p.readAnyCopy(ctx, r.bucket, r.Row) })
 		}
 		wg.Wait()
 		if i := slices.IndexFunc(group, func(p *slotProducers) bool { return p.err != nil && !isDamage(p.err) }); i >= 0 {
