@@ -2,6 +2,7 @@ package coldload
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,14 +22,18 @@ const frameGetBytes = 16 << 20
 func (r *Reader) RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, error) {
 	defer r.begin()()
 	pieces, frames := make([]piece, len(refs)), make([][]byte, len(refs))
+	watcher := cmp.Or(records.WatcherOf(ctx), new(records.Watcher))
 	for i, ref := range refs {
 		if ref.Chunks != 1 || ref.Kind == catalog.RefLost || !ref.Kind.Known() {
 			return frames, fmt.Errorf("%w: the ref of stream %q at %s is not one stored chunk; use Rows", segment.ErrInvalid, ref.Stream, ref.FirstPos())
 		}
 		pieces[i] = piece{ref: ref, chunk: chunkOf(ref), holds: &holds{ref.Rows, ref.RowSum}}
 		pieces[i].leavePacked()
-		if w := records.WatcherOf(ctx); w != nil && w.WholeSparse {
+		if watcher.WholeSparse {
 			pieces[i].leaveSparse()
+		}
+		if watcher.Decoders != nil && staysCompressed(ref) {
+			pieces[i].chunk.Raw = ref.Stored // which is all that its GET needs in memory
 		}
 	}
 	// The gaps are other streams' rows, and can be many.
@@ -38,12 +43,16 @@ func (r *Reader) RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, 
 		starts[i+1] = starts[i] + len(groups[i].pieces)
 	}
 	inParallel(len(groups), min(r.smallGets(), int(r.share()/leastShare)), func(i int) {
-		errs[i] = r.groupFrames(ctx, &groups[i], frames[starts[i]:])
+		decoders := watcher.Decoders
+		if decoders != nil {
+			decoders = decoders[starts[i]:]
+		}
+		errs[i] = r.groupFrames(ctx, &groups[i], frames[starts[i]:], decoders)
 	})
 	return frames, errors.Join(errs...)
 }
 
-func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte) error {
+func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte, decoders []records.Decoder) error {
 	cost := min(g.length, frameGetBytes)
 	if err := r.frameGets.Acquire(ctx, cost); err != nil {
 		return err
@@ -54,7 +63,12 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte) err
 		_, err := s.ReadInto(ctx, ref.Key, g.offset, body)
 		for i := 0; i < len(g.pieces) && err == nil; i++ {
 			p := &g.pieces[i]
-			frames[i], err = p.frames(body[p.chunk.Offset-g.offset:][:p.chunk.Stored])
+			stored := body[p.chunk.Offset-g.offset:][:p.chunk.Stored]
+			if decoders != nil && staysCompressed(p.ref) {
+				decoders[i] = p.decoder(bytes.Clone(stored))
+				continue
+			}
+			frames[i], err = p.frames(nil, stored)
 			if p.chunk.Codec == segment.CodecNone && len(g.pieces) > 1 {
 				frames[i] = bytes.Clone(frames[i]) // so that it does not keep the whole body
 			}
@@ -63,9 +77,19 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte) err
 	})
 }
 
+func staysCompressed(ref *catalog.Ref) bool {
+	return ref.Codec == segment.CodecZstd && records.StaysCompressed(ref.Stored, ref.Raw)
+}
+
+func (p *piece) decoder(stored []byte) records.Decoder {
+	own := piece{chunk: chunkOf(p.ref), holds: p.holds}
+	own.ref = new(*p.ref) // the caller may reuse its refs
+	return func(dst []byte) ([]byte, error) { return own.frames(dst, stored) }
+}
+
 // frames decodes a ref's only chunk. Without a codec, the result can share the stored bytes.
-func (p *piece) frames(stored []byte) ([]byte, error) {
-	raw, err := segment.DecodeChunk(&p.chunk, stored)
+func (p *piece) frames(dst, stored []byte) ([]byte, error) {
+	raw, err := segment.DecodeChunkInto(dst, &p.chunk, stored)
 	if err == nil {
 		err = p.verify(raw)
 	}

@@ -75,7 +75,16 @@ type Watcher struct {
 	// Gaps makes a read yield one row for each run of cleaned rows, with only their first seq and
 	// greatest time. A search for the last N rows then counts cleaned rows too.
 	Gaps bool
+	// Decoders is nil, or has an element for each ref of a call of RefFrames. For a zstd chunk that
+	// StaysCompressed, that call then sets the element and returns no frames.
+	Decoders []Decoder
 }
+
+// Decoder returns the verified frames of a downloaded chunk. It uses the space of dst if that is enough.
+type Decoder func(dst []byte) ([]byte, error)
+
+// StaysCompressed reports whether a zstd chunk saves enough memory to be decoded only when it is needed.
+func StaysCompressed(stored, raw int64) bool { return raw >= 64<<10 && raw >= stored*3/2 }
 
 // TakesBatch reports whether the caller takes the current frame as one row.
 func (w *Watcher) TakesBatch() bool {

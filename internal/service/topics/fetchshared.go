@@ -80,7 +80,7 @@ func (f *fetch) replayOf(ctx context.Context, p *fetchPart) *replay {
 		return f.replays[i]
 	}
 	lagging := slices.DeleteFunc(f.sameLog(p, 0), func(q *fetchPart) bool { return !f.lags(ctx, q) })
-	r := &replay{log: p.open.log, shared: len(lagging) > 1, wide: len(f.parts) > maxOpenReads/2, used: time.Now()}
+	r := &replay{log: p.open.log, shared: len(lagging) > 1 || p.isCatchingUp(), used: time.Now()}
 	for _, q := range lagging {
 		if r.shared || f.prefetches.view(q.prefetchKey()).active() {
 			f.joinReplay(r, q)
@@ -88,6 +88,12 @@ func (f *fetch) replayOf(ctx context.Context, p *fetchPart) *replay {
 	}
 	f.replays = append(f.replays, r)
 	return r
+}
+
+// isCatchingUp reports whether the consumer has just read up to its offset, and left more records.
+func (p *fetchPart) isCatchingUp() bool {
+	at, known := p.place()
+	return known && at.behind && time.Since(at.left) <= catchUpPause
 }
 
 func (f *fetch) joinReplay(r *replay, p *fetchPart) {
@@ -138,8 +144,11 @@ func (f *fetch) readPrefetched(p *fetchPart, got prefetchView) (found bool) {
 	rest, stopped := got.chunks, false
 	for len(rest) > 0 && !got.leased.Less(rest[0].from) {
 		c := rest[0]
-		found = c.addTo(p) || found
-		if stopped = len(c.frames) > 0; stopped {
+		if found && c.frames == nil && !p.worthDecoding() {
+			break
+		}
+		here, ended := f.takeChunk(p, &c)
+		if found, stopped = found || here, !ended; stopped {
 			rest = slices.Clone(rest)
 			rest[0] = c
 			break

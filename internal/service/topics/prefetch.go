@@ -6,15 +6,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 
 const (
-	// maxPrefetched bounds the memory of all prefetches and prepared batches.
+	// maxPrefetched bounds the memory of all prefetches and prepared batches. Half as much
+	// again can hold the frames of chunks that were kept compressed.
 	maxPrefetched = 48 << 20
 	// These are the memory of an empty prefetch, a chunk without its frames, and a planned ref.
-	prefetchBytes, chunkBytes, refBytes = 320, 80, 256
+	prefetchBytes, chunkBytes, refBytes = 320, 96, 256
 	// crowdedIdle replaces openReadIdle while memory is short.
 	crowdedIdle = 2 * slowFetch
 )
@@ -57,9 +59,12 @@ type prefetchState struct {
 
 type prefetchedChunk struct {
 	from   segment.Pos // no row before it is wanted
-	frames []byte
+	frames []byte      // nil while it is compressed
 	bytes  int64
 	object string
+
+	decode  records.Decoder // of a chunk that was kept compressed
+	decoded int64           // the memory of such a chunk's frames
 }
 
 // prefetchView is a copy that needs no lock. It is zero if there is no prefetch.
@@ -75,7 +80,6 @@ func (v prefetchView) active() bool { return v.of != nil && !v.alone }
 type replay struct {
 	log    broker.Log
 	shared bool // it may create prefetches
-	wide   bool // its consumer has too many partitions to get an open read for each
 
 	// prefetches.mu guards these.
 	used    time.Time
@@ -93,6 +97,7 @@ type prefetches struct {
 	downloading map[broker.Log]bool
 	prepared    map[prefetchKey]*preparedBatch
 	bytes       int64 // of chunks, including what running downloads have reserved
+	decoded     int64 // see decodedBytes
 	refs        int
 	replays     int // that have members
 	turns       int64
@@ -143,7 +148,9 @@ func (ps *prefetches) advance(v prefetchView, rest []prefetchedChunk, at bookmar
 		return
 	}
 	ps.charge(p, -bytesOf(v.chunks[:len(v.chunks)-len(rest)]))
+	ps.decoded -= p.decodedBytes()
 	p.chunks, p.cleaned, p.takes = slices.Concat(rest, p.chunks[len(v.chunks):]), at.cleaned, p.takes+1
+	ps.decoded += p.decodedBytes()
 	if key := (prefetchKey{p.key.open, at.offset}); key != p.key {
 		if other := ps.byKey[key]; other != nil {
 			ps.remove(other)
@@ -226,6 +233,7 @@ func (ps *prefetches) move(p *prefetch, to *replay) {
 func (ps *prefetches) remove(p *prefetch) {
 	ps.move(p, nil)
 	ps.bytes, ps.refs = ps.bytes-p.bytes, ps.refs-p.refs
+	ps.decoded -= p.decodedBytes()
 	p.chunks, p.bytes, p.refs = nil, 0, 0
 	delete(ps.byKey, p.key)
 }

@@ -48,7 +48,7 @@ func (w *topicWriter) wantNoPrefetches() {
 	ps := w.prefetches
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if ps.free() != ps.limit || ps.replays+len(ps.byLog)+len(ps.downloading) != 0 {
+	if ps.free() != ps.limit || ps.decoded != 0 || ps.replays+len(ps.byLog)+len(ps.downloading) != 0 {
 		w.x.T.Errorf("%d bytes of %d replays are left in %d logs", ps.limit-ps.free(), ps.replays, len(ps.byLog))
 	}
 }
@@ -141,7 +141,7 @@ func TestReplayStaysWithinItsMemory(t *testing.T) {
 }
 
 func TestRefsOfSeveralChunksAreShared(t *testing.T) {
-	for _, n := range []int32{maxOpenReads/2 + 1, maxOpenReads} {
+	for _, n := range []int32{4, 32} {
 		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 			x.history(n, 4)
 			x.Audit()

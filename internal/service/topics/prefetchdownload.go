@@ -45,7 +45,6 @@ type sharedStream struct {
 	share   *downloadShare
 	isNew   bool
 	starved bool // it has no chunks
-	wide    bool // as in its replay
 
 	leased segment.Pos // of a new prefetch
 	taken  int         // how many of the planned refs are downloaded
@@ -67,7 +66,11 @@ type sharedObject struct {
 
 func (r sharedRef) bytes() int64 { return frameBytes(r.Ref) + chunkBytes }
 
+// frameBytes returns the memory of a downloaded ref.
 func frameBytes(r *catalog.Ref) int64 {
+	if r.Codec == segment.CodecZstd && records.StaysCompressed(r.Stored, r.Raw) {
+		return r.Stored
+	}
 	if r.Codec == segment.CodecPacked || r.Codec == segment.CodecSparse {
 		return r.Stored
 	}
@@ -107,10 +110,12 @@ func (d *sharedDownload) read(ctx context.Context, chosen []sharedRef) {
 	for i, r := range chosen {
 		refs[i] = r.Ref
 	}
-	frames, _ := d.broker.Parts().Reader.RefFrames(records.Watch(ctx, &records.Watcher{WholeSparse: true}), refs)
+	decoders := make([]records.Decoder, len(refs))
+	frames, _ := d.broker.Parts().Reader.RefFrames(records.Watch(ctx, &records.Watcher{WholeSparse: true, Decoders: decoders}), refs)
 	for i, r := range chosen {
-		if s := r.of; len(s.chunks) == r.index && len(frames[i]) > 0 && !r.LastPos().Less(s.next) {
-			s.addChunk(r, frames[i])
+		downloaded := len(frames[i]) > 0 || decoders[i] != nil
+		if s := r.of; len(s.chunks) == r.index && downloaded && !r.LastPos().Less(s.next) {
+			s.addChunk(r, frames[i], decoders[i])
 		}
 	}
 	for _, s := range d.streams {
@@ -120,12 +125,15 @@ func (d *sharedDownload) read(ctx context.Context, chosen []sharedRef) {
 	}
 }
 
-func (s *sharedStream) addChunk(r sharedRef, frames []byte) {
-	from := laterPos(s.next, r.FirstPos())
+func (s *sharedStream) addChunk(r sharedRef, frames []byte, decode records.Decoder) {
+	c := prefetchedChunk{from: laterPos(s.next, r.FirstPos()), frames: frames, bytes: r.bytes(), object: r.Key, decode: decode}
 	if s.rowsInRef > 0 {
-		from.Seq = max(from.Seq, seqOfOffset(frames, s.key.offset))
+		if decode != nil {
+			frames, _ = decode(nil) // the fetch gets the same error
+		}
+		c.from.Seq = max(c.from.Seq, seqOfOffset(frames, s.key.offset))
 	}
-	s.chunks = append(slices.Grow(s.chunks, s.taken-r.index), prefetchedChunk{from, frames, r.bytes(), r.Key})
+	s.chunks = append(slices.Grow(s.chunks, s.taken-r.index), c)
 	s.next, s.rowsInRef = r.LastPos().Next(), 0
 }
 

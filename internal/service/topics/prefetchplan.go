@@ -17,8 +17,10 @@ const (
 	// A partition plans its even share of refs, up to maxEvenRefs. A busier one plans twice what it
 	// has last used, up to maxPlanRefs.
 	maxEvenRefs, maxPlanRefs = 128, 1024
-	// A chunk above maxSharedChunk is left to a partitionRead, unless its replay has space for four.
+	// A chunk above maxSharedChunk is left to a partitionRead, unless its replay has space for two.
 	maxSharedChunk = 1 << 20
+	// maxDecodedChunk bounds the buffer in which a fetch decodes a chunk.
+	maxDecodedChunk = 16 << 20
 )
 
 // prefetchPlan is what a prefetch will download. Refs are kept between downloads, so that each is
@@ -91,7 +93,7 @@ func (d *sharedDownload) plan(ctx context.Context) error {
 // extend adds a plan's refs, as far as they are shareable. It does not look for
 // missing ones, because a fetch checks the offset of every record.
 func (d *sharedDownload) extend(s *sharedStream, plan *catalog.Plan) {
-	refs := plan.Refs[:d.shareable(s, plan.Refs)]
+	refs := plan.Refs[:d.shareable(plan.Refs)]
 	s.complete = !plan.More || len(refs) < len(plan.Refs)
 	if len(refs) == 0 {
 		s.complete = true
@@ -113,17 +115,25 @@ func (d *sharedDownload) wantedRefs(s *sharedStream) int {
 }
 
 // shareable returns how many leading refs a download should read.
-func (d *sharedDownload) shareable(s *sharedStream, refs []catalog.Ref) int {
+func (d *sharedDownload) shareable(refs []catalog.Ref) int {
 	for i := range refs {
 		r := &refs[i]
 		stored := r.Kind.Known() && r.Kind != catalog.RefLost
-		tooLarge := r.Chunks == 1 && frameBytes(r) > max(maxSharedChunk, d.allowance/4)
-		suitsOpenRead := r.Kind == catalog.RefStream && !s.wide
-		if !stored || tooLarge || suitsOpenRead || !r.FirstPos().Less(d.disk) {
+		if !stored || d.isTooLarge(r) || !r.FirstPos().Less(d.disk) {
 			return i
 		}
 	}
 	return len(refs)
+}
+
+func (d *sharedDownload) isTooLarge(r *catalog.Ref) bool {
+	if r.Chunks != 1 {
+		return false
+	}
+	if r.Codec == segment.CodecZstd && r.Raw > maxDecodedChunk {
+		return true
+	}
+	return frameBytes(r) > max(maxSharedChunk, d.allowance/2)
 }
 
 func laterPos(a, b segment.Pos) segment.Pos {

@@ -100,7 +100,7 @@ func (ps *prefetches) nextDownload(log broker.Log) *sharedDownload {
 		}
 		d.streams = append(d.streams, &sharedStream{
 			prefetchPlan: &p.plan, of: p, key: p.key, share: shares[p.replay],
-			isNew: !p.tried, starved: len(p.chunks) == 0, wide: p.replay.wide,
+			isNew: !p.tried, starved: len(p.chunks) == 0,
 		})
 	}
 	if s := d.streams[0]; len(shares) == 1 {

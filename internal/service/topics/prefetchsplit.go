@@ -88,7 +88,7 @@ func (d *sharedDownload) replaceRef(s *sharedStream, i int, chunks []catalog.Ref
 	}
 	chunks = slices.DeleteFunc(chunks, func(r catalog.Ref) bool { return r.LastPos().Less(from) })
 	later := s.planned[i+1:]
-	switch n := d.shareable(s, chunks); {
+	switch n := d.shareable(chunks); {
 	case n > d.wantedRefs(s):
 		chunks, later, s.complete = chunks[:d.wantedRefs(s)], nil, false
 	case n == 0 || n < len(chunks):

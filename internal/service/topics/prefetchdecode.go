@@ -1,0 +1,54 @@
+package topics
+
+import (
+	"bytes"
+	"sync"
+)
+
+// A large chunk that compresses well stays compressed until a fetch needs it, so that the same memory
+// reads much further ahead. One fetch often takes only a part of it. The other frames are kept for the
+// next fetch if there is memory for them, and are otherwise decoded again.
+
+var decodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// takeChunk removes the rows that a part takes from a copy of a chunk. found means that the chunk had
+// the part's next record, and ended that none of its rows is left.
+func (f *fetch) takeChunk(p *fetchPart, c *prefetchedChunk) (found, ended bool) {
+	if c.frames != nil {
+		found = c.addTo(p)
+		return found, len(c.frames) == 0
+	}
+	buffer, _ := decodeBuffers.Get().(*[]byte)
+	defer decodeBuffers.Put(buffer)
+	frames, err := c.decode(*buffer)
+	if err != nil { // a partitionRead reports it
+		return false, false
+	}
+	*buffer, c.frames = frames, frames
+	found = c.addTo(p)
+	rest := c.frames
+	if c.frames = nil; len(rest) > 0 && f.prefetches.canKeepDecoded(len(rest)) {
+		c.frames, c.decoded = bytes.Clone(rest), int64(len(rest))
+	}
+	return found, len(rest) == 0
+}
+
+// worthDecoding reports whether a part should start on a compressed chunk. With little space left, it
+// would keep most of the chunk in memory or decode it twice.
+func (p *fetchPart) worthDecoding() bool {
+	return p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes
+}
+
+func (ps *prefetches) canKeepDecoded(n int) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return ps.decoded+int64(n) <= ps.limit/2
+}
+
+// decodedBytes returns the memory that the first chunk has besides its compressed bytes.
+func (p *prefetch) decodedBytes() int64 {
+	if len(p.chunks) == 0 {
+		return 0
+	}
+	return p.chunks[0].decoded
+}
