@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
@@ -15,6 +16,9 @@ import (
 
 // frameGetBytes bounds the GETs that all calls of RefFrames have in flight, including their gaps.
 const frameGetBytes = 16 << 20
+
+// frameBodies are the buffers of large GETs, whose chunks are copied out.
+var frameBodies = sync.Pool{New: func() any { return new([leastShare]byte) }}
 
 // RefFrames returns the verified frames of refs that have one chunk each, including trimmed rows.
 // Consecutive refs that are close together in one object share a GET, whatever their streams. The
@@ -58,7 +62,15 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte, dec
 		return err
 	}
 	defer r.frameGets.Release(cost)
-	ref, body := g.pieces[0].ref, make([]byte, g.length)
+	ref, shared := g.pieces[0].ref, len(g.pieces) > 1
+	var body []byte
+	if pooled := g.length > leastShare/2 && g.length <= leastShare; pooled && shared {
+		buffer, _ := frameBodies.Get().(*[leastShare]byte)
+		defer frameBodies.Put(buffer)
+		body = buffer[:g.length]
+	} else {
+		body = make([]byte, g.length)
+	}
 	return r.eachBucket(ctx, ref, func(s *objstore.Store) error {
 		_, err := s.ReadInto(ctx, ref.Key, g.offset, body)
 		for i := 0; i < len(g.pieces) && err == nil; i++ {
@@ -69,7 +81,7 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte, dec
 				continue
 			}
 			frames[i], err = p.frames(nil, stored)
-			if p.chunk.Codec == segment.CodecNone && len(g.pieces) > 1 {
+			if shared && p.chunk.Codec != segment.CodecZstd {
 				frames[i] = bytes.Clone(frames[i]) // so that it does not keep the whole body
 			}
 		}

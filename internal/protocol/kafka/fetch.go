@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -135,7 +136,8 @@ func (c *call) fetchReserved(ctx context.Context, q topics.FetchRequest) fetched
 	case !c.held.tryGrow(budget, int64(q.MaxBytes)*fetchCopies):
 		q.MaxBytes = smallResponseBytes
 	case c.conn.lastFetch >= smallResponseBytes/4:
-		c.batches = c.conn.server.buffers.get(min(q.MaxBytes+framingBytes, 16*c.conn.lastFetch))
+		expected := 2 << bits.Len(uint(c.conn.lastFetch)) // few sizes, so that connections share the pool's buffers
+		c.batches = c.conn.server.buffers.get(min(q.MaxBytes+framingBytes, expected))
 	}
 	q.MinBytes = min(q.MinBytes, q.MaxBytes)
 	got := c.readBatches(ctx, q)

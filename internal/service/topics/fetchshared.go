@@ -144,7 +144,7 @@ func (f *fetch) readPrefetched(p *fetchPart, got prefetchView) (found bool) {
 	rest, stopped := got.chunks, false
 	for len(rest) > 0 && !got.leased.Less(rest[0].from) {
 		c := rest[0]
-		if found && c.frames == nil && !p.worthDecoding() {
+		if found && c.needsDecoding() && !p.worthDecoding() {
 			break
 		}
 		here, ended := f.takeChunk(p, &c)

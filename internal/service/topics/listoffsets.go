@@ -147,14 +147,23 @@ func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) 
 	return found.offset, found.millis, err
 }
 
+// admitLookups waits until n more searches may read rows.
+func (s *Service) admitLookups(ctx context.Context, n int64) error {
+	if s.lookups.TryAcquire(n) {
+		return nil
+	}
+	if err := s.lookups.Acquire(ctx, n); err != nil {
+		return err
+	}
+	wakeup.Yield(ctx)
+	return nil
+}
+
 // lookUp runs a search that reads rows.
 func (s *Service) lookUp(ctx context.Context, p *partition, timestamp int64, search func() error) error {
 	return p.unlessLost(readKey{lookup: true, at: timestamp}, func() error {
-		if !s.lookups.TryAcquire(1) {
-			if err := s.lookups.Acquire(ctx, 1); err != nil {
-				return err
-			}
-			wakeup.Yield(ctx)
+		if err := s.admitLookups(ctx, 1); err != nil {
+			return err
 		}
 		defer s.lookups.Release(1)
 		return search()

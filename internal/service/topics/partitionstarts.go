@@ -95,7 +95,7 @@ func (s *Service) readStarts(ctx context.Context, searches []startSearch) error 
 	}
 	plans, err := streambatch.PlanStreams(ctx, s.broker.Catalog(), requests)
 	var picks []slotread.Pick
-	rows := s.countCleaned(ctx, searches, plans)
+	rows := s.countRows(ctx, searches, plans)
 	for i := range plans {
 		switch p, plan := searches[i], &plans[i]; {
 		case len(plan.Refs) == 0:
@@ -108,7 +108,10 @@ func (s *Service) readStarts(ctx context.Context, searches []startSearch) error 
 			picks = append(picks, p.firstRowIn(plan))
 		}
 	}
-	if len(picks) == 0 || !s.lookups.TryAcquire(slotread.PickAtOnce) {
+	if len(picks) == 0 {
+		return err
+	}
+	if err := s.admitLookups(ctx, slotread.PickAtOnce); err != nil {
 		return err
 	}
 	defer s.lookups.Release(slotread.PickAtOnce)
@@ -116,13 +119,25 @@ func (s *Service) readStarts(ctx context.Context, searches []startSearch) error 
 	return ctx.Err()
 }
 
-// countCleaned counts the rows of the cleaned partitions that were never trimmed. If one has a row
-// for every offset, it starts at 0. Reading its first chunk could double the download of a restore.
-func (s *Service) countCleaned(ctx context.Context, searches []startSearch, plans []catalog.Plan) map[string]int64 {
+// worthCounting reports whether a partition may have all its rows in the catalog, and its first chunk is
+// costly. Reading that chunk could double the download of a replay or restore.
+func (s startSearch) worthCounting(p *catalog.Plan) bool {
+	const largeChunk = 8 << 10
+	if len(p.Refs) == 0 || p.Stream.Last != s.end.Last {
+		return false
+	}
+	first := &p.Refs[0]
+	if first.PrevLast != (segment.Pos{}) || p.Dead(first.FirstPos()) {
+		return false
+	}
+	return first.Codec.HasGaps() || first.Stored >= largeChunk
+}
+
+// countRows counts the rows of partitions that were never trimmed. One that has a row for every offset starts at 0.
+func (s *Service) countRows(ctx context.Context, searches []startSearch, plans []catalog.Plan) map[string]int64 {
 	var streams []catalog.Stream
 	for i := range plans {
-		if p := &plans[i]; len(p.Refs) > 0 && p.Refs[0].Codec.HasGaps() && p.Refs[0].PrevLast == (segment.Pos{}) &&
-			!p.Dead(p.Refs[0].FirstPos()) && p.Stream.Last == searches[i].end.Last {
+		if p := &plans[i]; searches[i].worthCounting(p) {
 			streams = append(streams, p.Stream)
 		}
 	}

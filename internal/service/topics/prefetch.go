@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// maxPrefetched bounds the memory of all prefetches and prepared batches. Half as much
+	// maxPrefetched bounds the memory of all prefetches and prepared batches. Two thirds as much
 	// again can hold the frames of chunks that were kept compressed.
 	maxPrefetched = 48 << 20
 	// These are the memory of an empty prefetch, a chunk without its frames, and a planned ref.
-	prefetchBytes, chunkBytes, refBytes = 320, 96, 256
+	prefetchBytes, chunkBytes, refBytes = 320, 112, 256
 	// crowdedIdle replaces openReadIdle while memory is short.
 	crowdedIdle = 2 * slowFetch
 )
@@ -63,8 +63,11 @@ type prefetchedChunk struct {
 	bytes  int64
 	object string
 
-	decode  records.Decoder // of a chunk that was kept compressed
-	decoded int64           // the memory of such a chunk's frames
+	// These describe a chunk that was kept compressed.
+	decode   records.Decoder
+	decoding func() []byte // waits for decodeAhead
+	raw      int64         // the size of all its frames
+	decoded  int64         // the memory that they take now
 }
 
 // prefetchView is a copy that needs no lock. It is zero if there is no prefetch.
@@ -150,6 +153,7 @@ func (ps *prefetches) advance(v prefetchView, rest []prefetchedChunk, at bookmar
 	ps.charge(p, -bytesOf(v.chunks[:len(v.chunks)-len(rest)]))
 	ps.decoded -= p.decodedBytes()
 	p.chunks, p.cleaned, p.takes = slices.Concat(rest, p.chunks[len(v.chunks):]), at.cleaned, p.takes+1
+	ps.decodeAhead(p)
 	ps.decoded += p.decodedBytes()
 	if key := (prefetchKey{p.key.open, at.offset}); key != p.key {
 		if other := ps.byKey[key]; other != nil {

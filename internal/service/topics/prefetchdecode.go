@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// A large chunk that compresses well stays compressed until a fetch needs it, so that the same memory
+// A large chunk that compresses well stays compressed until it is next, so that the same memory
 // reads much further ahead. One fetch often takes only a part of it. The other frames are kept for the
 // next fetch if there is memory for them, and are otherwise decoded again.
 
@@ -14,6 +14,9 @@ var decodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // takeChunk removes the rows that a part takes from a copy of a chunk. found means that the chunk had
 // the part's next record, and ended that none of its rows is left.
 func (f *fetch) takeChunk(p *fetchPart, c *prefetchedChunk) (found, ended bool) {
+	if c.frames == nil && c.decoding != nil {
+		c.frames = c.decoding()
+	}
 	if c.frames != nil {
 		found = c.addTo(p)
 		return found, len(c.frames) == 0
@@ -42,8 +45,28 @@ func (p *fetchPart) worthDecoding() bool {
 func (ps *prefetches) canKeepDecoded(n int) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	return ps.decoded+int64(n) <= ps.limit/2
+	return ps.decoded+int64(n) <= ps.limit*2/3
 }
+
+// decodeAhead starts on the first chunk of a prefetch, while its consumer processes the one before.
+// It leaves some memory for what fetches must keep. It requires mu, and chunks that no view has.
+func (ps *prefetches) decodeAhead(p *prefetch) {
+	if len(p.chunks) == 0 {
+		return
+	}
+	c := &p.chunks[0]
+	if !c.needsDecoding() || ps.decoded+c.raw > ps.limit/3 {
+		return
+	}
+	decode := c.decode
+	c.decoded, c.decoding = c.raw, sync.OnceValue(func() []byte {
+		frames, _ := decode(nil) // the fetch tries again
+		return frames
+	})
+	go c.decoding()
+}
+
+func (c *prefetchedChunk) needsDecoding() bool { return c.frames == nil && c.decoding == nil }
 
 // decodedBytes returns the memory that the first chunk has besides its compressed bytes.
 func (p *prefetch) decodedBytes() int64 {

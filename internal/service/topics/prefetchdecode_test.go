@@ -27,7 +27,7 @@ func TestReplayKeepsLargeChunksCompressed(t *testing.T) {
 		w.Stop()
 		x.Audit()
 		// The smaller limit holds all compressed chunks, but no decoded frame.
-		for _, limit := range []int64{512 << 10, maxPrefetched} {
+		for _, limit := range []int64{256 << 10, maxPrefetched} {
 			for _, from := range []int64{0, 170} {
 				w, req := x.startIdle(), fetchOfAll(partitions)
 				w.prefetches.mu.Lock()

@@ -126,7 +126,7 @@ func (d *sharedDownload) read(ctx context.Context, chosen []sharedRef) {
 }
 
 func (s *sharedStream) addChunk(r sharedRef, frames []byte, decode records.Decoder) {
-	c := prefetchedChunk{from: laterPos(s.next, r.FirstPos()), frames: frames, bytes: r.bytes(), object: r.Key, decode: decode}
+	c := prefetchedChunk{from: laterPos(s.next, r.FirstPos()), frames: frames, bytes: r.bytes(), object: r.Key, decode: decode, raw: r.Raw}
 	if s.rowsInRef > 0 {
 		if decode != nil {
 			frames, _ = decode(nil) // the fetch gets the same error
@@ -208,7 +208,7 @@ func (d *sharedDownload) take(objects []*sharedObject, maxBytes int64, maxObject
 		for _, r := range o.refs {
 			s, share := r.of, r.of.share
 			hadItsTurn := r.Kind == catalog.RefStream && bytesBefore-maxBytes >= d.streamBytes()
-			if r.index != s.taken || r.Chunks != 1 || hadItsTurn || share.taken > share.free+d.allowance/4 {
+			if r.index != s.taken || r.Chunks != 1 || hadItsTurn || share.taken > share.free*5/4 {
 				continue
 			}
 			if maxBytes -= r.bytes(); maxBytes < 0 && len(taken) > 0 {

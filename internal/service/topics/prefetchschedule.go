@@ -11,12 +11,14 @@ import (
 )
 
 // A log runs one download at a time. One starts when a replay has less than half of its allowance, and
-// adds a third of it to every replay that is not full. So the members of a group stay at the same
-// objects, unless one falls several downloads behind. A replay that is alone is filled at once.
+// fills every replay that is not full. It ends with the object that fills the first of them, so the
+// members of a group stay at the same objects, unless one falls several downloads behind.
+
+const firstDownloadBytes = 1 << 20
 
 // allowance returns the bytes that each replay may have prefetched. It requires mu.
 func (ps *prefetches) allowance() int64 {
-	return ps.limit / 2 / int64(min(max(ps.replays, 2), 512))
+	return ps.limit / 2 / int64(min(max(ps.replays, 4), 512))
 }
 
 // isRecent reports whether the consumer is still fetching. Nothing is downloaded for the others.
@@ -95,24 +97,31 @@ func (ps *prefetches) nextDownload(log broker.Log) *sharedDownload {
 			continue
 		}
 		if shares[p.replay] == nil {
-			shares[p.replay] = &downloadShare{free: allowance / 3, starved: p.replay.bytes == 0}
-			d.bytes += allowance / 2
+			free := max(allowance-p.replay.bytes, allowance/3)
+			if !p.tried { // the rest of its group may follow, and lower the allowance
+				free = min(free, firstDownloadBytes)
+			}
+			shares[p.replay] = &downloadShare{free: free, starved: p.replay.bytes == 0}
+			d.bytes += free * 5 / 3 // see take and choose
 		}
 		d.streams = append(d.streams, &sharedStream{
 			prefetchPlan: &p.plan, of: p, key: p.key, share: shares[p.replay],
 			isNew: !p.tried, starved: len(p.chunks) == 0,
 		})
 	}
-	if s := d.streams[0]; len(shares) == 1 {
-		s.share.free = allowance - s.of.replay.bytes
-		d.bytes = s.share.free * 4 / 3 // see choose
-	}
 	slices.SortStableFunc(d.streams, func(a, b *sharedStream) int { return cmp.Compare(a.of.turn, b.of.turn) })
-	d.bytes = max(min(d.bytes, ps.limit/4, ps.free()/2), 0)
+	d.bytes = min(d.bytes, ps.downloadLimit())
 	ps.bytes += d.bytes
 	// Plans get a quarter of the memory, and those of one log a quarter of that.
 	d.planRefs = min(max(int(ps.limit/4/refBytes)/max(len(ps.byKey), 4*len(active)), 2), maxEvenRefs)
 	return d
+}
+
+// downloadLimit leaves memory for other logs, and for the plans of consumers that are only starting.
+// Without any, each partition would read alone. It requires mu.
+func (ps *prefetches) downloadLimit() int64 {
+	forPlans := max(ps.limit/4-int64(ps.refs*refBytes), 0)
+	return min(max((ps.free()-forPlans)/2, ps.free()/32, 0), ps.limit/4)
 }
 
 // finish adds a download's chunks to their prefetches.
