@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/records/recordstest"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -457,6 +458,29 @@ func TestFetchStopsAtAnUnlistedTransaction(t *testing.T) {
 		w.wantSpans(committedFetch(1, 0, 1<<20), 1, 0, 1)
 		c.commit()
 		w.wantSpans(committedFetch(1, 0, 1<<20), 3, 0, 3)
+	})
+}
+
+// The leader forgets where a committed transaction began, and a failover can then lose the commit.
+func TestFetchStopsAtAReopenedTransaction(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		db, ok := x.Cat.(*memory.Catalog)
+		if !ok {
+			t.Fatal("the catalog is wrapped")
+		}
+		w, c := x.start(), x.txnClient(1)
+		w.create("orders", 1)
+		w.upload(1, 1)
+		c.begin(w, 1)
+		c.send(w, 1, 2)
+		beforeCommit := db.Snapshot()
+		c.commit()
+		w.wantSpans(committedFetch(1, 0, 1<<20), 3, 0, 3)
+		w.wantCommittedOffset(Latest, 3)
+		db.Restore(beforeCommit)
+		time.Sleep(outcomeAge)
+		w.wantSpans(committedFetch(1, 0, 1<<20), 1, 0, 1)
+		w.wantCommittedOffset(Latest, 1)
 	})
 }
 
