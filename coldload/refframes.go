@@ -37,7 +37,7 @@ func (r *Reader) RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, 
 			pieces[i].leaveSparse()
 		}
 		if watcher.Decoders != nil && staysCompressed(ref) {
-			pieces[i].chunk.Raw = ref.Stored // which is all that its GET needs in memory
+			pieces[i].chunk.Codec, pieces[i].chunk.Raw = segment.CodecNone, ref.Stored
 		}
 	}
 	// The gaps are other streams' rows, and can be many.
@@ -77,7 +77,7 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte, dec
 			p := &g.pieces[i]
 			stored := body[p.chunk.Offset-g.offset:][:p.chunk.Stored]
 			if decoders != nil && staysCompressed(p.ref) {
-				decoders[i] = p.decoder(bytes.Clone(stored))
+				decoders[i], err = p.decoder(stored)
 				continue
 			}
 			frames[i], err = p.frames(nil, stored)
@@ -93,10 +93,15 @@ func staysCompressed(ref *catalog.Ref) bool {
 	return ref.Codec == segment.CodecZstd && records.StaysCompressed(ref.Stored, ref.Raw)
 }
 
-func (p *piece) decoder(stored []byte) records.Decoder {
+// decoder verifies the checksums at once, so that a damaged chunk is read from the next bucket.
+func (p *piece) decoder(stored []byte) (records.Decoder, error) {
+	if _, err := segment.DecodeChunk(&p.chunk, stored); err != nil { // RefFrames has removed its codec
+		return nil, &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}
+	}
+	stored = bytes.Clone(stored)
 	own := piece{chunk: chunkOf(p.ref), holds: p.holds}
 	own.ref = new(*p.ref) // the caller may reuse its refs
-	return func(dst []byte) ([]byte, error) { return own.frames(dst, stored) }
+	return func(dst []byte) ([]byte, error) { return own.frames(dst, stored) }, nil
 }
 
 // frames decodes a ref's only chunk. Without a codec, the result can share the stored bytes.

@@ -52,8 +52,9 @@ func (s *shardLog) housekeep(ctx context.Context) {
 
 // retainFloor is the first segment that housekeeping leaves where it is.
 func (s *shardLog) retainFloor() segment.ID {
+	sealed := s.wal.Sealed()
 	return planFloor(floorInput{
-		sealed: s.wal.Sealed(), consumers: s.carried.consumers(), reader: s.index.holds.lowest(),
+		sealed: sealed, consumers: s.carried.consumers(), reader: min(s.index.holds.lowest(), s.fetchFloor(sealed)),
 		keepAll: s.cfg.HydrateAll, holdMax: s.cfg.ConsumerHoldMax, pressed: s.pressed(),
 	})
 }

@@ -49,6 +49,7 @@ type shardLog struct {
 	onRetry func(producer string, rows int) // may be nil
 	denied  atomic.Pointer[ShardError]      // set from a denied upload until the next success
 	corrupt atomic.Int64                    // finds of damage in local files
+	fetched atomic.Int64                    // when a Kafka consumer last read the disk, in Unix nanoseconds
 
 	// Set while opening, read-only after.
 	wal   *wal.Log

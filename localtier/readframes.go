@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -37,6 +38,7 @@ func (l topicLog) ReadFrames(ctx context.Context, stream string, from, to segmen
 	if err != nil {
 		return err
 	}
+	s.fetched.Store(s.now().UnixNano())
 	s.index.settle()
 	r := s.reader(stream, from, to)
 	scratch, ok := readScratches.Get().(*readScratch)
@@ -49,4 +51,19 @@ func (l topicLog) ReadFrames(ctx context.Context, stream string, from, to segmen
 		readScratches.Put(r.scratch)
 	}
 	return err
+}
+
+// fetchFloor returns the first segment that housekeeping leaves for Kafka consumers. They hold none
+// between fetches, so otherwise each pass would send those that are slightly behind to the bucket.
+func (s *shardLog) fetchFloor(sealed []wal.SealedSegment) segment.ID {
+	recent := s.now().Add(-s.cfg.Housekeeping / 4)
+	if s.fetched.Load() <= max(recent.UnixNano(), 0) {
+		return wal.NoFloor
+	}
+	for i := range sealed {
+		if sealed[i].SealedAt.After(recent) {
+			return sealed[i].ID
+		}
+	}
+	return wal.NoFloor
 }

@@ -121,12 +121,12 @@ func compress(dst, raw []byte) []byte {
 	return e.EncodeAll(raw, dst[:0])
 }
 
-// looksRandom reports whether raw is large and a sample of it uses all byte values about
+// looksRandom reports whether a sample of raw uses all byte values about
 // equally, as compressed or encrypted rows do.
 func looksRandom(raw []byte) bool {
 	const samples = 4096
 	if len(raw) < zstdBlockMax {
-		return false
+		return smallLooksRandom(raw)
 	}
 	var counts [256]int
 	for i := range uint32(samples) {
@@ -139,6 +139,22 @@ func looksRandom(raw []byte) bool {
 	}
 	// Two samples are equal less than once in 224 times: over 7.8 bits of entropy per byte.
 	return squares < samples*samples/224
+}
+
+// smallLooksRandom reports whether two of raw's bytes are equal less than once in 132 times. That is
+// over 7.04 bits of entropy per byte, so entropy coding alone cannot save the 12% that a chunk needs.
+// Building its tables is most of the cost of a chunk with one row.
+func smallLooksRandom(raw []byte) bool {
+	if len(raw) > 4096 { // counting costs more than it can save
+		return false
+	}
+	var counts [256]uint16
+	equalPairs := 0
+	for _, b := range raw {
+		equalPairs += int(counts[b])
+		counts[b]++
+	}
+	return equalPairs < len(raw)*(len(raw)-1)/2/132
 }
 
 // decompress decodes stored, which must give exactly want bytes. It allocates

@@ -21,6 +21,9 @@ func TestCompressionShortcutsKeepSavings(t *testing.T) {
 	}{
 		"noise":            {noise, true, CodecNone},
 		"repeated noise":   {bytes.Repeat(noise[:32749], 16), true, CodecZstd},
+		"one row of noise": {slices.Concat(make([]byte, 16), noise[:350]), true, CodecNone},
+		"one row of text":  {text[:1000], false, CodecZstd},
+		"a row twice":      {bytes.Repeat(noise[:1000], 2), true, CodecZstd},
 		"base64":           {text, false, CodecZstd},
 		"noise, then text": {slices.Concat(noise[:zstdBlockMax], text), false, CodecZstd},
 	} {

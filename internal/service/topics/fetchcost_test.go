@@ -254,3 +254,21 @@ func TestDownloadServesAPartitionThatIsFarAhead(t *testing.T) {
 		t.Errorf("took %d and %d refs", d.streams[0].taken, d.streams[1].taken)
 	}
 }
+
+func TestHousekeepingKeepsRecordsForAFollower(t *testing.T) {
+	const partitions, behind = 3, 4
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.startIdle()
+		w.create("orders", partitions)
+		for end := int64(0); end < 70; end += behind { // one upload per second
+			for range behind {
+				w.upload(partitions, 1)
+				time.Sleep(time.Second)
+			}
+			w.replay(fetchOfAll(partitions), end, end+behind, 0)
+		}
+		if gets := x.Gets.Load(); gets != 0 {
+			t.Errorf("%d GETs", gets)
+		}
+	})
+}

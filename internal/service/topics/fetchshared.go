@@ -26,6 +26,9 @@ func (f *fetch) readShared(ctx context.Context, p *fetchPart, v *partitionView) 
 			return true
 		case f.outdated(p, got.mark):
 			f.prefetches.discard(got, true)
+		case got.chunks[0].needsDecoding() && p.hasLittleSpace():
+			p.More = true
+			return true
 		case f.isLeased(got):
 			if f.readPrefetched(p, got) {
 				return true

@@ -142,11 +142,14 @@ func (s *Service) countRows(ctx context.Context, searches []startSearch, plans [
 		}
 	}
 	rows, ends := map[string]int64{}, map[string]segment.Pos{}
-	err := s.eachRef(ctx, streams, func(r *catalog.Ref, _ segment.Seq) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTime/2) // the other half is for reading chunks
+	defer cancel()
+	// After an error, the counts that have reached their stream's end are still right.
+	_ = s.eachRef(ctx, streams, func(r *catalog.Ref, _ segment.Seq) {
 		rows[r.Stream], ends[r.Stream] = rows[r.Stream]+int64(r.Rows), r.LastPos()
 	})
 	for _, st := range streams {
-		if err != nil || ends[st.Name] != st.Last {
+		if ends[st.Name] != st.Last {
 			delete(rows, st.Name)
 		}
 	}

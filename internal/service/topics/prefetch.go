@@ -92,7 +92,8 @@ type replay struct {
 
 // prefetches are those of a process.
 type prefetches struct {
-	limit int64
+	limit    int64
+	decoders chan struct{} // has an element for each buffer in use
 
 	mu          sync.Mutex
 	byKey       map[prefetchKey]*prefetch
@@ -109,7 +110,7 @@ type prefetches struct {
 func newPrefetches(limit int64) *prefetches {
 	return &prefetches{
 		limit: limit, byKey: map[prefetchKey]*prefetch{}, byLog: map[broker.Log][]*prefetch{},
-		downloading: map[broker.Log]bool{}, prepared: map[prefetchKey]*preparedBatch{},
+		downloading: map[broker.Log]bool{}, prepared: map[prefetchKey]*preparedBatch{}, decoders: make(chan struct{}, maxDecoders),
 	}
 }
 
@@ -186,7 +187,7 @@ func (ps *prefetches) expire() {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	oldest := time.Now().Add(-openReadIdle)
-	if ps.free() < ps.limit/8 {
+	if ps.free() < ps.limit/8 || ps.decoded > ps.limit/2 {
 		oldest = time.Now().Add(-crowdedIdle)
 	}
 	maps.DeleteFunc(ps.prepared, func(_ prefetchKey, b *preparedBatch) bool { return b.stored.Before(oldest) })

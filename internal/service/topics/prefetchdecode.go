@@ -9,6 +9,9 @@ import (
 // reads much further ahead. One fetch often takes only a part of it. The other frames are kept for the
 // next fetch if there is memory for them, and are otherwise decoded again.
 
+// maxDecoders bounds the buffers in which fetches decode.
+const maxDecoders = 4
+
 var decodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // takeChunk removes the rows that a part takes from a copy of a chunk. found means that the chunk had
@@ -21,6 +24,8 @@ func (f *fetch) takeChunk(p *fetchPart, c *prefetchedChunk) (found, ended bool) 
 		found = c.addTo(p)
 		return found, len(c.frames) == 0
 	}
+	f.prefetches.decoders <- struct{}{} // no holder waits for anything
+	defer func() { <-f.prefetches.decoders }()
 	buffer, _ := decodeBuffers.Get().(*[]byte)
 	defer decodeBuffers.Put(buffer)
 	frames, err := c.decode(*buffer)
@@ -40,6 +45,11 @@ func (f *fetch) takeChunk(p *fetchPart, c *prefetchedChunk) (found, ended bool) 
 // would keep most of the chunk in memory or decode it twice.
 func (p *fetchPart) worthDecoding() bool {
 	return p.bytes < minFrameStop || p.limit-p.bytes >= p.bytes
+}
+
+// hasLittleSpace reports whether other parts have nearly filled the response.
+func (p *fetchPart) hasLittleSpace() bool {
+	return !p.exempt && p.limit-p.bytes < min(p.maxBytes, p.req.MaxBytes, minFrameStop)/2
 }
 
 func (ps *prefetches) canKeepDecoded(n int) bool {

@@ -65,7 +65,7 @@ func workloads() []workload {
 		produce: onUp(atLeast(1.1)), produceCPU: onUp(atMost(1.2)), consume: onUp(atLeast(1)), consumeCPU: onUp(atMost(4)),
 	})
 	add("batches-lz4", both, largeBatches{title: "large lz4 batches", codec: "lz4"})
-	add("history-plain", s3, largeBatches{title: "plain history", codec: "none", cold: true})
+	add("history-plain", s3, largeBatches{title: "plain history", codec: "none", cold: true, consume: targets{plainS3: atLeast(0.35)}})
 	add("history-zstd", s3, largeBatches{title: "zstd history", codec: "zstd", cold: true, expansion: 1.1})
 	add("history-lz4", s3, largeBatches{title: "lz4 history", codec: "lz4", cold: true})
 	all = append(all, transactionWorkloads()...)

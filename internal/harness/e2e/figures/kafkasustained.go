@@ -77,6 +77,7 @@ func (t *trial) measureKeyed(ctx context.Context, usualRate int, length time.Dur
 	t.report(figure{name: "send to receive, p50, ms"}, median(r.received[warm:]))
 	t.report(figure{name: "send to receive, p99, ms"}, p99(r.received[warm:]))
 	for i := range intervals {
+		t.report(figure{name: fmt.Sprintf("acknowledgement, part %d of %d, p99, ms", i+1, intervals)}, p99(interval(r.acked, i)))
 		t.report(figure{name: fmt.Sprintf("send to receive, part %d of %d, p99, ms", i+1, intervals)}, p99(interval(r.received, i)))
 	}
 	return r.perPartition, nil
@@ -103,7 +104,10 @@ func wideLoad(ctx context.Context, t *trial) error {
 			return err
 		}
 	}
-	return t.measureReplays(ctx, "compacted replay", perPartition)
+	if err := t.measureReplays(ctx, "compacted replay", perPartition); err != nil {
+		return err
+	}
+	return t.replayBesideProducer(ctx, perPartition)
 }
 
 func (t *trial) measureReplays(ctx context.Context, stage string, perPartition []int64) error {
