@@ -77,15 +77,8 @@ func (r isolatedRead) stableAt(offset int64) {
 		if open && e.offset == offset {
 			r.sim.cover.hitLocked(r.sim, "stable offset at an open transaction")
 		}
-		return open && e.offset < offset && !r.excused(exemptUndoneCommit, e.wasOnceCommitted())
+		return open && e.offset < offset
 	})
-}
-
-// wasOnceCommitted reports whether any catalog has committed the record. The last stable offset may
-// have passed it then, and need not move back if the commit is lost. Reads must still stop before it.
-func (e *entry) wasOnceCommitted() bool {
-	t := e.transaction()
-	return t != nil && t.decision == e.decision
 }
 
 func (r isolatedRead) fetch(f *fetched, committed bool) {

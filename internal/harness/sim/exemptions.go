@@ -75,7 +75,7 @@ var exemptions = [...]Exemption{
 	exemptUnwitnessedTerm: {causeLostCommits, "unwitnessed-term", "A term that began while the bucket rejected the witness is lost"},
 	exemptRebuiltBounds:   {causeLostCommits, "rebuilt-bounds", "A rebuild does not recover old terms, or the exact positions of deleted rows"},
 	exemptEarlyAbort:      {causeLostCommits, "early-abort", "A transaction is aborted before its timeout"},
-	exemptUndoneCommit:    {causeLostCommits, "undone-commit", "A mirrored commit is undone, unless the bucket has a cut with it and all rows of that cut. ListOffsets may still report its records as stable"},
+	exemptUndoneCommit:    {causeLostCommits, "undone-commit", "A mirrored commit is undone, unless the bucket has a cut with it and all rows of that cut"},
 	exemptRebuildWait:     {causeLostCommits, "rebuild-wait", "When a rebuild's wait ends, frozen auditors are stopped and delayed deletes have arrived"},
 	exemptFailoverPause:   {causeLostCommits, "failover-pause", "A failover that loses commits takes half a second, in runs with topics"},
 

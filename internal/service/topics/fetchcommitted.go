@@ -124,7 +124,7 @@ func (f *fetch) blocked(ctx context.Context, p *fetchPart) bool {
 }
 
 func (f *fetch) listOpen(ctx context.Context, log broker.Log) error {
-	if f.transactions.covers(log) {
+	if f.hasListed(log) {
 		return nil
 	} else if !f.req.Committed {
 		return errNotYet

@@ -19,13 +19,20 @@ import (
 
 // A partition's last stable offset is the first offset of its oldest open transaction. The log knows
 // it for the rows that this writer has appended. Earlier rows are searched from each transaction's lower bound.
+// The log forgets transactions that end, so all rows count as earlier once a failover has reopened one.
 
 // earlierBegins is what a partition knows besides topic.Begins.
 type earlierBegins struct {
-	last   segment.Pos            // the Since.Last for which sought was listed
+	listed beginsKey              // for which sought was listed
+	last   segment.Pos            // the last row to search
 	sought map[uint64]segment.Pos // transactions that may have a row after that position
 	found  []topic.Begin
 	search *endSearch
+}
+
+type beginsKey struct {
+	since    segment.Pos // as in a partitionView
+	reopened int         // as in a txn.View
 }
 
 // stability is the open transactions among a view's rows.
@@ -45,14 +52,19 @@ type outcomeQueries interface {
 // stabilityOf makes no query unless a transaction seems open, or the shard is new to the writer.
 func (s *Service) stabilityOf(ctx context.Context, p *partition, v *partitionView, q outcomeQueries) (stability, error) {
 	st, e := stability{offset: v.end.Next}, &p.earlier
+	key := beginsKey{v.since, s.broker.Outcomes().Cached().Reopened}
 	p.mu.Lock()
-	if e.last != v.since {
+	if e.listed != key {
 		p.mu.Unlock()
 		if err := q.listOpen(ctx, p.log); err != nil {
 			return st, err
 		}
-		if p.mu.Lock(); e.last != v.since {
-			e.last, e.sought = v.since, s.transactions.before(p, v.since)
+		last := v.since
+		if key.reopened > 0 {
+			last = laterPos(last, v.end.Last)
+		}
+		if p.mu.Lock(); e.listed != key {
+			e.listed, e.last, e.sought = key, last, s.transactions.before(p, last)
 		}
 	}
 	none := len(v.begins)+len(e.sought)+len(e.found) == 0
@@ -112,7 +124,7 @@ const firstUnstable = LargestTime - 1
 func (p *partition) findBegins(ctx context.Context) (err error) {
 	e := &p.earlier
 	p.mu.Lock()
-	last, sought := e.last, maps.Clone(e.sought)
+	listed, last, sought := e.listed, e.last, maps.Clone(e.sought)
 	if p.mu.Unlock(); len(sought) == 0 {
 		return nil
 	}
@@ -139,7 +151,7 @@ func (p *partition) findBegins(ctx context.Context) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case e.last != last:
+	case e.listed != listed:
 	case err == nil || broker.IsAbsent(err):
 		e.sought, err = nil, nil
 	default:
@@ -177,6 +189,11 @@ func (o *freshOutcomes) refresh(ctx context.Context) error {
 
 // awaitStability returns a result without a search.
 func (o *freshOutcomes) awaitStability(ctx context.Context, p *partition) (stability, error) {
+	if o.broker.Outcomes().Cached().Used() { // a failover may have reopened a transaction
+		if _, err := o.broker.Outcomes().Recent(ctx, outcomeAge); err != nil {
+			return stability{}, err
+		}
+	}
 	for {
 		v, err := p.view(ctx)
 		if err != nil {

@@ -23,6 +23,7 @@ type openTransactions struct {
 
 	mu         sync.Mutex
 	listed     map[segment.Shard]broker.Log
+	reopened   int // of the view that they were listed in
 	byNumber   map[txn.Number]openTransaction
 	byProducer map[int64]txn.Number
 	swept      instant
@@ -85,17 +86,19 @@ func (o *openTransactions) before(p *partition, last segment.Pos) (found map[uin
 	return found
 }
 
-func (o *openTransactions) covers(log broker.Log) bool {
+// hasListed reports whether listOpen has nothing to do.
+func (s *Service) hasListed(log broker.Log) bool {
+	o, reopened := s.transactions, s.broker.Outcomes().Cached().Reopened
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.listed[log.Chain().Shard] == log
+	return o.listed[log.Chain().Shard] == log && o.reopened >= reopened
 }
 
 // listOpen finds the transactions that a log's earlier owners have verified. It does so once for all
-// the logs that the writer has, with one query if no transaction is open.
+// the logs that the writer has, with one query if no transaction is open, and again if one is reopened.
 func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
 	o := s.transactions
-	if o.covers(log) {
+	if s.hasListed(log) {
 		return nil
 	}
 	select {
@@ -104,7 +107,7 @@ func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if wakeup.Yield(ctx); o.covers(log) {
+	if wakeup.Yield(ctx); s.hasListed(log) {
 		return nil
 	}
 	e, owned := s.broker.As(broker.Caller{}), map[segment.Shard]broker.Log{}
@@ -127,7 +130,7 @@ func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.listed = owned
+	o.listed, o.reopened = owned, outcomes.Reopened
 	return nil
 }
 

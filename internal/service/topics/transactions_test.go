@@ -462,7 +462,7 @@ func TestFetchStopsAtAnUnlistedTransaction(t *testing.T) {
 }
 
 // The leader forgets where a committed transaction began, and a failover can then lose the commit.
-func TestFetchStopsAtAReopenedTransaction(t *testing.T) {
+func TestStableOffsetReturnsToAReopenedTransaction(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		db, ok := x.Cat.(*memory.Catalog)
 		if !ok {
@@ -479,8 +479,8 @@ func TestFetchStopsAtAReopenedTransaction(t *testing.T) {
 		w.wantCommittedOffset(Latest, 3)
 		db.Restore(beforeCommit)
 		time.Sleep(outcomeAge)
-		w.wantSpans(committedFetch(1, 0, 1<<20), 1, 0, 1)
 		w.wantCommittedOffset(Latest, 1)
+		w.wantSpans(committedFetch(1, 0, 1<<20), 1, 0, 1)
 	})
 }
 

@@ -42,6 +42,9 @@ func (o Outcome) String() string { return [...]string{"open", "committed", "abor
 type View struct {
 	Heads
 	Ranges [Lanes][]Range // in order
+	// Reopened counts the views of this process in which a transaction that had ended was open again,
+	// because the database had lost its last commits.
+	Reopened int
 
 	read, listed time.Time // when reading it began, and when all ranges were last read
 	expires      time.Time
@@ -78,7 +81,10 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 	if err != nil {
 		return nil, err
 	}
-	next.Heads = *heads
+	next.Heads, next.Reopened = *heads, v.Reopened
+	if slices.ContainsFunc(heads.Running(), func(r Running) bool { return v.Of(r.Number) != Open }) {
+		next.Reopened++
+	}
 	if time.Since(v.listed) >= keepForgotten {
 		v, next.Ranges, next.listed = &View{}, [Lanes][]Range{}, next.read
 	}
