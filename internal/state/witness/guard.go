@@ -24,6 +24,8 @@ const (
 	// bucket or the cache may serve them, and are not delayed again for retryAfter.
 	patience   = 5 * time.Second
 	retryAfter = 30 * time.Second
+	// readAttempts bounds how often a read is made because a check found a slot that it may have missed.
+	readAttempts = 3
 )
 
 // Guard makes reads fail while the catalog is stale. It checks only the chains that are read.
@@ -164,35 +166,53 @@ func (g *Guard) Catalog() catalog.Catalog {
 // guarded makes a catalog call that depends on some subjects.
 func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, needsRows bool, reads ...subject) error {
 	needsRows = needsRows && ctx.Value(registeredKey{}) == nil
-	before := g.incarnations()
-	for _, read := range reads {
-		if err := g.admit(ctx, read); err != nil {
+	for attempt := 1; ; attempt++ {
+		before := g.incarnations()
+		if err := g.admitAll(ctx, needsRows, reads); err != nil {
 			return err
 		}
-		if needsRows {
-			if err := g.probeEnds(ctx, read); err != nil {
-				return err
-			}
-			if err := g.awaitSlots(ctx, read); err != nil {
-				return err
-			}
-		}
-	}
-	err := g.timed(func() error { return do(ctx) })
-	interrupted := g.interrupted.Load() || g.incarnations() != before
-	if !interrupted || errors.Is(err, catalog.ErrUnavailable) {
-		return err
-	}
-	// The driver may have waited out a restore and read the restored catalog.
-	for _, read := range reads {
-		if err := g.admit(ctx, read); err != nil {
+		err := g.timed(func() error { return do(ctx) })
+		interrupted := g.interrupted.Load() || g.incarnations() != before
+		if !interrupted || errors.Is(err, catalog.ErrUnavailable) {
 			return err
 		}
-		if pending := g.pendingFor(read); needsRows && len(pending) > 0 {
+		// The driver may have waited out a restore and read the restored catalog.
+		var pending []*pendingSlot
+		for _, read := range reads {
+			if err := g.admit(ctx, read); err != nil {
+				return err
+			}
+			if needsRows && len(pending) == 0 {
+				pending = g.pendingFor(read)
+			}
+		}
+		if len(pending) == 0 {
+			return err
+		}
+		// More often the catalog is only slow, and a running writer is about to register the slot.
+		if attempt == readAttempts {
 			return pending[0].err()
 		}
 	}
-	return err
+}
+
+// admitAll precedes a catalog call. If it needs rows, it waits until those in the bucket are registered.
+func (g *Guard) admitAll(ctx context.Context, needsRows bool, reads []subject) error {
+	for _, read := range reads {
+		if err := g.admit(ctx, read); err != nil {
+			return err
+		}
+		if !needsRows {
+			continue
+		}
+		if err := g.probeEnds(ctx, read); err != nil {
+			return err
+		}
+		if err := g.awaitSlots(ctx, read); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // timed makes a catalog call and notes whether the catalog was interrupted.

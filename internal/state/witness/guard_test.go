@@ -215,6 +215,32 @@ func TestReadsAroundOneUnregisteredSlot(t *testing.T) {
 	}
 }
 
+func TestSlowReadWaitsForAnUploadInFlight(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		x := audittest.New(t, memstore.Options{})
+		db := x.DB.(*memory.Catalog)
+		x.Slot(audittest.Write{Stream: "s", Rows: 1})
+		uploaded := false
+		slow := verbs.Around(db, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			if v.Name == "Plan" && !uploaded {
+				uploaded = true
+				unregistered := db.Snapshot()
+				x.Slot(audittest.Write{Stream: "s", Rows: 1})
+				registered := db.Snapshot()
+				db.Restore(unregistered)
+				time.AfterFunc(2*time.Second, func() { db.Restore(registered) })
+				time.Sleep(time.Second)
+			}
+			return do(ctx)
+		})
+		cat := witness.NewGuard(slow, x.Classes, slog.New(slog.DiscardHandler)).Catalog()
+		if plan, err := cat.Plan(x.Ctx(), catalog.PlanRequest{Stream: "s"}); err != nil || len(plan.Refs) != 2 {
+			t.Errorf("%d refs, %v", len(plan.Refs), err)
+		}
+	})
+}
+
 func TestMain(m *testing.M) {
 	segment.KeepCoders(4) // encoders created in one synctest bubble cannot be used in another
 	m.Run()
