@@ -25,8 +25,12 @@ type ReadLease struct {
 func (b *Broker) NewReadLease() ReadLease { return ReadLease{time.Now(), b.revocations.Load()} }
 
 // LeaseValid reports whether a lease has neither expired nor been revoked.
-func (b *Broker) LeaseValid(l ReadLease) bool {
-	return l.revocations == b.revocations.Load() && time.Since(l.began) < ReadLeaseTime
+func (b *Broker) LeaseValid(l ReadLease) bool { return b.LeaseValidAt(l, time.Now()) }
+
+// LeaseValidAt is LeaseValid for a read that began at some time. A delete that another process
+// acknowledges later is concurrent with that read.
+func (b *Broker) LeaseValidAt(l ReadLease, began time.Time) bool {
+	return l.revocations == b.revocations.Load() && began.Sub(l.began) < ReadLeaseTime
 }
 
 // endStreamLeases follows a trim or delete, and precedes its acknowledgement. It is deferred.

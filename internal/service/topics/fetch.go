@@ -78,6 +78,7 @@ type fetch struct {
 	bytes int
 
 	// These describe the last round.
+	began     time.Time          // a lease that was valid then, or began later, lasts for the round
 	hasty     bool               // it detached a read
 	delayed   bool               // a partition waits for a detached read
 	unchecked bool               // a query for deleted rows failed or was slow
@@ -152,7 +153,8 @@ func (f *fetch) starved() bool { return f.delayed && f.bytes == 0 }
 
 // round reads what is new in each partition, and reports whether the response is due.
 func (f *fetch) round(ctx context.Context) (due bool) {
-	began, full := time.Now(), false
+	f.began = time.Now()
+	full := false
 	f.hasty, f.delayed, f.unchecked, f.outcomesAge = false, false, false, 0
 	f.replays, f.checked = nil, nil
 	for _, p := range f.parts {
@@ -162,7 +164,7 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 		if p.Err == nil {
 			before := p.bytes
 			p.limit, p.exempt = min(p.maxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
-			if full || time.Since(began) >= slowRound && (!p.exempt || f.hasty) {
+			if full || time.Since(f.began) >= slowRound && (!p.exempt || f.hasty) {
 				p.limit, p.exempt = before, false
 			}
 			// After some records, an error is left to the next fetch.

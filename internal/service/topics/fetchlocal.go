@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -58,8 +59,8 @@ func (s *Service) recentEnds(log broker.Log) []liveRows {
 }
 
 // checkedLive returns nil unless the catalog was asked about a partition under a lease that is valid.
-func (s *Service) checkedLive(p *partition) *liveRows {
-	if live := p.live.Load(); live != nil && s.broker.LeaseValid(live.lease) {
+func (f *fetch) checkedLive(p *partition) *liveRows {
+	if live := p.live.Load(); live != nil && f.broker.LeaseValidAt(live.lease, f.began) {
 		return live
 	}
 	return nil
@@ -80,6 +81,7 @@ func (f *fetch) checkLive(ctx context.Context, p *fetchPart, disk segment.Pos) {
 		return
 	}
 	parts := slices.DeleteFunc(f.sameLog(p, p.index), func(q *fetchPart) bool { return f.checkedLive(q.open) != nil || q.atEnd(ctx) })
+	parts = parts[:min(len(parts), topic.Page)] // more could outlast the timeout in every round
 	lease, trims, names := f.broker.NewReadLease(), catalog.Trims{}, make([]string, len(parts))
 	for i, q := range parts {
 		names[i] = q.open.stream
@@ -102,8 +104,12 @@ func diskStart(ctx context.Context, log broker.Log) (segment.Pos, error) {
 func (f *fetch) readLocal(ctx context.Context, p *fetchPart, last segment.Pos) bool {
 	at, known := p.place()
 	disk, err := diskStart(ctx, p.open.log)
-	// A bookmark at the former end can be long before the partition's next row.
-	if err != nil || last.Less(disk) || at.behind && at.pos.Less(disk) {
+	if err != nil || last.Less(disk) {
+		return false
+	}
+	// A bookmark can be long before the partition's next row, if it is at the former end or a download
+	// has found nothing to read.
+	if at.behind && at.pos.Less(disk) && !f.prefetches.view(p.prefetchKey()).alone {
 		return false
 	}
 	if !known {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxPrefetched bounds the memory of all prefetches and prepared batches. Two thirds as much
+	// maxPrefetched bounds the memory of all prefetches and prepared batches. Almost as much
 	// again can hold the frames of chunks that were kept compressed.
 	maxPrefetched = 48 << 20
 	// These are the memory of an empty prefetch, a chunk without its frames, and a planned ref.
@@ -31,13 +31,14 @@ type prefetchKey struct {
 // take from its front, and downloads add to its back. prefetches.mu guards all but plan.
 type prefetch struct {
 	prefetchState
-	replay *replay // nil once it is removed or alone
-	used   time.Time
-	bytes  int64 // of the chunks
-	refs   int   // in plan
-	turn   int64 // the last download that added a chunk
-	served bool  // a fetch has taken records from it
-	ended  bool  // no more chunks will be added
+	replay  *replay // nil once it is removed or alone
+	used    time.Time
+	bytes   int64 // of the chunks
+	refs    int   // in plan
+	turn    int64 // the last download that added a chunk
+	served  bool  // a fetch has taken records from it
+	ended   bool  // no more chunks will be added
+	retried bool  // a download has failed since the last chunk was added
 
 	plan prefetchPlan // only the log's running download uses it
 }

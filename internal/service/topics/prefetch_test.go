@@ -284,3 +284,16 @@ func (x *topicSite) startIdle() *topicWriter {
 	time.Sleep(2 * topicsPoll)
 	return w
 }
+
+func TestReplayStaysSharedAfterAFailedDownload(t *testing.T) {
+	const partitions, uploads = 40, 3
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.history(partitions, uploads)
+		w := x.startIdle()
+		x.GetDelay.Store(int64(time.Hour))
+		time.AfterFunc(readTime-time.Millisecond, func() { x.GetDelay.Store(0) })
+		if w.replay(fetchOfAll(partitions), 0, 2*uploads, 0); x.Gets.Load() >= partitions {
+			t.Errorf("%d GETs", x.Gets.Load())
+		}
+	})
+}

@@ -18,7 +18,7 @@ func (f *fetch) isLeased(v prefetchView) bool {
 	if v.leased.Less(v.chunks[0].from) {
 		return false
 	}
-	return f.checked[v.of] || f.broker.LeaseValid(v.lease)
+	return f.checked[v.of] || f.broker.LeaseValidAt(v.lease, f.began)
 }
 
 // leasedThrough returns how far a plan vouches for rows, if it has confirmed those from first to last.

@@ -55,7 +55,7 @@ func (p *fetchPart) hasLittleSpace() bool {
 func (ps *prefetches) canKeepDecoded(n int) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	return ps.decoded+int64(n) <= ps.limit*2/3
+	return ps.decoded+int64(n) <= ps.limit*5/6
 }
 
 // decodeAhead starts on the first chunk of a prefetch, while its consumer processes the one before.
@@ -65,7 +65,7 @@ func (ps *prefetches) decodeAhead(p *prefetch) {
 		return
 	}
 	c := &p.chunks[0]
-	if !c.needsDecoding() || ps.decoded+c.raw > ps.limit/3 {
+	if !c.needsDecoding() || ps.decoded+c.raw > ps.limit*2/3 {
 		return
 	}
 	decode := c.decode

@@ -49,6 +49,7 @@ type sharedStream struct {
 	leased segment.Pos // of a new prefetch
 	taken  int         // how many of the planned refs are downloaded
 	chunks []prefetchedChunk
+	failed bool // it did not get all that it took
 }
 
 // sharedRef is a planned ref.
@@ -104,7 +105,7 @@ func (d *sharedDownload) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// read stops each plan at its first ref that cannot be read. A partitionRead reports that one.
+// read gives each stream its chunks up to the first that cannot be read.
 func (d *sharedDownload) read(ctx context.Context, chosen []sharedRef) {
 	refs := make([]*catalog.Ref, len(chosen))
 	for i, r := range chosen {
@@ -120,7 +121,7 @@ func (d *sharedDownload) read(ctx context.Context, chosen []sharedRef) {
 	}
 	for _, s := range d.streams {
 		if s.planned, s.lastUsed = slices.Delete(s.planned, 0, s.taken), s.taken; len(s.chunks) < s.taken {
-			s.stop()
+			s.failed = true
 		}
 	}
 }

@@ -135,15 +135,13 @@ func (ps *prefetches) finish(d *sharedDownload, failed bool) {
 		if p.replay == nil {
 			continue
 		}
-		if s.isNew {
+		retry := p.retries(s, failed || s.failed)
+		if unserved := retry && len(s.chunks) == 0; s.isNew && !unserved {
 			p.tried, p.mark, p.lease, p.leased = true, d.mark, d.lease, s.leased
 		}
 		if len(s.chunks) > 0 {
 			p.chunks, p.turn = append(p.chunks, s.chunks...), ps.turns
 			ps.charge(p, bytesOf(s.chunks))
-		}
-		if failed {
-			s.stop()
 		}
 		ps.refs -= p.refs
 		if int64(ps.refs+cap(s.planned))*refBytes > ps.limit/3 {
@@ -153,4 +151,21 @@ func (ps *prefetches) finish(d *sharedDownload, failed bool) {
 		ps.refs += p.refs
 		ps.retireIfDrained(p)
 	}
+}
+
+// retries reports whether a prefetch plans again after a failed download. It does so once, because
+// thousands of partitions may share the failure. After that, a partitionRead reports the error.
+func (p *prefetch) retries(s *sharedStream, failed bool) bool {
+	if len(s.chunks) > 0 {
+		p.retried = false
+	}
+	if !failed {
+		return false
+	}
+	if p.retried {
+		s.stop()
+		return false
+	}
+	p.retried, s.planned, s.complete = true, nil, false
+	return true
 }
