@@ -80,12 +80,25 @@ func (s *shardLog) absorbStanding(ctx context.Context, row catalog.ChainRow) (ca
 	if _, err := absorb.All(ctx, s.catalog, s.bucket, s.chain, s.caller()); err != nil {
 		return row, s.takeoverError("absorb published slots", err)
 	}
-	return s.catalog.Chain(ctx, s.chain)
+	row, err := s.catalog.Chain(ctx, s.chain)
+	if err != nil {
+		return row, err
+	}
+	return row, s.checkNotOvertaken(row.Term)
+}
+
+// checkNotOvertaken fails if a takeover has read the state of a later term. It must not build on
+// that state: its next upload would take the position that the live owner needs.
+func (s *shardLog) checkNotOvertaken(seen segment.Term) error {
+	if seen <= s.term {
+		return nil
+	}
+	return s.takeoverError("take over the chain", fmt.Errorf("%w: term %d has replaced term %d", catalog.ErrFenced, seen, s.term))
 }
 
 // takeoverError tells a chain that somebody else took meanwhile from the rest.
 func (s *shardLog) takeoverError(doing string, err error) error {
-	if errors.Is(err, catalog.ErrFenced) {
+	if errors.Is(err, catalog.ErrFenced) && !errors.Is(err, ErrHeld) {
 		return s.refuse(ErrHeld, err, "another writer acquired the chain at the same time; restart this writer")
 	}
 	return fmt.Errorf("%s: %w", doing, err)

@@ -14,8 +14,7 @@ import (
 	"github.com/strandline/strandline/localtier/wal"
 )
 
-// mirroredExtents returns the chain's mirrored segments. They are final once this shard has
-// acquired its term, until its first slot is absorbed.
+// mirroredExtents returns the chain's mirrored segments.
 func (s *shardLog) mirroredExtents(ctx context.Context) ([]mirrortable.Extent, error) {
 	if s.mirrorTable.Known() == mirrortable.Unused {
 		return nil, nil
@@ -25,6 +24,21 @@ func (s *shardLog) mirroredExtents(ctx context.Context) ([]mirrortable.Extent, e
 		return nil, fmt.Errorf("look for mirrored rows: %w", err)
 	}
 	return extents, nil
+}
+
+// inheritedExtents returns the mirrored segments of earlier terms, which are final once this shard has
+// acquired its term. It fails if they or the row belong to a later owner. That owner's segment can
+// still grow, and a shorter copy in the bucket could never be absorbed.
+func (s *shardLog) inheritedExtents(ctx context.Context, row catalog.ChainRow) ([]mirrortable.Extent, error) {
+	extents, err := s.mirroredExtents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	newest := row.Term
+	for i := range extents {
+		newest = max(newest, extents[i].Term)
+	}
+	return extents, s.checkNotOvertaken(newest)
 }
 
 // publishMirrored publishes the previous owner's mirrored rows as that owner would have: in
@@ -40,7 +54,7 @@ func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (c
 	}
 	keys := mirror.NewKeyring(s.classes)
 	for !row.Closed {
-		extents, err := s.mirroredExtents(ctx)
+		extents, err := s.inheritedExtents(ctx, row)
 		if err != nil {
 			return row, err
 		}
@@ -93,7 +107,7 @@ func (s *shardLog) publishMirroredSegment(ctx context.Context, keys *mirror.Keyr
 
 // hasMirrored reports whether the directory holds every mirrored row. An old copy of it may not.
 func (s *shardLog) hasMirrored(ctx context.Context, row catalog.ChainRow) (bool, error) {
-	extents, err := s.mirroredExtents(ctx)
+	extents, err := s.inheritedExtents(ctx, row)
 	if err != nil {
 		return false, err
 	}
