@@ -89,6 +89,9 @@ func (a *Auditor) enforceDeadline(ctx context.Context, m catalog.Marker, grace t
 		case a.rest(record.Deadline.Add(slotPatience)) > 0:
 			return false, a.leave(ctx, m, a.cfg.Backoff)
 		}
+		if err := a.retireSlotLeftovers(ctx, key.Chain); err != nil {
+			return false, err
+		}
 		a.postpone(ctx, m, waiting(err))
 		return false, nil
 	}

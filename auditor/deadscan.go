@@ -77,8 +77,9 @@ func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
 		failed = cmp.Or(failed, a.measureSlots(ctx))
 	}
 	for _, prefix := range []string{segment.ObjPrefix, segment.PackPrefix} {
-		err := a.eachObject(ctx, prefix, func(page []catalog.LiveRef) error {
-			page = slices.DeleteFunc(page, func(r catalog.LiveRef) bool { return len(spans[r.Chain]) == 0 || !mayHoldDead(&r) })
+		err := a.eachRefPage(ctx, prefix, func(page []catalog.LiveRef) error {
+			failed = cmp.Or(failed, a.retireLeftovers(ctx, page))
+			page = slices.DeleteFunc(onePerObject(page), func(r catalog.LiveRef) bool { return len(spans[r.Chain]) == 0 || !mayHoldDead(&r) })
 			failed = cmp.Or(failed, forEach(ctx, a.cfg.Concurrency, page, func(r catalog.LiveRef) error { return a.scanObject(ctx, &r.Ref) }))
 			return renew()
 		})
@@ -229,6 +230,15 @@ func keyStart(key string) segment.Pos {
 
 // eachObject pages the objects under a prefix that refs name, with one ref for each.
 func (a *Auditor) eachObject(ctx context.Context, prefix string, visit func([]catalog.LiveRef) error) error {
+	return a.eachRefPage(ctx, prefix, func(page []catalog.LiveRef) error { return visit(onePerObject(page)) })
+}
+
+func onePerObject(page []catalog.LiveRef) []catalog.LiveRef {
+	return slices.CompactFunc(page, func(x, y catalog.LiveRef) bool { return x.Key == y.Key })
+}
+
+// eachRefPage pages the refs under a prefix. It skips the remaining refs of the object that ends a page.
+func (a *Auditor) eachRefPage(ctx context.Context, prefix string, visit func([]catalog.LiveRef) error) error {
 	for after, limit := prefix, 16; ; limit = scanPage {
 		page, err := a.Catalog.RefsByKey(ctx, &catalog.Ref{Key: after, StreamID: math.MaxInt64}, limit)
 		if err != nil {
@@ -240,7 +250,7 @@ func (a *Auditor) eachObject(ctx context.Context, prefix string, visit func([]ca
 		}
 		more := len(page) == limit
 		after = page[len(page)-1].Key
-		if err := visit(slices.CompactFunc(page, func(x, y catalog.LiveRef) bool { return x.Key == y.Key })); err != nil || !more {
+		if err := visit(page); err != nil || !more {
 			return err
 		}
 	}

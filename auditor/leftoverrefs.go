@@ -1,0 +1,59 @@
+package auditor
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+// A teardown or reclaim retires refs in one commit and resolves its marker in another. A
+// database failover between the two can lose only the first. The dead refs that this leaves
+// would keep their objects in the bucket forever.
+
+// retireLeftovers retires those of refs that are dead and that no pending job will retire.
+// The job that resolved its marker has already recorded the deletion in the bucket.
+func (a *Auditor) retireLeftovers(ctx context.Context, refs []catalog.LiveRef) error {
+	var leftovers []catalog.Ref
+	for i := range refs {
+		r := &refs[i]
+		if !r.Dead(r.LiveFrom) {
+			continue
+		}
+		pending, err := a.retirementPending(ctx, &r.Ref)
+		if err != nil {
+			return err
+		}
+		if !pending {
+			leftovers = append(leftovers, r.Ref)
+		}
+	}
+	if len(leftovers) == 0 {
+		return nil
+	}
+	if err := a.Catalog.ArmWatchers(ctx, leftovers); err != nil {
+		return err
+	}
+	_, err := a.Catalog.RetireRefs(ctx, leftovers)
+	return err
+}
+
+func (a *Auditor) retirementPending(ctx context.Context, r *catalog.Ref) (bool, error) {
+	if pending, err := a.hasMarker(ctx, catalog.DutyTeardown, catalog.StreamID(r.StreamID)); err != nil || pending {
+		return pending, err
+	}
+	return a.hasMarker(ctx, catalog.DutyReclaim, catalog.ChainID(r.Chain))
+}
+
+// retireSlotLeftovers checks the slot that blocks the deletion of a chain's later slots.
+func (a *Auditor) retireSlotLeftovers(ctx context.Context, chain segment.Chain) error {
+	row, err := a.Catalog.Chain(ctx, chain)
+	if err != nil {
+		return err
+	}
+	refs, err := a.Catalog.Liveness(ctx, segment.SlotKey(chain, row.Rewritten))
+	if err != nil {
+		return err
+	}
+	return a.retireLeftovers(ctx, refs)
+}
