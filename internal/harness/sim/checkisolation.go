@@ -39,6 +39,8 @@ func (r isolatedRead) returns(reader, payload string) {
 	}
 	switch t := rec.transaction(); {
 	case t == nil:
+	case t.committed() && t.decision.lackedBy != nil && t.decision.lackedBy == r.sim.db.standby.Load():
+		r.violated(ruleStable, "a %s of %q got %q of %s, which is still open on the standby", reader, rec.stream, short(payload), t.name)
 	case t.committed() || t.decision != nil && r.overlaps():
 		r.sim.cover.hitLocked(r.sim, reader+" got a committed record")
 	default:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -75,6 +76,8 @@ type decision struct {
 	forgotten bool
 	// beginVanished means that a promotion has undone its unacknowledged begin, so its number must become void.
 	beginVanished bool
+	// lackedBy is the standby that was disconnected when the transaction last ended, or nil.
+	lackedBy *memory.Snapshot
 
 	wasCommitted, wasAborted, wasHidden bool
 	abortRequested, abortedByOperator   bool
@@ -179,6 +182,7 @@ func (k *checker) readTransactions(replaced bool) {
 		if d.outcome = m.view.Of(d.number); replaced {
 			d.former = was
 		} else if was == txn.Open && d.outcome != txn.Open {
+			d.lackedBy = k.sim.db.standby.Load()
 			k.decided(d)
 		}
 		if d.forgotten = d.outcome == txn.Committed && !d.wasCommitted; d.forgotten {
