@@ -186,6 +186,36 @@ func TestLostRowsAreAnError(t *testing.T) {
 	})
 }
 
+// The next offset is only an estimate if the last rows are lost and the earlier ones are deleted.
+func TestConsumerCrossesTheGapAfterLostLastRows(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx, w := t.Context(), x.start()
+		w.create("orders", 1)
+		w.Write("other", localtier.AckShared, 50, 10)
+		for range 2 {
+			w.Write(orders0Stream, localtier.AckShared, 3, 10)
+		}
+		w.Stop()
+		state := catalog.StateOf(x.Cat)
+		_, version, err := topic.LoadEnd(ctx, state, orders0Stream)
+		x.Must(err)
+		sitetest.Must(state.UpdateState(ctx, topic.End{}.Put(orders0Stream, version)))(t) // as after a crash
+		last := sitetest.Must(x.Cat.Plan(ctx, catalog.PlanRequest{Stream: orders0Stream, Limit: 2}))(t).Refs[1]
+		sitetest.Must(x.Cat.TrimStream(ctx, orders0Stream, last.FirstPos()))(t)
+		sitetest.Must(x.Bucket.Delete(ctx, []string{last.Key}))(t)
+		sitetest.Must(x.Cat.AcceptLoss(ctx, last.Key, orders0Stream))(t)
+
+		w = x.start()
+		w.Write(orders0Stream, localtier.AckShared, 1, 10)
+		lost := w.fetch(3)
+		x.Want(lost.Err, coldload.ErrLost)
+		sitetest.Must(w.DeleteRecords(ctx, orders0, lost.End-1))(t)
+		if got := w.fetch(6); len(got.Records) != 1 || got.Err != nil {
+			t.Errorf("a consumer that had read every record got %d records, %v", len(got.Records), got.Err)
+		}
+	})
+}
+
 func TestOffsetsSurviveEveryChange(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		ctx, w := t.Context(), x.start()

@@ -28,8 +28,8 @@ type End struct {
 	Loss segment.Pos `json:"loss,omitzero"`
 	// LossTerm is that loss's Term.
 	LossTerm segment.Term `json:"loss_term,omitzero"`
-	// Skipped is the latest gap that was left because the last rows were deleted before their end
-	// was saved. A consumer that had read them all is somewhere in it.
+	// Skipped is the latest gap that was left because the last rows were deleted or lost before
+	// their end was saved. A consumer that had read them all is somewhere in it.
 	Skipped Gap `json:"skipped,omitzero"`
 	// Journaled means that a rebuild restores Skipped. It is set only while no row follows the gap.
 	Journaled bool `json:"journaled,omitempty"`

@@ -62,7 +62,7 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	if !end.Last.Less(last) {
 		return end.skipLosses(stream, losses), nil
 	}
-	known, rows, deleted, err := f.lastKnown(ctx, stream, end, last)
+	known, rows, guessed, err := f.lastKnown(ctx, stream, end, last)
 	if errors.Is(err, objstore.ErrNotFound) {
 		err = fmt.Errorf("%w; restore the object, or run strandline fsck and accept-loss", err)
 	}
@@ -72,7 +72,7 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	known.Skipped, known.Journaled = end.Skipped, false
 	end = known.skipLosses(stream, losses)
 	end.Last, end.Next = last, end.Next+rows
-	if rows > 0 && (deleted || len(plan.Refs) == 0) {
+	if rows > 0 && (guessed || len(plan.Refs) == 0) {
 		end.Skipped = Gap{From: known.Next + 1, To: end.Next}
 	}
 	return end, nil
@@ -110,8 +110,10 @@ func (f Finder) DeletedBefore(ctx context.Context, stream string) (offset int64,
 }
 
 // lastKnown searches backwards for a row with an offset, and falls back on the saved End. It also
-// returns how many rows follow, or an upper bound if some are deleted or lost.
-func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, allDeleted bool, _ error) {
+// returns how many rows follow, or an upper bound if some are deleted or lost. The number is guessed
+// if it is such a bound and none of those rows can be read.
+func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, guessed bool, _ error) {
+	allLost, allCounted := true, true
 	for failed := ""; saved.Last.Less(at); {
 		plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: at, To: at, Limit: 1})
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -119,10 +121,10 @@ func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segm
 		}
 		if len(plan.Refs) == 0 || plan.Dead(at) {
 			if saved.Trimmed.At == at {
-				return End{Last: at, Next: saved.Trimmed.Next}, rows, false, nil
+				return End{Last: at, Next: saved.Trimmed.Next}, rows, guessed, nil
 			}
 			n, err := f.seqsBetween(ctx, stream, saved.Last, at)
-			return saved, rows + n, rows == 0, err
+			return saved, rows + n, allLost, err
 		}
 		ref := &plan.Refs[0]
 		end, n, err := f.read(ctx, ref, saved.Last, at)
@@ -130,12 +132,16 @@ func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segm
 		case errors.Is(err, objstore.ErrNotFound) && ref.Key != failed:
 			failed = ref.Key // plan again: compaction may have replaced it
 		case err != nil || end != End{}:
-			return end, rows + n, false, err
+			return end, rows + n, guessed && n == 0, err
 		default:
+			allLost = allLost && ref.Kind == catalog.RefLost
+			knownCount := uint64(n) == ref.Rows && saved.Last.Less(ref.FirstPos())
+			allCounted = allCounted && knownCount
+			guessed = allLost && !allCounted
 			at, rows = ref.PrevLast, rows+n
 		}
 	}
-	return saved, rows, false, nil
+	return saved, rows, guessed, nil
 }
 
 // read is lastKnown for a ref's rows in (after, last]. The End is zero if none has an offset.
