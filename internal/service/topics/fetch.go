@@ -164,7 +164,7 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 		if p.Err == nil {
 			before := p.bytes
 			p.limit, p.exempt = min(p.maxBytes, before+f.req.MaxBytes-f.bytes), f.bytes == 0
-			if full || time.Since(f.began) >= slowRound && (!p.exempt || f.hasty) {
+			if full || f.isOverdue() {
 				p.limit, p.exempt = before, false
 			}
 			// After some records, an error is left to the next fetch.
@@ -184,6 +184,12 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 		f.startDownloads(ctx, r)
 	}
 	return due || f.bytes >= f.req.MinBytes && !f.starved()
+}
+
+// isOverdue reports whether a round should read no further partition.
+func (f *fetch) isOverdue() bool {
+	madeProgress := f.bytes > 0 || f.hasty
+	return madeProgress && time.Since(f.began) >= slowRound
 }
 
 // awaitsSignal reports whether another read is useless until the part's subscription signals.
