@@ -42,13 +42,13 @@ func (h Heap) Share(n, most int64) int64 {
 
 // PaceCollector returns ballast for a server to keep alive and never touch, so that it is not resident.
 // Without it the collector runs every 4 MiB, or every thousand requests. If nothing else bounds
-// the heap, it may grow by half between collections, instead of doubling.
+// the heap, it may grow by a third between collections, instead of doubling.
 func (h Heap) PaceCollector() (ballast []byte) {
 	if h != 0 || os.Getenv("GOGC") != "" {
 		return make([]byte, h.Share(64, 16<<20))
 	}
-	debug.SetGCPercent(50)
-	return make([]byte, 48<<20)
+	debug.SetGCPercent(33)
+	return make([]byte, 72<<20)
 }
 
 // tasks returns a concurrency of one per so many bytes of heap, from 1 to most.
