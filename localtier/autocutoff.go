@@ -1,0 +1,42 @@
+package localtier
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/assign"
+)
+
+// noteView records how long this writer can store or forward an append if it loses the catalog now.
+// Only a shard that may hold local rows is safe from a takeover, until its lease ends.
+func (a *assigner) noteView(v *assign.View) {
+	left := assign.DeadAfter
+	for i := range v.Shards {
+		if s := &v.Shards[i]; !s.Published() {
+			left = max(left, s.Row.LeaseEnd.Sub(v.Now))
+		}
+	}
+	until := time.Now().Add(left)
+	a.usableUntil.Store(&until)
+}
+
+// cutOff returns an error if the writer can take no append for lack of the catalog.
+func (a *assigner) cutOff() error {
+	if a == nil {
+		return nil
+	}
+	if until := a.usableUntil.Load(); until == nil || time.Now().Before(*until) {
+		return nil
+	}
+	select {
+	case <-a.stopped:
+		return nil
+	default:
+	}
+	if slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.refusal() == nil }) {
+		return nil
+	}
+	return fmt.Errorf("%w: this writer's heartbeats fail, and no shard can accept appends without them; run strandline status to see whether the catalog waits for a synchronous standby, and otherwise check the connection to it", catalog.ErrUnavailable)
+}
