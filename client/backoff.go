@@ -9,6 +9,9 @@ import (
 const (
 	firstWait   = 100 * time.Millisecond
 	longestWait = 5 * time.Second
+	// For failoverTime, a call that is redirected to an unusable owner waits at most failoverWait.
+	failoverTime = 5 * time.Second
+	failoverWait = 500 * time.Millisecond
 	// longestAsked bounds what a server may ask for: the context is the caller's word.
 	longestAsked = time.Minute
 )

@@ -35,7 +35,8 @@ type journey struct {
 	wait  backoff
 	lost  error // an attempt that was sent and has no answer
 
-	forwarded bool // viaServer restarted the round
+	redirected bool // the last 421 came from the first server that responded, so it is no loop
+	forwarded  bool // viaServer restarted the round
 }
 
 // do makes a call: its answer is no refusal.
@@ -136,6 +137,7 @@ func (j *journey) unanswered(err error) (time.Duration, bool) {
 // sentOn: the server says who owns the place.
 func (j *journey) sentOn(p *Problem) (time.Duration, bool) {
 	j.forgetPlace(j.q.place)
+	j.redirected = j.hops == 0
 	owner, err := "", error(nil)
 	if p.Owner != "" {
 		if owner, err = trusted(p.Owner, j.at); err != nil {
@@ -164,6 +166,10 @@ func (j *journey) elsewhere() (time.Duration, bool) {
 		return 0, false
 	}
 	j.round()
+	if j.redirected && time.Since(j.began) < failoverTime {
+		// A server responds, and will probably name a new owner in a moment.
+		j.wait.step = min(j.wait.step, failoverWait/2)
+	}
 	return j.wait.next(), true
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/isolation"
 )
 
 // noteView records how long this writer can store or forward an append if it loses the catalog now.
@@ -20,6 +21,24 @@ func (a *assigner) noteView(v *assign.View) {
 	}
 	until := time.Now().Add(left)
 	a.usableUntil.Store(&until)
+
+	contact := isolation.Contact{NeedsCatalog: a.needsCatalog}
+	for _, m := range v.Members {
+		if m.ID != a.id && m.Address != "" {
+			contact.Peers = append(contact.Peers, m.Address)
+		}
+	}
+	a.prober.Isolation.NoteContact(contact)
+}
+
+// needsCatalog reports whether heartbeats are due, and no shard accepts appends without them.
+func (a *assigner) needsCatalog() bool {
+	select {
+	case <-a.stopped:
+		return false
+	default:
+	}
+	return !slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.refusal() == nil })
 }
 
 // cutOff returns an error if the writer can take no append for lack of the catalog.
@@ -30,12 +49,7 @@ func (a *assigner) cutOff() error {
 	if until := a.usableUntil.Load(); until == nil || time.Now().Before(*until) {
 		return nil
 	}
-	select {
-	case <-a.stopped:
-		return nil
-	default:
-	}
-	if slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.refusal() == nil }) {
+	if !a.needsCatalog() {
 		return nil
 	}
 	return fmt.Errorf("%w: this writer's heartbeats fail, and no shard can accept appends without them; run strandline status to see whether the catalog waits for a synchronous standby, and otherwise check the connection to it", catalog.ErrUnavailable)

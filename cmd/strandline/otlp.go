@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/otlp"
 	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -114,6 +115,9 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	}
 	s.flags.listen.access.say(s.log, listener.Addr().String())
 	s.sayListening(scheme, listener.Addr())
+	if s.auto {
+		listener = isolation.CloseConnections(isolation.ClosePort(listener, s.isolation.Serving, s.log), s.isolation.Serving)
+	}
 	server := otlp.NewServer(l.Receiver, guarding)
 	return func(ctx context.Context) error {
 		if err := otlp.Serve(ctx, server, listener, min(drainTime, s.flags.listen.shutdown/2)); err != nil {

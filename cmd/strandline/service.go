@@ -22,6 +22,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -44,18 +45,19 @@ type service struct {
 	activity *activityLog
 	room     *node.RewriteRoom // of its rewriting; nil: it looks at no disk
 
-	broker   *broker.Broker
-	stack    *stack.Stack
-	remote   *httpapi.Remote
-	bodies   *httpapi.Bodies
-	kafka    *kafka.Server   // nil without --kafka
-	runID    string          // identifies an automatic writer's process
-	arrival  *assign.Arrival // nil unless the others find this writer by name
-	around   *surroundings
-	stopping stopping
-	onRetry  func(producer string, rows int)
-	now      atomic.Pointer[serving]
-	lastLeft atomic.Pointer[[]node.LeftShard] // what the last look found
+	broker    *broker.Broker
+	stack     *stack.Stack
+	remote    *httpapi.Remote
+	bodies    *httpapi.Bodies
+	kafka     *kafka.Server      // nil without --kafka
+	runID     string             // identifies an automatic writer's process
+	arrival   *assign.Arrival    // nil unless the others find this writer by name
+	isolation *isolation.Monitor // nil for a static writer
+	around    *surroundings
+	stopping  stopping
+	onRetry   func(producer string, rows int)
+	now       atomic.Pointer[serving]
+	lastLeft  atomic.Pointer[[]node.LeftShard] // what the last look found
 }
 
 // serving is the writer of one epoch.
@@ -104,7 +106,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: s.handler(),
-		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.stack.Run, s.stack.Lag.Run, stalls.Run, epochs.Run),
+		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.isolation.Run, s.stack.Run, s.stack.Lag.Run, stalls.Run, epochs.Run),
 		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
 		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
 		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },
@@ -127,7 +129,8 @@ func (s *service) equip(address string) (in *logs, err error) {
 	if s.auto {
 		o.AutoAddress, s.runID = s.advertised(address), rand.Text()
 		s.arrival = assign.NewArrival(o.AutoAddress)
-		o.Reached = s.arrival.Ready
+		s.isolation = isolation.NewMonitor(s.remote.HasCatalog, s.log)
+		o.Reached, o.Serving = s.arrival.Ready, s.isolation.Serving
 	}
 	if s.broker, err = s.around.newBroker(s.tier, broker.RoleWriter, o); err != nil {
 		return nil, err
@@ -213,7 +216,7 @@ func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
 
 func (s *service) handler() http.Handler {
 	return s.around.handler(httpapi.Deps{
-		Broker: s.broker, Stack: s.stack, Remote: s.remote, Bodies: s.bodies, Run: s.runID, Logger: s.log, EffectiveAck: s.effectiveAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
+		Broker: s.broker, Stack: s.stack, Remote: s.remote, Bodies: s.bodies, Run: s.runID, Isolation: s.isolation, Logger: s.log, EffectiveAck: s.effectiveAck, LogsAck: localtier.Ack(s.flags.otlp.ack),
 	})
 }
 
@@ -252,7 +255,7 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 	o.Auto, o.Shards, o.Address, o.Steal = s.auto, shards, s.advertised(address), s.flags.steal
 	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writerConfig(), top.Shards), s.tier.watch.Appends(), s.onRetry
 	if s.auto {
-		ctx = assign.WithNetwork(ctx, assign.Network{Run: s.runID, Identify: s.remote.Identify, Arrival: s.arrival})
+		ctx = assign.WithNetwork(ctx, assign.Network{Run: s.runID, Identify: s.remote.Identify, Arrival: s.arrival, Isolation: s.isolation})
 	}
 	return localtier.Open(ctx, o)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -70,6 +71,7 @@ var kinds = []struct {
 }{
 	{access.ErrRevoked, http.StatusUnauthorized, "unauthenticated"},
 	{access.ErrUnauthenticated, http.StatusUnauthorized, "unauthenticated"},
+	{isolation.ErrIsolated, http.StatusServiceUnavailable, "lease-lost"},
 	{access.ErrForbidden, http.StatusForbidden, "forbidden"},
 	{broker.ErrBusy, http.StatusServiceUnavailable, "busy"},
 	{broker.ErrStopping, http.StatusServiceUnavailable, "closing"},
@@ -238,6 +240,9 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	p := problemOf(err)
+	if p.Code == "cancelled" && endedByIsolation(r.Context()) {
+		p = isolatedProblem()
+	}
 	if p.Code == "rolled-back" && s.Broker.Role() == broker.RoleCommand && r.Method != http.MethodGet {
 		p.Status = http.StatusConflict // only a server can recover while its client waits
 	}

@@ -32,5 +32,8 @@ func (s *server) alive(w http.ResponseWriter, _ *http.Request) {
 	if s.Run != "" {
 		w.Header().Set(runHeader, s.Run)
 	}
+	if s.Isolation.HasCatalog() {
+		w.Header().Set(catalogHeader, "true")
+	}
 	reply(w, http.StatusOK, map[string]string{"status": "alive"})
 }

@@ -174,7 +174,7 @@ func (s *server) mux() *http.ServeMux {
 // around puts what the process wired around a route: first what counts, so that it sees
 // refusals, too; then who may.
 func (s *server) around(r route) http.Handler {
-	h := s.withinLimits(r, s.atOwner(r, s.asked(r)))
+	h := s.withinLimits(r, s.unlessIsolated(r, s.atOwner(r, s.asked(r))))
 	if s.Guard != nil && r.Scope != ScopeOpen {
 		h = s.Guard(r.Scope, h)
 	}

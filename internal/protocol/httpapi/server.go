@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/stack"
+	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -25,6 +26,8 @@ type Deps struct {
 	Logger *slog.Logger
 	// Run identifies an automatic writer's process to the others; see Remote.Identify.
 	Run string
+	// Isolation tells other writers whether this one has the catalog. It may be nil.
+	Isolation *isolation.Monitor
 	// Origins are the origins whose pages may call the API; see CheckOrigin.
 	Origins []string
 

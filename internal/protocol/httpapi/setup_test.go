@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -31,6 +32,7 @@ type setup struct {
 	AutoAddress      string
 	Hold, FollowPoll time.Duration
 	ReadyCheck       func(context.Context) error
+	Serving          isolation.Signal
 	Stopping         <-chan struct{}
 
 	Tokens *access.Tokens
@@ -54,7 +56,7 @@ func (s setup) deps() Deps {
 	} else if s.Reader == nil && s.Catalog != nil {
 		role = broker.RoleAuditor
 	}
-	o := broker.Options{AutoAddress: s.AutoAddress, Hold: s.Hold, FollowPoll: s.FollowPoll, ReadyCheck: s.ReadyCheck, Stopping: s.Stopping}
+	o := broker.Options{AutoAddress: s.AutoAddress, Hold: s.Hold, FollowPoll: s.FollowPoll, ReadyCheck: s.ReadyCheck, Stopping: s.Stopping, Serving: s.Serving}
 	if s.Remote != nil {
 		o.Remote = s.Remote
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/transactions"
+	"github.com/strandline/strandline/internal/state/isolation"
 )
 
 // lingerTime is how long a closing connection discards input. Closing a socket with unread input
@@ -75,6 +76,7 @@ var (
 	errIdle      = &closeError{closedIdle, errors.New("the client sent no request")}
 	errAnonymous = &closeError{closedAuth, errors.New("the client did not authenticate in time")}
 	errSending   = &closeError{closedSlow, errors.New("the client did not finish its request in time")}
+	errIsolated  = &closeError{closedIsolated, isolation.ErrIsolated}
 	errNotRead   = &closeError{closedSlow, errors.New("the client does not read its responses")}
 )
 
@@ -96,6 +98,8 @@ func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, 
 		c.stopReading(net.ErrClosed)
 		_ = socket.Close()
 	})
+	// No error code makes a client stop asking this writer for leaders and coordinators.
+	defer context.AfterFunc(s.stack.Broker.Options().Serving(), func() { c.closeNow(errIsolated) })()
 	interrupted := make(chan struct{})
 	context.AfterFunc(c.reading, func() {
 		_ = socket.SetReadDeadline(time.Now()) // the read reports a closed socket

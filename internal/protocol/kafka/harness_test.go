@@ -23,6 +23,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier"
 )
@@ -41,8 +42,9 @@ type testServer struct {
 
 type testOptions struct {
 	Options
-	tokens *access.Tokens
-	window producerwindow.Limits
+	tokens  *access.Tokens
+	serving isolation.Signal
+	window  producerwindow.Limits
 }
 
 // uploadGate delays uploads while it is closed.
@@ -73,7 +75,7 @@ func startServer(t testing.TB, o testOptions) *testServer {
 	wo.Config.MinFreeDisk, wo.Config.SharedWindow = -1, time.Millisecond
 	wo.Config.ProducerWindow = o.window
 	w := must(localtier.Open(ctx, wo))
-	var bo broker.Options
+	bo := broker.Options{Serving: o.serving}
 	if o.tokens != nil {
 		bo.Tokens, o.Tokens = o.tokens, o.tokens
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/stack"
+	"github.com/strandline/strandline/internal/state/isolation"
 )
 
 // Authenticator checks SASL passwords. *access.Tokens is one.
@@ -90,6 +91,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration)
 }
 
 func (s *Server) accept(ctx context.Context, l net.Listener, drain time.Duration, external bool) error {
+	l = isolation.ClosePort(l, s.stack.Broker.Options().Serving, s.opts.Logger)
 	stopping, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	aborting, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()

@@ -19,6 +19,7 @@ const (
 	closedAuth      closeReason = "authentication"
 	closedStale     closeReason = "stale"
 	closedProduce   closeReason = "produce-failed"
+	closedIsolated  closeReason = "isolated"
 	closedInternal  closeReason = "internal"
 )
 

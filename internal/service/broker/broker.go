@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -48,6 +49,8 @@ type Options struct {
 	AutoAddress string
 	// Reached, if set, keeps a writer unready while it returns an error.
 	Reached func() error
+	// Serving reports when a writer must send its clients elsewhere. The default is isolation.Never.
+	Serving isolation.Signal
 	// Hold is how long requests wait for a shard without a reachable owner. The default is HoldTime.
 	Hold time.Duration
 	// Reads configures reads from the bucket.
@@ -129,6 +132,9 @@ func (p Parts) New(role Role, o Options) *Broker {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.FollowPoll = cmp.Or(o.FollowPoll, DefaultFollowPoll)
 	o.Hold = cmp.Or(o.Hold, HoldTime)
+	if o.Serving == nil {
+		o.Serving = isolation.Never
+	}
 	if o.NewID == nil {
 		o.NewID = rand.Text
 	}

@@ -129,10 +129,10 @@ func (p *peers) refreshOwners(ctx context.Context) error {
 		}
 		return err
 	}
-	next := &ownerTable{addresses: addresses, embedded: map[segment.Chain]bool{}, overdue: map[string]bool{}, read: began}
+	next := &ownerTable{addresses: addresses, embedded: map[segment.Chain]bool{}, read: began}
 	// Without the heartbeats, no owner counts as silent.
 	if page, err := catalog.StateOf(p.catalog).ListState(ctx, assign.MemberPrefix, "", 0); err == nil && len(page.Records) > 0 {
-		next.overdue = overdueWriters(page)
+		next.silences = heartbeatAges(page)
 		for i := range rows {
 			next.embedded[rows[i].Chain] = !rows[i].Closed && rows[i].Address == "" && page.Now.Before(rows[i].LeaseEnd)
 		}
@@ -141,27 +141,28 @@ func (p *peers) refreshOwners(ctx context.Context) error {
 	return nil
 }
 
-// overdueWriters reports for each address whether even its newest heartbeat is overdue.
-func overdueWriters(members catalog.StatePage) map[string]bool {
-	overdue := map[string]bool{}
+// heartbeatAges returns the age of the newest heartbeat at each address.
+func heartbeatAges(members catalog.StatePage) map[string]time.Duration {
+	ages := map[string]time.Duration{}
 	for _, r := range members.Records {
 		var m assign.Member
 		if json.Unmarshal(r.Value, &m) != nil {
 			continue
 		}
 		address := strings.TrimSuffix(m.Address, "/")
-		if others, seen := overdue[address]; others || !seen {
-			overdue[address] = members.Now.Sub(r.Updated) > assign.OverdueAfter
+		age := members.Now.Sub(r.Updated)
+		if other, seen := ages[address]; !seen || age < other {
+			ages[address] = age
 		}
 	}
-	return overdue
+	return ages
 }
 
 // silent reports whether an owner has missed its heartbeats and does not respond either. The
 // heartbeat alone is not enough: it is also late after a catalog outage or a clock jump, and a
 // writer that is cut off from the catalog still accepts local appends.
 func (p *peers) silent(ctx context.Context, owner string) (silent bool) {
-	if table := p.owners.Load(); table == nil || !table.overdue[owner] {
+	if p.silence(owner) <= assign.OverdueAfter {
 		return false
 	}
 	peer := p.peer(owner)

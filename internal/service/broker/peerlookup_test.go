@@ -24,6 +24,7 @@ type remoteOwner struct {
 	Remote
 	broker         *Broker
 	frozen, outage atomic.Bool
+	replaced       atomic.Bool
 	received       atomic.Int64
 }
 
@@ -32,7 +33,11 @@ func (o *remoteOwner) Chains(ctx context.Context) ([]catalog.ChainRow, error) {
 		<-ctx.Done()
 		return nil, catalog.ErrUnavailable
 	}
-	return []catalog.ChainRow{{Chain: segment.Chain{Epoch: 1}, Address: o.address, LeaseEnd: time.Now().Add(time.Hour)}}, nil
+	address := o.address
+	if o.replaced.Load() {
+		address = "http://c"
+	}
+	return []catalog.ChainRow{{Chain: segment.Chain{Epoch: 1}, Address: address, LeaseEnd: time.Now().Add(time.Hour)}}, nil
 }
 
 func (o *remoteOwner) Responds(ctx context.Context, _ string) bool {
@@ -97,6 +102,14 @@ func TestForwardingToSilentOwner(t *testing.T) {
 		o.frozen.Store(true)
 		_, err := o.forward(t.Context(), assign.DeadAfter+time.Second)
 		if failed, ok := errors.AsType[*UnreachableError](err); !ok || !failed.Sent || !errors.Is(failed.Cause, errOwnerSilent) {
+			t.Errorf("got %v, want an unknown outcome", err)
+		}
+	})
+	withRemoteOwner(t, "a takeover ends a request in flight", "http://b", func(t *testing.T, o *remoteOwner) {
+		o.frozen.Store(true)
+		time.AfterFunc(2100*time.Millisecond, func() { o.replaced.Store(true) })
+		_, err := o.forward(t.Context(), 3*time.Second)
+		if failed, ok := errors.AsType[*UnreachableError](err); !ok || !errors.Is(failed.Cause, errOwnerReplaced) {
 			t.Errorf("got %v, want an unknown outcome", err)
 		}
 	})

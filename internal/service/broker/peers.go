@@ -21,6 +21,12 @@ const (
 	holdPoll = 50 * time.Millisecond
 	// ownerTTL is how long an owner's address is used without checking the catalog.
 	ownerTTL = time.Second
+	// replacedGrace is how long a healthy former owner gets to finish a request.
+	replacedGrace = 3 * time.Second
+	// An owner without a heartbeat for lateAfter may lose its shards at any moment, so requests that
+	// wait for it check every latePoll.
+	lateAfter = 1500 * time.Millisecond
+	latePoll  = 250 * time.Millisecond
 )
 
 // peers tracks the other writers.
@@ -40,8 +46,8 @@ type peers struct {
 // ownerTable has the address of each open chain's owner, or "" if no lease is valid.
 type ownerTable struct {
 	addresses map[segment.Chain]string
-	embedded  map[segment.Chain]bool // the lease is valid, but its holder has no address
-	overdue   map[string]bool        // by address: automatic writers that have missed heartbeats
+	embedded  map[segment.Chain]bool   // the lease is valid, but its holder has no address
+	silences  map[string]time.Duration // by address: the age of each automatic writer's heartbeat
 	read      time.Time
 	failed    bool // the last lookup failed at read, and the rest is older
 }
@@ -121,21 +127,41 @@ func (p *peers) holds(c segment.Chain, owner string) bool {
 
 var errOwnerReplaced = errors.New("the shard has a new owner")
 
-// whileOwner returns a context that ends a while after the chain has moved on, or when its owner
-// is silent, so that a frozen owner does not keep requests. A healthy one has responded by then.
+// whileOwner returns a context that ends once the chain has moved on, or when its owner is silent,
+// so that a frozen owner does not keep requests. An owner that sends heartbeats gets time to respond.
 func (p *peers) whileOwner(ctx context.Context, c segment.Chain, owner string) (_ context.Context, stop func()) {
-	const checks = 3
 	ctx, cancel := context.WithCancelCause(ctx)
-	watch := time.AfterFunc(ownerTTL, func() {
-		for replaced := 0; replaced < checks && wakeup.Sleep(ctx, ownerTTL) == nil; {
-			if now, err := p.owner(ctx, c, ownerTTL); err == nil && now != owner {
-				replaced++
-			}
-			if p.silent(ctx, owner) {
-				cancel(errOwnerSilent)
-			}
-		}
-		cancel(errOwnerReplaced)
-	})
+	watch := time.AfterFunc(ownerTTL, func() { cancel(p.awaitOwnerLoss(ctx, c, owner)) })
 	return ctx, func() { watch.Stop(); cancel(nil) }
+}
+
+// awaitOwnerLoss returns the reason to stop waiting for an owner.
+func (p *peers) awaitOwnerLoss(ctx context.Context, c segment.Chain, owner string) error {
+	for replacedFor := time.Duration(0); replacedFor < replacedGrace; {
+		poll := ownerTTL
+		if p.silence(owner) > lateAfter {
+			poll = latePoll
+		}
+		if err := wakeup.Sleep(ctx, poll); err != nil {
+			return err
+		}
+		if now, err := p.owner(ctx, c, poll); err == nil && now != owner {
+			if now != "" && p.silence(owner) > lateAfter {
+				return errOwnerReplaced
+			}
+			replacedFor += poll
+		}
+		if p.silent(ctx, owner) {
+			return errOwnerSilent
+		}
+	}
+	return errOwnerReplaced
+}
+
+// silence returns the age of a writer's heartbeat at the last lookup, or 0 if it has none.
+func (p *peers) silence(address string) time.Duration {
+	if table := p.owners.Load(); table != nil {
+		return table.silences[address]
+	}
+	return 0
 }

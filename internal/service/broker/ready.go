@@ -27,6 +27,9 @@ func (b *Broker) Ready(ctx context.Context) error {
 		return ErrStopping
 	default:
 	}
+	if err := b.opts.Serving.Err(); err != nil {
+		return err
+	}
 	if w := b.current.Load().writer; w != nil {
 		if err := w.Ready(); err != nil || b.opts.Reached == nil {
 			return err

@@ -296,8 +296,10 @@ func (c *Coordinator) Run(ctx context.Context) {
 		}
 	})
 	for wakeup.Sleep(ctx, max(groupTick, c.broker.Options().MinPoll)) == nil {
+		// Members cannot reach an isolated writer, so their sessions must not expire there.
+		isolated := c.broker.Options().Serving.Err() != nil
 		for _, g := range c.all() {
-			if c.broker.StreamLog(g.name) != g.log {
+			if isolated || c.broker.StreamLog(g.name) != g.log {
 				c.unload(g)
 			} else if c.tickGroup(ctx, g) && !g.saving.Load() {
 				running.Go(func() { c.saveGroup(ctx, g) })

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/strandline/strandline/internal/state/isolation"
 )
 
 const (
@@ -31,6 +33,8 @@ type Network struct {
 	Identify func(ctx context.Context, address string) (run string, err error)
 	// Arrival, if set, learns when the others have reached this process.
 	Arrival *Arrival
+	// Isolation, if set, learns of each successful heartbeat.
+	Isolation *isolation.Monitor
 }
 
 type networkKey struct{}
