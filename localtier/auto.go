@@ -49,7 +49,7 @@ type assigner struct {
 	abort   context.CancelFunc // also cancels the jobs
 	closed  sync.Once
 
-	heard lease // from the last heartbeat that was followed by a check of the claims
+	trust trust
 
 	members, waiting     atomic.Int64
 	handovers, failovers atomic.Int64
@@ -77,7 +77,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	w.auto = &assigner{
 		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
-		heard: lease{life: assign.DeadAfter / 2, now: time.Now}, prober: assign.NewProber(ctx),
+		trust: trust{heard: lease{life: assign.Trust, now: time.Now}}, prober: assign.NewProber(ctx),
 	}
 	if o.unchecked {
 		w.auto.bucketErr = witness.ErrUnchecked // until the first probe

@@ -263,7 +263,7 @@ func TestAutoFailover(t *testing.T) {
 		if _, _, err := a.Local(f.Context(), "s"); !errors.Is(err, catalog.ErrUnavailable) {
 			f.Errorf("read: %v", err)
 		}
-		a.auto.heard.extend(time.Now()) // as if the writer had frozen after routing the append
+		a.auto.trust.heard.extend(time.Now()) // as if the writer had frozen after routing the append
 		a.noCatalog.Store(false)
 		if err := send(a, 3); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrNotOwner) {
 			f.Errorf("append: %v", err)

@@ -18,8 +18,9 @@ var errLostRace = errors.New("another writer claimed the shard first")
 
 // autoShard is the extra state of an automatically assigned shard.
 type autoShard struct {
-	member string
-	basis  assign.Shard // while taking: what the decision was based on, and the last claim written
+	member    string
+	basis     assign.Shard     // while taking: what the decision was based on, and the last claim written
+	incumbent assign.Incumbent // while taking: who has yet to be waited for
 
 	claiming chan struct{} // a lock around updates of the claim; capacity 1
 	local    atomic.Bool   // the stored claim is known to have Local set
@@ -64,7 +65,7 @@ func (s *shardLog) claimTerm(ctx context.Context, row catalog.ChainRow) error {
 	claim.Version = stored[0].Version
 	*basis = assign.Shard{Row: row, Claim: claim}
 	s.auto.local.Store(claim.Local)
-	return nil
+	return s.outwaitIncumbent(ctx, row)
 }
 
 // preempt reports whether the term after row's may be acquired in spite of the lease. As in
@@ -184,25 +185,6 @@ func (s *shardLog) syncClaim(ctx context.Context, idle bool) error {
 		}
 		return s.unmarkLocal(ctx)
 	})
-}
-
-// confirm returns s, or nil if it was taken over. The lease does not protect a shard without
-// local rows, so after missed heartbeats only the catalog can tell.
-func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err error) {
-	if a == nil || s == nil {
-		return s, nil
-	}
-	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
-	if preemptible && !a.heard.good() {
-		_, err = s.checkClaim(ctx)
-	}
-	if errors.Is(s.stoppedBy(), ErrFenced) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("confirm the owner of chain %s: %w", s.chain, err)
-	}
-	return s, nil
 }
 
 // beginAppend finds the stream's shard. Unless it fails, endAppend must follow.

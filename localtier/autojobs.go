@@ -150,10 +150,11 @@ func (s *shardLog) claimOutdated(stored *assign.Shard, idle bool) bool {
 }
 
 // startMoves carries out the plan.
-func (a *assigner) startMoves() {
+func (a *assigner) startMoves(v *assign.View) {
 	for _, stored := range a.plan.Take {
 		if n := stored.Row.Shard; a.w.shard(n) == nil && !slices.Contains(a.self.Failed, n) {
-			a.launch(jobKey{n, jobTake}, func(ctx context.Context) error { return a.take(ctx, *stored) })
+			incumbent := a.planner.Incumbent(v, stored, a.id)
+			a.launch(jobKey{n, jobTake}, func(ctx context.Context) error { return a.take(ctx, *stored, incumbent) })
 		}
 	}
 	a.self.Offering = a.running(jobGive) > 0

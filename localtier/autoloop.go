@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -40,6 +39,9 @@ type rounds struct {
 	probedAt      time.Time
 	countedAt     time.Time // of self.Quarantined
 	bucketErr     error
+	probed        chan error // delivers the next bucketErr; nil unless a probe is running
+	lostBucket    bool       // clients have waited for the bucket since bucketErr was set
+	taking        unchanged[int]
 	stableAt      time.Time
 	receiveUntil  time.Time
 	giveUpDrainAt time.Time
@@ -76,7 +78,7 @@ func (a *assigner) run(ctx context.Context) {
 		}
 		failing = err != nil
 		a.signal(err)
-		wait := assign.Heartbeat
+		wait := a.self.Interval()
 		if !failing && a.expectsMoves() {
 			wait = fastRound
 		}
@@ -137,8 +139,7 @@ func (a *assigner) round(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	dirs, dirErr := a.idleDirs()
-	free, diskErr := a.disk.left()
-	a.self.Unfit = errors.Join(a.bucketErr, dirErr, diskErr) != nil || free < a.disk.least || a.writesSuspended()
+	a.judgeSelf(dirErr)
 	a.countQuarantined()
 	if err := a.heartbeat(ctx); err != nil {
 		return err
@@ -148,9 +149,13 @@ func (a *assigner) round(ctx context.Context) error {
 		return err
 	}
 	a.maintain(view)
-	a.heard.extend(a.beatAt)
+	a.trust.renew(a.beatAt)
 	a.noteView(view)
 	a.probePeers(loop, view)
+	if count := a.prober.Partitions; count != nil {
+		view.Weights = count(a.w.opts.Topology.Shards)
+		a.self.Weights = view.Weights.Digest()
+	}
 	resumable := a.resumable(view, dirs)
 	if a.bucketErr != nil && len(resumable) == 0 {
 		a.self.Offering = false
@@ -169,10 +174,10 @@ func (a *assigner) round(ctx context.Context) error {
 	a.waiting.Store(int64(a.plan.Waiting))
 	if a.bucketErr != nil {
 		a.plan.Take, a.plan.Give = slices.DeleteFunc(a.plan.Take, func(s *assign.Shard) bool { return !resumable[s.Row.Shard] }), nil
-		a.startMoves()
+		a.startMoves(view)
 		return nil
 	}
-	a.startMoves()
+	a.startMoves(view)
 	a.startTidying(view, dirs)
 	if len(a.plan.Delete) > 0 {
 		_ = a.update(ctx, a.plan.Delete...) // all writers try this in every round
@@ -192,12 +197,6 @@ func (a *assigner) probePeers(ctx context.Context, v *assign.View) {
 	a.self.Unreached, a.probing = unreached, pending && len(a.w.held()) > 0
 }
 
-// writesSuspended reports whether the bucket has yet to pass its startup check.
-func (a *assigner) writesSuspended() bool {
-	d, ok := a.bucket.Set.First().Driver().(interface{ WritesSuspended() bool })
-	return ok && d.WritesSuspended()
-}
-
 // heartbeat updates the member record if it has changed or is due.
 func (a *assigner) heartbeat(ctx context.Context) error {
 	a.self.Stable, a.self.Failed = a.serving && time.Now().After(a.stableAt), nil
@@ -207,8 +206,12 @@ func (a *assigner) heartbeat(ctx context.Context) error {
 		}
 	}
 	slices.Sort(a.self.Failed)
+	if a.w.opts.witness.MinAck() != "" {
+		a.trust.quick.Store(true) // before the others can rely on it
+		a.self.Quick = true
+	}
 	put := a.self.Put()
-	if bytes.Equal(put.Value, a.beat) && time.Since(a.beatAt) < assign.Heartbeat-fastRound {
+	if bytes.Equal(put.Value, a.beat) && time.Since(a.beatAt) < a.self.Interval()-fastRound {
 		return nil
 	}
 	a.beat = nil
@@ -229,25 +232,9 @@ func (a *assigner) keepAlive(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var beating sync.WaitGroup
 	beating.Go(func() {
-		for pause(ctx, assign.Heartbeat-a.w.opts.Config.jitter(fastRound)) {
+		for pause(ctx, a.self.Interval()-a.w.opts.Config.jitter(fastRound)) {
 			_ = within(ctx, catalogTimeout, a.heartbeat) // the next one is the retry
 		}
 	})
 	return func() { cancel(); beating.Wait() }
-}
-
-// probe checks the bucket, but only while a shard may be about to move: an idle deployment
-// pays for no requests.
-func (a *assigner) probe(ctx context.Context) {
-	needed := a.bucketErr != nil || a.plan.Waiting > 0 || a.plan.Offered || a.self.Offering
-	if !needed || time.Since(a.probedAt) < assign.Heartbeat {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	_, _, err := a.bucket.Set.First().ReadAll(ctx, segment.HeadKey(segment.Chain{Epoch: a.self.Epoch}), segment.MaxHeadBytes)
-	a.probedAt, a.bucketErr = time.Now(), nil
-	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
-		a.bucketErr = fmt.Errorf("probe the bucket: %w: %w", objstore.ErrUnavailable, err)
-	}
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // take opens a shard and starts serving it.
-func (a *assigner) take(ctx context.Context, basis assign.Shard) error {
+func (a *assigner) take(ctx context.Context, basis assign.Shard, incumbent assign.Incumbent) error {
 	if t, err := a.w.topology(ctx); err != nil || t.State != catalog.TopologyOpen {
 		return err
 	}
@@ -34,7 +34,7 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard) error {
 	if err != nil {
 		return err
 	}
-	s.auto = &autoShard{member: a.id, basis: basis, claiming: make(chan struct{}, 1)}
+	s.auto = &autoShard{member: a.id, basis: basis, incumbent: incumbent, claiming: make(chan struct{}, 1)}
 	if err := s.own(ctx); err != nil {
 		return err
 	}

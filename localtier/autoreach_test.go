@@ -1,9 +1,12 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -11,11 +14,15 @@ import (
 	"github.com/strandline/strandline/internal/state/assign"
 )
 
+// refused is a route on which connections fail at once.
+const refused = "refused"
+
 // network connects the writers of a fleet. A writer's address and run are its name.
 type network struct {
 	*fleet
 	routes  sync.Map        // "from to" or "* to": the run that responds, or "" if none does
 	arrival *assign.Arrival // of the writer that joined last
+	weights atomic.Pointer[[]int]
 }
 
 func withNetwork(t *testing.T, name string, shards uint32, test func(*network)) {
@@ -25,20 +32,22 @@ func withNetwork(t *testing.T, name string, shards uint32, test func(*network)) 
 	})
 }
 
-func (n *network) join(name string) *fleetWriter {
+func (n *network) join(name string, change ...func(*Options)) *fleetWriter {
 	n.arrival = assign.NewArrival(name)
 	n.opening = assign.WithNetwork(n.Context(), assign.Network{Run: name, Arrival: n.arrival, Identify: func(ctx context.Context, address string) (string, error) {
 		for _, from := range []string{name, "*"} {
 			if run, ok := n.routes.Load(from + " " + address); ok && run == "" {
 				<-ctx.Done()
 				return "", ctx.Err()
+			} else if ok && run == refused {
+				return "", syscall.ECONNREFUSED
 			} else if ok {
 				return run.(string), nil
 			}
 		}
 		return address, nil
-	}})
-	return n.start(name)
+	}, Partitions: func(uint32) []int { return *cmp.Or(n.weights.Load(), new([]int)) }})
+	return n.start(name, change...)
 }
 
 func TestShardsMoveOnlyToReachableWriters(t *testing.T) {

@@ -66,7 +66,9 @@ type assignmentChecker struct {
 type sighting struct {
 	version int64
 	read    int  // the first read that returned this version
-	gaveWay bool // it was silent for long enough, or reported that it failed to open a shard
+	gaveWay bool // it was silent for long enough, or reported that it failed to open a shard or had stalled
+	member  assign.Member
+	at      time.Time // of that read
 }
 
 func (p *process) checkAssignment(c catalog.Catalog) catalog.Catalog {
@@ -77,7 +79,9 @@ func (p *process) checkAssignment(c catalog.Catalog) catalog.Catalog {
 }
 
 func (c *assignmentChecker) silent(id string) bool {
-	return c.members[id].gaveWay || c.reads-c.members[id].read >= silentReads
+	seen := c.members[id]
+	down := seen.member.Quick && time.Since(seen.at) >= assign.DownAfter && c.p.probeFailed(seen.member, seen.at)
+	return down || seen.gaveWay || c.reads-seen.read >= silentReads
 }
 
 func (c *assignmentChecker) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
@@ -88,7 +92,8 @@ func (c *assignmentChecker) ListState(ctx context.Context, prefix, after string,
 	for _, r := range page.Records {
 		var m assign.Member
 		if id, ok := strings.CutPrefix(r.Key, assign.MemberPrefix); ok && r.Version != c.members[id].version && json.Unmarshal(r.Value, &m) == nil {
-			c.members[id] = sighting{r.Version, c.reads, len(m.Failed) > 0 || c.members[id].version != 0 && c.silent(id)}
+			wasSilent := c.members[id].version != 0 && c.silent(id)
+			c.members[id] = sighting{r.Version, c.reads, len(m.Failed) > 0 || m.Stalled || wasSilent, m, time.Now()}
 		}
 	}
 	if time.Since(c.readAt) >= assign.Heartbeat*9/10 {

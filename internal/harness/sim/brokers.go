@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -10,7 +9,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -34,31 +32,6 @@ func (c Config) WithProbes() Config {
 	c = c.WithBrokers()
 	c.probes = true
 	return c
-}
-
-// runID identifies a writer's process, and is empty in a run without probes.
-func (p *process) runID() string {
-	if !p.sim.cfg.probes {
-		return ""
-	}
-	return fmt.Sprint(p.name, "/", p.life)
-}
-
-// probing returns the context for opening the process's writer.
-func (p *process) probing(ctx context.Context) context.Context {
-	if !p.sim.cfg.probes {
-		return ctx
-	}
-	remote := &httpapi.Remote{Transport: transport{p}}
-	return assign.WithNetwork(ctx, assign.Network{Run: p.runID(), Identify: func(ctx context.Context, address string) (string, error) {
-		run, err := remote.Identify(ctx, address)
-		if err == nil {
-			p.hit("probe fine")
-		} else {
-			p.hit("probe failed")
-		}
-		return run, err
-	}})
 }
 
 // startCallers begins the clients, and draws the faults that they must meet in every run.

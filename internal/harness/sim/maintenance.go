@@ -50,7 +50,7 @@ func (c Config) Recommended() Config {
 	if rng.IntN(2) == 0 {
 		c = c.WithMirror()
 	}
-	c.strict, c.lossless, c.auto = true, true, true
+	c.strict, c.lossless, c.auto, c.probes = true, true, true, true
 	c.load.minAck = minack.Shared
 	if c.mirror && rng.IntN(8) > 0 {
 		c.load.minAck = minack.Mirrored

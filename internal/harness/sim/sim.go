@@ -50,6 +50,7 @@ type Sim struct {
 	stoppedUntil time.Time               // of all writers
 	localFrom    time.Time               // when an incident switches clients to local acknowledgements
 	stepped      time.Duration           // what the database's clock is ahead
+	probed       map[string]*process     // the latest writer at each address
 	listeners    map[string]*listener    // by address
 	servers      map[string]*topicServer // likewise
 	placed       map[placement]recordingWriter
@@ -114,6 +115,7 @@ func Run(cfg Config) Result {
 		terms: map[string]bool{}, lives: map[string]int{}, processes: map[string]*process{}, followers: map[string]*following{}, back: newRollback(), machines: map[string]*machine{},
 	}
 	s.trace = trace{all: cfg.Trace, began: time.Now()}
+	s.probed = map[string]*process{}
 	s.listeners, s.placed = map[string]*listener{}, map[placement]recordingWriter{}
 	s.servers = map[string]*topicServer{}
 	s.check = newChecker(s)

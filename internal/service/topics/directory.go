@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -43,8 +44,9 @@ type Directory struct {
 	// ByName includes the topics that are being deleted.
 	ByName     map[string]Definition
 	byID       map[UUID]string
-	partitions int    // of the live topics
-	changed    string // the value of topicsChangedKey before the listing
+	partitions int                   // of the live topics
+	changed    string                // the value of topicsChangedKey before the listing
+	perShard   atomic.Pointer[[]int] // caches PartitionsPerShard
 }
 
 // Name returns the live topic with an ID, or ErrNoTopicID.

@@ -9,11 +9,15 @@
 // A shard moves in one of three ways:
 //
 //	handover       the owner publishes everything and names a successor in the claim
-//	fast failover  the owner is silent, and its claim shows no local acknowledgements
+//	fast failover  the owner is silent or Stalled, and its claim shows no local acknowledgements
 //	slow failover  the owner is silent or static, and its lease has run out
 //
 // Members probe each other's addresses and publish the failures. A shard goes to a member that the
 // others cannot reach only if its rows are on that member's disk, or if nobody else can take it.
+//
+// Where a minimum acknowledgement is set, members are Quick: silence and a failed probe together
+// replace most of the wait. However early a shard is claimed, the taker waits until its Incumbent
+// has stopped serving reads.
 //
 // Waits run on the planner's own clock, which stops while its writer cannot reach the catalog
 // or the bucket. Neither an outage nor a step of the database clock shortens them.

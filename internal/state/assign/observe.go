@@ -32,13 +32,20 @@ type Planner struct {
 	peers    map[string]peer
 	leases   map[segment.Shard]lease
 	vacant   map[segment.Shard]time.Duration // since when a shard could have been taken
+
+	histories   map[string]history // by address
+	layout      layout
+	layoutSince time.Duration
 }
 
 type peer struct {
 	Member
 	heard, deadline time.Duration
-	present         bool // its record exists
-	beating         bool // its record was seen to change
+	present         bool      // its record exists
+	beating         bool      // its record was seen to change
+	seenAt          time.Time // when its present version was first observed
+	hasShards       bool      // without local rows
+	stallDeadline   time.Duration
 }
 
 type lease struct {
@@ -50,16 +57,20 @@ type lease struct {
 // the bucket is not known to be unreachable. It reports whether an outage has just ended.
 func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 	var earliest time.Duration
-	switch gap := now.Sub(p.observed); {
+	gap := now.Sub(p.observed)
+	switch {
 	case p.observed.IsZero():
-		p.leases = map[segment.Shard]lease{}
+		p.leases, p.histories = map[segment.Shard]lease{}, map[string]history{}
 	case gap > outageAfter:
 		outage, earliest = true, p.clock+reconnectWait
 	default:
 		p.clock += gap
 	}
 	p.observed = now
-	p.observePeers(v, earliest)
+	p.noteFailures(v)
+	p.observePeers(v, earliest, gap > watchGap)
+	p.noteHealth()
+	p.noteLayout(v)
 	for i := range v.Shards {
 		s := &v.Shards[i]
 		l, known := p.leases[s.Row.Shard]
@@ -80,7 +91,7 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 }
 
 // observePeers tracks every member that has a record or is named by a claim.
-func (p *Planner) observePeers(v *View, earliest time.Duration) {
+func (p *Planner) observePeers(v *View, earliest time.Duration, interrupted bool) {
 	peers := make(map[string]peer, len(v.Members))
 	for _, m := range v.Members {
 		q, known := p.peers[m.ID]
@@ -89,7 +100,14 @@ func (p *Planner) observePeers(v *View, earliest time.Duration) {
 		} else if m.Version != q.Version {
 			q.heard, q.deadline, q.beating = p.clock, p.clock+DeadAfter, true
 		}
+		if m.Version != q.Version {
+			q.seenAt = p.observed
+		}
+		if !q.Stalled || interrupted {
+			q.stallDeadline = max(q.stallDeadline, p.clock+stalledWait, earliest)
+		}
 		q.Member, q.present, q.deadline = m, true, max(q.deadline, earliest)
+		q.hasShards = v.hasPublishedShard(m.ID)
 		peers[m.ID] = q
 	}
 	for i := range v.Shards {

@@ -22,6 +22,8 @@ type Plan struct {
 	Delete []catalog.StateChange
 	// Offered means that another member is about to hand shards over.
 	Offered bool
+	// Suspects means that another member's shards may be about to fail over.
+	Suspects bool
 	// Members counts the responsive members, and Waiting the shards without a responsive owner.
 	Members, Waiting int
 }
@@ -36,10 +38,11 @@ type Move struct {
 type planning struct {
 	*Planner
 	Plan
-	view   *View
-	self   Member
-	takers []Member
-	owned  map[string][]segment.Shard
+	view    *View
+	self    Member
+	takers  []Member
+	weights Weights
+	owned   map[string][]segment.Shard
 
 	probers   int             // other responsive members that probe
 	unreached map[string]bool // by one of them
@@ -63,7 +66,11 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 		if g.accepts(m.ID) {
 			g.takers = append(g.takers, m)
 		}
+		if suspect := m.late || m.Stalled; suspect && m.ID != self.ID && v.hasPublishedShard(m.ID) {
+			g.Suspects = true
+		}
 	}
+	g.weights = g.agreedWeights()
 	vacant := g.classify(dirs)
 	g.fill(vacant, dirs)
 	if self.Draining {
@@ -90,7 +97,7 @@ func (g *planning) predecessor(id string) bool {
 
 func (g *planning) responsive(id string) bool {
 	q := g.peers[id]
-	return q.present && g.clock-q.heard < suspectAfter && !g.predecessor(id)
+	return q.present && !q.down && g.clock-q.heard < suspectAfter && !g.predecessor(id)
 }
 
 func (g *planning) accepts(id string) bool {
@@ -153,7 +160,8 @@ func (g *planning) staysWithMember(s *Shard) bool {
 	if s.released() {
 		return g.accepts(s.Member())
 	}
-	return true
+	replaceable := s.Published() && s.Member() != g.self.ID && g.stalled(s.Member())
+	return !replaceable
 }
 
 // isVacant reports whether anyone may take a shard that does not stay with its member.
@@ -162,11 +170,11 @@ func (g *planning) isVacant(s *Shard) bool {
 		return true
 	}
 	abandoned := s.Member() == "" || g.failedToOpen(s) || g.dead(s.Member())
+	if s.Published() {
+		return abandoned || g.failed(s.Member())
+	}
 	if !abandoned {
 		return false
-	}
-	if s.Published() {
-		return true
 	}
 	// A takeover may strand local rows, so the lease must be over by both the catalog's clock and this
 	// member's. A clock jump or a catalog outage alone then moves nothing.
@@ -234,16 +242,6 @@ func (g *planning) fill(vacant []*Shard, dirs map[segment.Shard]segment.UUID) {
 	g.vacant = since
 }
 
-// move plans the handover of a member's last shard.
-func (g *planning) move(from string, to Member) {
-	last := len(g.owned[from]) - 1
-	n := g.owned[from][last]
-	g.owned[from], g.owned[to.ID] = g.owned[from][:last], append(g.owned[to.ID], n)
-	if from == g.self.ID {
-		g.Give = append(g.Give, Move{Shard: n, To: to})
-	}
-}
-
 // drain plans the handover of all of this member's shards.
 func (g *planning) drain(eligible func(Member) bool) {
 	for len(g.owned[g.self.ID]) > 0 {
@@ -252,24 +250,6 @@ func (g *planning) drain(eligible func(Member) bool) {
 			return
 		}
 		g.move(g.self.ID, to)
-	}
-}
-
-// balance plans the moves of all members, so that two of them do not fill the same gap.
-func (g *planning) balance() {
-	if slices.ContainsFunc(g.view.Members, func(m Member) bool { return m.Draining && len(g.owned[m.ID]) > 0 }) {
-		return
-	}
-	for {
-		to, ok := g.leastLoaded(func(m Member) bool { return m.Stable && g.reachedByAll(m) })
-		if !ok {
-			return
-		}
-		from := slices.MaxFunc(g.view.Members, func(a, b Member) int { return len(g.owned[a.ID]) - len(g.owned[b.ID]) })
-		if len(g.owned[from.ID])-len(g.owned[to.ID]) <= 1 {
-			return
-		}
-		g.move(from.ID, to)
 	}
 }
 

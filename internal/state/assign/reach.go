@@ -35,6 +35,8 @@ type Network struct {
 	Arrival *Arrival
 	// Isolation, if set, learns of each successful heartbeat.
 	Isolation *isolation.Monitor
+	// Partitions, if set, counts the Kafka partitions in each shard.
+	Partitions func(shards uint32) []int
 }
 
 type networkKey struct{}
@@ -50,11 +52,13 @@ type Prober struct {
 	Network
 	running sync.WaitGroup
 
-	mu      sync.Mutex
-	targets map[string]*target // by member ID
+	mu        sync.Mutex
+	targets   map[string]*target // by member ID
+	updatedAt time.Time
 }
 
 type target struct {
+	pulse
 	probing      bool
 	listening    bool      // it has been Stable, so its startup is over
 	probedAt     time.Time // when the latest finished probe began
@@ -70,6 +74,7 @@ func NewProber(ctx context.Context) *Prober {
 
 // Update starts the probes that are due and returns the value for Member.Unreached. pending means
 // that one of those members has not been probed since fresh, and may yet be reached.
+// It also marks the members of v that are late or down, so call it before Planner.Observe.
 func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Time) (unreached map[string]string, pending bool) {
 	if p.Identify == nil {
 		return nil, false
@@ -79,8 +84,13 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 	defer p.mu.Unlock()
 	unreached, known := map[string]string{}, p.targets
 	p.targets = map[string]*target{}
-	for _, m := range v.Members {
-		if m.ID == self || m.Address == "" || m.Draining || m.Age > OverdueAfter {
+	now := time.Now()
+	interrupted := now.Sub(p.updatedAt) > watchGap
+	p.updatedAt = now
+	for i, m := range v.Members {
+		watched := v.watches(m)
+		givenUp := m.Age > OverdueAfter && !watched
+		if m.ID == self || m.Address == "" || m.Draining || givenUp {
 			continue
 		}
 		t := known[m.ID]
@@ -88,29 +98,39 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 			t = &target{err: ErrUnreachable}
 		}
 		p.targets[m.ID], t.listening = t, t.listening || m.Stable
-		if t.due(fresh) {
-			t.probing = true
-			p.running.Go(func() {
-				_ = p.Check(ctx, m) // recorded in t
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				t.probing = false
-			})
+		t.listen(m, now, interrupted)
+		m.late, m.down = watched && now.Sub(t.silentSince) >= lateAfter, watched && t.down(now)
+		v.Members[i] = m
+		if t.due(fresh, m.late) {
+			p.start(ctx, m, t)
 		}
-		if t.err != nil {
+		if t.err != nil && !m.down {
 			unreached[m.ID], pending = t.reason(), pending || t.probedAt.Before(fresh)
 		}
 	}
 	return unreached, pending
 }
 
+func (p *Prober) start(ctx context.Context, m Member, t *target) {
+	t.probing = true
+	p.running.Go(func() {
+		_ = p.Check(ctx, m) // recorded in t
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		t.probing = false
+	})
+}
+
 // due reports whether to start a probe. A failed one is repeated sooner, because the member gets no
 // shards until one succeeds.
-func (t *target) due(fresh time.Time) bool {
+func (t *target) due(fresh time.Time, late bool) bool {
 	if t.probing {
 		return false
 	}
 	age := time.Since(t.probedAt)
+	if late {
+		return age >= QuickHeartbeat/2
+	}
 	if t.err != nil {
 		return age >= Heartbeat/2 || t.probedAt.Before(fresh)
 	}
@@ -157,7 +177,7 @@ func (p *Prober) record(id string, began time.Time, err error) {
 		return
 	}
 	if t.probedAt, t.err = began, err; err == nil {
-		t.failingSince = time.Time{}
+		t.failingSince, t.beatsUnreached = time.Time{}, 0
 	} else if t.listening && t.failingSince.IsZero() {
 		t.failingSince = began
 	}

@@ -46,6 +46,15 @@ type Member struct {
 	// Unreached has the IDs of the members that this one has not reached at their addresses. The
 	// value is the error once probes keep failing, and empty before.
 	Unreached map[string]string `json:"unreached,omitempty"`
+	// Quick members use QuickHeartbeat and QuickTrust. A member never stops being Quick.
+	Quick bool `json:"quick,omitempty"`
+	// Stalled members cannot acknowledge appends, for lack of the bucket or a working disk.
+	Stalled bool `json:"stalled,omitempty"`
+	// Weights is the digest of the member's View.Weights.
+	Weights string `json:"weights,omitempty"`
+
+	// Prober.Update sets these for a Quick member that has missed a heartbeat, and that also fails probes.
+	late, down bool
 }
 
 // Put is the change that stores the heartbeat.

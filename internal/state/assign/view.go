@@ -23,6 +23,7 @@ type View struct {
 	Now     time.Time // the catalog's clock
 	Members []Member  // by address
 	Shards  []Shard   // open chains, by number
+	Weights Weights   // optional; Read does not set it
 
 	obsolete []catalog.StateChange // deletes the records of earlier epochs
 }

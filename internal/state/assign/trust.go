@@ -1,0 +1,70 @@
+package assign
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// An owner serves reads without asking the catalog for this long after it sent a heartbeat, if the
+// view that followed showed no other claim.
+const (
+	Trust      = DeadAfter / 2
+	QuickTrust = 3 * QuickHeartbeat
+)
+
+func (m Member) trust() time.Duration {
+	if m.Quick {
+		return QuickTrust
+	}
+	return Trust
+}
+
+// Incumbent is the member that may still be serving a shard when another claims it. The zero value is nobody.
+type Incumbent struct {
+	id      string
+	version int64     // of its last known heartbeat, or 0
+	seenAt  time.Time // that heartbeat was sent no later
+	trust   time.Duration
+}
+
+// Incumbent returns who may be serving a shard of the view last observed, other than self.
+func (p *Planner) Incumbent(v *View, s *Shard, self string) Incumbent {
+	id := s.Member()
+	if s.pending() { // another takeover was interrupted, perhaps before it had waited
+		var newest Member
+		for _, m := range v.Members {
+			if m.Address != s.Row.Address || m.ID == self {
+				continue
+			}
+			if newest.ID == "" || m.Age < newest.Age {
+				newest = m
+			}
+		}
+		id = newest.ID
+	}
+	q := p.peers[id]
+	if id == "" || id == self || s.released() || slices.Contains(q.Failed, s.Row.Shard) {
+		return Incumbent{}
+	}
+	return Incumbent{id: id, version: q.Version, seenAt: q.seenAt, trust: q.trust()}
+}
+
+// TrustLeft returns how long the incumbent may go on serving reads. Call it after storing a claim,
+// because every view from then on stops the incumbent.
+func (i Incumbent) TrustLeft(ctx context.Context, state catalog.StateStore) time.Duration {
+	if i.id == "" {
+		return 0
+	}
+	record, err := state.GetState(ctx, MemberPrefix+i.id)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return 0 // it has stopped, or has been silent for DeadAfter
+	}
+	if err == nil && record.Version == i.version {
+		return i.trust - time.Since(i.seenAt)
+	}
+	return i.trust
+}

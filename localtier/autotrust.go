@@ -1,0 +1,90 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/assign"
+)
+
+// trust says whether a writer may rely on its claims without asking the catalog.
+type trust struct {
+	heard   lease                         // from the last heartbeat that was followed by a check of the claims
+	quick   atomic.Bool                   // only assign.QuickTrust of that lease counts
+	renewed atomic.Pointer[chan struct{}] // closed by the next renewal; nil before the first
+}
+
+func (t *trust) good() bool {
+	if t.quick.Load() {
+		return t.heard.goodAt(time.Now().Add(assign.Trust - assign.QuickTrust))
+	}
+	return t.heard.good()
+}
+
+func (t *trust) renew(beatAt time.Time) {
+	t.heard.extend(beatAt)
+	next := make(chan struct{})
+	if last := t.renewed.Swap(&next); last != nil {
+		close(*last)
+	}
+}
+
+// awaitTrust reports whether the claims can be trusted. A quick writer waits for its next heartbeat
+// while assign.Trust lasts, so that a brief stall of the catalog fails no request and adds no queries.
+func (a *assigner) awaitTrust(ctx context.Context) bool {
+	for {
+		renewed := a.trust.renewed.Load()
+		if a.trust.good() {
+			return true
+		}
+		if renewed == nil || !a.trust.heard.good() || wakeup.Closed(a.stopped) {
+			return false
+		}
+		select {
+		case <-*renewed:
+		case <-a.stopped:
+		case <-time.After(time.Until(a.trust.heard.end())):
+		case <-ctx.Done():
+			return false
+		}
+		wakeup.Yield(ctx)
+	}
+}
+
+// confirm returns s, or nil if it was taken over. The lease does not protect a shard without
+// local rows, so after missed heartbeats only the catalog can tell.
+func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err error) {
+	if a == nil || s == nil {
+		return s, nil
+	}
+	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
+	if preemptible && !a.awaitTrust(ctx) {
+		_, err = s.checkClaim(ctx)
+	}
+	if errors.Is(s.stoppedBy(), ErrFenced) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("confirm the owner of chain %s: %w", s.chain, err)
+	}
+	return s, nil
+}
+
+// outwaitIncumbent returns once the previous owner can no longer trust its claim. Until then it would
+// serve reads that lack this writer's appends.
+func (s *shardLog) outwaitIncumbent(ctx context.Context, row catalog.ChainRow) error {
+	if !s.steal || row.Owner == s.owner {
+		return nil // its lease has ended, or this writer has its directory
+	}
+	left := s.auto.incumbent.TrustLeft(ctx, catalog.StateOf(s.catalog))
+	if err := wakeup.Sleep(ctx, left); err != nil {
+		return err
+	}
+	s.auto.incumbent = assign.Incumbent{}
+	return nil
+}
