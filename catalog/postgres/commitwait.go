@@ -102,6 +102,7 @@ func (d *DB) reconnectIfStalled() {
 		return
 	}
 	if w.reconnectedAt.CompareAndSwap(last, new(time.Now())) {
+		d.watchdog.preferred.Store(nil)
 		d.pool.Reset()
 	}
 }

@@ -38,6 +38,7 @@ const (
 type serverRun struct {
 	session     catalog.Session
 	database    int64 // its OID
+	pid         int32 // of the backend; a proxy announces another at login
 	synchronous bool  // as of the latest transaction, because a reload can change it
 }
 

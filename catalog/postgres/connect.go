@@ -18,6 +18,9 @@ import (
 // searchPathOption matches search_path in the options parameter, where a backslash escapes a space.
 var searchPathOption = regexp.MustCompile(`(^|\s)(-c\s*|--)search[_-]path=(\\.|\S)*`)
 
+// setKeepalives makes the server free the sessions of a dead host, and those that we abandoned during a network fault.
+const setKeepalives = "SET tcp_keepalives_idle = 30; SET tcp_keepalives_interval = 10; SET tcp_keepalives_count = 3"
+
 // connConfig is the driver's configuration and what this package adds to it.
 type connConfig struct {
 	*pgxpool.Config
@@ -96,12 +99,15 @@ func hostValidator(c *pgconn.Config, readOnly bool) pgconn.ValidateConnectFunc {
 	}
 }
 
-// askServer also returns synchronous_commit. It leaves the session and database zero if the role may
+// askServer also returns synchronous_commit. It leaves the session, database and pid zero if the role may
 // not look them up, because reading the catalog needs no such right.
 func askServer(ctx context.Context, c *pgx.Conn) (server serverRun, commits string, err error) {
 	const settings = "SELECT current_setting('synchronous_commit'), " + isSynchronous
 	const session, database = ", (" + askSession + ")", ", (" + askDatabaseOID + ")"
-	err = c.QueryRow(ctx, settings+session+database).Scan(&commits, &server.synchronous, &server.session, &server.database)
+	err = c.QueryRow(ctx, settings+session+database+", pg_backend_pid()").Scan(&commits, &server.synchronous, &server.session, &server.database, &server.pid)
+	if codeOf(err) == codeNoRight {
+		err = c.QueryRow(ctx, settings+session+database).Scan(&commits, &server.synchronous, &server.session, &server.database)
+	}
 	if codeOf(err) == codeNoRight {
 		err = c.QueryRow(ctx, settings+session).Scan(&commits, &server.synchronous, &server.session)
 	}
@@ -120,8 +126,6 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		fmt.Sprint("statement_timeout = ", max(1, o.StatementTimeout.Milliseconds())),
 		fmt.Sprint("lock_timeout = ", max(1, o.LockTimeout.Milliseconds())),
 		fmt.Sprint("idle_in_transaction_session_timeout = ", idleTimeout.Milliseconds()),
-		// The server frees the sessions that we abandoned during a network fault.
-		"tcp_keepalives_idle = 30", "tcp_keepalives_interval = 10", "tcp_keepalives_count = 3",
 		// Only a warning reveals a cancelled wait for the synchronous standby.
 		"client_min_messages = warning",
 		// Single queries run without BEGIN, and a standby refuses SERIALIZABLE.
@@ -145,7 +149,7 @@ func (o *Options) prepareConn(ctx context.Context, c *pgx.Conn) error {
 		}
 		settings = append(settings, "synchronous_commit = "+commits)
 	}
-	if _, err := c.Exec(ctx, "SET "+strings.Join(settings, "; SET ")+"; "+markCurrent); err != nil || !o.ReadOnly {
+	if _, err := c.Exec(ctx, "SET "+strings.Join(settings, "; SET ")+"; "+setKeepalives+"; "+markCurrent); err != nil || !o.ReadOnly {
 		return err
 	}
 	return admitPolicies(ctx, c)

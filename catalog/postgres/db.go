@@ -32,6 +32,7 @@ type Options struct {
 	MustExist, ReadOnly bool
 	// MaxConns bounds the pool (default 16, or 4 behind a pooler). A verb holds one connection, and waits for one
 	// as long as AcquireWait (default 10 s). A writer that mirrors rows opens one more.
+	// So does any process while it checks why a response is late.
 	MaxConns    int
 	AcquireWait time.Duration
 	// StatementTimeout bounds each statement (default 30 s), LockTimeout the wait for a
@@ -57,9 +58,6 @@ const (
 	defaultAcquireWait      = 10 * time.Second
 	defaultStatementTimeout = 30 * time.Second
 	defaultLockTimeout      = 10 * time.Second
-	// idleTimeout ends a transaction whose process stalled between two statements: its
-	// locks hold up others. No verb waits for anything but the database within one.
-	idleTimeout = 30 * time.Second
 	// connectTimeout bounds the attempt at each host of the DSN that says nothing of it.
 	connectTimeout = 3 * time.Second
 )
@@ -76,6 +74,8 @@ type DB struct {
 	vacuum      vacuumDebt
 	mode        mirrorMode
 	dialer      *dialer
+	watchdog    *watchdog
+	endedAt     atomic.Pointer[time.Time] // see noteIfEnded
 	sequences   sequenceCheck
 	schema      string
 	clock       func() time.Time // nil: the database's
@@ -131,6 +131,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	}
 	d := &DB{dialer: config.dialer, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly}
 	d.pooled = found.pooled || config.pooler != poolerAuto
+	d.watchdog = newWatchdog(config.Config, opt.Logger)
 	d.reached.countOnConnect(config.Config)
 	if !opt.ReadOnly {
 		d.sequences.checkOnConnect(config.Config)
@@ -195,6 +196,7 @@ func (d *DB) Close() error {
 		if d.appendPool != nil {
 			d.appendPool.Close()
 		}
+		d.watchdog.stop()
 	}
 	return nil
 }

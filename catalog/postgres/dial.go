@@ -17,6 +17,7 @@ import (
 
 // A failover can leave connections open but silent. The kernel notices a host that has stopped
 // acknowledging packets. A proxy keeps acknowledging them, so each connection also has a timer.
+// These limits matter when the watchdog cannot reach a server either.
 const (
 	// unackedTimeout is the kernel's limit. It exceeds the default lock timeout, because a
 	// server that waits for a lock does not read the rest of a large batch.
@@ -74,6 +75,7 @@ type timedConn struct {
 	expired   atomic.Bool
 	// committing forbids cancel requests. Every pooled connection has it; see refuseCommitCancels.
 	committing *atomic.Bool
+	link       *link // nil unless the watchdog covers the connection
 
 	mu      sync.Mutex
 	timer   *time.Timer
@@ -83,14 +85,18 @@ type timedConn struct {
 
 func (c *timedConn) Read(p []byte) (int, error) {
 	c.track(1, false)
+	c.link.begin(0)
 	n, err := c.Conn.Read(p)
+	c.link.end(n)
 	c.track(-1, n > 0)
 	return n, c.explain("read", err)
 }
 
 func (c *timedConn) Write(p []byte) (int, error) {
 	c.track(1, false)
+	c.link.begin(len(p))
 	n, err := c.Conn.Write(p)
+	c.link.end(0)
 	c.track(-1, false)
 	return n, c.explain("write", err)
 }

@@ -48,7 +48,7 @@
 // something new waits for the standby (confirm.go).
 //
 // A connection that stays silent beyond the statement timeout is closed and counts as a lost
-// server (dial.go).
+// server (dial.go). Usually the watchdog finds the cause much sooner (watchdog.go).
 //
 // Times are the database's clock, read once a transaction behind its first locks. With it
 // goes a look at the schema's version: under one that a newer build brought up while this
@@ -64,6 +64,7 @@
 //	db.go         options, Open and Close
 //	connect.go    choice of host, and session settings; pooler.go: PgBouncer
 //	dial.go       client-side timeouts; reconnect.go: new credentials, and readers after a failover
+//	watchdog.go   late responses; link.go: waits; probe.go, endpoint.go: its connection; abandoned.go: locks of dead clients
 //	sequences.go  sequences that were not copied with the rows
 //	pool.go       how many connections there are, for those who watch
 //	schema.go     migrations, forward only; migrations/*.sql

@@ -26,6 +26,8 @@ const (
 	goneFor   = 10 * time.Second
 	goneFirst = 50 * time.Millisecond
 	goneWait  = time.Second
+	// failoverWait replaces goneWait for a running process, whose clients are waiting.
+	failoverWait = 400 * time.Millisecond
 	// endWait bounds the wait for an answer to COMMIT. It is not the caller's context: once
 	// it is sent, its outcome is about to be known.
 	endWait = 15 * time.Second
@@ -82,10 +84,12 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 			wait = away.next(goneFirst, stallPoll)
 			again = away.spent <= d.goneFor
 		case gone(err):
+			longest := goneWait
 			if !serverFull(err) {
+				longest = failoverWait
 				d.pool.Reset() // idle connections lead to the same server
 			}
-			wait, again = away.next(goneFirst, goneWait), away.spent <= d.goneFor
+			wait, again = away.next(goneFirst, longest), away.spent <= d.goneFor
 		}
 		if !again || !sleep(ctx, wait) {
 			return mapError(verb, d.refused(ctx, err))
@@ -133,7 +137,7 @@ func sleep(ctx context.Context, wait time.Duration) bool {
 
 // attempt runs a verb once. An error that has no kind of the catalog's yet says that
 // nothing happened.
-func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) error {
+func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) (err error) {
 	if err := ctx.Err(); err != nil { // a cancelled context starts nothing
 		return err
 	}
@@ -150,6 +154,9 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) erro
 		}
 	}
 	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
+	t.slow = recent(d.endedAt.Load(), slowMemory)
+	began := time.Now()
+	defer func() { d.noteIfEnded(t.c, began, err) }()
 	t.observe()
 	err = fn(t)
 	if err == nil {

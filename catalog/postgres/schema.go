@@ -53,7 +53,7 @@ func migrate(ctx context.Context, config *pgx.ConnConfig, schema string, from fs
 	config = config.Copy()
 	config.OnNotice = nil // "already exists, skipping"
 	db := stdlib.OpenDB(*config, stdlib.OptionAfterConnect(func(ctx context.Context, c *pgx.Conn) error {
-		_, err := c.Exec(ctx, "SET search_path = "+pgx.Identifier{schema}.Sanitize())
+		_, err := c.Exec(ctx, setKeepalives+"; SET search_path = "+pgx.Identifier{schema}.Sanitize())
 		return err
 	}))
 	defer func() { err = errors.Join(err, db.Close()) }()
