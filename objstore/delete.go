@@ -55,7 +55,7 @@ func (s *Store) deleteSome(ctx context.Context, set []string, fate map[string]er
 	ctx, cancel := s.bounded(ctx)
 	defer cancel()
 	for n := 0; ; n++ {
-		answered, err := s.deleteOnce(ctx, set)
+		answered, err := s.deleteOnce(s.forAttempt(ctx, n), set)
 		var failed []string
 		var asked time.Duration
 		for _, key := range set {

@@ -142,7 +142,7 @@ func (f *fill) run(ctx context.Context, first Range) error {
 		if f.size >= 0 {
 			r = Range{Offset: f.off + int64(f.got), Length: int64(len(f.buf) - f.got)}
 		}
-		err := f.s.attempt(ctx, OpGet, f.key, func(ctx context.Context) error { return f.once(ctx, r) })
+		err := f.s.attempt(f.s.forAttempt(ctx, n), OpGet, f.key, func(ctx context.Context) error { return f.once(ctx, r) })
 		if err == nil {
 			return nil
 		}

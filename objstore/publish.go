@@ -37,7 +37,7 @@ func (s *Store) publish(ctx context.Context, p publication) (Info, error) {
 	defer cancel()
 	var unknown error // the first attempt that may have been applied
 	for n := 0; ; n++ {
-		info, err := s.publishOnce(ctx, p)
+		info, err := s.publishOnce(s.forAttempt(ctx, n), p)
 		if err == nil && n > 0 && p.op == OpComplete {
 			// versitygw reports success while an earlier attempt is running, even if that one then fails.
 			err = &Error{Op: string(p.op), Key: p.key, Kind: ErrAmbiguous, Err: errors.New("the object of a retried completion is unconfirmed")}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/stall"
+	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 // known says that a driver kept to the closed set.
@@ -70,12 +71,18 @@ func (s *Store) bounded(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithTimeoutCause(ctx, s.cfg.TotalTimeout, s.late)
 }
 
+// forAttempt lets the driver abandon attempt n (from 0) on a silent connection. The last attempt
+// gets the whole timeout, so that a slow store still works.
+func (s *Store) forAttempt(ctx context.Context, n int) context.Context {
+	return retrying.With(ctx, n+1 < s.cfg.Attempts)
+}
+
 // retry repeats an idempotent call while again(err) holds, pausing in between.
 func (s *Store) retry(ctx context.Context, op Op, key string, call func(context.Context) error) error {
 	ctx, cancel := s.bounded(ctx)
 	defer cancel()
 	for n := 0; ; n++ {
-		err := s.attempt(ctx, op, key, call)
+		err := s.attempt(s.forAttempt(ctx, n), op, key, call)
 		if err == nil || !again(op, err) || n+1 >= s.cfg.Attempts || s.pause(ctx, n, RetryAfter(err)) != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 // Scripted runs all tests against scripted answers.
 func Scripted(t *testing.T, open Opener) {
 	t.Run("NoAnswer", func(t *testing.T) { noAnswer(t, open) })
+	t.Run("SilentConnections", func(t *testing.T) { silentConnections(t, open) })
 	t.Run("NotAnAnswer", func(t *testing.T) { notAnAnswer(t, open) })
 	t.Run("Refusals", func(t *testing.T) { refusals(t, open) })
 	t.Run("ErrorIn200", func(t *testing.T) { errorIn200(t, open) })

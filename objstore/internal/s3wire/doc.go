@@ -16,6 +16,7 @@
 // when there was an answer.
 //
 //	transport.go   one request and its answer; dial.go, bare.go: for tests and benchmarks
+//	silence.go     requests that make no progress; silencelimit.go: how long they may wait
 //	exchange.go    what one call saw on the wire
 //	verdict.go     the table from answers to kinds; answer.go: refusals, bulk deletes;
 //	               retryafter.go: load and asks; clock.go: clocks that differ

@@ -59,6 +59,7 @@ type Transport struct {
 	server atomic.Pointer[string]
 	proven atomic.Pointer[Signer] // the last that this store took
 
+	silence   silenceLimits
 	responded atomic.Bool // the store has sent a response, so the URL's scheme is right
 }
 
@@ -113,7 +114,7 @@ func (t *Transport) Close() { t.http.CloseIdleConnections() }
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ex := exchangeOf(req.Context())
 	if ex == nil || isSession(req) {
-		return t.http.RoundTrip(req)
+		return t.send(objstore.OpGet, req)
 	}
 	ex.begin(req, t.responded.Load())
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { ex.gotConn() }}
@@ -126,7 +127,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		req.Header.Set("Expect", "100-continue")
 	}
 	began := time.Now()
-	resp, err := t.http.RoundTrip(req)
+	resp, err := t.send(ex.Op, req)
 	if err != nil {
 		if time.Since(began) > responseHeaderTimeout/2 {
 			t.http.CloseIdleConnections() // they may be silent too, and each would cost a retry as long

@@ -1,0 +1,135 @@
+package s3wire
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/internal/retrying"
+)
+
+// The end of an upload leaves the kernel's buffer without visible progress, so it gets extra time.
+const (
+	socketBuffer    = 4 << 20
+	socketDrainTime = 2 * time.Second
+)
+
+var errSilent = errors.New("the store stopped responding, so the connection was closed")
+
+// send abandons a request that makes no progress, provided that the caller will retry it.
+func (t *Transport) send(op objstore.Op, req *http.Request) (*http.Response, error) {
+	worksSilently := op == objstore.OpCopyPart || op == objstore.OpComplete
+	if worksSilently || !retrying.Expected(req.Context()) {
+		return t.http.RoundTrip(req)
+	}
+	ctx, cancel := context.WithCancelCause(req.Context())
+	buffered := min(max(req.ContentLength, 0), socketBuffer)
+	w := &silenceWatch{transport: t, op: op, cancel: cancel, extra: socketDrainTime * time.Duration(buffered) / socketBuffer}
+	// Waiting for a free connection does not count, and dialling has its own limit.
+	req = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { w.start() }}))
+	if req.Body != nil && req.Body != http.NoBody {
+		req.Body = watchedUpload{req.Body, w}
+	}
+	resp, err := t.http.RoundTrip(req)
+	w.stop()
+	if err != nil || resp.Body == http.NoBody {
+		cancel(nil)
+		return resp, err
+	}
+	resp.Body = watchedDownload{resp.Body, w}
+	return resp, nil
+}
+
+// silenceWatch times the waits of one request.
+type silenceWatch struct {
+	transport *Transport
+	op        objstore.Op
+	cancel    context.CancelCauseFunc
+	extra     time.Duration
+
+	mu    sync.Mutex
+	timer *time.Timer
+	limit time.Duration
+	since time.Time // zero unless the request is waiting
+}
+
+func (w *silenceWatch) start() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.timer == nil {
+		w.limit = w.transport.silence.of(w.op)
+		w.timer = time.AfterFunc(w.limit+w.extra, w.expire)
+	}
+	w.beginWait()
+}
+
+func (w *silenceWatch) progress() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.endWait() {
+		w.beginWait()
+	}
+}
+
+func (w *silenceWatch) stop() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.endWait()
+}
+
+// beginWait needs w.mu.
+func (w *silenceWatch) beginWait() {
+	w.since = time.Now()
+	w.timer.Reset(w.limit + w.extra)
+}
+
+// endWait needs w.mu. It reports whether the request was waiting.
+func (w *silenceWatch) endWait() bool {
+	if w.since.IsZero() {
+		return false
+	}
+	w.timer.Stop()
+	// A wait beyond the limit means that this process was suspended, not that the store was slow.
+	w.transport.silence.observe(w.op, min(time.Since(w.since)-w.extra, w.limit))
+	w.since = time.Time{}
+	return true
+}
+
+// expire first closes the idle connections, which may be silent too, so that the retry gets none of them.
+func (w *silenceWatch) expire() {
+	w.transport.http.CloseIdleConnections()
+	w.cancel(errSilent)
+}
+
+// watchedUpload is read whenever the connection has accepted the previous bytes.
+type watchedUpload struct {
+	io.ReadCloser
+	watch *silenceWatch
+}
+
+func (b watchedUpload) Read(p []byte) (int, error) {
+	b.watch.progress()
+	return b.ReadCloser.Read(p)
+}
+
+// watchedDownload does not count the time that its reader spends between reads.
+type watchedDownload struct {
+	io.ReadCloser
+	watch *silenceWatch
+}
+
+func (b watchedDownload) Read(p []byte) (int, error) {
+	b.watch.start()
+	defer b.watch.stop()
+	return b.ReadCloser.Read(p)
+}
+
+func (b watchedDownload) Close() error {
+	defer b.watch.cancel(nil)
+	return b.ReadCloser.Close()
+}
