@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline/strandline/absorb"
@@ -152,6 +153,7 @@ type limits struct {
 	topics      *partitions.Topics
 	windows     *producerwindow.Budget
 	windowReads chan struct{}
+	retries     *semaphore.Weighted // see retryBytes
 }
 
 func newLimits(o Options) *limits {
@@ -162,7 +164,7 @@ func newLimits(o Options) *limits {
 	}
 	l.blockedWarning.Interval, l.refWarning.Interval = reportFor, reportFor
 	l.windows, l.windowReads = producerwindow.NewBudget(c.ProducerWindow), make(chan struct{}, 2*c.Hydrating)
-	l.topics = partitions.NewTopics(o.witness)
+	l.topics, l.retries = partitions.NewTopics(o.witness), semaphore.NewWeighted(retryBytes)
 	return l
 }
 

@@ -21,6 +21,12 @@ const ackLeader Ack = "leader"
 
 const maxReusedRows = 1 << 15
 
+// These limit the retries that a writer verifies against the bucket at one time.
+const (
+	concurrentRetries = 32
+	retryBytes        = 8 << 20
+)
+
 var rowBuffers sync.Pool
 
 func (w *Writer) batchAck(all bool) Ack {
@@ -86,7 +92,7 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 		if err := s.refusal(); err != nil {
 			return nil, err
 		}
-		part, queued, err := s.placePart(ctx, q)
+		part, queued, err := s.placePart(ctx, q, before == 0 && len(q.partition.Rest) == 0)
 		switch {
 		case errors.Is(err, errTaken), errors.Is(err, partitions.ErrRecheck):
 			continue
@@ -105,7 +111,7 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 }
 
 // placePart finds a part that is already stored, or else queues it with those after it.
-func (s *shardLog) placePart(ctx context.Context, q *request) (_ placement, queued bool, _ error) {
+func (s *shardLog) placePart(ctx context.Context, q *request, onlyPart bool) (_ placement, queued bool, _ error) {
 	if err := s.admitProducer(q); err != nil {
 		return placement{}, false, err
 	}
@@ -120,11 +126,47 @@ func (s *shardLog) placePart(ctx context.Context, q *request) (_ placement, queu
 		p, err := s.enqueueNextBatch(ctx, q)
 		return p, true, err
 	}
-	original, err = s.partitions.FindRetry(ctx, q.partition)
+	p, err := s.placeRetry(ctx, q, onlyPart)
+	return p, false, err
+}
+
+// placeRetry answers a part that is not its producer's next. After a takeover, clients retry batches for
+// many partitions at once, so those that need the bucket are verified concurrently.
+func (s *shardLog) placeRetry(ctx context.Context, q *request, onlyPart bool) (placement, error) {
+	last, err := s.partitions.CheckRetry(ctx, q.partition)
 	if err != nil {
-		return placement{}, false, err
+		return placement{}, err
 	}
-	return s.repeatedBatch(q, original), false, nil
+	size := q.partition.DetachedBytes()
+	if !onlyPart || size > retryBytes || s.hasLocally(last.At) {
+		original, err := s.partitions.FindRetry(ctx, q.partition, last)
+		if err != nil {
+			return placement{}, err
+		}
+		return s.repeatedBatch(q, original), nil
+	}
+	size = max(size, retryBytes/concurrentRetries)
+	if err := s.limits.retries.Acquire(ctx, size); err != nil {
+		return placement{}, err
+	}
+	retry, found := partRequest(q.partition.Detached(), q.Ack), new(partitions.StoredBatch)
+	return placement{time: topic.NoTimestamp, found: found, wait: func(ctx context.Context) (err error) {
+		ctx = wakeup.Of(ctx).Start(ctx, fmt.Sprint("retry ", retry.Producer))
+		*found, err = s.partitions.FindRetry(ctx, retry.partition, last)
+		s.limits.retries.Release(size)
+		switch {
+		case errors.Is(err, topic.ErrSequence):
+			return err
+		case err != nil:
+			return uncertain(err)
+		}
+		return s.repeatedBatch(retry, *found).wait(ctx)
+	}}, nil
+}
+
+func (s *shardLog) hasLocally(at segment.Pos) bool {
+	first, _, err := s.localSpan()
+	return err == nil && at.Epoch == s.chain.Epoch && at.Seq >= first
 }
 
 // repeatedBatch acknowledges the retry of a stored batch.
@@ -147,6 +189,8 @@ type placement struct {
 	wait         func(context.Context) error
 	// deferrable is the batch's ticket, if an earlier batch requests the upload for it.
 	deferrable wal.Ticket
+	// found is set for a retry whose original is looked up by wait. It replaces offset and time.
+	found *partitions.StoredBatch
 }
 
 // enqueueNextBatch queues a part and those after it.
@@ -262,6 +306,9 @@ func (p *pendingBatch) Wait(ctx context.Context) (int64, error) {
 func (p *pendingBatch) result(err error) (int64, error) {
 	if err != nil {
 		return -1, err
+	}
+	if p.found != nil {
+		p.offset, p.time = p.found.Offset, p.found.Time
 	}
 	return p.offset, nil
 }

@@ -1,12 +1,17 @@
 package localtier
 
 import (
+	"errors"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -79,4 +84,50 @@ func TestPartitionCutsABatchWhereTheLogDoes(t *testing.T) {
 	if fits, exceeds := len(cut(largest).Rest), len(cut(largest+1).Rest); fits != 0 || exceeds != 1 {
 		t.Errorf("a full frame has %d further parts, and %d with one more byte; want 0 and 1", fits, exceeds)
 	}
+}
+
+func TestRetriesAfterATakeoverAreVerifiedTogether(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		createTopic(f.T, f.cat)
+		a := f.start("a")
+		for i := range 4 {
+			producesAt(f.T, a.Writer, sequenced(0, int32(i), "v"), int64(i))
+		}
+		noError(f.T, a.Close(f.Context()))
+		b := f.start("b")
+		endsAt(f.T, b.Writer, 4)
+		proceed := make(chan struct{})
+		var waiting atomic.Int64
+		b.onVerb.Store(new(func(v verbs.Verb) {
+			if v.Name == "Plan" {
+				waiting.Add(1)
+				select {
+				case <-proceed:
+				case <-time.After(time.Second):
+					waiting.Add(-1)
+				}
+			}
+		}))
+		var all []topic.Pending
+		for i, value := range []string{"v", "v", "v", "other"} {
+			batch := sequenced(0, int32(i), value)
+			pending, err := b.Topics().Enqueue(f.Context(), partition0, "", batch)
+			noError(f.T, err)
+			clear(batch.Records[0].Value) // a connection reuses its buffers
+			all = append(all, pending)
+		}
+		if synctest.Wait(); waiting.Load() != 4 {
+			f.Errorf("%d of 4 retries are being verified", waiting.Load())
+		}
+		close(proceed)
+		for i, pending := range all[:3] {
+			if offset, err := pending.Wait(f.Context()); err != nil || offset != int64(i) {
+				f.Errorf("retry %d: offset %d, %v", i, offset, err)
+			}
+		}
+		if _, err := all[3].Wait(f.Context()); !errors.Is(err, topic.ErrSequence) {
+			f.Errorf("other records under a used sequence: %v", err)
+		}
+	})
 }

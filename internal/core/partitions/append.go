@@ -57,6 +57,25 @@ func (a *Append) Time() int64 {
 	return a.Rows[0].Time
 }
 
+// Detached returns a copy of an idempotent batch for FindRetry, which shares no memory with its request.
+func (a *Append) Detached() *Append {
+	c := *a
+	c.Rows, c.Packed, c.producer = make([]segment.Row, len(a.Rows)), nil, new(*a.producer)
+	for i := range a.Rows {
+		c.Rows[i] = a.Rows[i].Clone()
+	}
+	return &c
+}
+
+// DetachedBytes estimates the memory that Detached allocates.
+func (a *Append) DetachedBytes() (n int64) {
+	const rowOverhead = 80
+	for i := range a.Rows {
+		n += int64(rowOverhead + len(a.Rows[i].Txn) + len(a.Rows[i].Payload))
+	}
+	return n
+}
+
 // Stored returns the rows to number and store. The caller's rows stay as they are, so that a retry
 // has the same digest.
 func (a *Append) Stored(rows []segment.Row) []segment.Row {

@@ -14,7 +14,7 @@
 //	Shard.Number         writes the offsets into the rows
 //	Shard.Queued         for each frame that the log has accepted
 //
-// These calls do no I/O. If one cannot proceed, the log releases the lock and calls Shard.FindRetry
+// These calls do no I/O. If one cannot proceed, the log releases the lock and calls Shard.CheckRetry
 // or Shard.Load. If the disk refuses queued frames, Shard.RollBack frees their offsets.
 //
 // # State

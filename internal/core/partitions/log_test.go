@@ -116,7 +116,11 @@ func (l *fakeLog) produce(b topic.Batch) (offset int64, _ error) {
 	l.must(l.shard.LoadFence(ctx, a))
 	l.must(l.shard.Load(ctx, partition))
 	if a.Idempotent() && !l.shard.TakeSequence(a) {
-		original, err := l.shard.FindRetry(ctx, a)
+		last, err := l.shard.CheckRetry(ctx, a)
+		if err != nil {
+			return 0, err
+		}
+		original, err := l.shard.FindRetry(ctx, a, last)
 		return original.Offset, err
 	}
 	if err := l.shard.Number(a, [][]segment.Row{a.Rows}); err != nil {

@@ -27,23 +27,30 @@ func deletedBatch(at segment.Pos) StoredBatch {
 	return StoredBatch{At: at, Offset: -1, Time: topic.NoTimestamp}
 }
 
-// FindRetry returns the durable original of a batch for which IsNext was false. If there is none, it
-// fails with topic.ErrSequence, topic.ErrProducerEpoch or ErrRecheck.
-func (s *Shard) FindRetry(ctx context.Context, a *Append) (StoredBatch, error) {
+// CheckRetry returns the producer's last durable batch, for a batch for which IsNext was false. It can fail with
+// topic.ErrSequence, topic.ErrProducerEpoch or ErrRecheck. Otherwise the batch is not to be appended.
+func (s *Shard) CheckRetry(ctx context.Context, a *Append) (Entry, error) {
 	last, known, err := s.log.AwaitLastAppend(ctx, a.Stream, a.ProducerName)
 	if err != nil {
-		return StoredBatch{}, err
+		return Entry{}, err
 	}
 	if !known && s.overtakesRefused(a) {
-		return StoredBatch{}, s.refuse(ctx, a, fmt.Errorf("%w: the disk refused an earlier batch; send that one again first", topic.ErrSequence))
+		return Entry{}, s.refuse(ctx, a, fmt.Errorf("%w: the disk refused an earlier batch; send that one again first", topic.ErrSequence))
 	}
 	if s.IsNext(a) || !known {
-		return StoredBatch{}, ErrRecheck
+		return Entry{}, ErrRecheck
 	}
 	p := a.producer
 	if uint64(p.Epoch) < last.producerEpoch() {
-		return StoredBatch{}, s.refuse(ctx, a, fmt.Errorf("%w: it sent epoch %d after epoch %d", topic.ErrProducerEpoch, p.Epoch, last.producerEpoch()))
+		return Entry{}, s.refuse(ctx, a, fmt.Errorf("%w: it sent epoch %d after epoch %d", topic.ErrProducerEpoch, p.Epoch, last.producerEpoch()))
 	}
+	return last, nil
+}
+
+// FindRetry returns the original of a batch that has passed CheckRetry, or fails with topic.ErrSequence.
+// It changes nothing, so later batches need not wait for it.
+func (s *Shard) FindRetry(ctx context.Context, a *Append, last Entry) (StoredBatch, error) {
+	p := a.producer
 	original, err := s.findBatch(ctx, a, &last)
 	if err != nil {
 		return StoredBatch{}, fmt.Errorf("read the producer's earlier records to verify a retry: %w", err)
@@ -104,7 +111,10 @@ func (s *Shard) findBatch(ctx context.Context, a *Append, last *Entry) (StoredBa
 		if int(link.Records) != len(a.Rows) {
 			break
 		}
-		stored, err := s.readRows(ctx, a.Stream, at, len(a.Rows))
+		stored := first
+		if len(a.Rows) > 1 {
+			stored, err = s.readRows(ctx, a.Stream, at, len(a.Rows))
+		}
 		if err == nil && len(stored) < len(a.Rows) {
 			return s.findDeletedBatch(ctx, a, last, at, next)
 		}

@@ -55,7 +55,7 @@ func (e *Entry) producerEpoch() uint64 { return e.Sequence >> epochShift }
 
 func (e *Entry) nextSequence() int32 { return int32(e.Sequence & sequenceMask) }
 
-// IsNext reports whether a Kafka batch is to be appended. If not, FindRetry has the response. Another
+// IsNext reports whether a Kafka batch is to be appended. If not, CheckRetry comes next. Another
 // append can change the result, so TakeSequence checks again.
 func (s *Shard) IsNext(a *Append) bool {
 	_, next := s.follows(a)

@@ -65,7 +65,7 @@ type Pending interface {
 	// deleted, or that are not consecutive. Unless the error is ErrUncertain, nothing was stored.
 	Wait(ctx context.Context) (offset int64, _ error)
 	// Time is the time that the writer gave the records, or for a retry their latest stored one.
-	// Otherwise it is NoTimestamp.
+	// Otherwise it is NoTimestamp, as it can be for a retry until Wait has returned.
 	Time() int64
 }
 
