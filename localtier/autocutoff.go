@@ -22,7 +22,9 @@ func (a *assigner) noteView(v *assign.View) {
 	until := time.Now().Add(left)
 	a.usableUntil.Store(&until)
 
-	contact := isolation.Contact{NeedsCatalog: a.needsCatalog}
+	hasShards := len(a.w.held()) > 0
+	contact := isolation.Contact{NeedsCatalog: a.needsCatalog, Replaced: a.lostBucket && a.hadShards && !hasShards}
+	a.hadShards = hasShards
 	for _, m := range v.Members {
 		if m.ID != a.id && m.Address != "" {
 			contact.Peers = append(contact.Peers, m.Address)

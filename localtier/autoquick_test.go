@@ -78,8 +78,12 @@ func TestQuickFailover(t *testing.T) {
 	})
 	withQuickPair(t, "it has lost the bucket", func(n *network, a, b *fleetWriter) {
 		a.noBucket.Store(true)
-		result := a.putLater()
+		result, monitor := a.putLater(), a.auto.prober.Isolation
+		earlier := monitor.Serving()
 		n.after(10*time.Second, "[1]", b)
+		if earlier.Err() == nil || monitor.Serving().Err() != nil {
+			n.Error("it must end the earlier requests, and accept new ones")
+		}
 		if err := <-result; !errors.Is(err, ErrFenced) {
 			n.Errorf("the waiting append ended with %v", err)
 		}

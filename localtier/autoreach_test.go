@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/isolation"
 )
 
 // refused is a route on which connections fail at once.
@@ -34,7 +36,8 @@ func withNetwork(t *testing.T, name string, shards uint32, test func(*network)) 
 
 func (n *network) join(name string, change ...func(*Options)) *fleetWriter {
 	n.arrival = assign.NewArrival(name)
-	n.opening = assign.WithNetwork(n.Context(), assign.Network{Run: name, Arrival: n.arrival, Identify: func(ctx context.Context, address string) (string, error) {
+	monitor := isolation.NewMonitor(nil, slog.New(slog.DiscardHandler))
+	n.opening = assign.WithNetwork(n.Context(), assign.Network{Run: name, Arrival: n.arrival, Isolation: monitor, Identify: func(ctx context.Context, address string) (string, error) {
 		for _, from := range []string{name, "*"} {
 			if run, ok := n.routes.Load(from + " " + address); ok && run == "" {
 				<-ctx.Done()

@@ -79,5 +79,5 @@ func endedByIsolation(ctx context.Context) bool {
 
 // isolatedProblem has a code after which the clients of every release try their next URL.
 func isolatedProblem() problem {
-	return problem{Status: http.StatusServiceUnavailable, Code: "lease-lost", Title: "this writer is cut off from the catalog", Detail: isolation.ErrIsolated.Error()}
+	return problem{Status: http.StatusServiceUnavailable, Code: "lease-lost", Title: "this writer is cut off from the catalog or the bucket", Detail: isolation.ErrIsolated.Error()}
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // ErrIsolated is the cause with which the context of Serving ends.
-var ErrIsolated = errors.New("this writer cannot reach the catalog, but other writers can; send the request to another writer")
+var ErrIsolated = errors.New("this writer cannot reach the catalog or the bucket, but other writers can; send the request to another writer")
 
 // Contact is what a writer knows after a successful heartbeat.
 type Contact struct {
@@ -30,6 +30,9 @@ type Contact struct {
 	Peers []string
 	// NeedsCatalog reports whether the writer can serve none of its shards without the catalog.
 	NeedsCatalog func() bool
+	// Replaced means that the writer has just lost its last shard for lack of the bucket. It is isolated
+	// until its next heartbeat, which ends the requests that are waiting for the bucket.
+	Replaced bool
 }
 
 // Monitor decides whether one process is isolated. It is safe for concurrent use. A nil Monitor is
@@ -61,9 +64,14 @@ func (m *Monitor) NoteContact(c Contact) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.contact, m.contactAt, m.confirmed = c, time.Now(), 0
+	if c.Replaced {
+		m.isolate(ErrIsolated)
+		m.log.Warn("this writer cannot reach the bucket, so other writers have taken its shards and it disconnects its clients; check its connection to the store")
+		return
+	}
 	if m.serving.Err() != nil {
 		m.serving, m.isolate = context.WithCancelCause(context.Background())
-		m.log.Info("this writer reaches the catalog again, and accepts clients")
+		m.log.Info("this writer accepts clients again")
 	}
 }
 
