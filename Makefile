@@ -38,7 +38,7 @@ LARGE_TESTS = DownloadedBytes FullCarried FullProducerTableKeepsSlotsSmall ListP
 	PowerCutSeeds GroupWritePagesInAnyOrder SweepBucket SweepBucketCrash SweepCatalog
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-short race-drivers
-.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
+.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -132,6 +132,11 @@ bench-kafka: $(if $(BINARY),,build) ## Kafka's Java client against Apache Kafka 
 	$(GO) run ./internal/harness/e2e/figures kafka -rows '$(ROWS)' -setups '$(SETUPS)' -rounds $(or $(ROUNDS),3) -scale $(or $(SCALE),1) \
 		-duration $(or $(DURATION),0) -rate $(or $(RATE),0) $(if $(BINARY),-binary '$(BINARY)') $(if $(DIR),-dir '$(DIR)')
 
+GAMEDAY_FLAGS = -events '$(EVENTS)' -scale $(or $(SCALE),1) -binary '$(abspath $(BINARY))' -dir '$(abspath $(DIR))'
+
+bench-gameday: ## what a Java application sees of failures, on Strandline and Apache Kafka (Linux; about an hour; EVENTS= SETUPS= SCALE= BINARY= DIR=)
+	$(GO) test ./internal/harness/cluster -run '^$$' -bench '^BenchmarkGameDay$$' -benchtime 1x -timeout 0 -setups '$(SETUPS)' $(GAMEDAY_FLAGS)
+
 bench-check: ## build and test the bench module
 	cd bench && $(GOTEST) ./...
 
@@ -160,7 +165,7 @@ soak: ## the simulator over random seeds, until stopped or an invariant fails
 	cd internal/harness/sim && $(CURDIR)/.cache/sim.test -test.run '^TestSim$$' -test.timeout 0 -seeds=0 -from=0
 
 soak-real: ## inject faults into real processes for DURATION (default 10m; see docs/internals/testing.md for MODES, PACE and SEED)
-	$(GO) test ./internal/harness/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),sqlite) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
+	$(GO) test ./internal/harness/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),sqlite) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0) $(GAMEDAY_FLAGS)
 
 e2e: ## a longer run of the end-to-end fault test on MinIO and PostgreSQL (HOLD=15s between faults)
 	$(GO) test ./internal/harness/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s) -streams 4

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -86,18 +85,6 @@ func (c *chaos) freezeApp(d time.Duration) { c.freeze(c.pick(c.bank.apps).proc.L
 
 func (c *chaos) killPostgres() {
 	c.must(errors.Join(c.site.primary.Kill(), c.site.primary.Restart(c.ctx)))
-}
-
-func (c *chaos) freezePostgres(d time.Duration) {
-	pids := c.site.primary.PIDs()
-	signal := func(s syscall.Signal) {
-		for _, pid := range pids {
-			_ = syscall.Kill(pid, s) // a backend may have exited
-		}
-	}
-	signal(syscall.SIGSTOP)
-	defer signal(syscall.SIGCONT)
-	c.sleep(d)
 }
 
 func TestBankLedger(t *testing.T) {

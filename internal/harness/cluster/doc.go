@@ -10,4 +10,7 @@
 // deleted, salvage must return them. A seed repeats the faults but not their timing.
 //
 // With Kafka clients (kafka.go), each partition has a ledger of offsets instead (kafkaledger.go).
+//
+// The game day (gameday.go) measures what a Java application sees of each event in gameevents.go, on
+// Strandline or Apache Kafka. Its benchmark plays one event at a time, and its soak overlaps them.
 package cluster

@@ -28,6 +28,18 @@ func (r *run) freeze(p *Process, d time.Duration) {
 	r.must(p.Signal(syscall.SIGCONT))
 }
 
+func (r *run) freezePostgres(d time.Duration) {
+	pids := r.site.primary.PIDs()
+	signal := func(s syscall.Signal) {
+		for _, pid := range pids {
+			_ = syscall.Kill(pid, s) // a backend may have exited
+		}
+	}
+	signal(syscall.SIGSTOP)
+	defer signal(syscall.SIGCONT)
+	r.sleep(d)
+}
+
 // restart ends a process with SIGKILL or SIGTERM and starts it on the same disk. A static writer
 // that is fenced or cannot reach the bucket may report unpublished rows.
 func (r *run) restart(m *member, kill bool) {

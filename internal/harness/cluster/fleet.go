@@ -89,12 +89,17 @@ func (r *run) startFleet() {
 		}
 		return r.catalog.Close()
 	})
+	if r.shards == 0 {
+		return
+	}
 	r.ok(r.cli("topology set --shards %d", r.shards))
+	minAck := "shared"
 	if r.mirrored {
+		minAck = "mirrored"
 		r.ok(r.cli("mirror enable --yes"))
 	}
 	if r.lossless {
-		r.ok(r.cli("min-ack mirrored --yes"))
+		r.ok(r.cli("min-ack %s --yes", minAck))
 		r.ok(r.cli("catalog-failover lossless --yes"))
 	}
 	if !r.kafka {

@@ -33,6 +33,7 @@ type Gate struct {
 	changed  chan struct{} // closed when the state changes
 	conns    map[*net.TCPConn]struct{}
 	dropped  map[*net.TCPConn]struct{} // see Blackhole
+	loss     packetLoss
 	closed   bool
 	hits     map[gateState]int
 }
@@ -178,6 +179,7 @@ func (g *Gate) enter(c *net.TCPConn) bool {
 		return false
 	}
 	g.conns[c] = struct{}{}
+	g.loss.apply(c)
 	return true
 }
 

@@ -110,11 +110,11 @@ func (c *chaos) switchOver() {
 	c.must(errors.Join(old.Close(), c.site.addStandby(c.ctx)))
 }
 
-func (c *chaos) replacePrimary() {
-	s := c.site
+func (r *run) replacePrimary() {
+	s := r.site
 	s.catalogGate.Silence()
-	c.must(s.primary.Kill())
-	c.must(s.standby.PromoteNow(c.ctx))
+	r.must(s.primary.Kill())
+	r.must(s.standby.PromoteNow(r.ctx))
 	s.primary = s.standby
 	s.harnessGate.Redirect(s.primary.Address())
 	s.catalogGate.Redirect(s.primary.Address())

@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -86,15 +85,4 @@ func slowestAppend(b *testing.B, name string, front *Process, ack string, event 
 	producers.Wait()
 	b.ReportMetric(slowest.Seconds(), name+"-s")
 	b.ReportMetric(float64(retries), name+"-retries")
-}
-
-func postRow(c *http.Client, url string) error {
-	resp, err := c.Post(url, "text/plain", strings.NewReader("row\n"))
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		err = errors.New(resp.Status)
-	}
-	return errors.Join(err, resp.Body.Close())
 }

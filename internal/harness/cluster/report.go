@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ type report struct {
 	slowest          time.Duration // append since the last call of paused
 	pauses           map[string][]time.Duration
 	findings, events []string
+	progress         io.Writer // if set, it gets each finding and event at once
 }
 
 func newReport() *report {
@@ -31,7 +33,7 @@ func newReport() *report {
 }
 
 func (r *report) complain(format string, args ...any) {
-	r.record(&r.findings, fmt.Sprintf(format, args...))
+	r.record(&r.findings, "FINDING: "+fmt.Sprintf(format, args...))
 }
 
 func (r *report) event(format string, args ...any) { r.record(&r.events, fmt.Sprintf(format, args...)) }
@@ -40,6 +42,9 @@ func (r *report) record(to *[]string, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*to = append(*to, time.Now().Format("15:04:05.000 ")+text)
+	if r.progress != nil {
+		fmt.Fprintln(r.progress, (*to)[len(*to)-1])
+	}
 }
 
 // add raises a counter and returns its new value.

@@ -23,7 +23,7 @@ import (
 type scenario struct {
 	Servers
 	seed                                   uint64
-	shards                                 uint32
+	shards                                 uint32 // 0 creates no deployment
 	writerCount, auditorCount, readerCount int
 	writerFlags, auditorFlags              string // override the common ones
 	// auto runs automatic writers behind one address.

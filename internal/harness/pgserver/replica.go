@@ -61,10 +61,15 @@ func (s *Server) copyFrom(ctx context.Context, synchronous bool) error {
 	if err := s.primary.await(ctx, append(slices.Clone(s.primary.awaiting()), s.name)); err != nil {
 		return err
 	}
-	if err := s.primary.awaitStandby(ctx, s.name, "sync_state = 'sync'"); err != nil {
+	if err := s.AwaitSynchronous(ctx); err != nil {
 		return err
 	}
 	return s.primary.exec(ctx, "CHECKPOINT") // commits wait for a standby only after the checkpointer has reloaded
+}
+
+// AwaitSynchronous waits until this standby confirms its primary's commits.
+func (s *Server) AwaitSynchronous(ctx context.Context) error {
+	return s.primary.awaitStandby(ctx, s.name, "sync_state = 'sync'")
 }
 
 // await names the standbys that a commit waits for, from now on and after a restart.

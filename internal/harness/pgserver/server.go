@@ -271,4 +271,13 @@ func (s *Server) Log() string {
 	return string(tail(text))
 }
 
+// SaveLog copies the server's whole log, which Close deletes.
+func (s *Server) SaveLog(path string) error {
+	text, err := os.ReadFile(s.logPath())
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, text, 0o644)
+}
+
 func (s *Server) logPath() string { return filepath.Join(s.dir, "server.log") }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog/postgres"
+	"github.com/strandline/strandline/internal/harness/apachekafka"
 	"github.com/strandline/strandline/internal/harness/child"
 )
 
@@ -105,7 +106,7 @@ func (t *trial) withKafkaCluster(ctx context.Context, work func() error) (err er
 	}()
 	settings, replicas := brokerSettings(), fmt.Sprint(t.workload.writers)
 	maps.Copy(settings, map[string]string{"default.replication.factor": replicas, "offsets.topic.replication.factor": replicas, "min.insync.replicas": "2"})
-	if t.brokers, err = t.jvm.StartCluster(ctx, dir, t.workload.writers, brokerOptions(), settings); err != nil {
+	if t.brokers, err = t.jvm.StartCluster(ctx, dir, apachekafka.Quorum{Size: t.workload.writers}, brokerOptions(), settings); err != nil {
 		return err
 	}
 	t.address = t.brokers[0].Address

@@ -1,0 +1,63 @@
+//go:build unix
+
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+)
+
+// writableTarget is how soon after a crash every shard should accept appends.
+const writableTarget = 3 * time.Second
+
+// benchmark plays one event at a time, and prints a row of a Markdown table after each.
+func (g *gameDay) benchmark(out io.Writer, events []gameEvent) {
+	fmt.Fprintln(out, "| Event | What happens | Outage, s | Producer, s | Group, s | Transactions, s | Writable, s | Shard moves | Errors | Target, s | Missed |")
+	fmt.Fprintln(out, "|---|---|---|---|---|---|---|---|---|---|---|")
+	for _, e := range events {
+		if g.setup == setupKafka && !e.has(onKafka) {
+			continue
+		}
+		p := play{gameEvent: e}
+		if e.has(hitsOne) {
+			p.victim = g.platform.victim()
+		}
+		fmt.Fprintf(out, "| %s |\n", strings.Join(g.tableRow(e, g.playRound(p)), " | "))
+		g.rereadIfDue()
+	}
+	g.app.reread()
+}
+
+func (g *gameDay) tableRow(e gameEvent, o *outcome) []string {
+	outage, target := g.outages.cover(o.period), time.Duration(e.targetSeconds)*time.Second
+	if !e.has(fixedTarget) {
+		target += outage
+	}
+	missed := slices.Clone(o.faults)
+	measured := func(what string, d, limit time.Duration) string {
+		if g.setup == setupKafka || d <= limit {
+			return secondsCell(d)
+		}
+		missed = append(missed, what)
+		return "**" + secondsCell(d) + "**"
+	}
+	cells := []string{"`" + e.name + "`", e.summary, secondsCell(outage)}
+	for s := range stages {
+		cells = append(cells, measured(s.String(), o.longestPause(s), target+s.allowance()))
+	}
+	cells = append(cells, measured("writable", o.writable, writableTarget))
+	if g.setup == setupKafka {
+		return append(cells, "-", o.errorsText(), "-", strings.Join(missed, ", "))
+	}
+	return append(cells, fmt.Sprint(o.moves), o.errorsText(), secondsCell(target), strings.Join(missed, ", "))
+}
+
+func secondsCell(d time.Duration) string {
+	if d == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f", d.Seconds())
+}
