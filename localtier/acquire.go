@@ -33,6 +33,9 @@ func (s *shardLog) acquire(ctx context.Context, before catalog.ChainRow) error {
 	if err := s.confirmTerm(ctx, row); err != nil {
 		return err
 	}
+	if err := s.beginAckRecord(ctx, row.NextSeq); err != nil {
+		return err
+	}
 	start := segment.Start{
 		Chain: s.chain, ID: row.AbsorbedEnd, Base: row.NextSeq, Prev: row.LastUUID, Created: s.now().UnixNano(),
 	}

@@ -73,6 +73,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	} else if p.ID != "" && !q.Keyed {
 		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
 	}
+	s.retryAckRecord(ctx)
 	s.number.Lock()
 	defer s.number.Unlock()
 	if err := ctx.Err(); err != nil {

@@ -128,7 +128,7 @@ func (e *FencedError) Error() string {
 	case e.automatic && e.Left == 0:
 		return fmt.Sprintf("chain %s: fenced in term %d: %s; all its rows are published, so no action is needed", e.Chain, e.Term, e.Reason)
 	case e.automatic:
-		return fmt.Sprintf("chain %s: fenced in term %d: %s; this writer will quarantine %s (%d bytes) from %s, and `strandline status` reports any rows to salvage",
+		return fmt.Sprintf("chain %s: fenced in term %d: %s; this writer will check %s (%d bytes) in %s, and no action is needed unless `strandline status` reports rows to salvage",
 			e.Chain, e.Term, e.Reason, printable.Count(e.Left, "unpublished segment"), e.Bytes, e.Dir)
 	}
 	return fmt.Sprintf("chain %s: fenced in term %d: %s; it leaves %s (%d bytes) in %s: restart this writer to quarantine them, then run `strandline salvage`", e.Chain, e.Term, e.Reason, printable.Count(e.Left, "unpublished segment"), e.Bytes, e.Dir)

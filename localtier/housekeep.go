@@ -25,6 +25,7 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 			last = s.now()
 		}
 		s.boundFiles()
+		s.renewAckRecord(ctx)
 		s.catchUpCheckpoint(ctx)
 		s.partitions.SaveEnds(ctx, partitions.QuietTime)
 	}

@@ -123,11 +123,26 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if err := s.reportLostInQuarantine(ctx, q, row, left); err != nil {
 		return nil, err
 	}
-	v = &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: left}
-	if err := s.auditAside(ctx, q, v); err != nil {
+	unacknowledged, err := s.neverAcknowledged(ctx, q, row, dir, left)
+	if err != nil {
+		return nil, fmt.Errorf("check whether the rows were acknowledged: %w", err)
+	}
+	return s.storeVerdict(ctx, q, left, unacknowledged)
+}
+
+// storeVerdict reports and writes the verdict. It omits unacknowledged rows, so they are deleted like published ones.
+func (s *shardLog) storeVerdict(ctx context.Context, q Quarantine, left []leftOver, unacknowledged bool) (_ *verdict, err error) {
+	v := &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: left}
+	if unacknowledged {
+		v.Left = []leftOver{}
+		err = s.auditUnacknowledged(ctx, q, left)
+	} else {
+		err = s.auditAside(ctx, q, v)
+	}
+	if err != nil {
 		return nil, err
 	}
-	if len(left) == 0 {
+	if len(v.Left) == 0 {
 		err = stranded.Resolve(ctx, statetable.Writable(s.catalog), s.chain, q.Writer)
 	} else {
 		err = s.reportUnmarked(ctx, q, left)
@@ -249,6 +264,7 @@ func (s *shardLog) auditAside(ctx context.Context, q Quarantine, v *verdict) err
 	}
 	detail := fmt.Sprintf("the directory of writer %s was superseded; all its rows are in the log, so it was deleted", q.Writer)
 	if rows > 0 {
+		s.log.Warn("keeping quarantined rows, because they may have been acknowledged; see strandline quarantine ls", "rows", rows, "dir", q.Dir)
 		detail = fmt.Sprintf("the directory of writer %s diverged from the log: quarantined %s in %s, from seq %d of term %d, in %s: append them again with `strandline salvage`",
 			q.Writer, printable.Count(rows, "row"), printable.Count(len(v.Left), "segment"), v.Left[0].Base, v.Left[0].Term, q.Dir)
 	}

@@ -80,6 +80,7 @@ type shardLog struct {
 	partitions *partitions.Shard // set with limits
 
 	mark      localMark
+	acks      ackRecorder
 	carried   carried
 	producers shardWindow
 	aliases   aliases

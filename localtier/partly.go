@@ -72,5 +72,8 @@ func (s *shardLog) partly(ctx context.Context, first segment.Seq, frames [][]seg
 	if durable == 0 {
 		return err
 	}
+	if err := s.withdrawAckRecord(ctx); err != nil { // the client will not resend the durable rows
+		return err
+	}
 	return &PartialError{Result: s.result(first, first+segment.Seq(durable)-1), Rows: rows, Durable: durable, Err: err}
 }

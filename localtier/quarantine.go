@@ -21,12 +21,12 @@ import (
 
 // quarantineDir holds, beside the shard directories, those that did not continue
 // their chain: <chain>.<writer uuid>.<n>. Nothing in it that may hold a row which the
-// chain does not have is ever deleted by us.
+// chain does not have is ever deleted by us, unless that row was neverAcknowledged.
 const quarantineDir = "quarantine"
 
 // verdictFile says what of a quarantined directory the chain does not have. It is the
 // commit point of the judgement (judgeAside): a segment that it does not list was
-// proven absorbed and may go, at once or at the next look; one that it lists stays.
+// proven absorbed or unacknowledged and may go, at once or at the next look; one that it lists stays.
 // Without it nobody knows yet which rows are in the chain, so none is salvaged.
 const verdictFile = "quarantine.json"
 
@@ -49,6 +49,9 @@ type Quarantine struct {
 	Salvaged bool
 	// Damage is why it could not be looked through; empty if it could.
 	Damage string
+	// Provisional means that its writer is expected to delete it without help: it has nothing to
+	// salvage, or it was written under a minimum acknowledgement and is not judged yet.
+	Provisional bool
 }
 
 // verdict is the content of verdictFile.
@@ -181,6 +184,7 @@ func describe(ctx context.Context, fsys wal.FS, q *Quarantine) error {
 		}
 		left = dir.all
 	}
+	q.Provisional = isProvisional(fsys, q.Dir, v)
 	for _, l := range left {
 		q.Segments++
 		q.Rows += uint64(l.Next - l.Base)

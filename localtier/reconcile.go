@@ -32,7 +32,7 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 	if err != nil {
 		return err
 	}
-	s.log.Warn("shard directory quarantined", "chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", why)
+	s.logSetAside(ctx, to, why)
 	// A crash here leaves no directory: the next start makes one, empty, and acquires.
 	if err := s.at(StepSetAside); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decisi
 		if err != nil {
 			return errors.Join(held, err)
 		}
-		s.log.Warn("shard directory quarantined", "chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", s.whyLeftover(row))
+		s.logSetAside(ctx, to, s.whyLeftover(row))
 		if err := s.at(StepSetAside); err != nil {
 			return errors.Join(held, err)
 		}

@@ -139,6 +139,9 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	if err := s.confirmTerm(ctx, row); err != nil {
 		return err
 	}
+	if err := s.beginAckRecord(ctx, s.wal.State().Next); err != nil {
+		return err
+	}
 	local := s.wal.Sealed()
 	s.begin(row, absorbed, local)
 	if err := s.checkpointThrough(ctx, absorbed, local); err != nil && !errors.Is(err, wal.ErrFull) { // housekeeping retries it

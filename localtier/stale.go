@@ -153,6 +153,7 @@ func (w *Writer) witnessLoop(ctx context.Context) {
 		case err == nil:
 			w.replayLost(ctx)
 			w.renewMirrorMarks(ctx)
+			w.pollServer(ctx)
 		case witness.IsStale(err):
 			// Concurrently, so that no shard keeps serving while another records its stop.
 			_ = w.each(func(s *shardLog) error { stopAllIfStale(ctx, []*shardLog{s}, err); return nil })

@@ -105,10 +105,11 @@ func (w *Writer) serve(opening context.Context, shared *limits) {
 	// appends are waiting for this writer.
 	wait, reconciled := !w.opts.unchecked && hasRebuiltDirs(opening, w.opts), make(chan struct{})
 	w.running.Go(func() {
-		defer close(reconciled)
 		if w.opts.awaitBucket(ctx) {
 			reconcileEnded(ctx, w.opts)
 		}
+		close(reconciled)
+		rejudgeLoop(ctx, w.opts)
 	})
 	if wait {
 		_ = awaitClosed(opening, reconciled) // it continues in the background

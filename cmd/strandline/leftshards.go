@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -15,8 +16,13 @@ import (
 const leftEvery = 5 * time.Minute
 
 // left are the shards that this disk has rows of and this process has not.
-func (s *service) left(ctx context.Context, top catalog.Topology, own []localtier.ShardStatus) ([]node.LeftShard, error) {
-	left, err := node.LeftShards(ctx, s.tier.Node, top, own)
+func (s *service) left(ctx context.Context, top catalog.Topology, w *localtier.Writer) ([]node.LeftShard, error) {
+	left, err := node.LeftShards(ctx, s.tier.Node, top, w.Status())
+	automatic, hasMinimum := w.Assignment().Members > 0, w.EffectiveAck(localtier.AckLocal) != localtier.AckLocal
+	if automatic && hasMinimum {
+		// The writer is about to resume or check these directories, and then reports any rows to salvage.
+		left = slices.DeleteFunc(left, func(l node.LeftShard) bool { return l.Error == "" })
+	}
 	if err == nil {
 		s.lastLeft.Store(&left)
 	}
@@ -34,7 +40,7 @@ func (s *service) watchLeft(ctx context.Context) error {
 			return nil
 		}
 		now := s.now.Load()
-		if _, err := s.left(ctx, now.top, now.writer.Status()); err != nil && ctx.Err() == nil {
+		if _, err := s.left(ctx, now.top, now.writer); err != nil && ctx.Err() == nil {
 			s.log.Warn("cannot check this disk for rows of other shards", "error", err)
 		}
 	}

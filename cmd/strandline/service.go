@@ -206,7 +206,7 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.Topology) {
 	s.now.Store(&serving{w, top})
 	s.broker.Serve(s.serving(w), top)
-	left, err := s.left(ctx, top, w.Status())
+	left, err := s.left(ctx, top, w)
 	sayLeft(s.log, left, err)
 }
 
@@ -233,7 +233,7 @@ func (s *service) process() health.Process {
 		Shards: func() []localtier.ShardStatus { return s.now.Load().writer.Status() },
 		Left: func(ctx context.Context) ([]node.LeftShard, error) {
 			now := s.now.Load()
-			return s.left(ctx, now.top, now.writer.Status())
+			return s.left(ctx, now.top, now.writer)
 		},
 		RewritingHeld: s.room.Held,
 	}

@@ -49,8 +49,9 @@ groups:
           summary: 'An fsync failed on shard {{ $labels.shard }} of {{ $labels.instance }}. Appends are rejected until the writer restarts.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelogpoisoned
       - alert: StrandlineShardFenced
+        # An automatic writer recovers by itself. Other alerts report any rows to salvage.
         expr: >-
-          strandline_shard_state{state="fenced"} == 1
+          strandline_shard_state{state="fenced"} == 1 unless on (job, instance) strandline_writers_live > 0
         for: 0m
         labels:
           severity: critical

@@ -34,7 +34,7 @@ var stories = map[string]story{
 	"StrandlineCatalogStale":   {[]string{`strandline_catalog_stale{instance="r"} 1` + constant}, []string{`strandline_catalog_stale{instance="r"} 0` + constant}},
 	"StrandlineNotReady":       {[]string{`strandline_ready{instance="w"} 0` + constant}, []string{`strandline_ready{instance="w"} 1` + constant}},
 	"StrandlineLogPoisoned":    {[]string{one("strandline_wal_poisoned", shard, "1"+constant)}, []string{one("strandline_wal_poisoned", shard, "0"+constant)}},
-	"StrandlineShardFenced":    {states("fenced"), states("serving")},
+	"StrandlineShardFenced":    {states("fenced"), append(states("fenced"), `strandline_writers_live{instance="w"} 3`+constant)},
 	"StrandlineShardHalted":    {states("halted"), states("fenced")},
 	"StrandlineLeaseLost":      {states("lease-lost"), states("serving")},
 	"StrandlineShardOwnerless": {[]string{`strandline_chains{state="ownerless"} 1` + constant, `strandline_chains{state="owned"} 3` + constant}, []string{`strandline_chains{state="ownerless"} 0` + constant, `strandline_chains{state="owned"} 4` + constant}},

@@ -50,6 +50,7 @@ func (s *Sim) settleAll() {
 	}
 	s.check.watched()
 	s.check.strays()
+	s.check.discardsJustified()
 	s.check.kept()
 	s.check.nothingReported()
 	s.check.mirrorDrained()
@@ -141,6 +142,7 @@ func (s *Sim) salvage() error {
 		}
 		for _, q := range all {
 			s.cover.hitLocked(s, fmt.Sprintf("quarantine judged %t", q.Judged))
+			s.check.quarantineJustified(q)
 			if q.Damage != "" {
 				return fmt.Errorf("%s: quarantine %s: %s", name, q.Dir, q.Damage)
 			}

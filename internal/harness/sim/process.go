@@ -249,7 +249,7 @@ func (p *process) writerOptions(t catalog.Topology) localtier.Options {
 	fsys := s.cfg.Hooks.disk(p.name, p.machine.disk)
 	return localtier.Options{
 		Dir: "/" + p.machine.name, Catalog: p.catalog, Classes: p.classes, Topology: t, Address: p.name,
-		Logger: p.log(), Now: p.now, Cut: p.cut,
+		Logger: slog.New(discardWatcher{p.log().Handler(), p}), Now: p.now, Cut: p.cut,
 		Config: localtier.Config{
 			WAL: wal.Config{
 				SegmentBytes: segment.MinSegmentBytes, SegmentAge: s.cfg.SegmentAge, BatchWindow: time.Millisecond,

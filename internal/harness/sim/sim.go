@@ -70,8 +70,9 @@ type Sim struct {
 	running   sync.WaitGroup
 	auditing  sync.WaitGroup // those of them that audit
 	producers []*producer
-	minAckSet bool // Sim.applying
-	retained  bool // a policy that gives up was ever set
+	discards  []discard // Sim.mu
+	minAckSet bool      // Sim.applying
+	retained  bool      // a policy that gives up was ever set
 
 	cleanedUploads int // Sim.applying
 	clockStepped   bool

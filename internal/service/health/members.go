@@ -137,6 +137,8 @@ func (st *Status) memberProblems() (out []Problem) {
 	return out
 }
 
+func (st *Status) allWritersAutomatic() bool { return len(st.Members) > 0 && len(st.staticShards) == 0 }
+
 // stoppedAt reports whether an address belongs only to automatic writers that send no heartbeats.
 func (st *Status) stoppedAt(address string) (stopped bool) {
 	for _, m := range st.Members {

@@ -25,13 +25,15 @@ type Quarantine struct {
 	Since    *time.Time    `json:"since,omitempty"`
 	State    string        `json:"state"`
 	Damage   string        `json:"damage,omitempty"`
+	// Provisional means that the writer is expected to delete the directory without help.
+	Provisional bool `json:"provisional,omitempty"`
 }
 
 // QuarantineOf returns the form for output.
 func QuarantineOf(q *localtier.Quarantine) Quarantine {
 	out := Quarantine{
 		Dir: q.Dir, Epoch: q.Chain.Epoch, Shard: q.Chain.Shard, Writer: q.Writer,
-		Segments: q.Segments, Rows: q.Rows, Bytes: q.Bytes, State: "waits", Damage: q.Damage,
+		Segments: q.Segments, Rows: q.Rows, Bytes: q.Bytes, State: "waits", Damage: q.Damage, Provisional: q.Provisional,
 	}
 	switch {
 	case q.Damage != "":

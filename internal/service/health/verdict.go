@@ -224,6 +224,9 @@ func (st *Status) shardProblems() (out []Problem) {
 		if s.State == localtier.StateClosed || s.State == localtier.StateServing && s.LastError == "" {
 			continue
 		}
+		if s.State == localtier.StateFenced && st.allWritersAutomatic() {
+			continue // the writer closes the shard by itself, and then reports any rows to salvage
+		}
 		waitsForCatalog := s.State == localtier.StateServing || s.State == localtier.StateLeaseLost
 		if waitsForCatalog && st.CommitsStalled() {
 			continue
@@ -278,7 +281,7 @@ func (st *Status) auditorProblems() (out []Problem) {
 
 func (st *Status) quarantineProblems() (out []Problem) {
 	for _, q := range st.Quarantine {
-		if q.State != "salvaged" {
+		if q.State != "salvaged" && !q.Provisional {
 			out = append(out, Problem{fmt.Sprintf("%s holds %s.", q.Dir, printable.Count(q.Rows, "quarantined row")), "Run: strandline salvage --all --dry-run"})
 		}
 	}

@@ -51,6 +51,10 @@ func TestStatusVerdict(t *testing.T) {
 		"failover waits": {func(s *Status) {
 			s.Members = []Member{{State: memberSilent, Local: []segment.Shard{0}, LeaseEnd: now.Add(90 * time.Second)}}
 		}, false, "2026-03-01T12:01:30Z, in 1m30s"},
+		"provisional quarantine": {func(s *Status) { s.Quarantine = []Quarantine{{State: "not judged yet", Provisional: true}} }, true, "1 shard"},
+		"fenced automatic writer": {func(s *Status) {
+			s.Shards[0].State, s.Members = localtier.StateFenced, []Member{{State: memberServing}}
+		}, true, "1 shard"},
 		"on a writer": {func(s *Status) { s.Members = []Member{{Quarantined: 2}} }, false, "2 quarantined rows"},
 		"quarantine":  {func(s *Status) { s.Quarantine = []Quarantine{{State: "waits"}} }, false, "strandline salvage"},
 	} {

@@ -42,6 +42,8 @@ func inspect(ctx context.Context, cat catalog.Catalog, dir string) (Verdict, str
 		switch {
 		case q.Damage != "":
 			return Keep, "It holds a damaged quarantine directory. Run with its --dir: strandline quarantine ls"
+		case q.Provisional:
+			err = errors.Join(err, fmt.Errorf("%s awaits cleanup; start and stop a writer on the volume", q.Dir))
 		case !q.Salvaged:
 			return Keep, holdsQuarantined
 		case hasSkippedRows(q.Dir):

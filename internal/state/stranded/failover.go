@@ -153,6 +153,17 @@ func List(ctx context.Context, state catalog.StateStore) ([]Failover, error) {
 	return out, nil
 }
 
+// Suspected reports whether a shard directory has a Holder's mark or an unresolved Failover.
+func Suspected(ctx context.Context, state catalog.StateStore, chain segment.Chain, writer segment.UUID) (bool, error) {
+	// A mark turns into a failover, so this order misses neither.
+	for _, family := range []string{statetable.Local, statetable.Stranded} {
+		if _, err := state.GetState(ctx, key(family, chain, writer)); !errors.Is(err, catalog.ErrNotFound) {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
 // Resolve deletes the records of a shard directory, if there are any.
 func Resolve(ctx context.Context, state catalog.StateStore, chain segment.Chain, writer segment.UUID) error {
 	_, err := state.UpdateState(ctx, remove(statetable.Local, chain, writer), remove(mirrorMarks, chain, writer), remove(statetable.Stranded, chain, writer))

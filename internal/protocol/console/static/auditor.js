@@ -66,6 +66,7 @@ const EVENTS = {
 // Routine steps of a reshard are recorded as quarantines, and by older writers as takeovers.
 function describe({ kind, detail }) {
   if (kind === "takeover" && detail.endsWith("closes the chain")) return EVENTS.close;
+  if (kind === "quarantine" && detail.includes("unacknowledged row")) return ["", "Rows of % that were never acknowledged were deleted."];
   if (kind === "quarantine" && !detail.includes("salvage")) return ["", "An old directory of % had no unpublished rows."];
   return EVENTS[kind] ?? ["", "Recorded for %."];
 }

@@ -1,0 +1,163 @@
+package localtier
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/catalogfailover"
+	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/segment"
+)
+
+// setMinimum returns once running writers have applied the level.
+func (f *fleet) setMinimum(level minack.Level) {
+	noError(f.T, minack.Set(f.Context(), f.cat, level))
+	time.Sleep(2 * (witnessEvery + pressureLook))
+}
+
+// dieUnacknowledged kills a writer that has one more row on its disk.
+func (f *fleet) dieUnacknowledged(w *fleetWriter) {
+	w.noCatalog.Store(true)
+	w.noBucket.Store(true)
+	ctx, cancel := context.WithTimeout(f.Context(), time.Second)
+	defer cancel()
+	if _, err := w.Append(ctx, "s", []segment.Row{{Payload: []byte("row")}}, AckShared); err == nil {
+		f.Fatal("the append was acknowledged")
+	}
+	w.kill()
+}
+
+func (f *fleet) promoteDatabase() { f.cat.Restore(f.cat.Snapshot()) }
+
+func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
+	t.Parallel()
+	write := func(f *fleet, s *shardLog, name string, b []byte) {
+		noError(f.T, os.WriteFile(filepath.Join(s.dir, name), b, 0o600))
+	}
+	edit := func(change func(*ackRecord)) func(*fleet, *shardLog) {
+		return func(f *fleet, s *shardLog) {
+			change(s.acks.current)
+			noError(f.T, s.saveAckRecord(s.acks.current))
+		}
+	}
+	declare := func(f *fleet, _ *fleetWriter) {
+		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
+		noError(f.T, catalogfailover.Set(f.Context(), f.cat, lostcommits.Lossless))
+	}
+	promote := func(f *fleet, _ *shardLog) { f.promoteDatabase() }
+	localRow := func(f *fleet, a *fleetWriter) {
+		f.setMinimum(minack.Local)
+		a.noBucket.Store(true)
+		noError(f.T, a.put(AckLocal))
+		// As after quarantine dismiss, only the disk knows of the row.
+		noError(f.T, stranded.Resolve(f.Context(), f.cat, a.shard(0).chain, a.shard(0).owner))
+	}
+	for name, c := range map[string]struct {
+		running func(*fleet, *fleetWriter)
+		dead    func(*fleet, *shardLog)
+		kept    uint64
+	}{
+		"crash":                {},
+		"lossless promotion":   {running: declare, dead: promote},
+		"undeclared promotion": {dead: promote, kept: 1},
+		"undeclared promotion long ago": {running: func(f *fleet, _ *fleetWriter) {
+			f.promoteDatabase()
+			time.Sleep(2 * (witnessEvery + pressureLook))
+		}},
+		"false declaration": {running: declare, kept: 1, dead: func(f *fleet, _ *shardLog) {
+			f.promoteDatabase()
+			noError(f.T, lostcommits.Report(f.Context(), f.cat, "another shard lost rows"))
+		}},
+		"minimum lowered": {running: localRow, kept: 2},
+		"minimum set after a local row": {kept: 2, running: func(f *fleet, a *fleetWriter) {
+			localRow(f, a)
+			f.setMinimum(minack.Shared)
+		}},
+		"the mirror had the row": {kept: 1, dead: func(f *fleet, s *shardLog) {
+			write(f, s, receiptFile, mirrorReceipt{3, s.acks.current.Server.Session}.encode())
+		}},
+		"a copy acknowledged locally": {kept: 1, dead: func(f *fleet, s *shardLog) {
+			_, err := f.cat.UpdateState(f.Context(), s.holder().Mark())
+			noError(f.T, err)
+		}},
+		"resumed by an older release": {kept: 1, dead: edit(func(r *ackRecord) { r.Term-- })},
+		"another catalog generation":  {kept: 1, dead: edit(func(r *ackRecord) { r.Generation++ })},
+		"corrupt record":              {kept: 1, dead: func(f *fleet, s *shardLog) { write(f, s, ackRecordFile, []byte("{")) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 1, func(f *fleet) {
+				a := f.start("a", static)
+				s := a.shard(0)
+				f.setMinimum(minack.Shared)
+				noError(f.T, a.put(AckLocal))
+				if c.running != nil {
+					c.running(f, a)
+				}
+				f.dieUnacknowledged(a)
+				if c.dead != nil {
+					c.dead(f, s)
+				}
+				f.start("b", stealing).kill()
+				f.expectRows(1, c.kept, f.start("a", stealing))
+			})
+		})
+	}
+}
+
+func TestInterruptedDeletionOfUnacknowledgedRowsCompletes(t *testing.T) {
+	t.Parallel()
+	for _, step := range []Step{StepSetAside, StepJudged} {
+		withFleet(t, 1, func(f *fleet) {
+			f.setMinimum(minack.Shared)
+			f.start("a", static).kill()
+			f.dieUnacknowledged(f.start("a", static))
+			f.start("b", stealing)
+			var interrupted atomic.Bool
+			a := f.start("a", func(o *Options) {
+				o.Cut = func(at Step) error {
+					if at == step && !interrupted.Swap(true) {
+						return catalog.ErrUnavailable
+					}
+					return nil
+				}
+			})
+			a.kill()
+			if list, err := ListQuarantine(f.Context(), a.dir); len(list) != 1 || !list[0].Provisional {
+				f.Fatalf("after %q the quarantine has %+v (%v), want one provisional directory", step, list, err)
+			}
+			ctx, cancel := context.WithTimeout(f.Context(), 2*rejudgeEvery)
+			defer cancel()
+			a.noCatalog.Store(false)
+			a.noBucket.Store(false)
+			rejudgeLoop(ctx, a.opts)
+			if files, err := os.ReadDir(filepath.Join(a.dir, quarantineDir)); err != nil || len(files) > 0 {
+				f.Errorf("after %q the quarantine keeps %v (%v)", step, files, err)
+			}
+			f.expectStranded("")
+		})
+	}
+}
+
+func FuzzDecodeAckRecord(f *testing.F) {
+	f.Add([]byte(`{"version":1,"from":7,"term":2,"server":{"session":"s"}}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		r := decodeAckRecord(b)
+		if r == nil {
+			return
+		}
+		encoded, err := json.Marshal(r)
+		noError(t, err)
+		if again := decodeAckRecord(encoded); again == nil || *again != *r {
+			t.Errorf("%+v was decoded again as %+v", r, again)
+		}
+	})
+}
