@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -40,7 +41,9 @@ type Gate struct {
 
 // OpenGate listens on a free port of 127.0.0.1 until Close.
 func OpenGate(upstream string) (*Gate, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	var plain net.ListenConfig
+	plain.SetMultipathTCP(false) // such sockets refuse the filter of dropPackets
+	l, err := plain.Listen(context.Background(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("listening for a proxy's clients: %w", err)
 	}
