@@ -61,9 +61,9 @@ func appendEntry(b []byte, e *entry, kafka bool) []byte {
 // appendBuckets appends the entries of a range of buckets.
 func (t *Table) appendBuckets(b []byte, from, to int) []byte {
 	for _, s := range []*set{&t.kafka, &t.native} {
-		for i := from; i < min(to, len(s.buckets)); i++ {
-			for j := range s.buckets[i] {
-				b = appendEntry(b, &s.buckets[i][j], s == &t.kafka)
+		for _, bucket := range s.between(from, to) {
+			for j := range bucket {
+				b = appendEntry(b, &bucket[j], s == &t.kafka)
 			}
 		}
 	}

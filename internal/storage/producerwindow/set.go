@@ -58,6 +58,12 @@ func (e *entry) before(other *entry) bool {
 // bucketBits keeps an insertion into a full set to a move of a few KiB.
 const bucketBits = 12
 
+// smallSet is the most entries that share a single bucket. All buckets take 96 KiB, and a writer keeps
+// sets for every chain that a recent reshard has closed.
+const smallSet = 256
+
+func (e *entry) bucket() int { return int(e.high >> (64 - bucketBits)) }
+
 // set holds entries in sorted buckets. A map would take twice the memory, and would not give it back.
 type set struct {
 	buckets [][]entry // nil while it is empty
@@ -66,10 +72,13 @@ type set struct {
 
 // search returns a key's bucket, and its index there. The set has buckets.
 func (s *set) search(key *entry) (bucket *[]entry, at int, found bool) {
-	bucket = &s.buckets[key.high>>(64-bucketBits)]
+	bucket, rest := &s.buckets[0], key.high
+	if len(s.buckets) > 1 {
+		bucket, rest = &s.buckets[key.bucket()], key.high<<bucketBits
+	}
 	b := *bucket
 	// Keys are uniform, so the next bits give the index to within a few entries.
-	at = int(key.high << bucketBits >> 32 * uint64(len(b)) >> 32)
+	at = int(rest >> 32 * uint64(len(b)) >> 32)
 	for at > 0 && !b[at-1].before(key) {
 		at--
 	}
@@ -94,7 +103,10 @@ func (s *set) get(producer string) (Append, bool) {
 // put stores an entry, unless its producer has a later one.
 func (s *set) put(e *entry) {
 	if s.buckets == nil {
-		s.buckets = make([][]entry, 1<<bucketBits)
+		s.buckets = make([][]entry, 1)
+	}
+	if len(s.buckets) == 1 && s.len >= smallSet {
+		s.spread()
 	}
 	bucket, at, found := s.search(e)
 	b := *bucket
@@ -109,6 +121,25 @@ func (s *set) put(e *entry) {
 	}
 	*bucket = slices.Insert(b, at, *e)
 	s.len++
+}
+
+// spread moves the entries of a small set to their own buckets.
+func (s *set) spread() {
+	all := s.buckets[0]
+	s.buckets = make([][]entry, 1<<bucketBits)
+	for i := range all {
+		n := all[i].bucket()
+		s.buckets[n] = append(s.buckets[n], all[i])
+	}
+}
+
+// between returns the entries that belong in a range of buckets, also if the set is small.
+func (s *set) between(from, to int) [][]entry {
+	if len(s.buckets) != 1 {
+		return s.buckets[min(from, len(s.buckets)):min(to, len(s.buckets))]
+	}
+	outside := func(e entry) bool { return e.bucket() < from || e.bucket() >= to }
+	return [][]entry{slices.DeleteFunc(slices.Clone(s.buckets[0]), outside)}
 }
 
 func (s *set) remove(producer string) {
