@@ -2,15 +2,21 @@ package kafka
 
 import (
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/txn"
 )
+
+// notCoordinatorDelay paces a producer while its coordinator's shard has no owner. Java repeats
+// FindCoordinator and its request without a backoff, thousands of times per second.
+const notCoordinatorDelay = 50 * time.Millisecond
 
 var transactionCodes = []kindCode{
 	{access.ErrUnauthenticated, codeNotCoordinator}, // first, because an expired token must not be fatal
@@ -71,6 +77,8 @@ func (c *call) producerCode(req kmsg.Request, id string, err error) int16 {
 	key := kmsg.Key(req.Key())
 	code := requestCode(err, key, req.GetVersion())
 	switch code {
+	case codeNotCoordinator:
+		_ = wakeup.Wait(c.conn.reading, notCoordinatorDelay) // a closing connection needs no pacing
 	case codeCoordinatorNotAvailable, codeCoordinatorLoadInProgress, codePolicyViolation, codeInvalidRequest, codeUnknownServerError:
 		warn := func() {
 			c.conn.server.warn("a Kafka request failed", "request", key.Name(), "transactional_id", id[:min(len(id), txn.MaxID)], "error", err)
