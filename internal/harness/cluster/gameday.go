@@ -49,9 +49,10 @@ type platform interface {
 // settings and continues after a finding.
 type gameDay struct {
 	*run
-	setup setup
-	scale float64       // of the long outages
-	tick  time.Duration // between two records of a partition
+	setup   setup
+	soaking bool
+	scale   float64       // of the long outages
+	tick    time.Duration // between two records of a partition
 
 	java     apachekafka.Java
 	app      *application

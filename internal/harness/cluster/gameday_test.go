@@ -37,13 +37,13 @@ func BenchmarkGameDay(b *testing.B) {
 		setups = append(setups, setup(name))
 	}
 	for _, s := range setups {
-		runGameDay(b, s, io.Discard, func(g *gameDay, events []gameEvent) { g.benchmark(os.Stdout, events) })
+		runGameDay(b, &gameDay{setup: s}, io.Discard, func(g *gameDay, events []gameEvent) { g.benchmark(os.Stdout, events) })
 	}
 }
 
 // soakGameDay overlaps the game day's events on the recommended configuration.
 func soakGameDay(t *testing.T) {
-	runGameDay(t, setupMirrored, os.Stdout, func(g *gameDay, events []gameEvent) {
+	runGameDay(t, &gameDay{setup: setupMirrored, soaking: true}, os.Stdout, func(g *gameDay, events []gameEvent) {
 		g.event("seed %d", g.seed)
 		g.soak(*duration, events)
 		if g.count("event: crash") > 1 && g.count(allFailovers) == 0 {
@@ -52,8 +52,9 @@ func soakGameDay(t *testing.T) {
 	})
 }
 
-func runGameDay(tb testing.TB, on setup, progress io.Writer, script func(*gameDay, []gameEvent)) {
+func runGameDay(tb testing.TB, g *gameDay, progress io.Writer, script func(*gameDay, []gameEvent)) {
 	pgserver.Require(tb)
+	on := g.setup
 	must := func(err error) {
 		if tb.Helper(); err != nil {
 			tb.Fatal(err)
@@ -72,7 +73,7 @@ func runGameDay(tb testing.TB, on setup, progress io.Writer, script func(*gameDa
 	s.Binary, s.seed = *binary, cmp.Or(*seed, rand.Uint64())
 	report, err := s.run(tb.Context(), dir, func(r *run) {
 		r.progress = progress
-		g := &gameDay{run: r, setup: on, scale: *outageScale, tick: *tickLength}
+		g.run, g.scale, g.tick = r, *outageScale, *tickLength
 		g.open()
 		script(g, events)
 		if r.count(recordsReread) == 0 {

@@ -40,6 +40,10 @@ func (g *gameDay) startStrandline() {
 	s := &strandlinePlatform{gameDay: g, logRead: map[string]int64{}, lastTerms: map[segment.Chain]catalog.TermRow{}}
 	s.schema = pgserver.Schema{DSN: g.site.directCatalog(), Name: "strandline"}
 	g.platform, g.ours = s, s
+	if g.soaking { // with the default graces, the catalog keeps each abort for longer than a soak lasts
+		_, err := s.operator(time.Minute, "grace", "--read-grace", "1m", "--orphan-grace", "5m")
+		g.must(err)
+	}
 	g.site.proxy.SetProfile(faultproxy.S3Profile())
 	g.brokers = []*host{s.newWriter(0), s.newWriter(1), s.newWriter(2)}
 	s.auditor = s.newHost("auditor", "auditor")
@@ -89,7 +93,9 @@ func (s *strandlinePlatform) balanced() bool {
 			total, fewest, most = total+n, min(fewest, n), max(most, n)
 		}
 	}
-	return total >= gameShards && most-fewest <= 1
+	// A writer that was cut off lists its former shards for a while, which raises the total.
+	eachServedOnce := total == gameShards || total == 2*gameShards
+	return eachServedOnce && most-fewest <= 1
 }
 
 // victim takes the writers in turn, so that none looks like one that keeps failing.
