@@ -77,3 +77,18 @@ func (s *shardLog) partly(ctx context.Context, first segment.Seq, frames [][]seg
 	}
 	return &PartialError{Result: s.result(first, first+segment.Seq(durable)-1), Rows: rows, Durable: durable, Err: err}
 }
+
+// secureDurablePart delays a PartialError until its rows meet the minimum acknowledgement, because the
+// client will not send them again. It returns other errors unchanged.
+func (s *shardLog) secureDurablePart(ctx context.Context, ack Ack, err error) error {
+	part, partial := errors.AsType[*PartialError](err)
+	if !partial || !s.hasMinimumAck() {
+		return err
+	}
+	end := wal.Offset{Segment: s.segmentOf(segment.Producer{First: part.Last, Last: part.Last})}
+	if waited := s.acknowledge(ctx, end, part.Last, ack); waited != nil {
+		// The refusal's kinds are left out, because they say that nothing was written.
+		return fmt.Errorf("the append's first %d rows may be stored: %w; the rest were rejected: %s", part.Durable, waited, part.Err.Error())
+	}
+	return err
+}
