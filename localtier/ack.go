@@ -66,7 +66,7 @@ func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
 			// They stay in a segment that only the next start can seal.
 			return fmt.Errorf("the rows are durable in %s, but not in the bucket: %w", s.dir, s.poisoned(poison))
 		}
-		if s.wantUpload(id); look == nil {
+		if s.wantSeal(id); look == nil {
 			look = time.Tick(poisonLook)
 		}
 		select {

@@ -35,6 +35,7 @@ func (s *shardLog) diskFailed() bool {
 }
 
 // waitsForBucket reports whether a slow bucket may be holding up clients that another writer could serve.
+// The mirror keeps appends going, but reads of older rows still need the bucket.
 func (a *assigner) waitsForBucket() bool {
 	if !a.self.Quick {
 		return false
@@ -43,7 +44,7 @@ func (a *assigner) waitsForBucket() bool {
 	if a.taking.sample(taking, taking > 0) >= slowUpload {
 		return true
 	}
-	return slices.ContainsFunc(a.w.held(), (*shardLog).waitsForUpload)
+	return slices.ContainsFunc(a.w.held(), (*shardLog).uploadOverdue)
 }
 
 // writesSuspended reports whether the bucket has yet to pass its startup check.

@@ -40,7 +40,7 @@ type rounds struct {
 	countedAt     time.Time // of self.Quarantined
 	bucketErr     error
 	probed        chan error // delivers the next bucketErr; nil unless a probe is running
-	lostBucket    bool       // clients have waited for the bucket since bucketErr was set
+	lostBucket    bool       // work has waited for the bucket since bucketErr was set
 	hadShards     bool       // in the previous round
 	taking        unchanged[int]
 	stableAt      time.Time

@@ -15,8 +15,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (n *network) requireShared() {
-	_, err := n.cat.UpdateState(n.Context(), catalog.StateChange{Key: statetable.WitnessMinAck, Value: []byte(AckShared)})
+func (n *network) require(least Ack) {
+	_, err := n.cat.UpdateState(n.Context(), catalog.StateChange{Key: statetable.WitnessMinAck, Value: []byte(least), Expect: catalog.AnyVersion})
 	noError(n.T, err)
 }
 
@@ -28,7 +28,7 @@ func (n *network) crash(w *fleetWriter) {
 // withQuickPair runs an owner and a standby under a minimum acknowledgement.
 func withQuickPair(t *testing.T, name string, test func(n *network, owner, standby *fleetWriter)) {
 	withNetwork(t, name, 1, func(n *network) {
-		n.requireShared()
+		n.require(AckShared)
 		owner, standby := n.join("a"), n.join("b")
 		n.after(5*time.Second, "[0]", standby)
 		noError(n.T, owner.put(AckShared))
@@ -89,6 +89,18 @@ func TestQuickFailover(t *testing.T) {
 		}
 		noError(n.T, b.put(AckShared))
 	})
+	withQuickPair(t, "it has lost the bucket but can mirror", func(n *network, a, b *fleetWriter) {
+		noError(n.T, a.opts.mirror.Enable(n.Context()))
+		n.require(AckMirrored)
+		time.Sleep(15 * time.Second)
+		noError(n.T, a.put(AckMirrored)) // opens the gate
+		noError(n.T, a.put(AckMirrored)) // creates the key
+		noError(n.T, a.Flush(n.Context()))
+		a.noBucket.Store(true)
+		noError(n.T, a.put(AckMirrored))
+		n.after(25*time.Second, "[1]", b)
+		n.expectRows(4, 0, b)
+	})
 	withQuickPair(t, "its disk is full", func(n *network, a, b *fleetWriter) {
 		a.kill()
 		n.after(time.Second, "[1]", n.join("a", func(o *Options) { o.Config.MinFreeDisk = 1 << 60 }))
@@ -97,7 +109,7 @@ func TestQuickFailover(t *testing.T) {
 	withNetwork(t, "local rows wait for their disk", 1, func(n *network) {
 		a, b := n.join("a"), n.join("b")
 		noError(n.T, a.put(AckLocal))
-		n.requireShared()
+		n.require(AckShared)
 		time.Sleep(15 * time.Second)
 		if !a.auto.trust.quick.Load() {
 			n.Fatal("the writer has not noticed the minimum")
@@ -165,7 +177,7 @@ func TestTakerWaitsUntilTheOwnerStopsServing(t *testing.T) {
 	for name, quick := range map[string]bool{"quick": true, "slow": false} {
 		withNetwork(t, name, 1, func(n *network) {
 			if quick {
-				n.requireShared()
+				n.require(AckShared)
 			}
 			a := n.join("a")
 			var revive sync.Once
@@ -209,7 +221,7 @@ func (c beforeClaim) UpdateState(ctx context.Context, changes ...catalog.StateCh
 func TestFailingWriterWaitsForItsShards(t *testing.T) {
 	t.Parallel()
 	withNetwork(t, "crash loop", 2, func(n *network) {
-		n.requireShared()
+		n.require(AckShared)
 		a, wins := n.join("a"), 0
 		for range 6 {
 			n.routes.Clear()
@@ -240,6 +252,26 @@ func TestShardsAreBalancedByPartitions(t *testing.T) {
 		n.after(3*time.Minute, "[2 2]", a, b)
 		if together := (a.Term(0) == 0) == (a.Term(1) == 0); together || handovers() != 4 {
 			n.Errorf("%d handovers; the heavy shards are together: %t", handovers(), together)
+		}
+	})
+}
+
+func TestPartOfAnAppendMeetsTheMinimum(t *testing.T) {
+	t.Parallel()
+	withNetwork(t, "the disk fills between two frames", 1, func(n *network) {
+		n.require(AckShared)
+		disk := &narrowFS{FS: osFS()}
+		disk.left.Store(15 << 20)
+		a := n.join("a", func(o *Options) { o.Config.WAL.FS, o.Config.WAL.SegmentBytes = disk, segment.MinSegmentBytes })
+		a.noBucket.Store(true)
+		time.AfterFunc(5*time.Second, func() {
+			disk.left.Store(1 << 30)
+			a.noBucket.Store(false)
+		})
+		row := segment.Row{Payload: make([]byte, 10<<20)}
+		_, err := a.Append(n.Context(), "s", []segment.Row{row, row}, AckShared)
+		if published := a.shard(0).chainRow().NextSeq - 1; !errors.Is(err, ErrPartial) || published != 1 {
+			n.Errorf("%d rows were published when the append returned %v", published, err)
 		}
 	})
 }

@@ -89,7 +89,7 @@ func (s *shardLog) waitMirrored(ctx context.Context, id segment.ID, row segment.
 		if needsUpload && !sealing {
 			sealing, fallback = true, true
 			s.mirror.fallbacks.Add(1)
-			s.wantUpload(id)
+			s.wantSeal(id)
 		}
 		select {
 		case <-state.mirrorChanged:

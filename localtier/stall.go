@@ -20,7 +20,6 @@ type stalls struct {
 	writing    unchanged[wal.Offset]
 	sealing    unchanged[segment.ID]
 	overLimit  atomic.Pointer[refusedAppend] // the latest that Config.MaxUnpublished refused
-	awaited    atomic.Uint64                 // a segment whose upload a request has lately waited for
 }
 
 // published records an attempt to publish. After a failure the work continues, through the backoff.
@@ -86,20 +85,6 @@ func (s *shardLog) uploadOverdue() bool {
 		return false
 	}
 	return min(time.Since(p.sealed[0].SealedAt), time.Since(p.lastAbsorbed)) >= slowUpload
-}
-
-// wantUpload is wantSeal for a request that waits until the segment is in the bucket.
-func (s *shardLog) wantUpload(id segment.ID) {
-	s.stalls.awaited.Store(uint64(id))
-	s.wantSeal(id)
-}
-
-// waitsForUpload reports whether an overdue upload holds up requests. While the mirror takes the rows, it does not.
-func (s *shardLog) waitsForUpload() bool {
-	if !s.uploadOverdue() {
-		return false
-	}
-	return s.stalls.awaited.Load() > uint64(s.lastAbsorbed()) || s.backlogged()
 }
 
 func (s *shardLog) writeStalled() string {

@@ -63,6 +63,7 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 		p.leases, p.histories = map[segment.Shard]lease{}, map[string]history{}
 	case gap > outageAfter:
 		outage, earliest = true, p.clock+reconnectWait
+		p.layoutSince = p.clock // an exchange would prolong the recovery
 	default:
 		p.clock += gap
 	}

@@ -69,7 +69,7 @@ func (v *View) hasPublishedShard(id string) bool {
 	return slices.ContainsFunc(v.Shards, func(s Shard) bool { return s.Member() == id && s.Published() })
 }
 
-// stalled reports whether a member has been unable to acknowledge for so long that it should be replaced.
+// stalled reports whether a member has been unable to serve for so long that it should be replaced.
 func (p *Planner) stalled(id string) bool {
 	q := p.peers[id]
 	return q.present && q.Stalled && p.clock >= q.stallDeadline

@@ -48,7 +48,7 @@ type Member struct {
 	Unreached map[string]string `json:"unreached,omitempty"`
 	// Quick members use QuickHeartbeat and QuickTrust. A member never stops being Quick.
 	Quick bool `json:"quick,omitempty"`
-	// Stalled members cannot acknowledge appends, for lack of the bucket or a working disk.
+	// Stalled members cannot serve their shards, for lack of the bucket or a working disk.
 	Stalled bool `json:"stalled,omitempty"`
 	// Weights is the digest of the member's View.Weights.
 	Weights string `json:"weights,omitempty"`
