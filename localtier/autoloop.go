@@ -150,7 +150,9 @@ func (a *assigner) round(ctx context.Context) error {
 		return err
 	}
 	a.maintain(view)
-	a.trust.renew(a.beatAt)
+	if a.showsAllHeld(view) {
+		a.trust.renew(a.beatAt)
+	}
 	a.noteView(view)
 	a.probePeers(loop, view)
 	if count := a.prober.Partitions; count != nil {
@@ -171,6 +173,7 @@ func (a *assigner) round(ctx context.Context) error {
 	if a.plan = a.planner.Plan(view, a.self, dirs); a.plan.Offered {
 		a.receiveUntil = time.Now().Add(assign.Heartbeat)
 	}
+	a.noteProbation()
 	a.members.Store(int64(a.plan.Members))
 	a.waiting.Store(int64(a.plan.Waiting))
 	if a.bucketErr != nil {
@@ -196,6 +199,16 @@ func (a *assigner) probePeers(ctx context.Context, v *assign.View) {
 		}
 	}
 	a.self.Unreached, a.probing = unreached, pending && len(a.w.held()) > 0
+}
+
+// noteProbation publishes which members keep failing, and logs each new one.
+func (a *assigner) noteProbation() {
+	for _, address := range a.plan.Probation {
+		if !slices.Contains(a.self.Probation, address) {
+			a.w.opts.Logger.Warn("a writer keeps failing, so it must stay healthy for a while before it gets shards; check its log", "address", address)
+		}
+	}
+	a.self.Probation = a.plan.Probation
 }
 
 // heartbeat updates the member record if it has changed or is due.

@@ -76,6 +76,11 @@ func TestQuickFailover(t *testing.T) {
 		n.after(9*time.Second, "[0]", b)
 		n.after(3*time.Second, "[1]", b)
 	})
+	withQuickPair(t, "it alone does not reconnect after an outage", func(n *network, a, b *fleetWriter) {
+		a.noCatalog.Store(true)
+		stallCatalog(8*time.Second, b)
+		n.after((8+14)*time.Second, "[1]", b)
+	})
 	withQuickPair(t, "it has lost the bucket", func(n *network, a, b *fleetWriter) {
 		a.noBucket.Store(true)
 		result, monitor := a.putLater(), a.auto.prober.Isolation
@@ -146,7 +151,7 @@ func TestNoFalseQuickFailover(t *testing.T) {
 	})
 	withQuickPair(t, "all lose the catalog", func(n *network, a, b *fleetWriter) {
 		stallCatalog(30*time.Second, b)
-		stallCatalog(45*time.Second, a)
+		stallCatalog(30*time.Second+2*catalogTimeout, a)
 		n.after(time.Minute, "[0]", b)
 	})
 	withQuickPair(t, "all lose the bucket", func(n *network, a, b *fleetWriter) {
@@ -236,6 +241,23 @@ func TestFailingWriterWaitsForItsShards(t *testing.T) {
 		}
 		n.routes.Clear()
 		n.after(20*time.Second, "[1 1]", a, n.join("b"))
+	})
+	withNetwork(t, "another writer fails", 3, func(n *network) {
+		n.require(AckShared)
+		a, c := n.join("a"), n.join("c")
+		for range 3 {
+			b := n.join("b")
+			n.after(10*time.Second, "[1 1 1]", a, b, c)
+			n.crash(b)
+			time.Sleep(4 * time.Second)
+			n.routes.Clear()
+		}
+		b := n.join("b")
+		time.Sleep(3 * time.Second)
+		n.crash(c)
+		n.after(4*time.Second, "[3]", a)
+		n.crash(a)
+		n.after(4*time.Second, "[3]", b)
 	})
 }
 

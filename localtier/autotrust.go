@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,21 @@ func (t *trust) renew(beatAt time.Time) {
 	if last := t.renewed.Swap(&next); last != nil {
 		close(*last)
 	}
+}
+
+// showsAllHeld reports whether a view confirms the claims of all running shards. It omits the chains
+// that a reshard has closed.
+func (a *assigner) showsAllHeld(v *assign.View) bool {
+	if len(v.Shards) == int(a.w.opts.Topology.Shards) {
+		return true
+	}
+	for _, s := range a.w.held() {
+		isOpen := slices.ContainsFunc(v.Shards, func(x assign.Shard) bool { return x.Row.Chain == s.chain })
+		if !isOpen && s.stoppedBy() == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // awaitTrust reports whether the claims can be trusted. A quick writer waits for its next heartbeat
@@ -81,8 +97,7 @@ func (s *shardLog) outwaitIncumbent(ctx context.Context, row catalog.ChainRow) e
 	if !s.steal || row.Owner == s.owner {
 		return nil // its lease has ended, or this writer has its directory
 	}
-	left := s.auto.incumbent.TrustLeft(ctx, catalog.StateOf(s.catalog))
-	if err := wakeup.Sleep(ctx, left); err != nil {
+	if err := assign.Outwait(ctx, catalog.StateOf(s.catalog), s.auto.incumbent); err != nil {
 		return err
 	}
 	s.auto.incumbent = assign.Incumbent{}

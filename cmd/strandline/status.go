@@ -221,8 +221,12 @@ func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m))
 func memberLines(st *health.Status) [][]string {
 	lines := [][]string{{"AUTOMATIC WRITER", "STATE", "SHARDS", "MAY HOLD LOCAL ROWS", "VOLUME", "ID"}}
 	for _, m := range st.Members {
+		state := string(m.State)
+		if m.Probation {
+			state += ", on probation"
+		}
 		lines = append(lines, []string{
-			m.Address, string(m.State), cmp.Or(health.ShardsText(m.Shards), "-"), cmp.Or(health.ShardsText(m.Local), "-"),
+			m.Address, state, cmp.Or(health.ShardsText(m.Shards), "-"), cmp.Or(health.ShardsText(m.Local), "-"),
 			cmp.Or(m.Volume, "-"), cmp.Or(m.ID[:min(len(m.ID), 8)], "-"),
 		})
 	}

@@ -43,6 +43,8 @@ type Member struct {
 	// Unreachable is why the writer at UnreachableFrom cannot reach it at Address.
 	Unreachable     string `json:"unreachable,omitempty"`
 	UnreachableFrom string `json:"unreachable_from,omitempty"`
+	// Probation means that it has failed repeatedly, and gets only shards that no other writer can take.
+	Probation bool `json:"probation,omitempty"`
 
 	run string
 }
@@ -69,7 +71,7 @@ func (st *Status) readWriters(ctx context.Context, cat catalog.Catalog, tops []c
 func membersOf(view *assign.View) (out []Member) {
 	for _, m := range view.Members {
 		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
-		o.ID, o.run, o.Quarantined = m.ID, m.Run, m.Quarantined
+		o.ID, o.run, o.Quarantined, o.Probation = m.ID, m.Run, m.Quarantined, view.OnProbation(m.Address)
 		if m.Age <= 2*assign.Heartbeat { // otherwise it has probably stopped
 			o.UnreachableFrom, o.Unreachable = view.Unreachable(m.ID)
 		}

@@ -209,8 +209,9 @@ func (r *Reshard) close(ctx context.Context, top catalog.Topology) error {
 
 // takeover says which chains are closed although their lease has not ended.
 type takeover struct {
-	all       bool            // the drain has timed out
-	abandoned []segment.Shard // their owners are silent and have acknowledged no local rows
+	all       bool               // the drain has timed out
+	abandoned []segment.Shard    // their owners are silent and have acknowledged no local rows
+	owners    []assign.Incumbent // of the abandoned shards
 }
 
 func (r *Reshard) drainAndClose(ctx context.Context, top catalog.Topology) error {
@@ -219,8 +220,13 @@ func (r *Reshard) drainAndClose(ctx context.Context, top catalog.Topology) error
 		if err != nil {
 			return err
 		}
+		err = r.closeChains(ctx, top, take)
+		// The next epoch must take no rows while a replaced owner still serves reads without them.
+		if err := assign.Outwait(ctx, catalog.StateOf(r.Node.Catalog), take.owners...); err != nil {
+			return err
+		}
 		// An owner that returns with a local append at the last moment gets the rest of the drain.
-		if err := r.closeChains(ctx, top, take); len(take.abandoned) == 0 || !errors.Is(err, localtier.ErrHeld) {
+		if len(take.abandoned) == 0 || !errors.Is(err, localtier.ErrHeld) {
 			return err
 		}
 	}
@@ -279,9 +285,9 @@ func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time
 				return takeover{}, err
 			}
 			planner.Observe(view, time.Now())
-			if shards := allAbandoned(&planner, view); len(shards) > 0 {
-				r.Node.log().Info("taking over the shards of silent writers that hold no local rows", "epoch", top.Epoch, "chains", len(shards))
-				return takeover{abandoned: shards}, nil
+			if take := allAbandoned(&planner, view); len(take.abandoned) > 0 {
+				r.Node.log().Info("taking over the shards of silent writers that hold no local rows", "epoch", top.Epoch, "chains", len(take.abandoned))
+				return take, nil
 			}
 		}
 		if err := wakeup.Wait(ctx, min(left, cmp.Or(r.Node.Poll, DrainEvery))); err != nil {
@@ -290,18 +296,21 @@ func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time
 	}
 }
 
-// allAbandoned returns the shards with a valid lease, or nil if any of them must be waited for.
-func allAbandoned(p *assign.Planner, v *assign.View) (shards []segment.Shard) {
+// allAbandoned returns the shards with a valid lease, or none if any of them must be waited for.
+func allAbandoned(p *assign.Planner, v *assign.View) (take takeover) {
 	for i := range v.Shards {
 		switch s := &v.Shards[i]; {
 		case !v.Now.Before(s.Row.LeaseEnd):
 		case p.Abandoned(s):
-			shards = append(shards, s.Row.Shard)
+			take.abandoned = append(take.abandoned, s.Row.Shard)
+			if owner := p.Incumbent(v, s, ""); !slices.Contains(take.owners, owner) {
+				take.owners = append(take.owners, owner)
+			}
 		default:
-			return nil
+			return takeover{}
 		}
 	}
-	return shards
+	return take
 }
 
 // Owners are the chains of an epoch that somebody may be writing to.

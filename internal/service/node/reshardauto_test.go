@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/logtest"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -34,6 +35,8 @@ type autoOwner struct {
 	writer *localtier.Writer
 	// cut separates the writer from the catalog, and stuck only keeps it from releasing its shard.
 	cut, stuck atomic.Bool
+	// unaware keeps it from noticing that its epoch ends.
+	unaware atomic.Bool
 }
 
 func (o *autoOwner) must(err error) {
@@ -59,7 +62,8 @@ func withAutoOwner(t *testing.T, name string, test func(*autoOwner)) {
 				if v.Name == "ReleaseChain" && o.stuck.Load() {
 					time.Sleep(3 * assign.DeadAfter)
 				}
-				if o.cut.Load() {
+				hidden := v.Name == "Topologies" && o.unaware.Load()
+				if o.cut.Load() || hidden {
 					return catalog.ErrUnavailable
 				}
 				return do(ctx)
@@ -104,6 +108,44 @@ func TestReshardWithSilentOwner(t *testing.T) {
 		o.cut.Store(true)
 		if took := o.reshard(nil); took < assign.DeadAfter || took > assign.DeadAfter+time.Second {
 			o.Errorf("took %v", took)
+		}
+	})
+	withAutoOwner(t, "a minimum shortens the wait", func(o *autoOwner) {
+		minimum := catalog.StateChange{Key: statetable.WitnessMinAck, Value: []byte(localtier.AckShared), Expect: catalog.AnyVersion}
+		_, err := catalog.StateOf(o.node.Catalog).UpdateState(o.Context(), minimum)
+		o.must(err)
+		time.Sleep(15 * time.Second)
+		o.cut.Store(true)
+		if took := o.reshard(nil); took > assign.DeadAfter/2 {
+			o.Errorf("took %v", took)
+		}
+	})
+	withAutoOwner(t, "an owner that returns briefly serves no read afterwards", func(o *autoOwner) {
+		o.must(o.put(localtier.AckShared))
+		o.cut.Store(true)
+		o.unaware.Store(true)
+		var revived atomic.Bool
+		began := time.Now()
+		o.reshard(func(v verbs.Verb) {
+			if v.Name == "Chain" && time.Since(began) >= assign.DeadAfter && !revived.Swap(true) {
+				o.cut.Store(false)
+				time.Sleep(assign.Heartbeat)
+				o.cut.Store(true)
+			}
+		})
+		if _, _, err := o.writer.Local(o.Context(), "s"); err == nil || !revived.Load() {
+			o.Errorf("the old owner's read returned %v; revived: %t", err, revived.Load())
+		}
+	})
+	withAutoOwner(t, "an owner that returns too late serves no read", func(o *autoOwner) {
+		o.must(o.put(localtier.AckShared))
+		o.cut.Store(true)
+		o.unaware.Store(true)
+		o.reshard(nil)
+		o.cut.Store(false)
+		time.Sleep(assign.Heartbeat)
+		if _, next, err := o.writer.Local(o.Context(), "s"); err == nil {
+			o.Errorf("the old owner returned the end %d", next)
 		}
 	})
 	withAutoOwner(t, "local rows get the whole drain", func(o *autoOwner) {

@@ -110,7 +110,7 @@ func (g *planning) balance() {
 }
 
 func (g *planning) receivesForBalance(m Member) bool {
-	return m.Stable && g.reachedByAll(m) && !g.onProbation(m)
+	return m.Stable && g.reachedByAll(m) && !g.keepsFailing(m)
 }
 
 // balanceCounts plans the moves of all members, so that two of them do not fill the same gap.

@@ -20,6 +20,9 @@ const (
 	// reconnectWait is the time that others get to reconnect after an outage. It exceeds the
 	// time for which a PostgreSQL commit can hang on a dead connection.
 	reconnectWait = 20 * time.Second
+	// quickReconnectWait replaces it for Quick members, which give up a silent connection after one
+	// heartbeat's time limit. It allows for two such heartbeats.
+	quickReconnectWait = 12 * time.Second
 	// staticWait is the least wait for a static writer, which has no heartbeat and by default
 	// retries a failed renewal every 10 s.
 	staticWait = 12 * time.Second
@@ -107,7 +110,11 @@ func (p *Planner) observePeers(v *View, earliest time.Duration, interrupted bool
 		if !q.Stalled || interrupted {
 			q.stallDeadline = max(q.stallDeadline, p.clock+stalledWait, earliest)
 		}
-		q.Member, q.present, q.deadline = m, true, max(q.deadline, earliest)
+		reconnectBy := earliest
+		if m.Quick {
+			reconnectBy = min(earliest, p.clock+quickReconnectWait)
+		}
+		q.Member, q.present, q.deadline = m, true, max(q.deadline, reconnectBy)
 		q.hasShards = v.hasPublishedShard(m.ID)
 		peers[m.ID] = q
 	}
@@ -126,7 +133,8 @@ func (p *Planner) observePeers(v *View, earliest time.Duration, interrupted bool
 	p.peers = peers
 }
 
-// Abandoned reports whether a shard of the view last observed qualifies for a fast failover.
+// Abandoned reports whether a reshard may close a shard of the view last observed without its owner.
+// It waits less for a Quick member than a failover does, because every shard is about to move anyway.
 func (p *Planner) Abandoned(s *Shard) bool {
 	if !s.Published() {
 		return false // the lease protects rows that may be only on the owner's disk
@@ -135,7 +143,9 @@ func (p *Planner) Abandoned(s *Shard) bool {
 	if id == "" {
 		return true
 	}
-	return p.dead(id)
+	q := p.peers[id]
+	quickAndSilent := q.Quick && p.clock-q.heard >= suspectAfter
+	return quickAndSilent || p.dead(id)
 }
 
 // dead reports whether a member has been silent for so long that its shards may be taken.

@@ -24,6 +24,8 @@ type Plan struct {
 	Offered bool
 	// Suspects means that another member's shards may be about to fail over.
 	Suspects bool
+	// Probation is the value for Member.Probation.
+	Probation []string
 	// Members counts the responsive members, and Waiting the shards without a responsive owner.
 	Members, Waiting int
 }
@@ -66,14 +68,19 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 		if g.accepts(m.ID) {
 			g.takers = append(g.takers, m)
 		}
-		if suspect := m.late || m.Stalled; suspect && m.ID != self.ID && v.hasPublishedShard(m.ID) {
+		if g.mayFailOver(m) {
 			g.Suspects = true
 		}
+		if p.onProbation(m) {
+			g.Probation = append(g.Probation, m.Address)
+		}
 	}
+	g.Probation = slices.Compact(g.Probation)
 	g.weights = g.agreedWeights()
 	vacant := g.classify(dirs)
 	g.fill(vacant, dirs)
 	if self.Draining {
+		g.drain(func(m Member) bool { return g.reachedByAll(m) && !g.keepsFailing(m) })
 		g.drain(g.reachedByAll)
 		g.drain(g.reachedBySelf)
 	} else if g.isolated() {
@@ -83,6 +90,11 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 	}
 	g.collectGarbage()
 	return g.Plan
+}
+
+func (g *planning) mayFailOver(m Member) bool {
+	troubled := m.late || m.Stalled
+	return troubled && m.ID != g.self.ID && g.view.hasPublishedShard(m.ID)
 }
 
 // predecessor reports whether a member appears to be this writer before a restart.
@@ -171,7 +183,7 @@ func (g *planning) isVacant(s *Shard) bool {
 	}
 	abandoned := s.Member() == "" || g.failedToOpen(s) || g.dead(s.Member())
 	if s.Published() {
-		return abandoned || g.failed(s.Member())
+		return abandoned || g.peers[s.Member()].down || g.stalled(s.Member())
 	}
 	if !abandoned {
 		return false
@@ -226,9 +238,13 @@ func (g *planning) fill(vacant []*Shard, dirs map[segment.Shard]segment.UUID) {
 		}
 		_, onDisk := dirs[n]
 		able := func(m Member) bool { return !slices.Contains(m.Failed, n) }
-		suitable := func(m Member) bool { return able(m) && g.failing[m.ID] == 0 && g.self.Unreached[m.ID] == "" }
-		if !slices.ContainsFunc(g.takers, suitable) {
-			suitable = able
+		reached := func(m Member) bool { return able(m) && g.failing[m.ID] == 0 && g.self.Unreached[m.ID] == "" }
+		reliable := func(m Member) bool { return reached(m) && !g.keepsFailing(m) }
+		suitable := able
+		if slices.ContainsFunc(g.takers, reliable) {
+			suitable = reliable
+		} else if slices.ContainsFunc(g.takers, reached) {
+			suitable = reached
 		}
 		mayKeepRows := onDisk && able(g.self)
 		leftByOthers := g.clock-since[n] >= takeAnywayAfter && suitable(g.self)

@@ -1,6 +1,9 @@
 package assign
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// freeFailures is how often a writer may fail before its return is delayed.
@@ -21,7 +24,7 @@ type history struct {
 }
 
 // noteFailures compares a new view with what was observed before. A Quick member has failed if it was
-// in trouble then, and has lost its shards since. Another member may have been the first to give up on it.
+// in trouble then, and has lost its shards since. Any member may have taken them.
 func (p *Planner) noteFailures(v *View) {
 	for id, q := range p.peers {
 		if !q.present || !q.Quick || q.Address == "" || q.Draining {
@@ -57,7 +60,7 @@ func (p *Planner) noteHealth() {
 	}
 }
 
-// onProbation reports whether a member has failed too often to be given shards for balance yet.
+// onProbation reports whether this planner has seen a member fail too often to be given shards yet.
 func (p *Planner) onProbation(m Member) bool {
 	h := p.histories[m.Address]
 	if h.failures <= freeFailures {
@@ -65,4 +68,17 @@ func (p *Planner) onProbation(m Member) bool {
 	}
 	doublings := min(h.failures-freeFailures-1, 8)
 	return p.clock-h.unhealthyAt < min(firstProbation<<doublings, longestProbation)
+}
+
+// OnProbation reports whether a responsive member has put an address on probation.
+func (v *View) OnProbation(address string) bool {
+	return slices.ContainsFunc(v.Members, func(m Member) bool {
+		return m.Age <= OverdueAfter && slices.Contains(m.Probation, address)
+	})
+}
+
+// keepsFailing reports whether a member gets only the shards that no other can take. A restarted
+// member does not remember its failures, and learns of them from the others.
+func (g *planning) keepsFailing(m Member) bool {
+	return g.onProbation(m) || g.view.OnProbation(m.Address)
 }

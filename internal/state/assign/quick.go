@@ -74,8 +74,3 @@ func (p *Planner) stalled(id string) bool {
 	q := p.peers[id]
 	return q.present && q.Stalled && p.clock >= q.stallDeadline
 }
-
-// failed reports whether a member's shards may be taken, unless they have local rows.
-func (p *Planner) failed(id string) bool {
-	return p.dead(id) || p.peers[id].down || p.stalled(id)
-}

@@ -50,6 +50,8 @@ type Member struct {
 	Quick bool `json:"quick,omitempty"`
 	// Stalled members cannot serve their shards, for lack of the bucket or a working disk.
 	Stalled bool `json:"stalled,omitempty"`
+	// Probation has the addresses of the members that this one has seen fail repeatedly.
+	Probation []string `json:"probation,omitempty"`
 	// Weights is the digest of the member's View.Weights.
 	Weights string `json:"weights,omitempty"`
 

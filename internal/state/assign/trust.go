@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // An owner serves reads without asking the catalog for this long after it sent a heartbeat, if the
@@ -53,9 +54,17 @@ func (p *Planner) Incumbent(v *View, s *Shard, self string) Incumbent {
 	return Incumbent{id: id, version: q.Version, seenAt: q.seenAt, trust: q.trust()}
 }
 
-// TrustLeft returns how long the incumbent may go on serving reads. Call it after storing a claim,
-// because every view from then on stops the incumbent.
-func (i Incumbent) TrustLeft(ctx context.Context, state catalog.StateStore) time.Duration {
+// Outwait returns once the incumbents have stopped serving reads. Call it after storing the claims,
+// because every view from then on stops an incumbent.
+func Outwait(ctx context.Context, state catalog.StateStore, incumbents ...Incumbent) error {
+	var longest time.Duration
+	for _, i := range incumbents {
+		longest = max(longest, i.trustLeft(ctx, state))
+	}
+	return wakeup.Sleep(ctx, longest)
+}
+
+func (i Incumbent) trustLeft(ctx context.Context, state catalog.StateStore) time.Duration {
 	if i.id == "" {
 		return 0
 	}
