@@ -75,7 +75,7 @@ type DB struct {
 	mode        mirrorMode
 	dialer      *dialer
 	watchdog    *watchdog
-	endedAt     atomic.Pointer[time.Time] // see noteIfEnded
+	ended       endedSessions
 	sequences   sequenceCheck
 	schema      string
 	clock       func() time.Time // nil: the database's

@@ -12,7 +12,7 @@ import (
 // Load implements catalog.Loader, with at most two round trips per page.
 func (d *DB) Load(ctx context.Context, pages iter.Seq[*catalog.LoadPage]) error {
 	return d.write(ctx, "Load", func(t *tx) error {
-		t.slow = true // the caller computes each page during the transaction
+		t.patience = patienceExempt // the caller computes each page during the transaction
 		var used bool
 		t.exec("SELECT 1 FROM chain ORDER BY epoch, shard FOR UPDATE")
 		if _, err := t.one("SELECT EXISTS (SELECT 1 FROM slot) OR EXISTS (SELECT 1 FROM stream)", nil, &used); err != nil {

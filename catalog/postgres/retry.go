@@ -154,9 +154,13 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) (err
 		}
 	}
 	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
-	t.slow = recent(d.endedAt.Load(), slowMemory)
+	t.patience = d.ended.patience()
 	began := time.Now()
-	defer func() { d.noteIfEnded(t.c, began, err) }()
+	defer func() {
+		if t.c.IsClosed() {
+			d.ended.note(t.patience, time.Since(began), err)
+		}
+	}()
 	t.observe()
 	err = fn(t)
 	if err == nil {

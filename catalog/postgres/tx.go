@@ -39,7 +39,7 @@ type tx struct {
 	checks bool // a queued statement may yet say that a row moved
 	// clockless: the operation does not use now. If it is a single query, nothing else is sent.
 	clockless bool
-	slow      bool // begin with markSlow
+	patience  patience
 
 	// These are for DB.confirm.
 	seen   standby.Observation
@@ -136,8 +136,8 @@ func (t *tx) flush() error {
 		first := pgx.Batch{}
 		first.Queue(t.begin)
 		t.recheckPolicies(&first)
-		if t.slow {
-			first.Queue(markSlow)
+		if mark := patienceMarks[t.patience]; mark != "" {
+			first.Queue(mark)
 		}
 		b.QueuedQueries = append(first.QueuedQueries, b.QueuedQueries...)
 		t.begun = true

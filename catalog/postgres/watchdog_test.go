@@ -104,7 +104,7 @@ func TestLiveSessionsKeepTheirLocks(t *testing.T) {
 	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
 	d := openWith(t, Options{DSN: dsn, LockTimeout: abandonedAfter + 2*probeInterval})
 	var holders []*pgx.Conn
-	for _, login := range []string{"SELECT 'an operator'", markCurrent + ";" + markSlow} {
+	for _, login := range []string{"SELECT 'an operator'", markCurrent + ";" + markSlow, markCurrent + ";" + markExempt} {
 		c := must(pgx.Connect(ctx, dsn))
 		t.Cleanup(func() { _ = c.Close(ctx) })
 		must(c.Exec(ctx, "BEGIN;"+login+";"+lockAuditors+" IN SHARE MODE"))
@@ -120,7 +120,7 @@ func TestLiveSessionsKeepTheirLocks(t *testing.T) {
 	if err := d.write(ctx, "test", takeLock); !errors.Is(err, catalog.ErrUnavailable) || codeOf(err) != codeLockTimeout {
 		t.Errorf("%v, want a lock timeout", err)
 	}
-	if err := errors.Join(<-slept, holders[0].Ping(ctx), holders[1].Ping(ctx)); err != nil {
+	if err := errors.Join(<-slept, holders[0].Ping(ctx), holders[1].Ping(ctx), holders[2].Ping(ctx)); err != nil {
 		t.Error(err)
 	}
 }
@@ -139,7 +139,45 @@ func TestEndedTransactionIsRetriedAsSlow(t *testing.T) {
 		_, err := x.one("SELECT current_setting('idle_in_transaction_session_timeout')", nil, &limit)
 		return err
 	})
-	if err != nil || attempts != 2 || limit != "30s" {
+	if err != nil || attempts != 2 || limit != "8s" {
 		t.Errorf("%d attempts, limit %s: %v", attempts, limit, err)
+	}
+}
+
+// The process dies in the middle of a pipeline, where no timeout of the server applies.
+func TestSlowProcessThatDiesLosesItsLocks(t *testing.T) {
+	t.Parallel()
+	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
+	d := openWith(t, Options{DSN: dsn, LockTimeout: 20 * time.Second})
+	c := must(pgx.Connect(ctx, dsn))
+	t.Cleanup(func() { _ = c.Close(ctx) })
+	must(c.Exec(ctx, "BEGIN;"+markCurrent+";"+markSlow+";"+lockAuditors))
+	pipeline := c.PgConn().StartPipeline(ctx)
+	pipeline.SendQueryParams("SELECT 1", nil, nil, nil, nil)
+	if err := errors.Join(pipeline.Flush(), d.write(ctx, "test", takeLock)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestPatienceAfterALostConnection(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		had, want patience
+		took      time.Duration
+		err       error
+	}{
+		"no standby":              {took: time.Minute, err: errNoStandby},
+		"silent server":           {took: time.Minute, err: errSilent},
+		"deadline":                {took: time.Minute, err: context.DeadlineExceeded},
+		"short transaction":       {took: time.Second, err: io.EOF},
+		"one freeze":              {took: time.Minute, err: io.EOF, want: patienceSlow},
+		"within the raised limit": {had: patienceSlow, took: abandonedAfter, err: io.EOF},
+		"still too slow":          {had: patienceSlow, took: time.Minute, err: io.EOF, want: patienceExempt},
+	} {
+		var ended endedSessions
+		ended.note(c.had, c.took, c.err)
+		if got := ended.patience(); got != c.want {
+			t.Errorf("%s: patience %d, want %d", name, got, c.want)
+		}
 	}
 }
