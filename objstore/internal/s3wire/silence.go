@@ -19,6 +19,10 @@ const (
 	socketDrainTime = 2 * time.Second
 )
 
+// suspectSilence is the wait after which a failed request closes the idle connections. A caller whose
+// deadline is below the silence limit, like a writer's probe, would otherwise fail once on each of them.
+const suspectSilence = 2 * time.Second
+
 var errSilent = errors.New("the store stopped responding, so the connection was closed")
 
 // send abandons a request that makes no progress, provided that the caller will retry it.
@@ -36,6 +40,9 @@ func (t *Transport) send(op objstore.Op, req *http.Request) (*http.Response, err
 		req.Body = watchedUpload{req.Body, w}
 	}
 	resp, err := t.http.RoundTrip(req)
+	if err != nil && w.waited() >= suspectSilence {
+		t.http.CloseIdleConnections()
+	}
 	w.stop()
 	if err != nil || resp.Body == http.NoBody {
 		cancel(nil)
@@ -80,6 +87,16 @@ func (w *silenceWatch) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endWait()
+}
+
+// waited returns the length of the current wait, or 0.
+func (w *silenceWatch) waited() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.since.IsZero() {
+		return 0
+	}
+	return time.Since(w.since)
 }
 
 // beginWait needs w.mu.

@@ -3,6 +3,7 @@ package s3wire
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -33,12 +34,16 @@ func (p pace) respond(c net.Conn, req *http.Request) {
 	}
 }
 
-func sendAndRead(ctx context.Context, transport *Transport, op objstore.Op) error {
+func sendAndRead(ctx context.Context, transport *Transport, op objstore.Op, deadline time.Duration) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(cmp.Or(deadline, 24*time.Hour), func() { cancel(errSilent) })
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://127.0.0.1/key", bytes.NewReader(make([]byte, 256<<10)))
 	if err != nil {
 		return err
 	}
 	resp, err := transport.send(op, req)
+	timer.Stop()
 	if err != nil {
 		return err
 	}
@@ -55,11 +60,13 @@ func TestAbandonedRequests(t *testing.T) {
 		old, fresh  pace // of pooled and new connections
 		op          objstore.Op
 		lastAttempt bool
-		want        int // of 30 requests
+		deadline    time.Duration // for the response header
+		want        int           // of 30 requests
 	}{
 		"silent upload":    {old: pace{upload: time.Hour}, want: 1},
 		"silent header":    {old: pace{header: time.Hour}, want: 1},
 		"silent download":  {old: pace{download: time.Hour}, want: 1},
+		"short deadline":   {old: pace{header: time.Hour}, deadline: 2500 * time.Millisecond, want: 1},
 		"slow transfers":   {old: steady, fresh: steady},
 		"slow store":       {old: slow, fresh: slow, want: 2},
 		"server-side copy": {old: slow, fresh: slow, op: objstore.OpCopyPart},
@@ -90,12 +97,12 @@ func TestAbandonedRequests(t *testing.T) {
 			})
 			ctx := retrying.With(t.Context(), !c.lastAttempt)
 			for range pooled {
-				filling.Go(func() { _ = sendAndRead(ctx, transport, c.op) })
+				filling.Go(func() { _ = sendAndRead(ctx, transport, c.op, 0) })
 			}
 			filling.Wait()
 			abandoned := 0
 			for range 30 {
-				if err := sendAndRead(ctx, transport, c.op); errors.Is(err, errSilent) {
+				if err := sendAndRead(ctx, transport, c.op, c.deadline); errors.Is(err, errSilent) {
 					abandoned++
 				} else if err != nil {
 					t.Errorf("%s: %v", name, err)
