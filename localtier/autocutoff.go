@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/isolation"
 )
@@ -35,10 +36,8 @@ func (a *assigner) noteView(v *assign.View) {
 
 // needsCatalog reports whether heartbeats are due, and no shard accepts appends without them.
 func (a *assigner) needsCatalog() bool {
-	select {
-	case <-a.stopped:
+	if wakeup.Closed(a.stopped) {
 		return false
-	default:
 	}
 	return !slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.refusal() == nil })
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/localtier"
@@ -19,16 +18,8 @@ var diagnosticPatterns = []string{"/healthz", "/readyz", "/metrics", "/v1/status
 
 // HasCatalog reports whether another writer responds and reaches the catalog. An older release never does.
 func (p *Remote) HasCatalog(ctx context.Context, address string) bool {
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, strings.TrimSuffix(address, "/")+"/healthz", http.NoBody)
-	if err != nil {
-		return false
-	}
-	resp, err := p.Transport.RoundTrip(req)
-	if err != nil {
-		return false
-	}
-	_ = resp.Body.Close() // it is empty
-	return resp.Header.Get(catalogHeader) == "true"
+	_, header, err := p.headHealth(ctx, address)
+	return err == nil && header.Get(catalogHeader) == "true"
 }
 
 // unlessIsolated refuses requests while this writer is isolated, and ends those in flight when that begins.

@@ -126,26 +126,35 @@ func (p *Remote) Flush(ctx context.Context, owner string, c broker.Caller) ([]se
 	return got.Shards, err
 }
 
-// Responds implements broker.Remote. Any status counts.
-func (p *Remote) Responds(ctx context.Context, owner string) bool {
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, owner+"/healthz", http.NoBody)
+// errBadAddress means that no request was sent.
+var errBadAddress = errors.New("invalid writer address")
+
+// headHealth requests another writer's /healthz.
+func (p *Remote) headHealth(ctx context.Context, address string) (status int, _ http.Header, _ error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, strings.TrimSuffix(address, "/")+"/healthz", http.NoBody)
 	if err != nil {
-		return true // the request itself reports the invalid address
+		return 0, nil, fmt.Errorf("%w: %w", errBadAddress, err)
 	}
 	resp, err := p.Transport.RoundTrip(req)
-	if err == nil {
-		_ = resp.Body.Close() // it is empty
+	if err != nil {
+		return 0, nil, err
+	}
+	_ = resp.Body.Close() // it is empty
+	return resp.StatusCode, resp.Header, nil
+}
+
+// Responds implements broker.Remote. Any status counts.
+func (p *Remote) Responds(ctx context.Context, owner string) bool {
+	_, _, err := p.headHealth(ctx, owner)
+	if errors.Is(err, errBadAddress) {
+		return true // the request itself reports the invalid address
 	}
 	return err == nil || refusedByTLS(err)
 }
 
 // Identify is the function of that name in assign.Network.
 func (p *Remote) Identify(ctx context.Context, address string) (run string, _ error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, strings.TrimSuffix(address, "/")+"/healthz", http.NoBody)
-	if err != nil {
-		return "", err
-	}
-	resp, err := p.Transport.RoundTrip(req)
+	status, header, err := p.headHealth(ctx, address)
 	var op *net.OpError
 	switch {
 	case errors.As(err, &x509.UnknownAuthorityError{}), errors.As(err, &op) && op.Op == "remote error":
@@ -155,11 +164,10 @@ func (p *Remote) Identify(ctx context.Context, address string) (run string, _ er
 	case err != nil:
 		return "", err
 	}
-	_ = resp.Body.Close() // it is empty
-	if resp.StatusCode >= http.StatusInternalServerError {
-		return "", fmt.Errorf("/healthz returned status %d", resp.StatusCode)
+	if status >= http.StatusInternalServerError {
+		return "", fmt.Errorf("/healthz returned status %d", status)
 	}
-	return resp.Header.Get(runHeader), nil
+	return header.Get(runHeader), nil
 }
 
 // send makes one attempt and follows no redirect. A 421 becomes localtier.ErrNotOwner.
