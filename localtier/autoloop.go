@@ -135,6 +135,9 @@ func later(a, b time.Time) time.Time {
 func (a *assigner) round(ctx context.Context) error {
 	a.collect() // before the read, so that the view includes what finished jobs did
 	a.probe(ctx)
+	if a.bucketErr != nil {
+		a.planner.NoteBucketFailure()
+	}
 	loop := ctx
 	a.probing = false
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)

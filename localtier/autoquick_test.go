@@ -106,6 +106,13 @@ func TestQuickFailover(t *testing.T) {
 		n.after(25*time.Second, "[1]", b)
 		n.expectRows(4, 0, b)
 	})
+	withQuickPair(t, "it loses the bucket during a catalog outage", func(n *network, a, b *fleetWriter) {
+		a.noBucket.Store(true)
+		result := a.putLater()
+		stallCatalog(6*time.Second, a, b)
+		n.after(18*time.Second, "[1]", b)
+		<-result
+	})
 	withQuickPair(t, "its disk is full", func(n *network, a, b *fleetWriter) {
 		a.kill()
 		n.after(time.Second, "[1]", n.join("a", func(o *Options) { o.Config.MinFreeDisk = 1 << 60 }))
@@ -166,6 +173,16 @@ func TestNoFalseQuickFailover(t *testing.T) {
 			noError(n.T, <-result)
 			n.after(5*time.Second, "[0]", b)
 		}
+	})
+	withQuickPair(t, "the owner regains the bucket last", func(n *network, a, b *fleetWriter) {
+		a.noBucket.Store(true)
+		b.noBucket.Store(true)
+		result := a.putLater()
+		time.Sleep(20 * time.Second)
+		b.noBucket.Store(false)
+		n.after(15*time.Second, "[0]", b)
+		a.noBucket.Store(false)
+		noError(n.T, <-result)
 	})
 	withQuickPair(t, "a brief catalog outage fails no read", func(n *network, a, _ *fleetWriter) {
 		a.noCatalog.Store(true)

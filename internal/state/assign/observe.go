@@ -39,6 +39,8 @@ type Planner struct {
 	histories   map[string]history // by address
 	layout      layout
 	layoutSince time.Duration
+
+	bucketFailed bool // since the last view
 }
 
 type peer struct {
@@ -49,6 +51,7 @@ type peer struct {
 	seenAt          time.Time // when its present version was first observed
 	hasShards       bool      // without local rows
 	stallDeadline   time.Duration
+	stallOutdated   bool // it has sent no heartbeat since an outage ended
 }
 
 type lease struct {
@@ -73,6 +76,7 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 	p.observed = now
 	p.noteFailures(v)
 	p.observePeers(v, earliest, gap > watchGap)
+	p.bucketFailed = false
 	p.noteHealth()
 	p.noteLayout(v)
 	for i := range v.Shards {
@@ -107,9 +111,7 @@ func (p *Planner) observePeers(v *View, earliest time.Duration, interrupted bool
 		if m.Version != q.Version {
 			q.seenAt = p.observed
 		}
-		if !q.Stalled || interrupted {
-			q.stallDeadline = max(q.stallDeadline, p.clock+stalledWait, earliest)
-		}
+		p.timeStall(&q, m, earliest > 0, interrupted)
 		reconnectBy := earliest
 		if m.Quick {
 			reconnectBy = min(earliest, p.clock+quickReconnectWait)
