@@ -113,7 +113,7 @@ func (g *gameDay) playRound(plays ...play) *outcome {
 		playing.Go(func() { g.playEvent(p) })
 	}
 	playing.Wait()
-	o.balancedAfter = g.awaitBalance()
+	g.awaitBalance()
 	if o.recovered = g.app.flows(patience); !o.recovered {
 		g.fault("no recovery", "the application has not recovered after %v", patience)
 	}
@@ -149,12 +149,10 @@ func (g *gameDay) fault(kind, format string, args ...any) {
 }
 
 // awaitBalance may time out without a finding, because a writer that keeps failing must wait for shards.
-func (g *gameDay) awaitBalance() bool {
-	balanced := g.within(45*time.Second, time.Second, g.platform.balanced)
-	if !balanced {
+func (g *gameDay) awaitBalance() {
+	if !g.within(45*time.Second, time.Second, g.platform.balanced) {
 		g.event("  the brokers are not balanced yet")
 	}
-	return balanced
 }
 
 // within waits for a condition, and reports whether it held in time.

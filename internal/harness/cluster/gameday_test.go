@@ -16,7 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/segment"
 )
 
 var (
@@ -190,5 +193,46 @@ func TestGameRoundsShareNoServer(t *testing.T) {
 	}
 	if len(played) != len(d.events) {
 		t.Errorf("%d of %d events were played", len(played), len(d.events))
+	}
+}
+
+func TestGameForeseesMoves(t *testing.T) {
+	even, uneven := assign.Weights{6, 6, 6, 6, 6, 6}, assign.Weights{10, 10, 6, 6, 2, 2}
+	for name, c := range map[string]struct {
+		owners  string
+		weights assign.Weights
+		moves   bool
+	}{
+		"balanced":          {"aabbcc", even, false},
+		"a writer returns":  {"aaabbb", even, true},
+		"a dead owner":      {"aabbcd", even, true},
+		"a later exchange":  {"aabbcc", uneven, true},
+		"after an exchange": {"acbbca", uneven, false},
+	} {
+		v := &assign.View{Weights: c.weights}
+		for _, id := range []string{"a", "b", "c"} {
+			v.Members = append(v.Members, assign.Member{ID: id, Address: id, Weights: c.weights.Digest()})
+		}
+		for n, owner := range c.owners {
+			s := assign.Shard{Claim: assign.Claim{Member: string(owner), Term: 1}}
+			s.Row.Shard, s.Row.Term = segment.Shard(n), 1
+			v.Shards = append(v.Shards, s)
+		}
+		if err := checkNoMovePlanned(v); (err != nil) != c.moves {
+			t.Errorf("%s: got %v, want a move: %t", name, err, c.moves)
+		}
+	}
+}
+
+func TestGameFsckAllowsOnlyPendingObjects(t *testing.T) {
+	if got := fsckProblems(&check.Report{GarbageTotal: 2, PendingTotal: 2}); got != nil {
+		t.Errorf("pending objects count as %q", got)
+	}
+	for _, r := range []check.Report{
+		{GarbageTotal: 3, PendingTotal: 2}, {DamageTotal: 1}, {RottenTotal: 1}, {UnreadableTotal: 1}, {OwedTotal: 1}, {LostTotal: 1},
+	} {
+		if got := fsckProblems(&r); len(got) != 1 {
+			t.Errorf("%+v has the problems %q, want one", r, got)
+		}
 	}
 }

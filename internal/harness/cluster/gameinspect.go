@@ -41,6 +41,7 @@ func (s *strandlinePlatform) inspect(o *outcome) {
 		s.fault("fatal error", "the application saw %s", o.errorsText())
 	}
 	s.awaitHealth()
+	o.balancedAfter = s.awaitLastMove()
 	s.readLogs(o)
 	if err := s.countMoves(o); err != nil {
 		s.complain("reading the shards' owners: %v", err)

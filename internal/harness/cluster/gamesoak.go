@@ -96,11 +96,7 @@ func (g *gameDay) soak(d time.Duration, events []gameEvent) {
 	g.stopLoad()
 	g.clients.Wait()
 	usage.judge()
-	g.clients.Go(func() {
-		if output, err := g.ours.operator(100*time.Second, "fsck"); err != nil {
-			g.complain("fsck: %v\n%.3000s", err, output)
-		}
-	})
+	g.clients.Go(g.ours.fsck)
 	g.soakRound(nil)
 	g.app.reread()
 	g.clients.Wait()

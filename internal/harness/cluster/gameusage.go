@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/child"
 )
 
@@ -106,19 +107,44 @@ func (u *usage) sampleHost(h *host, saveProfiles bool) error {
 func (u *usage) sampleCatalog() {
 	ctx, cancel := context.WithTimeout(u.ctx, callTimeout)
 	defer cancel()
-	tables, size, err := u.ours.schema.Size(ctx)
+	rows, sizesKiB, err := u.ours.schema.Size(ctx)
 	if err != nil {
 		u.event("SAMPLE catalog: unavailable: %.200q", err)
 		return
 	}
-	var rows int64
-	for _, n := range tables {
-		rows += n
+	u.event("SAMPLE catalog: %d KiB, %d rows, most in %s", sumOf(sizesKiB), sumOf(rows), listAtLeast(10, rows))
+	u.event("SAMPLE tables, in KiB: %s", listAtLeast(100, sizesKiB))
+	u.note(resource{"catalog", "KiB", 25, 2 << 10}, sumOf(sizesKiB))
+	u.note(resource{"catalog", "rows", 25, 200}, sumOf(rows))
+	u.sampleState(ctx)
+}
+
+// sampleState shows which kinds of records fill the state table.
+func (u *usage) sampleState(ctx context.Context) {
+	records, err := catalog.AllState(ctx, catalog.StateOf(u.catalog), "")
+	if err != nil {
+		u.event("SAMPLE state: unavailable: %.200q", err)
+		return
 	}
-	maps.DeleteFunc(tables, func(_ string, n int64) bool { return n < 10 })
-	u.event("SAMPLE catalog: %d KiB, %d rows, most in %s", size>>10, rows, strings.TrimPrefix(fmt.Sprint(tables), "map"))
-	u.note(resource{"catalog", "KiB", 25, 2 << 10}, size>>10)
-	u.note(resource{"catalog", "rows", 25, 200}, rows)
+	families := map[string]int64{}
+	for _, r := range records {
+		family, _, _ := strings.Cut(r.Key, "/")
+		families[family]++
+	}
+	u.event("SAMPLE state, in rows: %s", listAtLeast(10, families))
+}
+
+func sumOf(values map[string]int64) (sum int64) {
+	for _, n := range values {
+		sum += n
+	}
+	return sum
+}
+
+func listAtLeast(least int64, values map[string]int64) string {
+	large := maps.Clone(values)
+	maps.DeleteFunc(large, func(_ string, n int64) bool { return n < least })
+	return strings.TrimPrefix(fmt.Sprint(large), "map")
 }
 
 // trend compares the medians of the two halves of a series, which the spikes of single events do not affect.

@@ -46,23 +46,24 @@ func (s Schema) Intercept(ctx context.Context, rows Rows, application string, f 
 	})
 }
 
-// Size returns the number of rows in each table, and the bytes of all tables and indexes.
-func (s Schema) Size(ctx context.Context) (rows map[string]int64, size int64, err error) {
-	const list = `SELECT array_agg(relname::text), sum(pg_total_relation_size(oid))::bigint FROM pg_class WHERE relkind = 'r' AND relnamespace = $1::text::regnamespace`
-	rows = map[string]int64{}
+// Size returns the number of rows in each table, and its KiB including indexes.
+func (s Schema) Size(ctx context.Context) (rows, sizesKiB map[string]int64, err error) {
+	const list = `SELECT array_agg(relname::text), array_agg(pg_total_relation_size(oid)) FROM pg_class WHERE relkind = 'r' AND relnamespace = $1::text::regnamespace`
+	rows, sizesKiB = map[string]int64{}, map[string]int64{}
 	err = s.session(ctx, func(conn *pgx.Conn) error {
 		var tables []string
-		if err := conn.QueryRow(ctx, list, s.Name).Scan(&tables, &size); err != nil {
+		var bytes []int64
+		if err := conn.QueryRow(ctx, list, s.Name).Scan(&tables, &bytes); err != nil {
 			return err
 		}
-		for _, table := range tables {
+		for i, table := range tables {
 			var n int64
 			if err := conn.QueryRow(ctx, "SELECT count(*) FROM "+pgx.Identifier{s.Name, table}.Sanitize()).Scan(&n); err != nil {
 				return err
 			}
-			rows[table] = n
+			rows[table], sizesKiB[table] = n, bytes[i]>>10
 		}
 		return nil
 	})
-	return rows, size, err
+	return rows, sizesKiB, err
 }
