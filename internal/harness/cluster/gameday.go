@@ -117,6 +117,10 @@ func (g *gameDay) playRound(plays ...play) *outcome {
 	if o.recovered = g.app.flows(patience); !o.recovered {
 		g.fault("no recovery", "the application has not recovered after %v", patience)
 	}
+	if g.ours != nil {
+		g.ours.awaitHealth()
+		o.balancedAfter = g.ours.awaitLastMove()
+	}
 	o.experience, o.period.to = g.app.endRound(), time.Now()
 	if o.wrongRecords > 0 {
 		g.fault("wrong records", "%d records were wrong", o.wrongRecords)

@@ -40,8 +40,6 @@ func (s *strandlinePlatform) inspect(o *outcome) {
 	if len(o.fatal) > 0 {
 		s.fault("fatal error", "the application saw %s", o.errorsText())
 	}
-	s.awaitHealth()
-	o.balancedAfter = s.awaitLastMove()
 	s.readLogs(o)
 	if err := s.countMoves(o); err != nil {
 		s.complain("reading the shards' owners: %v", err)
