@@ -3,11 +3,14 @@ package kafka
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/txn"
 )
@@ -101,6 +104,23 @@ func TestProducersRetryAfterFaults(t *testing.T) {
 	} {
 		wantGroupCode(t, err.Error(), transactionCode(err), want)
 	}
+}
+
+func TestProducerWithoutACoordinatorIsPaced(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const unpaced = 1000
+		c := &call{conn: &conn{reading: t.Context()}}
+		for cause, want := range map[error]int{transactions.ErrNotCoordinator: 20, groups.ErrNotCoordinator: 20, txn.ErrFenced: unpaced, nil: unpaced} {
+			responses := 0
+			for start := time.Now(); time.Since(start) < time.Second && responses < unpaced; responses++ {
+				c.producerCode(&kmsg.TxnOffsetCommitRequest{}, "tx", cause)
+			}
+			if responses != want {
+				t.Errorf("%v: got %d responses in a simulated second, want %d", cause, responses, want)
+			}
+		}
+	})
 }
 
 // Flink skips a commit that gets PRODUCER_FENCED, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE.
