@@ -54,8 +54,9 @@ type Coordinator struct {
 	stopped     atomic.Bool
 	checked     [txn.Lanes]catalog.Session // see fenceAllLost
 
-	reported txn.Report                               // the last that was stored; only Run uses it
-	served   atomic.Pointer[map[txn.Number]time.Time] // see checkOutages
+	reported    txn.Report                               // the last that was stored; only Run uses it
+	unannounced map[segment.Shard]unannouncedTerm        // only Run uses it
+	served      atomic.Pointer[map[txn.Number]time.Time] // see checkOutages
 
 	mu         sync.Mutex
 	bounds     map[boundKey]segment.Pos
@@ -67,6 +68,7 @@ type Coordinator struct {
 // New returns a coordinator. Package stack calls it.
 func New(b *broker.Broker, t *topics.Service, g *groups.Coordinator) *Coordinator {
 	c := &Coordinator{broker: b, topics: t, groups: g, enabling: make(turn, 1), senders: map[senderKey]sender{}, fenced: map[txn.Cause]int64{}}
+	c.unannounced = map[segment.Shard]unannouncedTerm{}
 	c.served.Store(&map[txn.Number]time.Time{})
 	for l := range txn.Lane(txn.Lanes) {
 		c.lanes[l] = lane{id: l, turn: make(turn, 1), known: map[string]*knownID{}}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -159,18 +160,45 @@ func (c *Coordinator) addOtherWriters(ctx context.Context, a *availability, epoc
 	if err != nil {
 		return err
 	}
+	announced, err := topic.ReadAnnouncements(ctx, c.broker.State())
+	if err != nil {
+		return err
+	}
 	for i := range view.Shards {
 		s := &view.Shards[i]
-		if !slices.ContainsFunc(reports, func(r txn.Report) bool { return r.Terms[s.Row.Shard] == s.Row.Term }) {
+		if slices.ContainsFunc(reports, func(r txn.Report) bool { return r.Terms[s.Row.Shard] == s.Row.Term }) {
+			continue
+		}
+		// A new owner has a lease and a heartbeat while it opens the shard, which lasts as long as a
+		// bucket outage. It announces its listener only afterwards. One without a listener never does.
+		_, listens := announced.Listener(s.Row.Chain, s.Row.Term)
+		if listens || c.unannouncedFor(&s.Row) >= txn.UnservedGrace {
 			a.noteWorking(s.Row.Shard, lastAlive(view, s))
 		}
 	}
 	return nil
 }
 
-// lastAlive returns zero for a shard without an owner.
+// unannouncedTerm is a shard's term as it was first seen without a listener.
+type unannouncedTerm struct {
+	epoch    segment.Epoch
+	term     segment.Term
+	leaseEnd time.Time
+}
+
+// unannouncedFor returns how long an owner without a listener has been seen to renew its lease.
+func (c *Coordinator) unannouncedFor(row *catalog.ChainRow) time.Duration {
+	first, seen := c.unannounced[row.Shard]
+	if seen && first.epoch == row.Epoch && first.term == row.Term {
+		return row.LeaseEnd.Sub(first.leaseEnd)
+	}
+	c.unannounced[row.Shard] = unannouncedTerm{row.Epoch, row.Term, row.LeaseEnd}
+	return 0
+}
+
+// lastAlive returns zero for a shard without an owner, or one that is being taken from its owner.
 func lastAlive(view *assign.View, s *assign.Shard) time.Time {
-	if !view.Now.Before(s.Row.LeaseEnd) {
+	if !view.Now.Before(s.Row.LeaseEnd) || s.Supersedes(s.Row.Term) {
 		return time.Time{}
 	}
 	if !s.Current() { // a static writer

@@ -8,7 +8,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
@@ -70,6 +72,36 @@ func TestLeaseCountsForAWriterThatMakesNoReport(t *testing.T) {
 		n = c.beginIn(c.init("a"), other)
 		leader.process.Stop()
 		c.runFor(62 * time.Second)
+		w.wantOutcome(n, txn.Open)
+	})
+}
+
+func TestTimeoutWaitsUntilANewOwnerListens(t *testing.T) {
+	withTwoWriters(t, func(w *world, c, leader *writer, _, other segment.Shard) {
+		p := c.init("a")
+		w.Must(c.AddOffsets(w.T.Context(), p, groupIn(other)))
+		abandoned := c.beginIn(c.init(neighbours(1)[0]), other)
+		runAll(5*time.Second, c, leader)
+		leader.process.Kill()
+		// Like an owner that is still opening the shard, this one only renews its lease.
+		w.Start(func(*node.Node, *localtier.Writer, catalog.Topology) []sitetest.Task { return nil }, other)
+		c.runFor(90 * time.Second)
+		w.Must(c.commit(p))
+		w.wantOutcome(abandoned, txn.Open)
+		time.Sleep(txn.UnservedGrace)
+		c.runFor(65 * time.Second)
+		w.wantOutcome(abandoned, txn.Aborted)
+	})
+}
+
+func TestLeaseDoesNotCountDuringATakeover(t *testing.T) {
+	withTwoWriters(t, func(w *world, c, leader *writer, _, other segment.Shard) {
+		n := c.beginIn(c.init("a"), other)
+		c.runFor(58 * time.Second)
+		chain := segment.Chain{Epoch: c.caller.Epoch(), Shard: other}
+		claim := assign.Claim{Member: "next", Term: leader.broker.LogOf(chain).Term() + 1, Preempts: true}
+		sitetest.Must(w.db.UpdateState(w.T.Context(), claim.Put(chain)))(w.T)
+		c.runFor(10 * time.Second)
 		w.wantOutcome(n, txn.Open)
 	})
 }
