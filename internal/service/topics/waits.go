@@ -2,15 +2,20 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 )
+
+// ProducerLimitDelay paces the retries of a producer that the writer has no space for. Some
+// clients count their attempts, and would use them up in under a second.
+const ProducerLimitDelay = 5 * time.Second
 
 const (
 	// stalledAfter is how long a request takes before its producer counts as waiting.
@@ -26,7 +31,7 @@ const (
 type Waits struct {
 	mu       sync.Mutex
 	inFlight map[*producerWait]struct{}
-	failed   map[string]time.Time // by transactional ID
+	failed   map[string]time.Time // by transactional ID: when the client gets the error
 }
 
 type producerWait struct {
@@ -50,7 +55,9 @@ func (w *Waits) Begin(id string) (end func(error)) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		delete(w.inFlight, request)
-		if isOutage(err) {
+		if errors.Is(err, topic.ErrProducerLimit) {
+			w.failed[id] = time.Now().Add(ProducerLimitDelay)
+		} else if isOutage(err) {
 			w.failed[id] = time.Now()
 		}
 	}
@@ -58,7 +65,11 @@ func (w *Waits) Begin(id string) (end func(error)) {
 
 // isOutage reports whether a request has failed through no fault of its sender.
 func isOutage(err error) bool {
-	return broker.IsOutage(err) || broker.IsAny(err, topic.ErrUncertain, localtier.ErrBackpressure, broker.ErrBusy, objstore.ErrAmbiguous, objstore.ErrDenied)
+	if broker.Moved(err) { // another writer may be ready for the request
+		return false
+	}
+	return broker.IsOutage(err) || broker.Rejected(err) ||
+		broker.IsAny(err, topic.ErrUncertain, broker.ErrUnpublished, catalog.ErrNoSpace, objstore.ErrAmbiguous, objstore.ErrDenied)
 }
 
 // Stalled returns the IDs with a slow request, or one that has just failed. It forgets older failures.
