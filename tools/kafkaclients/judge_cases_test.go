@@ -101,6 +101,12 @@ var cases = []script{
 		id := s.newProducer()
 		s.put(sequenced(id, 0, "first"), sequenced(id, 0, "second"))
 	}),
+	onTopic("A batch after a gap is sent twice in a row", func(s *session) {
+		id := s.newProducer()
+		for _, sequence := range []int32{0, 2, 2} {
+			s.produceOne(9, -1, encode(sequenced(id, sequence, "v")))
+		}
+	}),
 	onTopic("a first sequence above 0 in an empty partition", func(s *session) { s.put(sequenced(s.newProducer(), 5, "v")) }),
 	onTopic("a retry of deleted records", func(s *session) {
 		b := sequenced(s.newProducer(), 0, "v")

@@ -35,7 +35,7 @@ func (s *Shard) CheckRetry(ctx context.Context, a *Append) (Entry, error) {
 		return Entry{}, err
 	}
 	if !known && s.overtakesRefused(a) {
-		return Entry{}, s.refuse(ctx, a, fmt.Errorf("%w: the disk refused an earlier batch; send that one again first", topic.ErrSequence))
+		return Entry{}, s.refuse(ctx, a, fmt.Errorf("%w: %w, because the disk refused it; send that one again first", topic.ErrSequence, topic.ErrSequenceGap))
 	}
 	if s.IsNext(a) || !known {
 		return Entry{}, ErrRecheck
@@ -51,6 +51,11 @@ func (s *Shard) CheckRetry(ctx context.Context, a *Append) (Entry, error) {
 // It changes nothing, so later batches need not wait for it.
 func (s *Shard) FindRetry(ctx context.Context, a *Append, last Entry) (StoredBatch, error) {
 	p := a.producer
+	ahead := (last.nextSequence()-p.Sequence)&sequenceMask > sequenceMask/2
+	if ahead || uint64(p.Epoch) != last.producerEpoch() { // CheckRetry has refused older epochs
+		return StoredBatch{}, s.refuse(ctx, a, fmt.Errorf("%w: %w: this is sequence %d of epoch %d, and the next is sequence %d of epoch %d",
+			topic.ErrSequence, topic.ErrSequenceGap, p.Sequence, p.Epoch, last.nextSequence(), last.producerEpoch()))
+	}
 	original, err := s.findBatch(ctx, a, &last)
 	if err != nil {
 		return StoredBatch{}, fmt.Errorf("read the producer's earlier records to verify a retry: %w", err)
@@ -88,8 +93,7 @@ func (s *Shard) FindSalvaged(ctx context.Context, stream, alias string) (StoredB
 // findBatch returns the batch that a repeats. Some clients give each attempt new timestamps.
 func (s *Shard) findBatch(ctx context.Context, a *Append, last *Entry) (StoredBatch, error) {
 	p := a.producer
-	ahead := (last.nextSequence()-p.Sequence)&sequenceMask > sequenceMask/2
-	if uint64(p.Epoch) != last.producerEpoch() || len(a.Rows) == 0 || ahead {
+	if len(a.Rows) == 0 {
 		return StoredBatch{}, nil
 	}
 	at, next := last.At, last.nextSequence() // a batch, and the sequence after it

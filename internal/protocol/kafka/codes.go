@@ -45,6 +45,7 @@ const (
 	codeSecurityDisabled                   int16 = 54
 	codeKafkaStorageError                  int16 = 56
 	codeSASLAuthenticationFailed           int16 = 58
+	codeUnknownProducerID                  int16 = 59
 	codeNonEmptyGroup                      int16 = 68
 	codeGroupIDNotFound                    int16 = 69
 	codeFetchSessionIDNotFound             int16 = 70

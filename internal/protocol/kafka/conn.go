@@ -57,6 +57,7 @@ type conn struct {
 	lastFetch    int
 	fetchSession fetchSession
 	offsets      offsetQueue
+	gaps         sequenceGaps
 }
 
 // step is the responder's work for one request. Steps form a list in request order, whose length

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -25,9 +26,6 @@ const (
 	produceByID      = 13
 	// maxBatchBytes limits a batch's records after decompression, if there is enough memory.
 	maxBatchBytes = 64 << 20
-	// producerLimitDelay paces the retries of a producer that the writer has no space for. Some
-	// clients count their attempts, and would use them up in under a second.
-	producerLimitDelay = 5 * time.Second
 )
 
 var errAcks = refuse(codeInvalidRequiredAcks, "acks is invalid; use 0, 1 or all")
@@ -57,14 +55,15 @@ type producedTopic struct {
 }
 
 type producedPartition struct {
-	index   int32
-	data    []byte
-	records int
-	framed  bool // the data is one batch
-	first   bool // the first batch of an idempotent producer's epoch
-	inTxn   bool // the batch is transactional
-	pending topic.Pending
-	err     error
+	index    int32
+	data     []byte
+	records  int
+	checksum uint32 // covers the producer, its sequence and the records
+	framed   bool   // the data is one batch
+	first    bool   // the first batch of an idempotent producer's epoch
+	inTxn    bool   // the batch is transactional
+	pending  topic.Pending
+	err      error
 }
 
 func (p *producedPartition) closeError(topicName string) error {
@@ -175,7 +174,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 				stalled = p.closeError(t.name)
 			}
 			if errors.Is(p.err, topic.ErrProducerLimit) {
-				stalled, delay = p.closeError(t.name), min(producerLimitDelay, req.timeout/2)
+				stalled, delay = p.closeError(t.name), min(topics.ProducerLimitDelay, req.timeout/2)
 			}
 		}
 	}
@@ -225,7 +224,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 	b := s.newBatch()
 	defer s.releaseBatch(&b)
 	if err == nil {
-		batch.WireBytes = len(p.data)
+		batch.WireBytes, p.checksum = len(p.data), binary.BigEndian.Uint32(p.data[batchChecksumAt:])
 		b.batch, err = parseBatch(p.data, req.version >= strictProduce)
 	}
 	if err == nil {
@@ -255,6 +254,10 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 			part := c.server.awaitBatch(ctx, t.name, &p)
 			if part.ErrorCode == codeInvalidTxnState && p.inTxn && h.version >= abortableProduce {
 				part.ErrorCode = codeTransactionAbortable
+			}
+			if h.version >= epochRaisingProduce && c.gaps.repeats(t.name, &p) {
+				part.ErrorCode = codeUnknownProducerID
+				part.LogStartOffset = max(part.LogStartOffset, 0) // after -1, Java only retries
 			}
 			if p.err != nil && req.acks == 0 {
 				c.closeAfterResponses(p.closeError(t.name))

@@ -181,6 +181,21 @@ func TestIdempotentProducer(t *testing.T) {
 		{0, 5, "c", codeOutOfOrderSequenceNumber, -1},
 		{1, 0, "c", codeNone, 2},
 		{0, 2, "d", codeInvalidProducerEpoch, -1},
+
+		// A used sequence is no gap, however often it is sent.
+		{1, 0, "other", codeOutOfOrderSequenceNumber, -1},
+		{1, 0, "other", codeOutOfOrderSequenceNumber, -1},
+		// The producer still has earlier batches.
+		{1, 3, "f", codeOutOfOrderSequenceNumber, -1},
+		{1, 1, "d", codeNone, 3},
+		{1, 3, "f", codeOutOfOrderSequenceNumber, -1},
+		{1, 4, "g", codeOutOfOrderSequenceNumber, -1},
+		// It has dropped sequence 2, and then the first batch of its next epoch.
+		{1, 3, "f", codeOutOfOrderSequenceNumber, -1},
+		{1, 3, "f", codeUnknownProducerID, -1},
+		{2, 1, "g", codeOutOfOrderSequenceNumber, -1},
+		{2, 1, "g", codeUnknownProducerID, -1},
+		{3, 0, "g", codeNone, 4},
 	} {
 		batch := batchOf(func(b *kmsg.RecordBatch) {
 			b.ProducerID, b.ProducerEpoch, b.FirstSequence = id.ProducerID, step.epoch, step.sequence

@@ -13,6 +13,9 @@ var (
 	// ErrSequence means that a batch is neither the producer's next one nor a retry of one of its
 	// last five. Nothing was stored.
 	ErrSequence = errors.New("the batch is out of sequence")
+	// ErrSequenceGap accompanies ErrSequence if batches before this one are missing, so that it
+	// cannot be the retry of a stored one.
+	ErrSequenceGap = errors.New("an earlier batch is missing")
 	// ErrProducerEpoch means that the producer has used a later epoch. Nothing was stored.
 	ErrProducerEpoch = errors.New("the producer's epoch is out of date")
 	// ErrProducerLimit means that the writer cannot remember another producer yet. Nothing was stored.
