@@ -131,6 +131,9 @@ func (s *span) unread(at Place, byOffset bool) (n int64, exact bool) {
 func (x *Measurement) count(ctx context.Context, b *Backlog, consumer Place) Lag {
 	lag, byOffset := Lag{Estimated: b.Tail.Failed}, b.End != nil
 	bound, unresolved := x.unresolved[b.Stream]
+	if x.unlisted && x.prefix.Has(b.Stream) {
+		bound, unresolved = segment.Pos{}, true
+	}
 	for i := range b.spans {
 		s := &b.spans[i]
 		at := Place{later(consumer.Next, s.live), consumer.Offset}

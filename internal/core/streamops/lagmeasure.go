@@ -105,6 +105,7 @@ type Measurement struct {
 
 	view       *txn.View              // nil until a partition needs it
 	unresolved map[string]segment.Pos // by stream: aborted or open rows may follow
+	unlisted   bool                   // open rows may be in any partition
 	began      time.Time
 	reads      atomic.Int64
 	bytes      atomic.Int64
@@ -208,12 +209,13 @@ func (x *Measurement) loadTransactions(ctx context.Context, page []*Backlog) (er
 			}
 		}
 	}
-	open, err := txn.ReadOpen(ctx, x.m.state, x.view.Running())
+	open, err := txn.LocateOpen(ctx, x.m.cat, &x.view.Heads)
 	if err != nil {
 		return err
 	}
 	for i := range open {
 		note(open[i].Topics)
+		x.unlisted = x.unlisted || open[i].MayLackPartitions
 	}
 	return txn.EachAbort(ctx, x.m.state, func(a txn.AbortRecord) error {
 		note(a.Topics)

@@ -91,11 +91,21 @@ func (e *epoch) firstOpenRow(ctx context.Context, stream string, from, to segmen
 	if err != nil || !view.Used() {
 		return at, false, err
 	}
-	open, err := txn.ReadOpen(ctx, e.State(), view.Running())
+	open, err := txn.LocateOpen(ctx, e.Catalog(), &view.Heads)
+	if err != nil {
+		return at, true, err
+	}
 	name, partition, _ := e.prefix.Get().Parse(stream)
 	bound, included := lowestBound(open, name, partition)
-	if err != nil || !included {
+	unlisted, inDoubt, err := e.streams.UnlistedBound(ctx, stream, open)
+	if err != nil {
 		return at, true, err
+	}
+	if lower := !included || unlisted.Less(bound); inDoubt && lower {
+		bound, included = unlisted, true
+	}
+	if !included {
+		return at, true, nil
 	}
 	if bound.Epoch != 0 {
 		from = later(from, bound.Next())

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -108,7 +109,7 @@ func (s *Service) searchBegins(ctx context.Context, p *partition) *endSearch {
 		defer cancel()
 		defer context.AfterFunc(s.running, cancel)()
 		wakeup.Yield(ctx)
-		if err := p.unlessLost(readKey{lookup: true, at: firstUnstable}, func() error { return p.findBegins(ctx) }); err != nil {
+		if err := p.unlessLost(readKey{lookup: true, at: firstUnstable}, func() error { return s.findBegins(ctx, p) }); err != nil {
 			// Even lost rows are no reason to stop a consumer here: the search is needless once the transaction ends.
 			search.err = fmt.Errorf("%w: cannot find where an open transaction begins in stream %q; retry, or abort it: %s", broker.ErrBusy, p.stream, err.Error())
 		}
@@ -120,16 +121,42 @@ func (s *Service) searchBegins(ctx context.Context, p *partition) *endSearch {
 // firstUnstable is the readKey of findBegins.
 const firstUnstable = LargestTime - 1
 
+// boundUnlisted replaces the lower bounds that a failover may have lost, so that no search reads a partition's whole history.
+func (s *Service) boundUnlisted(ctx context.Context, p *partition, sought map[uint64]segment.Pos) error {
+	var unlisted []txn.Producer
+	for n := range sought {
+		t := s.transactions.get(txn.Number(n))
+		if !t.Exists() && s.ended(n) { // its zero bound would remain
+			delete(sought, n)
+		} else if _, listed := t.Includes(p.record.Load().ID, p.index); !listed && t.MayLackPartitions {
+			unlisted = append(unlisted, t)
+		}
+	}
+	bound, _, err := s.broker.Parts().Streams.UnlistedBound(ctx, p.stream, unlisted)
+	if err != nil {
+		return err
+	}
+	for i := range unlisted {
+		n := uint64(unlisted[i].Number)
+		sought[n] = laterPos(sought[n], bound)
+	}
+	return nil
+}
+
 // findBegins keeps its progress after an error.
-func (p *partition) findBegins(ctx context.Context) (err error) {
+func (s *Service) findBegins(ctx context.Context, p *partition) (err error) {
 	e := &p.earlier
 	p.mu.Lock()
 	listed, last, sought := e.listed, e.last, maps.Clone(e.sought)
-	if p.mu.Unlock(); len(sought) == 0 {
-		return nil
+	p.mu.Unlock()
+	if err := s.boundUnlisted(ctx, p, sought); err != nil || len(sought) == 0 {
+		return err
 	}
 	rows, after := p.log.View(p.stream, last), slices.MinFunc(slices.Collect(maps.Values(sought)), segment.Pos.Compare)
 	scan := func(from segment.Pos) error {
+		if last.Less(from) {
+			return nil
+		}
 		for row, err := range rows.Rows(ctx, from, coldload.Bounds{}) {
 			if err != nil {
 				return err

@@ -122,7 +122,7 @@ func (s *Service) checkNoTransaction(ctx context.Context, open *partition, from 
 		return err
 	}
 	t := s.transactions.ofProducer(from.ID)
-	if _, included := t.Includes(open.record.Load().ID, open.index); !included || from.Epoch < t.Epoch {
+	if _, included := t.MayInclude(open.record.Load().ID, open.index); !included || from.Epoch < t.Epoch {
 		return nil
 	}
 	queued, err := open.log.Topics().Begins(ctx, open.stream, open.ended)

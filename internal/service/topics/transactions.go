@@ -48,9 +48,11 @@ func (o *openTransactions) put(t openTransaction, outcomes *txn.View) time.Time 
 		maps.DeleteFunc(o.byProducer, func(_ int64, n txn.Number) bool { return outcomes.Of(n) != txn.Open })
 	}
 	old := o.byNumber[t.Number]
+	mayLackPartitions := old.MayLackPartitions || t.MayLackPartitions
 	if old.Serial > t.Serial {
 		t.Producer = old.Producer
 	}
+	t.MayLackPartitions = mayLackPartitions
 	if !old.connected.IsZero() {
 		t.connected = old.connected
 	}
@@ -76,7 +78,7 @@ func (o *openTransactions) before(p *partition, last segment.Pos) (found map[uin
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for n, t := range o.byNumber {
-		if after, ok := t.Includes(p.record.Load().ID, p.index); ok && after.Less(last) {
+		if after, ok := t.MayInclude(p.record.Load().ID, p.index); ok && after.Less(last) {
 			if found == nil {
 				found = map[uint64]segment.Pos{}
 			}
@@ -119,14 +121,12 @@ func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
 	if err != nil {
 		return err
 	}
-	if running := outcomes.Running(); len(running) > 0 {
-		open, err := txn.ReadOpen(ctx, s.broker.State(), running)
-		if err != nil {
-			return err
-		}
-		for _, p := range open {
-			o.put(openTransaction{Producer: p}, outcomes)
-		}
+	open, err := txn.LocateOpen(ctx, s.broker.Catalog(), &outcomes.Heads)
+	if err != nil {
+		return err
+	}
+	for _, p := range open {
+		o.put(openTransaction{Producer: p}, outcomes)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -43,7 +43,8 @@ type View struct {
 	Heads
 	Ranges [Lanes][]Range // in order
 	// Reopened counts the views of this process in which a transaction that had ended was open again,
-	// because the database had lost its last commits.
+	// because the database had lost its last commits. It also counts those in which an open one turned out
+	// to be in doubt. After either, earlier results of LocateOpen are incomplete.
 	Reopened int
 
 	read, listed time.Time // when reading it began, and when all ranges were last read
@@ -82,7 +83,8 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 		return nil, err
 	}
 	next.Heads, next.Reopened = *heads, v.Reopened
-	if slices.ContainsFunc(heads.Running(), func(r Running) bool { return v.Of(r.Number) != Open }) {
+	reopened := slices.ContainsFunc(heads.Running(), func(r Running) bool { return v.Of(r.Number) != Open })
+	if reopened || heads.lossFoundSince(&v.Heads) {
 		next.Reopened++
 	}
 	if time.Since(v.listed) >= keepForgotten {

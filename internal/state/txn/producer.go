@@ -89,6 +89,9 @@ type Producer struct {
 	// Serial and Updated are those of the Update that stored the record.
 	Serial  uint64    `json:"serial"`
 	Updated time.Time `json:"updated"`
+
+	// MayLackPartitions means that the transaction can have rows in any partition. Only LocateOpen sets it.
+	MayLackPartitions bool `json:"-"`
 }
 
 // ProducerKey returns the key of a transactional ID's record.
@@ -121,6 +124,12 @@ func (p Producer) Includes(topicID string, partition int32) (after segment.Pos, 
 		}
 	}
 	return after, ok
+}
+
+// MayInclude is Includes for a search of rows. The position is zero for a partition that a failover may have lost.
+func (p Producer) MayInclude(topicID string, partition int32) (after segment.Pos, ok bool) {
+	after, ok = p.Includes(topicID, partition)
+	return after, ok || p.MayLackPartitions
 }
 
 // Partitions counts those of the open transaction.
