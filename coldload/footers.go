@@ -85,8 +85,9 @@ func (c *footerCache) drop(key string) {
 
 // footer returns an object's footer from the cache, or reads it starting with the last
 // tailBytes. If that read covered the whole object, body is the object.
-func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, tailBytes int64) (f *segment.Footer, body []byte, err error) {
-	if f, ok := r.footers.get(ref.Key, r.cfg.Clock()); ok {
+// If slot is set, a copy that holds another segment counts as corrupt.
+func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, slot *catalog.SlotRow, tailBytes int64) (f *segment.Footer, body []byte, err error) {
+	if f, ok := r.footers.get(ref.Key, r.cfg.Clock()); ok && checkSlot(f, slot) == nil {
 		return f, nil, nil
 	}
 	err = twice(func() error {
@@ -98,7 +99,10 @@ func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, tailBytes int64) 
 				}
 				return tail, info.Size, err
 			})
-			return err
+			if err != nil {
+				return err
+			}
+			return checkSlot(f, slot)
 		})
 	})
 	if err != nil {
@@ -106,6 +110,18 @@ func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, tailBytes int64) 
 	}
 	r.footers.put(ref.Key, f, r.cfg.Clock().Add(keepFor))
 	return f, body, nil
+}
+
+// checkSlot compares a footer with the registered slot, if one is given. Once a bucket has lost
+// a slot, a replaced writer's delayed upload can store another valid segment under its key.
+func checkSlot(f *segment.Footer, slot *catalog.SlotRow) error {
+	if slot == nil {
+		return nil
+	}
+	if f.Slot == nil || f.Slot.UUID != slot.UUID || f.Slot.Digest != slot.Digest {
+		return &segment.CorruptionError{Reason: "it does not match the slot registered in the catalog"}
+	}
+	return nil
 }
 
 // footerSet is the outcome of reading footers, by object key.
@@ -144,7 +160,7 @@ func (r *Reader) loadFooters(ctx context.Context, refs []*catalog.Ref) footerSet
 	}
 	inParallel(len(distinct), r.smallGets(), func(i int) {
 		res := set[distinct[i].Key]
-		res.footer, _, res.err = r.footer(ctx, distinct[i], tailBytesOf(distinct[i]))
+		res.footer, _, res.err = r.footer(ctx, distinct[i], nil, tailBytesOf(distinct[i]))
 	})
 	return set
 }

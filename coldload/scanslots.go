@@ -79,12 +79,9 @@ func (sc *scan) slotRefs(ctx context.Context, slot *catalog.SlotRow, class segme
 	if slot.Bytes <= smallSlotBytes {
 		tailBytes = max(tailBytes, slot.Bytes)
 	}
-	f, body, err := sc.reader.footer(ctx, &ref, tailBytes)
+	f, body, err := sc.reader.footer(ctx, &ref, slot, tailBytes)
 	if err != nil {
 		return nil, sc.inScan(err)
-	}
-	if f.Slot == nil || f.Slot.UUID != slot.UUID || f.Slot.Digest != slot.Digest {
-		return nil, &ScanError{Chain: sc.chain, At: sc.next, Key: ref.Key, Kind: ErrCorrupt, Detail: "it does not match the slot registered in the catalog"}
 	}
 	if body != nil {
 		sc.chunks.putBody(ref.Key, slotBody{body, ref.Last})

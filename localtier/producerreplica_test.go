@@ -77,3 +77,37 @@ func TestProducersOfASlotInAnUnreachableReplica(t *testing.T) {
 	wantError("take over during a deletion", err, nil)
 	wantError("save before a deletion", slotread.SaveProducers(ctx, b, row, slotread.WindowPolicy{Limits: limits}), objstore.ErrUnavailable)
 }
+
+// The first bucket lost the slots, and another writer's delayed uploads took their keys.
+func TestProducersOfReplacedSlots(t *testing.T) {
+	ctx := t.Context()
+	publish := func(producers ...string) *world {
+		w := newWorld(t, 1)
+		wr := w.open("a")
+		for _, producer := range producers {
+			_, err := appendAs(ctx, wr, producer, 0, "s", "x", AckShared)
+			noError(t, err)
+		}
+		abandon(t, wr)
+		return w
+	}
+	w, other := publish("p", "q"), publish("y", "z")
+	row, err := w.cat.Chain(ctx, segment.Chain{Epoch: 1})
+	noError(t, err)
+	b := w.bucket()
+	b.Set = objstore.Set{other.bucket().Set.First(), b.Set.First()}
+	table, err := slotread.Producers(ctx, b, row)
+	noError(t, err)
+	if _, ok := table.Get("p"); !ok || table.Len() != 2 {
+		t.Errorf("producers %v, want p and q", table.List())
+	}
+
+	recent := segment.NewProducers([]segment.Producer{{ID: "r", First: row.NextSeq, Last: row.NextSeq}})
+	window, err := slotread.Window(ctx, b, slotread.WindowRequest{
+		Limits: producerwindow.Limits{Recent: 1}.WithDefaults(), Row: row, Recent: producerwindow.RecentOf(recent), End: row.NextSeq + 1,
+	})
+	noError(t, err)
+	if _, ok := window.Table.Get("p"); !ok {
+		t.Error("the window lacks p")
+	}
+}

@@ -57,7 +57,11 @@ func pickFrom(ctx context.Context, store *objstore.Store, key string, byStream m
 	var wanted segment.Footer
 	var picks []Pick
 	for _, c := range footer.Chunks {
-		if p, ok := byStream[c.Stream]; ok && c.Epoch == p.Ref.Epoch && c.Last >= p.From && c.First <= p.Ref.Last {
+		p, ok := byStream[c.Stream]
+		if !ok || !matchesRef(&c, p.Ref) {
+			continue
+		}
+		if c.Epoch == p.Ref.Epoch && c.Last >= p.From && c.First <= p.Ref.Last {
 			wanted.Chunks, picks = append(wanted.Chunks, c), append(picks, p)
 			delete(byStream, c.Stream)
 		}

@@ -59,6 +59,10 @@ func slotsSinceSnapshot(ctx context.Context, b absorb.Bucket, row catalog.ChainR
 		}
 		p := fetched[0]
 		fetched = fetched[1:]
+		if copied := p.findReplaced(ctx, b, want); copied != nil {
+			p = copied
+			p.err = p.read(ctx)
+		}
 		switch {
 		case p.slot.Footer == nil && segment.IsStructural(p.err):
 			damage = errors.Join(damage, p.err) // unless it is a void one

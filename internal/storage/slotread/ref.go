@@ -3,6 +3,7 @@ package slotread
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -58,6 +59,9 @@ func eachFrameIn(ctx context.Context, store *objstore.Store, ref *catalog.Ref, f
 	if err != nil {
 		return err
 	}
+	if !slices.ContainsFunc(footer.Chunks, func(c segment.Chunk) bool { return matchesRef(&c, ref) }) {
+		return &segment.CorruptionError{File: ref.Key, Reason: "it does not match the slot registered in the catalog; run strandline fsck"}
+	}
 	var wanted segment.Footer
 	for _, chunk := range footer.Chunks {
 		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= *from && chunk.First <= to {
@@ -76,6 +80,15 @@ func eachFrameIn(ctx context.Context, store *objstore.Store, ref *catalog.Ref, f
 		*from = wanted.Chunks[i].Last + 1
 	}
 	return nil
+}
+
+// matchesRef reports whether a chunk can be the one that a ref was registered with. Only a slot's
+// key can hold other rows: writers compete for it, and the loser's upload succeeds if the slot is lost.
+func matchesRef(c *segment.Chunk, ref *catalog.Ref) bool {
+	if !ref.IsSlot() {
+		return true
+	}
+	return c.Stream == ref.Stream && c.Sum == ref.Sum
 }
 
 func eachFrameOf(chunk []byte, visit func(*segment.Frame) (more bool, _ error)) (more bool, _ error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// replicaPatience bounds how long the search for a condemned slot can delay a takeover.
+// replicaPatience bounds how long the search for a condemned or replaced slot can delay a takeover.
 const replicaPatience = 2 * time.Second
 
 // openSlot reads a slot's footer from the first bucket that has the slot.
@@ -66,6 +66,27 @@ func findCopy(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, id seg
 		}
 	}
 	return missing
+}
+
+// findReplaced opens a replica's copy of the wanted segment if p holds another one. That happens
+// when a delayed upload takes the key of a lost slot. It returns nil if there is no such copy.
+//
+// BUG: an unreachable replica counts as having no copy. A void slot looks the same from here, and
+// must not make a takeover wait for a replica.
+func (p *slotProducers) findReplaced(ctx context.Context, b absorb.Bucket, want segment.UUID) *slotProducers {
+	if p.slot.Footer == nil || p.slot.Footer.Slot.UUID == want {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicaPatience)
+	defer cancel()
+	found := p.slot.Footer.Slot
+	for _, replica := range b.Set[1:] {
+		slot, err := absorb.Read(ctx, absorb.Bucket{Set: objstore.Set{replica}, Class: b.Class}, found.Chain, found.ID)
+		if err == nil && slot.Footer.Slot.UUID == want {
+			return &slotProducers{store: replica, slot: slot, last: make(map[string]producerAt)}
+		}
+	}
+	return nil
 }
 
 // beforeDeletion returns the row for reading producers in order to save them. That needs the

@@ -109,7 +109,7 @@ func (r *windowReplay) run(ctx context.Context) error {
 		if end > r.checkpoint.Slot {
 			n = min(n, end-r.checkpoint.Slot)
 		}
-		slots, continues, err := r.lineage(fetchFooters(ctx, r.bucket, r.Row, end-1, n))
+		slots, continues, err := r.lineage(ctx, fetchFooters(ctx, r.bucket, r.Row, end-1, n))
 		if err != nil {
 			return err
 		}
@@ -130,10 +130,13 @@ func (r *windowReplay) run(ctx context.Context) error {
 }
 
 // lineage returns the slots to replay, without void ones, and whether earlier slots can follow.
-func (r *windowReplay) lineage(fetched []*slotProducers) (slots []*slotProducers, continues bool, _ error) {
+func (r *windowReplay) lineage(ctx context.Context, fetched []*slotProducers) (slots []*slotProducers, continues bool, _ error) {
 	for _, p := range fetched {
 		if p.err != nil && !isDamage(p.err) {
 			return nil, false, p.err
+		}
+		if copied := p.findReplaced(ctx, r.bucket, r.want); copied != nil {
+			p = copied
 		}
 		if p.err != nil || p.slot.Footer.Slot.UUID != r.want {
 			r.skipped++
