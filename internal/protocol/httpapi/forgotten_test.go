@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"net/url"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/segment"
 )
 
 // forget deletes a stream, tears it down and forgets it.
@@ -115,5 +118,55 @@ func TestFollowerOutlivesItsForgottenStream(t *testing.T) {
 		for polls := s.cat.streams.Load(); payload == "a" && s.cat.streams.Load() < polls+3; { // it sees the stream absent
 			time.Sleep(time.Millisecond)
 		}
+	}
+}
+
+// beforePlan calls a function before each plan.
+type beforePlan struct {
+	*counting
+	call func()
+}
+
+func (c beforePlan) Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error) {
+	c.call()
+	return c.counting.Plan(ctx, r)
+}
+
+// readerThatForgets returns the URL of a reader whose nth plan finds that a stream was just forgotten.
+func (s *site) readerThatForgets(name string, nth int64) string {
+	var plans atomic.Int64
+	cat := beforePlan{s.cat, func() {
+		if plans.Add(1) == nth {
+			s.forget(name)
+		}
+	}}
+	r, err := coldload.New(cat, s.classes, coldload.Config{})
+	s.must(err)
+	reader := httptest.NewServer(serverOf(setup{Reader: r, Catalog: cat, Epoch: 1, Shards: 1, FollowPoll: sitePoll, Stopping: s.stop}).handler())
+	s.t.Cleanup(reader.Close)
+	return reader.URL
+}
+
+func TestStreamForgottenAfterAFollowersPoll(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.append("s", "a")
+	s.flush()
+	waiting := mustFollow(t, s.readerThatForgets("s", 1), "/v1/streams/s/rows", nil)
+	s.append("s", "b")
+	s.flush()
+	mustNext(t, waiting, "b")
+}
+
+func TestStreamForgottenWhileAFollowerChecksATrim(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.append("s", "a", "b", "c")
+	s.flush()
+	_, err := s.cat.TrimStream(t.Context(), "s", segment.Pos{Epoch: 1, Seq: 3})
+	s.must(err)
+	_, p, err := followed(t.Context(), s.readerThatForgets("s", 2), "/v1/streams/s/rows", url.Values{"after": {"e1.t1.1"}}, false)
+	if err != nil || p == nil || p.Code != "trimmed" {
+		t.Errorf("%+v, %v, want trimmed", p, err)
 	}
 }

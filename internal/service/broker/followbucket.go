@@ -14,6 +14,20 @@ import (
 
 // sendPublished sends the rows in the bucket, up to the tip as of the last poll, or as of now if fresh.
 func (f *follower) sendPublished(ctx context.Context, fresh bool) error {
+	err := f.sendToTip(ctx, fresh)
+	for range MaxTurns {
+		if !errors.Is(err, catalog.ErrNotFound) || !f.src.mayBeCreated() {
+			break
+		}
+		// The stream was forgotten after a poll. Only a new poll shows that it is still absent,
+		// because the failed read is shared and may be older than this round.
+		err = f.sendToTip(ctx, true)
+	}
+	return err
+}
+
+// sendToTip is one attempt of sendPublished.
+func (f *follower) sendToTip(ctx context.Context, fresh bool) error {
 	polled := time.Now().Add(-f.tips.every) // a shared poll can be this old
 	t, err := f.tip(ctx, fresh)
 	if err != nil && (!errors.Is(err, catalog.ErrNotFound) || !f.src.mayBeCreated()) {

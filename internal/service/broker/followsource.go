@@ -93,6 +93,9 @@ func (s *streamSource) liveIn(ctx context.Context, c segment.Chain) (segment.Pos
 // within a ref, only the deleted rows themselves show whether one was missed.
 func (s *streamSource) skipTrim(ctx context.Context, pos segment.Pos) (next segment.Pos, ok bool, err error) {
 	p, err := s.catalog.Plan(ctx, catalog.PlanRequest{Stream: s.name, From: pos, Limit: 1})
+	if errors.Is(err, catalog.ErrNotFound) {
+		return next, false, nil // it was forgotten, so no ref can show that nothing was missed
+	}
 	if err != nil || len(p.Refs) == 0 {
 		return next, false, err
 	}
