@@ -230,5 +230,5 @@ func (s *Sim) acceptLosses() error {
 			return err
 		}
 	}
-	return nil
+	return p.acceptMirrorLoss()
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -52,6 +53,8 @@ type mirrorModel struct {
 	keys    *mirror.Keyring
 	rows    map[pieceID][]slotRow
 	dropped []droppedRow // were only in the mirror when the catalog lost commits
+
+	unpublished []rebuild.Missing // mirrored rows that a rebuild could not publish
 }
 
 type pieceID struct {

@@ -1,12 +1,16 @@
 package sim
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/localtier"
 )
 
 var (
@@ -53,4 +57,30 @@ func TestMirrorWithAutoWriters(t *testing.T) {
 			runClean(t, with(Default(n)).WithMirror())
 		})
 	}
+}
+
+// A rebuild cannot publish mirrored rows that follow a destroyed slot, and holds their key.
+// The run ends clean only if the operator accepts that loss.
+func TestOperatorReleasesKeysHeldAfterALostSlot(t *testing.T) {
+	t.Parallel()
+	cfg := Default(1)
+	mirrorScript(func(s *script) {
+		owner := s.publish(s.spawn("w1"))
+		s.must(s.append(owner, localtier.AckShared))
+		s.crash(s.mirror(owner))
+		s.backUp()
+		s.must(s.trim(s.spawn("op1"), 2))
+		key := s.loseSlot(2, s.buckets...)
+		s.check.lost[key] = s.check.objects[key]
+		s.restore(true)
+		s.recovery.started = true
+		if s.must(s.spawn("op2").rebuild(nil)); s.check.broken() {
+			return
+		}
+		s.adoptRebuilt()
+		held, _, err := mirror.HeldKeys(context.Background(), s.cat)
+		s.must(err)
+		s.expect(len(held) == 1, ruleScript, "the rebuild holds %d keys, want 1", len(held))
+	})(&cfg)
+	runClean(t, cfg)
 }

@@ -178,6 +178,7 @@ func (s *Sim) adoptRebuilt() {
 	}
 	s.replaceCatalog(done.result, done.report.Missing)
 	s.check.doubtsListed(done.report)
+	s.check.noteUnpublished(done.report)
 	if err := s.enableMirror(); err != nil {
 		s.check.violated(ruleStart, "enable mirroring: %v", err)
 	}
