@@ -13,6 +13,9 @@ type Clock struct {
 
 	// around, if set, runs before and after the clock moves.
 	around func()
+	// advancing keeps other goroutines from moving the clock while around runs. The referee
+	// would otherwise record a ref as live at a time after its death.
+	advancing sync.Mutex
 }
 
 // NewClock begins at a fixed time.
@@ -27,6 +30,8 @@ func (c *Clock) Now() time.Time {
 
 // Advance moves it.
 func (c *Clock) Advance(d time.Duration) {
+	c.advancing.Lock()
+	defer c.advancing.Unlock()
 	if c.around != nil {
 		c.around()
 		defer c.around()
