@@ -46,7 +46,7 @@ func (c savingProducers) save(ctx context.Context, row catalog.ChainRow) error {
 		return err
 	}
 	window := slotread.WindowPolicy{Limits: c.limits.WithDefaults(), Allowed: c.hasCheckpoints}
-	return slotread.SaveProducers(ctx, absorb.Bucket{Set: set, Class: epoch.Class}, row, window)
+	return slotread.SaveProducers(ctx, c.Catalog, absorb.Bucket{Set: set, Class: epoch.Class}, row, window)
 }
 
 func (c savingProducers) hasCheckpoints(ctx context.Context) (bool, error) {

@@ -70,7 +70,7 @@ func (s *shardLog) takeOver(ctx context.Context, row catalog.ChainRow, closing b
 // inherit takes over what the chain carries: consumers from its row, producers from the
 // last slot that stands (else they are forgotten).
 func (s *shardLog) inherit(ctx context.Context, row catalog.ChainRow) error {
-	err := s.carried.fromSlot(ctx, s.bucket, row)
+	err := s.carried.fromSlot(ctx, s.catalog, s.bucket, row)
 	if !segment.IsStructural(err) {
 		return err
 	}

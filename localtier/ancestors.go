@@ -152,7 +152,7 @@ func (s *shardLog) loadClosed(ctx context.Context, b absorb.Bucket, c *closedPro
 	if c.term, c.table = row.LastTerm, s.cachedProducers(row); c.table != nil {
 		return nil
 	}
-	table, err := slotread.Producers(ctx, b, row)
+	table, err := slotread.Producers(ctx, s.catalog, b, row)
 	if segment.IsStructural(err) { // not cached, because the slot may be repaired
 		err = s.catalog.Audit(ctx, "damage", c.chain.String(), "producer state was lost: "+err.Error())
 	} else if err == nil {

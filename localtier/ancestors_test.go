@@ -19,7 +19,7 @@ func (w *world) deleteSlots(chain segment.Chain, keep segment.ID) {
 	row.Condemned = row.AbsorbedEnd - keep
 	w.recreatable[segment.ProducersKey(chain)] = true
 	window := slotread.WindowPolicy{Limits: w.window.WithDefaults(), Allowed: func(context.Context) (bool, error) { return true, nil }}
-	noError(w.t, slotread.SaveProducers(ctx, w.bucket(), row, window))
+	noError(w.t, slotread.SaveProducers(ctx, w.cat, w.bucket(), row, window))
 	for id := segment.ID(1); id < row.Condemned; id++ {
 		key := segment.SlotKey(chain, id)
 		w.recreatable[key] = true

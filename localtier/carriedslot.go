@@ -18,8 +18,8 @@ import (
 // the error is structural then, the state stands without
 // them, and it is for the caller to go on and tell. After any other error nothing is
 // known: take the chain again.
-func (c *carried) fromSlot(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) error {
-	producers, err := slotread.Producers(ctx, b, row)
+func (c *carried) fromSlot(ctx context.Context, cat catalog.SlotPager, b absorb.Bucket, row catalog.ChainRow) error {
+	producers, err := slotread.Producers(ctx, cat, b, row)
 	if err != nil && !segment.IsStructural(err) {
 		return fmt.Errorf("read the chain's producers: %w", err)
 	}

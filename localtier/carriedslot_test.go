@@ -83,7 +83,7 @@ func TestFromSlot(t *testing.T) {
 	_, want := a.shards[0].carried.lists()
 	w.mustClose(a)
 	var c carried
-	if err := c.fromSlot(t.Context(), w.bucket(), w.chain(0)); err != nil {
+	if err := c.fromSlot(t.Context(), w.cat, w.bucket(), w.chain(0)); err != nil {
 		t.Fatal(err)
 	}
 	if _, got := c.lists(); !slices.Equal(got, want) {
@@ -100,12 +100,12 @@ func TestFromSlot(t *testing.T) {
 	}))
 	down = true
 	c = carried{}
-	if err := c.fromSlot(t.Context(), absorb.Bucket{Set: objstore.Set{store}, Class: segment.ClassStandard}, w.chain(0)); err == nil {
+	if err := c.fromSlot(t.Context(), w.cat, absorb.Bucket{Set: objstore.Set{store}, Class: segment.ClassStandard}, w.chain(0)); err == nil {
 		t.Error("a bucket that is away has no producers")
 	}
 	row := w.chain(0)
 	row.Trimmed = row.AbsorbedEnd
-	if err := c.fromSlot(t.Context(), w.bucket(), row); err != nil {
+	if err := c.fromSlot(t.Context(), w.cat, w.bucket(), row); err != nil {
 		t.Fatal(err)
 	}
 	if _, got := c.lists(); len(got) != 0 {
@@ -126,7 +126,7 @@ func TestFromDamagedSlot(t *testing.T) {
 		return faultstore.Fault{Kind: faultstore.WrongBytes}
 	}))
 	var c carried
-	err := c.fromSlot(t.Context(), absorb.Bucket{Set: objstore.Set{damaged}, Class: segment.ClassStandard}, row)
+	err := c.fromSlot(t.Context(), w.cat, absorb.Bucket{Set: objstore.Set{damaged}, Class: segment.ClassStandard}, row)
 	if !segment.IsStructural(err) {
 		t.Errorf("%v", err)
 	}

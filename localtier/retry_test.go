@@ -236,6 +236,6 @@ func TestProducerTableOutlivesItsSnapshot(t *testing.T) {
 	}
 	row.Trimmed = before.Condemned
 	var c carried
-	noError(t, c.fromSlot(ctx, w.bucket(), row))
+	noError(t, c.fromSlot(ctx, w.cat, w.bucket(), row))
 	sameTable(t, "takeover after the old slots are deleted", &c, want)
 }

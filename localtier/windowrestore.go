@@ -119,7 +119,7 @@ func (s *shardLog) storedWindow(ctx context.Context, b absorb.Bucket, q slotread
 		return slotread.StoredWindow{}, context.Cause(ctx)
 	}
 	q.Limits = s.limits.windows.Limits
-	return slotread.Window(ctx, b, q)
+	return slotread.Window(ctx, s.catalog, b, q)
 }
 
 func needsEarlier(epochs []producerwindow.Epoch) bool {

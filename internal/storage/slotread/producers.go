@@ -24,12 +24,12 @@ const producerReads = 16
 
 // Producers rebuilds the producer table from the chain's slots. With an error, it
 // holds the producers of the slots after the one that failed.
-func Producers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) (*segment.Producers, error) {
+func Producers(ctx context.Context, cat catalog.SlotPager, b absorb.Bucket, row catalog.ChainRow) (*segment.Producers, error) {
 	table := segment.NewProducers(nil)
 	if row.NextSeq <= 1 {
 		return table, nil
 	}
-	slots, err := slotsSinceSnapshot(ctx, b, row)
+	slots, err := slotsSinceSnapshot(ctx, cat, b, row)
 	if err == nil && (len(slots) == 0 || !slots[len(slots)-1].isSnapshot()) {
 		// Read after the slots, because it is written before they are deleted. An older auditor
 		// does not update it, so it counts only if no slot is missing after it.
@@ -49,35 +49,35 @@ func Producers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) (*seg
 
 // slotsSinceSnapshot reads slots, newest first, back to one that has the producer table or
 // is deleted. It skips void slots.
-func slotsSinceSnapshot(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) (slots []*slotProducers, damage error) {
-	want, lowest := row.LastUUID, max(row.Trimmed, 1)
+func slotsSinceSnapshot(ctx context.Context, cat catalog.SlotPager, b absorb.Bucket, row catalog.ChainRow) (slots []*slotProducers, damage error) {
+	h := history{cat, b, row}
+	want, lowest := link{row.LastUUID, row.NextSeq}, max(row.Trimmed, 1)
 	var fetched []*slotProducers
 	remaining, skipped := segment.ID(1), 0
-	for id := row.AbsorbedEnd - 1; id >= lowest && want != (segment.UUID{}) && skipped < producerWalk; id-- {
+	for id := row.AbsorbedEnd - 1; id >= lowest && want.uuid != (segment.UUID{}) && skipped < producerWalk; id-- {
 		if len(fetched) == 0 {
 			fetched = fetchProducers(ctx, b, row, id, min(remaining, id-lowest+1, producerReads))
 		}
-		p := fetched[0]
-		fetched = fetched[1:]
-		if copied := p.findReplaced(ctx, b, want); copied != nil {
-			p = copied
-			p.err = p.read(ctx)
+		p := h.resolve(ctx, fetched[0], want)
+		if p != fetched[0] {
+			p.load(ctx, b, row)
 		}
+		fetched = fetched[1:]
 		switch {
 		case p.slot.Footer == nil && segment.IsStructural(p.err):
 			damage = errors.Join(damage, p.err) // unless it is a void one
-		case p.slot.Footer != nil && p.slot.Footer.Slot.UUID != want: // void
+		case p.slot.Footer != nil && !p.holds(want): // void
 		case errors.Is(p.err, objstore.ErrNotFound):
 			return slots, nil // trimmed meanwhile
 		case p.err != nil:
 			return slots, p.err
 		case p.sinceSnapshot > 0:
 			slots, remaining = append(slots, p), p.sinceSnapshot
-			want, damage = p.slot.Footer.Slot.Prev, nil
+			want, damage = p.previous(), nil
 			continue
 		case !p.isSnapshot():
 			slots = append(slots, p)
-			want, damage = p.slot.Footer.Slot.Prev, nil
+			want, damage = p.previous(), nil
 		default:
 			return append(slots, p), nil
 		}
@@ -92,16 +92,20 @@ func fetchProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, 
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() {
-			p := openSlot(ctx, b, row, last-i)
-			if p.err == nil {
-				p.last = make(map[string]producerAt)
-				p.err = p.readAnyCopy(ctx, b, row)
-			}
-			out[i] = p
+			out[i] = openSlot(ctx, b, row, last-i)
+			out[i].load(ctx, b, row)
 		})
 	}
 	wg.Wait()
 	return out
+}
+
+// load reads the producers of a slot, if it could be opened.
+func (p *slotProducers) load(ctx context.Context, b absorb.Bucket, row catalog.ChainRow) {
+	if p.err == nil {
+		p.last = make(map[string]producerAt)
+		p.err = p.readAnyCopy(ctx, b, row)
+	}
 }
 
 // fetchFooters is fetchProducers without the slots' contents.
@@ -118,6 +122,7 @@ func fetchFooters(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, la
 // slotProducers gathers the producers of one slot. A slot is a permutation of its
 // segment: frames come by stream, and their ordinals say in which order they stood.
 type slotProducers struct {
+	id    segment.ID
 	store *objstore.Store
 	slot  absorb.Standing
 	start []segment.Producer

@@ -13,7 +13,7 @@ import (
 
 // SaveProducers stores the chain's producer table and window if deleting its condemned slots would lose them.
 // Corrupt slots do not prevent their own deletion: whatever can be read is saved.
-func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, window WindowPolicy) error {
+func SaveProducers(ctx context.Context, cat catalog.SlotPager, b absorb.Bucket, row catalog.ChainRow, window WindowPolicy) error {
 	last, tableSurvives, err := snapshotSurvives(ctx, b, row)
 	if err != nil {
 		return err
@@ -23,7 +23,7 @@ func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, w
 			return err
 		}
 	}
-	table, err := Producers(ctx, b, beforeDeletion(row))
+	table, err := Producers(ctx, cat, b, beforeDeletion(row))
 	if err != nil && !segment.IsStructural(err) {
 		return err
 	}
@@ -31,7 +31,7 @@ func SaveProducers(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, w
 		return nil
 	}
 	// The window comes first, because its replay may need the table that was saved before.
-	if err := window.save(ctx, b, row, table); err != nil || tableSurvives {
+	if err := window.save(ctx, cat, b, row, table); err != nil || tableSurvives {
 		return err
 	}
 	saved, etag, err := readSaved(ctx, b, row.Chain)
@@ -65,7 +65,7 @@ func snapshotSurvives(ctx context.Context, b absorb.Bucket, row catalog.ChainRow
 		return start, false, nil
 	case err != nil:
 		return start, false, err
-	case last.UUID != row.LastUUID, last.Fence && len(start.Producers) == 0:
+	case last.UUID != row.LastUUID, last.Next != row.NextSeq, last.Fence && len(start.Producers) == 0:
 		return start, false, nil
 	}
 	// A segment's position is never below its ID.

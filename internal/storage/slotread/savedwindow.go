@@ -49,12 +49,12 @@ func (w WindowPolicy) survives(ctx context.Context, b absorb.Bucket, row catalog
 }
 
 // save advances the checkpoint to the chain's end, if that is needed. table is the recent table there.
-func (w WindowPolicy) save(ctx context.Context, b absorb.Bucket, row catalog.ChainRow, table *segment.Producers) error {
+func (w WindowPolicy) save(ctx context.Context, cat catalog.SlotPager, b absorb.Bucket, row catalog.ChainRow, table *segment.Producers) error {
 	recent := producerwindow.RecentOf(table)
 	if needed, err := w.needsCheckpoint(ctx, b, row, recent.Producers); err != nil || !needed {
 		return err
 	}
-	stored, err := Window(ctx, b, WindowRequest{Limits: w.Limits, Row: beforeDeletion(row), Recent: recent, End: row.NextSeq})
+	stored, err := Window(ctx, cat, b, WindowRequest{Limits: w.Limits, Row: beforeDeletion(row), Recent: recent, End: row.NextSeq})
 	if err != nil {
 		return err
 	}

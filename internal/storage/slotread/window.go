@@ -47,12 +47,15 @@ type StoredWindow struct {
 
 // Window reads a chain's checkpoint, and the slots with the later appends that the recent table may
 // have evicted. Any error can be retried.
-func Window(ctx context.Context, b absorb.Bucket, q WindowRequest) (StoredWindow, error) {
+func Window(ctx context.Context, cat catalog.SlotPager, b absorb.Bucket, q WindowRequest) (StoredWindow, error) {
 	table, at, etag, err := producerwindow.Read(ctx, b.Set.First(), q.Row.Chain)
 	if err != nil && !segment.IsStructural(err) {
 		return StoredWindow{}, err
 	}
-	r := windowReplay{WindowRequest: q, bucket: b, table: table, checkpoint: at, from: q.End, want: q.Row.LastUUID}
+	r := windowReplay{
+		WindowRequest: q, history: history{cat, b, q.Row},
+		table: table, checkpoint: at, from: q.End, want: link{q.Row.LastUUID, q.Row.NextSeq},
+	}
 	if r.snapshot(q.Recent); !r.complete {
 		if err := r.run(ctx); err != nil {
 			return StoredWindow{}, err
@@ -74,7 +77,7 @@ func Window(ctx context.Context, b absorb.Bucket, q WindowRequest) (StoredWindow
 // windowReplay reads slots, newest first, until it has all appends since the checkpoint.
 type windowReplay struct {
 	WindowRequest
-	bucket     absorb.Bucket
+	history
 	checkpoint producerwindow.Position
 
 	mu    sync.Mutex
@@ -84,7 +87,7 @@ type windowReplay struct {
 	oldest   producerwindow.Recent // the last snapshot that was read
 	complete bool
 
-	want    segment.UUID   // the next segment to find
+	want    link           // the next segment to find
 	skipped int            // slots since the last one
 	reached []segment.UUID // the segments after which every slot was read
 	spent   int64          // of blindReplayBytes
@@ -102,7 +105,7 @@ func (r *windowReplay) snapshot(recent producerwindow.Recent) {
 }
 
 func (r *windowReplay) run(ctx context.Context) error {
-	r.reached = append(r.reached, r.want)
+	r.reached = append(r.reached, r.want.uuid)
 	lowest := max(r.Row.Trimmed, 1)
 	for end, more := r.Row.AbsorbedEnd, true; more && end > lowest; {
 		n := min(end-lowest, producerReads)
@@ -132,18 +135,16 @@ func (r *windowReplay) run(ctx context.Context) error {
 // lineage returns the slots to replay, without void ones, and whether earlier slots can follow.
 func (r *windowReplay) lineage(ctx context.Context, fetched []*slotProducers) (slots []*slotProducers, continues bool, _ error) {
 	for _, p := range fetched {
+		p = r.resolve(ctx, p, r.want)
 		if p.err != nil && !isDamage(p.err) {
 			return nil, false, p.err
 		}
-		if copied := p.findReplaced(ctx, r.bucket, r.want); copied != nil {
-			p = copied
-		}
-		if p.err != nil || p.slot.Footer.Slot.UUID != r.want {
+		if !p.holds(r.want) {
 			r.skipped++
 			continue
 		}
 		slot := p.slot.Footer.Slot
-		slots, r.want, r.skipped = append(slots, p), slot.Prev, 0
+		slots, r.want, r.skipped = append(slots, p), p.previous(), 0
 		if r.Backlog--; r.Backlog < 0 && r.checkpoint.Next == 0 {
 			r.spent += max(slot.Length, leastSlotBytes)
 		}
