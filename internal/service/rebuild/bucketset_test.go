@@ -106,3 +106,30 @@ func TestInterruptedRebuildKeepsItsCaveats(t *testing.T) {
 		})
 	}
 }
+
+// The first bucket lost a slot, and a delayed upload took its key.
+func TestRebuildUsesTheReplicaOfAReplacedSlot(t *testing.T) {
+	t.Parallel()
+	var key string
+	var delayed []byte
+	onSite(t, func(s *site) {
+		s.slot("a")
+		s.slot("a", "other")
+		key = slices.Max(s.keys("seg/"))
+		delayed = s.get(key)
+	})
+	onSite(t, func(s *site) {
+		for range 3 {
+			s.slot("a")
+		}
+		s.stop()
+		s.put(key, delayed)
+		cat := memory.New(memory.Options{})
+		report := must(rebuild.Run(s.ctx, options(s.Classes, cat)))
+		if report.Incomplete() || report.Streams != 1 || len(report.Damaged) == 0 {
+			s.Fatalf("report: %+v", report)
+		}
+		s.use(cat)
+		s.checkRows()
+	}, newReplica())
+}

@@ -156,7 +156,11 @@ func (r *run) reportUnattributed(c *chain, in interval, rows uint64) {
 		}
 		if in.next == c.row.NextSeq && c.row.Rebuilt() && h.uuid == (segment.UUID{}) {
 			c.openEnded, m.OpenEnded = true, true
-			m.Last, m.Rows, m.Reason = 0, 0, "the shard's last slot is corrupt, and nothing else records its rows"
+			state := "corrupt"
+			if c.slots[h.to] == nil {
+				state = "missing"
+			}
+			m.Last, m.Rows, m.Reason = 0, 0, "the shard's last slot is "+state+", and nothing else records its rows"
 		}
 	}
 	m.Key = s.key

@@ -7,6 +7,7 @@
 //	gaps.go      notice lost journal entries, and hold expiry
 //	mirror.go    publish the previous catalog's mirrored rows
 //	fence.go     find the end of each chain and close it
+//	replaced.go  choose between copies of a slot that hold different segments
 //	history.go   follow the links back from there; derive slot and term rows
 //	restored.go  accept slots that were put back after an earlier rebuild
 //	forgotten.go delete the rows of forgotten streams again

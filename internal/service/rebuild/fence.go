@@ -83,7 +83,11 @@ func (r *run) closeChain(ctx context.Context, c *chain) error {
 	maps.DeleteFunc(c.slots, func(_ segment.ID, o *object) bool { return o.absent })
 	r.readLostSlots(c)
 	c.reopen()
+	r.expectAbsorbed(c)
 	if err := r.findUnlisted(ctx, c); err != nil {
+		return err
+	}
+	if err := r.chooseLinkedCopies(ctx, c); err != nil {
 		return err
 	}
 	for range fenceAttempts {

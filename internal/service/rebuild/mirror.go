@@ -88,6 +88,19 @@ func (r *run) closeMirror(ctx context.Context) error {
 	return nil
 }
 
+// expectAbsorbed takes a chain's gate as proof that the rows before it were published. A checkpoint
+// overrides the other records of a stale catalog, so nothing else may show that the last slots are lost.
+func (r *run) expectAbsorbed(c *chain) {
+	for _, gate := range r.mirror.status.Gates {
+		if gate.Chain != c.Chain {
+			continue
+		}
+		if end := c.end(); !end.Closed && gate.NextSeq > end.NextSeq {
+			c.highestSeq = max(c.highestSeq, gate.NextSeq-1)
+		}
+	}
+}
+
 // replayMirror publishes the mirrored rows that continue a chain, as their writer would have.
 // After a crash they are ordinary slots. A dry run skips this, because live writers delete pieces.
 func (r *run) replayMirror(ctx context.Context, c *chain) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -204,6 +205,31 @@ func TestStaleMirrorDoesNotRestoreDeletedRows(t *testing.T) {
 		report := s.rebuild(func(o *rebuild.Options) { o.Previous = stale })
 		if s.checkRows(); report.Incomplete() || hasNote(report, "accept-loss") {
 			s.Errorf("report: %+v", report)
+		}
+	})
+}
+
+func TestStaleMirrorRevealsALostLastSlot(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.enableMirror()
+		s.slot("b")
+		s.drain() // writes a checkpoint
+		s.slot("a", "a")
+		lost := slices.Max(s.keys("seg/"))
+		s.mirrored("a")
+		stale := memory.New(memory.Options{})
+		stale.Restore(s.Direct.(*memory.Catalog).Snapshot())
+		s.ok(must(mirrortable.Of(s.ctx, stale)).Enable(s.ctx))
+		s.remove("b") // the snapshot is now stale
+		s.delete(lost)
+		report := s.rebuild(func(o *rebuild.Options) { o.Previous = stale })
+		s.expectMissing(report, ":3-0", ":5-5", "a:3-4", "b:3-4")
+		if m := report.Missing[0]; m.Key != lost || strings.Contains(m.Reason, "corrupt") {
+			s.Errorf("want %s reported as missing: %+v", lost, m)
+		}
+		if _, err := s.read("a", segment.Pos{}); !errors.Is(err, coldload.ErrLost) {
+			s.Errorf("read across the lost slot: %v", err)
 		}
 	})
 }
