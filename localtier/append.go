@@ -20,11 +20,11 @@ func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
 	}
 	first, queued, err := s.enqueueIf(ctx, q, frames, size)
 	if err != nil {
-		return Result{}, s.secureDurablePart(ctx, q.Ack, s.partly(ctx, first, frames, queued, err))
+		return Result{}, s.partly(ctx, first, frames, queued, err)
 	}
 	res, err := s.answer(ctx, queued.last, q.Ack, first, len(q.rows))
 	if err != nil && isDone(queued.last) && queued.last.Err() != nil {
-		err = s.secureDurablePart(ctx, q.Ack, s.partly(ctx, first, frames, queued, err))
+		err = s.partly(ctx, first, frames, queued, err)
 	}
 	return res, err
 }

@@ -14,7 +14,7 @@ func (a *assigner) countQuarantined() {
 	}
 	a.countedAt = time.Now()
 	o := &a.w.opts
-	rows, err := awaitingSalvage(o.fs(), o.Dir)
+	rows, err := awaitingSalvage(o.fs(), o.Dir, o.Now())
 	if err != nil {
 		return // Ready reports a quarantine that cannot be listed
 	}
@@ -24,13 +24,20 @@ func (a *assigner) countQuarantined() {
 	a.self.Quarantined = rows
 }
 
-// awaitingSalvage counts the rows that are known to be missing from the log. It reads no segments.
-func awaitingSalvage(fsys wal.FS, dir string) (rows uint64, _ error) {
+// awaitingSalvage counts the rows that are known to be missing from the log, or whose verdict is
+// overdue. It reads no segments.
+func awaitingSalvage(fsys wal.FS, dir string, now time.Time) (rows uint64, _ error) {
 	entries, err := aside(fsys, dir)
 	for _, q := range entries {
 		v, err := readVerdict(fsys, q.Dir)
-		if err != nil || v == nil {
-			continue // judgeAside writes the verdict and reports a corrupt one
+		if err != nil {
+			continue // judgeAside reports a corrupt verdict
+		}
+		if v == nil {
+			if !isProvisional(fsys, q.Dir, nil, now) {
+				rows += readPending(fsys, q.Dir).Rows
+			}
+			continue
 		}
 		if p, err := readProgress(fsys, q.Dir); err == nil && p.Done && p.Verdict == v.ID {
 			continue

@@ -38,7 +38,7 @@ func (s *shardLog) judgeAside(ctx context.Context) error {
 		switch {
 		case errors.As(err, &locked), errors.Is(err, fs.ErrNotExist):
 			// Its owner still dies, or somebody salvages from it or removed it.
-			s.log.Info("quarantined directory is in use", "dir", q.Dir, "error", err)
+			s.log.Info("an old shard directory is in use, and will be checked later", "dir", q.Dir, "error", err)
 		case errors.Is(err, wal.ErrFull):
 			s.log.Warn("the disk is full; a quarantined directory will be checked at the next start", "dir", q.Dir, "error", err)
 		case segment.IsStructural(err):

@@ -2,20 +2,14 @@ package localtier
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
-	"path/filepath"
-	"slices"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/localtier/wal"
 )
 
 // neverAcknowledged reports whether it is certain that no client got an acknowledgement for the rows
@@ -35,11 +29,11 @@ func (s *shardLog) neverAcknowledged(ctx context.Context, q Quarantine, row cata
 	if !r.describes(dir.writer, newest.Term) || first.Base < r.From {
 		return false, nil
 	}
-	if stored, err := s.wasStoredElsewhere(q, dir, first); stored || err != nil {
-		return false, err
+	if first.ID <= dir.checkpoint { // the bucket once had the row
+		return false, nil
 	}
 	// These two cover an older release, or a copy of the directory, that acknowledged a retry locally.
-	if unmarked, err := s.isUnmarked(q.Dir); unmarked || err != nil {
+	if unmarked, err := isUnmarked(s.fs(), q.Dir); unmarked || err != nil {
 		return false, err
 	}
 	state := statetable.Of(s.catalog)
@@ -52,20 +46,38 @@ func (s *shardLog) neverAcknowledged(ctx context.Context, q Quarantine, row cata
 	if lost, err := lostcommits.Possible(ctx, s.catalog, r.Server); lost || err != nil {
 		return false, err
 	}
-	return true, nil
+	return s.neverMirrored(ctx, q, r, first)
 }
 
-// wasStoredElsewhere reports whether the directory shows that the bucket or the mirror once had the first missing row.
-func (s *shardLog) wasStoredElsewhere(q Quarantine, dir surveyed, first leftOver) (bool, error) {
-	if first.ID <= dir.checkpoint {
-		return true, nil
-	}
-	b, err := wal.ReadFile(s.fs(), filepath.Join(q.Dir, receiptFile), maxReceiptBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+// neverMirrored reports whether it is certain that the mirror did not acknowledge the first missing row.
+// It does not rely on lostcommits, which a false declaration or a restored disk snapshot misleads.
+func (s *shardLog) neverMirrored(ctx context.Context, q Quarantine, r *ackRecord, first leftOver) (bool, error) {
+	receipt, err := loadReceipt(s.fs(), q.Dir)
+	if err != nil {
 		return false, err
 	}
-	receipt := decodeReceipt(b)
-	return receipt != nil && receipt.next > first.Base, nil
+	if receipt != nil && receipt.next > first.Base {
+		return false, nil
+	}
+	// After a power cut, even a valid receipt may be an old one.
+	receiptIsLatest := receipt != nil && r.Boot != "" && r.Boot == s.bootID(q.Dir)
+	if receiptIsLatest || r.Unmirrored {
+		return true, nil
+	}
+	// A database that has run throughout has lost only what accept-loss deleted.
+	if accepted, err := mirror.LossAccepted(ctx, statetable.Of(s.catalog), s.chain, first.Term); accepted || err != nil {
+		return false, err
+	}
+	session, err := s.catalog.Session(ctx)
+	if err != nil {
+		return false, err
+	}
+	if session != r.Server.Session {
+		s.log.Info("cannot check which rows were mirrored: this disk may have lost its record of them, and the database has restarted or failed over",
+			"dir", q.Dir, "written_in", string(r.Server.Session))
+		return false, nil
+	}
+	return true, nil
 }
 
 // auditUnacknowledged records that rows are about to be deleted.
@@ -80,52 +92,4 @@ func (s *shardLog) auditUnacknowledged(ctx context.Context, q Quarantine, left [
 	s.log.Info("deleting rows that were never acknowledged; no action is needed", "chain", s.chain.String(),
 		"rows", rows, "first_seq", uint64(first.Base), "first_term", uint64(first.Term), "last_term", uint64(last.Term))
 	return nil
-}
-
-// logSetAside warns, unless the directory will probably be deleted. Its verdict then warns if it is not.
-func (s *shardLog) logSetAside(ctx context.Context, to string, why error) {
-	level := slog.LevelWarn
-	if hasAckRecord(s.fs(), to) {
-		level = slog.LevelDebug
-	}
-	s.log.Log(ctx, level, "shard directory quarantined", "chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", why)
-}
-
-// rejudgeEvery is how often a writer retries a verdict that an outage or a full disk prevented.
-const rejudgeEvery = 30 * time.Second
-
-// rejudgeLoop ensures that unacknowledged rows do not wait for a restart.
-func rejudgeLoop(ctx context.Context, o Options) {
-	o.Shards = nil // so that judgeOthers skips none
-	for pause(ctx, rejudgeEvery) {
-		if o.witness.MinAck() != "" && awaitsVerdict(o) {
-			reconcileEnded(ctx, o)
-		}
-	}
-}
-
-// awaitsVerdict reports whether a directory with an ackRecord is of an earlier epoch, or is
-// quarantined without rows to salvage. The next call retries what cannot be read.
-func awaitsVerdict(o Options) bool {
-	fsys := o.fs()
-	names, _ := fsys.ReadDir(o.Dir)
-	for _, name := range names {
-		chain, ok := parseChain(name)
-		if ok && chain.Epoch < o.Topology.Epoch && hasAckRecord(fsys, filepath.Join(o.Dir, name)) {
-			return true
-		}
-	}
-	entries, _ := aside(fsys, o.Dir)
-	return slices.ContainsFunc(entries, func(q Quarantine) bool {
-		v, err := readVerdict(fsys, q.Dir)
-		return err == nil && isProvisional(fsys, q.Dir, v)
-	})
-}
-
-// isProvisional computes Quarantine.Provisional. The verdict may be nil.
-func isProvisional(fsys wal.FS, dir string, v *verdict) bool {
-	if v != nil {
-		return len(v.Left) == 0
-	}
-	return hasAckRecord(fsys, dir)
 }

@@ -3,18 +3,24 @@ package localtier
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/logtest"
 	"github.com/strandline/strandline/internal/state/catalogfailover"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -134,6 +140,15 @@ func TestInterruptedDeletionOfUnacknowledgedRowsCompletes(t *testing.T) {
 			if list, err := ListQuarantine(f.Context(), a.dir); len(list) != 1 || !list[0].Provisional {
 				f.Fatalf("after %q the quarantine has %+v (%v), want one provisional directory", step, list, err)
 			}
+			early, _ := awaitingSalvage(osFS(), a.dir, time.Now())
+			time.Sleep(provisionalFor)
+			if list, err := ListQuarantine(f.Context(), a.dir); len(list) != 1 || list[0].Provisional {
+				f.Errorf("long after %q the quarantine has %+v (%v), want one directory to report", step, list, err)
+			}
+			late, _ := awaitingSalvage(osFS(), a.dir, time.Now())
+			if unjudged := step == StepSetAside; early != 0 || (late == 1) != unjudged {
+				f.Errorf("after %q the heartbeat counts %d rows, and later %d", step, early, late)
+			}
 			ctx, cancel := context.WithTimeout(f.Context(), 2*rejudgeEvery)
 			defer cancel()
 			a.noCatalog.Store(false)
@@ -143,6 +158,129 @@ func TestInterruptedDeletionOfUnacknowledgedRowsCompletes(t *testing.T) {
 				f.Errorf("after %q the quarantine keeps %v (%v)", step, files, err)
 			}
 			f.expectStranded("")
+		})
+	}
+}
+
+// startMirroring returns a writer with two published rows, under a minimum and with lossless failovers.
+func (f *fleet) startMirroring() *fleetWriter {
+	noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
+	noError(f.T, catalogfailover.Set(f.Context(), f.cat, lostcommits.Lossless))
+	a := f.start("a", static)
+	f.setMinimum(minack.Shared) // so that the record is older than the mirror
+	noError(f.T, a.opts.mirror.Enable(f.Context()))
+	f.setMinimum(minack.Mirrored)
+	noError(f.T, a.put(AckShared))
+	noError(f.T, a.put(AckMirrored))
+	noError(f.T, a.Flush(f.Context()))
+	return a
+}
+
+func TestRowsAreKeptUnlessTheReceiptOrTheDatabaseRulesOutALoss(t *testing.T) {
+	t.Parallel()
+	reboot := func(s *shardLog) error {
+		s.acks.current.Boot = "earlier"
+		return s.acks.current.write(s.fs(), s.dir)
+	}
+	receipts := map[string]func(s *shardLog, path string, old []byte) error{
+		"intact":  func(*shardLog, string, []byte) error { return nil },
+		"missing": func(_ *shardLog, path string, _ []byte) error { return os.Remove(path) },
+		"corrupt": func(_ *shardLog, path string, old []byte) error { return os.WriteFile(path, old[1:], 0o600) },
+		"old": func(s *shardLog, path string, old []byte) error {
+			return errors.Join(os.WriteFile(path, old, 0o600), reboot(s))
+		},
+	}
+	for receipt, damage := range receipts {
+		for _, database := range []string{"keeps running", "fails over", "loses the row", "accepts the loss"} {
+			t.Run(receipt+"/"+database, func(t *testing.T) {
+				withFleet(t, 1, func(f *fleet) {
+					a := f.startMirroring()
+					s, before := a.shard(0), f.cat.Snapshot()
+					path := filepath.Join(s.dir, receiptFile)
+					old, err := os.ReadFile(path)
+					noError(f.T, err)
+					noError(f.T, a.put(AckMirrored))
+					f.dieUnacknowledged(a)
+					noError(f.T, damage(s, path, old))
+					var published, kept uint64 = 3, 0
+					switch database {
+					case "fails over":
+						f.promoteDatabase()
+						if receipt != "intact" || kernelFileID(s.dir) == "" {
+							kept = 1
+						}
+					case "loses the row":
+						f.cat.Restore(before)
+						published, kept = 2, 2
+					case "accepts the loss":
+						loss := mirror.Unrecoverable{Spans: []mirror.LostSpan{{Epoch: 1, First: 3, Last: 3}}}
+						noError(f.T, loss.Accept(f.Context(), f.cat))
+						published, kept = 2, 2
+					}
+					f.start("b", stealing).kill()
+					f.expectRows(published, kept, f.start("a", stealing))
+				})
+			})
+		}
+	}
+}
+
+type unwritableFile struct{ wal.File }
+
+func (unwritableFile) WriteAt([]byte, int64) (int, error) { return 0, syscall.EIO }
+
+func TestRowWithoutAReceiptWaitsForTheBucket(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		a := f.startMirroring()
+		file := &a.shard(0).acked.file
+		file.Store(new(wal.File(unwritableFile{*file.Load()})))
+		noError(f.T, a.put(AckMirrored))
+		if next := a.shard(0).chainRow().NextSeq; next != 4 {
+			f.Errorf("row 3 was acknowledged while the bucket ended before %d", next)
+		}
+	})
+}
+
+func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		s := f.start("a", static).shard(0)
+		for _, level := range []minack.Level{minack.Shared, minack.Local} {
+			f.setMinimum(level)
+			frames := [][]segment.Row{{{Time: 1}}, {{Time: 2}}}
+			first, queued, err := s.enqueue(f.Context(), &request{stream: "s"}, frames[:1], 100)
+			noError(f.T, err)
+			if err := s.partly(f.Context(), first, frames, queued, ErrBackpressure); !errors.Is(err, ErrPartial) {
+				f.Fatalf("minimum %q: %v, want a partial append", level, err)
+			}
+			recorded, published := hasAckRecord(s.fs(), s.dir), s.chainRow().NextSeq > first
+			if want := level == minack.Shared; recorded != want || published != want {
+				f.Errorf("minimum %q: record kept %t, row published %t", level, recorded, published)
+			}
+		}
+	})
+}
+
+func TestReshardLogsAQuarantineOnlyForRowsThatItKeeps(t *testing.T) {
+	t.Parallel()
+	for level, kept := range map[minack.Level]bool{minack.Shared: false, minack.Local: true} {
+		withFleet(t, 1, func(f *fleet) {
+			f.setMinimum(level)
+			var log logtest.Journal
+			a := f.start("a", static, loggingTo(&log))
+			f.dieUnacknowledged(a)
+			a.noCatalog.Store(false)
+			a.noBucket.Store(false)
+			o := a.opts
+			o.Steal = true
+			_, err := CloseChain(f.Context(), o, 0)
+			noError(f.T, err)
+			o.Topology.Epoch++
+			reconcileEnded(f.Context(), o)
+			if text := log.String(); strings.Contains(text, "quarantined") != kept || strings.Contains(text, "never acknowledged") == kept {
+				f.Errorf("minimum %q: %s", level, text)
+			}
 		})
 	}
 }

@@ -103,8 +103,8 @@ func (s *shardLog) setMarkFailed(failed bool) {
 	s.mark.onDisk = failed
 }
 
-func (s *shardLog) isUnmarked(dir string) (bool, error) {
-	_, err := wal.FileSize(s.fs(), filepath.Join(dir, unmarkedFile))
+func isUnmarked(fsys wal.FS, dir string) (bool, error) {
+	_, err := wal.FileSize(fsys, filepath.Join(dir, unmarkedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -113,7 +113,7 @@ func (s *shardLog) isUnmarked(dir string) (bool, error) {
 
 // reportUnmarked records the failover that left rows in a quarantined directory, if the new owner could not know of them.
 func (s *shardLog) reportUnmarked(ctx context.Context, q Quarantine, left []leftOver) error {
-	if unmarked, err := s.isUnmarked(q.Dir); !unmarked {
+	if unmarked, err := isUnmarked(s.fs(), q.Dir); !unmarked {
 		return err
 	}
 	h := s.holder()
@@ -153,7 +153,7 @@ func (s *shardLog) reportStranded(ctx context.Context) error {
 	if s.wal == nil {
 		return nil
 	}
-	unmarked, err := s.isUnmarked(s.dir)
+	unmarked, err := isUnmarked(s.fs(), s.dir)
 	if err != nil {
 		return err
 	}

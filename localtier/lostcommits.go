@@ -96,7 +96,7 @@ func (s *shardLog) absorbChecked(ctx context.Context, standing absorb.Standing) 
 
 // reportLostSinceLastRun compares the catalog with a directory that may continue its chain.
 func (s *shardLog) reportLostSinceLastRun(ctx context.Context, row catalog.ChainRow) error {
-	if next := s.checkpointedNext(); row.NextSeq < next {
+	if next := checkpointedNext(s.wal); row.NextSeq < next {
 		if err := s.reportLostSlots(ctx, next); err != nil {
 			return err
 		}
@@ -110,10 +110,10 @@ func (s *shardLog) reportLostSinceLastRun(ctx context.Context, row catalog.Chain
 }
 
 // checkpointedNext returns the first seq that the directory does not record as published.
-func (s *shardLog) checkpointedNext() segment.Seq {
-	st := s.wal.State()
-	checkpoint, _ := s.wal.LastCheckpoint()
-	for _, seg := range s.wal.Sealed() {
+func checkpointedNext(log segmentLog) segment.Seq {
+	st := log.State()
+	checkpoint, _ := log.LastCheckpoint()
+	for _, seg := range log.Sealed() {
 		if seg.ID > checkpoint.Segment {
 			return seg.Base
 		}

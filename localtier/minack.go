@@ -11,9 +11,11 @@ func (w *Writer) EffectiveAck(ack Ack) Ack {
 	return w.atLeastMinimum(ack)
 }
 
-// atLeastMinimum treats a minimum that it does not know as the strongest.
-func (w *Writer) atLeastMinimum(ack Ack) Ack {
-	switch least := Ack(w.opts.witness.MinAck()); {
+func (w *Writer) atLeastMinimum(ack Ack) Ack { return raiseAck(ack, Ack(w.opts.witness.MinAck())) }
+
+// raiseAck treats a minimum that it does not know as the strongest.
+func raiseAck(ack, least Ack) Ack {
+	switch {
 	case least == AckDefault:
 		return ack
 	case least == AckMirrored && ack != AckShared:

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -15,7 +16,7 @@ import (
 
 const (
 	// receiptFile has a shard's latest mirrorReceipt. It is overwritten after each commit and never synced,
-	// so it may be old, torn or missing. That can hide a loss, but never suggests one.
+	// so after a power cut it may be old, torn or missing. See bootID.
 	receiptFile     = "mirrored"
 	receiptHeader   = 8 + 2
 	maxReceiptBytes = 4 << 10
@@ -47,24 +48,68 @@ func decodeReceipt(b []byte) *mirrorReceipt {
 	return &mirrorReceipt{segment.Seq(binary.LittleEndian.Uint64(b)), catalog.Session(b[receiptHeader:end])}
 }
 
+// loadReceipt returns nil if a shard directory's receipt is missing or corrupt.
+func loadReceipt(fsys wal.FS, dir string) (*mirrorReceipt, error) {
+	b, err := wal.ReadFile(fsys, filepath.Join(dir, receiptFile), maxReceiptBytes)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return decodeReceipt(b), nil
+}
+
 // readReceipt returns nil if a shard directory has no usable receipt.
 func (s *shardLog) readReceipt(dir string) *mirrorReceipt {
-	b, err := wal.ReadFile(s.fs(), filepath.Join(dir, receiptFile), maxReceiptBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	receipt, err := loadReceipt(s.fs(), dir)
+	if err != nil {
 		s.log.Warn("cannot read which rows were mirrored; if the database lost some, that is not reported", "dir", dir, "error", err)
 	}
-	return decodeReceipt(b)
+	return receipt
+}
+
+// bootID changes whenever a shard directory may have lost writes that were not synced: after a reboot,
+// and in a copy. Where the kernel does not reveal that, it changes whenever the writer is opened.
+func (s *shardLog) bootID(dir string) string {
+	if s.cfg.WAL.FS != nil {
+		return s.openID
+	}
+	return cmp.Or(kernelFileID(dir), s.openID)
+}
+
+func (s *shardLog) openReceiptFile() (wal.File, error) {
+	path := filepath.Join(s.dir, receiptFile)
+	file, err := s.fs().OpenWrite(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s.fs().Create(path)
+	}
+	return file, err
+}
+
+// ensureReceipt writes a receipt for no rows if there is none, so that a missing one always means a
+// lost one. The mark is locked. After a failure, a takeover only keeps more rows.
+func (s *shardLog) ensureReceipt() {
+	if s.acked.file.Load() != nil {
+		return // the sender writes it
+	}
+	if receipt, err := loadReceipt(s.fs(), s.dir); receipt != nil || err != nil {
+		return
+	}
+	if file, err := s.openReceiptFile(); err == nil {
+		_, _ = file.WriteAt(mirrorReceipt{}.encode(), 0)
+		_ = file.Close()
+	}
 }
 
 // openReceipt prepares the file before the shard's first piece. The mark's lock keeps it from creating
 // one in a directory that has been handed over.
 func (s *shardLog) openReceipt(ctx context.Context) {
 	err := s.withMirrorMark(ctx, func(*mirrorMark) error {
-		path := filepath.Join(s.dir, receiptFile)
-		file, err := s.fs().OpenWrite(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			file, err = s.fs().Create(path)
+		if err := s.stoppedBy(); err != nil {
+			return err
 		}
+		if err := s.recordMirroring(); err != nil {
+			return err
+		}
+		file, err := s.openReceiptFile()
 		if err == nil {
 			s.acked.file.Store(&file)
 		}
@@ -73,16 +118,24 @@ func (s *shardLog) openReceipt(ctx context.Context) {
 	if s.stoppedBy() != nil {
 		s.closeReceipt() // the shard may have been closed meanwhile
 	} else if err != nil && ctx.Err() == nil {
-		s.log.Warn("cannot record which rows are mirrored; after a restart, their loss by the database is not reported", "dir", s.dir, "error", err)
+		s.log.Warn("cannot record which rows are mirrored; check the disk", "dir", s.dir, "error", err)
 	}
 }
 
-// saveReceipt records a commit that the catalog has acknowledged.
-func (s *shardLog) saveReceipt(r mirrorReceipt) {
+// saveReceipt records a commit that the catalog has acknowledged, and reports whether its rows may be
+// acknowledged. Under an ackRecord they need the receipt, or a takeover could take them for unacknowledged.
+func (s *shardLog) saveReceipt(ctx context.Context, r mirrorReceipt) bool {
 	s.acked.mirrored.Store(&r)
-	if file := s.acked.file.Load(); file != nil {
-		_, _ = (*file).WriteAt(r.encode(), 0) // see receiptFile; the log reports a failing disk
+	required := s.acks.mayExist.Load()
+	if required && s.acked.file.Load() == nil {
+		s.openReceipt(ctx)
 	}
+	file := s.acked.file.Load()
+	if file == nil {
+		return !required
+	}
+	_, err := (*file).WriteAt(r.encode(), 0) // the log reports a failing disk
+	return err == nil || !required
 }
 
 func (s *shardLog) closeReceipt() {

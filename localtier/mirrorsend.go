@@ -193,8 +193,11 @@ func (m *mirrorSender) send(ctx context.Context, shards []*shardLog) (busy bool,
 		s := senders[i]
 		switch outcomes[s.chain] {
 		case mirrortable.Stored:
-			s.saveReceipt(mirrorReceipt{pieces[i].Next, m.server.Session})
-			s.mirrored(&pieces[i])
+			if s.saveReceipt(ctx, mirrorReceipt{pieces[i].Next, m.server.Session}) {
+				s.mirrored(&pieces[i])
+			} else {
+				s.suspendMirror(pieces[i].ID)
+			}
 		case mirrortable.Closed:
 			// The publisher finds out why: the chain has a new owner, or the mirror is new or draining.
 			s.suspendMirror(pieces[i].ID)

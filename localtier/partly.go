@@ -72,23 +72,21 @@ func (s *shardLog) partly(ctx context.Context, first segment.Seq, frames [][]seg
 	if durable == 0 {
 		return err
 	}
-	if err := s.withdrawAckRecord(ctx); err != nil { // the client will not resend the durable rows
-		return err
+	last := first + segment.Seq(durable) - 1
+	if unsafe := s.secureDurablePart(ctx, last); unsafe != nil {
+		// The refusal's kinds are left out, because they say that nothing was written.
+		return fmt.Errorf("the append's first %d rows may be stored: %w; the rest were rejected: %s", durable, unsafe, err.Error())
 	}
-	return &PartialError{Result: s.result(first, first+segment.Seq(durable)-1), Rows: rows, Durable: durable, Err: err}
+	return &PartialError{Result: s.result(first, last), Rows: rows, Durable: durable, Err: err}
 }
 
-// secureDurablePart delays a PartialError until its rows meet the minimum acknowledgement, because the
-// client will not send them again. It returns other errors unchanged.
-func (s *shardLog) secureDurablePart(ctx context.Context, ack Ack, err error) error {
-	part, partial := errors.AsType[*PartialError](err)
-	if !partial || !s.hasMinimumAck() {
-		return err
+// secureDurablePart treats a PartialError as an acknowledgement, because the client will not resend its
+// rows. They must meet the minimum if there is one, and otherwise count as acknowledged locally.
+func (s *shardLog) secureDurablePart(ctx context.Context, last segment.Seq) error {
+	ack := raiseAck(AckLocal, Ack(s.witness.MinAck()))
+	if ack == AckLocal {
+		return s.withdrawAckRecord(ctx)
 	}
-	end := wal.Offset{Segment: s.segmentOf(segment.Producer{First: part.Last, Last: part.Last})}
-	if waited := s.acknowledge(ctx, end, part.Last, ack); waited != nil {
-		// The refusal's kinds are left out, because they say that nothing was written.
-		return fmt.Errorf("the append's first %d rows may be stored: %w; the rest were rejected: %s", part.Durable, waited, part.Err.Error())
-	}
-	return err
+	end := wal.Offset{Segment: s.segmentOf(segment.Producer{First: last, Last: last})}
+	return s.acknowledge(ctx, end, last, ack)
 }

@@ -50,7 +50,8 @@ type Quarantine struct {
 	// Damage is why it could not be looked through; empty if it could.
 	Damage string
 	// Provisional means that its writer is expected to delete it without help: it has nothing to
-	// salvage, or it was written under a minimum acknowledgement and is not judged yet.
+	// salvage, or it was written under a minimum acknowledgement and is not judged yet. That lasts
+	// at most five minutes.
 	Provisional bool
 }
 
@@ -184,7 +185,7 @@ func describe(ctx context.Context, fsys wal.FS, q *Quarantine) error {
 		}
 		left = dir.all
 	}
-	q.Provisional = isProvisional(fsys, q.Dir, v)
+	q.Provisional = isProvisional(fsys, q.Dir, v, time.Now())
 	for _, l := range left {
 		q.Segments++
 		q.Rows += uint64(l.Next - l.Base)

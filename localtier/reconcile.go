@@ -32,7 +32,7 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 	if err != nil {
 		return err
 	}
-	s.logSetAside(ctx, to, why)
+	s.logSetAside(to, why)
 	// A crash here leaves no directory: the next start makes one, empty, and acquires.
 	if err := s.at(StepSetAside); err != nil {
 		return err
@@ -54,6 +54,7 @@ func (s *shardLog) moveAside(ctx context.Context) (to string, err error) {
 	if err != nil {
 		return "", err
 	}
+	s.markProvisional()
 	log := s.wal
 	s.wal = nil
 	if err := log.Close(); err != nil {
@@ -137,7 +138,8 @@ func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error 
 	if err != nil {
 		return errors.Join(closed, err)
 	}
-	s.log.Info("quarantined the directory of a closed chain", "chain", s.chain.String(), "to", to, "term", row.Term)
+	// Every reshard comes here. The verdict warns if it keeps any rows.
+	s.log.Debug("checking the directory of a closed chain", "chain", s.chain.String(), "to", to, "term", row.Term)
 	// A crash here leaves it unjudged: the next start of any epoch judges it.
 	if err := s.at(StepSetAside); err != nil {
 		return errors.Join(closed, err)
@@ -155,7 +157,7 @@ func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decisi
 		if err != nil {
 			return errors.Join(held, err)
 		}
-		s.logSetAside(ctx, to, s.whyLeftover(row))
+		s.logSetAside(to, s.whyLeftover(row))
 		if err := s.at(StepSetAside); err != nil {
 			return errors.Join(held, err)
 		}

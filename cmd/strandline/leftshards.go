@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -17,12 +16,8 @@ const leftEvery = 5 * time.Minute
 
 // left are the shards that this disk has rows of and this process has not.
 func (s *service) left(ctx context.Context, top catalog.Topology, w *localtier.Writer) ([]node.LeftShard, error) {
-	left, err := node.LeftShards(ctx, s.tier.Node, top, w.Status())
-	automatic, hasMinimum := w.Assignment().Members > 0, w.EffectiveAck(localtier.AckLocal) != localtier.AckLocal
-	if automatic && hasMinimum {
-		// The writer is about to resume or check these directories, and then reports any rows to salvage.
-		left = slices.DeleteFunc(left, func(l node.LeftShard) bool { return l.Error == "" })
-	}
+	automatic := w.Assignment().Members > 0
+	left, err := node.LeftShards(ctx, s.tier.Node, top, w.Status(), automatic)
 	if err == nil {
 		s.lastLeft.Store(&left)
 	}

@@ -74,7 +74,8 @@ type Sim struct {
 	minAckSet bool      // Sim.applying
 	retained  bool      // a policy that gives up was ever set
 
-	cleanedUploads int // Sim.applying
+	unverifiable   []unverifiable // Sim.mu
+	cleanedUploads int            // Sim.applying
 	clockStepped   bool
 	faultsOver     bool
 }

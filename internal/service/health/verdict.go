@@ -281,9 +281,14 @@ func (st *Status) auditorProblems() (out []Problem) {
 
 func (st *Status) quarantineProblems() (out []Problem) {
 	for _, q := range st.Quarantine {
-		if q.State != "salvaged" && !q.Provisional {
-			out = append(out, Problem{fmt.Sprintf("%s holds %s.", q.Dir, printable.Count(q.Rows, "quarantined row")), "Run: strandline salvage --all --dry-run"})
+		if q.State == "salvaged" || q.Provisional {
+			continue
 		}
+		next := "Run: strandline salvage --all --dry-run"
+		if q.State == "not judged yet" {
+			next = "Start its writer, or see in the writer's log why it cannot check them. Then run: strandline salvage --all --dry-run"
+		}
+		out = append(out, Problem{fmt.Sprintf("%s holds %s.", q.Dir, printable.Count(q.Rows, "quarantined row")), next})
 	}
 	return out
 }

@@ -26,7 +26,7 @@ type LeftShard struct {
 
 // LeftShards looks below --dir at the shards of the open epoch that this process has not; those
 // of ended epochs are set aside by the writer. It changes nothing there.
-func LeftShards(ctx context.Context, n *Node, top catalog.Topology, own []localtier.ShardStatus) ([]LeftShard, error) {
+func LeftShards(ctx context.Context, n *Node, top catalog.Topology, own []localtier.ShardStatus, automatic bool) ([]LeftShard, error) {
 	mine := map[segment.Shard]bool{}
 	for _, st := range own {
 		mine[st.Chain.Shard] = true
@@ -45,6 +45,8 @@ func LeftShards(ctx context.Context, n *Node, top catalog.Topology, own []localt
 		switch log, err := localtier.OpenReadOnly(ctx, dir); {
 		case err != nil:
 			left = append(left, LeftShard{Epoch: top.Epoch, Shard: shard, Dir: dir, Error: err.Error()})
+		case automatic && log.Provisional():
+			// The writer is about to resume or check the directory, and then reports any rows to salvage.
 		default:
 			if next, absorbed := log.State().DurableNext, max(row.NextSeq, 1); next > absorbed {
 				left = append(left, LeftShard{Epoch: top.Epoch, Shard: shard, Rows: uint64(next - absorbed), Dir: dir})

@@ -139,6 +139,9 @@ func (l *Unrecoverable) Accept(ctx context.Context, cat catalog.Catalog) error {
 		if err := skipLostOffsets(ctx, cat, s); err != nil {
 			return fmt.Errorf("record the loss of the %s for topics: %w", subject, err)
 		}
+		if err := recordAccepted(ctx, cat, c); err != nil {
+			return fmt.Errorf("record the loss of the %s for their writer: %w", subject, err)
+		}
 		if err := table.Discard(ctx, c, s.First); err != nil {
 			return fmt.Errorf("delete the %s: %w", subject, err)
 		}
@@ -154,6 +157,31 @@ func (l *Unrecoverable) Accept(ctx context.Context, cat catalog.Catalog) error {
 	}
 	// After a crash here the keys wait for their daily check.
 	return checkOrphans(ctx, cat, l.HeldKeys)
+}
+
+func acceptedKey(c segment.Chain, term segment.Term) string {
+	return fmt.Sprintf("%s%s@%d", statetable.SessionDiscarded, c, term)
+}
+
+// recordAccepted makes the rows' writer keep its copy, should its disk return. Only the term of a
+// chain's last slot can have mirrored rows.
+func recordAccepted(ctx context.Context, cat catalog.Catalog, c segment.Chain) error {
+	row, err := cat.Chain(ctx, c)
+	if err != nil {
+		return err
+	}
+	record := catalog.StateChange{Key: acceptedKey(c, row.LastTerm), Value: []byte("{}"), Expect: catalog.AnyVersion}
+	_, err = statetable.Writable(cat).UpdateState(ctx, record)
+	return err
+}
+
+// LossAccepted reports whether Accept has deleted mirrored rows of a term.
+func LossAccepted(ctx context.Context, state catalog.StateStore, c segment.Chain, term segment.Term) (bool, error) {
+	_, err := state.GetState(ctx, acceptedKey(c, term))
+	if errors.Is(err, catalog.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // skipLostOffsets keeps partitions from reusing the offsets of rows that consumers may have seen.

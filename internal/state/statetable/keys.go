@@ -79,6 +79,9 @@ const (
 	SessionLoss = Session + "-loss"
 )
 
+// SessionDiscarded starts the keys of the terms whose mirrored rows accept-loss has deleted.
+const SessionDiscarded = Session + "-discarded/"
+
 // Durability says what a rebuild does with the records of a family.
 type Durability string
 

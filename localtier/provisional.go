@@ -1,0 +1,119 @@
+package localtier
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// provisionalFor is how long a writer may try to delete a quarantined directory before it is reported.
+const provisionalFor = 10 * rejudgeEvery
+
+// pendingVerdict describes a quarantined directory that its writer expects to delete.
+type pendingVerdict struct {
+	Since int64  `json:"since"` // Unix seconds
+	Rows  uint64 `json:"rows"`  // that the directory does not record as published
+}
+
+// inGrace also ends if the clock has been set far back.
+func inGrace(since, now time.Time) bool { return now.Sub(since).Abs() < provisionalFor }
+
+// segmentLog is a shard directory's log, open for writing or for reading.
+type segmentLog interface {
+	State() wal.State
+	Sealed() []wal.SealedSegment
+	LastCheckpoint() (wal.Offset, bool)
+}
+
+// coveringAckRecord returns a directory's record if it covers every row that may be unpublished, or nil.
+func coveringAckRecord(fsys wal.FS, dir string, writer segment.UUID, log segmentLog) *ackRecord {
+	r, err := readAckRecord(fsys, dir)
+	if err != nil || !r.describes(writer, log.State().Start.Term) || checkpointedNext(log) < r.From {
+		return nil
+	}
+	if unmarked, err := isUnmarked(fsys, dir); unmarked || err != nil {
+		return nil
+	}
+	return r
+}
+
+// Provisional reports whether all the directory's unpublished rows were written under a minimum
+// acknowledgement, so that none was acknowledged on the strength of this disk alone.
+func (r *ReadOnly) Provisional() bool {
+	return coveringAckRecord(wal.OSFS(false), r.dir, r.Owner(), r.log) != nil
+}
+
+// markProvisional starts the time limit of a directory that is about to be quarantined.
+func (s *shardLog) markProvisional() {
+	r := coveringAckRecord(s.fs(), s.dir, s.owner, s.wal)
+	if r == nil {
+		return
+	}
+	r.Pending = pendingVerdict{Since: s.now().Unix(), Rows: uint64(s.wal.State().Next - checkpointedNext(s.wal))}
+	_ = r.write(s.fs(), s.dir) // without it, the directory is reported at once
+}
+
+// readPending returns the zero value if a directory was not marked, or its record is unreadable.
+func readPending(fsys wal.FS, dir string) pendingVerdict {
+	r, err := readAckRecord(fsys, dir)
+	if err != nil || r == nil {
+		return pendingVerdict{}
+	}
+	return r.Pending
+}
+
+// isProvisional computes Quarantine.Provisional. The verdict may be nil.
+func isProvisional(fsys wal.FS, dir string, v *verdict, now time.Time) bool {
+	if v != nil {
+		return len(v.Left) == 0 && inGrace(v.Since, now)
+	}
+	return inGrace(time.Unix(readPending(fsys, dir).Since, 0), now)
+}
+
+// logSetAside warns, unless the directory will probably be deleted. Its verdict then warns if it is not.
+func (s *shardLog) logSetAside(to string, why error) {
+	log := s.log.With("chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", why)
+	if isProvisional(s.fs(), to, nil, s.now()) {
+		log.Debug("checking a superseded shard directory")
+		return
+	}
+	log.Warn("shard directory quarantined")
+}
+
+// rejudgeEvery is how often a writer retries a verdict that an outage or a full disk prevented.
+const rejudgeEvery = 30 * time.Second
+
+// rejudgeLoop ensures that unacknowledged rows do not wait for a restart.
+func rejudgeLoop(ctx context.Context, o Options) {
+	o.Shards = nil // so that judgeOthers skips none
+	for pause(ctx, rejudgeEvery) {
+		if o.witness.MinAck() != "" && awaitsVerdict(o) {
+			reconcileEnded(ctx, o)
+		}
+	}
+}
+
+// awaitsVerdict reports whether a directory with an ackRecord is of an earlier epoch, or is
+// quarantined without rows to salvage. The next call retries what cannot be read.
+func awaitsVerdict(o Options) bool {
+	fsys := o.fs()
+	names, _ := fsys.ReadDir(o.Dir)
+	for _, name := range names {
+		chain, ok := parseChain(name)
+		if ok && chain.Epoch < o.Topology.Epoch && hasAckRecord(fsys, filepath.Join(o.Dir, name)) {
+			return true
+		}
+	}
+	entries, _ := aside(fsys, o.Dir)
+	return slices.ContainsFunc(entries, func(q Quarantine) bool {
+		v, err := readVerdict(fsys, q.Dir)
+		if v != nil {
+			return len(v.Left) == 0
+		}
+		return err == nil && hasAckRecord(fsys, q.Dir)
+	})
+}
