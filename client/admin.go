@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,21 +94,21 @@ func (c *Client) Flush(ctx context.Context) error {
 	}
 	var errs []error
 	var current []shardTerm
-	for _, s := range slices.Sorted(maps.Keys(servers)) {
-		// Only this very server can say so.
+	for _, by := range slices.SortedFunc(maps.Keys(servers), func(a, b taker) int { return cmp.Compare(a.base, b.base) }) {
+		s := c.flushServer(ctx, by)
 		one := &Client{cfg: c.cfg, urls: []string{s}, http: c.http, log: c.log, owners: map[place]string{}}
 		one.reached.Store(true)
 		q := flushCall(anywhere)
 		q.direct = !slices.Contains(c.urls, s) // a configured URL may be a balancer
-		q.header = http.Header{"Strandline-Flush": {servers[s].flushScope()}}
+		q.header = http.Header{"Strandline-Flush": {servers[by].flushScope()}}
 		if len(unconfirmed) > 0 {
 			q.header.Set("Prefer", "return=representation")
 		}
 		if a, err := one.do(ctx, q); err == nil {
 			current = append(current, flushedTerms(a)...)
 		} else {
-			for shard := range servers[s] {
-				c.tookRows(s, shard) // still owed
+			for shard := range servers[by] {
+				c.tookRows(by, shard) // still owed
 			}
 			errs = append(errs, fmt.Errorf("%s: %w", s, err))
 		}
@@ -116,6 +117,17 @@ func (c *Client) Flush(ctx context.Context) error {
 		return errors.Join(errs...)
 	}
 	return c.confirmFlushed(ctx, unconfirmed, current)
+}
+
+// flushServer returns who can confirm a taker's rows: only itself, unless they have survived its failure.
+func (c *Client) flushServer(ctx context.Context, by taker) string {
+	if !by.failsOver {
+		return by.base
+	}
+	if header, _ := c.probe(ctx, by.base); header != nil {
+		return by.base
+	}
+	return cmp.Or(c.otherWriter(ctx, by.base), by.base)
 }
 
 type shardSet map[segment.Shard]struct{}

@@ -87,7 +87,7 @@ func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, 
 	}
 	err = a.into(&out)
 	// Whoever acknowledged is asked by Flush.
-	c.tookRows(a.server, out.Shard)
+	c.tookRows(a.taker(), out.Shard)
 	if err == nil && !out.places(len(rows)) {
 		err = fmt.Errorf("%w: %s did not return the rows' positions: %.200q", ErrAnswer, a.server, a.body)
 	}

@@ -86,7 +86,9 @@ func (c *Client) exchange(ctx context.Context, q *call, base string) (*answer, e
 		return nil, err
 	}
 	ctx, cut := c.answerTime(ctx, q)
+	unwatch := func() {}
 	if q.repeat { // the timeout can coincide with sending
+		ctx, cut, unwatch = c.untilFrozen(ctx, cut, base)
 		ctx, cut = c.connectTime(ctx, cut, base)
 	}
 	resp, err := c.http.Do(req.WithContext(ctx))
@@ -95,6 +97,9 @@ func (c *Client) exchange(ctx context.Context, q *call, base string) (*answer, e
 		return nil, attemptError(ctx, err)
 	}
 	c.reached.Store(true)
+	if !failsOver(resp.Header) {
+		unwatch()
+	}
 	if resp.Header.Get(forwardHeader) == "true" {
 		c.forwarding.offered.Store(true)
 	}
@@ -182,6 +187,9 @@ func attemptError(ctx context.Context, err error) error {
 	}
 	if errors.Is(context.Cause(ctx), errNoConnection) {
 		return &lostError{err: errNoConnection}
+	}
+	if errors.Is(context.Cause(ctx), errFrozen) {
+		return &lostError{sent: true, err: errFrozen}
 	}
 	var held *notSentError
 	if errors.As(err, &held) {

@@ -57,6 +57,8 @@ type Config struct {
 	WaitForServer bool
 	// AnswerTime is how long one attempt may take, if it may be repeated. Default 1m. Reads that
 	// stream rows and appends that are sent once at most are only bounded by their context.
+	// Under a minimum acknowledgement, an attempt that may be repeated leaves a frozen writer after
+	// about 3s, if URL names another writer.
 	AnswerTime time.Duration
 	// Silence is how long a follow waits without a row or a heartbeat before it takes the
 	// connection for dead. Servers send a heartbeat each 15 s. Default 45s.
@@ -103,15 +105,16 @@ type Client struct {
 	atRisk       appendsAtRisk
 
 	mu     sync.Mutex
-	owners map[place]string    // where a place was served last
-	took   map[string]shardSet // servers that acknowledged rows since the last Flush
+	owners map[place]string   // where a place was served last
+	took   map[taker]shardSet // servers that acknowledged rows since the last Flush
+	probed map[string]*liveness
 
 	body bodies
 }
 
 // New checks a Config; it asks nobody.
 func New(cfg Config) (*Client, error) {
-	c := &Client{cfg: cfg.withDefaults(), owners: map[place]string{}, took: map[string]shardSet{}}
+	c := &Client{cfg: cfg.withDefaults(), owners: map[place]string{}, took: map[taker]shardSet{}}
 	var errs []error
 	for text := range strings.SplitSeq(cfg.URL, ",") {
 		base, err := baseOf(strings.TrimSpace(text))

@@ -26,7 +26,7 @@
 // server named, never over a weaker scheme than the one that named them.
 //
 // Files: client.go (Config), problem.go and errors.go (what goes wrong), call.go (one request, many
-// attempts), handshake.go (a TLS handshake that a server ended), journey.go (where to go next, and when), owners.go (who serves what), backoff.go,
+// attempts), handshake.go (a TLS handshake that a server ended), journey.go (where to go next, and when), owners.go (who serves what), frozen.go (probes), backoff.go,
 // append.go, appender.go, body.go (rows as a body), batcher.go (rows of many goroutines in few requests),
 // rows.go, reading.go and lines.go (reads that go on), consumers.go, streams.go, admin.go.
 //

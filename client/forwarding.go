@@ -48,7 +48,7 @@ func (j *journey) viaServer() bool {
 	}
 	j.forwarded = true
 	j.forgetPlace(j.q.place)
-	j.asked, j.hops, j.at = j.asked[:0], 0, j.urls[0]
+	j.asked, j.hops, j.at = j.asked[:0], 0, j.firstURL()
 	return true
 }
 

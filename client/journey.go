@@ -85,7 +85,7 @@ func (c *Client) tell(q *call, err error) {
 func (j *journey) round() {
 	j.asked, j.hops = j.asked[:0], 0
 	if j.at = j.ownerOf(j.q.place); j.at == "" {
-		j.at = j.urls[0]
+		j.at = j.firstURL()
 	}
 }
 
@@ -144,6 +144,9 @@ func (j *journey) sentOn(p *Problem) (time.Duration, bool) {
 			p.Detail += ": " + err.Error()
 			return 0, j.viaServer()
 		}
+	}
+	if j.wasFrozen(owner) && j.viaServer() {
+		return 0, true // a writer holds the request until the shard has moved
 	}
 	// An owner that was asked in this round sent us here: the shard is between two.
 	if owner == "" || owner == j.at || slices.Contains(j.asked, owner) || j.hops >= maxHops {

@@ -97,7 +97,7 @@ func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pe
 		case res.Error == nil:
 			res.Repeated = false // only this call can have used the sequence
 			p.result, m.owners[shard] = res.Appended, a.server
-			m.client.tookRows(a.server, shard)
+			m.client.tookRows(a.taker(), shard)
 		case errors.Is(res.Error, ErrNotOwner):
 			delete(m.owners, shard)
 			if owner, err := trusted(res.Error.Owner, a.server); err == nil {

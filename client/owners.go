@@ -54,18 +54,26 @@ func (c *Client) forgetServer(base string) {
 	maps.DeleteFunc(c.owners, func(_ place, at string) bool { return at == base })
 }
 
+// taker is a server that has acknowledged rows.
+type taker struct {
+	base      string
+	failsOver bool // the rows survive its failure
+}
+
+func (a *answer) taker() taker { return taker{a.server, failsOver(a.header)} }
+
 // tookRows notes who has rows that may not be in the bucket yet.
-func (c *Client) tookRows(base string, shard segment.Shard) {
+func (c *Client) tookRows(by taker, shard segment.Shard) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.took[base] == nil {
-		c.took[base] = shardSet{}
+	if c.took[by] == nil {
+		c.took[by] = shardSet{}
 	}
-	c.took[base][shard] = struct{}{}
+	c.took[by][shard] = struct{}{}
 }
 
 // takers are the servers that acknowledged rows since they were asked for last.
-func (c *Client) takers() map[string]shardSet {
+func (c *Client) takers() map[taker]shardSet {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := maps.Clone(c.took)

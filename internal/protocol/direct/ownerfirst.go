@@ -122,7 +122,9 @@ func (o *ownerFirst) send(r *http.Request, owner *url.URL) (_ *http.Response, er
 			return nil, err
 		}
 	}
-	resp, err := o.remote.HTTP.Transport.RoundTrip(out)
+	resp, err := roundTripUntil(o.remote.HTTP.Transport, out, errOwnerFrozen, func(ctx context.Context) bool {
+		return o.frozenAndReplaced(ctx, owner)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot query the writer at %s: %w", owner, err)
 	}
@@ -132,11 +134,34 @@ func (o *ownerFirst) send(r *http.Request, owner *url.URL) (_ *http.Response, er
 	return resp, nil
 }
 
+var errOwnerFrozen = errors.New("it has stopped responding, and the shard has moved")
+
+// frozenAndReplaced reports whether a writer lets a probe time out, and all rows can be read without it.
+func (o *ownerFirst) frozenAndReplaced(ctx context.Context, owner *url.URL) bool {
+	began := time.Now()
+	if _, err := o.router.probe(ctx, o.remote, owner.String(), access.Read); err == nil || time.Since(began) < probeTime {
+		return false
+	}
+	current, incomplete := o.find(ctx)
+	if current == nil {
+		return incomplete == nil
+	}
+	return current.String() != owner.String()
+}
+
 var errOwnerStarted = errors.New("the shard's owner can be queried again")
 
 // untilOwner serves a waiting request from the bucket, and interrupts it once a writer can be
 // asked. The client then resumes after its last row.
 func (o *ownerFirst) untilOwner(r *http.Request) (*http.Response, error) {
+	return roundTripUntil(o.cold, r, errOwnerStarted, func(ctx context.Context) bool {
+		owner, _ := o.find(ctx)
+		return owner != nil
+	})
+}
+
+// roundTripUntil polls a condition, and interrupts the request or its response with a cause once it holds.
+func roundTripUntil(t http.RoundTripper, r *http.Request, cause error, holds func(context.Context) bool) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -146,13 +171,13 @@ func (o *ownerFirst) untilOwner(r *http.Request) (*http.Response, error) {
 				return
 			case <-time.After(ownerCheckEvery):
 			}
-			if owner, _ := o.find(ctx); owner != nil {
-				cancel(errOwnerStarted)
+			if holds(ctx) {
+				cancel(cause)
 			}
 		}
 	})
 	stop := func() { cancel(nil); watcher.Wait() }
-	resp, err := o.cold.RoundTrip(r.WithContext(ctx))
+	resp, err := t.RoundTrip(r.WithContext(ctx))
 	if err == nil && ctx.Err() != nil {
 		err = errors.Join(context.Cause(ctx), resp.Body.Close())
 	}

@@ -21,6 +21,9 @@ import (
 // readPatience is how long a read waits for a silent owner before it falls back to the bucket.
 const readPatience = 20 * time.Second
 
+// formerOwnerProbe is the interval and the time limit of the probes in cancelIfFrozen.
+const formerOwnerProbe = 2 * time.Second
+
 // ownerBound reports whether a route concerns one shard, and so belongs at its owner.
 func ownerBound(r Route) bool {
 	return strings.HasPrefix(r.Pattern, streamPattern) || strings.HasPrefix(r.Pattern, shardPattern) || r.Pattern == groupPattern
@@ -224,15 +227,29 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 		}
 		return err
 	}
-	// A former owner can still finish a read.
+	// A former owner can still finish a read, unless it is frozen.
 	silent.Stop()
 	unwatch()
+	defer context.AfterFunc(whileOwner, func() { f.cancelIfFrozen(ctx, owner, cancel) })()
 	f.writeHeader(owner, resp)
 	f.copyRows(ctx, resp.Body, silent)
 	for name, values := range resp.Trailer {
 		f.w.Header()[http.TrailerPrefix+name] = values
 	}
 	return nil
+}
+
+// cancelIfFrozen ends a streamed response once a former owner lets a probe time out. One that shuts down
+// refuses the probe, and still finishes its responses.
+func (f *forwarding) cancelIfFrozen(ctx context.Context, owner string, cancel context.CancelCauseFunc) {
+	for ctx.Err() == nil {
+		probing, stop := context.WithTimeout(ctx, formerOwnerProbe)
+		if !f.server.Remote.Responds(probing, owner) && probing.Err() != nil {
+			cancel(localtier.ErrClosed)
+		}
+		<-probing.Done()
+		stop()
+	}
 }
 
 func (f *forwarding) writeHeader(owner string, resp *http.Response) {
