@@ -53,6 +53,7 @@ func (w discardWatcher) Enabled(ctx context.Context, level slog.Level) bool {
 
 func (w discardWatcher) Handle(ctx context.Context, line slog.Record) error {
 	if strings.Contains(line.Message, "cannot check which rows were mirrored") {
+		w.p.hit("unverifiable rows kept")
 		values, s := valuesOf(line), w.p.sim
 		s.mu.Lock()
 		s.unverifiable = append(s.unverifiable, unverifiable{values["dir"].String(), catalog.Session(values["written_in"].String())})
