@@ -35,10 +35,6 @@ type ackRecord struct {
 	// Server and Generation identify the catalog as it was before any of those rows was written.
 	Server     lostcommits.Server `json:"server"`
 	Generation uint32             `json:"generation"`
-	// Boot is the directory's bootID before any of those rows was written. It is empty if unknown.
-	Boot string `json:"boot,omitempty"`
-	// Unmirrored means that none of those rows was acknowledged by the mirror.
-	Unmirrored bool `json:"unmirrored,omitempty"`
 	// Pending is set when the directory is quarantined, if the record covers its unpublished rows.
 	Pending pendingVerdict `json:"pending,omitzero"`
 }
@@ -77,7 +73,6 @@ func hasAckRecord(fsys wal.FS, dir string) bool {
 type ackRecorder struct {
 	mayExist atomic.Bool // the file may exist, or is about to
 	unsaved  atomic.Bool // the file does not have current yet
-	boot     string      // the directory's bootID
 	current  *ackRecord
 	next     *ackRecord // names a newer server, and replaces current once the rows before it are published
 }
@@ -93,14 +88,11 @@ func (s *shardLog) beginAckRecord(ctx context.Context, next segment.Seq) error {
 		return fmt.Errorf(failed, err)
 	}
 	s.acks.mayExist.Store(r != nil)
-	s.acks.current, s.acks.boot = nil, s.bootID(s.dir)
+	s.acks.current = nil
 	st := s.wal.State()
 	switch {
 	case st.Segment != 0 && r.describes(s.owner, st.Start.Term):
 		r.Term, r.Pending = s.term, pendingVerdict{}
-		if s.readReceipt(s.dir) == nil {
-			r.Boot = "" // the next receipt says nothing about earlier rows
-		}
 	case s.hasMinimumAck():
 		if r, err = s.newAckRecord(ctx); err != nil {
 			return fmt.Errorf(failed, err)
@@ -126,41 +118,20 @@ func (s *shardLog) newAckRecord(ctx context.Context) (*ackRecord, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ackRecord{
-		Version: ackRecordVersion, Writer: s.owner, Term: s.term, Server: server, Generation: generation,
-		Boot: s.acks.boot, Unmirrored: true,
-	}, nil
+	return &ackRecord{Version: ackRecordVersion, Writer: s.owner, Term: s.term, Server: server, Generation: generation}, nil
 }
 
 func (s *shardLog) saveAckRecord(r *ackRecord) error {
 	s.acks.mayExist.Store(true)
 	s.acks.current, s.acks.next = r, nil
-	if s.mirrorTable.Known() != mirrortable.Unused {
-		r.Unmirrored = false
-	}
 	err := r.write(s.fs(), s.dir)
 	s.acks.unsaved.Store(err != nil)
-	if err == nil {
-		s.ensureReceipt()
-	}
 	return err
 }
 
 func (r *ackRecord) write(fsys wal.FS, dir string) error {
 	b, _ := json.Marshal(r) // no field can fail to encode
 	return wal.ReplaceFile(fsys, filepath.Join(dir, ackRecordFile), b)
-}
-
-// recordMirroring clears Unmirrored in a record from before mirroring was enabled. The mark is locked.
-func (s *shardLog) recordMirroring() error {
-	r := s.acks.current
-	if r == nil {
-		return nil
-	}
-	if !r.Unmirrored && !s.acks.unsaved.Load() {
-		return nil
-	}
-	return s.saveAckRecord(r)
 }
 
 // retryAckRecord saves a record that the disk refused. After a failure, a takeover only keeps more rows.
@@ -176,7 +147,7 @@ func (s *shardLog) retryAckRecord(ctx context.Context) {
 }
 
 // renewAckRecord creates the record if the minimum was set during the term. It also moves the record to the
-// current database server and boot, so that one failover or power cut does not put all later rows in doubt.
+// current database server, so that one doubtful failover does not put all later rows in doubt.
 // The next call retries after a failure.
 func (s *shardLog) renewAckRecord(ctx context.Context) {
 	s.retryAckRecord(ctx)
@@ -205,7 +176,7 @@ func (w *Writer) pollServer(ctx context.Context) {
 }
 
 func (s *shardLog) ackRecordOutdated() bool {
-	if s.acks.current == nil || s.acks.current.Boot != s.acks.boot {
+	if s.acks.current == nil {
 		return true
 	}
 	latest := s.limits.mirror.lastServer.Load()

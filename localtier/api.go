@@ -79,7 +79,6 @@ type Options struct {
 
 	unchecked bool              // the witness was unreachable at Open; see unchecked.go
 	task      wakeup.Task       // from the context of Open
-	openID    string            // set by complete; see bootID
 	witness   *witness.Witness  // set by complete; shared by all shards
 	mirror    mirrortable.Store // likewise
 }

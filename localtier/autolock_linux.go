@@ -16,14 +16,9 @@ func lockID(o Options) string {
 	if o.Config.WAL.FS != nil {
 		return ""
 	}
-	return kernelFileID(filepath.Join(o.Dir, segment.LockFile))
-}
-
-// kernelFileID names a file or directory by boot, device and inode, or is empty.
-func kernelFileID(path string) string {
 	var file syscall.Stat_t
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if boot = bytes.TrimSpace(boot); err != nil || len(boot) == 0 || syscall.Stat(path, &file) != nil {
+	if boot = bytes.TrimSpace(boot); err != nil || len(boot) == 0 || syscall.Stat(filepath.Join(o.Dir, segment.LockFile), &file) != nil {
 		return ""
 	}
 	return fmt.Sprintf("%s/%d/%d", boot, file.Dev, file.Ino)

@@ -4,5 +4,3 @@ package localtier
 
 // lockID is empty here, so a writer that restarts at a new address waits for its old heartbeat to age.
 func lockID(Options) string { return "" }
-
-func kernelFileID(string) string { return "" }

@@ -46,38 +46,21 @@ func (s *shardLog) neverAcknowledged(ctx context.Context, q Quarantine, row cata
 	if lost, err := lostcommits.Possible(ctx, s.catalog, r.Server); lost || err != nil {
 		return false, err
 	}
-	return s.neverMirrored(ctx, q, r, first)
+	lost, err := s.lostFromMirror(ctx, q, first)
+	return !lost && err == nil, err
 }
 
-// neverMirrored reports whether it is certain that the mirror did not acknowledge the first missing row.
-// It does not rely on lostcommits, which a false declaration or a restored disk snapshot misleads.
-func (s *shardLog) neverMirrored(ctx context.Context, q Quarantine, r *ackRecord, first leftOver) (bool, error) {
+// lostFromMirror looks for the losses that lostcommits does not know of: one that only this directory's
+// receipt reveals, and one that an operator has accepted.
+func (s *shardLog) lostFromMirror(ctx context.Context, q Quarantine, first leftOver) (bool, error) {
 	receipt, err := loadReceipt(s.fs(), q.Dir)
 	if err != nil {
 		return false, err
 	}
 	if receipt != nil && receipt.next > first.Base {
-		return false, nil
-	}
-	// After a power cut, even a valid receipt may be an old one.
-	receiptIsLatest := receipt != nil && r.Boot != "" && r.Boot == s.bootID(q.Dir)
-	if receiptIsLatest || r.Unmirrored {
 		return true, nil
 	}
-	// A database that has run throughout has lost only what accept-loss deleted.
-	if accepted, err := mirror.LossAccepted(ctx, statetable.Of(s.catalog), s.chain, first.Term); accepted || err != nil {
-		return false, err
-	}
-	session, err := s.catalog.Session(ctx)
-	if err != nil {
-		return false, err
-	}
-	if session != r.Server.Session {
-		s.log.Info("cannot check which rows were mirrored: this disk may have lost its record of them, and the database has restarted or failed over",
-			"dir", q.Dir, "written_in", string(r.Server.Session))
-		return false, nil
-	}
-	return true, nil
+	return mirror.LossAccepted(ctx, statetable.Of(s.catalog), s.chain, first.Term)
 }
 
 // auditUnacknowledged records that rows are about to be deleted.

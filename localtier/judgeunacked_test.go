@@ -176,19 +176,13 @@ func (f *fleet) startMirroring() *fleetWriter {
 	return a
 }
 
-func TestRowsAreKeptUnlessTheReceiptOrTheDatabaseRulesOutALoss(t *testing.T) {
+func TestMirroredRowsAreKeptIfTheDatabaseMayHaveLostThem(t *testing.T) {
 	t.Parallel()
-	reboot := func(s *shardLog) error {
-		s.acks.current.Boot = "earlier"
-		return s.acks.current.write(s.fs(), s.dir)
-	}
-	receipts := map[string]func(s *shardLog, path string, old []byte) error{
-		"intact":  func(*shardLog, string, []byte) error { return nil },
-		"missing": func(_ *shardLog, path string, _ []byte) error { return os.Remove(path) },
-		"corrupt": func(_ *shardLog, path string, old []byte) error { return os.WriteFile(path, old[1:], 0o600) },
-		"old": func(s *shardLog, path string, old []byte) error {
-			return errors.Join(os.WriteFile(path, old, 0o600), reboot(s))
-		},
+	receipts := map[string]func(path string, old []byte) error{
+		"intact":  func(string, []byte) error { return nil },
+		"missing": func(path string, _ []byte) error { return os.Remove(path) },
+		"corrupt": func(path string, old []byte) error { return os.WriteFile(path, old[1:], 0o600) },
+		"old":     func(path string, old []byte) error { return os.WriteFile(path, old, 0o600) },
 	}
 	for receipt, damage := range receipts {
 		for _, database := range []string{"keeps running", "fails over", "loses the row", "accepts the loss"} {
@@ -201,16 +195,16 @@ func TestRowsAreKeptUnlessTheReceiptOrTheDatabaseRulesOutALoss(t *testing.T) {
 					noError(f.T, err)
 					noError(f.T, a.put(AckMirrored))
 					f.dieUnacknowledged(a)
-					noError(f.T, damage(s, path, old))
+					noError(f.T, damage(path, old))
 					var published, kept uint64 = 3, 0
 					switch database {
 					case "fails over":
 						f.promoteDatabase()
-						if receipt != "intact" || kernelFileID(s.dir) == "" {
-							kept = 1
-						}
 					case "loses the row":
 						f.cat.Restore(before)
+						if receipt != "intact" {
+							noError(f.T, lostcommits.Report(f.Context(), f.cat, "another writer has noticed"))
+						}
 						published, kept = 2, 2
 					case "accepts the loss":
 						loss := mirror.Unrecoverable{Spans: []mirror.LostSpan{{Epoch: 1, First: 3, Last: 3}}}
@@ -254,7 +248,9 @@ func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
 			if err := s.partly(f.Context(), first, frames, queued, ErrBackpressure); !errors.Is(err, ErrPartial) {
 				f.Fatalf("minimum %q: %v, want a partial append", level, err)
 			}
-			recorded, published := hasAckRecord(s.fs(), s.dir), s.chainRow().NextSeq > first
+			r, err := readAckRecord(s.fs(), s.dir)
+			noError(f.T, err)
+			recorded, published := r != nil && r.From <= first, s.chainRow().NextSeq > first
 			if want := level == minack.Shared; recorded != want || published != want {
 				f.Errorf("minimum %q: record kept %t, row published %t", level, recorded, published)
 			}

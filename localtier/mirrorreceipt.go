@@ -1,7 +1,6 @@
 package localtier
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -16,7 +15,7 @@ import (
 
 const (
 	// receiptFile has a shard's latest mirrorReceipt. It is overwritten after each commit and never synced,
-	// so after a power cut it may be old, torn or missing. See bootID.
+	// so after a power cut it may be old, torn or missing. That can hide a loss, but never suggests one.
 	receiptFile     = "mirrored"
 	receiptHeader   = 8 + 2
 	maxReceiptBytes = 4 << 10
@@ -66,15 +65,6 @@ func (s *shardLog) readReceipt(dir string) *mirrorReceipt {
 	return receipt
 }
 
-// bootID changes whenever a shard directory may have lost writes that were not synced: after a reboot,
-// and in a copy. Where the kernel does not reveal that, it changes whenever the writer is opened.
-func (s *shardLog) bootID(dir string) string {
-	if s.cfg.WAL.FS != nil {
-		return s.openID
-	}
-	return cmp.Or(kernelFileID(dir), s.openID)
-}
-
 func (s *shardLog) openReceiptFile() (wal.File, error) {
 	path := filepath.Join(s.dir, receiptFile)
 	file, err := s.fs().OpenWrite(path)
@@ -84,29 +74,11 @@ func (s *shardLog) openReceiptFile() (wal.File, error) {
 	return file, err
 }
 
-// ensureReceipt writes a receipt for no rows if there is none, so that a missing one always means a
-// lost one. The mark is locked. After a failure, a takeover only keeps more rows.
-func (s *shardLog) ensureReceipt() {
-	if s.acked.file.Load() != nil {
-		return // the sender writes it
-	}
-	if receipt, err := loadReceipt(s.fs(), s.dir); receipt != nil || err != nil {
-		return
-	}
-	if file, err := s.openReceiptFile(); err == nil {
-		_, _ = file.WriteAt(mirrorReceipt{}.encode(), 0)
-		_ = file.Close()
-	}
-}
-
 // openReceipt prepares the file before the shard's first piece. The mark's lock keeps it from creating
 // one in a directory that has been handed over.
 func (s *shardLog) openReceipt(ctx context.Context) {
 	err := s.withMirrorMark(ctx, func(*mirrorMark) error {
 		if err := s.stoppedBy(); err != nil {
-			return err
-		}
-		if err := s.recordMirroring(); err != nil {
 			return err
 		}
 		file, err := s.openReceiptFile()

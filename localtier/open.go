@@ -36,7 +36,6 @@ type shardLog struct {
 	catalog Catalog
 	bucket  absorb.Bucket
 	classes objstore.Classes
-	openID  string
 	witness *witness.Witness
 	task    wakeup.Task
 	address string
@@ -233,7 +232,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 	}
 	s := &shardLog{
 		chain: chain, shards: o.Topology.Shards, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
-		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness, openID: o.openID,
+		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
 		cursors: make(chan struct{}, 1),
 	}

@@ -2,7 +2,6 @@ package localtier
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -161,7 +160,6 @@ func (o Options) complete() (Options, error) {
 	if o.Topology.State != catalog.TopologyOpen {
 		return o, fmt.Errorf("%w: epoch %d is %s: open the writer on an open epoch", ErrInvalid, o.Topology.Epoch, o.Topology.State)
 	}
-	o.openID = rand.Text()
 	o.witness = witness.New(statetable.Of(o.Catalog), o.Classes)
 	if o.Auto && (o.Shards != nil || o.Steal) {
 		return o, fmt.Errorf("%w: Options.Auto cannot be combined with Shards or Steal", ErrInvalid)

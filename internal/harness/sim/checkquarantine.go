@@ -3,10 +3,8 @@ package sim
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,21 +25,7 @@ func (d discard) covers(r *record) bool {
 	return inTerms && inSeqs && r.machine == d.machine && r.chain.String() == d.chain
 }
 
-// unverifiable is a directory that a restarted writer kept because the database had changed too.
-type unverifiable struct {
-	dir       string
-	writtenIn catalog.Session
-}
-
-func valuesOf(line slog.Record) map[string]slog.Value {
-	values := map[string]slog.Value{}
-	for a := range line.Attrs {
-		values[a.Key] = a.Value
-	}
-	return values
-}
-
-// discardWatcher collects the discards and the unverifiable directories from a writer's log.
+// discardWatcher collects the discards from a writer's log.
 type discardWatcher struct {
 	slog.Handler
 	p *process
@@ -52,15 +36,11 @@ func (w discardWatcher) Enabled(ctx context.Context, level slog.Level) bool {
 }
 
 func (w discardWatcher) Handle(ctx context.Context, line slog.Record) error {
-	if strings.Contains(line.Message, "cannot check which rows were mirrored") {
-		w.p.hit("unverifiable rows kept")
-		values, s := valuesOf(line), w.p.sim
-		s.mu.Lock()
-		s.unverifiable = append(s.unverifiable, unverifiable{values["dir"].String(), catalog.Session(values["written_in"].String())})
-		s.mu.Unlock()
-	}
 	if strings.Contains(line.Message, "never acknowledged") {
-		values := valuesOf(line)
+		values := map[string]slog.Value{}
+		for a := range line.Attrs {
+			values[a.Key] = a.Value
+		}
 		w.p.hit(rowsDiscarded)
 		s := w.p.sim
 		s.mu.Lock()
@@ -87,11 +67,8 @@ func (k *checker) discardsJustified() {
 }
 
 // quarantineJustified checks a directory that is still quarantined after every writer has restarted.
-// In the recommended configuration, that takes both a restart of its writer and a new database session.
 func (k *checker) quarantineJustified(q localtier.Quarantine) {
-	session, err := k.sim.cat.Session(context.Background())
-	bothRestarted := func(u unverifiable) bool { return u.dir == q.Dir && u.writtenIn != session }
-	if err != nil || !q.Judged || !slices.ContainsFunc(k.sim.unverifiable, bothRestarted) {
+	if k.sim.cfg.strict {
 		k.violated(ruleUnattended, "no row was lost, and %s holds %d quarantined rows (judged: %t)", q.Dir, q.Rows, q.Judged)
 	}
 }

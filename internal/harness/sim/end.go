@@ -142,10 +142,7 @@ func (s *Sim) salvage() error {
 		}
 		for _, q := range all {
 			s.cover.hitLocked(s, fmt.Sprintf("quarantine judged %t", q.Judged))
-			if s.cfg.strict {
-				s.check.quarantineJustified(q)
-				continue // the promises must hold without a salvage
-			}
+			s.check.quarantineJustified(q)
 			if q.Damage != "" {
 				return fmt.Errorf("%s: quarantine %s: %s", name, q.Dir, q.Damage)
 			}

@@ -74,8 +74,7 @@ type Sim struct {
 	minAckSet bool      // Sim.applying
 	retained  bool      // a policy that gives up was ever set
 
-	unverifiable   []unverifiable // Sim.mu
-	cleanedUploads int            // Sim.applying
+	cleanedUploads int // Sim.applying
 	clockStepped   bool
 	faultsOver     bool
 }
