@@ -9,5 +9,5 @@
 // raised so that they refuse the catalog, and the journal records that hold it have a new version.
 //
 // The horizon can only show that a name may have had rows. Reads and salvage then fail safe.
-// So that salvage need not, a stream keeps a record by name while a disk of its shard is outstanding.
+// So that salvage need not, a stream keeps a record by name while any disk is outstanding.
 package forgotten

@@ -224,10 +224,11 @@ func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, st
 	return u.commit(ctx)
 }
 
-// add keeps a record by name if rows of the stream's shard may yet be salvaged. The horizon would
-// make salvage skip those of other streams too.
+// add keeps a record by name if any rows may yet be salvaged. The horizon would
+// make salvage skip those of other streams too. The stream's shard does not matter: after a reshard,
+// its mark also covers names that were in other shards.
 func (u *update) add(s *catalog.Stream, r stranded.Record, epochs []catalog.Topology) {
-	named, shards := u.disks.Has(s.Name, epochs), uint32(1)
+	named, shards := u.disks.Any(), uint32(1)
 	if top := catalog.EpochIn(epochs, s.Last.Epoch); top != nil {
 		shards = top.Shards
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/segment"
 )
 
 // afterRebuild is how long every shard counts as outstanding after a rebuild, which loses the marks.
@@ -36,28 +35,20 @@ func updatedAfter(ctx context.Context, state catalog.StateStore, key string, t t
 	return r.Updated.After(t), err
 }
 
-// Outstanding is the shards for which a disk may have acknowledged rows that no running writer is
-// about to publish. Their deletes must stay recorded by name.
+// Outstanding describes the disks that may have acknowledged rows which no running writer is about
+// to publish. While there is one, deletes must stay recorded by name.
 type Outstanding struct {
-	all    bool
-	chains map[segment.Chain]bool
+	exists bool
 	// replaced means that a failover is unresolved, or that a rebuild may have hidden one.
 	replaced bool
 }
 
-// Any reports whether there is such a shard.
-func (o Outstanding) Any() bool { return o.all || len(o.chains) > 0 }
-
-// Has reports whether a stream belongs to such a shard in any epoch.
-func (o Outstanding) Has(stream string, epochs []catalog.Topology) bool {
-	return o.all || slices.ContainsFunc(epochs, func(t catalog.Topology) bool {
-		return o.chains[segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(stream, t.Shards)}]
-	})
-}
+// Any reports whether there is such a disk.
+func (o Outstanding) Any() bool { return o.exists }
 
 // OutstandingDisks reads marks, failovers and dismissals in the order in which they replace each other.
 func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, error) {
-	o, state := Outstanding{chains: map[segment.Chain]bool{}}, statetable.Of(cat)
+	o, state := Outstanding{}, statetable.Of(cat)
 	now, err := cat.Now(ctx)
 	if err != nil {
 		return o, err
@@ -77,18 +68,16 @@ func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, er
 	for _, h := range marks {
 		i := slices.IndexFunc(rows, func(row catalog.ChainRow) bool { return row.Chain == h.Chain() })
 		if i < 0 || !h.isPublishing(&rows[i], now) {
-			o.chains[h.Chain()] = true
+			o.exists = true
 		}
 	}
 	failovers, err := List(ctx, state)
 	if err != nil {
 		return o, err
 	}
-	for i := range failovers {
-		o.chains[failovers[i].Chain()] = true
-	}
 	dismissed, err := updatedAfter(ctx, state, statetable.RebuildDismissed, now.Add(-afterDismissal))
-	o.all, o.replaced = rebuilt || dismissed, rebuilt || len(failovers) > 0
+	o.replaced = rebuilt || len(failovers) > 0
+	o.exists = o.exists || o.replaced || dismissed
 	return o, err
 }
 
