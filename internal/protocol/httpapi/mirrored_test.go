@@ -374,6 +374,7 @@ func TestWriterServesMirroredRowsOfADeadPeer(t *testing.T) {
 
 	// Force cannot skip mirrored rows, so the delete is to be retried after the failover.
 	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusServiceUnavailable, "mirrored rows")
+	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusServiceUnavailable, `"not_applied":true`)
 
 	// An automatic writer's claim says only that it has no local rows.
 	st := b.writer.Status()[0]
@@ -382,4 +383,56 @@ func TestWriterServesMirroredRowsOfADeadPeer(t *testing.T) {
 	_, err = a.site.cat.UpdateState(t.Context(), catalog.StateChange{Key: assign.ClaimKey(segment.Chain{Epoch: 1, Shard: 1}), Value: claim})
 	a.site.must(err)
 	a.expect("POST /v1/flush", "", http.StatusServiceUnavailable, "shard 1", flushHeader, "all")
+}
+
+func TestPrefixDeleteIsRetriedOnlyIfNothingWasDeleted(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 2)
+	s.must(s.writer.Close(t.Context()))
+	live, dead := s.newPeer(0), s.newPeer(1)
+	liveShard, deadShard := segment.Shard(0), segment.Shard(1)
+	if dead.URL < live.URL { // owners are asked in the order of their addresses
+		live, dead, liveShard, deadShard = dead, live, deadShard, liveShard
+	}
+	table := s.enableMirror()
+	_, kept := nameOnShard("s", liveShard)
+	_, mirrored := nameOnShard("s", deadShard)
+	live.expect("POST "+kept+"/rows?ack=shared", "kept", http.StatusOK, "")
+	dead.expect("POST "+mirrored+"/rows?ack=shared", "x", http.StatusOK, "")
+	for extents := []mirrortable.Extent(nil); len(extents) == 0; { // on a busy machine an append may fall back
+		dead.expect("POST "+mirrored+"/rows?ack=mirrored", "x", http.StatusOK, "")
+		var err error
+		extents, err = table.Extents(t.Context(), segment.Chain{Epoch: 1, Shard: deadShard})
+		s.must(err)
+	}
+	dead.Close()
+	deleteThrough := func(remote *Remote) error {
+		third := serverOf(setup{
+			Writer: withoutShards{live.writer}, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Streams: streamops.New(s.cat, s.classes, s.reader),
+			Classes: s.classes, Epoch: 1, Shards: 2, Remote: remote,
+		})
+		_, err := third.Broker.As(broker.Caller{}).DeletePrefix(t.Context(), broker.PrefixDelete{Prefix: "s"})
+		return err
+	}
+	if err := deleteThrough(live.remote); !errors.Is(err, broker.ErrMirroredRows) || !broker.Rejected(err) {
+		t.Fatalf("got %v, want a refusal that can be retried", err)
+	}
+	live.expect("GET "+kept+"/rows", "", http.StatusOK, "kept")
+	if err := deleteThrough(&Remote{Transport: diesAfterProbe{live.remote.Transport}}); !errors.Is(err, broker.ErrMirroredRows) || broker.Rejected(err) {
+		t.Fatalf("got %v, want a partial delete", err)
+	}
+	live.expect("GET "+kept+"/rows", "", http.StatusGone, "deleted")
+}
+
+type withoutShards struct{ *localtier.Writer }
+
+func (withoutShards) Term(segment.Shard) segment.Term { return 0 }
+
+type diesAfterProbe struct{ http.RoundTripper }
+
+func (d diesAfterProbe) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/healthz" {
+		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+	}
+	return d.RoundTripper.RoundTrip(r)
 }

@@ -54,6 +54,9 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 		q.Prefix = prefixes[i]
 		part, err = s.deleteWholePrefix(ctx, q)
 		s.endPrefixLeases(ctx, q, err)
+		if out.Streams > 0 && !q.DryRun {
+			err = partlyDeleted(err)
+		}
 		out.Add(part.Deletion)
 		out.Skipped = slices.Compact(slices.Sorted(slices.Values(append(out.Skipped, part.Skipped...))))
 		out.Owned = slices.DeleteFunc(part.Owned, func(c segment.Chain) bool { return i > 0 && !slices.Contains(out.Owned, c) })
@@ -74,8 +77,14 @@ func (s *Session) deleteWholePrefix(ctx context.Context, q PrefixDelete) (Prefix
 	if err := streamops.EachStream(ctx, s.catalog, q.Prefix, "", func(*catalog.Stream) (bool, error) { return false, nil }); err != nil {
 		return d.out, fmt.Errorf("nothing was deleted: %w", err)
 	}
+	if err := d.checkMirrorOwners(ctx); err != nil {
+		return d.out, err
+	}
 	for began := time.Now(); ; {
 		err := d.attempt(ctx)
+		if d.started {
+			err = partlyDeleted(err)
+		}
 		if !errors.Is(err, errShardMoved) {
 			return d.out, err
 		}
@@ -94,6 +103,8 @@ type prefixDeletion struct {
 	*Session
 	// unacknowledged also counts a stopped owner that may have only such rows.
 	unacknowledged bool
+	// started means that something may have been deleted, so a client must not retry by itself.
+	started bool
 
 	q           PrefixDelete
 	out         PrefixDeleted
@@ -258,6 +269,7 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 	if err != nil {
 		return err
 	}
+	d.started = true
 	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected})
 	d.out.Add(done)
 	e := event{eventDeletePrefix, d.q.Prefix, printable.Count(done.Streams, "stream") + " " + deletedVerb(d.q.Purge)}
@@ -328,6 +340,7 @@ func (d *prefixDeletion) forceUnreachable(ctx context.Context) error {
 	for _, h := range d.unreachable {
 		chains = append(chains, h.chain)
 	}
+	d.started = true
 	return d.streams.Force(ctx, stranded.Prefix(d.q.Prefix), d.q.Purge, chains...)
 }
 
@@ -340,6 +353,9 @@ func (d *prefixDeletion) deleteAt(ctx context.Context, holders []holder) ([]segm
 	asking, stop := d.peers.whileOwner(ctx, holders[0].chain, owner)
 	defer stop()
 	got, err := d.peers.remote.DeletePrefix(asking, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, DryRun: d.q.DryRun, Purge: d.q.Purge, OwnedOnly: true})
+	if failed, ok := errors.AsType[*UnreachableError](err); !ok || failed.Sent {
+		d.started = true
+	}
 	if errors.Is(err, errors.ErrUnsupported) && d.q.DryRun {
 		return nil, d.skip(ctx, holders...)
 	}

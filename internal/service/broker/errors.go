@@ -57,8 +57,10 @@ type UnreachableError struct {
 
 func (e *UnreachableError) Error() string {
 	switch {
+	case e.Sent && e.Owner == "":
+		return fmt.Sprintf("%v; see strandline status", e.Cause)
 	case e.Sent:
-		return fmt.Sprintf("no response from the owner %s: %v; the request may have been applied: retry it, and for an append use the same key or producer", e.Owner, e.Cause)
+		return fmt.Sprintf("no response from the owner %s: %v; the request may have been applied, so a repeated append needs the same key or producer, and a repeated delete also deletes newer rows", e.Owner, e.Cause)
 	case e.Redirect:
 		return fmt.Sprintf("cannot forward to the owner %s: %v; send the request there, or check the writers' --advertise, --ca and --client-cert", e.Owner, e.Cause)
 	case e.Owner == "":

@@ -131,7 +131,55 @@ func (d *prefixDeletion) checkPrefixAbsorbed(ctx context.Context, covered []segm
 }
 
 func (d *prefixDeletion) awaitsPublishing(shard segment.Shard) error {
-	return awaitsPublishing(shard, fmt.Sprintf("streams with the prefix %q", d.q.Prefix))
+	refusal := awaitsPublishing(shard, fmt.Sprintf("streams with the prefix %q", d.q.Prefix))
+	refusal.Undelivered = true // see partlyDeleted
+	return refusal
+}
+
+// partlyDeleted corrects a refusal that came after part of the work. Repeating the request would
+// also delete the rows that were appended since.
+func partlyDeleted(err error) error {
+	if !errors.Is(err, ErrMirroredRows) {
+		return err
+	}
+	cause := fmt.Errorf("some streams may have been deleted, but others remain because they have mirrored rows; %w", ErrMirroredRows)
+	return &UnreachableError{Cause: cause, Sent: true}
+}
+
+// checkMirrorOwners fails if the prefix has mirrored rows whose owner does not respond. It runs
+// before any peer deletes its streams, so that the client can retry until the failover.
+func (d *prefixDeletion) checkMirrorOwners(ctx context.Context) error {
+	if d.q.OwnedOnly || !d.Forwards() {
+		return nil
+	}
+	mirrored, err := d.mirroredChains(ctx)
+	if len(mirrored) == 0 {
+		return err
+	}
+	holders, err := d.holders(ctx, nil)
+	if err != nil {
+		return err
+	}
+	var covered []segment.Chain
+	responds := map[string]bool{}
+	for _, h := range holders {
+		if d.Owns(h.chain) {
+			covered = append(covered, h.chain)
+			continue
+		}
+		if h.state != heldByPeer {
+			continue
+		}
+		if _, probed := responds[h.owner]; !probed {
+			probing, cancel := context.WithTimeout(ctx, probeTime)
+			responds[h.owner] = d.peers.remote.Responds(probing, h.owner)
+			cancel()
+		}
+		if responds[h.owner] {
+			covered = append(covered, h.chain)
+		}
+	}
+	return d.checkPrefixAbsorbed(ctx, covered)
 }
 
 // refuse returns the error for holders that cannot be asked. It offers force only if that would succeed.
