@@ -376,3 +376,21 @@ func FuzzSubscription(f *testing.F) {
 		}
 	})
 }
+
+func TestCommitRenewsTheSessionAfterATakeover(t *testing.T) {
+	w := newWorld(t)
+	ids := w.form("", "")
+	w.save()
+	w.load()
+	w.pass(session - time.Second)
+	if err := w.CheckCommit(w.now, ids[0], w.generation); err != nil {
+		t.Fatal(err)
+	}
+	w.pass(session - time.Second)
+	if _, ok := w.Member(ids[0].MemberID); !ok {
+		t.Error("the member that committed was removed")
+	}
+	if _, ok := w.Member(ids[1].MemberID); ok {
+		t.Error("the silent member was kept")
+	}
+}
