@@ -73,6 +73,9 @@ func (a *answer) into(out any) error {
 
 // attempt asks one server once. An error means that there is no whole answer.
 func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, error) {
+	if !q.repeat && c.shouldAvoid(ctx, base) {
+		return nil, &lostError{err: errFrozen}
+	}
 	if err := c.checkPath(ctx, q.path, base); err != nil {
 		return nil, err
 	}

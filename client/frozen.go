@@ -33,6 +33,7 @@ func failsOver(h http.Header) bool { return h.Get(failoverHeader) == "true" }
 // liveness is what the probes of one server have found. All requests to it share them.
 type liveness struct {
 	frozenAt atomic.Pointer[time.Time] // nil unless the last probe found it frozen
+	silent   atomic.Bool               // the last probe timed out
 	probing  chan struct{}             // a lock that guards next
 	next     time.Time
 }
@@ -84,6 +85,19 @@ func (c *Client) untilFrozen(ctx context.Context, cut context.CancelFunc, base s
 	return ctx, func() { watch.Stop(); cancel(nil); cut() }, unwatch
 }
 
+// shouldAvoid reports whether a server is silent while another one responds. A request that cannot be
+// repeated checks that first, because once it is sent, it runs whenever the server resumes.
+func (c *Client) shouldAvoid(ctx context.Context, base string) bool {
+	if len(c.urls) == 1 {
+		return false
+	}
+	if c.isFrozen(ctx, base) {
+		return true
+	}
+	responded := func(h http.Header) bool { return h != nil }
+	return c.livenessOf(base).silent.Load() && c.otherServer(ctx, base, responded) != ""
+}
+
 // isFrozen probes a server, unless another request has just done so.
 func (c *Client) isFrozen(ctx context.Context, base string) bool {
 	l := c.livenessOf(base)
@@ -102,6 +116,7 @@ func (c *Client) isFrozen(ctx context.Context, base string) bool {
 	if ctx.Err() != nil {
 		return false
 	}
+	l.silent.Store(silent)
 	now := time.Now()
 	l.next = now.Add(probeEvery)
 	if frozen {
@@ -116,14 +131,19 @@ func (c *Client) isFrozen(ctx context.Context, base string) bool {
 }
 
 // otherWriter returns a configured server other than base that responds with failoverHeader, or "".
-func (c *Client) otherWriter(ctx context.Context, base string) (found string) {
+func (c *Client) otherWriter(ctx context.Context, base string) string {
+	return c.otherServer(ctx, base, failsOver)
+}
+
+// otherServer returns a configured server other than base whose probe is accepted, or "".
+func (c *Client) otherServer(ctx context.Context, base string, accept func(http.Header) bool) (found string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var first sync.Once
 	var probes sync.WaitGroup
 	for _, u := range slices.DeleteFunc(slices.Clone(c.urls), func(u string) bool { return u == base }) {
 		probes.Go(func() {
-			if header, _ := c.probe(ctx, u); failsOver(header) {
+			if header, _ := c.probe(ctx, u); accept(header) {
 				first.Do(func() { found = u })
 				cancel()
 			}

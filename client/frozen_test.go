@@ -55,7 +55,7 @@ func TestAppendLeavesOnlyAFrozenWriter(t *testing.T) {
 		"about to move": {a: frozen, b: underMinimum(forwards)},
 		"slow":          {a: underMinimum(frozen), b: underMinimum(ok()), want: ErrUnknown},
 		"no minimum":    {a: frozen, b: ok(), want: ErrUnknown},
-		"at most once":  {a: frozen, b: underMinimum(ok()), options: AppendOptions{AtMostOnce: true}, want: ErrUnknown},
+		"at most once":  {a: frozen, b: underMinimum(ok()), options: AppendOptions{AtMostOnce: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTwoWriters(t, func(ctx context.Context, t *testing.T, n *hosts, c *Client) {
@@ -119,6 +119,37 @@ func TestFlushLeavesAFrozenWriterUnlessItHasLocalRows(t *testing.T) {
 			n.set("a", frozen)
 			if err := c.Flush(ctx); (err == nil) != survives {
 				t.Errorf("acknowledged under a minimum: %t; flush: %v", survives, err)
+			}
+		})
+	}
+}
+
+func TestDeleteIsSentOnceAndNotToAFrozenWriter(t *testing.T) {
+	deleted := answering(http.StatusOK, nil, "{}")
+	for name, tc := range map[string]struct {
+		b           http.Handler
+		freezesLate bool
+		want        error
+	}{
+		"under a minimum": {b: underMinimum(deleted)},
+		"no minimum":      {b: deleted},
+		"after the probe": {b: underMinimum(deleted), freezesLate: true, want: ErrUnknown},
+	} {
+		withTwoWriters(t, func(ctx context.Context, t *testing.T, n *hosts, c *Client) {
+			n.set("a", frozen)
+			if tc.freezesLate {
+				n.set("a", http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.set("a", frozen) }))
+			}
+			n.set("b", tc.b)
+			_, err := c.Delete(ctx, "s")
+			sent := 0
+			for _, r := range n.requests() {
+				if r.Method == http.MethodDelete {
+					sent++
+				}
+			}
+			if !errors.Is(err, tc.want) || sent != 1 {
+				t.Errorf("%s: got %v after %d deletes, want %v after one", name, err, sent, tc.want)
 			}
 		})
 	}
