@@ -91,6 +91,8 @@ func membersOf(view *assign.View) (out []Member) {
 			continue
 		case silent:
 			o.State = memberSilent
+		case m.Quick && m.Age >= assign.DownAfter && len(o.Shards) == 0: // its shards can move before it is overdue
+			o.State = memberSilent
 		case m.Draining:
 			o.State = memberDraining
 		case m.Unfit || len(m.Failed) > 0:
@@ -119,6 +121,9 @@ func (st *Status) memberProblems() (out []Problem) {
 		}
 		switch m.State {
 		case memberSilent:
+			if len(m.Shards) == 0 {
+				continue
+			}
 			next := "Restart it. Otherwise another automatic writer, if there is one, takes over within 15 s."
 			if len(m.Local) > 0 {
 				next = fmt.Sprintf("Restart it on the same disk. It may hold unpublished rows of %s, so %s.", ShardList(m.Local), takeoverText(m.LeaseEnd, st.Time))

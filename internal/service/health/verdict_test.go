@@ -49,7 +49,7 @@ func TestStatusVerdict(t *testing.T) {
 			s.Markers["purge"] = Markers{LastError: "deferred: catalog: " + forgotten.ErrOlderProcess.Error() + " (process IDs [7])"}
 		}, false, "catalog (process IDs [7])"},
 		"failover waits": {func(s *Status) {
-			s.Members = []Member{{State: memberSilent, Local: []segment.Shard{0}, LeaseEnd: now.Add(90 * time.Second)}}
+			s.Members = []Member{{State: memberSilent, Shards: []segment.Shard{0}, Local: []segment.Shard{0}, LeaseEnd: now.Add(90 * time.Second)}}
 		}, false, "2026-03-01T12:01:30Z, in 1m30s"},
 		"provisional quarantine": {func(s *Status) { s.Quarantine = []Quarantine{{State: "not judged yet", Provisional: true}} }, true, "1 shard"},
 		"fenced automatic writer": {func(s *Status) {
@@ -77,7 +77,7 @@ func TestStatusVerdict(t *testing.T) {
 
 func TestADeadWriterIsOneProblem(t *testing.T) {
 	t.Parallel()
-	dead, restarted := Member{Address: "http://w", State: memberSilent}, Member{Address: "http://w", State: memberStandby}
+	dead, restarted := Member{Address: "http://w", State: memberSilent, Shards: []segment.Shard{0}}, Member{Address: "http://w", State: memberStandby}
 	for want, members := range map[int][]Member{1: {dead}, 2: {restarted, dead}} {
 		st := &Status{
 			Auditors: 1, Members: members, Silent: map[string]string{"http://w": "refused"},
