@@ -7,6 +7,9 @@ info:
     Send any request to any writer, which forwards it to the shard's owner unless the request has the
     header `Strandline-Forward: false`. Readers serve published rows. Every error is a
     problem+json document with a stable code; docs/reference/http.md describes each route with an example.
+
+    Under a minimum acknowledgement, automatic writers add the response header `Strandline-Failover: true`.
+    It means that a failed writer's shards move within seconds, with all acknowledged rows.
 servers:
   - url: http://127.0.0.1:8420
 security:
