@@ -90,6 +90,8 @@ type Auditor struct {
 	cleanedAt time.Time // of the last check of compacted topics; mu
 
 	sessionRecorded atomic.Bool
+
+	outageSuspected chan struct{} // wakes watchOutages
 }
 
 // pause is a chain whose settle failed: it is left alone until then.
@@ -129,6 +131,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
 	a.versioning.enabled = map[string]time.Time{}
+	a.outageSuspected = make(chan struct{}, 1)
 	a.cleaner = a.newCleaner()
 	a.reaper.AfterProbes = a.recordProbes
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)

@@ -51,7 +51,7 @@ func (a *Auditor) inBackoff(ctx context.Context) error {
 }
 
 // alreadyDeleted reports whether an orphan task only awaits the daily check of a deleted key.
-// Such a task keeps the error of an attempt from before the delete succeeded.
+// If 0.4.0 or older deleted the key, the task still has the error of an earlier attempt.
 func (a *Auditor) alreadyDeleted(ctx context.Context, m catalog.Marker) bool {
 	if m.Duty != catalog.DutyOrphan {
 		return false

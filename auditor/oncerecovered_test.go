@@ -22,6 +22,9 @@ func TestOnceSucceedsAfterAFailedOrphanDeleteIsRetried(t *testing.T) {
 	})
 	x.Must(err)
 	x.Clock.Advance(24 * time.Hour)
+	_, _, err = x.DB.CondemnIntent(x.Ctx(), x.Take(catalog.DutyOrphan)[0].MarkerRef)
+	x.Must(err)
+	x.Clock.Advance(24 * time.Hour) // past any delay of the delete
 	x.Must(x.DB.Postpone(x.Ctx(), x.Take(catalog.DutyOrphan)[0].MarkerRef, time.Minute, "connection reset"))
 
 	a := x.Auditor("a", auditor.Config{Duties: []string{string(catalog.DutyOrphan)}})
@@ -31,5 +34,11 @@ func TestOnceSucceedsAfterAFailedOrphanDeleteIsRetried(t *testing.T) {
 	x.Clock.Advance(2 * time.Minute)
 	if _, err := a.Once(x.Ctx(), auditor.OnceOptions{ReportBackoff: true}); err != nil {
 		t.Errorf("after the retry: %v", err)
+	}
+	if intent := x.Intents()[0]; intent.State != catalog.IntentBurned {
+		t.Fatalf("the retry did not delete the key: %+v", intent)
+	}
+	if m := x.Markers(catalog.DutyOrphan)[0]; m.LastError != "" {
+		t.Errorf("status would still report %q", m.LastError)
 	}
 }

@@ -208,6 +208,9 @@ func (a *Auditor) settleFate(ctx context.Context, m catalog.Marker, err error) b
 func (a *Auditor) fail(d catalog.Duty, id string, err error) {
 	a.ledger.fail(string(d), err)
 	a.stalls.result(task{d, id}, err)
+	if id != "" && isUnavailable(err) {
+		a.suspectOutage()
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.failures) < maxFailures {

@@ -22,7 +22,7 @@ func (a *Auditor) applyShorterGrace(ctx context.Context) error {
 	var late []catalog.Marker
 	for _, d := range []catalog.Duty{catalog.DutyTrimCheck, catalog.DutyReapCheck} {
 		if err := a.markersOf(ctx, d, func(m catalog.Marker) {
-			if m.Attempts == 0 && m.Due.After(latest) {
+			if m.LastError == "" && m.Due.After(latest) {
 				late = append(late, m)
 			}
 		}); err != nil {

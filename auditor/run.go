@@ -18,6 +18,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 	a.pollCatalog(ctx)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { a.keepLease(ctx); return nil })
+	g.Go(func() error { a.watchOutages(ctx); return nil })
 	for _, d := range a.duties {
 		g.Go(func() error { a.loop(ctx, d, slots); return nil })
 	}

@@ -49,6 +49,15 @@ func (g *guard) belongs(ctx context.Context) error {
 	return errors.Join(err, g.cat.Audit(ctx, "bucket", "auditor", err.Error()))
 }
 
+// forgetOutage makes the next pass read the stamps again if a bucket was unavailable the last time.
+func (g *guard) forgetOutage() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if isUnavailable(g.stamps.err) {
+		g.stamps.at = time.Time{}
+	}
+}
+
 func (g *guard) checkStamps(ctx context.Context) error {
 	settings, err := g.cat.Settings(ctx)
 	if err != nil {

@@ -21,8 +21,8 @@ type Take struct {
 type Markers interface {
 	// TakeDue leases due markers, earliest first. A lease that ran out is taken again.
 	TakeDue(ctx context.Context, t Take) ([]Marker, error)
-	// Arm creates the marker, or raises the version of the standing one; due is from now. A
-	// standing reap-check loses its Confirmed; a standing trim-check keeps its due time.
+	// Arm creates the marker, or raises its version; due is from now. A reap-check loses its Confirmed.
+	// A trim-check keeps its due time. Any other marker loses its LastError if in is positive.
 	Arm(ctx context.Context, d Duty, id string, class segment.Class, in time.Duration) error
 	// Resolve deletes the marker at its version; one that was armed meanwhile stays, due.
 	Resolve(ctx context.Context, m MarkerRef) error

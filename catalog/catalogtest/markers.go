@@ -77,6 +77,43 @@ func testMarkers(t *testing.T, open Open) {
 	w.Is(w.C.Resolve(w.Ctx, w.SettleMarkers()[0]), catalog.ErrInvalid, "")
 }
 
+// testArmAfterFailure checks that a marker has an error only while the retry of a failure is pending.
+func testArmAfterFailure(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	arm := func(d catalog.Duty, in time.Duration) { w.OK(w.C.Arm(w.Ctx, d, "k", "", in)) }
+	fail := func(d catalog.Duty) {
+		arm(d, 0)
+		w.OK(w.C.Postpone(w.Ctx, w.takeOne(d).MarkerRef, 0, "timeout"))
+	}
+	expect := func(when string, d catalog.Duty, attempts int, lastError string) {
+		t.Helper()
+		m, _ := w.Marker(d, "k")
+		Equal(t, "attempts "+when, m.Attempts, attempts)
+		Equal(t, "last error "+when, m.LastError, lastError)
+	}
+	armedDuringRun := func() catalog.MarkerRef {
+		m := w.takeOne(catalog.DutyGC)
+		arm(catalog.DutyGC, 0)
+		return m.MarkerRef
+	}
+
+	fail(catalog.DutyReapCheck)
+	arm(catalog.DutyReapCheck, time.Minute)
+	expect("after the retry is replaced", catalog.DutyReapCheck, 1, "")
+	fail(catalog.DutyTrimCheck)
+	arm(catalog.DutyTrimCheck, time.Minute)
+	expect("while the retry is still due", catalog.DutyTrimCheck, 1, "timeout")
+
+	fail(catalog.DutyGC)
+	w.OK(w.C.Postpone(w.Ctx, armedDuringRun(), 0, "timeout"))
+	expect("after another failure", catalog.DutyGC, 1, "timeout")
+	w.OK(w.C.Resolve(w.Ctx, armedDuringRun()))
+	expect("after a success", catalog.DutyGC, 0, "")
+	fail(catalog.DutyGC)
+	w.OK(w.C.Postpone(w.Ctx, armedDuringRun(), 0, ""))
+	expect("after progress", catalog.DutyGC, 0, "")
+}
+
 // testArmDuringRun: what was armed while a holder worked is never lost.
 func testArmDuringRun(t *testing.T, open Open) {
 	w := NewWorld(t, open)

@@ -37,6 +37,7 @@ func Run(t *testing.T, open Open) {
 		{"AbsorbPlain", testAbsorbPlain},
 		{"Markers", testMarkers},
 		{"ArmDuringRun", testArmDuringRun},
+		{"ArmAfterFailure", testArmAfterFailure},
 		{"TakeRace", testTakeRace},
 		{"TakeOrder", testTakeOrder},
 		{"NextDue", testNextDue},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/internal/rearm"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -68,6 +69,9 @@ func (t *tx) armAt(d catalog.Duty, a catalog.Armed, in time.Duration, version in
 		m.Version, m.Confirmed, m.confirmed = version, false, time.Time{}
 		if d != catalog.DutyTrimCheck {
 			m.Due = t.now.Add(in)
+		}
+		if rearm.ClearsError(d, in) {
+			m.LastError = ""
 		}
 		if a.Class != "" {
 			m.Class = a.Class
@@ -166,14 +170,19 @@ func (t *tx) resolve(m catalog.MarkerRef) {
 		t.dropMarker(have)
 		return
 	}
-	t.unlease(m)
+	t.unlease(m, true)
 }
 
 // unlease ends the lease that was taken at a version which is no more.
-func (t *tx) unlease(m catalog.MarkerRef) {
+// If that run succeeded, the failures before it are cleared.
+func (t *tx) unlease(m catalog.MarkerRef, succeeded bool) {
 	have, ok := t.marker.get(markerKey{m.Duty, m.ID})
 	if ok && have.leaseVersion == m.Version && have.Version != m.Version {
-		t.release(have)
+		next := *have
+		if succeeded {
+			next.Attempts, next.LastError = 0, ""
+		}
+		t.release(&next)
 	}
 }
 
@@ -194,7 +203,7 @@ func (c *Catalog) Postpone(ctx context.Context, m catalog.MarkerRef, in time.Dur
 func (t *tx) postpone(ref catalog.MarkerRef, in time.Duration, cause string) {
 	have, ok := t.at(ref)
 	if !ok {
-		t.unlease(ref)
+		t.unlease(ref, cause == "")
 		return
 	}
 	m := *have

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/catalog/internal/rearm"
 	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/segment"
 )
@@ -75,7 +76,8 @@ func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) {
 	t.exec(`INSERT INTO marker SELECT $1, j.id, `+version+`, $2::int8, j.class, 0, '', 0, 0, 0, '' FROM unnest($3::text[], $4::text[]) j(id, class)
  ON CONFLICT (duty, id) DO UPDATE SET version = excluded.version, confirmed_at = 0,
   due = CASE WHEN marker.duty = 'trim-check' THEN marker.due ELSE excluded.due END,
-  class = CASE WHEN excluded.class = '' THEN marker.class ELSE excluded.class END`, string(d), column.Nanos(t.now.Add(in)), ids, classes)
+  last_error = CASE WHEN $5::bool THEN '' ELSE marker.last_error END,
+  class = CASE WHEN excluded.class = '' THEN marker.class ELSE excluded.class END`, string(d), column.Nanos(t.now.Add(in)), ids, classes, rearm.ClearsError(d, in))
 }
 
 // Arm creates a marker, or raises the version of the one that stands.
@@ -166,13 +168,16 @@ func (t *tx) refuseSettle(m catalog.MarkerRef) error {
 
 func (t *tx) resolve(m catalog.MarkerRef) {
 	t.exec("DELETE FROM marker WHERE duty = $1 AND id = $2 AND version = $3", string(m.Duty), plain(m.ID), m.Version)
-	t.unlease(m)
+	t.unlease(m, true)
 }
 
 // unlease ends the lease that was taken at a version which is no more.
-func (t *tx) unlease(m catalog.MarkerRef) {
-	t.exec("UPDATE marker SET lease_owner = '', lease_end = 0 WHERE duty = $1 AND id = $2 AND lease_version = $3 AND version <> $3",
-		string(m.Duty), plain(m.ID), m.Version)
+// If that run succeeded, the failures before it are cleared.
+func (t *tx) unlease(m catalog.MarkerRef, succeeded bool) {
+	t.exec(`UPDATE marker SET lease_owner = '', lease_end = 0,
+ attempts = CASE WHEN $4::bool THEN 0 ELSE attempts END, last_error = CASE WHEN $4::bool THEN '' ELSE last_error END
+ WHERE duty = $1 AND id = $2 AND lease_version = $3 AND version <> $3`,
+		string(m.Duty), plain(m.ID), m.Version, succeeded)
 }
 
 // Postpone moves a marker at its version and ends its lease.
@@ -188,7 +193,7 @@ func (t *tx) postpone(m catalog.MarkerRef, in time.Duration, cause string) {
 	t.exec(`UPDATE marker SET due = $1, lease_owner = '', lease_end = 0,
  attempts = CASE WHEN $2 = '' THEN 0 ELSE attempts + 1 END, last_error = $2 WHERE duty = $3 AND id = $4 AND version = $5`,
 		column.Nanos(t.now.Add(in)), plain(cause), string(m.Duty), plain(m.ID), m.Version)
-	t.unlease(m)
+	t.unlease(m, cause == "")
 }
 
 // NextDue is when TakeDue will next find something: a leased marker counts from its

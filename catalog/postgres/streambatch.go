@@ -72,7 +72,7 @@ func (d *DB) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) 
 	return d.write(ctx, "ResolveTeardowns", func(t *tx) error {
 		const given = " unnest($1::text[], $2::int8[]) j(id, version) WHERE m.duty = 'teardown' AND m.id = j.id"
 		t.exec("DELETE FROM marker m USING"+given+" AND m.version = j.version", ids, versions)
-		t.exec("UPDATE marker m SET lease_owner = '', lease_end = 0 FROM"+given+" AND m.lease_version = j.version AND m.version <> j.version", ids, versions)
+		t.exec("UPDATE marker m SET lease_owner = '', lease_end = 0, attempts = 0, last_error = '' FROM"+given+" AND m.lease_version = j.version AND m.version <> j.version", ids, versions)
 		return nil
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/catalog/internal/rearm"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -72,7 +73,8 @@ func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) error 
 	return t.exec(`INSERT INTO marker SELECT ?1, j.value ->> 0, ?2, ?3, j.value ->> 1, 0, '', 0, 0, 0, '' FROM json_each(?4) j WHERE true
  ON CONFLICT (duty, id) DO UPDATE SET version = excluded.version, confirmed_at = 0,
   due = CASE WHEN duty = 'trim-check' THEN due ELSE excluded.due END,
-  class = CASE WHEN excluded.class = '' THEN class ELSE excluded.class END`, string(d), v, column.Nanos(t.now.Add(in)), set)
+  last_error = CASE WHEN ?5 THEN '' ELSE last_error END,
+  class = CASE WHEN excluded.class = '' THEN class ELSE excluded.class END`, string(d), v, column.Nanos(t.now.Add(in)), set, rearm.ClearsError(d, in))
 }
 
 // Arm creates a marker, or raises the version of the one that stands.
@@ -161,13 +163,16 @@ func (t *tx) resolve(m catalog.MarkerRef) error {
 	if err != nil || n == 1 {
 		return err
 	}
-	return t.unlease(m)
+	return t.unlease(m, true)
 }
 
 // unlease ends the lease that was taken at a version which is no more.
-func (t *tx) unlease(m catalog.MarkerRef) error {
-	return t.exec("UPDATE marker SET lease_owner = '', lease_end = 0 WHERE duty = ? AND id = ? AND lease_version = ? AND version <> ?",
-		string(m.Duty), m.ID, m.Version, m.Version)
+// If that run succeeded, the failures before it are cleared.
+func (t *tx) unlease(m catalog.MarkerRef, succeeded bool) error {
+	return t.exec(`UPDATE marker SET lease_owner = '', lease_end = 0,
+ attempts = CASE WHEN ?4 THEN 0 ELSE attempts END, last_error = CASE WHEN ?4 THEN '' ELSE last_error END
+ WHERE duty = ?1 AND id = ?2 AND lease_version = ?3 AND version <> ?3`,
+		string(m.Duty), m.ID, m.Version, succeeded)
 }
 
 // Postpone moves a marker at its version and ends its lease.
@@ -182,7 +187,7 @@ func (t *tx) postpone(m catalog.MarkerRef, in time.Duration, cause string) error
 	if err != nil || n == 1 {
 		return err
 	}
-	return t.unlease(m)
+	return t.unlease(m, cause == "")
 }
 
 // NextDue is when TakeDue will next find something: a leased marker counts from its
