@@ -58,6 +58,7 @@ type conn struct {
 	fetchSession fetchSession
 	offsets      offsetQueue
 	gaps         sequenceGaps
+	lookups      repeatedLookups
 }
 
 // step is the responder's work for one request. Steps form a list in request order, whose length

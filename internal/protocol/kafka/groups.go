@@ -18,8 +18,12 @@ import (
 
 func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest) *kmsg.FindCoordinatorResponse {
 	if req.Version < 4 {
+		c.conn.lookups.pace(ctx, req.CoordinatorKey)
 		at := c.coordinatorOf(ctx, req.CoordinatorType, req.CoordinatorKey)
 		return &kmsg.FindCoordinatorResponse{ErrorCode: at.ErrorCode, ErrorMessage: at.ErrorMessage, NodeID: at.NodeID, Host: at.Host, Port: at.Port}
+	}
+	if len(req.CoordinatorKeys) == 1 {
+		c.conn.lookups.pace(ctx, req.CoordinatorKeys[0])
 	}
 	resp := &kmsg.FindCoordinatorResponse{}
 	for _, key := range req.CoordinatorKeys {
