@@ -195,6 +195,27 @@ func TestKeyOfAbsorbedPiecesMayBeDeleted(t *testing.T) {
 	same(t, got, x.Rows["a"])
 }
 
+// The piece has rows of the stream, but only before the read's start, so the stream's last row does
+// not show that the piece was absorbed.
+func TestAbsorbedPieceWithoutWantedRowsIsNotDamage(t *testing.T) {
+	t.Parallel()
+	x, u := halfMirrored(t)
+	u.Mirror(u.Piece(0, 5))
+	x.Delete(mirror.KeyObject(u.Key.ID))
+	reads := 0
+	r := hooked(t, x, func(verb string) {
+		if verb != "ReadMirror" {
+			return
+		}
+		if reads++; reads == 2 {
+			u.Publish()
+		}
+	})
+	if seqs, err := seqsOf(t.Context(), r, "new", at(13), coldload.Bounds{}); err != nil || len(seqs) > 0 {
+		t.Fatalf("a read after the last row returned %v: %v", seqs, err)
+	}
+}
+
 func TestSlowReadOfMirroredRowsNoticesADelete(t *testing.T) {
 	t.Parallel()
 	x, u := halfMirrored(t)

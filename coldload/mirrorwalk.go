@@ -68,8 +68,15 @@ func (w *mirrorWalk) run(ctx context.Context) error {
 		return nil
 	}
 	// The piece may have been absorbed, and its key deleted, since it was read.
-	if err := w.revalidate(ctx); err != nil {
+	page, err := w.revalidate(ctx)
+	if err != nil {
 		return err
+	}
+	// A stream's last row does not show that if the rest of the piece belongs to other streams.
+	for chain, next := range page.NextSeq {
+		if chain.Epoch == missing.at.Epoch && missing.at.Seq < next {
+			return mirror.ErrAbsorbed
+		}
 	}
 	return missing
 }
@@ -102,14 +109,13 @@ func (w *mirrorWalk) lastAbsorbed(page *mirrortable.Page) segment.Pos {
 }
 
 // revalidate is read without the pieces.
-func (w *mirrorWalk) revalidate(ctx context.Context) error {
+func (w *mirrorWalk) revalidate(ctx context.Context) (mirrortable.Page, error) {
 	q := w.query
 	q.After, q.Gaps = slices.Clone(q.After), false
 	for i := range q.After {
 		q.After[i].Base = math.MaxInt64
 	}
-	_, err := w.read(ctx, q)
-	return err
+	return w.read(ctx, q)
 }
 
 // fixEnd ends the read with the mirror's last page, so that a slow caller does not chase a writer.
@@ -179,7 +185,7 @@ func (w *mirrorWalk) deliverBatch(ctx context.Context, p *mirrortable.Piece, bat
 			return nil
 		}
 		if i%clockEvery == 0 && w.reader.cfg.Clock().After(w.expires) {
-			if err := w.revalidate(ctx); err != nil {
+			if _, err := w.revalidate(ctx); err != nil {
 				return err
 			}
 		}
