@@ -197,6 +197,9 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 			f.next.Seq = end.Forked
 			f.token, f.from = "", f.next.String()
 		default:
+			if end.Code == "corrupt" && k.failedAtRestoredPiece(end.Detail) {
+				return
+			}
 			if k.excused(exemptDestroyed, k.termLostWithRow(f, end)) {
 				f.token, f.from = "", f.next.String() // as the rebuild advises
 				return

@@ -54,6 +54,7 @@ type mirrorModel struct {
 	rows    map[pieceID][]slotRow
 	dropped []droppedRow // were only in the mirror when the catalog lost commits
 
+	deletedKeys []string          // key objects that were deleted before a restore brought their pieces back
 	unpublished []rebuild.Missing // mirrored rows that a rebuild could not publish
 }
 
@@ -138,9 +139,12 @@ func (e *replayEnd) extend(p *mirrortable.Piece) bool {
 // without a key still counts, because readers may have cached the key.
 func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
 	id := pieceID{p.UUID, p.From, p.To}
-	if !k.sim.mem.stands(mirror.KeyObject(p.Key)) {
+	if object := mirror.KeyObject(p.Key); !k.sim.mem.stands(object) {
 		if !k.excusedAsStale() {
 			k.violated(ruleMirror, "the key of seqs %d to %d of chain %s is deleted", p.First, p.Next-1, p.Chain)
+		}
+		if !slices.Contains(k.mirror.deletedKeys, object) {
+			k.mirror.deletedKeys = append(k.mirror.deletedKeys, object)
 		}
 		return k.mirror.rows[id]
 	}
@@ -165,6 +169,13 @@ func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
 	}
 	k.mirror.rows[id] = rows
 	return rows
+}
+
+// failedAtRestoredPiece reports whether a read's error names a deleted key that only a stale catalog
+// still refers to. Such a read must fail, as it does at any other deleted object.
+func (k *checker) failedAtRestoredPiece(message string) bool {
+	namesKey := slices.ContainsFunc(k.mirror.deletedKeys, func(object string) bool { return strings.Contains(message, object) })
+	return namesKey && k.excusedAsStale()
 }
 
 // extendHistory adds the next row of a chain, or checks one that the mirror has already added.

@@ -8,9 +8,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 var (
@@ -81,6 +83,43 @@ func TestOperatorReleasesKeysHeldAfterALostSlot(t *testing.T) {
 		held, _, err := mirror.HeldKeys(context.Background(), s.cat)
 		s.must(err)
 		s.expect(len(held) == 1, ruleScript, "the rebuild holds %d keys, want 1", len(held))
+	})(&cfg)
+	runClean(t, cfg)
+}
+
+// A restore brings back pieces whose key was deleted after their rows were published.
+func TestReadsOfRestoredPiecesWithoutTheirKey(t *testing.T) {
+	t.Parallel()
+	cfg := Default(1)
+	mirrorScript(func(s *script) {
+		owner := s.mirroringOwner()
+		s.backUp()
+		s.must(s.append(owner, localtier.AckShared))
+		s.crash(owner)
+		s.retireKeys()
+		s.restore(true)
+		s.expect(len(s.check.mirror.deletedKeys) == 1, ruleScript, "the restored pieces lack %d keys, want 1", len(s.check.mirror.deletedKeys))
+		s.expect(!s.check.failedAtRestoredPiece("object is corrupt"), ruleScript, "the checker accepts other damage")
+
+		p := s.spawn("r1")
+		reader, err := p.newReader(3)
+		s.must(err)
+		mirrored := s.check.rows[scriptChain].NextSeq
+		for _, err := range reader.Scan(p.ctx, scriptChain, mirrored) {
+			s.expect(err != nil, ruleScript, "a row was read without its key")
+			s.check.readEnd(p, scriptChain.String(), false, false, err)
+		}
+		server, err := p.server()
+		s.must(err)
+		from := segment.Pos{Epoch: scriptChain.Epoch, Seq: mirrored}
+		stream := s.model.chain(scriptChain).rows[mirrored-1].stream
+		p.followed(server, &following{stream: stream, next: from, from: from.String()}, 10, 5*time.Second)
+		s.crash(p)
+
+		s.recovery.started = true
+		if s.must(s.spawn("op1").rebuild(nil)); !s.check.broken() {
+			s.adoptRebuilt()
+		}
 	})(&cfg)
 	runClean(t, cfg)
 }

@@ -134,6 +134,7 @@ func (k *checker) readEnd(p *process, stream string, overtaken, lost bool, end e
 	switch {
 	case errors.Is(end, coldload.ErrLost) && k.excused(exemptLostRead, lost):
 	case errors.Is(end, coldload.ErrLost) && k.excusedAsStale():
+	case errors.Is(end, coldload.ErrCorrupt) && k.failedAtRestoredPiece(end.Error()):
 	case end == nil, !p.alive():
 	case errors.Is(end, coldload.ErrLost), errors.Is(end, coldload.ErrCorrupt), errors.Is(end, segment.ErrCorrupt):
 		k.violated("I7", "%s read %q: %v", p.name, stream, end)
