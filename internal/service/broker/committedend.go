@@ -28,7 +28,8 @@ func (e *epoch) findCommittedEnd(ctx context.Context, stream string, r *Range, f
 			end.start = open
 		}
 	}
-	for more := raw.rows > 0 && (open == segment.Pos{} || r.From.Less(open)); more; window.Tail *= 4 {
+	hasRows, startsBeforeOpen := raw.rows > 0, !end.open || r.From.Less(open)
+	for more := hasRows && startsBeforeOpen; more; window.Tail *= 4 {
 		found, err := e.findEnd(ctx, stream, &window, follow)
 		if err == nil && found.rows > 0 {
 			rows := window
