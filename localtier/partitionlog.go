@@ -57,6 +57,10 @@ func (l partitionLog) PublishAll(ctx context.Context, first func()) (segment.Seq
 	return published, nil
 }
 
+func (l partitionLog) PinAbsorbed(ctx context.Context) (context.Context, error) {
+	return l.s.pinAbsorbed(ctx)
+}
+
 func (l partitionLog) ReadLocal(ctx context.Context, stream string, from, to segment.Seq) (rows []segment.Row, _ error) {
 	err := l.s.read(ctx, stream, from, to, func(_ string, row segment.Row) bool {
 		rows = append(rows, row)

@@ -73,6 +73,9 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 	if err != nil {
 		return err
 	}
+	if ctx, err = s.pinAbsorbed(ctx); err != nil {
+		return err
+	}
 	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}
 	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {

@@ -102,6 +102,25 @@ func (w *Writer) Registered(shard segment.Shard) (end segment.ID, replays uint64
 	return 0, 0
 }
 
+// pinAbsorbed returns a context whose catalog reads see every slot that this writer knows to be registered,
+// or fail. After a failover that lost some, it fails with catalog.ErrUnavailable until they are replayed.
+func (s *shardLog) pinAbsorbed(ctx context.Context) (context.Context, error) {
+	known := s.chainRow().AbsorbedEnd
+	session, err := s.catalog.Session(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read the catalog's session: %w", err)
+	}
+	pinned := catalog.Within(ctx, session)
+	row, err := s.catalog.Chain(pinned, s.chain)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, fmt.Errorf("read the chain row: %w", err)
+	}
+	if row.AbsorbedEnd < known {
+		return nil, fmt.Errorf("%w: it lost recent uploads of shard %d, which the writer registers again; retry in a few seconds", catalog.ErrUnavailable, s.chain.Shard)
+	}
+	return pinned, nil
+}
+
 // replay registers again the slots that the catalog had in seen and lacks in the later row.
 func (s *shardLog) replay(ctx context.Context, seen, row catalog.ChainRow) error {
 	if row.AbsorbedEnd >= seen.AbsorbedEnd {

@@ -85,7 +85,11 @@ func (s *Shard) readEnd(ctx context.Context, stream string) (topic.End, error) {
 	if err != nil {
 		return topic.End{}, err
 	}
-	end, err := finder.End(ctx, stream)
+	pinned, err := s.log.PinAbsorbed(ctx)
+	if err != nil {
+		return topic.End{}, err
+	}
+	end, err := finder.End(pinned, stream)
 	if err == nil && end.HasUnsavedGap() {
 		err = s.saveGap(ctx, stream, end)
 	}
@@ -151,6 +155,10 @@ func (s *Shard) readEnds(ctx context.Context, begun map[string]*counter) error {
 	if err != nil {
 		return err
 	}
+	pinned, err := s.log.PinAbsorbed(ctx)
+	if err != nil {
+		return err
+	}
 	found := func(stream string, end topic.End) {
 		if !end.HasUnsavedGap() {
 			s.counters.finish(begun[stream], end, s.opts.Now())
@@ -164,12 +172,12 @@ func (s *Shard) readEnds(ctx context.Context, begun map[string]*counter) error {
 			unpublished = append(unpublished, stream)
 		}
 	}
-	err = finder.Ends(ctx, published, found)
+	err = finder.Ends(pinned, published, found)
 	for i := 0; err == nil && i < len(unpublished); i++ {
 		err = s.log.Publish(ctx, unpublished[i])
 	}
 	if err != nil {
 		return err
 	}
-	return finder.Ends(ctx, unpublished, found)
+	return finder.Ends(pinned, unpublished, found)
 }

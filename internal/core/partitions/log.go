@@ -28,6 +28,9 @@ type RowLog interface {
 	// PublishAll calls first under the append lock, publishes every earlier append, and stops serving
 	// local copies of deleted slots. It returns the seq after the absorbed rows.
 	PublishAll(ctx context.Context, first func()) (next segment.Seq, _ error)
+	// PinAbsorbed returns a context whose catalog reads see every absorbed row, or fail. Without it,
+	// a read after a database failover can miss the latest rows.
+	PinAbsorbed(ctx context.Context) (context.Context, error)
 	// ReadLocal returns a stream's rows between two seqs, inclusive. It fails with ErrNotLocal if
 	// they must be read from the bucket.
 	ReadLocal(ctx context.Context, stream string, from, to segment.Seq) ([]segment.Row, error)

@@ -82,6 +82,8 @@ func (l *fakeLog) PublishAll(ctx context.Context, first func()) (segment.Seq, er
 	return l.last() + 1, l.Publish(ctx, partition)
 }
 
+func (l *fakeLog) PinAbsorbed(ctx context.Context) (context.Context, error) { return ctx, nil }
+
 func (l *fakeLog) ReadLocal(_ context.Context, _ string, from, to segment.Seq) ([]segment.Row, error) {
 	if from <= l.deleted {
 		return nil, ErrNotLocal

@@ -49,6 +49,10 @@ func (s *Shard) planRows(ctx context.Context, stream string, from segment.Pos, n
 	if err != nil {
 		return catalog.Plan{}, err
 	}
+	pinned, err := s.log.PinAbsorbed(ctx)
+	if err != nil {
+		return catalog.Plan{}, err
+	}
 	to := segment.Pos{Epoch: from.Epoch, Seq: from.Seq + segment.Seq(n) - 1}
-	return cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, To: to, Limit: catalog.MaxPage})
+	return cat.Plan(pinned, catalog.PlanRequest{Stream: stream, From: from, To: to, Limit: catalog.MaxPage})
 }

@@ -141,3 +141,28 @@ func TestUploadsThatAreRegisteredAgainDuringAFetchResetNoConsumer(t *testing.T) 
 		})
 	}
 }
+
+func TestPartitionThatLoadsDuringAFailoverReusesNoOffset(t *testing.T) {
+	for _, batched := range []bool{false, true} {
+		atEachCall(t, func(ctx context.Context, x *topicSite, f *failover) {
+			w := x.start()
+			w.create("orders", 1)
+			w.Write(orders0Stream, localtier.AckShared, 2, 10)
+			f.standby = f.db.Snapshot()
+			w.Write(orders0Stream, localtier.AckShared, 3, 10)
+			f.replayAfter(x, 4)
+			log := w.broker.StreamLog(orders0Stream).Topics()
+			log.Reload(orders0Stream)
+			if batched {
+				if err := log.Load(ctx, []string{orders0Stream}); err != nil {
+					x.Want(err, catalog.ErrUnavailable)
+				}
+			}
+			if end, err := log.End(ctx, orders0Stream); err != nil {
+				x.Want(err, catalog.ErrUnavailable)
+			} else if end.Next != 5 {
+				t.Errorf("with a failover at call %d (batched: %v), the next offset is %d, want 5", f.at, batched, end.Next)
+			}
+		})
+	}
+}
