@@ -210,8 +210,8 @@ func (r *Reshard) close(ctx context.Context, top catalog.Topology) error {
 // takeover says which chains are closed although their lease has not ended.
 type takeover struct {
 	all       bool               // the drain has timed out
-	abandoned []segment.Shard    // their owners are silent and have acknowledged no local rows
-	owners    []assign.Incumbent // of the abandoned shards
+	abandoned []segment.Shard    // their owners are silent or slow, and have acknowledged no local rows
+	owners    []assign.Incumbent // who may still be serving the chains
 }
 
 func (r *Reshard) drainAndClose(ctx context.Context, top catalog.Topology) error {
@@ -222,8 +222,8 @@ func (r *Reshard) drainAndClose(ctx context.Context, top catalog.Topology) error
 		}
 		err = r.closeChains(ctx, top, take)
 		// The next epoch must take no rows while a replaced owner still serves reads without them.
-		if err := assign.Outwait(ctx, catalog.StateOf(r.Node.Catalog), take.owners...); err != nil {
-			return err
+		if waitErr := assign.Outwait(ctx, catalog.StateOf(r.Node.Catalog), take.owners...); waitErr != nil {
+			return errors.Join(err, waitErr)
 		}
 		// An owner that returns with a local append at the last moment gets the rest of the drain.
 		if len(take.abandoned) == 0 || !errors.Is(err, localtier.ErrHeld) {
@@ -277,7 +277,7 @@ func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time
 		left := time.Until(end)
 		if left <= 0 {
 			r.Node.log().Warn("writers did not release their shards within --drain; taking them over", "epoch", top.Epoch, "chains", len(owners), "first", owners[0].Address)
-			return takeover{all: true}, nil
+			return r.takeAll(ctx, top, &planner)
 		}
 		if r.Drain > assign.DeadAfter { // a shorter drain ends before any owner counts as dead
 			view, err := assign.Read(ctx, r.Node.Catalog, top.Epoch)
@@ -286,7 +286,7 @@ func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time
 			}
 			planner.Observe(view, time.Now())
 			if take := allAbandoned(&planner, view); len(take.abandoned) > 0 {
-				r.Node.log().Info("taking over the shards of silent writers that hold no local rows", "epoch", top.Epoch, "chains", len(take.abandoned))
+				r.Node.log().Info("taking over the shards of silent or slow writers that hold no local rows", "epoch", top.Epoch, "chains", len(take.abandoned))
 				return take, nil
 			}
 		}
@@ -294,6 +294,16 @@ func (r *Reshard) letGo(ctx context.Context, top catalog.Topology, end time.Time
 			return takeover{}, err
 		}
 	}
+}
+
+// takeAll counts every member as an owner, because a shard may still move before it is closed.
+func (r *Reshard) takeAll(ctx context.Context, top catalog.Topology, p *assign.Planner) (takeover, error) {
+	view, err := assign.Read(ctx, r.Node.Catalog, top.Epoch)
+	if err != nil {
+		return takeover{}, err
+	}
+	p.Observe(view, time.Now())
+	return takeover{all: true, owners: p.Incumbents(view)}, nil
 }
 
 // allAbandoned returns the shards with a valid lease, or none if any of them must be waited for.

@@ -33,6 +33,7 @@ type autoOwner struct {
 	*testing.T
 	node   *Node
 	writer *localtier.Writer
+	drain  time.Duration
 	// cut separates the writer from the catalog, and stuck only keeps it from releasing its shard.
 	cut, stuck atomic.Bool
 	// unaware keeps it from noticing that its epoch ends.
@@ -50,7 +51,7 @@ func withAutoOwner(t *testing.T, name string, test func(*autoOwner)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := &Node{Dir: t.TempDir(), Catalog: memory.New(memory.Options{}), Classes: storeNamed(t, "memory://")}
-			o := &autoOwner{T: t, node: n}
+			o := &autoOwner{T: t, node: n, drain: testDrain}
 			_, err := check.Ensure(t.Context(), n.Catalog, n.Classes)
 			o.must(err)
 			top, err := n.Bootstrap(t.Context(), 1)
@@ -85,6 +86,14 @@ func (o *autoOwner) put(ack localtier.Ack) error {
 	return err
 }
 
+// requireShared sets a minimum acknowledgement, and waits until the writer has adopted it.
+func (o *autoOwner) requireShared() {
+	minimum := catalog.StateChange{Key: statetable.WitnessMinAck, Value: []byte(localtier.AckShared), Expect: catalog.AnyVersion}
+	_, err := catalog.StateOf(o.node.Catalog).UpdateState(o.Context(), minimum)
+	o.must(err)
+	time.Sleep(15 * time.Second)
+}
+
 // reshard returns the virtual time that a reshard takes. before runs ahead of its catalog calls.
 func (o *autoOwner) reshard(before func(verbs.Verb)) time.Duration {
 	o.Helper()
@@ -95,7 +104,7 @@ func (o *autoOwner) reshard(before func(verbs.Verb)) time.Duration {
 		return do(ctx)
 	})}
 	began := time.Now()
-	o.must((&Reshard{Node: n, Drain: testDrain}).Run(o.Context(), Change{Epoch: func(top catalog.Topology) (catalog.Topology, error) {
+	o.must((&Reshard{Node: n, Drain: o.drain}).Run(o.Context(), Change{Epoch: func(top catalog.Topology) (catalog.Topology, error) {
 		top.Shards++
 		return top, nil
 	}}))
@@ -111,10 +120,7 @@ func TestReshardWithSilentOwner(t *testing.T) {
 		}
 	})
 	withAutoOwner(t, "a minimum shortens the wait", func(o *autoOwner) {
-		minimum := catalog.StateChange{Key: statetable.WitnessMinAck, Value: []byte(localtier.AckShared), Expect: catalog.AnyVersion}
-		_, err := catalog.StateOf(o.node.Catalog).UpdateState(o.Context(), minimum)
-		o.must(err)
-		time.Sleep(15 * time.Second)
+		o.requireShared()
 		o.cut.Store(true)
 		if took := o.reshard(nil); took > assign.DeadAfter/2 {
 			o.Errorf("took %v", took)
@@ -180,6 +186,34 @@ func TestReshardWithSilentOwner(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReshardReplacesRunningOwner(t *testing.T) {
+	replace := func(o *autoOwner) time.Duration {
+		o.must(o.put(localtier.AckShared))
+		o.unaware.Store(true)
+		took := o.reshard(func(v verbs.Verb) {
+			if v.Name == "AcquireChain" {
+				o.cut.Store(true)
+			}
+		})
+		if _, next, err := o.writer.Local(o.Context(), "s"); err == nil {
+			o.Errorf("the old owner returned the end %d", next)
+		}
+		return took
+	}
+	for _, drain := range []time.Duration{0, testDrain} {
+		withAutoOwner(t, "after a drain of "+drain.String(), func(o *autoOwner) {
+			o.drain = drain
+			replace(o)
+		})
+	}
+	withAutoOwner(t, "early with a minimum", func(o *autoOwner) {
+		o.requireShared()
+		if took := replace(o); took < assign.DeadAfter || took > assign.DeadAfter+assign.Trust {
+			o.Errorf("took %v", took)
+		}
+	})
 }
 
 func TestWaitOpenWarnsOnlyWhenSlow(t *testing.T) {

@@ -20,9 +20,12 @@ const (
 	// reconnectWait is the time that others get to reconnect after an outage. It exceeds the
 	// time for which a PostgreSQL commit can hang on a dead connection.
 	reconnectWait = 20 * time.Second
-	// quickReconnectWait replaces it for Quick members, which give up a silent connection after one
+	// quickReconnectWait replaces it for Quick members, which close a silent connection after one
 	// heartbeat's time limit. It allows for two such heartbeats.
 	quickReconnectWait = 12 * time.Second
+	// quickDrain is how long a reshard waits for a Quick member that still sends heartbeats. Those do
+	// not show whether it has lost the bucket, because it stops checking when its epoch ends.
+	quickDrain = 10 * time.Second
 	// staticWait is the least wait for a static writer, which has no heartbeat and by default
 	// retries a failed renewal every 10 s.
 	staticWait = 12 * time.Second
@@ -146,8 +149,8 @@ func (p *Planner) Abandoned(s *Shard) bool {
 		return true
 	}
 	q := p.peers[id]
-	quickAndSilent := q.Quick && p.clock-q.heard >= suspectAfter
-	return quickAndSilent || p.dead(id)
+	silentOrSlow := p.clock-q.heard >= suspectAfter || p.clock >= quickDrain
+	return q.Quick && silentOrSlow || p.dead(id)
 }
 
 // dead reports whether a member has been silent for so long that its shards may be taken.

@@ -51,6 +51,20 @@ func (p *Planner) Incumbent(v *View, s *Shard, self string) Incumbent {
 	if id == "" || id == self || s.released() || slices.Contains(q.Failed, s.Row.Shard) {
 		return Incumbent{}
 	}
+	return p.incumbent(id)
+}
+
+// Incumbents returns every member of the view last observed.
+func (p *Planner) Incumbents(v *View) []Incumbent {
+	all := make([]Incumbent, len(v.Members))
+	for i, m := range v.Members {
+		all[i] = p.incumbent(m.ID)
+	}
+	return all
+}
+
+func (p *Planner) incumbent(id string) Incumbent {
+	q := p.peers[id]
 	return Incumbent{id: id, version: q.Version, seenAt: q.seenAt, trust: q.trust()}
 }
 
