@@ -134,7 +134,7 @@ func (s *shardLog) tidy(ctx context.Context) error {
 		}
 		return s.discard()
 	case waySetAside:
-		if _, err := s.moveAside(ctx); err != nil {
+		if _, _, err := s.moveAside(ctx); err != nil {
 			return errors.Join(err, s.closeLog())
 		}
 		return s.at(StepSetAside)

@@ -34,8 +34,8 @@ func awaitingSalvage(fsys wal.FS, dir string, now time.Time) (rows uint64, _ err
 			continue // judgeAside reports a corrupt verdict
 		}
 		if v == nil {
-			if !isProvisional(fsys, q.Dir, nil, now) {
-				rows += readPending(fsys, q.Dir).Rows
+			if pending := readPending(fsys, q.Dir); !pending.inGrace(now) {
+				rows += pending.Rows
 			}
 			continue
 		}

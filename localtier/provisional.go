@@ -19,6 +19,8 @@ type pendingVerdict struct {
 	Rows  uint64 `json:"rows"`  // that the directory does not record as published
 }
 
+func (p pendingVerdict) inGrace(now time.Time) bool { return inGrace(time.Unix(p.Since, 0), now) }
+
 // inGrace also ends if the clock has been set far back.
 func inGrace(since, now time.Time) bool { return now.Sub(since).Abs() < provisionalFor }
 
@@ -48,13 +50,13 @@ func (r *ReadOnly) Provisional() bool {
 }
 
 // markProvisional starts the time limit of a directory that is about to be quarantined.
-func (s *shardLog) markProvisional() {
+func (s *shardLog) markProvisional() (marked bool) {
 	r := coveringAckRecord(s.fs(), s.dir, s.owner, s.wal)
 	if r == nil {
-		return
+		return false
 	}
 	r.Pending = pendingVerdict{Since: s.now().Unix(), Rows: uint64(s.wal.State().Next - checkpointedNext(s.wal))}
-	_ = r.write(s.fs(), s.dir) // without it, the directory is reported at once
+	return r.write(s.fs(), s.dir) == nil // without it, the directory is reported at once
 }
 
 // readPending returns the zero value if a directory was not marked, or its record is unreadable.
@@ -71,13 +73,13 @@ func isProvisional(fsys wal.FS, dir string, v *verdict, now time.Time) bool {
 	if v != nil {
 		return len(v.Left) == 0 && inGrace(v.Since, now)
 	}
-	return inGrace(time.Unix(readPending(fsys, dir).Since, 0), now)
+	return readPending(fsys, dir).inGrace(now)
 }
 
 // logSetAside warns, unless the directory will probably be deleted. Its verdict then warns if it is not.
-func (s *shardLog) logSetAside(to string, why error) {
+func (s *shardLog) logSetAside(to string, provisional bool, why error) {
 	log := s.log.With("chain", s.chain.String(), "writer", s.owner.String(), "to", to, "reason", why)
-	if isProvisional(s.fs(), to, nil, s.now()) {
+	if provisional {
 		log.Debug("checking a superseded shard directory")
 		return
 	}

@@ -28,11 +28,11 @@ var errSetAside = errors.New("the directory was quarantined")
 // setAside moves the shard's directory to quarantine and opens a fresh one in its place.
 // It returns errSetAside.
 func (s *shardLog) setAside(ctx context.Context, why error) error {
-	to, err := s.moveAside(ctx)
+	to, provisional, err := s.moveAside(ctx)
 	if err != nil {
 		return err
 	}
-	s.logSetAside(to, why)
+	s.logSetAside(to, provisional, why)
 	// A crash here leaves no directory: the next start makes one, empty, and acquires.
 	if err := s.at(StepSetAside); err != nil {
 		return err
@@ -48,43 +48,43 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 
 // moveAside renames the directory as a whole, so that it is in quarantine or in its place,
 // never in both or half. It closes the log.
-func (s *shardLog) moveAside(ctx context.Context) (to string, err error) {
+func (s *shardLog) moveAside(ctx context.Context) (to string, provisional bool, err error) {
 	s.abortLeftovers(ctx) // what cannot be aborted now, the auditor's sweep finds
 	before, err := s.segmentFiles()
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
-	s.markProvisional()
+	provisional = s.markProvisional()
 	log := s.wal
 	s.wal = nil
 	if err := log.Close(); err != nil {
-		return "", fmt.Errorf("close the log before it is quarantined: %w", err)
+		return "", false, fmt.Errorf("close the log before it is quarantined: %w", err)
 	}
 	// The log's lock went with it. Whoever takes the directory in this gap keeps it, and
 	// whoever had it meanwhile may have changed what was decided on.
 	lock, err := s.fs().Lock(filepath.Join(s.dir, segment.LockFile))
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	// Its file moves along, so from the rename on it locks nothing that others open; who
 	// opened it before looks again, once it has the lock, whether it still stands here.
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	if after, err := s.segmentFiles(); err != nil || !slices.Equal(before, after) {
-		return "", s.refuse(wal.ErrLocked, err, "another process just used the directory: start again")
+		return "", false, s.refuse(wal.ErrLocked, err, "another process just used the directory: start again")
 	}
 	root := filepath.Join(filepath.Dir(s.dir), quarantineDir)
 	if err := s.fs().MkdirAll(root); err != nil {
-		return "", fmt.Errorf("create the quarantine directory: %w", err)
+		return "", false, fmt.Errorf("create the quarantine directory: %w", err)
 	}
 	if to, err = s.freeName(root); err != nil {
-		return "", err
+		return "", false, err
 	}
 	// A crash before this leaves the directory as it was found, and the same decision.
 	if err := s.fs().Rename(s.dir, to); err != nil {
-		return "", fmt.Errorf("quarantine %s: %w; move it elsewhere to keep its rows, and start with an empty directory", s.dir, err)
+		return "", false, fmt.Errorf("quarantine %s: %w; move it elsewhere to keep its rows, and start with an empty directory", s.dir, err)
 	}
 	// A power cut here may show it at either place, whole: files are reached by one name.
-	return to, errors.Join(s.fs().SyncDir(root), s.fs().SyncDir(filepath.Dir(s.dir)))
+	return to, provisional, errors.Join(s.fs().SyncDir(root), s.fs().SyncDir(filepath.Dir(s.dir)))
 }
 
 // fileOf is a file's name and size.
@@ -134,7 +134,7 @@ func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error 
 	if s.wal.State().Segment == 0 {
 		return closed
 	}
-	to, err := s.moveAside(ctx)
+	to, _, err := s.moveAside(ctx)
 	if err != nil {
 		return errors.Join(closed, err)
 	}
@@ -153,11 +153,11 @@ func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error 
 func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decision, held error) error {
 	replaced := d.way == waySetAside && row.Owner != s.owner
 	if replaced {
-		to, err := s.moveAside(ctx)
+		to, provisional, err := s.moveAside(ctx)
 		if err != nil {
 			return errors.Join(held, err)
 		}
-		s.logSetAside(to, s.whyLeftover(row))
+		s.logSetAside(to, provisional, s.whyLeftover(row))
 		if err := s.at(StepSetAside); err != nil {
 			return errors.Join(held, err)
 		}
