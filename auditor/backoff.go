@@ -4,16 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/retries"
 )
-
-// waitingPrefix starts the cause of a task that backs off for another task, and has not failed.
-const waitingPrefix = "deferred: "
-
-func waiting(cause error) error { return fmt.Errorf("%s%w", waitingPrefix, cause) }
 
 // inBackoff returns one error for each of this auditor's duties that has failed tasks awaiting a
 // retry. They cannot be retried early, because their due times also enforce the graces.
@@ -30,7 +25,7 @@ func (a *Auditor) inBackoff(ctx context.Context) error {
 		var failed int
 		var next catalog.Marker
 		if err := a.markersOf(ctx, duty, func(m catalog.Marker) {
-			if m.Attempts == 0 || m.LastError == "" || strings.HasPrefix(m.LastError, waitingPrefix) || !m.Due.After(debts.Now) {
+			if m.Attempts == 0 || !retries.IsFailure(m.LastError) || !m.Due.After(debts.Now) {
 				return
 			}
 			if a.alreadyDeleted(ctx, m) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
@@ -34,6 +35,9 @@ func (a *Auditor) runGC(ctx context.Context) (int, error) {
 		wanted := a.scanWanted.Swap(false)
 		errs = append(errs, a.applyShorterGrace(ctx), a.reviewRecords(ctx), a.forgetIfDue(ctx, wanted), a.scanIfDue(ctx, wanted))
 		a.stalls.result(task{catalog.DutyGC, reviewTask}, errors.Join(errs...))
+		if isOutage(errors.Join(errs...)) {
+			a.reviewSoon()
+		}
 	}
 	worked := 0
 	for _, step := range []func(context.Context) (int, error){a.runPurges, a.runDeadlines, a.runRewrites(catalog.DutyGC)} {
@@ -45,6 +49,15 @@ func (a *Auditor) runGC(ctx context.Context) (int, error) {
 		errs = append(errs, err)
 	}
 	return worked, errors.Join(errs...)
+}
+
+// reviewSoon makes the next review due after outagePoll, because the duty counts as stalled until one succeeds.
+func (a *Auditor) reviewSoon() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.reviewed.IsZero() {
+		a.reviewed = a.Clock().Add(outagePoll - reviewEvery)
+	}
 }
 
 // runDeadlines serves the records that are due. It works on one at a time, because the
@@ -92,7 +105,7 @@ func (a *Auditor) enforceDeadline(ctx context.Context, m catalog.Marker, grace t
 		if err := a.retireSlotLeftovers(ctx, key.Chain); err != nil {
 			return false, err
 		}
-		a.postpone(ctx, m, waiting(err))
+		a.postpone(ctx, m, retries.Overdue(err))
 		return false, nil
 	}
 	return a.expireObject(ctx, m, record.Key, grace)

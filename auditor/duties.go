@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 )
@@ -115,7 +116,7 @@ func (a *Auditor) runReap(ctx context.Context) (int, error) {
 		}
 		if r.Outcome == reap.Refused {
 			// As it may be: a teardown still owes the retirement of a dead ref.
-			a.postpone(ctx, r.Marker, waiting(r.Err))
+			a.postpone(ctx, r.Marker, retries.Deferral(r.Marker, r.Err))
 			continue
 		}
 		if a.settleFate(ctx, r.Marker, r.Err) {

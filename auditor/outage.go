@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -28,6 +29,11 @@ var retriedAfterOutage = []catalog.Duty{
 
 func isUnavailable(err error) bool {
 	return errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, objstore.ErrAmbiguous)
+}
+
+// isOutage reports whether a bucket or the catalog could not be reached.
+func isOutage(err error) bool {
+	return isUnavailable(err) || errors.Is(err, catalog.ErrUnavailable) || errors.Is(err, catalog.ErrAmbiguous)
 }
 
 // wasUnavailable is isUnavailable for a marker, which keeps only the text of its error.
@@ -80,29 +86,9 @@ func (a *Auditor) bucketsRespond(ctx context.Context) bool {
 
 // endBackoffs makes the tasks that found a bucket unavailable due now.
 func (a *Auditor) endBackoffs(ctx context.Context) error {
-	a.guard.forgetOutage()
 	a.mu.Lock()
 	clear(a.chains)
 	a.mu.Unlock()
-	debts, err := a.Catalog.Debts(ctx)
-	if err != nil {
-		return err
-	}
-	var failed []catalog.Marker
-	for _, duty := range retriedAfterOutage {
-		if debts.Markers[duty].Attempts == 0 {
-			continue
-		}
-		if err := a.markersOf(ctx, duty, func(m catalog.Marker) {
-			if m.Attempts > 0 && m.Due.After(debts.Now) && wasUnavailable(m) {
-				failed = append(failed, m)
-			}
-		}); err != nil {
-			return err
-		}
-	}
-	return forEach(ctx, a.cfg.Concurrency, failed, func(m catalog.Marker) error {
-		a.unmeet(m.MarkerRef)
-		return a.leave(ctx, m, 0)
-	})
+	a.forget() // an early retry is not a lack of progress
+	return retries.EndBackoffs(ctx, a.Catalog, retriedAfterOutage, wasUnavailable)
 }

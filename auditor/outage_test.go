@@ -1,6 +1,7 @@
 package auditor_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
@@ -51,5 +53,44 @@ func TestBackoffEndsOnlyAfterAnOutage(t *testing.T) {
 		if left := x.Markers(catalog.DutySettle); len(left) > 0 {
 			t.Errorf("not retried after the outage: %+v", left)
 		}
+	})
+}
+
+func TestDeletesResumeAfterAnOutageThatFailedNoTask(t *testing.T) {
+	t.Parallel()
+	var bucketDown atomic.Bool
+	withRunningAuditor(t, func(x *audittest.Tier, d *auditor.Deps) {
+		store := x.Open(faultstore.Wrap(x.Mem, func(faultstore.Call) faultstore.Fault {
+			if bucketDown.Load() {
+				return faultstore.Fault{Kind: faultstore.NotApplied, Err: objstore.ErrUnavailable}
+			}
+			return faultstore.Fault{}
+		}))
+		d.Classes = objstore.Classes{string(segment.ClassStandard): {store}}
+	}, func(_ *audittest.Tier, expect func(time.Duration, ...string)) {
+		expect(30 * time.Second)
+		bucketDown.Store(true)
+		expect(170*time.Second, "orphan", "reap-check", "sweep", "trim-check")
+		bucketDown.Store(false)
+		expect(15 * time.Second)
+	})
+}
+
+func TestReviewResumesAfterACatalogOutage(t *testing.T) {
+	t.Parallel()
+	var down atomic.Bool
+	withRunningAuditor(t, func(_ *audittest.Tier, d *auditor.Deps) {
+		d.Catalog = verbs.Around(d.Catalog, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			if v.Name == "MarkersOf" && down.Load() {
+				return catalog.ErrUnavailable
+			}
+			return do(ctx)
+		})
+	}, func(_ *audittest.Tier, expect func(time.Duration, ...string)) {
+		expect(30 * time.Second)
+		down.Store(true)
+		expect(160*time.Second, "gc", "sweep")
+		down.Store(false)
+		expect(15 * time.Second)
 	})
 }

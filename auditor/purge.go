@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
 )
@@ -94,7 +95,7 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	case errors.Is(err, forgotten.ErrOlderProcess):
 		a.Logger.Warn("purged rows are deleted, but the purge stays pending", "reason", err)
 		for _, i := range searched {
-			a.postpone(ctx, markers[i], waiting(err))
+			a.postpone(ctx, markers[i], retries.Deferral(markers[i], err))
 		}
 	case err != nil:
 		a.settleAll(ctx, markers, searched, func(int) error { return err })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/stall"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -131,7 +132,7 @@ func (a *Auditor) forgetFinishedTasks(ctx context.Context) {
 		}
 		m, err := a.Catalog.Marker(ctx, t.duty, t.id)
 		switch {
-		case errors.Is(err, catalog.ErrNotFound), err == nil && (m.LastError == "" || strings.HasPrefix(m.LastError, waitingPrefix) || a.alreadyDeleted(ctx, m)):
+		case errors.Is(err, catalog.ErrNotFound), err == nil && (!retries.IsFailure(m.LastError) || a.alreadyDeleted(ctx, m)):
 			a.stalls.result(t, nil)
 		case err != nil:
 			return // the next call checks again

@@ -16,7 +16,7 @@ import (
 // deployment's. No delete follows.
 var ErrNotOurs = errors.New("the bucket does not belong to this catalog")
 
-// stampsFresh bounds the looks at the stamps, whatever they say: a GET a bucket and
+// stampsFresh bounds the looks at the stamps, except in an outage: a GET a bucket and
 // minute.
 const stampsFresh = time.Minute
 
@@ -33,7 +33,7 @@ func (g *guard) belongs(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.clock()
-	if !g.stamps.at.IsZero() && now.Sub(g.stamps.at) < stampsFresh {
+	if !g.stamps.at.IsZero() && now.Sub(g.stamps.at) < g.stamps.validFor() {
 		return g.stamps.err
 	}
 	err := g.checkStamps(ctx)
@@ -49,13 +49,12 @@ func (g *guard) belongs(ctx context.Context) error {
 	return errors.Join(err, g.cat.Audit(ctx, "bucket", "auditor", err.Error()))
 }
 
-// forgetOutage makes the next pass read the stamps again if a bucket was unavailable the last time.
-func (g *guard) forgetOutage() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if isUnavailable(g.stamps.err) {
-		g.stamps.at = time.Time{}
+// validFor is short after an outage, which would otherwise keep deletes failing for a minute after its end.
+func (s stampState) validFor() time.Duration {
+	if isOutage(s.err) {
+		return outagePoll
 	}
+	return stampsFresh
 }
 
 func (g *guard) checkStamps(ctx context.Context) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -46,7 +47,10 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	age := w.Now.Sub(slots[0].Sealed)
 	many := w.Chain.AbsorbedEnd >= slots[0].ID+manySlots && cfg.SettleAge <= DefaultSettleAge
 	manyRefs := cfg.RefLimits.Load(w.PendingRefs, int(w.Chain.AbsorbedEnd-slots[0].ID)) >= 1
-	if age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes && !many && !manyRefs {
+	young := age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes && !many && !manyRefs
+	// Status reports a failure until its retry succeeds, so the retry does not wait for a full batch.
+	retry := slices.ContainsFunc(slots, func(s catalog.StandingSlot) bool { return retries.IsFailure(s.Marker.LastError) })
+	if young && !retry {
 		return batch{}, IdleYoung
 	}
 	b := batch{slots: slots}

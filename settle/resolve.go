@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -32,7 +33,7 @@ func (s *Settler) resolve(ctx context.Context, chain segment.Chain, slots []cata
 	if len(outs) == 0 && resolved < len(slots) {
 		// Nothing of these slots is live, and yet refs name them: the walk of a trim has
 		// still to retire those, and makes the markers due then.
-		return resolved, s.postpone(ctx, slots, func(*catalog.StandingSlot) error { return errWalk })
+		return resolved, s.postpone(ctx, slots, func(slot *catalog.StandingSlot) error { return retries.Deferral(slot.Marker, errWalk) })
 	}
 	cause := causes(outs)
 	return resolved, s.postpone(ctx, slots, func(slot *catalog.StandingSlot) error {

@@ -114,6 +114,24 @@ func testArmAfterFailure(t *testing.T, open Open) {
 	expect("after progress", catalog.DutyGC, 0, "")
 }
 
+func testDeferralHidesNoFailure(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	reportedAfter := func(id, cause string, attempts int) string {
+		w.OK(w.C.Arm(w.Ctx, catalog.DutyGC, id, "", 0))
+		m, _ := w.Marker(catalog.DutyGC, id)
+		for range attempts {
+			w.OK(w.C.Postpone(w.Ctx, m.MarkerRef, 0, cause))
+		}
+		debts, err := w.C.Debts(w.Ctx)
+		w.OK(err)
+		return debts.Markers[catalog.DutyGC].LastError
+	}
+	Equal(t, "only a deferral", reportedAfter("a", "deferred: a", 2), "deferred: a")
+	Equal(t, "a longer deferral", reportedAfter("b", "deferred: b", 3), "deferred: b")
+	Equal(t, "a failure", reportedAfter("c", "timeout", 1), "timeout")
+	Equal(t, "a later deferral", reportedAfter("d", "deferred: d", 4), "timeout")
+}
+
 // testArmDuringRun: what was armed while a holder worked is never lost.
 func testArmDuringRun(t *testing.T, open Open) {
 	w := NewWorld(t, open)

@@ -38,6 +38,7 @@ func Run(t *testing.T, open Open) {
 		{"Markers", testMarkers},
 		{"ArmDuringRun", testArmDuringRun},
 		{"ArmAfterFailure", testArmAfterFailure},
+		{"DeferralHidesNoFailure", testDeferralHidesNoFailure},
 		{"TakeRace", testTakeRace},
 		{"TakeOrder", testTakeOrder},
 		{"NextDue", testNextDue},

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/retries"
 )
 
 // Status counts what stands. It scans: for people and metrics, not for duties.
@@ -58,7 +59,11 @@ func (t *tx) markerCounts(out map[catalog.Duty]catalog.MarkerCount) {
 		}
 		if m.LastError != "" {
 			n.Attempts += int64(m.Attempts)
-			if n.LastError == "" || m.Attempts > worst[m.Duty] {
+			outranks := m.Attempts > worst[m.Duty]
+			if failed := retries.IsFailure(m.LastError); failed != retries.IsFailure(n.LastError) {
+				outranks = failed
+			}
+			if n.LastError == "" || outranks {
 				n.LastError, worst[m.Duty] = m.LastError, m.Attempts
 			}
 		}

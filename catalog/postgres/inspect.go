@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/retries"
 )
 
 // Status counts what stands. It scans: for people and metrics, not for duties.
@@ -65,7 +66,8 @@ func (t *tx) askCounts(out map[catalog.Duty]catalog.MarkerCount) {
 		out[catalog.Duty(duty)] = m
 		return err
 	}, column.Nanos(t.now))
-	t.ask("SELECT DISTINCT ON (duty) duty, last_error FROM marker WHERE last_error <> '' ORDER BY duty, attempts DESC, id", func(scan column.Scan) error {
+	const deferred = "last_error LIKE '" + retries.DeferredPrefix + "%'"
+	t.ask("SELECT DISTINCT ON (duty) duty, last_error FROM marker WHERE last_error <> '' ORDER BY duty, "+deferred+", attempts DESC, id", func(scan column.Scan) error {
 		var duty, last string
 		err := scan(&duty, &last)
 		m := out[catalog.Duty(duty)]

@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/retries"
 )
 
 // Status counts what stands. It scans: for people and metrics, not for duties.
@@ -72,7 +73,8 @@ func (t *tx) markerCounts(out map[catalog.Duty]catalog.MarkerCount) error {
 	}, column.Nanos(t.now)); err != nil {
 		return err
 	}
-	return t.query("SELECT duty, last_error, MAX(attempts) FROM marker WHERE last_error <> '' GROUP BY duty", func(scan column.Scan) error {
+	const failed = "last_error NOT LIKE '" + retries.DeferredPrefix + "%'" // sorts last, and so replaces a deferral
+	return t.query("SELECT duty, last_error, MAX(attempts) FROM marker WHERE last_error <> '' GROUP BY duty, "+failed+" ORDER BY "+failed, func(scan column.Scan) error {
 		var duty, last string
 		var n int64
 		err := scan(&duty, &last, &n)

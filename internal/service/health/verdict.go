@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -267,7 +268,12 @@ func (st *Status) auditorProblems() (out []Problem) {
 				"Purged rows are deleted, but their streams' names are kept while a process of an older release uses the catalog" + which + ".",
 				"Upgrade or stop that process. The auditor checks again within 10 minutes.",
 			})
-		case m.LastError != "":
+		case strings.HasPrefix(m.LastError, retries.OverduePrefix):
+			out = append(out, Problem{
+				fmt.Sprintf("The %s job is overdue: %s", duty, strings.TrimPrefix(m.LastError, retries.OverduePrefix)),
+				"Check the auditor's log, then run: strandline fsck",
+			})
+		case retries.IsFailure(m.LastError):
 			out = append(out, Problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})
 		case st.Auditors > 0 && m.Oldest != nil && st.Time.Sub(*m.Oldest) > overdueAfter(duty):
 			out = append(out, Problem{

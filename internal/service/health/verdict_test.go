@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,6 +16,9 @@ import (
 func TestStatusVerdict(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	recent, old := now.Add(-2*time.Hour), now.Add(-48*time.Hour)
+	deferred := func(attempts int) Markers {
+		return Markers{LastError: retries.Deferral(catalog.Marker{Attempts: attempts}, errors.New("teardown")).Error()}
+	}
 	for name, tc := range map[string]struct {
 		change  func(*Status)
 		healthy bool
@@ -45,6 +49,8 @@ func TestStatusVerdict(t *testing.T) {
 		"no auditor":      {func(s *Status) { s.Auditors = 0 }, false, "strandline auditor"},
 		"job fails":       {func(s *Status) { s.Markers["gc"] = Markers{LastError: "denied"} }, false, "denied"},
 		"job overdue":     {func(s *Status) { s.Markers["gc"] = Markers{Due: 1, Oldest: &old} }, false, "48h"},
+		"job deferred":    {func(s *Status) { s.Markers["gc"] = deferred(1) }, true, "1 shard"},
+		"long deferral":   {func(s *Status) { s.Markers["gc"] = deferred(10) }, false, "overdue: teardown"},
 		"older process": {func(s *Status) {
 			s.Markers["purge"] = Markers{LastError: "deferred: catalog: " + forgotten.ErrOlderProcess.Error() + " (process IDs [7])"}
 		}, false, "catalog (process IDs [7])"},

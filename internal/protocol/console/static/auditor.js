@@ -103,7 +103,7 @@ function blockers(status) {
     !status.auditors && !status.standby?.missing && ["No auditor is running. Run ", code("strandline auditor"), "."],
     own?.holds && `The auditor at ${status.server?.address} has paused deletion: ${own.held || own.holds.join(", ")}.`,
     status.rewriting_held && `Compaction is paused: ${status.rewriting_held}.`,
-    ...Object.entries(status.markers).map(([duty, m]) => m.last_error && `The ${duty} job is failing; see the backlog.`),
+    ...Object.entries(status.markers).map(([duty, m]) => m.last_error && `The ${duty} job is ${m.last_error.startsWith("deferred: ") ? "waiting for other work" : "failing"}; see the backlog.`),
     ...slowConsumers(status),
     dead.objects && [`${bytes(dead.bytes)} of deleted rows remain in ${count(dead.objects, "object")}. The next rewrite is due `,
       when(dead.next_deadline, status), ". For a stream that is already deleted, ", code("strandline rm --purge"), " skips the wait."],
