@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/mirror"
@@ -99,6 +100,7 @@ type Broker struct {
 	readiness   cachedCheck
 	outcomes    *txn.Outcomes
 	prefix      topic.PrefixCache
+	directory   acl.Directory
 	revocations atomic.Uint64 // see ReadLease
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // Authorizer decides what a token may do. *access.Tokens is one.
@@ -85,3 +86,6 @@ func (s *Session) RefuseLimited(r access.Rights, scope, why string) error {
 	s.opts.Tokens.NoteRefusal(r.Name, scope, s.caller.RequestID)
 	return fmt.Errorf("%w: %s", access.ErrLimited, why)
 }
+
+// Directory returns the users and ACLs that this process enforces.
+func (b *Broker) Directory() *acl.Directory { return &b.directory }

@@ -1,6 +1,10 @@
 package broker
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/strandline/strandline/internal/state/acl"
+)
 
 // Forwarding is whether a caller's requests may be sent on to a shard's owner.
 type Forwarding int
@@ -20,7 +24,9 @@ const (
 
 // Caller is who makes a request.
 type Caller struct {
-	Token      string // empty if the caller presented none
+	Token string // empty if the caller presented none
+	// Principal is set instead of Token for a Kafka client whose rights come from ACLs.
+	Principal  acl.Principal
 	Forwarding Forwarding
 	// These identify the request in an owner's logs and traces. All are optional.
 	RequestID, TraceParent, TraceState string
