@@ -101,6 +101,7 @@ type Broker struct {
 	outcomes    *txn.Outcomes
 	prefix      topic.PrefixCache
 	directory   acl.Directory
+	denials     denialLog
 	revocations atomic.Uint64 // see ReadLease
 }
 

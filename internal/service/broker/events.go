@@ -53,6 +53,8 @@ func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
 	var caller string
 	if name := s.tokenName.Load(); name != nil {
 		caller = " by token " + *name
+	} else if s.IsPrincipal() {
+		caller = " by " + loggedName(s.caller.Principal.Name)
 	}
 	var events []catalog.AuditRow
 	for _, c := range changes {

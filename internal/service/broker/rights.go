@@ -31,8 +31,11 @@ const (
 )
 
 // Rights returns the caller's limits, or an error unless it has a scope. Every operation checks
-// again, so a revoked or expired token stops working in the middle of a connection.
+// again, so a revoked or expired token stops working in the middle of a connection. A principal has no scope.
 func (s *Session) Rights(scope string) (access.Rights, error) {
+	if s.IsPrincipal() {
+		return access.Rights{}, errNeedsToken
+	}
 	if s.opts.Tokens == nil {
 		return access.Rights{}, nil
 	}
@@ -78,7 +81,7 @@ func (s *Session) CheckStream(r access.Rights, scope, stream string) error {
 	if r.Streams.Has(stream) {
 		return nil
 	}
-	return s.RefuseLimited(r, scope, fmt.Sprintf("it is limited to streams that start with %q; use such a name, or another token", []string(r.Streams)))
+	return s.RefuseLimited(r, scope, describeStreamLimit(r.Limits))
 }
 
 // RefuseLimited counts a request outside a token's limits, and returns its error.

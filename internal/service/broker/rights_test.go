@@ -92,6 +92,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	helpers := []string{
 		"CheckChange", "CheckStream", "RecordEvent", "RecordEvents", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
+		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Owner", "ShardOrigin", "StoppedAtTransaction",
 	}
 	for _, name := range sitetest.OwnMethods[*Session, *epoch]() {
@@ -105,6 +106,9 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		return b.As(Caller{})
 	}
 	for name, op := range operations {
+		if err := op.call(principalWithAllRights(Options{})); !errors.Is(err, access.ErrForbidden) {
+			t.Errorf("%s as a principal: %v", name, err)
+		}
 		if err := op.call(as(strings.Replace(all, op.scope, "", 1))); !errors.Is(err, access.ErrForbidden) || errors.Is(err, access.ErrLimited) {
 			t.Errorf("%s without the scope %s: %v", name, op.scope, err)
 		}

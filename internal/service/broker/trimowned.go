@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
@@ -19,7 +21,7 @@ func (s *Session) TrimOwned(ctx context.Context, below map[string]segment.Pos) m
 	failed := map[string]error{}
 	var cuts []catalog.StreamCut
 	for _, stream := range slices.Sorted(maps.Keys(below)) {
-		if failed[stream] = s.checkDelete(ctx, stream); failed[stream] == nil {
+		if failed[stream] = s.checkOwnedTrim(ctx, stream); failed[stream] == nil {
 			cuts = append(cuts, catalog.StreamCut{Name: stream, Below: below[stream]})
 		}
 	}
@@ -35,6 +37,18 @@ func (s *Session) TrimOwned(ctx context.Context, below map[string]segment.Pos) m
 		}
 	}
 	return failed
+}
+
+// checkOwnedTrim is checkDelete, but also admits a principal that may delete a partition's records.
+func (s *Session) checkOwnedTrim(ctx context.Context, stream string) error {
+	g, err := s.Grant(Need{Operation: acl.Delete, Scopes: []string{access.Admin}})
+	if err != nil {
+		return err
+	}
+	if err := g.Check(onStream(s.prefix.Get(), stream)); err != nil {
+		return err
+	}
+	return s.checkTrimmer(ctx, stream)
 }
 
 // publishThrough uploads pending rows if a cut is beyond the published ones. It returns the cuts that
