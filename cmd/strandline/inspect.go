@@ -148,6 +148,7 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 		if err != nil {
 			return err
 		}
+		record.Redact()
 		return a.printJSON(record)
 	default:
 		body, _, err := store.ReadAll(ctx, key, 1<<20)

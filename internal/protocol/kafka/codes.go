@@ -83,3 +83,10 @@ const (
 	codeTransactionalIDNotFound   int16 = 105
 	codeTransactionAbortable      int16 = 120
 )
+
+// The codes of SCRAM credentials.
+const (
+	codeResourceNotFound       int16 = 91
+	codeDuplicateResource      int16 = 92
+	codeUnacceptableCredential int16 = 93
+)

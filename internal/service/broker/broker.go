@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -85,6 +86,7 @@ type Broker struct {
 
 	inspector Inspector
 	events    EventLog
+	witness   *witness.Guard // may be nil
 
 	current atomic.Pointer[epoch]
 
@@ -126,7 +128,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 	}
 	o.Logger = cmp.Or(o.Logger, n.Logger)
 	b := parts.New(role, o)
-	b.deployment = n.Deployment
+	b.deployment, b.witness = n.Deployment, n.Witness
 	return b, nil
 }
 
@@ -170,6 +172,14 @@ func (b *Broker) Catalog() Catalog { return b.catalog }
 
 // State returns the catalog's state table.
 func (b *Broker) State() catalog.StateStore { return statetable.Writable(b.catalog) }
+
+// Stale returns an error while the catalog is known to need a rebuild. It makes no request.
+func (b *Broker) Stale() error {
+	if b.witness == nil {
+		return nil
+	}
+	return b.witness.Stale()
+}
 
 // Outcomes returns the process's cache of how Kafka transactions ended.
 func (b *Broker) Outcomes() *txn.Outcomes { return b.outcomes }

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/lag"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/service/transactions"
+	"github.com/strandline/strandline/internal/service/users"
 )
 
 // Stack is the services of one process.
@@ -19,6 +20,7 @@ type Stack struct {
 	Topics       *topics.Service
 	Groups       *groups.Coordinator
 	Transactions *transactions.Coordinator
+	Users        *users.Service
 	// Lag takes samples only in a server, which runs it separately.
 	Lag *lag.Monitor
 }
@@ -27,7 +29,11 @@ type Stack struct {
 func New(b *broker.Broker) *Stack {
 	t := topics.New(b)
 	g := groups.New(b, t)
-	return &Stack{b, t, g, transactions.New(b, t, g), lag.New(b, g)}
+	u := users.New(b)
+	if u.Enabled() {
+		t.OnPoll(users.PolledKeys(), u.Observe)
+	}
+	return &Stack{b, t, g, transactions.New(b, t, g), u, lag.New(b, g)}
 }
 
 // Run does a writer's background work until ctx ends, and returns nil.
@@ -43,6 +49,9 @@ func (s *Stack) Run(ctx context.Context) error {
 		s.Transactions.Run(ctx)
 		s.Transactions.Stop(ctx)
 	})
+	if s.Users.Enabled() {
+		running.Go(func() { s.Users.Run(wakeup.Of(ctx).Start(ctx, "users")) })
+	}
 	s.Groups.Run(ctx)
 	s.Groups.SaveOffsets(ctx)
 	return nil

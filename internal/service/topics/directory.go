@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // catalogPatience limits how long a request waits to learn about its topics.
@@ -67,6 +68,22 @@ func (s *Service) Directory(ctx context.Context) (*Directory, error) {
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
+	return s.directoryAt(ctx, changed)
+}
+
+// poll is Directory, and also serves OnPoll.
+func (s *Service) poll(ctx context.Context) (*Directory, error) {
+	found, err := statetable.GetStates(ctx, s.broker.State(), append([]string{topicsChangedKey}, s.polledKeys...))
+	if err != nil {
+		return nil, fmt.Errorf("list topics: %w", err)
+	}
+	if s.onPoll != nil {
+		s.onPoll(found)
+	}
+	return s.directoryAt(ctx, found[topicsChangedKey])
+}
+
+func (s *Service) directoryAt(ctx context.Context, changed catalog.StateRecord) (_ *Directory, err error) {
 	last := s.listed.Load()
 	if last != nil && last.changed == string(changed.Value) {
 		return last, nil

@@ -194,7 +194,7 @@ type topicWatch struct {
 }
 
 func (w *topicWatch) step(ctx context.Context) error {
-	d, err := w.Directory(ctx)
+	d, err := w.poll(ctx)
 	if err != nil {
 		return err
 	}

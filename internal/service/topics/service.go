@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 )
 
@@ -15,6 +16,9 @@ import (
 type Service struct {
 	broker   *broker.Broker
 	onDelete []func(ctx context.Context, name string) error
+
+	polledKeys []string // see OnPoll
+	onPoll     func(map[string]catalog.StateRecord)
 
 	listener atomic.Pointer[topicListener] // nil until Enable
 	listed   atomic.Pointer[Directory]
@@ -62,6 +66,12 @@ func New(b *broker.Broker) *Service {
 // before the service is used.
 func (s *Service) OnDelete(step func(ctx context.Context, name string) error) {
 	s.onDelete = append(s.onDelete, step)
+}
+
+// OnPoll adds state records to the query with which Run polls the topics. observe gets those that
+// exist, and must not block. Call it at most once, before the service is used.
+func (s *Service) OnPoll(keys []string, observe func(map[string]catalog.StateRecord)) {
+	s.polledKeys, s.onPoll = keys, observe
 }
 
 // Session is one request's view of the topics.

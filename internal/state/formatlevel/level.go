@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -52,8 +53,8 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 
 // levelOf returns the level that a journal's state records require.
 func levelOf(state map[string][]byte) Level {
-	// The defaults of topics can reach the journal before the level's record.
-	if _, ok := state[topic.DefaultsKey]; ok {
+	// The defaults of topics, users and ACLs can reach the journal before the level's record.
+	if _, ok := state[topic.DefaultsKey]; ok || state[acl.IndexKey] != nil {
 		return Release05
 	}
 	for level := Newest; level > Release03; level-- {

@@ -14,8 +14,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// numberKey is the state record whose version numbers the entries.
-const numberKey = statetable.Journal + "number"
+// NumberKey is the state record whose version numbers the entries.
+const NumberKey = statetable.Journal + "number"
 
 // Journal writes the entries of one catalog. It is safe for concurrent use, also by several
 // processes. It writes nothing for a catalog without a state store.
@@ -49,7 +49,7 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 	if err := j.ensureOrder(ctx); err != nil {
 		return err
 	}
-	taken, err := state.UpdateState(ctx, catalog.StateChange{Key: numberKey, Expect: catalog.AnyVersion})
+	taken, err := state.UpdateState(ctx, catalog.StateChange{Key: NumberKey, Expect: catalog.AnyVersion})
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (j *Journal) put(ctx context.Context, key string, r *Record) error {
 }
 
 func lastNumber(ctx context.Context, state catalog.StateStore) (uint64, error) {
-	r, err := state.GetState(ctx, numberKey)
+	r, err := state.GetState(ctx, NumberKey)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return 0, nil
 	}

@@ -117,6 +117,15 @@ type State struct {
 	Deleted bool   `json:"deleted,omitempty"`
 }
 
+// Redact removes the values that must not be displayed.
+func (r *Record) Redact() {
+	for i := range r.State {
+		if statetable.IsKafkaAccess(string(r.State[i].Key)) {
+			r.State[i].Value = nil
+		}
+	}
+}
+
 // Encode returns the stored form of a record.
 func Encode(r *Record) ([]byte, error) {
 	r.Version = formatVersion
@@ -131,7 +140,7 @@ func Encode(r *Record) ([]byte, error) {
 		r.Version = after03Version
 	}
 	if slices.ContainsFunc(r.State, func(s State) bool {
-		return string(s.Key) == statetable.RebuildAfter04 || string(s.Key) == topic.DefaultsKey
+		return string(s.Key) == statetable.RebuildAfter04 || string(s.Key) == topic.DefaultsKey || statetable.IsKafkaAccess(string(s.Key))
 	}) {
 		r.Version = after04Version
 	}

@@ -82,6 +82,12 @@ const (
 // SessionDiscarded starts the keys of the terms whose mirrored rows accept-loss has deleted.
 const SessionDiscarded = Session + "-discarded/"
 
+// KafkaAccess starts the keys of users and ACLs. Their values are secret, and need the format level of release 0.5.0.
+const KafkaAccess = Kafka + "access/"
+
+// IsKafkaAccess reports whether a key starts with KafkaAccess.
+func IsKafkaAccess(key string) bool { return strings.HasPrefix(key, KafkaAccess) }
+
 // Durability says what a rebuild does with the records of a family.
 type Durability string
 

@@ -1,0 +1,99 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/acl"
+	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
+)
+
+// editFunc applies a request, and returns its events. It runs again after a conflict.
+type editFunc func(*acl.Edit) ([]broker.Outcome, error)
+
+// change returns once an edit is in the catalog and the journal, and in effect in this process.
+// It also writes if the edit changes nothing, because an earlier attempt may have left its change in the catalog only.
+func (s *Session) change(ctx context.Context, apply editFunc) error {
+	if err := s.checkWritable(ctx); err != nil {
+		return err
+	}
+	// The journal compares only versions. If a failover lost this commit, it would take another
+	// writer's later change of the same records for it.
+	session, err := s.caller.Catalog().Session(ctx)
+	if err != nil {
+		return err
+	}
+	var events []broker.Outcome
+	committed := false
+	err = journal.BatchUnderLock(journal.Resumable(catalog.Within(ctx, session)), func(ctx context.Context) (err error) {
+		if events, err = s.commit(ctx, apply); err != nil {
+			return err
+		}
+		committed = true
+		// This revision builds on all earlier ones, so its entry includes those that may have none.
+		return journal.Resume(ctx, s.caller.State(), statetable.IsKafkaAccess)
+	})
+	if err == nil {
+		_, err = s.service.load(ctx)
+	}
+	if err != nil && committed {
+		err = fmt.Errorf("%w: %w", catalog.ErrAmbiguous, err)
+	}
+	for i := range events {
+		events[i].Err = err
+	}
+	s.caller.RecordEvents(ctx, events)
+	return err
+}
+
+func (s *Session) checkWritable(ctx context.Context) error {
+	if err := s.caller.CheckChange(); err != nil {
+		return err
+	}
+	level, err := formatlevel.ReadState(ctx, s.caller.State())
+	if err != nil {
+		return err
+	}
+	if level < formatlevel.Release05 {
+		return fmt.Errorf("%w: release 0.4.0 can still use this deployment, and would ignore users and ACLs; run strandline upgrade first", broker.ErrInvalid)
+	}
+	return nil
+}
+
+func (s *Session) commit(ctx context.Context, apply editFunc) ([]broker.Outcome, error) {
+	if err := s.service.changing.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer s.service.changing.Release(1)
+	for ctx.Err() == nil {
+		if events, err := s.tryCommit(ctx, apply); !errors.Is(err, catalog.ErrConflict) {
+			return events, err
+		}
+	}
+	return nil, context.Cause(ctx)
+}
+
+func (s *Session) tryCommit(ctx context.Context, apply editFunc) ([]broker.Outcome, error) {
+	stored, err := s.read(ctx, acl.Alter)
+	if err != nil {
+		return nil, err
+	}
+	edit := acl.Edit{Base: stored}
+	events, err := apply(&edit)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := edit.Changes()
+	if err != nil {
+		return nil, err
+	}
+	if _, err = s.caller.State().UpdateState(ctx, changes...); errors.Is(err, journal.ErrUnchecked) {
+		return nil, err
+	}
+	return events, err
+}

@@ -1,0 +1,32 @@
+package users
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/acl"
+)
+
+// The kinds of events. Their subject is the principal whose rights changed.
+const (
+	eventACLCreate  = "acl-create"
+	eventACLDelete  = "acl-delete"
+	eventUserSet    = "user-set"
+	eventUserDelete = "user-delete"
+)
+
+func bindingEvent(kind, verb string, b acl.Binding) broker.Outcome {
+	detail := fmt.Sprintf("%s %s on %s %s %.256q from host %.64q %s", b.Permission, b.Operation, b.Pattern, b.Resource.Type, b.Resource.Name, b.Host, verb)
+	return broker.Outcome{Kind: kind, Subject: subject(b.Principal), Detail: detail}
+}
+
+func credentialEvent(kind, verb string, id acl.CredentialID) broker.Outcome {
+	return broker.Outcome{Kind: kind, Subject: subject(acl.UserPrefix + id.User), Detail: fmt.Sprintf("%s credential %s", id.Mechanism, verb)}
+}
+
+// subject returns text that every catalog can store, so that no name keeps a change out of the log.
+func subject(principal string) string {
+	return printable.Name(strings.ToValidUTF8(fmt.Sprintf("%.256s", principal), "?"))
+}
