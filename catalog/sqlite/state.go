@@ -2,6 +2,9 @@ package sqlite
 
 import (
 	"context"
+	"math/bits"
+	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
@@ -21,6 +24,39 @@ func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, err
 		return catalog.StateRecord{}, staterules.NoTable(key)
 	}
 	return staterules.One(key, page, err)
+}
+
+// keysPerQuery is far below SQLite's limit on parameters.
+const keysPerQuery = 500
+
+// GetStates returns the records that exist, by key, from one snapshot.
+func (d *DB) GetStates(ctx context.Context, keys []string) (found map[string]catalog.StateRecord, err error) {
+	err = d.read(ctx, "GetStates", func(t *tx) error {
+		found = map[string]catalog.StateRecord{}
+		if exists, err := t.one("SELECT value FROM counter WHERE name = 'state'", nil, new(int64)); !exists {
+			return err
+		}
+		for part := range slices.Chunk(keys, keysPerQuery) {
+			if err := t.readStates(part, found); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return found, err
+}
+
+func (t *tx) readStates(keys []string, into map[string]catalog.StateRecord) error {
+	// The padding is NULL. It keeps the number of distinct statements small.
+	args := make([]any, 1<<bits.Len(uint(len(keys)-1)))
+	for i, key := range keys {
+		args[i] = []byte(key)
+	}
+	return t.query("SELECT "+column.States+" FROM state WHERE key IN (?"+strings.Repeat(", ?", len(args)-1)+")", func(scan column.Scan) error {
+		r, err := column.State(scan)
+		into[r.Key] = r
+		return err
+	}, args...)
 }
 
 // ListState implements catalog.StateStore.

@@ -52,7 +52,7 @@ var toolRuns = []struct {
 	{command: "log-dirs --describe --topic-list history", output: `"partition":"history-0","size":[1-9]`},
 	{command: "cluster list-endpoints", output: `127\.0\.0\.1`},
 	{command: "broker-api-versions", output: `ConsumerGroupHeartbeat\(68\): 0 to 1`},
-	{command: "acls --list", output: "ACLs are not supported", fails: true},
+	{command: "acls --list", output: "--token-file", fails: true},
 	{command: "configs --entity-type clients --describe", output: "quotas are not supported", fails: true},
 	{command: "transactions list", output: `till\s+\d+\s+\d+\s+Ongoing`},
 	{command: "transactions describe --transactional-id till", output: `Ongoing\s+900000\s.*payments-0`},

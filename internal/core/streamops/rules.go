@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -55,11 +56,22 @@ func (m *Manager) Rules(ctx context.Context) (catalog.PrefixRules, error) {
 }
 
 // ConfirmRules ends the hold that a rebuild put on expiry, and reports whether there was one.
+// The same transaction ends the suspension of Kafka's users and ACLs.
 func (m *Manager) ConfirmRules(ctx context.Context) (held bool, err error) {
-	err = m.updateRules(ctx, func(rules catalog.PrefixRules) (catalog.PrefixRules, error) {
-		held = rules.Held()
-		delete(rules, catalog.ExpiryHold)
-		return rules, nil
+	err = retryConflicts(ctx, func() error {
+		change, err := m.prepareRules(ctx, func(rules catalog.PrefixRules) (catalog.PrefixRules, error) {
+			held = rules.Held()
+			delete(rules, catalog.ExpiryHold)
+			return rules, nil
+		})
+		if err != nil {
+			return err
+		}
+		admit, err := acl.EndSuspension(ctx, m.state)
+		if err != nil {
+			return err
+		}
+		return m.putDurably(ctx, append(admit, change)...)
 	})
 	return held, err
 }

@@ -128,7 +128,9 @@ func (p *process) newStack(role broker.Role, stopping <-chan struct{}) (*stack.S
 		o.AutoAddress = p.name
 	}
 	parts := broker.Parts{Catalog: p.catalog, Reader: reader, Classes: p.classes, Trimmer: p.catalog, Streams: streamops.New(p.catalog, p.classes, reader)}
-	return stack.New(parts.New(role, o)), nil
+	st := stack.New(parts.New(role, o))
+	st.Users = nil // simulated clients have tokens
+	return st, nil
 }
 
 // commandStack returns the services of a command, which changes the catalog itself.

@@ -83,9 +83,11 @@ func (c *call) deleteACLs(ctx context.Context, req *kmsg.DeleteACLsRequest) *kms
 			Principal: in.Principal, Host: in.Host, Operation: acl.Operation(in.Operation), Permission: acl.Permission(in.PermissionType),
 		}
 	}
+	var elements, contents int // reserved by earlier attempts
 	deleted, err := c.users().DeleteACLs(ctx, filters, func(selected []acl.Binding) error {
-		c.charged = 0 // each attempt replaces the result of the previous one
-		return c.charge(len(selected), bindingBytes(selected))
+		elements, contents = max(elements, len(selected)), max(contents, bindingBytes(selected))
+		c.charged = 0 // the new total includes the earlier one
+		return c.charge(elements, contents)
 	})
 	resp := kmsg.NewPtrDeleteACLsResponse()
 	for range filters {

@@ -60,10 +60,14 @@ func table() []api {
 		serve(0, 1, (*call).alterReassignments),
 		serve(0, 0, (*call).listReassignments),
 
-		// Always refused.
+		// Users and ACLs.
 		serve(0, 3, (*call).describeACLs),
 		serve(0, 3, (*call).createACLs),
 		serve(0, 3, (*call).deleteACLs),
+		serve(0, 0, (*call).describeCredentials),
+		serve(0, 0, (*call).alterCredentials),
+
+		// Always refused.
 		serve(0, 1, (*call).describeQuotas),
 		serve(0, 1, (*call).alterQuotas),
 

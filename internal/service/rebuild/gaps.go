@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -67,7 +68,21 @@ func (r *run) checkGaps(ctx context.Context) error {
 		r.caveat(lostRecordNote)
 	}
 	topic.RestoreExemptions(r.state)
-	return r.holdExpiry(gap)
+	suspended := r.restoreUsers(gap)
+	return r.holdExpiry(gap || suspended) // status reports the hold, and one confirmation ends both
+}
+
+// restoreUsers suspends Kafka's users and ACLs if a revocation may be lost, and reports whether they are suspended.
+func (r *run) restoreUsers(gap bool) bool {
+	fromCurrentCatalog := r.exported != nil && r.previousCurrent
+	hasBase := r.checkpointed || fromCurrentCatalog
+	restored := acl.Restore(r.state, gap || !hasBase)
+	if restored.Suspended {
+		r.caveat("Revoked Kafka users or ACLs may have returned, so only tokens are admitted. Check them with the superuser's token, then run strandline retention confirm.")
+	} else if restored.Partial {
+		r.caveat("An unfinished change of Kafka users or ACLs was restored in part. Repeat the last changes.")
+	}
+	return restored.Suspended
 }
 
 // holdExpiry sets the hold, or reports that of an earlier rebuild.

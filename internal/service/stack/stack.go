@@ -20,7 +20,8 @@ type Stack struct {
 	Topics       *topics.Service
 	Groups       *groups.Coordinator
 	Transactions *transactions.Coordinator
-	Users        *users.Service
+	// Users may be set to nil before Run if all clients have tokens.
+	Users *users.Service
 	// Lag takes samples only in a server, which runs it separately.
 	Lag *lag.Monitor
 }
@@ -29,17 +30,17 @@ type Stack struct {
 func New(b *broker.Broker) *Stack {
 	t := topics.New(b)
 	g := groups.New(b, t)
-	u := users.New(b)
-	if u.Enabled() {
-		t.OnPoll(users.PolledKeys(), u.Observe)
-	}
-	return &Stack{b, t, g, transactions.New(b, t, g), u, lag.New(b, g)}
+	return &Stack{b, t, g, transactions.New(b, t, g), users.New(b), lag.New(b, g)}
 }
 
 // Run does a writer's background work until ctx ends, and returns nil.
 func (s *Stack) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
+	hasUsers := s.Users != nil && s.Users.Enabled()
+	if hasUsers {
+		s.Topics.OnPoll(users.PolledKeys(), s.Users.Observe)
+	}
 	running.Go(func() { s.Topics.Run(ctx) })
 	for ctx.Err() == nil && !s.Topics.Enabled() { // only a writer with a listener coordinates groups
 		_ = wakeup.Sleep(ctx, time.Second) // the loop checks ctx
@@ -49,7 +50,7 @@ func (s *Stack) Run(ctx context.Context) error {
 		s.Transactions.Run(ctx)
 		s.Transactions.Stop(ctx)
 	})
-	if s.Users.Enabled() {
+	if hasUsers {
 		running.Go(func() { s.Users.Run(wakeup.Of(ctx).Start(ctx, "users")) })
 	}
 	s.Groups.Run(ctx)

@@ -69,7 +69,7 @@ func (s *Service) OnDelete(step func(ctx context.Context, name string) error) {
 }
 
 // OnPoll adds state records to the query with which Run polls the topics. observe gets those that
-// exist, and must not block. Call it at most once, before the service is used.
+// exist, and must not block. Call it before Run.
 func (s *Service) OnPoll(keys []string, observe func(map[string]catalog.StateRecord)) {
 	s.polledKeys, s.onPoll = keys, observe
 }
