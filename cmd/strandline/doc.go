@@ -16,6 +16,7 @@
 //	access.go          who may call us; accesscaller.go who we are to others
 //	otlp.go            logs in, and on to the owner of their shard
 //	kafka.go           the Kafka listener
+//	kafkalogin.go      its client certificates and OAuth
 //	telemetry.go       what metrics and traces look at
 //	auditorflags.go    the duties' knobs; auditorserve.go an auditor's routes
 //	client.go          commands through a server; owners.go who answers for a shard

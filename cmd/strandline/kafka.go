@@ -25,6 +25,7 @@ type kafkaFlags struct {
 	prefix, zone string
 	partitions   int32
 	autoCreate   bool
+	login        kafkaLoginFlags
 
 	offsetsRetention time.Duration
 }
@@ -47,6 +48,7 @@ func (k *kafkaFlags) register(f *pflag.FlagSet) {
 // validate reports every fault at once.
 func (k *kafkaFlags) validate(listen *listenFlags) error {
 	errs := append(k.check("--kafka", listen), k.external.check("--kafka-external", listen)...)
+	errs = append(errs, k.login.validate(k.listen != "", &listen.access))
 	if k.external.listen != "" && k.listen == "" {
 		errs = append(errs, errors.New("--kafka-external is a second listener: add --kafka HOST:PORT, or use that instead"))
 	}
@@ -100,9 +102,9 @@ func (k *kafkaAddress) advertised(bound net.Addr) string {
 }
 
 // newKafkaServer returns nil without --kafka.
-func (s *service) newKafkaServer() *kafka.Server {
+func (s *service) newKafkaServer() (*kafka.Server, error) {
 	if s.flags.kafka.listen == "" {
-		return nil
+		return nil, nil
 	}
 	o := kafka.Options{Logger: s.log, Memory: s.bodies.Pool(), Heap: memlimit.Current()}
 	if tokens := s.around.access.tokens; tokens != nil {
@@ -111,7 +113,10 @@ func (s *service) newKafkaServer() *kafka.Server {
 	if files := s.around.access.tls; files != nil {
 		o.TLS = files.Kafka()
 	}
-	return kafka.NewServer(s.stack, o)
+	if err := errors.Join(s.enableCertificateLogins(&o), s.enableOAuthLogins(&o)); err != nil {
+		return nil, err
+	}
+	return kafka.NewServer(s.stack, o), nil
 }
 
 // kafkaListener is an open port, and the server's method for it.

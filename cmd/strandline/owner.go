@@ -37,6 +37,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	o.listen.registerAdvertise(f)
 	o.otlp.register(f)
 	o.kafka.register(f)
+	o.kafka.login.register(f, &o.listen.access.tls)
 	f.BoolVar(&o.steal, "steal", false, "take over shards even if another writer's lease has not expired")
 	f.StringVar(&o.ack, "ack", "", "by default, acknowledge once rows are on this disk (local), also in the catalog (mirrored), or in the bucket (shared) (default: mirrored after mirror enable, otherwise local)")
 	f.Var(&o.segBytes, "segment-size", "seal and upload a segment at this size, 17MiB to 2GiB")

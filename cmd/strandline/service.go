@@ -139,7 +139,9 @@ func (s *service) equip(address string) (in *logs, err error) {
 		return nil, err
 	}
 	s.stack, s.bodies = stack.New(s.broker), httpapi.NewBodies()
-	s.kafka = s.newKafkaServer()
+	if s.kafka, err = s.newKafkaServer(); err != nil {
+		return nil, err
+	}
 	s.show(in)
 	s.onRetry = in.CountRetry
 	return in, nil

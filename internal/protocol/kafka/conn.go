@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/login"
 	"github.com/strandline/strandline/internal/service/transactions"
 	"github.com/strandline/strandline/internal/state/isolation"
 )
@@ -51,8 +51,9 @@ type conn struct {
 	noted       sync.Once
 	anonymous   *time.Timer // closes the connection, unless the client authenticates first
 
-	// sasl is changed by handlers. The reader uses it only while none is running.
-	sasl saslState
+	// identity and sasl are changed by handlers. The reader uses them only while none is running.
+	identity login.Identity
+	sasl     saslState
 	// lastFetch is the size of the last Fetch response. Only handlers use these.
 	lastFetch    int
 	fetchSession fetchSession
@@ -134,8 +135,14 @@ func (c *conn) handshake() error {
 	secured := tls.Server(&c.pipeline, c.server.opts.TLS)
 	c.stream, c.in = secured, bufio.NewReader(secured)
 	err := secured.HandshakeContext(c.reading)
-	if err == nil || errors.Is(err, io.EOF) { // a health check of the port
+	if err == nil {
+		return c.admitCertificate(secured.ConnectionState())
+	}
+	if errors.Is(err, io.EOF) { // a health check of the port
 		return err
+	}
+	if invalid, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		c.server.stats.countFailedLogin(login.Certificate, invalid)
 	}
 	return &closeError{closedAuth, fmt.Errorf("TLS handshake: %w; set the client's security.protocol to SSL or SASL_SSL, and check its certificates", err)}
 }
@@ -208,9 +215,4 @@ func (c *conn) write(parts net.Buffers, limit time.Duration) {
 	} else if err != nil {
 		c.closeNow(err)
 	}
-}
-
-// session is new for each request, and never forwards.
-func (c *conn) session() *broker.Session {
-	return c.server.stack.Broker.As(broker.Caller{Token: c.sasl.token, Forwarding: broker.ForwardDeclined})
 }

@@ -64,6 +64,7 @@ func (c *conn) readRequest() (done <-chan struct{}, _ error) {
 		held.release()
 		return nil, err
 	case c.sasl.expectsBareToken():
+		held.shrink(decodedBytes(size, 0))
 		return c.queue(func() { defer held.release(); c.authenticateBare(body) }), nil
 	case key == kmsg.Produce:
 		defer c.server.buffers.put(body) // an enqueued batch keeps none of its bytes
@@ -83,6 +84,9 @@ func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
 	limit := c.server.memory.maxProduceBytes
 	if !c.sasl.authenticated {
 		limit = maxAnonymousBytes
+	}
+	if c.sasl.expectsBareToken() && 0 < size && size <= limit {
+		return size, kmsg.SASLAuthenticate, nil
 	}
 	if 2 <= size && size <= limit {
 		start, err := c.in.Peek(2)
@@ -153,16 +157,10 @@ func (c *conn) fill(body []byte, n int) ([]byte, error) {
 }
 
 func (c *conn) checkKey(key kmsg.Key) error {
-	if c.sasl.expectsBareToken() {
-		return nil
-	}
 	if _, ok := c.server.apis[key]; !ok {
 		return malformed("request %s (key %d) is not supported", key.Name(), key)
 	}
-	if !c.sasl.authenticated && key != kmsg.ApiVersions && key != kmsg.SASLHandshake && key != kmsg.SASLAuthenticate {
-		return &closeError{closedAuth, fmt.Errorf("request %s needs authentication; use SASL/PLAIN with a token as the password", key.Name())}
-	}
-	return nil
+	return c.checkIdentity(key)
 }
 
 var errUnsupportedVersion = errors.New("unsupported version")
@@ -300,7 +298,7 @@ func (c *conn) respond(h header, resp kmsg.Response, of *call) {
 	if of == nil {
 		of = new(call)
 	}
-	if c.sasl.revoked.Load() && h.key != kmsg.Produce {
+	if c.sasl.revoked.Load() && !survivesRevocation(h.key) {
 		c.closeNow(errRevoked)
 		return
 	}

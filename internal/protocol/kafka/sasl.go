@@ -1,32 +1,42 @@
 package kafka
 
 import (
-	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/service/login"
 )
 
-const plainMechanism = "PLAIN"
+// refusalDelay is the least time that a refused login takes, as in Kafka. It slows a client that retries in a loop.
+const refusalDelay = 100 * time.Millisecond
 
-// saslState is a connection's progress through SASL. A listener without tokens needs no SASL, and
-// accepts any password, as HTTP does.
+// saslState is a connection's progress through authentication. A listener without tokens needs no
+// SASL, and accepts any password, as HTTP does.
 type saslState struct {
-	started       bool // a handshake succeeded
-	bare          bool // it had version 0, so the credentials follow without a request header
+	started       bool            // a handshake succeeded
+	bare          bool            // it had version 0, so the messages follow without a request header
+	exchange      *login.Exchange // nil unless a login is in progress
+	refusal       error           // of that login; it is returned for the client's next message
 	authenticated bool
-	token         string
-	expires       time.Time // of the token, or zero
+	unnamed       error     // why the client's certificate has no principal
+	served        bool      // a request has run as the principal
+	expires       time.Time // of the session, or zero
 	stopWatching  func()
-	// revoked drops all responses but those to Produce. Without those, producers would send
-	// stored batches again.
+	// revoked drops responses; see survivesRevocation.
 	revoked atomic.Bool
 }
 
-var errRevoked = &closeError{closedAuth, errors.New("the token was revoked, has expired or has lost rights")}
+var (
+	errRevoked      = &closeError{closedAuth, errors.New("the client's token or password was revoked, has expired or has lost rights")}
+	errNoHandshake  = errors.New("no login is in progress; send SaslHandshake before SaslAuthenticate")
+	errNewPrincipal = errors.New("reauthentication cannot change the principal or the mechanism; open a new connection")
+)
 
 func (s *saslState) expectsBareToken() bool { return s.bare && !s.authenticated }
 
@@ -38,73 +48,109 @@ func (s *saslState) close() {
 
 func (c *call) saslHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) *kmsg.SASLHandshakeResponse {
 	resp := kmsg.NewPtrSASLHandshakeResponse()
-	resp.SupportedMechanisms = []string{plainMechanism}
-	switch state := &c.conn.sasl; {
-	case state.started && (!state.authenticated || req.Version == 0):
-		resp.ErrorCode = codeIllegalSASLState
-		c.conn.failAuthentication(errors.New("the client repeated the SASL handshake"))
-	case req.Mechanism != plainMechanism:
-		resp.ErrorCode = codeUnsupportedSASLMechanism
-		c.conn.failAuthentication(errors.New("unsupported SASL mechanism; set the client's sasl.mechanism to PLAIN"))
-	default: // also to authenticate again, with the same token or the next
-		if state.close(); state.authenticated {
-			c.conn.anonymous.Reset(c.conn.server.opts.AuthTimeout)
-		}
-		state.started, state.bare, state.authenticated = true, req.Version == 0, false
+	for _, m := range c.conn.server.logins.Mechanisms() {
+		resp.SupportedMechanisms = append(resp.SupportedMechanisms, string(m))
+	}
+	if code, err := c.conn.beginLogin(login.Mechanism(req.Mechanism), req.Version == 0); err != nil {
+		resp.ErrorCode = code
+		c.conn.failAuthentication(err)
 	}
 	return resp
+}
+
+// beginLogin also begins a reauthentication. The connection serves no other requests until the login succeeds.
+func (c *conn) beginLogin(m login.Mechanism, bare bool) (code int16, err error) {
+	state := &c.sasl
+	if state.started && (!state.authenticated || bare) {
+		return codeIllegalSASLState, errors.New("the client repeated the SASL handshake")
+	}
+	if c.identity.Mechanism == login.Certificate {
+		if state.served {
+			return codeIllegalSASLState, errors.New("the client began SASL after it had used its certificate's rights; open a new connection")
+		}
+		c.identity = login.Identity{}
+	}
+	state.close()
+	if state.authenticated {
+		c.anonymous.Reset(c.server.opts.AuthTimeout)
+	}
+	state.started, state.bare, state.authenticated, state.unnamed = true, bare, false, nil
+	if state.exchange, err = c.server.logins.Begin(m, c.socket.RemoteAddr().String()); err != nil {
+		c.server.stats.failedLogins.add(FailedLogin{unsupportedMechanism, loginRefused})
+		return codeUnsupportedSASLMechanism, err
+	}
+	return codeNone, nil
 }
 
 func (c *call) saslAuthenticate(_ context.Context, req *kmsg.SASLAuthenticateRequest) *kmsg.SASLAuthenticateResponse {
-	resp := kmsg.NewPtrSASLAuthenticateResponse()
-	code, err := codeIllegalSASLState, errors.New("send one SaslAuthenticate request, after SaslHandshake")
-	if state := &c.conn.sasl; state.started && !state.authenticated {
-		code, err = codeSASLAuthenticationFailed, c.conn.authenticate(req.SASLAuthBytes)
+	resp, state := kmsg.NewPtrSASLAuthenticateResponse(), &c.conn.sasl
+	if state.exchange == nil {
+		resp.ErrorCode, resp.ErrorMessage = codeIllegalSASLState, errorMessage(errNoHandshake)
+		c.conn.failAuthentication(errNoHandshake)
+		return resp
 	}
+	reply, err := c.conn.authenticate(req.SASLAuthBytes)
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = code, errorMessage(err)
-		c.conn.failAuthentication(err)
-	} else if expires := c.conn.sasl.expires; !expires.IsZero() {
-		resp.SessionLifetimeMillis = max(time.Until(expires).Milliseconds(), 1)
+		resp.ErrorCode, resp.ErrorMessage = codeSASLAuthenticationFailed, errorMessage(err)
+		return resp
+	}
+	resp.SASLAuthBytes = reply
+	if state.authenticated && !state.expires.IsZero() {
+		resp.SessionLifetimeMillis = max(time.Until(state.expires).Milliseconds(), 1)
 	}
 	return resp
 }
 
-// authenticateBare responds with an empty message. Version 0 reports a failure only by closing.
+// authenticateBare serves a message after handshake version 0, which reports a failure only by closing.
 func (c *conn) authenticateBare(message []byte) {
-	if err := c.authenticate(message); err != nil {
-		c.failAuthentication(err)
-		return
+	if reply, err := c.authenticate(message); err == nil {
+		frame := binary.BigEndian.AppendUint32(nil, uint32(len(reply)))
+		c.write([][]byte{append(frame, reply...)}, transferTime(0))
 	}
-	c.write([][]byte{make([]byte, 4)}, transferTime(0))
 }
 
-// authenticate checks a message of RFC 4616. The password alone decides the rights.
-func (c *conn) authenticate(message []byte) (err error) {
-	fields := bytes.SplitN(message, []byte{0}, 4)
-	if len(fields) != 3 {
-		return errors.New("malformed SASL/PLAIN message; send any user name, and a token as the password")
+// authenticate takes the next message of a login. After an error, the connection is closing.
+func (c *conn) authenticate(message []byte) (reply []byte, _ error) {
+	if err := c.sasl.refusal; err != nil {
+		c.failAuthentication(err)
+		return nil, err
 	}
-	if tokens := c.server.opts.Tokens; tokens != nil {
-		if len(fields[1]) == 0 || len(fields[0]) > 0 && !bytes.Equal(fields[0], fields[1]) {
-			return errors.New("SASL/PLAIN needs a user name, and no other authorization identity; send any user name, and a token as the password")
+	began := time.Now()
+	result, err := c.sasl.exchange.Step(c.reading, message)
+	if err == nil && result.Identity != nil {
+		if err = c.admit(*result.Identity); err != nil {
+			result.Reply = nil
 		}
-		token := string(fields[2])
-		c.sasl.stopWatching, c.sasl.expires, err = tokens.Connect(token, c.socket.RemoteAddr().String(), func() {
-			c.sasl.revoked.Store(true)
-			c.closeAfterResponses(errRevoked)
-		})
-		if err != nil {
-			return err
-		}
-		if c.sasl.token != token {
-			c.fetchSession.close()
-		}
-		c.sasl.token = token
 	}
-	c.sasl.authenticated = true
-	c.anonymous.Stop()
-	return nil
+	if err == nil {
+		return result.Reply, nil
+	}
+	c.noteFailedLogin(err)
+	if errors.Is(err, login.ErrUnavailable) {
+		c.closeNow(err) // without a response, because clients treat every error code as final
+		return nil, err
+	}
+	select {
+	case <-time.After(refusalDelay - time.Since(began)):
+	case <-c.reading.Done():
+	}
+	if result.Reply != nil {
+		c.sasl.refusal = err
+		return result.Reply, nil
+	}
+	c.failAuthentication(err)
+	return nil, err
+}
+
+// noteFailedLogin counts and logs the failure at once, because a client may leave before it gets the error.
+func (c *conn) noteFailedLogin(err error) {
+	exchange := c.sasl.exchange
+	c.server.stats.countFailedLogin(exchange.Mechanism(), err)
+	what := string(exchange.Mechanism()) + " login"
+	if user := exchange.KnownUser(); user != "" {
+		what += fmt.Sprintf(" as %q", user)
+	}
+	c.note(&closeError{closedAuth, fmt.Errorf("%s: %w", what, err)})
 }
 
 func (c *conn) failAuthentication(err error) { c.closeAfterResponses(&closeError{closedAuth, err}) }

@@ -75,7 +75,7 @@ func TestSASL(t *testing.T) {
 	for want, attempt := range map[int16]func(*testClient) int16{
 		codeSASLAuthenticationFailed: func(c *testClient) int16 { return c.login(access.NewToken()) },
 		codeUnsupportedSASLMechanism: func(c *testClient) int16 {
-			return roundTrip[*kmsg.SASLHandshakeResponse](c, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "SCRAM-SHA-256"}).ErrorCode
+			return roundTrip[*kmsg.SASLHandshakeResponse](c, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "GSSAPI"}).ErrorCode
 		},
 		codeIllegalSASLState: func(c *testClient) int16 {
 			return roundTrip[*kmsg.SASLAuthenticateResponse](c, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00u\x00" + token)}).ErrorCode

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"net"
@@ -15,24 +16,22 @@ import (
 
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/login"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/state/isolation"
 )
 
-// Authenticator checks SASL passwords. *access.Tokens is one.
-type Authenticator interface {
-	// Connect returns an error unless a token is valid. Until stop is called, it calls revoked if the
-	// token expires, is removed or loses rights. expires is zero for a token without an end.
-	Connect(token, from string, revoked func()) (stop func(), expires time.Time, err error)
-}
-
 // Options configure a Server. Only Memory is required.
 type Options struct {
 	Logger *slog.Logger
-	// Tokens requires SASL/PLAIN. The broker must authorise with the same tokens.
-	Tokens Authenticator
+	// Tokens makes clients authenticate. The broker must authorise with the same tokens.
+	Tokens login.Tokens
+	// Issuer enables OAUTHBEARER. It needs Tokens.
+	Issuer login.Issuer
 	TLS    *tls.Config
+	// CertificateName returns the user that a client's chain, leaf first, stands for. It needs Tokens and TLS.
+	CertificateName func(chain []*x509.Certificate) (string, error)
 	// Memory is the pool of appends in flight. The listener's other buffers are sized from it.
 	Memory *memlimit.Pool
 	// IdleTimeout closes a connection without requests. The default is Kafka's, 10 minutes.
@@ -51,6 +50,7 @@ type Options struct {
 type Server struct {
 	stack   *stack.Stack
 	opts    Options
+	logins  *login.Service
 	apis    map[kmsg.Key]api
 	memory  memory
 	buffers bufferPool
@@ -74,6 +74,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	o.MaxConnections = cmp.Or(o.MaxConnections, max(int(o.Memory.Size>>14), int(o.Heap>>16)))
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
 	s.olderWarning.Interval, s.externalWarning.Interval = time.Minute, time.Minute
+	s.logins = login.New(services.Broker.Directory(), o.Tokens, o.Issuer)
 	s.codecs.Limit = usualBatchBytes
 	for _, a := range table() {
 		s.apis[a.key] = a
@@ -87,6 +88,11 @@ const acceptBackoff = 100 * time.Millisecond
 // Serve accepts connections until ctx ends, and closes the listener. It then reads no more requests,
 // ends those that are only waiting, and allows drain for the remaining responses.
 func (s *Server) Serve(ctx context.Context, l net.Listener, drain time.Duration) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var revocations sync.WaitGroup
+	defer revocations.Wait()
+	defer cancel()
+	revocations.Go(func() { s.logins.Run(ctx) }) // for the external listener too
 	return s.accept(ctx, l, drain, false)
 }
 

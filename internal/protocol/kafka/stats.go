@@ -1,10 +1,12 @@
 package kafka
 
 import (
+	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/service/login"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -34,7 +36,21 @@ type Stats struct {
 	Closed       map[string]int64 // by reason
 	Errors       map[PartitionError]int64
 	Fenced       map[txn.Cause]int64 // transactional producers
+	FailedLogins map[FailedLogin]int64
 }
+
+// FailedLogin is a kind of failure. Its fields are metric labels, so neither is a client's text.
+type FailedLogin struct {
+	Mechanism login.Mechanism
+	Reason    string
+}
+
+const (
+	unsupportedMechanism login.Mechanism = "unsupported"
+
+	loginRefused     = "refused"
+	loginUnavailable = "unavailable"
+)
 
 // PartitionError is an error code that a request returned for a partition.
 type PartitionError struct {
@@ -47,6 +63,15 @@ type stats struct {
 
 	requests, closed counts[string]
 	errors           counts[PartitionError]
+	failedLogins     counts[FailedLogin]
+}
+
+func (s *stats) countFailedLogin(m login.Mechanism, err error) {
+	reason := loginRefused
+	if errors.Is(err, login.ErrUnavailable) {
+		reason = loginUnavailable
+	}
+	s.failedLogins.add(FailedLogin{m, reason})
 }
 
 type counts[K comparable] struct {
@@ -76,6 +101,6 @@ func (s *Server) Stats() Stats {
 		Connections: st.connections.Load(), Produced: st.produced.Load(), Fetched: st.fetched.Load(),
 		Evictions: s.stack.Topics.ProducerEvictions(), PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
 		Requests: st.requests.snapshot(), Closed: st.closed.snapshot(), Errors: st.errors.snapshot(),
-		Fenced: s.stack.Transactions.Fenced(),
+		Fenced: s.stack.Transactions.Fenced(), FailedLogins: st.failedLogins.snapshot(),
 	}
 }

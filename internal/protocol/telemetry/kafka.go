@@ -21,6 +21,9 @@ func observeKafka(s sink, st kafka.Stats) {
 	for e, n := range st.Errors {
 		s.put("strandline_kafka_partition_errors_total", float64(n), e.Request, strconv.Itoa(int(e.Code)))
 	}
+	for failure, n := range st.FailedLogins {
+		s.put("strandline_kafka_failed_logins_total", float64(n), string(failure.Mechanism), failure.Reason)
+	}
 	for reason, n := range st.Closed {
 		s.put("strandline_kafka_closed_connections_total", float64(n), reason)
 	}

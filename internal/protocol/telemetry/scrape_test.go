@@ -174,7 +174,10 @@ func everything(t *testing.T, now time.Time) Sources {
 			return &txn.Heads{Now: now, Lanes: [txn.Lanes]txn.Head{since(time.Second), since(time.Minute)}}, nil
 		},
 		Kafka: func() kafka.Stats {
-			return kafka.Stats{Fenced: map[txn.Cause]int64{txn.Rebuild: 1}, Requests: map[string]int64{"Produce": 2}, Closed: map[string]int64{"idle": 1}, Errors: map[kafka.PartitionError]int64{{Request: "Fetch", Code: 1}: 1}}
+			return kafka.Stats{
+				FailedLogins: map[kafka.FailedLogin]int64{{Mechanism: "PLAIN", Reason: "refused"}: 1},
+				Fenced:       map[txn.Cause]int64{txn.Rebuild: 1}, Requests: map[string]int64{"Produce": 2}, Closed: map[string]int64{"idle": 1}, Errors: map[kafka.PartitionError]int64{{Request: "Fetch", Code: 1}: 1},
+			}
 		},
 		OTLP:   func() otlp.Counts { return otlp.Counts{Taken: 1, Later: 2, Records: 3} },
 		Pool:   func() catalog.Pool { return catalog.Pool{Open: 3, InUse: 1, Max: 4, Waits: 2, Waited: time.Second} },

@@ -31,6 +31,7 @@ func writerTable() []Group {
 			{Name: "strandline_kafka_requests_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Kafka requests by name, such as Produce.", optional: true},
 			{Name: "strandline_kafka_records_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Records acknowledged by Produce, including retries, and returned by Fetch.", optional: true},
 			{Name: "strandline_kafka_partition_errors_total", Kind: Counter, Unit: None, Labels: []string{"request", "code"}, Help: "Errors returned for a partition, by Kafka's numeric error code.", optional: true},
+			{Name: "strandline_kafka_failed_logins_total", Kind: Counter, Unit: None, Labels: []string{"mechanism", "reason"}, Help: "Logins that were refused, or that the client must retry because the check was unavailable.", optional: true},
 			{Name: "strandline_kafka_closed_connections_total", Kind: Counter, Unit: None, Labels: []string{"reason"}, Help: "Connections that the listener closed: limit, idle, slow, malformed, authentication, produce-failed, stale, isolated or internal.", optional: true},
 		}},
 		{Title: "Shard assignment", From: from, Metrics: []Metric{

@@ -6,7 +6,8 @@
 //	files.go   reading them, and holding them against each other
 //
 // Contract. TLS 1.2 at least, with the suites of crypto/tls, over HTTP/1.1. With a client CA
-// every client has to show a certificate that it signed; without one none is asked for.
+// every client has to show a certificate that it signed; without one none is asked for,
+// except that the Kafka listener accepts an optional one if it has a CA of its own.
 // Files are read anew when they change, as a set: a certificate without its key, or a file
 // cut in half, leaves the old set in force and is complained about. A new set is for new
 // connections, and takes the session tickets of the old one with it; connections that

@@ -18,10 +18,10 @@ import (
 const maxFile = 4 << 20
 
 // sums tell whether files changed.
-type sums [3][sha256.Size]byte
+type sums [4][sha256.Size]byte
 
 // readAll reads files; an empty name is no file.
-func readAll(names ...string) (texts [3][]byte, s sums, err error) {
+func readAll(names ...string) (texts [4][]byte, s sums, err error) {
 	for i, name := range names {
 		if name == "" {
 			continue

@@ -2,6 +2,7 @@ package tlsfiles
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,8 @@ type Config struct {
 	Cert, Key string
 	// ClientCA holds the authorities of clients; empty: clients show no certificate.
 	ClientCA string
+	// KafkaClientCA holds the authorities whose certificates name Kafka principals. It does not relax ClientCA.
+	KafkaClientCA string
 }
 
 // Validate reports every fault at once.
@@ -47,6 +50,7 @@ type Server struct {
 // set is what one generation of the files says.
 type set struct {
 	http, grpc, kafka *tls.Config
+	principals        *x509.CertPool // of KafkaClientCA
 }
 
 const (
@@ -58,7 +62,7 @@ const (
 // Open reads the files and follows their changes.
 func Open(cfg Config, log *slog.Logger) (*Server, error) {
 	s := &Server{cfg: cfg, log: log}
-	texts, seen, err := readAll(cfg.Cert, cfg.Key, cfg.ClientCA)
+	texts, seen, err := readAll(cfg.Cert, cfg.Key, cfg.ClientCA, cfg.KafkaClientCA)
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
@@ -69,6 +73,9 @@ func Open(cfg Config, log *slog.Logger) (*Server, error) {
 	names := []string{cfg.Cert, cfg.Key}
 	if cfg.ClientCA != "" {
 		names = append(names, cfg.ClientCA)
+	}
+	if cfg.KafkaClientCA != "" {
+		names = append(names, cfg.KafkaClientCA)
 	}
 	if s.watch, err = filewatch.Start(names, s.reload); err != nil {
 		return nil, err
@@ -90,6 +97,17 @@ func (s *Server) Kafka() *tls.Config {
 	return s.follow(func(now *set) *tls.Config { return now.kafka })
 }
 
+// VerifyKafkaClient checks the chain of a completed handshake, leaf first, against KafkaClientCA.
+// The handshake alone is not enough, because it may have used ClientCA or resumed an earlier session.
+func (s *Server) VerifyKafkaClient(chain []*x509.Certificate) error {
+	o := x509.VerifyOptions{Roots: s.now.Load().principals, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	for _, cert := range chain[1:] {
+		o.Intermediates.AddCert(cert)
+	}
+	_, err := chain[0].Verify(o)
+	return err
+}
+
 func (s *Server) follow(of func(*set) *tls.Config) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: of(s.now.Load()).NextProtos,
@@ -106,7 +124,7 @@ func (s *Server) Expires() time.Time { return time.Unix(s.ends.Load(), 0) }
 func (s *Server) Failures() int64 { return s.failed.Load() }
 
 // use puts a set in force if it holds together.
-func (s *Server) use(texts [3][]byte) error {
+func (s *Server) use(texts [4][]byte) error {
 	cert, err := pair(s.cfg.Cert, s.cfg.Key, texts[0], texts[1])
 	if err != nil {
 		return err
@@ -118,6 +136,12 @@ func (s *Server) use(texts [3][]byte) error {
 		}
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
+	principals := x509.NewCertPool() // nil would mean the system's authorities
+	if s.cfg.KafkaClientCA != "" {
+		if principals, err = authorities(s.cfg.KafkaClientCA, texts[3]); err != nil {
+			return err
+		}
+	}
 	end := expires(cert)
 	s.ends.Store(end.Unix())
 	// Tickets of a session are good for one of these configs only: a client CA that is gone
@@ -126,7 +150,10 @@ func (s *Server) use(texts [3][]byte) error {
 	grpc.NextProtos = []string{"h2"}
 	kafka := cfg.Clone()
 	kafka.NextProtos = nil
-	s.now.Store(&set{http: cfg, grpc: grpc, kafka: kafka})
+	if s.cfg.KafkaClientCA != "" && s.cfg.ClientCA == "" {
+		kafka.ClientAuth, kafka.ClientCAs = tls.VerifyClientCertIfGiven, principals
+	}
+	s.now.Store(&set{http: cfg, grpc: grpc, kafka: kafka, principals: principals})
 	if left := time.Until(end); left < soon {
 		s.log.Warn("the certificate has expired or expires soon: renew it", "file", s.cfg.Cert, "expires", end)
 	}
@@ -136,7 +163,7 @@ func (s *Server) use(texts [3][]byte) error {
 // reload puts changed files in force, as a set, or complains and keeps the old one. A
 // certificate whose key is written a moment later is such a set until then.
 func (s *Server) reload() {
-	texts, seen, err := readAll(s.cfg.Cert, s.cfg.Key, s.cfg.ClientCA)
+	texts, seen, err := readAll(s.cfg.Cert, s.cfg.Key, s.cfg.ClientCA, s.cfg.KafkaClientCA)
 	if err == nil && s.broken == nil && seen == s.seen {
 		return
 	}

@@ -22,3 +22,6 @@ func (t *Tokens) Connect(token, from string, revoked func()) (stop func(), expir
 	t.begin(s)
 	return func() { t.finish(s) }, e.Expires, nil
 }
+
+// Lists reports whether the file has a token, even an expired one. It counts and logs nothing.
+func (t *Tokens) Lists(token string) bool { return find(*t.set.Load(), token) != nil }

@@ -1,0 +1,82 @@
+package kafka
+
+import (
+	"crypto/tls"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/login"
+	"github.com/strandline/strandline/internal/state/acl"
+)
+
+// admit gives the connection its identity. Reauthentication may replace a token, but not a principal.
+func (c *conn) admit(id login.Identity) (err error) {
+	again := c.identity.Mechanism != ""
+	if again && (id.Principal != c.identity.Principal || id.Mechanism != c.identity.Mechanism) {
+		return errNewPrincipal
+	}
+	c.sasl.stopWatching, c.sasl.expires, err = c.server.logins.Admit(id, c.socket.RemoteAddr().String(), func() {
+		c.sasl.revoked.Store(true)
+		c.closeAfterResponses(errRevoked)
+	})
+	if err != nil {
+		return err
+	}
+	if id.Token != c.identity.Token {
+		c.fetchSession.close()
+	}
+	c.identity, c.sasl.authenticated, c.sasl.exchange = id, true, nil
+	c.anonymous.Stop()
+	return nil
+}
+
+// admitCertificate leaves the client anonymous if its certificate has no principal, because it may still use SASL.
+func (c *conn) admitCertificate(state tls.ConnectionState) error {
+	nameOf := c.server.opts.CertificateName
+	if nameOf == nil || len(state.PeerCertificates) == 0 {
+		return nil
+	}
+	var name string
+	if name, c.sasl.unnamed = nameOf(state.PeerCertificates); c.sasl.unnamed == nil {
+		return c.admit(login.Identity{Mechanism: login.Certificate, Principal: acl.UserPrefix + name})
+	}
+	return nil
+}
+
+// checkIdentity returns a reason to close the connection, unless its client may send a request of this kind.
+func (c *conn) checkIdentity(key kmsg.Key) error {
+	switch {
+	case key == kmsg.ApiVersions, key == kmsg.SASLHandshake, key == kmsg.SASLAuthenticate:
+		return nil
+	case c.sasl.unnamed != nil:
+		c.server.stats.countFailedLogin(login.Certificate, c.sasl.unnamed)
+		return &closeError{closedAuth, fmt.Errorf("the client's certificate names no principal: %w", c.sasl.unnamed)}
+	case !c.sasl.authenticated:
+		return &closeError{closedAuth, fmt.Errorf("request %s needs authentication; log in with SASL as a user, or with PLAIN and a token as the password", key.Name())}
+	case c.identity.Principal == "":
+		return nil
+	}
+	if _, err := c.server.logins.AwaitDirectory(c.reading); err != nil {
+		c.server.stats.countFailedLogin(c.identity.Mechanism, err)
+		return &closeError{closedAuth, err}
+	}
+	c.sasl.served = true
+	return nil
+}
+
+// survivesRevocation reports whether a request in flight still gets its response. Otherwise producers
+// would send stored batches again, and users who change their own password would never see the result.
+func survivesRevocation(key kmsg.Key) bool {
+	return key == kmsg.Produce || key == kmsg.AlterUserSCRAMCredentials
+}
+
+// session is new for each request, and never forwards.
+func (c *conn) session() *broker.Session {
+	caller := broker.Caller{Token: c.identity.Token, Forwarding: broker.ForwardDeclined}
+	if name := c.identity.Principal; name != "" {
+		caller.Principal = acl.Principal{Name: name, Host: c.host}
+	}
+	return c.server.stack.Broker.As(caller)
+}

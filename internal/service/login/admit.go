@@ -1,0 +1,75 @@
+package login
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// watch is a connection that logged in with a user's password.
+type watch struct {
+	credential CredentialVersion
+	revoked    func()
+}
+
+// Admit begins the session of the client at a HOST:PORT. Until stop is called, it calls revoked once
+// if the identity expires, or its token or credential is revoked. revoked must not block or call the
+// service. expires is zero for a session without an end.
+func (s *Service) Admit(id Identity, from string, revoked func()) (stop func(), expires time.Time, err error) {
+	switch {
+	case id.Principal == "" && s.tokens != nil:
+		return s.tokens.Connect(id.Token, from, revoked)
+	case id.Credential != CredentialVersion{}:
+		stop, err = s.addWatch(&watch{id.Credential, revoked})
+		return stop, time.Time{}, err
+	case !id.Expires.IsZero():
+		timer := time.AfterFunc(time.Until(id.Expires), revoked)
+		return func() { timer.Stop() }, id.Expires, nil
+	}
+	return func() {}, time.Time{}, nil
+}
+
+// addWatch reads the directory under the lock, so that either it or revokeReplaced sees each change.
+func (s *Service) addWatch(w *watch) (stop func(), _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if snapshot := s.directory.Current(); snapshot == nil || !w.credential.isIn(snapshot) {
+		// The new credential may have the same password, so the client should try again.
+		return nil, fmt.Errorf("%w: the user's credential changed during the login", ErrUnavailable)
+	}
+	s.watches[w] = struct{}{}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.watches, w)
+	}, nil
+}
+
+// Run revokes the sessions whose credential is deleted or replaced, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	for {
+		changed := s.directory.Changed()
+		s.revokeReplaced()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Service) revokeReplaced() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	snapshot := s.directory.Current()
+	if snapshot == nil { // no principal is served until the next one
+		return
+	}
+	s.passwords.forgetReplaced(snapshot)
+	for w := range s.watches {
+		if !w.credential.isIn(snapshot) {
+			delete(s.watches, w)
+			w.revoked()
+		}
+	}
+}
