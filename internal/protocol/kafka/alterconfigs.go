@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 type alteredResource = kmsg.IncrementalAlterConfigsRequestResource
@@ -47,7 +48,7 @@ func (c *call) alterResources(ctx context.Context, resources []alteredResource, 
 	cluster := -1 // the index of that resource
 	for i, r := range resources {
 		if errs[i] = repeated[key(r)]; errs[i] == nil {
-			a.Changes, errs[i] = configChanges(r)
+			a.Changes, errs[i] = c.configChanges(r)
 		}
 		if errs[i] != nil {
 			continue
@@ -80,9 +81,25 @@ func (c *call) alterDefaults(ctx context.Context, a topics.Alteration) error {
 	return err
 }
 
-func configChanges(r alteredResource) (changes []topics.ConfigChange, _ error) {
+// denyAlteration checks a principal's right to a resource whose configs only Kafka can change.
+func (c *call) denyAlteration(r alteredResource) error {
+	switch {
+	case r.ResourceType == kmsg.ConfigResourceTypeTopic:
+		return c.session.RequireACL(acl.AlterConfigs, acl.Resource{Type: acl.Topic, Name: r.ResourceName})
+	case r.ResourceType == kmsg.ConfigResourceTypeGroupConfig:
+		return c.session.RequireACL(acl.AlterConfigs, acl.Resource{Type: acl.Group, Name: r.ResourceName})
+	case knownResource(r.ResourceType):
+		return c.session.RequireACL(acl.AlterConfigs, wholeCluster)
+	}
+	return nil
+}
+
+func (c *call) configChanges(r alteredResource) (changes []topics.ConfigChange, _ error) {
 	isTopic := r.ResourceType == kmsg.ConfigResourceTypeTopic && r.ResourceName != ""
 	if !isTopic && !isCluster(r) {
+		if err := c.denyAlteration(r); err != nil {
+			return nil, err
+		}
 		return nil, refuse(codeInvalidRequest, "only a named topic's configs and the defaults of all brokers can be changed; use --entity-default, or a writer's flags")
 	}
 	repeated := refuseRepeats(r.Configs, func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return c.Name })

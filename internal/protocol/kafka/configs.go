@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 type (
@@ -77,6 +78,9 @@ func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name
 		}
 		return out, err
 	}
+	if kind == kmsg.ConfigResourceTypeGroupConfig && c.session.IsPrincipal() {
+		return nil, c.checkGroupConfigs(name)
+	}
 	d, err := c.topics().Defaults(ctx)
 	switch {
 	case err != nil:
@@ -90,6 +94,17 @@ func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name
 		return nil, refuse(codeInvalidRequest, "%s %.64q is not a resource of broker %d; check its name", kind, name, d.Broker)
 	}
 	return nil, nil
+}
+
+// checkGroupConfigs needs no right on the cluster. A group has no configs to return.
+func (c *call) checkGroupConfigs(name string) error {
+	if err := c.session.Allow(acl.DescribeConfigs, acl.Resource{Type: acl.Group, Name: name}); err != nil {
+		return err
+	}
+	if name == "" {
+		return refuse(codeInvalidRequest, "the group's name is empty; name a group")
+	}
+	return nil
 }
 
 func topicConfig(c topics.TopicConfig) describedConfig {
@@ -167,13 +182,17 @@ func fixedConfig[T bool | int | int32 | int64](name string, kind topics.ConfigTy
 
 func (c *call) listConfigResources(ctx context.Context, req *kmsg.ListConfigResourcesRequest) *kmsg.ListConfigResourcesResponse {
 	resp := kmsg.NewPtrListConfigResourcesResponse()
+	if err := c.session.RequireACL(acl.DescribeConfigs, wholeCluster); err != nil {
+		resp.ErrorCode = errorCode(err)
+		return resp
+	}
 	if slices.ContainsFunc(req.ResourceTypes, func(t int8) bool { return !knownResource(kmsg.ConfigResourceType(t)) }) {
 		resp.ErrorCode = codeUnsupportedVersion
 	}
 	if resp.ErrorCode != codeNone || req.Version == 0 { // which lists only subscriptions to client metrics
 		return resp
 	}
-	m, err := c.topics().Metadata(ctx, topics.MetadataQuery{All: true})
+	m, err := c.topics().Metadata(ctx, topics.MetadataQuery{All: true, ForConfigs: true})
 	if err == nil {
 		err = c.charge(len(m.Topics), 0)
 	}

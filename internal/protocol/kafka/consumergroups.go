@@ -9,8 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/groups/membership"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 func (c *call) consumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
@@ -19,13 +21,15 @@ func (c *call) consumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGro
 	err := checkBeatNames(req)
 	if err == nil {
 		reply, err = c.groups().Beat(ctx, req.Group, c.beatOf(req))
+	} else {
+		err = cmp.Or(c.session.RequireACL(acl.Read, acl.Resource{Type: acl.Group, Name: req.Group}), err)
 	}
 	if err != nil {
 		return &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: groupCode(err), ErrorMessage: errorMessage(err)}
 	}
 	resp := &kmsg.ConsumerGroupHeartbeatResponse{MemberID: &reply.MemberID, MemberEpoch: reply.Epoch}
 	if req.MemberEpoch >= 0 {
-		resp.HeartbeatIntervalMillis = int32(membership.BeatInterval / time.Millisecond)
+		resp.HeartbeatIntervalMillis = int32(reply.Interval() / time.Millisecond)
 	}
 	if reply.Assigned != nil {
 		resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{}
@@ -70,16 +74,16 @@ func (c *call) beatOf(req *kmsg.ConsumerGroupHeartbeatRequest) membership.Beat {
 func (c *call) consumerGroupDescribe(ctx context.Context, req *kmsg.ConsumerGroupDescribeRequest) *kmsg.ConsumerGroupDescribeResponse {
 	resp := &kmsg.ConsumerGroupDescribeResponse{}
 	for _, name := range distinct(req.Groups, itself) {
-		s, err := c.groups().DescribeGroup(ctx, name)
+		s, err := c.groups().DescribeAssignments(ctx, name)
 		switch {
-		case name == "":
+		case name == "" && !broker.IsDenied(err):
 			err = groups.ErrGroupName
 		case err == nil && s.Plan == nil:
 			err = notOfType(name, &s, "consumer")
 		}
 		err = cmp.Or(err, c.chargeMembers(&s))
 		out := kmsg.ConsumerGroupDescribeResponseGroup{Group: name, ErrorCode: groupCode(err), ErrorMessage: errorMessage(err)}
-		if out.AuthorizedOperations = c.authorizedInGroup(req.IncludeAuthorizedOperations, err); err == nil {
+		if out.AuthorizedOperations = c.authorizedInGroup(req.IncludeAuthorizedOperations, name, err); err == nil {
 			out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = string(s.State), s.Generation, s.Plan.Epoch, s.Assignor()
 			for i := range s.Members {
 				out.Members = append(out.Members, c.describeConsumer(&s.Members[i]))

@@ -7,7 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse {
@@ -20,7 +22,7 @@ func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) 
 	}
 	listed, failed := c.topics().Directory(ctx)
 	var found []kmsg.DeleteTopicsRequestTopic
-	var names []string
+	var wanted []topics.Deletion
 	for _, t := range req.Topics {
 		name, err := nullAsEmpty(t.Topic), failed
 		if (t.Topic == nil) == (t.TopicID == topics.UUID{}) {
@@ -29,18 +31,23 @@ func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) 
 			name, err = listed.Name(t.TopicID)
 		}
 		if err == nil {
-			found, names = append(found, t), append(names, name)
+			found, wanted = append(found, t), append(wanted, topics.Deletion{Name: name, ByID: t.Topic == nil})
 		} else {
 			resp.Topics = append(resp.Topics, deletedTopic(t, err))
 		}
 	}
-	if len(names) == 0 {
+	if len(wanted) == 0 {
 		return resp
 	}
-	for i, err := range c.topics().DeleteListed(ctx, listed, names) {
-		if err == nil {
-			found[i].Topic, found[i].TopicID = &names[i], listed.ByName[names[i]].UUID()
-		} else if found[i].Topic == nil && errors.Is(err, access.ErrForbidden) { // its message has the name
+	for i, err := range c.topics().DeleteListed(ctx, listed, wanted) {
+		switch name := wanted[i].Name; {
+		case err == nil:
+			found[i].Topic, found[i].TopicID = &name, listed.ByName[name].UUID()
+		case broker.IsDenied(err):
+			if c.may(broker.Need{Operation: acl.Describe}, c.onTopic(name)) {
+				found[i].Topic = &name
+			}
+		case wanted[i].ByID && errors.Is(err, access.ErrForbidden): // its message has the name
 			err = refuse(codeTopicAuthorizationFailed, "the token may not delete this topic; use one with the admin scope for it")
 		}
 		resp.Topics = append(resp.Topics, deletedTopic(found[i], err))

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/service/transactions"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
@@ -45,6 +46,9 @@ func errorCode(err error) int16 {
 	}
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.code
+	}
+	if code, denied := deniedCode(err); denied {
+		return code
 	}
 	is := func(kinds ...error) bool {
 		return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
@@ -103,6 +107,24 @@ func errorCode(err error) int16 {
 		return codeKafkaStorageError
 	}
 	return codeUnknownServerError
+}
+
+// deniedCode returns the code for a refusal by the ACLs, which in every request follows from the resource's type.
+func deniedCode(err error) (code int16, ok bool) {
+	denied, ok := errors.AsType[*broker.DeniedError](err)
+	if !ok {
+		return codeNone, false
+	}
+	switch denied.Type {
+	case acl.Topic:
+		return codeTopicAuthorizationFailed, true
+	case acl.Group:
+		return codeGroupAuthorizationFailed, true
+	case acl.TransactionalID:
+		return codeTransactionalIDAuthorizationFailed, true
+	default:
+		return codeClusterAuthorizationFailed, true
+	}
 }
 
 // produceCode returns REQUEST_TIMED_OUT only if the batch may have been stored.
@@ -197,6 +219,9 @@ var groupCodes = []kindCode{
 func groupCode(err error) int16 {
 	if err == nil {
 		return codeNone
+	}
+	if code, denied := deniedCode(err); denied {
+		return code
 	}
 	for _, c := range groupCodes {
 		if errors.Is(err, c.kind) {

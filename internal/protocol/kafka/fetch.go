@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -108,7 +109,8 @@ func describeLog(part *kmsg.FetchResponseTopicPartition, f topics.Fetched, commi
 		f.Start, f.End, f.Stable = -1, -1, -1
 	}
 	part.HighWatermark, part.LastStableOffset, part.LogStartOffset = f.End, f.Stable, f.Start
-	if f.Err == nil && committedOnly || part.ErrorCode == codeUnknownTopicOrPartition || part.ErrorCode == codeUnknownTopicID {
+	unknown := part.ErrorCode == codeUnknownTopicOrPartition || part.ErrorCode == codeUnknownTopicID
+	if f.Err == nil && committedOnly || unknown || broker.IsDenied(f.Err) {
 		part.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // not null, as in Kafka
 	}
 }
@@ -203,6 +205,8 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 	for i, f := range results {
 		if err := batches[i].err; err != nil {
 			results[i], batches[i] = topics.Fetched{Err: err}, fetchedBatch{}
+		} else if f.Err != nil { // a revocation can follow the first records
+			batches[i] = fetchedBatch{}
 		} else if f.AtEnd {
 			batches[i].addMarker(f.End-1, time.Now())
 		} else if f.Resume > 0 {

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -72,7 +72,7 @@ func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.
 	}
 	joined, err := c.groups().JoinGroup(ctx, req.Group, j)
 	resp := &kmsg.JoinGroupResponse{ErrorCode: groupCode(err), Generation: -1, MemberID: req.MemberID}
-	if joined.MemberID != "" {
+	if joined.MemberID != "" || broker.IsDenied(err) {
 		resp.MemberID = joined.MemberID
 	}
 	if err != nil {
@@ -181,7 +181,7 @@ func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 			describeGroup(&out, &s)
 		}
 		out.ErrorCode, out.ErrorMessage = groupCode(err), errorMessage(err)
-		out.AuthorizedOperations = c.authorizedInGroup(req.IncludeAuthorizedOperations, err)
+		out.AuthorizedOperations = c.authorizedInGroup(req.IncludeAuthorizedOperations, name, err)
 		resp.Groups = append(resp.Groups, out)
 	}
 	return resp
@@ -192,10 +192,6 @@ func notOfType(name string, s *membership.Snapshot, wanted string) error {
 		return fmt.Errorf("%w: group %q does not exist", groups.ErrNoGroup, name)
 	}
 	return fmt.Errorf("%w: group %q is not a %s group", groups.ErrNoGroup, name, wanted)
-}
-
-func (c *call) authorizedInGroup(requested bool, err error) int32 {
-	return c.authorized(requested && !errors.Is(err, groups.ErrNoGroup) && !errors.Is(err, groups.ErrGroupName), groupOperations, err)
 }
 
 func (c *call) chargeMembers(s *membership.Snapshot) error {

@@ -1,11 +1,13 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // These special timestamps ask about tiered storage. The answers are those of a topic without it.
@@ -26,7 +28,8 @@ func (c *call) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) *k
 			all = append(all, l)
 			switch since, known := timestampVersions[p.Timestamp]; {
 			case p.Timestamp < 0 && (!known || req.Version < since):
-				l.Err = refuse(codeUnsupportedVersion, "ListOffsets version %d has no timestamp %d", req.Version, p.Timestamp)
+				denied := c.session.RequireACL(acl.Describe, acl.Resource{Type: acl.Topic, Name: t.Topic})
+				l.Err = cmp.Or(denied, refuse(codeUnsupportedVersion, "ListOffsets version %d has no timestamp %d", req.Version, p.Timestamp))
 				continue
 			case p.Timestamp == earliestLocal:
 				l.Timestamp = topics.Earliest

@@ -6,7 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // operations is a set of Kafka's ACL operations, one bit each.
@@ -21,6 +24,7 @@ const (
 	opDescribe        operations = 1 << kmsg.ACLOperationDescribe
 	opDescribeConfigs operations = 1 << kmsg.ACLOperationDescribeConfigs
 	opAlterConfigs    operations = 1 << kmsg.ACLOperationAlterConfigs
+	opClusterAction   operations = 1 << kmsg.ACLOperationClusterAction
 	opIdempotentWrite operations = 1 << kmsg.ACLOperationIdempotentWrite
 
 	clusterOperations = opCreate | opDescribe | opDescribeConfigs | opIdempotentWrite
@@ -28,49 +32,89 @@ const (
 	groupOperations   = opRead | opDelete | opDescribe
 )
 
-// authorized returns which of a resource's operations the caller's scopes allow, or none if
-// describing it failed. A client that asked may fail on the value that means "not requested".
-func (c *call) authorized(requested bool, of operations, describeErr error) int32 {
-	return c.authorizedIf(requested, of, describeErr, func(access.Rights) bool { return true })
-}
+// ACLs can also allow operations that are never reported to a token.
+const (
+	clusterACLOperations = clusterOperations | opAlter | opAlterConfigs | opClusterAction
+	groupACLOperations   = groupOperations | opDescribeConfigs | opAlterConfigs
+)
 
-// authorizedForCluster reports the right to alter the cluster only to an administrator of all topics.
+// notReported stands for operations that the client has not requested. Kafka also sends it with an error.
+// A token gets 0 there, because a client that asked may fail on this value.
+const notReported = math.MinInt32
+
+var wholeCluster = acl.Resource{Type: acl.Cluster, Name: acl.ClusterName}
+
+// authorizedForCluster reports the right to alter the cluster to a token only if it administers all topics.
 func (c *call) authorizedForCluster(requested bool) int32 {
-	if !requested {
-		return math.MinInt32
+	switch {
+	case !requested:
+		return notReported
+	case !c.session.IsPrincipal():
+		forAllTopics := c.allowedByScopes(opAlter|opAlterConfigs, broker.OnAllTopics(c.session.PrefixCache().Get()))
+		return c.allowedByScopes(clusterOperations, broker.OnCluster()) | forAllTopics
+	case c.allowedByACLs(opDescribe, broker.OnCluster()) == 0:
+		return 0
 	}
-	r, err := c.session.Rights(access.Admin)
-	if err == nil && r.Streams.Has(string(c.conn.server.stack.Broker.PrefixCache().Get())) {
-		return c.authorized(requested, clusterOperations|opAlter|opAlterConfigs, nil)
-	}
-	return c.authorized(requested, clusterOperations, nil)
+	return c.allowedByACLs(clusterACLOperations, broker.OnCluster())
 }
 
 // authorizedForTopic reports the rights for a name, also without a topic.
 func (c *call) authorizedForTopic(requested bool, t topics.TopicLeaders) int32 {
-	if metadataCode(t.Err) != codeTopicAuthorizationFailed {
-		t.Err = nil
-	}
-	return c.authorizedIf(requested, topicOperations, t.Err, func(r access.Rights) bool { return c.topics().VisibleTo(r, t.Name) })
-}
-
-// authorizedIf counts only the scopes whose limits cover the resource.
-func (c *call) authorizedIf(requested bool, of operations, describeErr error, covers func(access.Rights) bool) int32 {
-	if !requested {
-		return math.MinInt32
-	}
-	if describeErr != nil {
+	switch {
+	case !requested || broker.IsDenied(t.Err):
+		return notReported
+	case c.session.IsPrincipal():
+		return c.allowedByACLs(topicOperations, c.onTopic(t.Name))
+	case metadataCode(t.Err) == codeTopicAuthorizationFailed:
 		return 0
 	}
+	return c.allowedByScopes(topicOperations, c.onTopic(t.Name))
+}
+
+func (c *call) onTopic(name string) broker.Target {
+	return broker.OnAnyPartition(c.session.PrefixCache().Get(), name)
+}
+
+func (c *call) authorizedInGroup(requested bool, name string, describeErr error) int32 {
+	switch {
+	case !requested || broker.IsDenied(describeErr) || broker.IsAny(describeErr, groups.ErrNoGroup, groups.ErrGroupName):
+		return notReported
+	case describeErr != nil:
+		return 0
+	case c.session.IsPrincipal():
+		return c.allowedByACLs(groupACLOperations, broker.OnGroup(name))
+	}
+	return c.allowedByScopes(groupOperations, broker.OnGroup(name))
+}
+
+// allowedByACLs returns those of some operations that a principal may do.
+func (c *call) allowedByACLs(of operations, on broker.Target) int32 {
+	var allowed operations
+	for op := acl.Read; op <= acl.IdempotentWrite; op++ {
+		if c.may(broker.Need{Operation: op}, on) {
+			allowed |= 1 << op
+		}
+	}
+	return int32(allowed & of)
+}
+
+// allowedByScopes returns those of some operations that a token may do to a resource that it can describe.
+func (c *call) allowedByScopes(of operations, on broker.Target) int32 {
 	allowed := opDescribe | opDescribeConfigs
 	for scope, granted := range map[string]operations{
 		access.Append: opWrite | opCreate | opIdempotentWrite,
 		access.Read:   opRead,
 		access.Admin:  opCreate | opDelete | opAlter | opAlterConfigs,
 	} {
-		if r, err := c.session.Rights(scope); err == nil && covers(r) {
+		if c.may(broker.Need{Scopes: []string{scope}}, on) {
 			allowed |= granted
 		}
 	}
 	return int32(allowed & of)
+}
+
+// may logs no refusal.
+func (c *call) may(need broker.Need, on broker.Target) bool {
+	grant, err := c.session.Grant(need)
+	return err == nil && grant.Allows(on)
 }

@@ -6,14 +6,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 )
@@ -153,7 +154,11 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	req.blocked, req.more, req.burst = c.backlog.client, more, c.burst.join(&c.backlog, now)
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
-	session := req.preload(ctx, c.server.stack.Topics.For(c.session()))
+	caller := c.session()
+	if req.refusal == nil && req.hasTransactionalBatch() { // as in Kafka, this refuses the other batches too
+		req.refusal = caller.RequireACL(acl.Write, acl.Resource{Type: acl.TransactionalID, Name: req.transactionalID})
+	}
+	session := req.preload(ctx, c.server.stack.Topics.For(caller))
 	if req.transactionalID != "" {
 		session, req.connected = c.pipeline.forProduce(session, req.transactionalID), c.age.Accepted()
 	}
@@ -193,6 +198,11 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	return stalled
 }
 
+func (r *produceRequest) hasTransactionalBatch() bool {
+	transactional := func(p producedPartition) bool { return checkFraming(p.data) == nil && isTransactional(p.data) }
+	return r.transactionalID != "" && slices.ContainsFunc(r.topics, func(t producedTopic) bool { return slices.ContainsFunc(t.partitions, transactional) })
+}
+
 func (r *produceRequest) preload(ctx context.Context, session *topics.Session) *topics.Session {
 	if r.refusal != nil {
 		return session
@@ -206,7 +216,7 @@ func (r *produceRequest) preload(ctx context.Context, session *topics.Session) *
 			partitions = append(partitions, topics.Partition{Topic: t.name, Index: t.partitions[i].index})
 		}
 	}
-	return session.Preload(ctx, access.Append, partitions)
+	return session.Preload(ctx, partitions)
 }
 
 // enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.

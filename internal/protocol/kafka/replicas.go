@@ -8,7 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // replicaLists has, for each leader and for NoLeader, the list whose start a partition reports as its replicas.
@@ -62,6 +64,9 @@ func followerBytes(t topics.TopicLeaders) (n int) {
 func (c *call) alterReassignments(ctx context.Context, req *kmsg.AlterPartitionAssignmentsRequest) *kmsg.AlterPartitionAssignmentsResponse {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = req.Version == 0 || req.AllowReplicationFactorChange
+	if err := c.session.RequireACL(acl.Alter, wholeCluster); broker.IsDenied(err) { // each partition gets the error too
+		resp.ErrorCode, resp.ErrorMessage, resp.AllowReplicationFactorChange = errorCode(err), errorMessage(err), true
+	}
 	for _, t := range req.Topics {
 		r := topics.Reassignment{Name: t.Topic, Factors: map[int32]int{}, Fixed: !resp.AllowReplicationFactorChange}
 		for _, p := range t.Partitions {
@@ -98,7 +103,18 @@ func checkReplicas(ids []int32) error {
 }
 
 // listReassignments lists none, because each completes within its request.
-func (c *call) listReassignments(ctx context.Context, _ *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
-	_, err := c.topics().Metadata(ctx, topics.MetadataQuery{})
-	return &kmsg.ListPartitionReassignmentsResponse{ErrorCode: clusterCode(err), ErrorMessage: errorMessage(err)}
+func (c *call) listReassignments(_ context.Context, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
+	err := c.session.Allow(acl.Describe, wholeCluster)
+	resp := &kmsg.ListPartitionReassignmentsResponse{ErrorCode: clusterCode(err), ErrorMessage: errorMessage(err)}
+	if !broker.IsDenied(err) {
+		return resp
+	}
+	for _, t := range req.Topics { // Kafka's refusal repeats the request
+		out := kmsg.ListPartitionReassignmentsResponseTopic{Topic: t.Topic}
+		for _, index := range t.Partitions {
+			out.Partitions = append(out.Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{Partition: index})
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // call is one request in flight. Handlers are its methods.
@@ -35,71 +36,72 @@ type api struct {
 	key        kmsg.Key
 	minVersion int16
 	maxVersion int16
+	requires   requirement
 	handle     func(*call, context.Context, kmsg.Request) kmsg.Response
 }
 
-// table lists what ApiVersions advertises.
+// table lists what ApiVersions advertises, and what each request needs of a principal.
 func table() []api {
 	return []api{
 		// enqueueProduce refuses versions below 3. Older librdkafka compresses only if 0 is advertised.
-		{key: kmsg.Produce, minVersion: 0, maxVersion: 13},
-		serve(4, 18, (*call).fetch),
-		serve(0, 11, (*call).listOffsets),
-		serve(0, 13, (*call).metadata),
-		serve(0, 2, (*call).describeCluster),
-		serve(0, 1, (*call).saslHandshake),
-		serve(0, 4, (*call).apiVersions),
-		serve(0, 7, (*call).createTopics),
-		serve(0, 6, (*call).deleteTopics),
-		serve(0, 2, (*call).deleteRecords),
-		serve(0, 5, (*call).initProducerID),
-		serve(0, 2, (*call).saslAuthenticate),
-		serve(0, 3, (*call).createPartitions),
-		serve(0, 0, (*call).describeProducers),
-		serve(0, 0, (*call).describeTopicPartitions),
-		serve(0, 1, (*call).alterReassignments),
-		serve(0, 0, (*call).listReassignments),
+		api{key: kmsg.Produce, minVersion: 0, maxVersion: 13}.needs(topicRight(acl.Write)),
+		serve(4, 18, (*call).fetch).needs(topicRight(acl.Read)),
+		serve(0, 11, (*call).listOffsets).needs(topicRight(acl.Describe)),
+		serve(0, 13, (*call).metadata).needs(topicRight(acl.Describe)),
+		serve(0, 2, (*call).describeCluster).public(),
+		serve(0, 1, (*call).saslHandshake).public(),
+		serve(0, 4, (*call).apiVersions).public(),
+		serve(0, 7, (*call).createTopics).needs(topicRight(acl.Create)),
+		serve(0, 6, (*call).deleteTopics).needs(topicRight(acl.Delete)),
+		serve(0, 2, (*call).deleteRecords).needs(topicRight(acl.Delete)),
+		serve(0, 5, (*call).initProducerID).needs(transactionRight(acl.Write)),
+		serve(0, 2, (*call).saslAuthenticate).public(),
+		serve(0, 3, (*call).createPartitions).needs(topicRight(acl.Alter)),
+		serve(0, 0, (*call).describeProducers).needs(topicRight(acl.Read)),
+		serve(0, 0, (*call).describeTopicPartitions).needs(topicRight(acl.Describe)),
+		serve(0, 1, (*call).alterReassignments).needs(clusterRight(acl.Alter)),
+		serve(0, 0, (*call).listReassignments).needs(clusterRight(acl.Describe)),
 
 		// Users and ACLs.
-		serve(0, 3, (*call).describeACLs),
-		serve(0, 3, (*call).createACLs),
-		serve(0, 3, (*call).deleteACLs),
-		serve(0, 0, (*call).describeCredentials),
-		serve(0, 0, (*call).alterCredentials),
+		serve(0, 3, (*call).describeACLs).needs(clusterRight(acl.Describe)),
+		serve(0, 3, (*call).createACLs).needs(clusterRight(acl.Alter)),
+		serve(0, 3, (*call).deleteACLs).needs(clusterRight(acl.Alter)),
+		serve(0, 0, (*call).describeCredentials).needs(clusterRight(acl.Describe)),
+		serve(0, 0, (*call).alterCredentials).needs(clusterRight(acl.Alter)),
 
 		// Always refused.
-		serve(0, 1, (*call).describeQuotas),
-		serve(0, 1, (*call).alterQuotas),
+		serve(0, 1, (*call).describeQuotas).needs(clusterRight(acl.DescribeConfigs)),
+		serve(0, 1, (*call).alterQuotas).needs(clusterRight(acl.AlterConfigs)),
 
 		// Configs.
-		serve(0, 4, (*call).describeConfigs),
-		serve(0, 1, (*call).incrementalAlterConfigs),
-		serve(0, 2, (*call).alterConfigs),
-		serve(0, 1, (*call).listConfigResources),
-		serve(0, 5, (*call).describeLogDirs),
+		serve(0, 4, (*call).describeConfigs).needs(topicRight(acl.DescribeConfigs)),
+		serve(0, 1, (*call).incrementalAlterConfigs).needs(topicRight(acl.AlterConfigs)),
+		serve(0, 2, (*call).alterConfigs).needs(topicRight(acl.AlterConfigs)),
+		serve(0, 1, (*call).listConfigResources).needs(clusterRight(acl.DescribeConfigs)),
+		serve(0, 5, (*call).describeLogDirs).needs(clusterRight(acl.Describe)),
 
 		// Groups.
-		serve(1, 10, (*call).offsetCommit),
-		serve(1, 10, (*call).offsetFetch),
-		serve(0, 6, (*call).findCoordinator),
-		serve(0, 9, (*call).joinGroup),
-		serve(0, 4, (*call).heartbeat),
-		serve(0, 5, (*call).leaveGroup),
-		serve(0, 5, (*call).syncGroup),
-		serve(0, 6, (*call).describeGroups),
-		serve(0, 5, (*call).listGroups),
-		serve(0, 2, (*call).deleteGroups),
-		serve(0, 0, (*call).offsetDelete),
-		serve(0, 1, (*call).consumerGroupHeartbeat),
-		serve(0, 1, (*call).consumerGroupDescribe),
+		serve(1, 10, (*call).offsetCommit).needs(groupRight(acl.Read), topicRight(acl.Read)),
+		serve(1, 10, (*call).offsetFetch).needs(groupRight(acl.Describe), topicRight(acl.Describe)),
+		serve(0, 6, (*call).findCoordinator).needs(groupRight(acl.Describe)),
+		serve(0, 9, (*call).joinGroup).needs(groupRight(acl.Read)),
+		serve(0, 4, (*call).heartbeat).needs(groupRight(acl.Read)),
+		serve(0, 5, (*call).leaveGroup).needs(groupRight(acl.Read)),
+		serve(0, 5, (*call).syncGroup).needs(groupRight(acl.Read)),
+		serve(0, 6, (*call).describeGroups).needs(groupRight(acl.Describe)),
+		serve(0, 5, (*call).listGroups).filtersBy(groupRight(acl.Describe)),
+		serve(0, 2, (*call).deleteGroups).needs(groupRight(acl.Delete)),
+		serve(0, 0, (*call).offsetDelete).needs(groupRight(acl.Delete), topicRight(acl.Read)),
+		serve(0, 1, (*call).consumerGroupHeartbeat).needs(groupRight(acl.Read), topicRight(acl.Describe)),
+		serve(0, 1, (*call).consumerGroupDescribe).needs(groupRight(acl.Describe), topicRight(acl.Describe)),
 
 		// Transactions. Later versions are for brokers, or need transaction version 2 (KIP-890).
-		serve(0, 3, (*call).addPartitionsToTxn),
-		serve(0, 4, (*call).addOffsetsToTxn),
-		serve(0, 4, (*call).txnOffsetCommit),
-		serve(0, 4, (*call).endTxn),
-		serve(0, 0, (*call).describeTransactions),
-		serve(0, 2, (*call).listTransactions),
+		serve(0, 3, (*call).addPartitionsToTxn).needs(transactionRight(acl.Write), topicRight(acl.Write)),
+		serve(0, 4, (*call).addOffsetsToTxn).needs(transactionRight(acl.Write), groupRight(acl.Read)),
+		serve(0, 4, (*call).txnOffsetCommit).needs(transactionRight(acl.Write), groupRight(acl.Read), topicRight(acl.Read)),
+		serve(0, 4, (*call).endTxn).needs(transactionRight(acl.Write)),
+		serve(0, 0, (*call).describeTransactions).needs(transactionRight(acl.Describe)),
+		serve(0, 2, (*call).listTransactions).filtersBy(transactionRight(acl.Describe)),
 	}
 }
 
@@ -122,7 +124,7 @@ func requestTimeout(millis int32) time.Duration {
 // Byte slices in the request belong to the handler, and keep the whole request in memory.
 func serve[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, handle func(*call, context.Context, Req) Resp) api {
 	var req Req
-	return api{kmsg.Key(req.Key()), minVersion, maxVersion, func(c *call, ctx context.Context, r kmsg.Request) kmsg.Response {
+	return api{kmsg.Key(req.Key()), minVersion, maxVersion, requirement{}, func(c *call, ctx context.Context, r kmsg.Request) kmsg.Response {
 		return handle(c, ctx, r.(Req)) //nolint:errcheck // decoded by this key
 	}}
 }

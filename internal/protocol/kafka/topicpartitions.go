@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
@@ -44,7 +45,7 @@ func (c *call) describeTopicPartitions(ctx context.Context, req *kmsg.DescribeTo
 		if t.Name < from.Topic {
 			continue
 		}
-		if left == 0 {
+		if left == 0 && !broker.IsDenied(t.Err) {
 			resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name}
 			break
 		}

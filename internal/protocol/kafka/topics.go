@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 )
 
@@ -64,13 +65,17 @@ func (c *call) createdTopic(spec topics.NewTopic, r topics.Result) kmsg.CreateTo
 	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // Java's admin client throws on null
 	if errors.Is(r.Err, topics.ErrTopicDeleting) {
 		out.ErrorCode = codeTopicAlreadyExists
-	} else if errors.Is(r.Err, topics.ErrTopicName) && spec.Name == "__cluster_metadata" {
+	} else if (errors.Is(r.Err, topics.ErrTopicName) || broker.IsDenied(r.Err)) && spec.Name == "__cluster_metadata" {
 		out.ErrorCode = codeInvalidRequest
 	}
 	if r.Err != nil {
 		return out
 	}
 	t := r.Topic()
+	if r.Hidden {
+		out.TopicID, out.ConfigErrorCode = t.ID, codeTopicAuthorizationFailed
+		return out
+	}
 	out.TopicID, out.NumPartitions, out.ReplicationFactor = t.ID, t.Partitions, int16(t.Factors.Of(0))
 	if out.ConfigErrorCode = errorCode(c.charge(len(t.Configs), 0)); out.ConfigErrorCode != codeNone {
 		return out

@@ -2,15 +2,17 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/service/transactions"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -29,14 +31,30 @@ func (c *call) initProducerID(ctx context.Context, req *kmsg.InitProducerIDReque
 		if resp.ErrorCode = c.producerCode(req, id, err); err == nil {
 			resp.ProducerID, resp.ProducerEpoch = next.ProducerID, next.Epoch
 		}
-	} else if _, err := c.session.Rights(access.Append); err != nil {
-		resp.ErrorCode = codeClusterAuthorizationFailed
+	} else if code := c.idempotenceCode(req); code != codeNone {
+		resp.ErrorCode = code
 	} else if req.Version >= 5 && (req.TransactionalID != nil || (req.ProducerID == -1) != (req.ProducerEpoch == -1)) {
 		resp.ErrorCode = codeInvalidRequest // release 0.3.0 accepted these in the earlier versions
 	} else {
 		resp.ProducerID, resp.ProducerEpoch = rand.Int64(), 0
 	}
 	return resp
+}
+
+// idempotenceCode checks the rights of a producer whose transactional ID is null or empty.
+func (c *call) idempotenceCode(req *kmsg.InitProducerIDRequest) int16 {
+	if req.TransactionalID != nil {
+		if err := c.session.RequireACL(acl.Write, acl.Resource{Type: acl.TransactionalID}); err != nil {
+			return transactionCode(err)
+		}
+	}
+	switch err := c.session.AllowIdempotence(); {
+	case err == nil:
+		return codeNone
+	case errors.Is(err, broker.ErrRulesUnknown):
+		return codeCoordinatorLoadInProgress
+	}
+	return codeClusterAuthorizationFailed
 }
 
 func (c *call) addPartitionsToTxn(ctx context.Context, req *kmsg.AddPartitionsToTxnRequest) *kmsg.AddPartitionsToTxnResponse {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 )
@@ -24,7 +23,7 @@ func (s *Session) AllGroups(ctx context.Context) ([]ListedGroup, error) {
 
 // InspectGroup is DescribeGroup on any process. A missing group is ErrNoGroup.
 func (s *Session) InspectGroup(ctx context.Context, name string) (ListedGroup, membership.Snapshot, error) {
-	r, err := s.checkGroup(access.View, name)
+	grant, err := s.checkGroup(viewToken, name)
 	if err == nil {
 		_, err = s.broker.TopicPrefix(ctx) // for hidesMembers
 	}
@@ -36,7 +35,7 @@ func (s *Session) InspectGroup(ctx context.Context, name string) (ListedGroup, m
 		return ListedGroup{}, membership.Snapshot{}, err
 	}
 	listed, _ := s.listed(&h)
-	members, err := s.describe(ctx, r, name)
+	members, err := s.describe(ctx, grant, name)
 	return listed, members, err
 }
 

@@ -4,20 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // Beat serves a member of the consumer protocol, which joins, stays and leaves with this one request.
 // It makes no catalog request unless the member's state changes.
 func (s *Session) Beat(ctx context.Context, name string, b membership.Beat) (out membership.BeatReply, _ error) {
-	r, err := s.checkNamed(access.Read, name)
+	grant, err := s.checkNamed(toConsume, name)
 	if err == nil {
-		err = cmp.Or(s.limitSubscription(r, &b), b.Check())
+		err = cmp.Or(s.limitSubscription(grant.For(acl.Describe), &b), b.Check())
 	}
 	if err != nil {
 		return out, err
@@ -40,8 +40,8 @@ func (s *Session) Beat(ctx context.Context, name string, b membership.Beat) (out
 		return out, err
 	}
 	out, err = awaitStep(ctx, s.Coordinator, g, size, func(m *membership.Group, now time.Time) (<-chan membership.BeatReply, error) {
-		if r.Streams != nil && s.hidesMembers(r, affectedBy(m, &b), "") {
-			return nil, s.refuseMembers(r, access.Read)
+		if grant.StreamLimits() != nil && s.hidesMembers(grant, affectedBy(m, &b), "") {
+			return nil, refuseMembers(grant)
 		}
 		m.SetCluster(s.cluster())
 		return m.Beat(now, b), nil
@@ -61,19 +61,20 @@ func affectedBy(m *membership.Group, b *membership.Beat) membership.Snapshot {
 	return membership.Snapshot{Members: []membership.Member{sender}}
 }
 
-// limitSubscription refuses named topics outside a token's streams, and keeps its pattern inside them.
-func (s *Session) limitSubscription(r access.Rights, b *membership.Beat) error {
-	if b.Readable = nil; r.Streams == nil {
-		return nil
-	}
+// limitSubscription refuses named topics outside a grant, and keeps the pattern inside it.
+func (s *Session) limitSubscription(grant broker.Grant, b *membership.Beat) error {
 	prefix := s.broker.PrefixCache().Get()
 	for _, name := range b.Topics {
-		if !s.topics.VisibleTo(r, name) {
-			return fmt.Errorf("%w: %w", ErrTopicForbidden, s.caller.CheckStream(r, access.Read, prefix.Streams(name)))
+		if err := grant.CheckAs(ErrTopicForbidden, broker.OnAnyPartition(prefix, name)); err != nil {
+			return err
 		}
 	}
+	b.Principal, b.Readable = grant.Principal(), nil
+	if grant.StreamLimits() == nil {
+		return nil
+	}
 	b.Readable = []string{}
-	for _, streams := range r.Streams.Within(string(prefix)) {
+	for _, streams := range grant.StreamLimits().Within(string(prefix)) {
 		b.Readable = append(b.Readable, strings.TrimPrefix(streams, string(prefix)))
 	}
 	return nil
@@ -82,7 +83,7 @@ func (s *Session) limitSubscription(r access.Rights, b *membership.Beat) error {
 // CheckMember returns an error if a member of the consumer protocol must not start from the
 // committed offsets, because its epoch is not the current one.
 func (s *Session) CheckMember(ctx context.Context, name, memberID string, epoch int32) error {
-	if _, err := s.checkGroup(access.View, name); err != nil {
+	if _, err := s.checkGroup(toDescribe, name); err != nil {
 		return err
 	}
 	g, err := s.openGroup(ctx, name, false)

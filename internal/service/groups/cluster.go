@@ -17,19 +17,21 @@ type clusterCache struct {
 	mu        sync.Mutex
 	racks     []string // by shard
 	directory *topics.Directory
+	rules     <-chan struct{}     // identifies the ACLs without keeping them in memory
 	cluster   *membership.Cluster // nil after the racks have changed
 }
 
-// cluster makes no query, and returns the same pointer until a topic or a rack changes.
+// cluster makes no query, and returns the same pointer until a topic, a rack or an ACL changes.
 func (c *Coordinator) cluster() *membership.Cluster {
 	v := &c.cached
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	d := c.topics.LastDirectory()
-	if v.cluster != nil && v.directory == d {
+	d, rules := c.topics.LastDirectory(), c.broker.Directory().Changed()
+	if v.cluster != nil && v.directory == d && v.rules == rules {
 		return v.cluster
 	}
-	v.directory, v.cluster = d, &membership.Cluster{Topics: make(map[string]membership.Topic, len(d.ByName))}
+	v.directory, v.rules = d, rules
+	v.cluster = &membership.Cluster{ACLs: c.broker.Directory(), Topics: make(map[string]membership.Topic, len(d.ByName))}
 	for name, t := range d.ByName {
 		if !t.Deleting {
 			v.cluster.Topics[name] = membership.Topic{ID: membership.TopicID(t.UUID()), Partitions: t.Partitions}

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -42,7 +41,7 @@ type Commit struct {
 // which repeats records. Two kinds are there on return, because losing them could skip records: a
 // partition's first commit, and one that moves a group without members back.
 func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]error, error) {
-	r, err := s.checkCoordinator(ctx, access.Read, name)
+	grant, err := s.checkCoordinator(ctx, toConsume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +49,7 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	for i := range c.Offsets {
 		partitions[i] = c.Offsets[i].Partition
 	}
-	t, err := s.checkTargets(ctx, r, access.Read, partitions, c.TopicIDs)
+	t, err := s.checkTargets(ctx, grant, partitions, c.TopicIDs)
 	if err != nil || len(t.names) == 0 {
 		return t.results, err
 	}

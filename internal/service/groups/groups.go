@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -35,75 +35,73 @@ var (
 // maxGroupName keeps the keys of a group's records within catalog.MaxStateKey.
 const maxGroupName = 512
 
-// checkGroup applies the limits for cursor names to a group's name.
-func (s *Session) checkGroup(scope, name string) (access.Rights, error) {
-	r, err := s.caller.Rights(scope)
-	switch {
-	case err != nil:
-	case !r.Cursors.Has(name):
-		err = s.caller.RefuseLimited(r, scope, fmt.Sprintf("it is limited to cursors and groups that start with %q; use such a name, or another token", []string(r.Cursors)))
-	case len(name) > maxGroupName:
-		err = fmt.Errorf("%w: use at most %d bytes", ErrGroupName, maxGroupName)
+// checkGroup checks a need for a group, and then the group's name.
+func (s *Session) checkGroup(need broker.Need, name string) (broker.Grant, error) {
+	grant, err := s.caller.Grant(need)
+	if err != nil {
+		return grant, err
 	}
-	return r, err
+	if err := grant.Check(broker.OnGroup(name)); err != nil {
+		return grant, err
+	}
+	if len(name) > maxGroupName {
+		return grant, fmt.Errorf("%w: use at most %d bytes", ErrGroupName, maxGroupName)
+	}
+	return grant, nil
 }
 
 // checkNamed is checkGroup without the empty name, which can have offsets but no members.
-func (s *Session) checkNamed(scope, name string) (access.Rights, error) {
-	r, err := s.checkGroup(scope, name)
+func (s *Session) checkNamed(need broker.Need, name string) (broker.Grant, error) {
+	grant, err := s.checkGroup(need, name)
 	if err == nil && name == "" {
 		err = fmt.Errorf("%w: set group.id", ErrGroupName)
 	}
-	return r, err
+	return grant, err
 }
 
 // checkCoordinator is checkGroup for a request that only the coordinator serves.
-func (s *Session) checkCoordinator(ctx context.Context, scope, name string) (access.Rights, error) {
-	r, err := s.checkGroup(scope, name)
+func (s *Session) checkCoordinator(ctx context.Context, need broker.Need, name string) (broker.Grant, error) {
+	grant, err := s.checkGroup(need, name)
 	if err == nil {
 		_, err = s.coordinates(ctx, name)
 	}
-	return r, err
+	return grant, err
 }
 
 // hidesMembers reports whether a group has a member, other than self, that consumes a topic outside
 // a token's streams. As with cursors, the token must neither disturb nor see such consumers.
-func (c *Coordinator) hidesMembers(r access.Rights, members membership.Snapshot, self string) bool {
-	if r.Streams == nil {
+func (c *Coordinator) hidesMembers(grant broker.Grant, members membership.Snapshot, self string) bool {
+	if grant.StreamLimits() == nil {
 		return false
 	}
 	members.Members = slices.DeleteFunc(slices.Clone(members.Members), func(m membership.Member) bool { return m.MemberID == self })
 	consumed, _ := members.Subscriptions()
-	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return !c.topics.VisibleTo(r, name) })
+	return slices.ContainsFunc(slices.Collect(maps.Keys(consumed)), func(name string) bool { return !c.topics.VisibleTo(grant, name) })
 }
 
-func (s *Session) refuseMembers(r access.Rights, scope string) error {
-	return s.caller.RefuseLimited(r, scope, "the group's members consume topics outside its streams; use another group or token")
+func refuseMembers(grant broker.Grant) error {
+	return grant.RefuseLimited("the group's members consume topics outside its streams; use another group or token")
 }
 
 // FindCoordinator returns the listener of the owner of the shard that a group's name hashes to.
 func (s *Session) FindCoordinator(ctx context.Context, name string) (topic.Endpoint, error) {
-	scope := access.View
-	if _, err := s.caller.Rights(scope); errors.Is(err, access.ErrForbidden) {
-		scope = access.Admin // enough to delete groups
-	}
-	if _, err := s.checkGroup(scope, name); err != nil {
+	if _, err := s.checkGroup(toFind, name); err != nil {
 		return topic.Endpoint{}, err
 	}
 	return s.topics.LeaderOf(ctx, s.caller.ChainOf(name))
 }
 
 // openAsMember opens a group for a member, or for a new one if create is set.
-func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*loadedGroup, access.Rights, error) {
-	r, err := s.checkNamed(access.Read, name)
+func (s *Session) openAsMember(ctx context.Context, name string, create bool) (*loadedGroup, broker.Grant, error) {
+	grant, err := s.checkNamed(toConsume, name)
 	if err != nil {
-		return nil, r, err
+		return nil, grant, err
 	}
 	g, err := s.openGroup(ctx, name, create)
 	if errors.Is(err, ErrNoGroup) {
 		err = membership.ErrUnknownMember
 	}
-	return g, r, err
+	return g, grant, err
 }
 
 // awaitStep runs a request that adds up to size bytes to a group, and waits for its reply. It stores
@@ -137,7 +135,7 @@ func (s *Session) JoinGroup(ctx context.Context, name string, j membership.Join)
 	if errors.Is(invalid, membership.ErrProtocol) { // as in Kafka, only a group reports that
 		invalid = nil
 	}
-	g, r, err := s.openAsMember(ctx, name, j.MemberID == "" && invalid == nil)
+	g, grant, err := s.openAsMember(ctx, name, j.MemberID == "" && invalid == nil)
 	if errors.Is(err, membership.ErrUnknownMember) {
 		err = cmp.Or(invalid, err)
 	}
@@ -148,8 +146,8 @@ func (s *Session) JoinGroup(ctx context.Context, name string, j membership.Join)
 		return out, err
 	}
 	out, err = awaitStep(ctx, s.Coordinator, g, j.Size(), func(m *membership.Group, now time.Time) (<-chan membership.Joined, error) {
-		if r.Streams != nil && s.hidesMembers(r, m.Snapshot(), j.MemberID) {
-			return nil, s.refuseMembers(r, access.Read)
+		if grant.StreamLimits() != nil && s.hidesMembers(grant, m.Snapshot(), j.MemberID) {
+			return nil, refuseMembers(grant)
 		}
 		m.SetCluster(s.cluster())
 		return m.Join(now, j), nil
@@ -194,7 +192,7 @@ func (s *Session) LeaveGroup(ctx context.Context, name string, members []members
 	if len(members) > membership.MaxMembers {
 		return nil, fmt.Errorf("%w: name at most %d members", broker.ErrInvalid, membership.MaxMembers)
 	}
-	g, r, err := s.openAsMember(ctx, name, false)
+	g, grant, err := s.openAsMember(ctx, name, false)
 	results := slices.Repeat([]error{err}, len(members))
 	if errors.Is(err, membership.ErrUnknownMember) {
 		return results, nil
@@ -203,8 +201,8 @@ func (s *Session) LeaveGroup(ctx context.Context, name string, members []members
 	}
 	byInstance := slices.ContainsFunc(members, func(id membership.Identity) bool { return id.MemberID == "" })
 	err = g.with(func(m *membership.Group, now time.Time) error {
-		if byInstance && s.hidesMembers(r, m.Snapshot(), "") {
-			return s.refuseMembers(r, access.Read)
+		if byInstance && s.hidesMembers(grant, m.Snapshot(), "") {
+			return refuseMembers(grant)
 		}
 		results = m.Leave(now, members...)
 		return nil
@@ -215,14 +213,36 @@ func (s *Session) LeaveGroup(ctx context.Context, name string, members []members
 
 // DescribeGroup returns a group's members. A group that does not exist is membership.Dead.
 func (s *Session) DescribeGroup(ctx context.Context, name string) (out membership.Snapshot, _ error) {
-	r, err := s.checkCoordinator(ctx, access.View, name)
+	grant, err := s.checkCoordinator(ctx, toDescribe, name)
 	if err != nil {
 		return out, err
 	}
-	return s.describe(ctx, r, name)
+	return s.describe(ctx, grant, name)
 }
 
-func (s *Session) describe(ctx context.Context, r access.Rights, name string) (out membership.Snapshot, err error) {
+// DescribeAssignments is DescribeGroup for a response that names the assigned topics of the consumer
+// protocol. As in Kafka, a principal must be allowed to describe all of them.
+func (s *Session) DescribeAssignments(ctx context.Context, name string) (membership.Snapshot, error) {
+	out, err := s.DescribeGroup(ctx, name)
+	if err != nil || !s.caller.IsPrincipal() {
+		return out, err
+	}
+	listed := s.topics.LastDirectory()
+	for _, m := range out.Members {
+		for _, t := range m.Held().Union(m.Target).ByTopic() {
+			assigned, err := listed.Name([16]byte(t.Topic))
+			if err != nil { // it was deleted
+				continue
+			}
+			if err := s.caller.Allow(acl.Describe, acl.Resource{Type: acl.Topic, Name: assigned}); err != nil {
+				return membership.Snapshot{}, err
+			}
+		}
+	}
+	return out, nil
+}
+
+func (s *Session) describe(ctx context.Context, grant broker.Grant, name string) (out membership.Snapshot, err error) {
 	out, loaded := s.loadedSnapshot(name)
 	if !loaded {
 		var h groupHead
@@ -238,8 +258,8 @@ func (s *Session) describe(ctx context.Context, r access.Rights, name string) (o
 	switch {
 	case errors.Is(err, ErrNoGroup):
 		return membership.Snapshot{State: membership.Dead}, nil
-	case err == nil && s.hidesMembers(r, out, ""):
-		return membership.Snapshot{}, s.refuseMembers(r, access.View)
+	case err == nil && s.hidesMembers(grant, out, ""):
+		return membership.Snapshot{}, refuseMembers(grant)
 	}
 	return out, err
 }
@@ -280,8 +300,8 @@ func (s *Session) ListGroups(ctx context.Context) ([]ListedGroup, error) {
 }
 
 func (s *Session) listGroups(ctx context.Context, wanted func(name string) bool) (out []ListedGroup, _ error) {
-	r, err := s.caller.Rights(access.View)
-	if err == nil && r.Streams != nil {
+	grant, err := s.caller.Grant(toList)
+	if err == nil && grant.StreamLimits() != nil {
 		_, err = s.broker.TopicPrefix(ctx) // for VisibleTo
 	}
 	if err != nil {
@@ -289,24 +309,24 @@ func (s *Session) listGroups(ctx context.Context, wanted func(name string) bool)
 	}
 	heads, _, err := s.groupHeads(ctx)
 	var committed map[string]bool
-	if err == nil && r.Streams != nil {
-		committed, err = s.groupsWithOffsets(ctx, r)
+	if err == nil && grant.StreamLimits() != nil {
+		committed, err = s.groupsWithOffsets(ctx, grant)
 	}
 	if err != nil {
 		return nil, err
 	}
 	for _, h := range heads {
-		if !r.Cursors.Has(h.name) || !wanted(h.name) {
+		if !grant.Allows(broker.OnGroup(h.name)) || !wanted(h.name) {
 			continue
 		}
 		listed, members := s.listed(&h)
-		if r.Streams != nil && !committed[h.name] && len(members.Members) < listed.Members {
+		if grant.StreamLimits() != nil && !committed[h.name] && len(members.Members) < listed.Members {
 			stored, err := s.readMembers(ctx, &h)
 			if members = stored.Snapshot; err != nil {
 				return nil, err
 			}
 		}
-		if r.Streams == nil || committed[h.name] || len(members.Members) > 0 && !s.hidesMembers(r, members, "") {
+		if grant.StreamLimits() == nil || committed[h.name] || len(members.Members) > 0 && !s.hidesMembers(grant, members, "") {
 			out = append(out, listed)
 		}
 	}
@@ -314,10 +334,10 @@ func (s *Session) listGroups(ctx context.Context, wanted func(name string) bool)
 }
 
 // groupsWithOffsets returns the groups that have an offset in a topic of a token's streams.
-func (c *Coordinator) groupsWithOffsets(ctx context.Context, r access.Rights) (map[string]bool, error) {
+func (c *Coordinator) groupsWithOffsets(ctx context.Context, grant broker.Grant) (map[string]bool, error) {
 	names := map[string]bool{}
 	return names, c.eachOffsets(ctx, topic.CommitKeys, "", func(l listedOffsets) (bool, error) {
-		if c.topics.VisibleTo(r, l.topic) {
+		if c.topics.VisibleTo(grant, l.topic) {
 			names[l.group] = true
 		}
 		return true, nil
@@ -331,7 +351,7 @@ func (s *Session) DeleteGroup(ctx context.Context, name string) error {
 }
 
 func (s *Session) deleteGroup(ctx context.Context, name string, open func(context.Context, string, bool) (*loadedGroup, error)) error {
-	r, err := s.checkGroup(access.Admin, name)
+	grant, err := s.checkGroup(toDelete, name)
 	if err != nil {
 		return err
 	}
@@ -342,8 +362,8 @@ func (s *Session) deleteGroup(ctx context.Context, name string, open func(contex
 	if errors.Is(err, ErrNoGroup) { // after a failed attempt, a client takes this for success
 		return cmp.Or(resume(ctx), err)
 	}
-	if err == nil && r.Streams != nil {
-		err = s.checkAllOffsets(ctx, r, name)
+	if err == nil && grant.StreamLimits() != nil {
+		err = s.checkAllOffsets(ctx, grant, name)
 	}
 	if err != nil {
 		return err

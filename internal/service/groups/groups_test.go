@@ -655,13 +655,14 @@ type groupOperation struct {
 
 func groupOperations(ctx context.Context, name string) map[string]groupOperation {
 	return map[string]groupOperation{
-		"AuthorizeCommit": {access.Read, func(s *Session) error { return s.AuthorizeCommit(name) }},
-		"Unstable":        {access.View, func(s *Session) error { return sitetest.ErrOf(s.Unstable(ctx, name)) }},
-		"FindCoordinator": {access.View, func(s *Session) error { return sitetest.ErrOf(s.FindCoordinator(ctx, name)) }},
-		"DescribeGroup":   {access.View, func(s *Session) error { return sitetest.ErrOf(s.DescribeGroup(ctx, name)) }},
-		"AllOffsets":      {access.View, func(s *Session) error { return sitetest.ErrOf(s.AllOffsets(ctx, name)) }},
-		"DropGroup":       {access.Admin, func(s *Session) error { return s.DropGroup(ctx, name) }},
-		"ResetOffsets":    {access.Admin, func(s *Session) error { return sitetest.ErrOf(s.ResetOffsets(ctx, name, Reset{})) }},
+		"AuthorizeCommit":     {access.Read, func(s *Session) error { return s.AuthorizeCommit(name) }},
+		"Unstable":            {access.View, func(s *Session) error { return sitetest.ErrOf(s.Unstable(ctx, name)) }},
+		"FindCoordinator":     {access.View, func(s *Session) error { return sitetest.ErrOf(s.FindCoordinator(ctx, name)) }},
+		"DescribeGroup":       {access.View, func(s *Session) error { return sitetest.ErrOf(s.DescribeGroup(ctx, name)) }},
+		"DescribeAssignments": {access.View, func(s *Session) error { return sitetest.ErrOf(s.DescribeAssignments(ctx, name)) }},
+		"AllOffsets":          {access.View, func(s *Session) error { return sitetest.ErrOf(s.AllOffsets(ctx, name)) }},
+		"DropGroup":           {access.Admin, func(s *Session) error { return s.DropGroup(ctx, name) }},
+		"ResetOffsets":        {access.Admin, func(s *Session) error { return sitetest.ErrOf(s.ResetOffsets(ctx, name, Reset{})) }},
 		"InspectGroup": {access.View, func(s *Session) error {
 			_, _, err := s.InspectGroup(ctx, name)
 			return err

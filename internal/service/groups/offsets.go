@@ -11,9 +11,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -52,7 +53,11 @@ func (c *Coordinator) liveTopics(ctx context.Context, names []string) (map[strin
 	return c.topics.DefinitionsOf(ctx, names)
 }
 
-func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope string, partitions []topics.Partition, ids map[string]topics.UUID) (t offsetTargets, _ error) {
+func onPartition(prefix topic.Prefix, p topics.Partition) broker.Target {
+	return broker.OnPartition(p.Topic, prefix.Stream(p.Topic, p.Index))
+}
+
+func (s *Session) checkTargets(ctx context.Context, grant broker.Grant, partitions []topics.Partition, ids map[string]topics.UUID) (t offsetTargets, _ error) {
 	prefix, err := s.broker.TopicPrefix(ctx)
 	if err != nil {
 		return t, err
@@ -61,14 +66,15 @@ func (s *Session) checkTargets(ctx context.Context, r access.Rights, scope strin
 	names := map[string]bool{}
 	var refusal error
 	for i, p := range partitions {
-		if stream := prefix.Stream(p.Topic, p.Index); !r.Streams.Has(stream) {
-			if refusal == nil {
-				refusal = s.caller.CheckStream(r, scope, stream)
-			}
-			t.results[i] = refusal
-		} else {
+		target := onPartition(prefix, p)
+		if grant.Allows(target) {
 			names[p.Topic] = true
+			continue
 		}
+		if refusal == nil || s.caller.IsPrincipal() { // a token's refusal is counted once, and names no topic
+			refusal = grant.Check(target)
+		}
+		t.results[i] = refusal
 	}
 	if t.topics, err = s.liveTopics(ctx, slices.Sorted(maps.Keys(names))); err != nil {
 		return t, err
@@ -136,11 +142,11 @@ func (s *Session) FetchOffsets(ctx context.Context, name string, partitions []to
 
 // FetchOffsetsOf is FetchOffsets for topics that must have certain IDs.
 func (s *Session) FetchOffsetsOf(ctx context.Context, name string, partitions []topics.Partition, ids map[string]topics.UUID) (out []PartitionOffset, results []error, _ error) {
-	r, err := s.checkCoordinator(ctx, access.View, name)
+	grant, err := s.checkCoordinator(ctx, toDescribe, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	t, err := s.checkTargets(ctx, r, access.View, partitions, ids)
+	t, err := s.checkTargets(ctx, grant, partitions, ids)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -165,12 +171,12 @@ func (s *Session) FetchOffsetsOf(ctx context.Context, name string, partitions []
 
 // AllOffsets returns a group's offsets in the partitions that the caller may read, in order.
 func (s *Session) AllOffsets(ctx context.Context, name string) ([]PartitionOffset, error) {
-	r, err := s.checkCoordinator(ctx, access.View, name)
+	grant, err := s.checkCoordinator(ctx, toDescribe, name)
 	if err != nil {
 		return nil, err
 	}
 	all, prefix, err := s.allOffsets(ctx, name)
-	return slices.DeleteFunc(all, func(o PartitionOffset) bool { return !r.Streams.Has(prefix.Stream(o.Topic, o.Index)) }), err
+	return slices.DeleteFunc(all, func(o PartitionOffset) bool { return !grant.Allows(onPartition(prefix, o.Partition)) }), err
 }
 
 func (c *Coordinator) allOffsets(ctx context.Context, name string) (out []PartitionOffset, _ topic.Prefix, _ error) {
@@ -197,10 +203,10 @@ func (c *Coordinator) allOffsets(ctx context.Context, name string) (out []Partit
 }
 
 // checkAllOffsets refuses a caller whose limits exclude a partition in which the group has an offset.
-func (s *Session) checkAllOffsets(ctx context.Context, r access.Rights, name string) error {
+func (s *Session) checkAllOffsets(ctx context.Context, grant broker.Grant, name string) error {
 	all, prefix, err := s.allOffsets(ctx, name)
 	for i := 0; err == nil && i < len(all); i++ {
-		err = s.caller.CheckStream(r, access.Admin, prefix.Stream(all[i].Topic, all[i].Index))
+		err = grant.Check(onPartition(prefix, all[i].Partition))
 	}
 	return err
 }
@@ -208,7 +214,7 @@ func (s *Session) checkAllOffsets(ctx context.Context, r access.Rights, name str
 // DeleteOffsets permanently deletes a group's offsets in topics that its members do not consume.
 // It returns an error or nil for each partition.
 func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []topics.Partition) ([]error, error) {
-	r, err := s.checkNamed(access.Admin, name)
+	grant, err := s.checkNamed(toDelete, name)
 	if err != nil {
 		return nil, err
 	}
@@ -216,7 +222,7 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.checkTargets(ctx, r, access.Admin, partitions, nil)
+	t, err := s.checkTargets(ctx, grant.For(acl.Read), partitions, nil)
 	if err != nil {
 		return nil, err
 	}

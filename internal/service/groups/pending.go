@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -41,7 +40,7 @@ func retryRaces(f func() error) error {
 
 // AuthorizeCommit returns an error unless the caller may commit offsets of a group.
 func (s *Session) AuthorizeCommit(name string) error {
-	_, err := s.checkGroup(access.Read, name)
+	_, err := s.checkGroup(toConsume, name)
 	return err
 }
 
@@ -118,7 +117,7 @@ func (c *Coordinator) dropPending(ctx context.Context, g *loadedGroup, drop func
 // Unstable returns the partitions in which an open transaction has an offset of the group. Call it before
 // fetching the offsets, so that a transaction that ends in between is not missed.
 func (s *Session) Unstable(ctx context.Context, name string) (map[topics.Partition]bool, error) {
-	r, err := s.checkCoordinator(ctx, access.View, name)
+	grant, err := s.checkCoordinator(ctx, toDescribe, name)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +134,7 @@ func (s *Session) Unstable(ctx context.Context, name string) (map[topics.Partiti
 	for _, p := range all {
 		for own, t := range p.Topics {
 			for i := range t.Partitions {
-				if live[own].ID == t.TopicID && r.Streams.Has(prefix.Stream(own, i)) {
+				if live[own].ID == t.TopicID && grant.Allows(broker.OnPartition(own, prefix.Stream(own, i))) {
 					unstable[topics.Partition{Topic: own, Index: i}] = true
 				}
 			}

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -34,7 +33,7 @@ type OffsetChange struct {
 // ResetOffsets changes all selected offsets or none, on any process. They are in the journal on return.
 // Like any later commit, they take precedence over those that an open transaction has sent.
 func (s *Session) ResetOffsets(ctx context.Context, name string, q Reset) (out []OffsetChange, _ error) {
-	r, err := s.checkGroup(access.Admin, name)
+	grant, err := s.checkGroup(adminToken, name)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +44,7 @@ func (s *Session) ResetOffsets(ctx context.Context, name string, q Reset) (out [
 	if err != nil {
 		return nil, err
 	}
-	commit, t, err := s.planReset(ctx, r, q)
+	commit, t, err := s.planReset(ctx, grant, q)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +95,7 @@ func (c *Coordinator) topicsOf(ctx context.Context, h *groupHead) (map[string][]
 
 // planReset checks the topics before and after it searches them, so that no offset is from another
 // topic of the same name.
-func (s *Session) planReset(ctx context.Context, r access.Rights, q Reset) (commit Commit, t offsetTargets, _ error) {
+func (s *Session) planReset(ctx context.Context, grant broker.Grant, q Reset) (commit Commit, t offsetTargets, _ error) {
 	names := slices.Sorted(maps.Keys(q.Topics))
 	defined, err := s.liveTopics(ctx, names)
 	if err != nil {
@@ -113,7 +112,7 @@ func (s *Session) planReset(ctx context.Context, r access.Rights, q Reset) (comm
 		}
 	}
 	check := func() (err error) {
-		t, err = s.checkTargets(ctx, r, access.Admin, partitions, nil)
+		t, err = s.checkTargets(ctx, grant, partitions, nil)
 		if err = cmp.Or(err, cmp.Or(t.results...)); err == nil && slices.ContainsFunc(names, func(name string) bool { return t.topics[name].ID != defined[name].ID }) {
 			err = fmt.Errorf("%w: a topic was created again during the reset; retry", broker.ErrBusy)
 		}

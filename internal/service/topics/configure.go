@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -44,6 +43,8 @@ type Alteration struct {
 // Result is a topic after a change, or why the change failed.
 type Result struct {
 	Err error
+	// Hidden means that the caller has created the topic, but may not see its configs and counts.
+	Hidden bool
 
 	name, streams string
 	rec           Definition
@@ -82,7 +83,11 @@ func (s *Session) CreateTopics(ctx context.Context, all []NewTopic) []Result {
 			edits[i].Changes = append(edits[i].Changes, ConfigChange{Name: name, Value: t.Configs[name]})
 		}
 	}
-	return s.editTopics(ctx, edits)
+	results := s.editTopics(ctx, edits)
+	for i := range results {
+		results[i].Hidden = s.caller.IsPrincipal() && !s.may(toDescribeConfigs, all[i].Name)
+	}
+	return results
 }
 
 // AlterTopic sets configs. A nil value restores the default.
@@ -112,7 +117,7 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 	var allowed []*topicEdit
 	for i := range edits {
 		e := &edits[i]
-		prefix, err := s.authorizeTopic(ctx, e.Name, e.scopes()...)
+		prefix, err := s.authorizeTopic(ctx, e.Name, e.need())
 		if err == nil || errors.Is(err, ErrTopicName) { // as in Kafka, these come before the name
 			err = cmp.Or(checkOperations(e.Changes), err, s.caller.CheckChange())
 		}
@@ -147,16 +152,19 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 	return results
 }
 
-// scopes lets producers create topics, but not decide when records are deleted.
-func (e *topicEdit) scopes() []string {
+// need lets the tokens of producers create topics, but not decide when records are deleted.
+func (e *topicEdit) need() broker.Need {
+	if e.create == nil {
+		return toAlterConfigs
+	}
 	o := overrides{}
 	for _, c := range e.Changes {
 		o.change(c) // an invalid one is reported later
 	}
-	if e.create == nil || o.age() != 0 || o.sizeLimit() >= 0 || o.compacts() {
-		return []string{access.Admin}
+	if o.age() != 0 || o.sizeLimit() >= 0 || o.compacts() {
+		return toCreateWithRetention
 	}
-	return []string{access.Admin, access.Append}
+	return toCreate
 }
 
 func (e *topicEdit) names() (names []string) {

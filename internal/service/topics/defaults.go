@@ -14,7 +14,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -31,9 +30,9 @@ type Defaults struct {
 	AutoCreate bool
 }
 
-// Defaults needs any scope.
+// Defaults needs any scope, or DescribeConfigs on the cluster.
 func (s *Session) Defaults(ctx context.Context) (Defaults, error) {
-	if _, _, err := s.rightsOfAny(anyScope...); err != nil {
+	if _, err := s.caller.Grant(toListConfigs); err != nil {
 		return Defaults{}, err
 	}
 	stored, err := topic.ReadDefaults(ctx, s.broker.State())
@@ -49,7 +48,7 @@ func (s *Session) Defaults(ctx context.Context) (Defaults, error) {
 // AlterDefaults changes the configs of all topics that do not set them, existing ones included. The
 // changes name Kafka's broker configs, and a.Name is unused. It needs the admin scope for every topic.
 func (s *Session) AlterDefaults(ctx context.Context, a Alteration) error {
-	prefix, err := s.authorizePrefix(ctx, func(p topic.Prefix) string { return string(p) }, access.Admin)
+	prefix, err := s.authorize(ctx, toAlterConfigs, broker.OnAllTopics)
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func TestDefaultsReachOtherWritersAndSurviveARebuild(t *testing.T) {
 		}
 		sitetest.Must(w.CreateTopic(ctx, NewTopic{Name: "orders", Partitions: 1, Factor: 3}))(t)
 		w.produce(1)
-		open := sitetest.Must(w.openPartition(ctx, access.Append, orders0))(t)
+		open := sitetest.Must(w.openPartition(ctx, toProduce, orders0))(t)
 		x.Must(setDefaults(t, x.command(), "log.message.timestamp.before.max.ms=1000"))
 		time.Sleep(2 * topicsPoll)
 		x.Want(old(), ErrTimestamp)

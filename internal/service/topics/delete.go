@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -39,26 +38,36 @@ func (s *Session) DeleteTopic(ctx context.Context, name string) error {
 
 // DeleteTopics is DeleteTopic with a result for each name. It marks all topics first, even if ctx ends.
 func (s *Session) DeleteTopics(ctx context.Context, names []string) []error {
-	return s.deleteTopics(ctx, names, nil)
+	all := make([]Deletion, len(names))
+	for i, name := range names {
+		all[i].Name = name
+	}
+	return s.deleteTopics(ctx, all, nil)
+}
+
+// Deletion names a topic to delete.
+type Deletion struct {
+	Name string
+	ByID bool // the client gave the topic's ID, and may not know its name
 }
 
 // DeleteListed is DeleteTopics for the topics of a listing. It spares later ones with their names.
-func (s *Session) DeleteListed(ctx context.Context, d *Directory, names []string) []error {
-	return s.deleteTopics(ctx, names, d.ByName)
+func (s *Session) DeleteListed(ctx context.Context, d *Directory, all []Deletion) []error {
+	return s.deleteTopics(ctx, all, d.ByName)
 }
 
-func (s *Session) deleteTopics(ctx context.Context, names []string, listed map[string]Definition) []error {
+func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[string]Definition) []error {
 	marking, cancel := context.WithTimeout(context.WithoutCancel(ctx), topicsStepTime)
 	defer cancel()
-	results := make([]error, len(names))
+	results := make([]error, len(all))
 	var allowed []*requestedDeletion
-	for i, name := range names {
-		prefix, err := s.authorizeTopic(marking, name, access.Admin)
+	for i, d := range all {
+		prefix, err := s.authorizeDeletion(marking, d)
 		if err == nil {
 			err = s.caller.CheckChange()
 		}
 		if results[i] = err; err == nil {
-			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: name, id: listed[name].ID}, &results[i]})
+			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: d.Name, id: listed[d.Name].ID}, &results[i]})
 		}
 	}
 	s.markAll(marking, allowed)

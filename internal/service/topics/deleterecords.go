@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/segment"
@@ -146,11 +145,11 @@ func (s *Session) openDeletes(ctx context.Context, requests []*RecordDeletion) (
 	for i, r := range requests {
 		partitions[i], r.Start = r.Partition, -1
 	}
-	s = s.Preload(ctx, access.Admin, partitions)
+	s = s.preload(ctx, toDeleteRecords, partitions, loadPatience)
 	current := map[string]Definition{} // a partition's copy of the policy can be a second old
 	for _, r := range requests {
 		d := &partitionDelete{RecordDeletion: r}
-		if d.open, r.Err = s.openPartition(ctx, access.Admin, r.Partition); r.Err != nil {
+		if d.open, r.Err = s.openPartition(ctx, toDeleteRecords, r.Partition); r.Err != nil {
 			continue
 		}
 		rec, known := current[r.Topic]

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -104,7 +103,7 @@ type Seek struct {
 // SeekOffsets returns an offset for each partition, on any process. It takes every acknowledged
 // record into account, or fails. The partitions must exist.
 func (s *Session) SeekOffsets(ctx context.Context, partitions []Partition, to Seek) ([]int64, error) {
-	r, err := s.caller.Rights(access.Admin)
+	grant, err := s.caller.Grant(adminToken)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +114,7 @@ func (s *Session) SeekOffsets(ctx context.Context, partitions []Partition, to Se
 	streams, shards := make([]string, len(partitions)), map[segment.Shard]bool{}
 	for i, p := range partitions {
 		streams[i] = prefix.Stream(p.Topic, p.Index)
-		if err := s.caller.CheckStream(r, access.Admin, streams[i]); err != nil {
+		if err := grant.Check(broker.OnPartition(p.Topic, streams[i])); err != nil {
 			return nil, err
 		}
 		shards[s.caller.ChainOf(streams[i]).Shard] = true

@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -66,7 +65,8 @@ type Fetched struct {
 	AtEnd bool
 	// More means that more records are visible than were emitted.
 	More bool
-	Err  error
+	// Err also invalidates any records that were emitted.
+	Err error
 }
 
 // fetch is one call of Fetch.
@@ -96,7 +96,8 @@ type fetchPart struct {
 	req   *FetchRequest
 	index int
 	*fetchEntry
-	onDisk segment.Pos // the last visible row, if the part ends with uncompressed records from the disk
+	onDisk  segment.Pos // the last visible row, if the part ends with uncompressed records from the disk
+	revoked bool        // the caller lost its right during the fetch
 }
 
 func (p *fetchPart) add(rec topic.Record, size int) {
@@ -116,6 +117,9 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	} else {
 		f.set.begin(ctx, s.changes.Load())
 	}
+	if f.set.rulesChanged == nil { // before the first check
+		f.set.rulesChanged = s.caller.RulesChanged()
+	}
 	if f.openAll(ctx); req.Session != nil {
 		f.subscribe(ctx) // a partition without a subscription stays active
 	}
@@ -124,6 +128,7 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	}
 	f.prepareNext()
 	f.refreshStarts(ctx)
+	f.applyChangedACLs()
 	out := make([]Fetched, len(f.parts))
 	for i, p := range f.parts {
 		out[i] = p.result()
@@ -290,8 +295,9 @@ func (f *fetch) await(ctx context.Context) {
 	for began := time.Now(); ; {
 		f.set.activateWoken(len(f.parts))
 		for _, p := range f.addActive() {
-			p.Err = f.caller.AuthorizeStream(access.View, p.open.stream)
+			p.Err = f.authorizeOpen(p.open)
 		}
+		f.applyChangedACLs()
 		finished, wait := f.detached.nextFinish(), min(f.req.MaxWait, broker.MaxWait)
 		if f.round(ctx) || slices.ContainsFunc(f.parts, func(p *fetchPart) bool { return p.sub != nil && p.sub.Ended() }) {
 			return
@@ -318,6 +324,7 @@ func (f *fetch) awaitChange(ctx context.Context, finished <-chan struct{}, wait 
 		}
 		select {
 		case <-f.set.wake:
+		case <-f.set.rulesChanged:
 		case <-finished:
 		case <-changed:
 			continue

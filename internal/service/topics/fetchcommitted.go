@@ -190,6 +190,9 @@ func (f *fetch) outdated(p *fetchPart, m forgetMark) bool {
 }
 
 func (p *fetchPart) result() Fetched {
+	if p.revoked {
+		return Fetched{Start: -1, End: -1, Stable: -1, Err: p.Err}
+	}
 	out := p.Fetched
 	out.Count, out.Stable, out.Resume = p.Count-p.hidden, p.stable, p.resume
 	if p.AtEnd || !p.req.Committed && p.oldest == 0 {

@@ -2,8 +2,6 @@ package topics
 
 import (
 	"context"
-
-	"github.com/strandline/strandline/internal/service/access"
 )
 
 // openAll opens the partitions that a fetch starts with. It makes a fixed number of queries, and
@@ -14,7 +12,7 @@ func (f *fetch) openAll(ctx context.Context) {
 	var cold []Partition
 	for _, p := range f.addActive() {
 		if p.open != nil && !p.open.closed.Load() && f.broker.LogOf(p.open.log.Chain()) == p.open.log {
-			p.Err = f.caller.AuthorizeStream(access.View, p.open.stream)
+			p.Err = f.authorizeOpen(p.open)
 			continue
 		}
 		p.unsubscribe()
@@ -24,14 +22,14 @@ func (f *fetch) openAll(ctx context.Context) {
 		}
 		p.open, p.left, cold = nil, bookmark{}, append(cold, named)
 	}
-	f.Session = f.Preload(ctx, access.View, cold)
+	f.Session = f.preload(ctx, toRead, cold, loadPatience)
 	for _, p := range f.parts {
 		switch {
 		case p.open != nil || p.Err != nil:
 		case f.set.byID:
-			p.open, p.Err = f.openByID(ctx, access.View, p.key.ID, p.key.Index)
+			p.open, p.Err = f.openByID(ctx, toRead, p.key.ID, p.key.Index)
 		default:
-			p.open, p.Err = f.openPartition(ctx, access.View, p.key.Partition)
+			p.open, p.Err = f.openPartition(ctx, toRead, p.key.Partition)
 		}
 	}
 }

@@ -41,6 +41,8 @@ type FetchSession struct {
 	logs     []*broker.Subscription // one for each watcher that announces the entries' rows
 	changes  uint64                 // Service.changes when the idle entries were last examined
 	swept    time.Time
+	// rulesChanged is closed if the ACLs have changed since the entries were checked.
+	rulesChanged <-chan struct{}
 
 	wake  chan struct{}
 	mu    sync.Mutex

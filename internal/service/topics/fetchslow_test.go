@@ -170,7 +170,7 @@ func TestOldTopicIDNeverNamesTheNewTopic(t *testing.T) {
 		w.Write(orders0Stream, localtier.AckShared, 1, 10)
 		x.Want(<-waiting, ErrNoTopic)
 		x.Want(fetchAll(t.Context(), w.Session, req)[0].Err, ErrNoTopicID)
-		x.Must(w.DeleteListed(t.Context(), old, []string{"orders"})[0])
+		x.Must(w.DeleteListed(t.Context(), old, []Deletion{{Name: "orders"}})[0])
 		w.wantRange(0, 1)
 	})
 }

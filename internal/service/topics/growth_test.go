@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -49,7 +48,7 @@ func ordersPartitions(n int32) (all []Partition) {
 
 // produceToAll publishes an idempotent batch of i+1 records in each partition i.
 func (w *topicWriter) produceToAll(ctx context.Context, n, round int32) {
-	t, s := w.x.T, w.Preload(ctx, access.Append, ordersPartitions(n))
+	t, s := w.x.T, w.Preload(ctx, ordersPartitions(n))
 	var pending []topic.Pending
 	for i := range n {
 		b := topic.Batch{Records: make([]topic.Record, i+1), Producer: &topic.Producer{Sequence: round * (i + 1)}}

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -44,7 +43,7 @@ func (l *loneLookups) add(p Partition) bool {
 
 // listLone reports whether it has filled in the result of a request's only lookup.
 func (s *Session) listLone(ctx context.Context, l *OffsetLookup) bool {
-	open, err := s.openPartition(ctx, access.View, l.Partition)
+	open, err := s.openPartition(ctx, toListOffsets, l.Partition)
 	if err != nil {
 		l.Offset, l.RecordTime, l.Err = -1, -1, err
 		return true
@@ -75,7 +74,7 @@ func (s *Session) loadNeighbours(ctx context.Context, l *OffsetLookup, partition
 	for i := first; i < min(first+topic.Page, partitions); i++ {
 		page = append(page, Partition{l.Topic, i})
 	}
-	if s.preload(ctx, access.View, page, lookupTime); l.Timestamp != Earliest {
+	if s.preload(ctx, toListOffsets, page, lookupTime); l.Timestamp != Earliest {
 		return
 	}
 	var unleased []*partition

@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
@@ -54,7 +53,7 @@ func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
 	for i, l := range lookups {
 		partitions[i] = l.Partition
 	}
-	s = s.preload(ctx, access.View, partitions, lookupTime)
+	s = s.preload(ctx, toListOffsets, partitions, lookupTime)
 	if lookups = s.listStarts(ctx, lookups); len(lookups) < len(partitions) {
 		stalled.Reset(lookupStall)
 	}
@@ -75,13 +74,13 @@ func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
 
 // listStarts fills in the first offsets that can be found together, and returns the other lookups.
 func (s *Session) listStarts(ctx context.Context, lookups []*OffsetLookup) (left []*OffsetLookup) {
-	r, err := s.caller.Rights(access.View)
+	grant, err := s.caller.Grant(toListOffsets)
 	opened := make([]*partition, len(lookups))
 	for i, l := range lookups {
 		s.mu.Lock()
 		p := s.partitions[l.Partition]
 		s.mu.Unlock()
-		if err == nil && l.Timestamp == Earliest && p != nil && r.Streams.Has(p.stream) && p.log == s.broker.StreamLog(p.stream) {
+		if err == nil && l.Timestamp == Earliest && p != nil && grant.Allows(p.target()) && p.log == s.broker.StreamLog(p.stream) {
 			opened[i] = p
 		}
 	}
@@ -101,7 +100,7 @@ func (l *OffsetLookup) run(ctx context.Context, s *Session, outcomes *freshOutco
 		return
 	}
 	var st stability
-	open, err := s.openPartition(ctx, access.View, l.Partition)
+	open, err := s.openPartition(ctx, toListOffsets, l.Partition)
 	if err == nil {
 		st, err = outcomes.awaitStability(ctx, open)
 	}
@@ -116,7 +115,7 @@ func (l *OffsetLookup) run(ctx context.Context, s *Session, outcomes *freshOutco
 // ListOffset returns the first record whose time is at least timestamp, in Unix milliseconds. Both
 // results are -1 if there is none. For Earliest and Latest, the returned timestamp is -1.
 func (s *Session) ListOffset(ctx context.Context, p Partition, timestamp int64) (offset, recordTime int64, _ error) {
-	open, err := s.openPartition(ctx, access.View, p)
+	open, err := s.openPartition(ctx, toListOffsets, p)
 	if err != nil {
 		return -1, -1, err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -82,7 +81,7 @@ func TestTransactionThatLostItsPartitionStaysUnstable(t *testing.T) {
 func TestSearchForALostPartitionSkipsOlderRows(t *testing.T) {
 	withLostPartition(t, promotedTimeline, func(x *topicSite, c *txnClient) {
 		w := x.start()
-		open := sitetest.Must(w.openPartition(x.T.Context(), access.View, orders0))(x.T)
+		open := sitetest.Must(w.openPartition(x.T.Context(), toRead, orders0))(x.T)
 		x.Must(w.listOpen(x.T.Context(), open.log))
 		sought := map[uint64]segment.Pos{uint64(c.Number): {}}
 		x.Must(w.boundUnlisted(x.T.Context(), open, sought))

@@ -22,6 +22,15 @@ type MetadataQuery struct {
 	Create bool // create the missing ones of Topics, if the caller may
 	// Connected is when the client connected, if known. See handoverWait.
 	Connected time.Time
+	// ForConfigs lists the resources that have configs, for which a principal needs a right on the cluster.
+	ForConfigs bool
+}
+
+func (q MetadataQuery) need() broker.Need {
+	if q.ForConfigs {
+		return toListConfigs
+	}
+	return toDescribe
 }
 
 // handoverWait is how long after connecting a client waits for partitions that have no leader.
@@ -66,7 +75,7 @@ func (s *Session) Metadata(ctx context.Context, q MetadataQuery) (Metadata, erro
 func (t TopicLeaders) lacksLeader() bool { return slices.Contains(t.Leaders, NoLeader) }
 
 func (s *Session) currentMetadata(ctx context.Context, q MetadataQuery) (out Metadata, _ error) {
-	r, scope, err := s.rightsOfAny(anyScope...)
+	grant, err := s.caller.Grant(q.need())
 	if err != nil {
 		return out, err
 	}
@@ -79,17 +88,20 @@ func (s *Session) currentMetadata(ctx context.Context, q MetadataQuery) (out Met
 	if q.All && d.ByName == nil {
 		return out, outage
 	} else if q.All {
-		q.Topics = slices.DeleteFunc(slices.Sorted(maps.Keys(d.ByName)), func(name string) bool { return !s.VisibleTo(r, name) || d.ByName[name].Deleting })
+		q.Topics = slices.DeleteFunc(slices.Sorted(maps.Keys(d.ByName)), func(name string) bool { return !s.VisibleTo(grant, name) || d.ByName[name].Deleting })
 	}
 	var created map[string]Result
-	if q.Create && outage == nil {
-		created = s.createOnFirstUse(ctx, slices.DeleteFunc(slices.Clone(q.Topics), func(name string) bool {
-			return d.ByName[name].exists() || !s.VisibleTo(r, name) || prefix.CheckName(name) != nil || !s.createsOnFirstUse(name)
+	if q.Create && outage == nil && !s.options().NoAutoCreate {
+		created = s.createOnFirstUse(ctx, prefix, slices.DeleteFunc(slices.Clone(q.Topics), func(name string) bool {
+			return d.ByName[name].exists() || !s.VisibleTo(grant, name)
 		}))
 	}
 	describe := func(name string) TopicLeaders {
-		if !s.VisibleTo(r, name) {
-			return TopicLeaders{Name: name, Err: s.caller.CheckStream(r, scope, prefix.Streams(name))}
+		if err := grant.Check(broker.OnAnyPartition(prefix, name)); err != nil {
+			return TopicLeaders{Name: name, Err: err}
+		}
+		if err := created[name].Err; broker.IsDenied(err) {
+			return TopicLeaders{Name: name, Err: err}
 		}
 		rec, err := d.ByName[name], prefix.CheckName(name)
 		if err == nil && !rec.exists() {
@@ -162,15 +174,21 @@ func (s *Service) directoryFor(ctx context.Context, q MetadataQuery) (d *Directo
 	return &Directory{}, err
 }
 
-// createOnFirstUse returns no topic to a consumer that may not create it, as if it had not asked.
-func (s *Session) createOnFirstUse(ctx context.Context, names []string) map[string]Result {
-	slices.Sort(names)
+// createOnFirstUse returns no topic to a token that may not create it, as if it had not asked.
+// A principal is refused, as in Kafka.
+func (s *Session) createOnFirstUse(ctx context.Context, prefix topic.Prefix, missing []string) map[string]Result {
+	slices.Sort(missing)
 	var wanted []NewTopic
-	names = slices.Compact(names)
-	for _, name := range names {
-		wanted = append(wanted, NewTopic{Name: name, Partitions: -1})
+	var names []string
+	out := map[string]Result{}
+	for _, name := range slices.Compact(missing) {
+		if err := s.denyCreation(ctx, name); err != nil {
+			out[name] = Result{Err: err}
+		} else if prefix.CheckName(name) == nil && !reserved(name) {
+			wanted, names = append(wanted, NewTopic{Name: name, Partitions: -1}), append(names, name)
+		}
 	}
-	results, out := s.CreateTopics(ctx, wanted), map[string]Result{}
+	results := s.CreateTopics(ctx, wanted)
 	defined, err := s.DefinitionsOf(ctx, names)
 	for i, name := range names {
 		if broker.IsAny(results[i].Err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {

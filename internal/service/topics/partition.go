@@ -22,6 +22,7 @@ const maxBookmarks, manyPartitions, fewBookmarks = 128, 500, 8
 // partition is a partition that this writer leads, in one term. It is registered before its topic
 // is read, so a deletion either closes it or is seen by that read.
 type partition struct {
+	topic  string
 	stream string
 	index  int32
 	log    broker.Log
@@ -71,8 +72,8 @@ type keptBookmark struct {
 
 // openPartition checks the caller's rights, that a partition exists and that this writer leads it.
 // It queries the catalog only on the partition's first use after a change of owner or topic.
-func (s *Session) openPartition(ctx context.Context, scope string, p Partition) (*partition, error) {
-	r, err := s.caller.Rights(scope)
+func (s *Session) openPartition(ctx context.Context, need broker.Need, p Partition) (*partition, error) {
+	grant, err := s.caller.Grant(need)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (s *Session) openPartition(ctx context.Context, scope string, p Partition) 
 		return nil, err
 	}
 	stream := prefix.Stream(p.Topic, p.Index)
-	if err := s.caller.CheckStream(r, scope, stream); err != nil {
+	if err := grant.Check(broker.OnPartition(p.Topic, stream)); err != nil {
 		return nil, err
 	}
 	if !prefix.Has(stream) {
@@ -114,12 +115,12 @@ func (s *Session) openPartition(ctx context.Context, scope string, p Partition) 
 }
 
 // openByID is openPartition for the topic with an ID, and never for a later one of its name.
-func (s *Session) openByID(ctx context.Context, scope string, id UUID, index int32) (*partition, error) {
+func (s *Session) openByID(ctx context.Context, need broker.Need, id UUID, index int32) (*partition, error) {
 	name, err := s.NameOf(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	open, err := s.openPartition(ctx, scope, Partition{name, index})
+	open, err := s.openPartition(ctx, need, Partition{name, index})
 	if errors.Is(err, ErrNoTopic) { // either the topic or only the partition
 		if d, failed := s.directoryOnce(ctx); failed == nil && d.byID[id] == "" {
 			return nil, noTopicID(id)
@@ -138,7 +139,7 @@ func (s *Service) register(p Partition, stream string, log broker.Log) *partitio
 	} else if old != nil {
 		old.closed.Store(true)
 	}
-	s.partitions[p] = &partition{stream: stream, index: p.Index, log: log, ended: s.ended, first: bookmark{offset: -1}, endSeen: -1, bookmarkLimit: maxBookmarks}
+	s.partitions[p] = &partition{topic: p.Topic, stream: stream, index: p.Index, log: log, ended: s.ended, first: bookmark{offset: -1}, endSeen: -1, bookmarkLimit: maxBookmarks}
 	if len(s.partitions) > manyPartitions {
 		s.partitions[p].bookmarkLimit = fewBookmarks
 	}

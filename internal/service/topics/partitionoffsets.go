@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -37,7 +36,7 @@ type PartitionStatus struct {
 
 // Partitions describes up to limit partitions of a topic from first on, on any process.
 func (s *Session) Partitions(ctx context.Context, name string, first, limit int) ([]PartitionStatus, error) {
-	prefix, err := s.authorizeTopic(ctx, name, access.View)
+	prefix, err := s.authorizeTopic(ctx, name, viewToken)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
@@ -175,7 +174,7 @@ func TestPrefetchThatSpansACleaningIsDiscarded(t *testing.T) {
 		cleanedKey := sitetest.Must(x.Cat.Plan(t.Context(), catalog.PlanRequest{Stream: orders0Stream}))(t).Refs[0].Key
 
 		// A larger allowance lets the downloads continue into the cleaned object.
-		key := prefetchKey{sitetest.Must(w.openPartition(t.Context(), access.View, orders0))(t), 1}
+		key := prefetchKey{sitetest.Must(w.openPartition(t.Context(), toRead, orders0))(t), 1}
 		w.prefetches.mu.Lock()
 		w.prefetches.limit = maxPrefetched
 		r := w.prefetches.byKey[key].replay

@@ -14,12 +14,12 @@ import (
 const loadPatience = 500 * time.Millisecond
 
 // Preload makes the requests of many partitions' first use together, and returns the session for the
-// rest of one request. It reports no error: a partition that it leaves out is loaded singly.
-func (s *Session) Preload(ctx context.Context, scope string, partitions []Partition) *Session {
-	return s.preload(ctx, scope, partitions, loadPatience)
+// rest of one Produce request. It reports no error: a partition that it leaves out is loaded singly.
+func (s *Session) Preload(ctx context.Context, partitions []Partition) *Session {
+	return s.preload(ctx, toProduce, partitions, loadPatience)
 }
 
-func (s *Session) preload(ctx context.Context, scope string, partitions []Partition, patience time.Duration) *Session {
+func (s *Session) preload(ctx context.Context, need broker.Need, partitions []Partition, patience time.Duration) *Session {
 	if len(partitions) < 2 {
 		return s
 	}
@@ -35,14 +35,14 @@ func (s *Session) preload(ctx context.Context, scope string, partitions []Partit
 		return s
 	}
 	s = new(*s)
-	s.loadTogether(ctx, s.openTogether(ctx, scope, cold), patience)
+	s.loadTogether(ctx, s.openTogether(ctx, need, cold), patience)
 	return s
 }
 
 // openTogether returns the partitions for which openPartition would succeed. One query keeps
 // missing partitions from being registered. A second one follows the registration; see partition.
-func (s *Session) openTogether(ctx context.Context, scope string, partitions []Partition) (opened []*partition) {
-	r, err := s.caller.Rights(scope)
+func (s *Session) openTogether(ctx context.Context, need broker.Need, partitions []Partition) (opened []*partition) {
+	grant, err := s.caller.Grant(need)
 	if err != nil {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (s *Session) openTogether(ctx context.Context, scope string, partitions []P
 	prefix := s.broker.PrefixCache().Get()
 	partitions = slices.DeleteFunc(partitions, func(p Partition) bool {
 		stream := prefix.Stream(p.Topic, p.Index)
-		return !r.Streams.Has(stream) || !prefix.Has(stream)
+		return !grant.Allows(broker.OnPartition(p.Topic, stream)) || !prefix.Has(stream)
 	})
 	for _, p := range partitions {
 		if s.Cached(p.Topic).CheckPartition(p) != nil {

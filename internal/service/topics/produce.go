@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 )
@@ -42,15 +42,15 @@ type Produce struct {
 // txn.ErrFenced, txn.ErrProducerID, txn.ErrState, ErrOldConnection, ErrTransactionalID,
 // localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
-	r, err := s.produceRights(p.TransactionalID)
+	grant, err := s.produceGrant(p.TransactionalID)
 	if err != nil {
 		return nil, err
 	}
 	if p.TransactionalID == "" {
-		return s.produce(ctx, r, p)
+		return s.produce(ctx, grant, p)
 	}
 	end := s.Waits().Begin(p.TransactionalID)
-	pending, err := s.produce(ctx, r, p)
+	pending, err := s.produce(ctx, grant, p)
 	if err != nil {
 		end(err)
 		return nil, err
@@ -58,7 +58,7 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 	return trackedBatch{pending, end}, nil
 }
 
-func (s *Session) produce(ctx context.Context, r access.Rights, p Produce) (topic.Pending, error) {
+func (s *Session) produce(ctx context.Context, grant broker.Grant, p Produce) (topic.Pending, error) {
 	for {
 		open, err := s.openProduced(ctx, &p)
 		if err == nil && p.Retries {
@@ -89,7 +89,8 @@ func (s *Session) produce(ctx context.Context, r access.Rights, p Produce) (topi
 			b.Producer = new(*b.Producer)
 			b.Producer.ID ^= topicSalt(rec.ID)
 		}
-		pending, err := open.enqueue(ctx, namespace.ForPrefixes(r.Streams), b)
+		// Principals share the namespace of unlimited tokens: as in Kafka, a producer outlives a change of its user.
+		pending, err := open.enqueue(ctx, namespace.ForPrefixes(grant.StreamLimits()), b)
 		if err == nil && p.Producer != nil {
 			open.noteProducer(*p.Producer, &b, pending.Time())
 		}
@@ -108,9 +109,9 @@ func (s *Session) CheckProduce(ctx context.Context, p Produce) error {
 
 func (s *Session) openProduced(ctx context.Context, p *Produce) (open *partition, err error) {
 	if p.TopicID == (UUID{}) {
-		open, err = s.openPartition(ctx, access.Append, Partition{p.Topic, p.Partition})
+		open, err = s.openPartition(ctx, toProduce, Partition{p.Topic, p.Partition})
 	} else {
-		open, err = s.openByID(ctx, access.Append, p.TopicID, p.Partition)
+		open, err = s.openByID(ctx, toProduce, p.TopicID, p.Partition)
 	}
 	if errors.Is(err, ErrNoTopic) && reserved(p.Topic) {
 		return nil, reservedName(p.Topic)

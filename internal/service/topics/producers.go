@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 )
@@ -60,14 +60,14 @@ func producerIndex(all []ProducerState, id int64) int {
 // Producers returns for each partition, by ID, the producers with rows of an open transaction, and
 // the others that this leader has heard from last.
 func (s *Session) Producers(ctx context.Context, partitions []Partition) ([][]ProducerState, []error) {
-	s = s.preload(ctx, access.View, partitions, lookupTime)
+	s = s.preload(ctx, toRead, partitions, lookupTime)
 	outcomes := &freshOutcomes{Service: s.Service}
 	all, errs, opened := make([][]ProducerState, len(partitions)), make([]error, len(partitions)), make([]*partition, len(partitions))
 	for i, p := range partitions {
 		var v partitionView
-		if opened[i], errs[i] = s.openPartition(ctx, access.View, p); errs[i] == nil {
+		if opened[i], errs[i] = s.openPartition(ctx, toRead, p); errs[i] == nil {
 			v, errs[i] = opened[i].view(ctx)
-		} else if errors.Is(errs[i], ErrNoTopic) {
+		} else if errors.Is(errs[i], ErrNoTopic) || broker.IsDenied(errs[i]) {
 			errs[i] = cmp.Or(s.broker.PrefixCache().Get().CheckName(p.Topic), errs[i])
 		}
 		if errs[i] == nil { // so that the searches run in parallel

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/localtier"
@@ -43,13 +43,12 @@ func (s *Session) ForProduceWith(earlier *Session) *Session {
 	return s
 }
 
-func (s *Session) produceRights(transactionalID string) (access.Rights, error) {
-	r, err := s.caller.Rights(access.Append)
-	if err == nil && transactionalID != "" && !r.Cursors.Has(transactionalID) {
-		reason := fmt.Sprintf("it is limited to transactional IDs that start with %q; use such an ID, or another token", []string(r.Cursors))
-		err = fmt.Errorf("%w: %w", ErrTransactionalID, s.caller.RefuseLimited(r, access.Append, reason))
+func (s *Session) produceGrant(transactionalID string) (broker.Grant, error) {
+	grant, err := s.caller.Grant(toProduce)
+	if err != nil || transactionalID == "" {
+		return grant, err
 	}
-	return r, err
+	return grant, grant.CheckAs(ErrTransactionalID, broker.OnTransactionalID(transactionalID))
 }
 
 // verify returns the transaction of a batch. Nothing in the batch tells it from the producer's previous

@@ -7,8 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-
-	"github.com/strandline/strandline/internal/service/access"
 )
 
 const (
@@ -71,7 +69,7 @@ type Reassignment struct {
 // Reassign completes at once, because no data moves. It returns the errors of the partitions that it
 // left unchanged, or one error for the topic.
 func (s *Session) Reassign(ctx context.Context, r Reassignment) (refused map[int32]error, _ error) {
-	if _, err := s.authorizeTopic(ctx, r.Name, access.Admin); err != nil {
+	if _, err := s.authorizeTopic(ctx, r.Name, toReassign); err != nil {
 		return nil, err
 	}
 	rec, err := s.Definition(ctx, r.Name)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/streambatch"
@@ -143,7 +142,7 @@ type PartitionSize struct {
 
 // Sizes measures, in order, the wanted partitions that this writer leads and the caller may view.
 func (s *Session) Sizes(ctx context.Context, wanted func(Partition) bool) (out []PartitionSize, _ error) {
-	r, _, err := s.rightsOfAny(access.View, access.Admin)
+	grant, err := s.caller.Grant(toMeasure)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +153,7 @@ func (s *Session) Sizes(ctx context.Context, wanted func(Partition) bool) (out [
 	index, prefix := map[string]int{}, s.broker.PrefixCache().Get()
 	for _, name := range slices.Sorted(maps.Keys(d.ByName)) {
 		for p, rec := (Partition{Topic: name}), d.ByName[name]; !rec.Deleting && p.Index < rec.Partitions; p.Index++ {
-			if stream := prefix.Stream(name, p.Index); wanted(p) && r.Streams.Has(stream) && s.broker.StreamLog(stream).Exists() {
+			if stream := prefix.Stream(name, p.Index); wanted(p) && grant.Allows(broker.OnPartition(name, stream)) && s.broker.StreamLog(stream).Exists() {
 				index[stream] = len(out)
 				out = append(out, PartitionSize{Partition: p})
 			}

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -34,9 +34,6 @@ var (
 
 // MaxPartitions bounds a topic's record and its part of a metadata response.
 const MaxPartitions = 10_000
-
-// anyScope lets every valid token find the topics that it may use.
-var anyScope = []string{access.View, access.Append, access.Admin}
 
 // Topic is a topic with its effective configs, by name.
 type Topic struct {
@@ -65,41 +62,6 @@ func checkPartitions(n int32) error {
 	return nil
 }
 
-// rightsOfAny returns the caller's rights and the first of the scopes that it has.
-func (s *Session) rightsOfAny(scopes ...string) (r access.Rights, scope string, err error) {
-	for _, scope = range scopes {
-		if r, err = s.caller.Rights(scope); !errors.Is(err, access.ErrForbidden) {
-			break
-		}
-	}
-	return r, scope, err
-}
-
-// authorizeTopic requires one of the scopes for all streams of a topic, and returns the topic prefix.
-func (s *Session) authorizeTopic(ctx context.Context, name string, scopes ...string) (topic.Prefix, error) {
-	prefix, err := s.authorizePrefix(ctx, func(p topic.Prefix) string { return p.Streams(name) }, scopes...)
-	if err != nil {
-		return "", err
-	}
-	return prefix, prefix.CheckName(name)
-}
-
-// authorizePrefix requires one of the scopes for all streams that start with what streams returns.
-func (s *Session) authorizePrefix(ctx context.Context, streams func(topic.Prefix) string, scopes ...string) (topic.Prefix, error) {
-	r, scope, err := s.rightsOfAny(scopes...)
-	if err != nil {
-		return "", err
-	}
-	prefix, err := s.broker.TopicPrefix(ctx)
-	if err != nil {
-		return "", err
-	}
-	if prefix == "" {
-		return "", fmt.Errorf("%w: topics are not enabled in this deployment; start a writer with --kafka first", ErrNoTopic)
-	}
-	return prefix, s.caller.CheckStream(r, scope, streams(prefix))
-}
-
 // Topic returns one topic.
 func (s *Session) Topic(ctx context.Context, name string) (Topic, error) {
 	return s.Describer(ctx, []string{name})(name)
@@ -110,7 +72,7 @@ func (s *Session) Describer(ctx context.Context, names []string) func(name strin
 	readTopics := sync.OnceValues(func() (map[string]Definition, error) { return s.DefinitionsOf(ctx, names) })
 	readRules := sync.OnceValues(func() (catalog.PrefixRules, error) { return s.broker.Parts().Streams.Rules(ctx) })
 	return func(name string) (Topic, error) {
-		prefix, err := s.authorizeTopic(ctx, name, anyScope...)
+		prefix, err := s.authorizeTopic(ctx, name, toDescribeConfigs)
 		if err != nil {
 			return Topic{}, err
 		}
@@ -125,7 +87,7 @@ func (s *Session) Describer(ctx context.Context, names []string) func(name strin
 
 // Topics lists by name the topics of which the caller may use a partition.
 func (s *Session) Topics(ctx context.Context) (out []Topic, _ error) {
-	r, _, err := s.rightsOfAny(anyScope...)
+	grant, err := s.caller.Grant(toDescribeConfigs)
 	if err != nil {
 		return nil, err
 	}
@@ -139,8 +101,8 @@ func (s *Session) Topics(ctx context.Context) (out []Topic, _ error) {
 	}
 	rules, err := s.broker.Parts().Streams.Rules(ctx)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if streams := prefix.Streams(name); len(r.Streams.Within(streams)) > 0 {
-			out = append(out, all[name].describe(name, streams, rules))
+		if grant.Allows(broker.OnAnyPartition(prefix, name)) {
+			out = append(out, all[name].describe(name, prefix.Streams(name), rules))
 		}
 	}
 	return out, err
@@ -148,7 +110,7 @@ func (s *Session) Topics(ctx context.Context) (out []Topic, _ error) {
 
 // AddPartitions raises a topic's partition count to total.
 func (s *Session) AddPartitions(ctx context.Context, name string, total int32, dryRun bool) error {
-	if _, err := s.authorizeTopic(ctx, name, access.Admin); err != nil {
+	if _, err := s.authorizeTopic(ctx, name, toAddPartitions); err != nil {
 		return err
 	}
 	return s.changeTopic(ctx, name, fmt.Sprintf("partitions set to %d", total), topicUpdate{dryRun: dryRun, apply: func(rec *Definition) error {
@@ -163,7 +125,7 @@ func (s *Session) AddPartitions(ctx context.Context, name string, total int32, d
 // Reconfigure is AlterTopic, and then AddPartitions unless the count is -1 or the current one. It
 // changes nothing if either is invalid, and refuses to reset an unknown config. The configs may include FactorSetting.
 func (s *Session) Reconfigure(ctx context.Context, name string, configs map[string]*string, partitions int32) (Topic, error) {
-	if _, err := s.authorizeTopic(ctx, name, access.Admin); err != nil {
+	if _, err := s.authorizeTopic(ctx, name, adminToken); err != nil {
 		return Topic{}, err
 	}
 	configs, factor, err := splitFactor(configs)
@@ -217,12 +179,6 @@ func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicU
 	return nil
 }
 
-// VisibleTo reports whether a token's limits include any partition of a topic. The prefix must be
-// loaded, as it is in a process with a listener.
-func (s *Service) VisibleTo(r access.Rights, name string) bool {
-	return len(r.Streams.Within(s.broker.PrefixCache().Get().Streams(name))) > 0
-}
-
 // reserved reports whether Kafka uses a name for its own state.
 func reserved(name string) bool {
 	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state" || name == "__cluster_metadata"
@@ -230,8 +186,4 @@ func reserved(name string) bool {
 
 func reservedName(name string) error {
 	return fmt.Errorf("%w %q: Kafka reserves it for an internal topic; use another name", ErrTopicName, name)
-}
-
-func (s *Service) createsOnFirstUse(name string) bool {
-	return !s.options().NoAutoCreate && !reserved(name)
 }

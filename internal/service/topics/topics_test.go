@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -29,7 +30,7 @@ func partitionOn(shard segment.Shard) (p Partition, stream string) {
 }
 
 func (w *topicWriter) admits(p Partition) error {
-	return sitetest.ErrOf(w.openPartition(w.x.T.Context(), access.Append, p))
+	return sitetest.ErrOf(w.openPartition(w.x.T.Context(), toProduce, p))
 }
 
 func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
@@ -98,7 +99,7 @@ func TestTopicConfigs(t *testing.T) {
 			t.Fatalf("%+v, created as %+v", got, created)
 		}
 		limit := func() int {
-			return sitetest.Must(w.openPartition(ctx, access.Append, orders0))(t).record.Load().maxMessageBytes()
+			return sitetest.Must(w.openPartition(ctx, toProduce, orders0))(t).record.Load().maxMessageBytes()
 		}
 		if rules := sitetest.Must(w.caller.Rules(ctx))(t); rules["topics/orders/"] != 5*time.Second || limit() != 99 {
 			t.Fatalf("rules %v, limit %d", rules, limit())
@@ -134,7 +135,7 @@ func TestRecreatedTopicStartsAtZero(t *testing.T) {
 		recreate()
 
 		t.Log("another owner has unpublished rows, and is enqueuing a batch")
-		open := sitetest.Must(b.openPartition(ctx, access.Append, p))(t)
+		open := sitetest.Must(b.openPartition(ctx, toProduce, p))(t)
 		x.Must(a.DeleteTopic(ctx, "orders"))
 		x.Want(sitetest.ErrOf(b.Log.Topics().Enqueue(ctx, stream, "", topic.Batch{Records: []topic.Record{{}}, Closed: &open.closed})), topic.ErrClosed)
 		x.Want(b.admits(p), ErrNoTopic)
@@ -293,7 +294,7 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Produce":       {[]string{access.Append}, func(s *Session) error { return sitetest.ErrOf(s.Produce(ctx, Produce{Topic: p.Topic})) }},
 		"DeleteTopic":   {admin, func(s *Session) error { return s.DeleteTopic(ctx, p.Topic) }},
 		"DeleteTopics":  {admin, func(s *Session) error { return s.DeleteTopics(ctx, []string{p.Topic})[0] }},
-		"DeleteListed":  {admin, func(s *Session) error { return s.DeleteListed(ctx, &Directory{}, []string{p.Topic})[0] }},
+		"DeleteListed":  {admin, func(s *Session) error { return s.DeleteListed(ctx, &Directory{}, []Deletion{{Name: p.Topic}})[0] }},
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
 		"AlterDefaults": {admin, func(s *Session) error { return s.AlterDefaults(ctx, Alteration{}) }},
 		"Reassign":      {admin, func(s *Session) error { return sitetest.ErrOf(s.Reassign(ctx, Reassignment{Name: p.Topic})) }},
@@ -310,8 +311,8 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Partitions":  {view, func(s *Session) error { return sitetest.ErrOf(s.Partitions(ctx, p.Topic, 0, 1)) }},
 		"Fetch":       {view, func(s *Session) error { return fetchOne(ctx, s, p, 0, 1, 0).Err }},
 		"Describer":   {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Describer(ctx, []string{p.Topic})(p.Topic)) }},
-		"Preload": {view, func(s *Session) error {
-			return sitetest.ErrOf(s.Preload(ctx, access.View, []Partition{p, p}).openPartition(ctx, access.View, p))
+		"Preload": {toProduce.Scopes, func(s *Session) error {
+			return sitetest.ErrOf(s.Preload(ctx, []Partition{p, p}).openPartition(ctx, toProduce, p))
 		}},
 		"ReadFromOffset": {view, func(s *Session) error {
 			_, _, err := s.ReadFromOffset(ctx, topic.DefaultPrefix.Stream(p.Topic, 0), 0, broker.Range{})
@@ -357,6 +358,12 @@ func TestTopicOperationsCheckTheName(t *testing.T) {
 		}
 	}
 	for name, op := range topicOperations(t.Context()) {
+		withoutACLs := broker.Parts{}.New(broker.RoleWriter, broker.Options{})
+		withoutACLs.PrefixCache().Set(topic.DefaultPrefix)
+		withoutACLs.Directory().Set(&acl.Snapshot{})
+		if err := op.call(New(withoutACLs).as(broker.Caller{Principal: acl.Principal{Name: "User:a"}})); !broker.IsAny(err, access.ErrForbidden) {
+			t.Errorf("%s as a principal without ACLs: %v", name, err)
+		}
 		for _, scope := range anyScope {
 			b := broker.Parts{}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken(scope)})
 			b.PrefixCache().Set(topic.DefaultPrefix)

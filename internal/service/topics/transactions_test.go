@@ -236,7 +236,7 @@ func TestOneQueryVerifiesARequest(t *testing.T) {
 		c.send(w, partitions, 1)
 		request := w.ForProduce()
 		for i := range int32(partitions) {
-			sitetest.Must(w.ForProduceWith(request).verify(x.Counted(), sitetest.Must(w.openPartition(t.Context(), access.Append, Partition{"orders", i}))(t), new(c.batch(i, 1))))(t)
+			sitetest.Must(w.ForProduceWith(request).verify(x.Counted(), sitetest.Must(w.openPartition(t.Context(), toProduce, Partition{"orders", i}))(t), new(c.batch(i, 1))))(t)
 		}
 		if n := x.Queries.Load(); n != 1 {
 			t.Errorf("%d queries", n)

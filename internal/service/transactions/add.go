@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -27,11 +26,11 @@ type boundKey struct{ topicID, stream string }
 // AddPartitions adds all partitions or none, and begins a transaction if necessary. It returns an error or
 // nil for each partition. If the whole request fails, the results may be missing.
 func (s *Session) AddPartitions(ctx context.Context, from txn.Identity, partitions []topics.Partition) ([]error, error) {
-	r, err := s.checkID(from.ID, access.Append)
+	grant, err := s.checkID(from.ID, toProduce)
 	if err != nil {
 		return nil, err
 	}
-	keys, results, err := s.checkPartitions(ctx, r, partitions)
+	keys, results, err := s.checkPartitions(ctx, grant, partitions)
 	if err != nil || cmp.Or(results...) != nil {
 		for i := range results {
 			results[i] = cmp.Or(results[i], ErrNotAttempted)
@@ -64,7 +63,7 @@ func (s *Session) AddPartitions(ctx context.Context, from txn.Identity, partitio
 	})
 }
 
-func (s *Session) checkPartitions(ctx context.Context, r access.Rights, partitions []topics.Partition) (keys []boundKey, results []error, _ error) {
+func (s *Session) checkPartitions(ctx context.Context, grant broker.Grant, partitions []topics.Partition) (keys []boundKey, results []error, _ error) {
 	prefix, err := s.broker.TopicPrefix(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -80,7 +79,7 @@ func (s *Session) checkPartitions(ctx context.Context, r access.Rights, partitio
 	for _, p := range partitions {
 		stream := prefix.Stream(p.Topic, p.Index)
 		keys = append(keys, boundKey{defined[p.Topic].ID, stream})
-		results = append(results, cmp.Or(s.caller.CheckStream(r, access.Append, stream), defined[p.Topic].CheckPartition(p)))
+		results = append(results, cmp.Or(grant.Check(broker.OnPartition(p.Topic, stream)), defined[p.Topic].CheckPartition(p)))
 	}
 	return keys, results, nil
 }
@@ -121,7 +120,7 @@ func (c *Coordinator) lowerBounds(ctx context.Context, keys []boundKey) (map[bou
 
 // AddOffsets adds a group, and begins a transaction if necessary.
 func (s *Session) AddOffsets(ctx context.Context, from txn.Identity, group string) error {
-	if _, err := s.checkID(from.ID, access.Append); err != nil {
+	if _, err := s.checkID(from.ID, toProduce); err != nil {
 		return err
 	}
 	if err := s.groups.For(s.caller).AuthorizeCommit(group); err != nil {
@@ -189,7 +188,7 @@ func checkOpenLimit(h *txn.Head) error {
 // CommitOffsets adds offsets to a transaction that includes the group. The group's coordinator serves it,
 // with the results of groups.Session.CommitOffsets.
 func (s *Session) CommitOffsets(ctx context.Context, from txn.Identity, group string, c groups.Commit) ([]error, error) {
-	if _, err := s.checkID(from.ID, access.Append); err != nil {
+	if _, err := s.checkID(from.ID, toProduce); err != nil {
 		return nil, err
 	}
 	c.Transaction = &groups.Transaction{Identity: from, Admit: s.admitOffsets}

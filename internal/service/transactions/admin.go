@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -18,12 +18,12 @@ type ListQuery struct {
 // List visits the transactional IDs that this process coordinates, without their partitions and groups.
 // Clients query every broker. A producer may list too, because Flink's recovery does.
 func (s *Session) List(ctx context.Context, q ListQuery, visit func(txn.Producer) error) error {
-	r, err := s.rights(access.View, access.Append)
+	grant, err := s.caller.Grant(toDescribe)
 	if err != nil {
 		return err
 	}
 	visitAllowed := func(p txn.Producer) error {
-		if !r.Cursors.Has(p.ID) {
+		if !grant.Allows(broker.OnTransactionalID(p.ID)) {
 			return nil
 		}
 		p.Topics, p.Groups = nil, nil
@@ -51,7 +51,7 @@ func (c *Coordinator) inOwnLanes(all []txn.Running) []txn.Running {
 
 // Describe returns a transactional ID, with the topics and groups that the caller may see. Any process serves it.
 func (s *Session) Describe(ctx context.Context, id string) (txn.Producer, error) {
-	r, err := s.checkID(id, access.View, access.Append)
+	grant, err := s.checkID(id, toDescribe)
 	if err != nil {
 		return txn.Producer{}, err
 	}
@@ -60,15 +60,15 @@ func (s *Session) Describe(ctx context.Context, id string) (txn.Producer, error)
 	if err == nil && !ok {
 		err = fmt.Errorf("%w: %q", ErrNoID, id)
 	}
-	p.Topics = slices.DeleteFunc(p.Topics, func(t txn.Topic) bool { return !s.topics.VisibleTo(r, t.Name) })
-	p.Groups = slices.DeleteFunc(p.Groups, func(g []byte) bool { return !r.Cursors.Has(string(g)) })
+	p.Topics = slices.DeleteFunc(p.Topics, func(t txn.Topic) bool { return !s.topics.VisibleTo(grant, t.Name) })
+	p.Groups = slices.DeleteFunc(p.Groups, func(g []byte) bool { return !grant.Allows(broker.OnGroup(string(g))) })
 	return p, err
 }
 
 // checkCovers keeps a token from ending a transaction in topics outside its streams.
-func (s *Session) checkCovers(r access.Rights, p txn.Producer) error {
-	if r.Streams != nil && slices.ContainsFunc(p.Topics, func(t txn.Topic) bool { return !s.topics.VisibleTo(r, t.Name) }) {
-		return fmt.Errorf("%w: %w", ErrIDForbidden, s.caller.RefuseLimited(r, access.Append, "the open transaction has topics outside its streams; use another transactional ID or token"))
+func (s *Session) checkCovers(grant broker.Grant, p txn.Producer) error {
+	if grant.StreamLimits() != nil && slices.ContainsFunc(p.Topics, func(t txn.Topic) bool { return !s.topics.VisibleTo(grant, t.Name) }) {
+		return fmt.Errorf("%w: %w", ErrIDForbidden, grant.RefuseLimited("the open transaction has topics outside its streams; use another transactional ID or token"))
 	}
 	return nil
 }

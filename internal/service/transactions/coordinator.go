@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
@@ -103,29 +104,29 @@ func (c *Coordinator) For(caller *broker.Session, conn Connection) *Session {
 	return &Session{c, caller, conn}
 }
 
-// rights returns those of the first scope that the caller has.
-func (s *Session) rights(scopes ...string) (r access.Rights, err error) {
-	for _, scope := range scopes {
-		if r, err = s.caller.Rights(scope); !errors.Is(err, access.ErrForbidden) {
-			break
-		}
-	}
-	return r, err
-}
+// What the operations on transactions need.
+var (
+	toProduce  = broker.Need{Operation: acl.Write, Scopes: []string{access.Append}}
+	toFind     = broker.Need{Operation: acl.Describe, Scopes: []string{access.Append, access.View}}
+	toDescribe = broker.Need{Operation: acl.Describe, Scopes: []string{access.View, access.Append}}
+)
 
-// checkID applies the limits for cursor names to a transactional ID.
-func (s *Session) checkID(id string, scopes ...string) (access.Rights, error) {
-	r, err := s.rights(scopes...)
-	if err == nil && !r.Cursors.Has(id) {
-		err = s.caller.RefuseLimited(r, scopes[0], fmt.Sprintf("it is limited to transactional IDs that start with %q; use such an ID, or another token", []string(r.Cursors)))
+// checkID checks a need for a transactional ID, and then the ID.
+func (s *Session) checkID(id string, need broker.Need) (broker.Grant, error) {
+	grant, err := s.caller.Grant(need)
+	if errors.Is(err, broker.ErrRulesUnknown) {
+		return grant, err
 	}
 	if err != nil {
-		return r, fmt.Errorf("%w: %w", ErrIDForbidden, err)
+		return grant, fmt.Errorf("%w: %w", ErrIDForbidden, err)
+	}
+	if err := grant.CheckAs(ErrIDForbidden, broker.OnTransactionalID(id)); err != nil {
+		return grant, err
 	}
 	if id == "" || len(id) > txn.MaxID || !utf8.ValidString(id) {
-		return r, fmt.Errorf("%w: use 1 to %d bytes of UTF-8", ErrID, txn.MaxID)
+		return grant, fmt.Errorf("%w: use 1 to %d bytes of UTF-8", ErrID, txn.MaxID)
 	}
-	return r, nil
+	return grant, nil
 }
 
 // chainOf spreads the lanes evenly over the shards.
@@ -146,7 +147,7 @@ func (c *Coordinator) coordinates(ctx context.Context, l txn.Lane) (log broker.L
 
 // FindCoordinator returns the listener that serves a transactional ID. InitProducer reports an invalid one.
 func (s *Session) FindCoordinator(ctx context.Context, id string) (topic.Endpoint, error) {
-	if _, err := s.checkID(id, access.Append, access.View); err != nil && !errors.Is(err, ErrID) {
+	if _, err := s.checkID(id, toFind); err != nil && !errors.Is(err, ErrID) {
 		return topic.Endpoint{}, err
 	}
 	// Every handover leaves the lane without a coordinator for a moment, and franz-go fails its

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // End commits or aborts the producer's transaction. Repeating it succeeds until the next one begins.
 func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error {
-	rights, err := s.checkID(from.ID, access.Append)
+	grant, err := s.checkID(from.ID, toProduce)
 	if err != nil {
 		return err
 	}
@@ -22,7 +22,7 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 		if err := s.checkSender(b, p, from, commit); err != nil {
 			return b.refuseEnd(p, from, err)
 		}
-		return s.end(b, p, rights, commit)
+		return s.end(b, p, grant, commit)
 	}}
 	if err := s.submit(ctx, r); err != nil {
 		return err
@@ -55,7 +55,7 @@ func (b *batch) refuseEnd(p *txn.Producer, from txn.Identity, err error) error {
 }
 
 // end decides the current producer's request to commit or abort.
-func (s *Session) end(b *batch, p *txn.Producer, rights access.Rights, commit bool) error {
+func (s *Session) end(b *batch, p *txn.Producer, grant broker.Grant, commit bool) error {
 	admitted := s.admit(b, p)
 	repeatsCommit := commit && p.State == txn.CompleteCommit
 	repeatsAbort := !commit && p.State == txn.CompleteAbort
@@ -72,7 +72,7 @@ func (s *Session) end(b *batch, p *txn.Producer, rights access.Rights, commit bo
 		}
 		return fmt.Errorf("%w: transactional ID %q is in state %s", kind, p.ID, p.State)
 	}
-	if err := s.checkCovers(rights, *p); err != nil {
+	if err := s.checkCovers(grant, *p); err != nil {
 		return err
 	}
 	if commit {

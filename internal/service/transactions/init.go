@@ -10,7 +10,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -19,7 +18,7 @@ import (
 // InitProducer aborts an ID's open transaction, fences its producer, and returns the next identity. A new
 // producer sends -1 as its producer ID and epoch. One that sends its own (KIP-360) must not be fenced.
 func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout time.Duration) (txn.Identity, error) {
-	rights, err := s.checkID(from.ID, access.Append)
+	grant, err := s.checkID(from.ID, toProduce)
 	if err != nil {
 		return txn.Identity{}, err
 	}
@@ -44,7 +43,7 @@ func (s *Session) InitProducer(ctx context.Context, from txn.Identity, timeout t
 		if p.Exists() && !mayRaiseEpoch {
 			return fmt.Errorf("transactional ID %q: %w", from.ID, txn.ErrFenced)
 		}
-		if err := s.checkCovers(rights, *p); err != nil {
+		if err := s.checkCovers(grant, *p); err != nil {
 			return err
 		}
 		s.nextEpoch(b, p, from)

@@ -94,6 +94,9 @@ func (r *Rules) AllowsAny(p Principal, op Operation, of ResourceType) bool {
 	allowsOneOf := func(names map[string][]entry, pattern Pattern) bool {
 		for name := range names {
 			v := verdict{host: p.Host, operation: op}
+			if pattern == Literal && name == Wildcard {
+				name = "" // only another wildcard can deny all names
+			}
 			v.addCovering(tables[0], name, pattern)
 			v.addCovering(tables[1], name, pattern)
 			if v.allowed && !v.denied {

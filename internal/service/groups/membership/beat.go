@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // The timing of the consumer protocol is that of Kafka's defaults.
@@ -32,8 +34,9 @@ type Beat struct {
 	Pattern          *string
 	Rack, Assignor   string
 	Owned            Partitions
-	// Readable is set by the coordinator in every request. See Subscription.
-	Readable []string
+	// Readable and Principal are set by the coordinator in every request. See Subscription.
+	Readable  []string
+	Principal acl.Principal
 }
 
 // BeatReply is the response to a Beat.
@@ -42,6 +45,19 @@ type BeatReply struct {
 	Epoch    int32
 	Assigned Partitions // nil if unchanged
 	Err      error
+
+	followsACLs bool
+}
+
+// aclBeatInterval lets a change of ACLs reach a pattern's assignment within five seconds.
+const aclBeatInterval = 2 * time.Second
+
+// Interval returns when the member should send its next request.
+func (r BeatReply) Interval() time.Duration {
+	if r.followsACLs {
+		return aclBeatInterval
+	}
+	return BeatInterval
 }
 
 // Check returns an error for a request that no group would accept.
@@ -79,6 +95,9 @@ func (b *Beat) update(s Subscription) Subscription {
 		s.Pattern = *b.Pattern
 	}
 	s.Rack, s.Assignor, s.Readable = cmp.Or(b.Rack, s.Rack), cmp.Or(b.Assignor, s.Assignor), b.Readable
+	if s.Principal = b.Principal; s.Pattern == "" {
+		s.Principal = acl.Principal{}
+	}
 	return s
 }
 
@@ -192,7 +211,8 @@ func (g *Group) subscriptionOf(m *member, b *Beat) (s Subscription, err error) {
 	if (m == nil || s.size() > was.size()) && (!g.fits(m, b.Size()) || m == nil && len(g.members) >= MaxMembers) {
 		return s, ErrFull
 	}
-	if s.Pattern != was.Pattern || !slices.Equal(s.Readable, was.Readable) || (s.Readable == nil) != (was.Readable == nil) {
+	sameLimits := slices.Equal(s.Readable, was.Readable) && (s.Readable == nil) == (was.Readable == nil)
+	if s.Pattern != was.Pattern || s.Principal != was.Principal || !sameLimits {
 		s.Matched, err = s.match(g.cluster)
 	}
 	return s, err
@@ -228,7 +248,7 @@ func (g *Group) advance(now time.Time, m *member, b *Beat, s Subscription) BeatR
 	if len(m.Revoking) > 0 {
 		m.await(now)
 	}
-	out := BeatReply{MemberID: m.MemberID, Epoch: m.Epoch}
+	out := BeatReply{MemberID: m.MemberID, Epoch: m.Epoch, followsACLs: m.followsACLs()}
 	if b.complete() || m.waiting != nil || m.revision > g.saved && !maps.Equal(before, m.Assigned) {
 		out.Assigned = m.Assigned.Union(nil)
 	}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // Subscription is what a member wants under the consumer protocol. Its names are in order.
@@ -13,9 +15,11 @@ type Subscription struct {
 	// Readable limits the pattern to the topics whose name, with a slash after it, has one of these
 	// prefixes. Nil allows all.
 	Readable []string `json:"readable,omitzero"`
-	Matched  []string `json:"matched,omitempty"`
-	Rack     string   `json:"rack,omitempty"`
-	Assignor string   `json:"assignor,omitempty"`
+	// Principal, unless it is zero, limits the pattern to the topics that the ACLs let it describe.
+	Principal acl.Principal `json:"principal,omitzero"`
+	Matched   []string      `json:"matched,omitempty"`
+	Rack      string        `json:"rack,omitempty"`
+	Assignor  string        `json:"assignor,omitempty"`
 }
 
 func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
@@ -30,8 +34,10 @@ func (s *Subscription) topics() []string {
 	return sortedSet(slices.Concat(s.Topics, s.Matched))
 }
 
+func (s *Subscription) followsACLs() bool { return s.Principal != acl.Principal{} }
+
 func (s *Subscription) size() int {
-	n := len(s.Pattern) + len(s.Rack)
+	n := len(s.Pattern) + len(s.Rack) + len(s.Principal.Name)
 	for _, name := range s.Topics {
 		n += 16 + len(name)
 	}
@@ -86,7 +92,7 @@ func (g *Group) whenStored(m *member, respond func(error)) {
 func (g *Group) resubscribe(now time.Time, m *member, s Subscription) (changed bool) {
 	changed = !slices.Equal(s.Topics, m.Topics) || s.Pattern != m.Pattern || !slices.Equal(s.Matched, m.Matched)
 	moved := s.Rack != m.Rack
-	if changed || moved || s.Assignor != m.Assignor {
+	if changed || moved || s.Assignor != m.Assignor || s.Principal != m.Principal {
 		g.touch(m)
 	}
 	m.Subscription = s

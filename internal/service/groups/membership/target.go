@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/strandline/strandline/internal/state/acl"
 )
 
 const (
@@ -29,6 +31,8 @@ type Cluster struct {
 	Rack func(topic string, index int32) string
 	// Placement differs between clusters whose Rack differs.
 	Placement string
+	// ACLs limit the patterns of principals. Each change of them needs a new Cluster.
+	ACLs *acl.Directory
 }
 
 func (c *Cluster) rack(topic string, index int32) string {
@@ -80,13 +84,28 @@ func (s *Subscription) match(c *Cluster) (names []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	var rules *acl.Rules
+	if s.followsACLs() {
+		current := c.ACLs.Current()
+		if current == nil { // the member keeps its topics until the ACLs are known
+			return s.Matched, nil
+		}
+		rules = current.Rules
+	}
 	for name := range c.Topics {
-		if re.FindString(name) == name && (s.Readable == nil || slices.ContainsFunc(s.Readable, func(p string) bool { return strings.HasPrefix(name+"/", p) })) {
+		if re.FindString(name) == name && s.mayMatch(rules, name) {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	return names, nil
+}
+
+func (s *Subscription) mayMatch(rules *acl.Rules, name string) bool {
+	if s.followsACLs() {
+		return rules.Allows(s.Principal, acl.Describe, acl.Resource{Type: acl.Topic, Name: name})
+	}
+	return s.Readable == nil || slices.ContainsFunc(s.Readable, func(p string) bool { return strings.HasPrefix(name+"/", p) })
 }
 
 // rematch applies the members' patterns to a new cluster.
@@ -96,7 +115,7 @@ func (g *Group) rematch() (changed bool) {
 		if m.Pattern == "" {
 			continue
 		}
-		key := fmt.Sprintf("%q%#v", m.Pattern, m.Readable)
+		key := fmt.Sprintf("%q%q%#v", m.Pattern, m.Principal, m.Readable)
 		if _, ok := matched[key]; !ok {
 			matched[key], _ = m.match(g.cluster) // the pattern has compiled before
 		}
