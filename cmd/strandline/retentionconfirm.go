@@ -12,7 +12,8 @@ func (a *app) retentionConfirm() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "confirm", Short: "Let rows expire again after a rebuild that may have lost a rule",
 		Long: "A rebuild that finds a gap in the recovery journal stops all expiry. First check strandline retention ls and " +
-			"strandline topology show, and set again what is missing. After this command, rows that are due are permanently deleted.",
+			"strandline topology show, and set again what is missing. After this command, rows that are due are permanently deleted. " +
+			"Such a rebuild also admits only tokens to the Kafka listener until this command, so check the users and ACLs too.",
 		Args: cobra.NoArgs,
 	}
 	b.register(cmd.Flags())
@@ -31,7 +32,7 @@ func (a *app) retentionConfirm() *cobra.Command {
 		if !out.WasHeld {
 			return printResult(a, out, "Expiry is not on hold.")
 		}
-		return printResult(a, out, "Confirmed the retention rules. Rows expire again.")
+		return printResult(a, out, "Confirmed the retention rules. Rows expire again, and any Kafka users and ACLs apply again.")
 	}
 	return cmd
 }

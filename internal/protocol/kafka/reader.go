@@ -54,3 +54,20 @@ func (r *reader) skipTags() {
 		r.take(int64(r.uvarint()))
 	}
 }
+
+// length reads the length of a string (size 2) or an array (size 4).
+func (r *reader) length(size int, flexible bool) int64 {
+	switch {
+	case flexible:
+		return int64(r.uvarint()) - 1
+	case size == 2:
+		return int64(r.int16())
+	}
+	return int64(r.int32())
+}
+
+func (r *reader) refuseTags(flexible bool) {
+	if flexible && r.uvarint() != 0 {
+		r.fail()
+	}
+}

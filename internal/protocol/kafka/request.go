@@ -97,7 +97,7 @@ func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
 			limit = min(limit, max(c.server.memory.maxRequestBytes, maxSyncBytes))
 		} else if key == kmsg.Fetch {
 			limit = min(limit, max(c.server.memory.maxRequestBytes, maxFetchBytes))
-		} else if key == kmsg.IncrementalAlterConfigs {
+		} else if key == kmsg.IncrementalAlterConfigs || key == kmsg.CreateACLs || key == kmsg.DeleteACLs {
 			limit = min(limit, alterFactor*c.server.memory.maxRequestBytes)
 		} else if key != kmsg.Produce {
 			limit = min(limit, c.server.memory.maxRequestBytes)
@@ -246,7 +246,7 @@ func decodedBytes(size, elements int) int64 { return int64(2*size + elements*ele
 // decodeLarge is decode for the requests that may exceed the usual size, if their shape is cheap to decode.
 func decodeLarge(req kmsg.Request, r reader, memory int64) (elements int, _ error) {
 	switch req.(type) {
-	case *kmsg.IncrementalAlterConfigsRequest:
+	case *kmsg.IncrementalAlterConfigsRequest, *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest:
 		return decodeLargeAlteration(req, r, memory)
 	case *kmsg.FetchRequest:
 		if !plainFetch(r, req.GetVersion()) {

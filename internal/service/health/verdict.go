@@ -160,8 +160,8 @@ func (st *Status) recoveryProblems() (out []Problem) {
 	}
 	if st.ExpiryHeld {
 		out = append(out, Problem{
-			"No rows expire, because a rebuild found a gap in the recovery journal. Recent deletes and retention rules may be lost.",
-			"Repeat recent deletes, check strandline retention ls and strandline topology show, then run: strandline retention confirm",
+			"No rows expire, because a rebuild found a gap in the recovery journal. Recent deletes and retention rules may be lost. Any Kafka users and ACLs are suspended.",
+			"Repeat recent deletes, check strandline retention ls, strandline topology show and any users and ACLs, then run: strandline retention confirm",
 		})
 	}
 	for _, key := range st.Unregistered {

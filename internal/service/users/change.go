@@ -44,10 +44,7 @@ func (s *Session) change(ctx context.Context, apply editFunc) error {
 	if err != nil && committed {
 		err = fmt.Errorf("%w: %w", catalog.ErrAmbiguous, err)
 	}
-	for i := range events {
-		events[i].Err = err
-	}
-	s.caller.RecordEvents(ctx, events)
+	s.recordEvents(ctx, events, err)
 	return err
 }
 

@@ -1,9 +1,11 @@
 package users
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/acl"
@@ -16,6 +18,20 @@ const (
 	eventUserSet    = "user-set"
 	eventUserDelete = "user-delete"
 )
+
+// maxEvents keeps one import from displacing the whole event log.
+const maxEvents = catalog.AuditKept / 10
+
+func (s *Session) recordEvents(ctx context.Context, events []broker.Outcome, changeErr error) {
+	if omitted := len(events) - maxEvents; omitted > 1 {
+		summary := broker.Outcome{Kind: events[maxEvents].Kind, Subject: "other principals", Detail: fmt.Sprintf("%d more changes in the same request", omitted)}
+		events = append(events[:maxEvents], summary)
+	}
+	for i := range events {
+		events[i].Err = changeErr
+	}
+	s.caller.RecordEvents(ctx, events)
+}
 
 func bindingEvent(kind, verb string, b acl.Binding) broker.Outcome {
 	detail := fmt.Sprintf("%s %s on %s %s %.256q from host %.64q %s", b.Permission, b.Operation, b.Pattern, b.Resource.Type, b.Resource.Name, b.Host, verb)

@@ -10,7 +10,7 @@ type Snapshot struct {
 	Rules       *Rules
 	Credentials map[CredentialID]Credential
 	// DecoyKey is a secret that all writers share and that never changes. It derives the salts of
-	// unknown users. It is empty until the first user is stored.
+	// unknown users. It is empty until the first user or ACL is stored.
 	DecoyKey []byte
 }
 
