@@ -100,7 +100,7 @@ func (s *Service) AwaitDirectory(ctx context.Context) (*acl.Snapshot, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: the users and ACLs are not loaded; check this writer's connection to the catalog", ErrUnavailable)
+			return nil, fmt.Errorf("%w: the users and ACLs are not loaded; see this writer's earlier warnings, and check its connection to the catalog", ErrUnavailable)
 		}
 	}
 }
