@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/login"
 	"github.com/strandline/strandline/internal/service/transactions"
+	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/isolation"
 )
 
@@ -90,6 +91,7 @@ func malformed(format string, args ...any) error {
 func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, age transactions.Connection, external bool) {
 	c := &conn{server: s, socket: socket, stream: socket, pipeline: pipeline{Conn: socket}, age: age, external: external, tail: make(chan step, 1)}
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
+	c.host = acl.CanonicalHost(c.host) // with a zone, it would evade the ACLs that deny it
 	c.sasl.authenticated = s.opts.Tokens == nil
 	c.reading, c.stopReading = context.WithCancelCause(stopping)
 	c.open, c.abort = context.WithCancel(aborting)

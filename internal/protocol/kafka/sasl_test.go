@@ -21,7 +21,7 @@ func newToken(name, scopes string) (string, access.Entry) {
 	return token, must(access.NewEntry(name, scopes, token))
 }
 
-func openTokens(t *testing.T, entries ...access.Entry) (_ *access.Tokens, replace func(...access.Entry)) {
+func openTokens(t testing.TB, entries ...access.Entry) (_ *access.Tokens, replace func(...access.Entry)) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens")
 	replace = func(entries ...access.Entry) {
@@ -46,7 +46,7 @@ func (c *testClient) login(token string) int16 {
 	return roundTrip[*kmsg.SASLAuthenticateResponse](c, &kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte("\x00user\x00" + token)}).ErrorCode
 }
 
-func (s *testServer) dialAs(t *testing.T, token string) *testClient {
+func (s *testServer) dialAs(t testing.TB, token string) *testClient {
 	t.Helper()
 	c := s.dial(t)
 	if code := c.login(token); code != codeNone {
