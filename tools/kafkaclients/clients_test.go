@@ -1,6 +1,7 @@
 package kafkaclients
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -63,16 +64,49 @@ const (
 // successor is a job that only takes over the transactional ID.
 func (j job) successor() job { return job{endpoint: j.endpoint, TransactionalID: j.TransactionalID} }
 
-// endpoint is a bootstrap broker. With a CA, clients use TLS and SASL/PLAIN. Java and franz-go can also log in without one.
-type endpoint struct{ Address, CA, Password string }
+// endpoint is a bootstrap broker and a way to log in. With a CA, clients use TLS. Only Java and
+// franz-go can log in without one.
+type endpoint struct {
+	Address, CA    string
+	Mechanism      feature // of SASL; the default is PLAIN if there is a password
+	User, Password string  // for OAUTHBEARER, the client's ID and secret at TokenURL
+	TokenURL       string
+	Certificate    string // a PEM file with the client's key and certificate
+}
 
 const user = "app"
 
+func (e endpoint) withDefaults() endpoint {
+	if e.Password != "" {
+		e.Mechanism, e.User = cmp.Or(e.Mechanism, saslPlain), cmp.Or(e.User, user)
+	}
+	return e
+}
+
+func (e endpoint) securityProtocol() string {
+	transport := "PLAINTEXT"
+	if e.CA != "" {
+		transport = "SSL"
+	}
+	if e.Password != "" {
+		return "SASL_" + transport
+	}
+	return transport
+}
+
 func (e endpoint) tls() (*tls.Config, error) {
 	pem, err := os.ReadFile(e.CA)
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(pem)
-	return &tls.Config{RootCAs: roots}, err
+	if err != nil {
+		return nil, err
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(pem)
+	if e.Certificate == "" {
+		return config, nil
+	}
+	pair, err := tls.LoadX509KeyPair(e.Certificate, e.Certificate)
+	config.Certificates = []tls.Certificate{pair}
+	return config, err
 }
 
 // record uses nil for null. A producer ignores Partition and Offset, and chooses the time if Millis is 0.
@@ -130,6 +164,13 @@ const (
 	errorTexts   feature = "showing the broker's error message"
 	emptyFields  feature = "telling empty from null when consuming"
 	fetchErrors  feature = "failing on a fetch's CORRUPT_MESSAGE by default"
+
+	saslPlain    feature = "PLAIN"
+	scram256     feature = "SCRAM-SHA-256"
+	scram512     feature = "SCRAM-SHA-512"
+	oauthBearer  feature = "OAUTHBEARER"
+	certificates feature = "certificate"
+	userLogins   feature = "an adapter that logs in with more than a Strandline token"
 )
 
 type entry struct {
@@ -141,14 +182,16 @@ type entry struct {
 
 func (e entry) has(f feature) bool { return !slices.Contains(e.lacks, f) }
 
+func (e entry) installed() bool { return e.probe == nil || apachekafka.Run(e.probe...) == nil }
+
 // clients includes the Python clients only if KAFKA_PYTHON names an interpreter that has them.
 func clients() []entry {
 	all := []entry{
 		{name: "java", client: javaClient{}, probe: javaProbe},
 		{name: "franz-go", client: franz{}, lacks: []feature{fetchErrors, sendOffsets}},
-		{name: "sarama", client: saramaClient{}, lacks: []feature{fetchErrors}},
-		{name: "kafka-go", client: kafkaGo{}, lacks: []feature{idempotence, transactions, emptyFields}},
-		{name: "kcat", client: kcat{}, probe: []string{"kcat", "-V"}, lacks: []feature{admin, timestamps, endings, sendOffsets}},
+		{name: "sarama", client: saramaClient{}, lacks: []feature{fetchErrors, userLogins}},
+		{name: "kafka-go", client: kafkaGo{}, lacks: []feature{idempotence, transactions, emptyFields, userLogins}},
+		{name: "kcat", client: kcat{}, probe: []string{"kcat", "-V"}, lacks: []feature{admin, timestamps, endings, sendOffsets, oauthBearer}},
 		{
 			name: "kafkajs", client: driver{"node", "drivers/kafkajs.js"}, lacks: []feature{snappy, lz4, zstd, nullHeaders, errorTexts},
 			probe: []string{"node", "-e", "require.resolve('./drivers/node_modules/kafkajs')"},
@@ -157,7 +200,7 @@ func clients() []entry {
 	if python := os.Getenv("KAFKA_PYTHON"); python != "" {
 		all = append(all,
 			entry{name: "confluent-kafka", client: driver{python, "-B", "drivers/confluent.py"}},
-			entry{name: "kafka-python", client: driver{python, "-B", "drivers/kafkapython.py"}, lacks: []feature{nullHeaders}})
+			entry{name: "kafka-python", client: driver{python, "-B", "drivers/kafkapython.py"}, lacks: []feature{nullHeaders, userLogins}})
 	}
 	return all
 }

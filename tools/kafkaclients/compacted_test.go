@@ -95,7 +95,8 @@ func (s *cleaningServer) replay(topic string) (out replayed, _ error) {
 			ends[int32(i)] = p.End
 		}
 	}
-	c, err := franz{}.open(job{endpoint: s.endpoint}, kgo.ConsumeTopics(topic), kgo.FetchMaxWait(100*time.Millisecond))
+	c, err := franz{}.open(job{endpoint: s.endpoint}, kgo.ConsumeTopics(topic), kgo.FetchMaxWait(100*time.Millisecond),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	if err != nil {
 		return out, err
 	}
@@ -108,13 +109,16 @@ func (s *cleaningServer) replay(topic string) (out replayed, _ error) {
 			return out, err
 		}
 		for r := range fetches.RecordsAll() {
+			if r.Offset+1 >= ends[r.Partition] {
+				delete(ends, r.Partition)
+			}
+			if r.Attrs.IsControl() { // it takes the place of aborted records at the end
+				continue
+			}
 			key := string(r.Key)
 			out.records, out.dirty, seen[key] = out.records+1, out.dirty || seen[key], true
 			if out.table[key] = string(r.Value); r.Value == nil {
 				delete(out.table, key)
-			}
-			if r.Offset+1 >= ends[r.Partition] {
-				delete(ends, r.Partition)
 			}
 		}
 	}

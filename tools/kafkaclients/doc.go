@@ -4,6 +4,8 @@
 //
 //	scenarios_test.go, group_test.go, transactions_test.go
 //	                   what every client must be able to do
+//	logins_test.go     every client with every way to log in
+//	users_test.go      their users, ACLs and access tokens
 //	clients_test.go    the table of clients and their common interface
 //	franz_test.go, sarama_test.go, kafkago_test.go, kcat_test.go, java_test.go
 //	                   one adapter each

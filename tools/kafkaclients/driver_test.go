@@ -19,6 +19,7 @@ import (
 type driver []string
 
 func (d driver) run(ctx context.Context, operation string, j job, read func(io.Reader) error) error {
+	j.endpoint = j.withDefaults()
 	input, err := json.Marshal(j)
 	if err != nil {
 		return err

@@ -8,7 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 type franz struct{}
@@ -22,9 +25,25 @@ func (franz) open(j job, options ...kgo.Opt) (*kgo.Client, error) {
 		options = append(options, kgo.DialTLSConfig(config))
 	}
 	if j.Password != "" {
-		options = append(options, kgo.SASL(plain.Auth{User: user, Pass: j.Password}.AsMechanism()))
+		options = append(options, kgo.SASL(franzMechanism(j.withDefaults())))
 	}
 	return kgo.NewClient(append(options, kgo.SeedBrokers(j.Address))...)
+}
+
+func franzMechanism(e endpoint) sasl.Mechanism {
+	switch e.Mechanism {
+	case scram256:
+		return scram.Auth{User: e.User, Pass: e.Password}.AsSha256Mechanism()
+	case scram512:
+		return scram.Auth{User: e.User, Pass: e.Password}.AsSha512Mechanism()
+	case oauthBearer:
+		return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
+			token, err := e.accessToken()
+			return oauth.Auth{Token: token}, err
+		})
+	default:
+		return plain.Auth{User: e.User, Pass: e.Password}.AsMechanism()
+	}
 }
 
 // produce is always idempotent, which is the default.

@@ -36,19 +36,45 @@ var javaDriverAddress = sync.OnceValues(func() (*net.TCPAddr, error) {
 	return address, err
 })
 
+const javaSecurity = "org.apache.kafka.common.security."
+
+// passwordLogin does not use %q, because JAAS does not have Go's escapes for Unicode.
+func passwordLogin(module, name, password string) string {
+	return fmt.Sprintf(`%s required username="%s" password="%s"`, javaSecurity+module, name, password)
+}
+
 func plainLogin(password string) string {
-	return fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q", user, password)
+	return passwordLogin("plain.PlainLoginModule", user, password)
+}
+
+func javaConnection(e endpoint) map[string]string {
+	s := map[string]string{"bootstrap.servers": e.Address, "security.protocol": e.securityProtocol()}
+	if e.CA != "" {
+		s["ssl.truststore.type"], s["ssl.truststore.location"] = "PEM", e.CA
+	}
+	if e.Certificate != "" {
+		s["ssl.keystore.type"], s["ssl.keystore.location"] = "PEM", e.Certificate
+	}
+	var login string
+	switch e.Mechanism {
+	case saslPlain:
+		login = passwordLogin("plain.PlainLoginModule", e.User, e.Password)
+	case scram256, scram512:
+		login = passwordLogin("scram.ScramLoginModule", e.User, e.Password)
+	case oauthBearer:
+		login = fmt.Sprintf("%soauthbearer.OAuthBearerLoginModule required clientId=%q clientSecret=%q", javaSecurity, e.User, e.Password)
+		s["sasl.login.callback.handler.class"] = javaSecurity + "oauthbearer.OAuthBearerLoginCallbackHandler"
+		s["sasl.oauthbearer.token.endpoint.url"] = e.TokenURL
+		s["sasl.login.refresh.window.factor"] = "0.5" // the default leaves a short token only milliseconds to be replaced
+	default:
+		return s
+	}
+	s["sasl.mechanism"], s["sasl.jaas.config"] = string(e.Mechanism), login+";"
+	return s
 }
 
 func (j job) javaSettings() map[string]string {
-	s := map[string]string{"bootstrap.servers": j.Address}
-	if j.Password != "" {
-		s["security.protocol"] = "SASL_PLAINTEXT"
-		s["sasl.mechanism"], s["sasl.jaas.config"] = "PLAIN", plainLogin(j.Password)+";"
-	}
-	if j.CA != "" {
-		s["security.protocol"], s["ssl.truststore.type"], s["ssl.truststore.location"] = "SASL_SSL", "PEM", j.CA
-	}
+	s := javaConnection(j.withDefaults())
 	if j.Group != "" {
 		s["group.id"], s["auto.offset.reset"], s["group.protocol"] = j.Group, "earliest", cmp.Or(j.GroupProtocol, "classic")
 	}

@@ -15,11 +15,19 @@ type kcat struct{}
 
 func (kcat) command(j job, args ...string) []string {
 	command := []string{"kcat", "-F", "/dev/null", "-b", j.Address} // -F ignores the user's settings
-	if j.CA != "" {
-		for _, setting := range []string{"security.protocol=SASL_SSL", "ssl.ca.location=" + j.CA, "sasl.mechanism=PLAIN", "sasl.username=" + user, "sasl.password=" + j.Password} {
-			command = append(command, "-X", setting)
+	set := func(name, value string) {
+		if value != "" {
+			command = append(command, "-X", name+"="+value)
 		}
 	}
+	e := j.withDefaults()
+	set("security.protocol", e.securityProtocol())
+	set("ssl.ca.location", e.CA)
+	set("ssl.certificate.location", e.Certificate)
+	set("ssl.key.location", e.Certificate)
+	set("sasl.mechanism", string(e.Mechanism))
+	set("sasl.username", e.User)
+	set("sasl.password", e.Password)
 	return append(command, args...)
 }
 

@@ -96,12 +96,13 @@ func twoWritersOf(t *testing.T, deployment []string) server {
 }
 
 // secured starts a deployment that requires TLS and a token.
-func secured(t *testing.T, scopes string) server {
+func secured(t *testing.T, scopes string, flags ...string) server {
 	t.Helper()
 	dir, authority := t.TempDir(), tlstest.NewAuthority(t, "authority")
 	cert, key := authority.Issue(t, dir, "writer", time.Hour)
 	token, tokens := tokenFile(t, scopes)
-	s := serve(t, authority.File, "up", "--dir", t.TempDir(), "--token-file", tokens, "--tls-cert", cert, "--tls-key", key)
+	args := []string{"up", "--dir", t.TempDir(), "--token-file", tokens, "--tls-cert", cert, "--tls-key", key}
+	s := serve(t, authority.File, append(args, flags...)...)
 	s.Password = token
 	return s
 }

@@ -61,10 +61,27 @@ func (c *clicks) awaitResults() {
 	c.awaitTable("results", want)
 }
 
+// streamsUser returns a user with only the ACLs that Kafka documents for an exactly-once application
+// with the ID app. It has none on the cluster.
+func streamsUser(t *testing.T, superuser endpoint) endpoint {
+	e := endpoint{Address: superuser.Address, Mechanism: scram512, User: "streams", Password: "secret"}
+	putUser(t, superuser, e)
+	permit(t, superuser, e.User,
+		onName(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "clicks"),
+		onName(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "regions"),
+		onName(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, "results"),
+		onPrefix(kmsg.ACLOperationAll, kmsg.ACLResourceTypeTopic, "app"),
+		onPrefix(kmsg.ACLOperationAll, kmsg.ACLResourceTypeGroup, "app"),
+		onPrefix(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTransactionalId, "app"))
+	return e
+}
+
+// TestKafkaStreams runs an application exactly-once as a user with ACLs. It then restores the
+// application's state and continues at-least-once with a limited token.
 func TestKafkaStreams(t *testing.T) {
 	t.Parallel()
 	requireJava(t)
-	owner, tokens := tokenFile(t, "append,read")
+	owner, tokens := tokenFile(t, "append,read,admin")
 	token, entry, _ := strings.Cut(strandline(t, "token", "new", "streams", "--scopes", "append,read,admin", "--cursors", "app",
 		"--streams", "topics/app-,topics/results/", "--read-streams", "topics/clicks/,topics/regions/"), "\n")
 	appendFile(t, tokens, entry)
@@ -73,14 +90,14 @@ func TestKafkaStreams(t *testing.T) {
 	for _, topic := range []string{"clicks", "regions", "results"} {
 		strandline(t, "topics", "create", topic, "--partitions", "2", "--dir", c.dir)
 	}
-	app := job{endpoint: endpoint{Address: c.Address, Password: token}, Topic: "regions", Records: numbered(1)}
+	app := job{endpoint: streamsUser(t, c.endpoint), Topic: "regions", Records: numbered(1)}
 	settings := app.javaSettings()
 	maps.Copy(settings, map[string]string{
-		"application.id": "app", "state.dir": t.TempDir(), "group.instance.id": "only",
+		"application.id": "app", "state.dir": t.TempDir(), "group.instance.id": "only", "processing.guarantee": "exactly_once_v2",
 		// Every update reaches its changelog, and is soon cleaned.
 		"statestore.cache.max.bytes": "0", "commit.interval.ms": "500", "repartition.purge.interval.ms": "500", "topic.max.compaction.lag.ms": "1",
 		// After a timeout on a starved machine, records would be counted twice.
-		"session.timeout.ms": "300000", "delivery.timeout.ms": "600000",
+		"session.timeout.ms": "300000", "delivery.timeout.ms": "600000", "transaction.timeout.ms": "600000",
 	})
 	c.startProgram("Clicks", settings)
 	c.move(1, []byte("north"))
@@ -109,8 +126,12 @@ func TestKafkaStreams(t *testing.T) {
 
 	must(t, os.RemoveAll(settings["state.dir"]))
 	c.crash(t)
+	app.endpoint = endpoint{Address: c.Address, Password: token}
+	maps.Copy(settings, app.javaSettings())
+	settings["processing.guarantee"] = "at_least_once"
 	c.startProgram("Clicks", settings)
 	c.click()
+	cannotChange(t, app)
 	c.awaitResults()
 	if restored := restoredRecords(t, c.program.Log); restored != kept {
 		t.Errorf("the application restored %d records, but the cleaned changelogs had %d", restored, kept)
@@ -129,7 +150,7 @@ func restoredRecords(t *testing.T, log string) (total int64) {
 	return total
 }
 
-// cannotChange checks that a job's token cannot write, trim, expire or delete its topic.
+// cannotChange checks that a job's user or token cannot write, trim, expire or delete its topic.
 func cannotChange(t *testing.T, j job) {
 	ctx := deadline(t)
 	refused(t, franz{}.produce(ctx, j), "TOPIC_AUTHORIZATION_FAILED")

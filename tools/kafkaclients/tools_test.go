@@ -21,12 +21,14 @@ var toolClasses = map[string]string{
 	"reassign-partitions": toolsPackage + "reassign.ReassignPartitionsCommand",
 }
 
-// toolRuns have a pattern for the output, because several tools exit with 0 after an error.
-// The topic history starts with ten records, and payments with an open transaction of the ID till.
-var toolRuns = []struct {
+// toolRun has a pattern for the output, because several tools exit with 0 after an error.
+type toolRun struct {
 	command, output string
 	fails           bool
-}{
+}
+
+// toolRuns start with ten records in the topic history, and an open transaction of the ID till in payments.
+var toolRuns = []toolRun{
 	{command: "topics --create --topic sales --partitions 2 --replication-factor 3 --config retention.bytes=5000000 --config min.insync.replicas=2", output: "Created topic"},
 	{command: "topics --alter --topic sales --partitions 3"},
 	{command: "topics --describe --topic sales", output: `TopicId: \S{22}.*PartitionCount: 3.*ReplicationFactor: 3.*retention.bytes=5000000`},
@@ -52,7 +54,6 @@ var toolRuns = []struct {
 	{command: "log-dirs --describe --topic-list history", output: `"partition":"history-0","size":[1-9]`},
 	{command: "cluster list-endpoints", output: `127\.0\.0\.1`},
 	{command: "broker-api-versions", output: `ConsumerGroupHeartbeat\(68\): 0 to 1`},
-	{command: "acls --list", output: "--token-file", fails: true},
 	{command: "configs --entity-type clients --describe", output: "quotas are not supported", fails: true},
 	{command: "transactions list", output: `till\s+\d+\s+\d+\s+Ongoing`},
 	{command: "transactions describe --transactional-id till", output: `Ongoing\s+900000\s.*payments-0`},
@@ -64,40 +65,72 @@ var toolRuns = []struct {
 	{command: "topics --list", output: "^history\nexit"},
 }
 
+// securityRuns leave alice with a SCRAM-SHA-512 credential and the right to consume history.
+var securityRuns = []toolRun{
+	{command: "configs --user alice --alter --add-config SCRAM-SHA-256=[password=first]", output: "Completed"},
+	{command: "configs --user alice --alter --add-config SCRAM-SHA-512=[iterations=8192,password=" + awkwardPassword + "]", output: "Completed"},
+	{command: "configs --user alice --alter --add-config SCRAM-SHA-512=[iterations=1,password=weak]", output: "UnacceptableCredential", fails: true},
+	{command: "configs --user alice --describe", output: "SCRAM-SHA-256=iterations=4096, SCRAM-SHA-512=iterations=8192"},
+	{command: "configs --user alice --alter --delete-config SCRAM-SHA-256", output: "Completed"},
+	{command: "configs --entity-type users --describe", output: `'alice' are SCRAM-SHA-512=iterations=8192\s+exit`},
+	{command: "acls --add --allow-principal User:alice --consumer --topic history --group *", output: "Adding ACLs"},
+	{command: "acls --add --allow-principal User:alice --producer --idempotent --topic hist --transactional-id till --resource-pattern-type prefixed", output: "Adding ACLs"},
+	{command: "acls --add --deny-principal User:* --deny-host 192.0.2.1 --operation All --cluster", output: "Adding ACLs"},
+	{command: "acls --list --cluster", output: `principal=User:\*, host=192.0.2.1, operation=ALL, permissionType=DENY`},
+	{command: "acls --list --topic history --resource-pattern-type match", output: "name=hist, patternType=PREFIXED"},
+	{command: "acls --remove --force --topic hist --resource-pattern-type prefixed"},
+	{command: "acls --list --principal User:alice", output: "name=history, patternType=LITERAL"},
+}
+
 // TestKafkaTools runs Apache Kafka's command-line tools.
 func TestKafkaTools(t *testing.T) {
 	t.Parallel()
-	for name, s := range map[string]server{"plaintext": up(t), "SASL_SSL": secured(t, "append,read,admin")} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			j, offsets := job{endpoint: s.endpoint, Topic: "history", AutoCreate: true, Records: numbered(10)}, filepath.Join(t.TempDir(), "offsets")
-			must(t, franz{}.produce(deadline(t), j))
-			must(t, franz{}.produce(deadline(t), job{endpoint: s.endpoint, Topic: "payments", AutoCreate: true, Records: numbered(2), TransactionalID: "till", Ending: staysOpen}))
-			must(t, os.WriteFile(offsets, []byte(`{"partitions":[{"topic":"history","partition":0,"offset":6}]}`), 0o600))
-			script, connect := "", "--bootstrap-server "+s.Address+" --command-config "+writeProperties(t, j.javaSettings())
-			for _, run := range toolRuns {
-				tool, args, _ := strings.Cut(strings.Replace(run.command, "OFFSETS", offsets, 1), " ")
-				words := []string{toolClasses[tool], args, connect}
-				if tool == "transactions" { // its subcommand comes last
-					slices.Reverse(words[1:])
-				}
-				script += strings.Join(words, " ") + "\n"
-			}
-			var printed []byte
-			command := java(t, "Tools")
-			err := runProgram(deadline(t), command, strings.NewReader(script), func(r io.Reader) (err error) {
-				printed, err = io.ReadAll(r)
-				return err
-			})
-			outputs := strings.Split(string(printed), "\x00")
-			if err != nil || len(outputs) <= len(toolRuns) {
-				t.Fatalf("%v\n%s", err, printed)
-			}
-			for i, run := range toolRuns {
-				if !regexp.MustCompile("(?s)"+run.output).MatchString(outputs[i]) || strings.HasSuffix(outputs[i], "exit 0") == run.fails {
-					t.Errorf("kafka-%s should print %q:\n%s", run.command, run.output, outputs[i])
-				}
-			}
-		})
+	t.Run("plaintext", func(t *testing.T) {
+		t.Parallel()
+		runTools(t, up(t), toolRun{command: "acls --list", output: "SecurityDisabled", fails: true})
+	})
+	t.Run("SASL_SSL", func(t *testing.T) {
+		t.Parallel()
+		s := secured(t, "append,read,admin")
+		runTools(t, s, securityRuns...)
+		alice := job{endpoint: s.endpoint, Topic: "history", Group: "readers", Records: numbered(1)}
+		alice.Mechanism, alice.User, alice.Password = scram512, "alice", awkwardPassword
+		startConsumer(t, franz{}, alice).expect(t, numbered(10)[6:])
+		refused(t, franz{}.produce(deadline(t), alice), "TOPIC_AUTHORIZATION_FAILED")
+		alice.Mechanism, alice.Password = scram256, "first"
+		refused(t, franz{}.produce(deadline(t), alice), "SASL_AUTHENTICATION_FAILED")
+	})
+}
+
+// runTools runs toolRuns and the extra commands in one JVM.
+func runTools(t *testing.T, s server, extra ...toolRun) {
+	runs := slices.Concat(toolRuns, extra)
+	j, offsets := job{endpoint: s.endpoint, Topic: "history", AutoCreate: true, Records: numbered(10)}, filepath.Join(t.TempDir(), "offsets")
+	must(t, franz{}.produce(deadline(t), j))
+	must(t, franz{}.produce(deadline(t), job{endpoint: s.endpoint, Topic: "payments", AutoCreate: true, Records: numbered(2), TransactionalID: "till", Ending: staysOpen}))
+	must(t, os.WriteFile(offsets, []byte(`{"partitions":[{"topic":"history","partition":0,"offset":6}]}`), 0o600))
+	script, connect := "", "--bootstrap-server "+s.Address+" --command-config "+writeProperties(t, j.javaSettings())
+	for _, run := range runs {
+		tool, args, _ := strings.Cut(strings.Replace(run.command, "OFFSETS", offsets, 1), " ")
+		words := []string{toolClasses[tool], args, connect}
+		if tool == "transactions" { // its subcommand comes last
+			slices.Reverse(words[1:])
+		}
+		script += strings.Join(words, " ") + "\n"
+	}
+	var printed []byte
+	command := java(t, "Tools")
+	err := runProgram(deadline(t), command, strings.NewReader(script), func(r io.Reader) (err error) {
+		printed, err = io.ReadAll(r)
+		return err
+	})
+	outputs := strings.Split(string(printed), "\x00")
+	if err != nil || len(outputs) <= len(runs) {
+		t.Fatalf("%v\n%s", err, printed)
+	}
+	for i, run := range runs {
+		if !regexp.MustCompile("(?s)"+run.output).MatchString(outputs[i]) || strings.HasSuffix(outputs[i], "exit 0") == run.fails {
+			t.Errorf("kafka-%s should print %q:\n%s", run.command, run.output, outputs[i])
+		}
 	}
 }

@@ -32,6 +32,8 @@ public class Driver {
             try {
                 String operation = in.readLine();
                 JsonNode job = JSON.readTree(in.readLine());
+                String tokenURL = job.get("TokenURL").asText();
+                if (!tokenURL.isEmpty()) System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", tokenURL);
                 switch (operation) {
                     case "produce" -> produce(job);
                     case "create" -> create(job);

@@ -11,7 +11,7 @@ import org.apache.kafka.common.utils.Exit;
 public class Tools {
     public static void main(String[] args) throws Exception {
         System.setErr(System.out);
-        for (String line : new BufferedReader(new InputStreamReader(System.in)).lines().toList()) {
+        for (String line : new BufferedReader(new InputStreamReader(System.in, "UTF-8")).lines().toList()) {
             String[] command = line.split(" +", 2);
             var main = Class.forName(command[0]).getMethod("main", String[].class);
             var status = new CompletableFuture<Integer>();

@@ -21,7 +21,14 @@ def check_authentication(error):
 topic = job["Topic"]
 config = {"bootstrap.servers": job["Address"], "error_cb": check_authentication}
 if job["CA"]:
-    config |= {"security.protocol": "SASL_SSL", "ssl.ca.location": job["CA"], "sasl.mechanism": "PLAIN", "sasl.username": "app", "sasl.password": job["Password"]}
+    config |= {"security.protocol": "SSL", "ssl.ca.location": job["CA"]}
+if job["Certificate"]:
+    config |= {"ssl.certificate.location": job["Certificate"], "ssl.key.location": job["Certificate"]}
+if job["Mechanism"]:
+    config |= {"security.protocol": "SASL_SSL", "sasl.mechanism": job["Mechanism"], "sasl.username": job["User"], "sasl.password": job["Password"]}
+if job["TokenURL"]:
+    oidc = {"method": "oidc", "token.endpoint.url": job["TokenURL"], "client.id": job["User"], "client.secret": job["Password"]}
+    config |= {"sasl.oauthbearer." + name: value for name, value in oidc.items()}
 
 
 def produce():

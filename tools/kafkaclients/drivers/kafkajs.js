@@ -12,10 +12,18 @@ function fail(error) {
   process.exit(1)
 }
 
+async function oauthBearerProvider() {
+  const body = new URLSearchParams({ grant_type: 'client_credentials', client_id: job.User, client_secret: job.Password })
+  const response = await fetch(job.TokenURL, { method: 'POST', body })
+  return { value: (await response.json()).access_token }
+}
+
+const identity = job.Certificate ? fs.readFileSync(job.Certificate) : undefined
 const kafka = new Kafka({
   brokers: [job.Address],
   logLevel: logLevel.WARN, // lower levels go to standard output
-  ...(job.CA && { ssl: { ca: fs.readFileSync(job.CA) }, sasl: { mechanism: 'plain', username: 'app', password: job.Password } }),
+  ...(job.CA && { ssl: { ca: fs.readFileSync(job.CA), cert: identity, key: identity } }),
+  ...(job.Mechanism && { sasl: { mechanism: job.Mechanism, username: job.User, password: job.Password, oauthBearerProvider } }),
 })
 
 async function produce() {
