@@ -54,7 +54,8 @@ var toolRuns = []toolRun{
 	{command: "log-dirs --describe --topic-list history", output: `"partition":"history-0","size":[1-9]`},
 	{command: "cluster list-endpoints", output: `127\.0\.0\.1`},
 	{command: "broker-api-versions", output: `ConsumerGroupHeartbeat\(68\): 0 to 1`},
-	{command: "configs --entity-type clients --describe", output: "quotas are not supported", fails: true},
+	{command: "configs --entity-type clients --describe", output: "^exit"},
+	{command: "configs --client till --alter --add-config producer_byte_rate=1000", output: "quotas are not supported", fails: true},
 	{command: "transactions list", output: `till\s+\d+\s+\d+\s+Ongoing`},
 	{command: "transactions describe --transactional-id till", output: `Ongoing\s+900000\s.*payments-0`},
 	{command: "transactions describe-producers --topic payments --partition 0", output: `StartOffset\s+\d+\s+0\s+-?\d+\s+1\s+\d+\s+0\s+exit`},
@@ -87,7 +88,7 @@ func TestKafkaTools(t *testing.T) {
 	t.Parallel()
 	t.Run("plaintext", func(t *testing.T) {
 		t.Parallel()
-		runTools(t, up(t), toolRun{command: "acls --list", output: "SecurityDisabled", fails: true})
+		runTools(t, up(t), toolRun{command: "acls --list", output: "--token-file", fails: true})
 	})
 	t.Run("SASL_SSL", func(t *testing.T) {
 		t.Parallel()
