@@ -60,7 +60,7 @@ func TestLogins(t *testing.T) {
 	// Short tokens could expire before their first use if other tests were running.
 	checkRenewal := s.consumeWithShortTokens(t)
 	t.Parallel()
-	t.Run("reauthentication", func(t *testing.T) {
+	t.Run("renewal", func(t *testing.T) {
 		t.Parallel()
 		checkRenewal(t)
 	})
@@ -86,6 +86,10 @@ func checkLogin(t *testing.T, c entry, j job) {
 	refused(t, c.produce(deadline(t), forbidden), `topic.?authorization`)
 	j.Idempotent = true
 	must(t, c.produce(deadline(t), j))
+	if j.Mechanism != scram512 { // joining a group takes seconds, so each client does it only once
+		startConsumer(t, franz{}, j).expect(t, j.Records)
+		return
+	}
 	j.Group = j.Topic
 	startConsumer(t, c, j).expect(t, j.Records)
 }
@@ -102,8 +106,10 @@ func (s loginServer) consumeWithShortTokens(t *testing.T) func(*testing.T) {
 	for _, c := range clients() {
 		if c.has(userLogins) && c.has(oauthBearer) && c.installed() {
 			consumers[c.name] = startConsumer(t, c, j)
-			consumers[c.name].expect(t, records[:1])
 		}
+	}
+	for _, con := range consumers {
+		con.expect(t, records[:1])
 	}
 	s.issuer.SetLifetime(time.Hour)
 	expired := time.Now().Add(lifetime)

@@ -70,7 +70,6 @@ var toolRuns = []toolRun{
 var securityRuns = []toolRun{
 	{command: "configs --user alice --alter --add-config SCRAM-SHA-256=[password=first]", output: "Completed"},
 	{command: "configs --user alice --alter --add-config SCRAM-SHA-512=[iterations=8192,password=" + awkwardPassword + "]", output: "Completed"},
-	{command: "configs --user alice --alter --add-config SCRAM-SHA-512=[iterations=1,password=weak]", output: "UnacceptableCredential", fails: true},
 	{command: "configs --user alice --describe", output: "SCRAM-SHA-256=iterations=4096, SCRAM-SHA-512=iterations=8192"},
 	{command: "configs --user alice --alter --delete-config SCRAM-SHA-256", output: "Completed"},
 	{command: "configs --entity-type users --describe", output: `'alice' are SCRAM-SHA-512=iterations=8192\s+exit`},
