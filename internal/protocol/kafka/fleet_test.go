@@ -9,7 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/service/stack"
 )
 
 // mirroredConfigs resets 33 configs of each topic, as MirrorMaker does.
@@ -66,7 +68,7 @@ func FuzzMeasureAlteration(f *testing.F) {
 
 func TestConnectionsGrowWithTheMemoryLimit(t *testing.T) {
 	for limit, want := range map[int64]int{0: 16_384, 3 << 30: 36_864} {
-		s := NewServer(nil, Options{Memory: memlimit.NewPool(256 << 20), Heap: memlimit.Of(limit)})
+		s := NewServer(&stack.Stack{Broker: new(broker.Broker)}, Options{Memory: memlimit.NewPool(256 << 20), Heap: memlimit.Of(limit)})
 		if s.opts.MaxConnections != want {
 			t.Errorf("a limit of %d bytes allows %d connections, want %d", limit, s.opts.MaxConnections, want)
 		}
