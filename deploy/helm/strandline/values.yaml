@@ -48,7 +48,16 @@ mirror:
 kafka:
   enabled: false # serve the Kafka protocol on port 9092 of each writer
   autoCreateTopics: true # create a topic when a client first uses it
-  # For clients outside the cluster, always with TLS and tokens: the Service strandline-kafka, and strandline-kafka-N for writer N.
+  # Tokens, SCRAM users and ACLs need no values. These two sections add other ways to log in.
+  clientCertificates:
+    caSecret: "" # an existing secret whose key ca.crt has the CAs of the clients' certificates
+    principalRules: "" # as Kafka's ssl.principal.mapping.rules; "" uses the whole subject
+  oidc:
+    issuer: "" # the https URL of the issuer of OAUTHBEARER tokens
+    audience: [] # required with issuer: the accepted values of the aud claim
+    claim: "" # the claim that names the user; "" for sub
+    caSecret: "" # an existing secret whose key ca.crt has the issuer's private CA. The writers add it to their system CAs
+  # For clients outside the cluster, always with TLS and authentication: the Service strandline-kafka, and strandline-kafka-N for writer N.
   external:
     enabled: false
     domain: "" # required: clients reach each Service at NAME.DOMAIN

@@ -17,6 +17,8 @@ A pod template. The argument has:
 {{- $writer := eq .name "writer" }}
 {{- $zones := and $writer $values.zones | default dict }}
 {{- $external := and $writer (include "strandline.external" .root) | default "{}" | fromJson }}
+{{- $clientCA := and $writer ($values.kafka.clientCertificates).caSecret }}
+{{- $issuerCA := and $writer ($values.kafka.oidc).caSecret }}
 {{- $job := .job }}
 {{- /* The auditor's volume keeps its released name, because adoption by Helm merges the lists by name. */}}
 {{- $tmp := eq .name "auditor" | ternary "spool" "tmp" -}}
@@ -96,6 +98,9 @@ spec:
         {{- if and $zones.enabled (not $zones.byOrdinal) }}
         - {name: STRANDLINE_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
         {{- end }}
+        {{- if $issuerCA }}
+        - {name: SSL_CERT_DIR, value: "/etc/ssl/certs:/etc/strandline/oidc-ca"}
+        {{- end }}
         {{- with .role.env }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -133,6 +138,12 @@ spec:
         {{- end }}
         - {name: database-password, mountPath: /etc/strandline/password, readOnly: true}
         - {name: tls, mountPath: /etc/strandline/tls, readOnly: true}
+        {{- if $clientCA }}
+        - {name: kafka-client-ca, mountPath: /etc/strandline/kafka-client-ca, readOnly: true}
+        {{- end }}
+        {{- if $issuerCA }}
+        - {name: oidc-ca, mountPath: /etc/strandline/oidc-ca, readOnly: true}
+        {{- end }}
         {{- if $writer }}
         - {name: log, mountPath: /var/lib/strandline}
         {{- end }}
@@ -150,6 +161,13 @@ spec:
     {{- end }}
     - {name: database-password, secret: {secretName: {{ $secrets.databasePassword }}, optional: true}}
     - {name: tls, secret: {secretName: {{ $secrets.tls }}}}
+    {{- /* A CA's secret may also hold its private key, so only the certificate is mounted. */}}
+    {{- with $clientCA }}
+    - {name: kafka-client-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
+    {{- end }}
+    {{- with $issuerCA }}
+    - {name: oidc-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
+    {{- end }}
     - {name: {{ $tmp }}, emptyDir: {sizeLimit: {{ .role.tmpSize }}}}
 {{- end }}
 

@@ -9,7 +9,8 @@
 {{- if eq (toString .Values.kafka.autoCreateTopics) "false" }}
 {{- $args = append $args "--kafka-auto-create=false" }}
 {{- end }}
-{{- end -}}
+{{- end }}
+{{- $args = concat $args (include "strandline.loginArgs" . | fromJsonArray) -}}
 # The writers share the shards. Each keeps its unpublished rows on its own volume.
 apiVersion: apps/v1
 kind: StatefulSet
