@@ -178,7 +178,9 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 		}
 		for name, scope := range map[string]string{"a": httpapi.ScopeAppend, "r": httpapi.ScopeRead, "m": httpapi.ScopeAdmin} {
 			status, code := answered(t, http.DefaultClient, route.Method, url, k.tokens[name])
-			if denied := code == "forbidden" || code == "unauthenticated"; denied == (scope == route.Scope) && code != "no-such-route" {
+			needsAllScopes := route.Pattern == "/v1/users"
+			allowed := scope == route.Scope && !needsAllScopes
+			if denied := code == "forbidden" || code == "unauthenticated"; denied == allowed && code != "no-such-route" {
 				t.Errorf("%s with %s: %d %s", route, scope, status, code)
 			}
 		}

@@ -159,7 +159,7 @@ func TestRoutesRefuseByKind(t *testing.T) {
 		if r.off || r.Scope == ScopeOpen {
 			continue
 		}
-		if r.Method != http.MethodGet {
+		if r.Method != http.MethodGet || r.Scope == ScopeAdmin {
 			x.want(403, "viewer", of(existing), "")
 		}
 		if r.kind != broker.SpansStreams && !strings.Contains(r.Pattern, "{stream}") {
@@ -178,7 +178,7 @@ func TestRoutesRefuseByKind(t *testing.T) {
 	}
 	for _, r := range x.near.served.table() {
 		request := strings.NewReplacer("{stream}", url.PathEscape(existing), "{shard}", "1", "{name}", "c").Replace(r.String())
-		if !r.off && r.Method == http.MethodGet {
+		if !r.off && r.Method == http.MethodGet && r.Scope != ScopeAdmin {
 			if w := x.send("viewer", request, ""); w.Code == 401 || w.Code == 403 {
 				t.Errorf("%s with view: %d %s", r, w.Code, w.Body)
 			}

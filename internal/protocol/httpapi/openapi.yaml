@@ -749,6 +749,20 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/users:
+    get:
+      operationId: listUsers
+      x-scope: admin
+      x-kind: global
+      summary: List all SCRAM users and Kafka ACLs, without paging
+      description: Needs an unlimited token with the append, read and admin scopes. Keys and salts are never returned.
+      responses:
+        "200":
+          description: The users and ACLs, sorted.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Users"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/shards:
     get:
       operationId: listShards
@@ -1521,6 +1535,36 @@ components:
         timeout_seconds: {type: number}
         partitions: {type: object, description: By topic., additionalProperties: {type: array, items: {type: integer}}}
         groups: {type: array, items: {type: string}}
+    Users:
+      type: object
+      required: [enabled, suspended, users, acls]
+      additionalProperties: false
+      properties:
+        enabled: {type: boolean, description: False if the process has no token file. Both lists are then empty.}
+        suspended: {type: boolean, description: True if only tokens are admitted until an operator confirms the result of a rebuild.}
+        users:
+          type: array
+          items:
+            type: object
+            required: [name, iterations]
+            additionalProperties: false
+            properties:
+              name: {type: string}
+              iterations: {type: object, description: By SCRAM mechanism., additionalProperties: {type: integer}}
+        acls:
+          type: array
+          items:
+            type: object
+            required: [principal, permission, operation, resource_type, pattern_type, resource_name, host]
+            additionalProperties: false
+            properties:
+              principal: {type: string}
+              permission: {type: string}
+              operation: {type: string}
+              resource_type: {type: string}
+              pattern_type: {type: string}
+              resource_name: {type: string}
+              host: {type: string}
     GroupPage:
       type: object
       required: [groups]

@@ -9,13 +9,14 @@ import { Page } from "./page.js";
 import { explain, storage } from "./storage.js";
 import { stream, streams } from "./streams.js";
 import { topic, topics } from "./topics.js";
+import { users } from "./users.js";
 
-const views = new Map(Object.entries({ overview, topics, topic, groups, group, streams, stream, cursors, storage, explain, auditor }));
+const views = new Map(Object.entries({ overview, topics, topic, groups, group, streams, stream, cursors, storage, explain, auditor, users }));
 const parents = { topic: "topics", group: "groups", stream: "streams", explain: "storage" };
 const unavailable = {
-  auditor: ["topics", "groups", "streams", "cursors"],
-  cache: ["topics", "groups", "streams", "cursors", "storage", "auditor"],
-  limited: ["overview", "storage", "auditor"],
+  auditor: ["topics", "groups", "streams", "cursors", "users"],
+  cache: ["topics", "groups", "streams", "cursors", "storage", "auditor", "users"],
+  limited: ["overview", "storage", "auditor", "users"],
 };
 const $ = (selector) => document.querySelector(selector);
 let page, role; // the process's command, or "limited" if the token may not ask for it
