@@ -56,7 +56,7 @@ func sampleRequests() []sampleRequest {
 		{deletionOfAllACLs(), codeNone},
 		{requestFrom(kmsg.DescribeUserSCRAMCredentials, ``), codeNone},
 		{upsertOf("bob"), codeNone},
-		{requestFrom(kmsg.DescribeClientQuotas, ``), codeInvalidRequest},
+		{requestFrom(kmsg.DescribeClientQuotas, ``), codeNone},
 		{requestFrom(kmsg.AlterClientQuotas, `"Entries":[{}]`), codeInvalidRequest},
 
 		{requestFrom(kmsg.DescribeConfigs, sampleConfigs), codeNone},
