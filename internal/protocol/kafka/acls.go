@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -90,7 +91,8 @@ func (c *call) deleteACLs(ctx context.Context, req *kmsg.DeleteACLsRequest) *kms
 		return c.charge(elements, contents)
 	})
 	resp := kmsg.NewPtrDeleteACLsResponse()
-	for range filters {
+	for _, f := range filters {
+		err := cmp.Or(err, users.CheckFilter(f))
 		resp.Results = append(resp.Results, kmsg.DeleteACLsResponseResult{ErrorCode: userCode(err), ErrorMessage: errorMessage(err)})
 	}
 	for i, bindings := range deleted {

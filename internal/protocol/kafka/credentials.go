@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,11 +20,8 @@ func (c *call) describeCredentials(ctx context.Context, req *kmsg.DescribeUserSC
 	if err == nil {
 		err = c.chargeUsers(found)
 	}
-	if err != nil { // Kafka repeats it for each user
-		found = nil
-		for _, name := range names {
-			found = append(found, users.User{Name: name, Err: err})
-		}
+	if err != nil { // Kafka repeats it for each user, without the name
+		found = slices.Repeat([]users.User{{Err: err}}, len(names))
 	}
 	resp := &kmsg.DescribeUserSCRAMCredentialsResponse{ErrorCode: userCode(err), ErrorMessage: errorMessage(err)}
 	for _, u := range found {

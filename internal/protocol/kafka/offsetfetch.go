@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/topics"
 )
@@ -40,6 +41,9 @@ func (c *call) offsetFetchSingle(ctx context.Context, req *kmsg.OffsetFetchReque
 		g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 	}
 	fetched, err := c.fetchGroupOffsets(ctx, &g, req)
+	if broker.IsDenied(err) && req.Version >= 2 {
+		return &kmsg.OffsetFetchResponse{ErrorCode: groupCode(err)}
+	}
 	// Some clients read only the partitions' codes, and would take a missing partition for one
 	// without an offset. Version 1 has no other code.
 	for i := 0; err != nil && i < len(g.Topics); i++ {

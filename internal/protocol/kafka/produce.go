@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -155,8 +156,8 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	ctx, cancel := context.WithDeadline(c.reading, deadline)
 	defer cancel()
 	caller := c.session()
-	if req.refusal == nil && req.hasTransactionalBatch() { // as in Kafka, this refuses the other batches too
-		req.refusal = caller.RequireACL(acl.Write, acl.Resource{Type: acl.TransactionalID, Name: req.transactionalID})
+	if req.refusal == nil && caller.IsPrincipal() {
+		req.refusal = req.checkTransactionalID(caller)
 	}
 	session := req.preload(ctx, c.server.stack.Topics.For(caller))
 	if req.transactionalID != "" {
@@ -198,9 +199,20 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	return stalled
 }
 
+// checkTransactionalID refuses all of a principal's batches if it may not send a transactional one, as in Kafka.
+func (r *produceRequest) checkTransactionalID(caller *broker.Session) error {
+	if !r.hasTransactionalBatch() {
+		return nil
+	}
+	if r.transactionalID == "" {
+		return errTransactions
+	}
+	return caller.RequireACL(acl.Write, acl.Resource{Type: acl.TransactionalID, Name: r.transactionalID})
+}
+
 func (r *produceRequest) hasTransactionalBatch() bool {
 	transactional := func(p producedPartition) bool { return checkFraming(p.data) == nil && isTransactional(p.data) }
-	return r.transactionalID != "" && slices.ContainsFunc(r.topics, func(t producedTopic) bool { return slices.ContainsFunc(t.partitions, transactional) })
+	return slices.ContainsFunc(r.topics, func(t producedTopic) bool { return slices.ContainsFunc(t.partitions, transactional) })
 }
 
 func (r *produceRequest) preload(ctx context.Context, session *topics.Session) *topics.Session {

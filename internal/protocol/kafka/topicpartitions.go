@@ -45,9 +45,11 @@ func (c *call) describeTopicPartitions(ctx context.Context, req *kmsg.DescribeTo
 		if t.Name < from.Topic {
 			continue
 		}
-		if left == 0 && !broker.IsDenied(t.Err) {
-			resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name}
-			break
+		if left == 0 && !broker.IsDenied(t.Err) { // as in Kafka, refusals are also listed after the page is full
+			if resp.NextCursor == nil {
+				resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name}
+			}
+			continue
 		}
 		first, count := int32(0), int32(len(t.Leaders))
 		if t.Name == from.Topic {
@@ -57,7 +59,6 @@ func (c *call) describeTopicPartitions(ctx context.Context, req *kmsg.DescribeTo
 		resp.Topics = append(resp.Topics, c.describePage(t, lists, first, end))
 		if end < count {
 			resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name, Partition: end}
-			break
 		}
 		left -= end - first
 	}

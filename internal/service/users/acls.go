@@ -14,10 +14,34 @@ const maxMatches = acl.MaxBindings
 
 var errFilter = fmt.Errorf("%w: the ACL filter has an unknown resource type, pattern type, operation or permission; use Any to select all", broker.ErrInvalid)
 
+var errUnspecific = fmt.Errorf("%w: no ACL was created, because one has Unknown, Any or Match as its resource type, pattern type, operation or permission; use specific values", broker.ErrInvalid)
+
+// unspecific reports whether a binding has a value that is unset or only for filters. Kafka then refuses the whole request.
+func unspecific(b acl.Binding) bool {
+	values := []int8{int8(b.Resource.Type), int8(b.Pattern), int8(b.Operation), int8(b.Permission)}
+	return slices.Contains(values, 0) || slices.Contains(values, acl.Any) || b.Pattern == acl.Match
+}
+
+// incomplete reports whether a filter has an unset value. Kafka then refuses the whole request.
+func incomplete(f acl.Filter) bool {
+	return f.Type == 0 || f.Pattern == 0 || f.Operation == 0 || f.Permission == 0
+}
+
+// CheckFilter fails for a filter with an unknown value, as from a newer client. Such a filter selects nothing.
+func CheckFilter(f acl.Filter) error {
+	if !f.Valid() {
+		return errFilter
+	}
+	return nil
+}
+
 // CreateACLs stores all valid bindings or none, and returns a result for each. They may already exist.
 func (s *Session) CreateACLs(ctx context.Context, bindings []acl.Binding) []error {
 	if err := s.allow(acl.Alter); err != nil {
 		return slices.Repeat([]error{err}, len(bindings))
+	}
+	if slices.ContainsFunc(bindings, unspecific) {
+		return slices.Repeat([]error{errUnspecific}, len(bindings))
 	}
 	results := make([]error, len(bindings))
 	var valid []int
@@ -51,7 +75,7 @@ func (s *Session) DescribeACLs(ctx context.Context, f acl.Filter) ([]acl.Binding
 	if err != nil {
 		return nil, err
 	}
-	if !f.Valid() {
+	if incomplete(f) {
 		return nil, errFilter
 	}
 	return matching(stored.Rules.Bindings(), &f), nil
@@ -73,7 +97,7 @@ func (s *Session) DeleteACLs(ctx context.Context, filters []acl.Filter, reserve 
 	if err := s.allow(acl.Alter); err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(filters, func(f acl.Filter) bool { return !f.Valid() }) {
+	if slices.ContainsFunc(filters, incomplete) {
 		return nil, errFilter
 	}
 	var deleted [][]acl.Binding
