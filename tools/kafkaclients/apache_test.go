@@ -2,6 +2,7 @@ package kafkaclients
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -39,7 +40,12 @@ func writeProperties(t *testing.T, settings map[string]string) string {
 // startApache starts an Apache Kafka broker that requires SASL/PLAIN, and returns its address.
 func startApache(t *testing.T, password string) string {
 	t.Helper()
-	b, err := requireJava(t).StartBroker(t.Context(), t.TempDir(), apachekafka.QuickStart(), map[string]string{
+	return startApacheWith(t, password, nil)
+}
+
+func startApacheWith(t *testing.T, password string, overrides map[string]string) string {
+	t.Helper()
+	all := map[string]string{
 		"inter.broker.listener.name": "SASL_PLAINTEXT", "sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config": fmt.Sprintf("%s user_%s=%q;", plainLogin(password), user, password),
 
@@ -52,7 +58,9 @@ func startApache(t *testing.T, password string) string {
 		"log.initial.task.delay.ms": "86400000", "offsets.retention.check.interval.ms": "86400000",
 		// A starved machine must not look like a failure.
 		"group.consumer.session.timeout.ms": "600000", "group.consumer.max.session.timeout.ms": "600000", "offsets.commit.timeout.ms": "600000",
-	})
+	}
+	maps.Copy(all, overrides)
+	b, err := requireJava(t).StartBroker(t.Context(), t.TempDir(), apachekafka.QuickStart(), all)
 	must(t, err)
 	t.Cleanup(func() { must(t, b.Kill()) })
 	return b.Address

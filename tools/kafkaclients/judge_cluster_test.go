@@ -25,22 +25,17 @@ func authenticate(s *session) {
 	usual := s.conn
 	s.conn = s.dial()
 	defer func() { _, s.conn = s.conn.Close(), usual }()
-	handshake := &kmsg.SASLHandshakeRequest{Version: pick[int16](s, 0, 1, 1), Mechanism: mostly(s, "PLAIN", "SCRAM-SHA-512")}
+	handshake := &kmsg.SASLHandshakeRequest{Version: pick[int16](s, 0, 1, 1), Mechanism: mostly(s, "PLAIN", "GSSAPI")}
 	if s.send(handshake).(*kmsg.SASLHandshakeResponse).ErrorCode == 0 && handshake.Version > 0 {
 		message := mostly(s, "", user, "another") + "\x00" + mostly(s, user, "") + "\x00" + mostly(s, s.broker.password, "wrong", "", "\x00")
 		s.ask(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte(message)})
 	}
 }
 
+// acls uses only the session's own topics, because other scripts change ACLs at the same time.
 func acls(s *session) {
-	const topic, literal, read, allow = kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow
-	s.ask(pick[kmsg.Request](s,
-		&kmsg.DescribeACLsRequest{ResourceType: topic, ResourcePatternType: literal, Operation: read, PermissionType: allow},
-		&kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: topic, ResourcePatternType: literal, Operation: read, PermissionType: allow}}},
-		&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{
-			{ResourceType: topic, ResourceName: s.topic(), ResourcePatternType: literal, Principal: "User:" + user, Host: "*", Operation: read, PermissionType: allow},
-		}},
-	))
+	b := bystanderACL(s.topic())
+	s.ask(pick[kmsg.Request](s, &kmsg.CreateACLsRequest{Creations: []binding{b}}, &kmsg.DeleteACLsRequest{Filters: []aclFilter{filterFor(b)}}))
 }
 
 func quotas(s *session) {

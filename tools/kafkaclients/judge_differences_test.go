@@ -47,9 +47,10 @@ func readDifferences(t *testing.T) (all differences) {
 	return all
 }
 
-func (all differences) allow(when, field, kafka, strandline string) bool {
+func (all differences) allow(e exchange, field, kafka, strandline string) bool {
 	for _, d := range all {
-		if (d.when == "Always" || d.when == when) && d.field.MatchString(field) && d.kafka.MatchString(kafka) && d.strandline.MatchString(strandline) {
+		applies := d.when == "Always" || d.when == e.when || d.when == "With a token" && e.byToken
+		if applies && d.field.MatchString(field) && d.kafka.MatchString(kafka) && d.strandline.MatchString(strandline) {
 			d.seen.Store(true)
 			return true
 		}
@@ -76,7 +77,7 @@ func (all differences) compare(want, got []exchange) (equal int, problem string)
 			problem = "\nStrandline's state led the script to send " + got[i].name
 		default:
 			want[i].reply.diff(got[i].reply, strings.Fields(want[i].name)[0], func(field, kafka, strandline string) {
-				if !all.allow(want[i].when, field, kafka, strandline) {
+				if !all.allow(want[i], field, kafka, strandline) {
 					problem += fmt.Sprintf("\n%s: Kafka %s, Strandline %s", field, kafka, strandline)
 				}
 			})

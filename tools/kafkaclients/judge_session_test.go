@@ -31,7 +31,7 @@ type judged struct {
 	address, password string
 	id                int32
 	versions          versions
-	barriers          int               // see settle
+	barriers          int               // see awaitChanges
 	own               map[string]string // by field, the value that names this broker
 	verifying         sync.Mutex        // see verified
 }
@@ -67,6 +67,7 @@ type session struct {
 	prefix     string
 	when       string // the row of the table of differences that applies
 	conn       net.Conn
+	account    *scramAccount // nil for the superuser
 	aliases    map[string]string
 	transcript []exchange
 
@@ -86,6 +87,7 @@ const starved = "starved"
 // exchange is a request and its reply.
 type exchange struct {
 	name, when     string
+	byToken        bool
 	request, reply *value
 }
 
@@ -128,6 +130,10 @@ func (s *session) dial() net.Conn {
 
 func (s *session) login() net.Conn {
 	c := s.dial()
+	if s.account != nil {
+		s.check(kerr.ErrorForCode(s.authenticateAs(c, *s.account, 0)))
+		return c
+	}
 	for _, req := range []kmsg.Request{
 		&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"},
 		&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00" + user + "\x00" + s.broker.password)},
@@ -211,7 +217,7 @@ func (s *session) send(original kmsg.Request) kmsg.Response {
 func (s *session) record(req kmsg.Request, resp kmsg.Response) {
 	s.prepare(req, resp)
 	s.discountMarkers(resp)
-	s.transcript = append(s.transcript, exchange{requestName(req.Key(), req.GetVersion()), s.when, s.valueOf("", reflect.ValueOf(req)), s.valueOf("", reflect.ValueOf(resp))})
+	s.transcript = append(s.transcript, exchange{requestName(req.Key(), req.GetVersion()), s.when, s.account == nil, s.valueOf("", reflect.ValueOf(req)), s.valueOf("", reflect.ValueOf(resp))})
 }
 
 func (s *session) downgrade(resp kmsg.Response, version int16) kmsg.Response {

@@ -72,13 +72,13 @@ func (sc script) play(t *testing.T, b *judged, served versions, prefix string) <
 
 // judge returns the exchanges in which the brokers agree. Kafka does some work after its reply, so
 // it gets a second run after a difference. Strandline has only one.
-func (sc script) judge(t *testing.T, index int, theirs, ours *judged, intended differences) []exchange {
-	first := sc.play(t, theirs, ours.versions, fmt.Sprint("s", index, "-"))
-	got, want := <-sc.play(t, ours, ours.versions, fmt.Sprint("s", index, "-")), <-first
+func (sc script) judge(t *testing.T, id string, theirs, ours *judged, intended differences) []exchange {
+	first := sc.play(t, theirs, ours.versions, "s"+id+"-")
+	got, want := <-sc.play(t, ours, ours.versions, "s"+id+"-"), <-first
 	equal, problem := intended.compare(want, got)
 	if problem != "" {
 		t.Logf("%s: asking Kafka again after %d equal replies: %s", sc.name, equal, problem)
-		want = <-sc.play(t, theirs, ours.versions, fmt.Sprint("r", index, "-"))
+		want = <-sc.play(t, theirs, ours.versions, "r"+id+"-")
 		equal, problem = intended.compare(want, got)
 	}
 	if problem != "" {
@@ -86,20 +86,19 @@ func (sc script) judge(t *testing.T, index int, theirs, ours *judged, intended d
 		for i := 0; testing.Verbose() && i < equal; i++ {
 			t.Logf("%s, earlier: %s", sc.name, want[i])
 		}
+		for i := equal + 1; testing.Verbose() && i < min(len(want), len(got)) && want[i].name == got[i].name; i++ {
+			if _, later := intended.compare(want[i:i+1], got[i:i+1]); later != "" {
+				t.Logf("%s, later request %d: %s", sc.name, i, later)
+			}
+		}
 	} else if equal < len(got) {
 		t.Logf("%s ended after %d requests, because the machine was too slow to keep its members alive", sc.name, equal)
 	}
 	return got[:equal]
 }
 
-// TestAgainstApacheKafka compares the replies of both brokers. Only the differences in the manual may remain.
-func TestAgainstApacheKafka(t *testing.T) {
-	t.Parallel()
-	intended := readDifferences(t)
-	token, tokens := tokenFile(t, "append,read,admin")
-	theirs := connect(t, startApache(t, token), token)
-	theirs.barriers = 2
-	ours := connect(t, up(t, "--token-file", tokens).Address, token)
+// judgeAsSuperuser returns the exchanges in which the brokers agree.
+func judgeAsSuperuser(t *testing.T, theirs, ours, cleaning *judged, intended differences) []exchange {
 	scripts := slices.Concat(cases, transactionCases)
 	for i := range *seeds {
 		scripts = append(scripts, randomScript(*firstSeed+i))
@@ -110,25 +109,43 @@ func TestAgainstApacheKafka(t *testing.T) {
 
 	results := make([][]exchange, len(scripts))
 	var running sync.WaitGroup
-	cleaning := connect(t, upCleaning(t, "--token-file", tokens).Address, token)
-	running.Go(func() { onTopic("a cleaned partition", readCleaned).judge(t, len(scripts), theirs, cleaning, intended) })
+	running.Go(func() { onTopic("a cleaned partition", readCleaned).judge(t, "cleaned", theirs, cleaning, intended) })
 	room := make(chan struct{}, scriptsAtOnce)
 	for i, sc := range scripts {
 		room <- struct{}{}
 		running.Go(func() {
 			defer func() { <-room }()
-			results[i] = sc.judge(t, i, theirs, ours, intended)
+			results[i] = sc.judge(t, fmt.Sprint(i), theirs, ours, intended)
 		})
 	}
 	running.Wait()
-	onTopic("cluster defaults", clusterDefaults).judge(t, len(scripts)+1, theirs, ours, intended)
+	onTopic("cluster defaults", clusterDefaults).judge(t, "defaults", theirs, ours, intended)
+	return slices.Concat(results...)
+}
+
+// TestAgainstApacheKafka compares the replies of both brokers. Only the differences in the manual may remain.
+func TestAgainstApacheKafka(t *testing.T) {
+	t.Parallel()
+	intended := readDifferences(t)
+	token, tokens := tokenFile(t, "append,read,admin")
+	theirs := connect(t, startApacheWith(t, token, withAuthorizer()), token)
+	theirs.barriers = 2
+	ours := connect(t, up(t, "--token-file", tokens).Address, token)
+	var results [][]exchange
+	// These come first, because they list and delete all topics and ACLs.
+	t.Run("ACLs", func(t *testing.T) { results = append(results, judgeACLs(t, theirs, ours, intended)) })
+	t.Run("superuser", func(t *testing.T) {
+		cleaning := connect(t, upCleaning(t, "--token-file", tokens).Address, token)
+		results = append(results, judgeAsSuperuser(t, theirs, ours, cleaning, intended))
+	})
 
 	compared, total := map[string]bool{}, 0
 	for _, e := range slices.Concat(results...) {
 		compared[e.name], total = true, total+1
 	}
 	t.Logf("compared %d replies in %d versions of %d requests", total, len(compared), len(ours.versions))
-	if t.Failed() || *seeds < scriptsAtOnce {
+	ranAll := len(results) == 2 && *seeds >= scriptsAtOnce && *aclSeeds > 0
+	if t.Failed() || !ranAll {
 		return
 	}
 	intended.requireAllSeen(t)

@@ -31,12 +31,9 @@ func (s *session) create(name string, partitions int32, configs ...kmsg.CreateTo
 	s.settle()
 }
 
-// settle waits for changes of topics, which Kafka applies in order but after its reply. Once a
-// second later change is visible, it has finished with all before the first.
-func (s *session) settle() {
-	if !strings.Contains(s.transcript[len(s.transcript)-1].reply.String(), "ErrorCode:NONE") {
-		return
-	}
+// awaitChanges waits for changes of topics, users and ACLs, which Kafka applies in order but after
+// its reply. Once a second later change is visible, it has finished with all before the first.
+func (s *session) awaitChanges() {
 	marker := "marker-" + s.prefix
 	if s.barriers < s.broker.barriers {
 		peek[kmsg.Response](s, &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: waitMillis, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: marker, NumPartitions: 1, ReplicationFactor: 1}}})
@@ -49,8 +46,16 @@ func (s *session) settle() {
 		}})
 		s.until("a change of topics", func() bool { return s.config(marker, config.Name) == *config.Value })
 	}
+}
+
+// settle waits for the last request's changes, and learns the IDs of new topics.
+func (s *session) settle() {
+	if !strings.Contains(s.transcript[len(s.transcript)-1].reply.String(), "ErrorCode:NONE") {
+		return
+	}
+	s.awaitChanges()
 	for _, name := range []string{s.prefix + "a", s.prefix + "b", s.prefix + "c"} {
-		for _, t := range peek[*kmsg.MetadataResponse](s, &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}, {Topic: &marker}}}).Topics {
+		for _, t := range peek[*kmsg.MetadataResponse](s, &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}}).Topics {
 			if *t.Topic == name && t.ErrorCode == 0 && !slices.Contains(s.topicIDs[name], t.TopicID) {
 				s.topicIDs[name] = append(s.topicIDs[name], t.TopicID)
 				s.alias(fmt.Sprint(t.TopicID), true, "id")

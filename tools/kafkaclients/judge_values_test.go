@@ -33,7 +33,7 @@ func (v *value) String() string {
 }
 
 // keyFields name the elements of lists. The first that is set counts.
-var keyFields = []string{".Group", ".ResourceName", ".Name", ".Topic", ".TopicID", ".Partition", ".MemberID", ".Key", ".ApiKey", ".TransactionalID", ".ProducerID"}
+var keyFields = []string{".Group", ".ResourceName", ".Name", ".Topic", ".TopicID", ".Partition", ".MemberID", ".Key", ".ApiKey", ".TransactionalID", ".ProducerID", ".User", ".Mechanism"}
 
 func (v *value) key() string {
 	for _, name := range keyFields {
@@ -141,6 +141,20 @@ func (s *session) prepare(req kmsg.Request, resp kmsg.Response) {
 		if len(req.(*kmsg.MetadataRequest).Topics) == 0 {
 			resp.Topics = without(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return foreign(*t.Topic) })
 		}
+	case *kmsg.DescribeTopicPartitionsResponse:
+		resp.Topics = without(resp.Topics, func(t kmsg.DescribeTopicPartitionsResponseTopic) bool { return foreign(*t.Topic) })
+	case *kmsg.DescribeACLsResponse:
+		sortByText(resp.Resources)
+		for _, r := range resp.Resources {
+			sortByText(r.ACLs)
+		}
+	case *kmsg.DeleteACLsResponse:
+		for _, r := range resp.Results {
+			for i := range r.MatchingACLs {
+				r.MatchingACLs[i].ErrorMessage = nil // its address would decide the order
+			}
+			sortByText(r.MatchingACLs)
+		}
 	case *kmsg.ListGroupsResponse:
 		resp.Groups = without(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return foreign(g.Group) })
 	case *kmsg.ListConfigResourcesResponse:
@@ -148,6 +162,7 @@ func (s *session) prepare(req kmsg.Request, resp kmsg.Response) {
 			return r.Type == int8(kmsg.ConfigResourceTypeTopic) && foreign(r.Name)
 		})
 	case *kmsg.CreateTopicsResponse:
+		sortByText(resp.Topics) // aliases are numbered
 		for _, t := range resp.Topics {
 			s.alias(fmt.Sprint(t.TopicID), t.TopicID != uuid{}, "id")
 		}
