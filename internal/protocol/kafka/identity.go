@@ -55,6 +55,8 @@ func (c *conn) checkIdentity(key kmsg.Key) error {
 		return &closeError{closedAuth, fmt.Errorf("the client's certificate names no principal: %w", c.sasl.unnamed)}
 	case !c.sasl.authenticated:
 		return &closeError{closedAuth, fmt.Errorf("request %s needs authentication; log in with SASL as a user, or with PLAIN and a token as the password", key.Name())}
+	case c.identity.Expired():
+		return errExpired
 	case c.identity.Principal == "":
 		return nil
 	}

@@ -172,7 +172,14 @@ func TestLoginWithOAuth(t *testing.T) {
 	c.send(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("outage")})
 	c.wantClosed()
 
-	begin(s.dial(t)).send(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("alice 50ms")})
+	// An expired session can be renewed, but serves no request.
+	c = s.dial(t)
+	for range 2 {
+		c.wantLoginCode(codeNone, begin(c).stepSASL("alice 1ms").ErrorCode)
+		time.Sleep(20 * time.Millisecond)
+	}
+	c.send(&kmsg.MetadataRequest{})
+	c.wantClosed()
 	eventually(t, "the session to expire", func() bool { return s.Stats().Closed[string(closedAuth)] == 5 })
 	failed := s.Stats().FailedLogins
 	if failed[FailedLogin{login.OAuthBearer, loginRefused}] != 3 || failed[FailedLogin{login.OAuthBearer, loginUnavailable}] != 1 {

@@ -34,6 +34,7 @@ type saslState struct {
 
 var (
 	errRevoked      = &closeError{closedAuth, errors.New("the client's token or password was revoked, has expired or has lost rights")}
+	errExpired      = &closeError{closedAuth, errors.New("the client's OAuth token has expired; the client must reconnect with a new one")}
 	errNoHandshake  = errors.New("no login is in progress; send SaslHandshake before SaslAuthenticate")
 	errNewPrincipal = errors.New("reauthentication cannot change the principal or the mechanism; open a new connection")
 )

@@ -13,8 +13,11 @@ type watch struct {
 }
 
 // Admit begins the session of the client at a HOST:PORT. Until stop is called, it calls revoked once
-// if the identity expires, or its token or credential is revoked. revoked must not block or call the
+// if the identity's token or credential stops being valid. revoked must not block or call the
 // service. expires is zero for a session without an end.
+//
+// The expiry of an OAuth token is not reported. Clients renew a session only when they have a request
+// to send, so the caller keeps the connection and checks Identity.Expired before each request.
 func (s *Service) Admit(id Identity, from string, revoked func()) (stop func(), expires time.Time, err error) {
 	switch {
 	case id.Principal == "" && s.tokens != nil:
@@ -22,11 +25,8 @@ func (s *Service) Admit(id Identity, from string, revoked func()) (stop func(), 
 	case id.Credential != CredentialVersion{}:
 		stop, err = s.addWatch(&watch{id.Credential, revoked})
 		return stop, time.Time{}, err
-	case !id.Expires.IsZero():
-		timer := time.AfterFunc(time.Until(id.Expires), revoked)
-		return func() { timer.Stop() }, id.Expires, nil
 	}
-	return func() {}, time.Time{}, nil
+	return func() {}, id.Expires, nil
 }
 
 // addWatch reads the directory under the lock, so that either it or revokeReplaced sees each change.

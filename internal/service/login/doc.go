@@ -1,7 +1,7 @@
 // Package login authenticates the clients of the Kafka listener.
 //
 // An Exchange runs one SASL mechanism and yields an Identity, which is a token or a principal's name.
-// Service.Admit then watches that identity, and reports when it is revoked or expires. Rights are
+// Service.Admit then watches that identity, and reports when it is revoked. Rights are
 // decided elsewhere, for each request.
 //
 // A login as an unknown user gets the same messages and does the same work as one with a wrong

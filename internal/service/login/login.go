@@ -53,6 +53,9 @@ type Identity struct {
 	Expires time.Time
 }
 
+// Expired reports whether the identity's OAuth token has expired.
+func (id Identity) Expired() bool { return !id.Expires.IsZero() && !time.Now().Before(id.Expires) }
+
 // Service authenticates the clients of one writer. It is safe for concurrent use.
 type Service struct {
 	directory *acl.Directory
