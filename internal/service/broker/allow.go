@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/acl"
 )
@@ -52,7 +54,7 @@ func (s *Session) AllowUsers(op acl.Operation) error {
 	}
 	for _, scope := range []string{access.Admin, access.Append, access.Read} {
 		if err := s.Authorize(scope); err != nil {
-			return err
+			return fmt.Errorf("users and ACLs need an unlimited token with the scopes append,read,admin: %w", err)
 		}
 	}
 	return nil

@@ -61,8 +61,12 @@ func TestOnlyTheSuperuserTokenManagesUsers(t *testing.T) {
 		sitetest.TeamToken("append read admin"): false,
 	} {
 		s := principalWithAllRights(Options{Tokens: token}).As(Caller{})
-		if err := s.AllowUsers(acl.Describe); (err == nil) != want {
+		err := s.AllowUsers(acl.Describe)
+		if (err == nil) != want {
 			t.Errorf("%#v: %v", token, err)
+		}
+		if err != nil && !strings.Contains(err.Error(), "append,read,admin") {
+			t.Errorf("the refusal of %#v does not name all the scopes: %v", token, err)
 		}
 	}
 }

@@ -120,6 +120,14 @@ func TestAnyNameAndPassword(t *testing.T) {
 	}
 }
 
+func TestRefusedPlainLoginNamesThePasswordBeforeTheToken(t *testing.T) {
+	t.Parallel()
+	_, err := attempt{user: "alice", password: "wrong"}.run(t.Context(), serviceOf(map[string]string{"alice": "secret"}), Plain)
+	if before, _, found := strings.Cut(fmt.Sprint(err), "unknown token"); !found || !strings.Contains(before, "password") {
+		t.Errorf("a wrong password got %v", err)
+	}
+}
+
 func TestSCRAMVariants(t *testing.T) {
 	t.Parallel()
 	s := serviceOf(map[string]string{"alice": "secret"})

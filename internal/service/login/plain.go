@@ -12,6 +12,7 @@ import (
 var (
 	errMalformedPlain = errors.New("malformed SASL/PLAIN message; send a user name, and that user's password or a token")
 	errNoUserName     = errors.New("SASL/PLAIN needs a user name; with a token as the password, send any name")
+	errWrongPassword  = errors.New("the user name or password is wrong")
 )
 
 // checkPlain checks a message of RFC 4616. A password that is a token is that token, with any user name.
@@ -40,7 +41,7 @@ func (e *Exchange) checkPlain(ctx context.Context, message string) (Result, erro
 	// The client may have meant a token, so the token file's metrics and log get the refusal too.
 	stop, _, err := tokens.Connect(password, e.from, func() {})
 	if err != nil {
-		return Result{}, fmt.Errorf("%w; or the user name or password is invalid", err)
+		return Result{}, fmt.Errorf("%w, and the password is not a valid token either (%w)", errWrongPassword, err)
 	}
 	stop()
 	return asToken, nil // it was added to the file just now
