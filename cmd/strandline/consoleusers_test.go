@@ -54,6 +54,31 @@ func (s listedUsers) add(t *testing.T, user string, topics int) {
 	stopOnError(t, kerr.ErrorForCode(created.Results[0].ErrorCode))
 }
 
+func (s listedUsers) get(t *testing.T, path, tokenName string) string {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+path, nil)
+	stopOnError(t, err)
+	request.Header.Set("Authorization", "Bearer "+s.keys.tokens[tokenName])
+	response, err := http.DefaultClient.Do(request)
+	stopOnError(t, err)
+	body, err := io.ReadAll(response.Body)
+	stopOnError(t, err)
+	stopOnError(t, response.Body.Close())
+	return strings.TrimSpace(string(body))
+}
+
+func TestOnlyTheSuperuserSeesUsersInEvents(t *testing.T) {
+	t.Parallel()
+	s := startListedUsers(t)
+	s.add(t, "billing", 1)
+	for name, seesNames := range map[string]bool{"root": true, "viewer": false, "operator": false} {
+		events := s.get(t, "/v1/events", name)
+		if !strings.Contains(events, "acl-create") || strings.Contains(events, "billing") != seesNames {
+			t.Errorf("%s got %s", name, events)
+		}
+	}
+}
+
 func TestOnlyTheSuperuserListsUsersOverHTTP(t *testing.T) {
 	t.Parallel()
 	s := startListedUsers(t)
@@ -63,18 +88,10 @@ func TestOnlyTheSuperuserListsUsersOverHTTP(t *testing.T) {
 			t.Errorf("%s got %d %s", name, status, code)
 		}
 	}
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/v1/users", nil)
-	stopOnError(t, err)
-	request.Header.Set("Authorization", "Bearer "+s.keys.tokens["root"])
-	response, err := http.DefaultClient.Do(request)
-	stopOnError(t, err)
-	body, err := io.ReadAll(response.Body)
-	stopOnError(t, err)
-	stopOnError(t, response.Body.Close())
 	// Comparing the whole response shows that it has no key or salt.
 	const want = `{"enabled":true,"suspended":false,"users":[{"name":"app","iterations":{"SCRAM-SHA-256":8192}}],"acls":[{"principal":"User:app",` +
 		`"permission":"Allow","operation":"Read","resource_type":"Topic","pattern_type":"Literal","resource_name":"app-0","host":"*"}]}`
-	if got := strings.TrimSpace(string(body)); got != want {
+	if got := s.get(t, "/v1/users", "root"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
 )
@@ -81,5 +82,15 @@ func (s *server) events(r *http.Request, cat inventory) (EventPage, error) {
 	if err != nil || before < 0 {
 		return EventPage{}, fmt.Errorf("%w: before=%.64q: use an event ID", broker.ErrInvalid, q.Get("before"))
 	}
-	return Events(r.Context(), cat, before, limit)
+	page, err := Events(r.Context(), cat, before, limit)
+	if err != nil {
+		return EventPage{}, err
+	}
+	caller := s.Stack.Users.For(s.Broker.As(broker.Caller{Token: access.Presented(r.Header["Authorization"])}))
+	for i := range page.Events {
+		if e := &page.Events[i]; !caller.MaySeeEvent(e.Kind) {
+			e.Subject, e.Detail = "a user", "the details need an unlimited token with the scopes append,read,admin"
+		}
+	}
+	return page, nil
 }

@@ -33,6 +33,16 @@ func (s *Session) recordEvents(ctx context.Context, events []broker.Outcome, cha
 	s.caller.RecordEvents(ctx, events)
 }
 
+// MaySeeEvent reports whether the caller may see the subject and detail of an event. Those of users
+// and ACLs need the right to list them, because together they amount to the list.
+func (s *Session) MaySeeEvent(kind string) bool {
+	switch kind {
+	case eventACLCreate, eventACLDelete, eventUserSet, eventUserDelete:
+		return s.caller.AllowUsers(acl.Describe) == nil
+	}
+	return true
+}
+
 func bindingEvent(kind, verb string, b acl.Binding) broker.Outcome {
 	detail := fmt.Sprintf("%s %s on %s %s %.256q from host %.64q %s", b.Permission, b.Operation, b.Pattern, b.Resource.Type, b.Resource.Name, b.Host, verb)
 	return broker.Outcome{Kind: kind, Subject: subject(b.Principal), Detail: detail}
