@@ -1,0 +1,27 @@
+package topic
+
+import (
+	"errors"
+	"sync/atomic"
+)
+
+// The errors of imports. After either, nothing was stored.
+var (
+	// ErrImporting means that only an importer may write to the topic.
+	ErrImporting = errors.New("the topic is being imported")
+	// ErrImportOffset means that Imported.From is not the partition's next offset.
+	ErrImportOffset = errors.New("the imported records do not start at the partition's end")
+)
+
+// Imported is the offsets [From, To) of a partition in another cluster. Those without a record are
+// stored as gaps.
+type Imported struct {
+	From, To int64
+	// Trimmed makes To the partition's first offset. From is then 0, and there are no batches.
+	Trimmed bool
+	// Batches have ascending offsets, which are kept, as are their times. Only Records, Packed and
+	// SentBytes are used. The offsets of a packed batch are consecutive.
+	Batches []Batch
+	// Closed is as in Batch.
+	Closed *atomic.Bool
+}
