@@ -3,31 +3,22 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"net"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
-)
 
-const retryInterval = 250 * time.Millisecond
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+)
 
 // cluster is the source or the target.
 type cluster struct {
-	name    string
-	client  *kgo.Client
-	admin   *kadm.Client
-	timeout time.Duration
+	*kafkaclient.Cluster
 
 	// These are read once, before the comparison.
 	id      string
-	topics  map[string]topic
-	offsets groupOffsets
+	topics  map[string]kafkaclient.Topic
+	offsets kafkaclient.GroupOffsets
 }
 
 // newCluster does not connect yet.
@@ -36,70 +27,41 @@ func newCluster(c config, name string, timeout time.Duration) (*cluster, error) 
 	if err != nil {
 		return nil, err
 	}
-	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(kmsg.Fetch.Int16(), 12) // later versions need topic IDs, which old clusters lack
-	attempt := min(timeout/2, time.Minute)
-	opts := []kgo.Opt{
-		kgo.SeedBrokers(conn.servers...), kgo.ClientID("verifycopy"), kgo.MaxVersions(versions), kgo.DisableClientMetrics(),
-		kgo.DialTLSConfig(conn.tls), kgo.DialTimeout(attempt), kgo.RequestTimeoutOverhead(attempt), kgo.MetadataMinAge(time.Second), kgo.RequestRetries(2),
+	access, err := kafkaclient.NewCluster(name, conn, timeout, kgo.ClientID("verifycopy"),
 		// Connect's offsets must go to the partitions that Java's producer chooses. Writing one twice is harmless.
-		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.DisableIdempotentWrite(), kgo.ProducerBatchCompression(kgo.NoCompression()),
-	}
-	if conn.sasl != nil {
-		opts = append(opts, kgo.SASL(conn.sasl))
-	}
-	client, err := kgo.NewClient(opts...)
-	if err != nil {
-		return nil, fmt.Errorf("cluster %s: %w", name, err)
-	}
-	return &cluster{name: name, client: client, admin: kadm.NewClient(client), timeout: timeout}, nil
+		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.DisableIdempotentWrite(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	return &cluster{Cluster: access}, err
 }
 
 // load reads the cluster's ID, topics and committed offsets.
-func (c *cluster) load(ctx context.Context, groups filter) error {
-	first, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	brokers, err := c.admin.BrokerMetadata(first) // without retry, to report a wrong setting promptly
-	if err != nil {
-		return fmt.Errorf("connecting to %s: %w; check its bootstrap.servers and security settings", c.name, err)
-	}
-	c.id = brokers.Cluster
-	if c.topics, err = c.listTopics(ctx); err != nil {
+func (c *cluster) load(ctx context.Context, groups filter) (err error) {
+	if c.id, err = c.Connect(ctx); err != nil {
 		return err
 	}
-	c.offsets, err = c.readOffsets(ctx, groups)
+	if c.topics, err = c.ListTopics(ctx); err != nil {
+		return err
+	}
+	c.offsets, err = c.ReadOffsets(ctx, groups.matches)
 	return err
 }
 
-// retry repeats a request after temporary errors, until the timeout.
-func (c *cluster) retry(ctx context.Context, what string, request func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	err := request(ctx)
-	for temporary(err) && pause(ctx) {
-		if next := request(ctx); next == nil || ctx.Err() == nil { // the timeout must not hide the cause
-			err = next
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("%s in %s: %w; check the cluster and the user's rights, and run this again", what, c.name, err)
-	}
-	return nil
+// partition is the partitionLog of a real cluster.
+type partition struct {
+	id      kafkaclient.PartitionID
+	cluster *cluster
 }
 
-func temporary(err error) bool {
-	if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok {
-		err = shards.Errs[0].Err
-	}
-	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, errEmptyResponse)
+func (p partition) offset(ctx context.Context, timestamp int64, isolation int8) (int64, error) {
+	return p.cluster.Offset(ctx, p.id, timestamp, isolation)
 }
 
-// pause returns false if the context ends first.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(retryInterval):
-		return true
+func (p partition) fetch(ctx context.Context, offset int64) ([]*kgo.Record, int64, error) {
+	records, next, err := p.cluster.Fetch(ctx, p.id, offset)
+	switch {
+	case errors.Is(err, kerr.OffsetOutOfRange):
+		err = problem("records expired while they were compared; run this again")
+	case errors.Is(err, kafkaclient.ErrEmptyResponse):
+		err = problemf("%s returns nothing at offset %d; check its log, or write a record if compaction removed the last ones", p.cluster.Name, offset)
 	}
+	return records, next, err
 }

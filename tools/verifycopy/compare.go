@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 // position is an offset in the source, and the corresponding one in the target.
@@ -34,7 +36,7 @@ type comparison struct {
 	expired int64
 }
 
-func expiredBefore(configs settings, now time.Time) int64 {
+func expiredBefore(configs kafkaclient.Properties, now time.Time) int64 {
 	retention, err := strconv.ParseInt(configs["retention.ms"], 10, 64)
 	if err != nil || retention < 0 || !strings.Contains(configs["cleanup.policy"], "delete") {
 		return math.MinInt64
@@ -88,14 +90,14 @@ func (c *comparison) groupsWhere(matches func(committed int64) bool) string {
 	return strings.Join(slices.DeleteFunc(groups, func(g string) bool { return !matches(c.committed[g]) }), ", ")
 }
 
-func (c *comparison) yetToRead(r *record) string {
-	return c.groupsWhere(func(committed int64) bool { return committed <= r.offset })
+func (c *comparison) yetToRead(r *kafkaclient.Record) string {
+	return c.groupsWhere(func(committed int64) bool { return committed <= r.Offset })
 }
 
-func (c *comparison) missing(r *record) error {
-	return problemf("the record at offset %d is missing from %s; let MirrorMaker catch up, and read its log if it does not", r.offset, c.flow.target)
+func (c *comparison) missing(r *kafkaclient.Record) error {
+	return problemf("the record at offset %d is missing from %s; let MirrorMaker catch up, and read its log if it does not", r.Offset, c.flow.target)
 }
 
-func (c *comparison) foreign(r *record) error {
-	return problemf("the record at offset %d is only in %s; a client wrote it there, or its tombstone was not copied", r.offset, c.flow.target)
+func (c *comparison) foreign(r *kafkaclient.Record) error {
+	return problemf("the record at offset %d is only in %s; a client wrote it there, or its tombstone was not copied", r.Offset, c.flow.target)
 }

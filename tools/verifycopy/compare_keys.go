@@ -7,6 +7,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 // compareKeys requires the same last record for each key, because the clusters clean at different times.
@@ -15,29 +17,29 @@ func (c *comparison) compareKeys(ctx context.Context) error {
 	if len(pending) > 0 {
 		firstUnread = pending[0]
 	}
-	unreadUntil := map[content]int64{} // the offset after the last record with this content
-	wanted := lastByKey(ctx, c.source, func(r *record) {
-		if r.offset >= firstUnread {
-			unreadUntil[r.content] = r.offset + 1
+	unreadUntil := map[kafkaclient.Content]int64{} // the offset after the last record with this content
+	wanted := lastByKey(ctx, c.source, func(r *kafkaclient.Record) {
+		if r.Offset >= firstUnread {
+			unreadUntil[r.Content] = r.Offset + 1
 		}
 	})
-	copied := lastByKey(ctx, c.target, func(r *record) {
-		until := max(unreadUntil[r.content], unreadUntil[r.content.untimed()])
+	copied := lastByKey(ctx, c.target, func(r *kafkaclient.Record) {
+		until := max(unreadUntil[r.Content], unreadUntil[r.Content.Untimed()])
 		for ; len(pending) > 0 && pending[0] < until; pending = pending[1:] {
-			c.resume[pending[0]] = r.offset
+			c.resume[pending[0]] = r.Offset
 		}
 	})
 	for _, committed := range pending {
 		c.resume[committed] = c.target.end
 	}
 	for _, r := range byOffset(wanted) {
-		if err := c.compareKey(r, copied[r.key], r.offset >= firstUnread); err != nil {
+		if err := c.compareKey(r, copied[r.Key], r.Offset >= firstUnread); err != nil {
 			return err
 		}
-		delete(copied, r.key)
+		delete(copied, r.Key)
 	}
 	for _, extra := range byOffset(copied) {
-		if !extra.tombstone && !c.keysExpire() {
+		if !extra.Tombstone && !c.keysExpire() {
 			return c.foreign(extra)
 		}
 	}
@@ -45,17 +47,17 @@ func (c *comparison) compareKeys(ctx context.Context) error {
 }
 
 // compareKey takes a key's last record in each cluster. found is nil if the target has none.
-func (c *comparison) compareKey(r, found *record, unread bool) error {
+func (c *comparison) compareKey(r, found *kafkaclient.Record, unread bool) error {
 	switch {
-	case r.matches(found):
+	case r.Matches(found):
 		return nil
-	case found == nil && unread && r.tombstone:
-		return problemf("the tombstone at offset %d is missing from %s; let MirrorMaker catch up, or let group %s read it first", r.offset, c.flow.target, c.yetToRead(r))
+	case found == nil && unread && r.Tombstone:
+		return problemf("the tombstone at offset %d is missing from %s; let MirrorMaker catch up, or let group %s read it first", r.Offset, c.flow.target, c.yetToRead(r))
 	case found != nil || unread:
 		return c.missing(r)
-	case r.tombstone || c.keysExpire() && r.offset < c.Switched.Source:
+	case r.Tombstone || c.keysExpire() && r.Offset < c.Switched.Source:
 		return nil
-	case c.keysExpire() && r.timestamp < c.expiredBefore && c.expired < c.target.start-c.Switched.Target:
+	case c.keysExpire() && r.Timestamp < c.expiredBefore && c.expired < c.target.start-c.Switched.Target:
 		c.expired++
 		return nil
 	default:
@@ -65,15 +67,15 @@ func (c *comparison) compareKey(r, found *record, unread bool) error {
 
 func (c *comparison) keysExpire() bool { return strings.Contains(c.policy, "delete") }
 
-func lastByKey(ctx context.Context, from *reader, visit func(*record)) map[digest]*record {
-	last := map[digest]*record{}
+func lastByKey(ctx context.Context, from *reader, visit func(*kafkaclient.Record)) map[kafkaclient.Digest]*kafkaclient.Record {
+	last := map[kafkaclient.Digest]*kafkaclient.Record{}
 	for r := from.seek(0).next(ctx); r != nil; r = from.next(ctx) {
-		last[r.key] = r
+		last[r.Key] = r
 		visit(r)
 	}
 	return last
 }
 
-func byOffset(records map[digest]*record) []*record {
-	return slices.SortedFunc(maps.Values(records), func(a, b *record) int { return cmp.Compare(a.offset, b.offset) })
+func byOffset(records map[kafkaclient.Digest]*kafkaclient.Record) []*kafkaclient.Record {
+	return slices.SortedFunc(maps.Values(records), func(a, b *kafkaclient.Record) int { return cmp.Compare(a.Offset, b.Offset) })
 }

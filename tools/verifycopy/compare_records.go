@@ -1,6 +1,10 @@
 package main
 
-import "context"
+import (
+	"context"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+)
 
 // compareRecords requires the records in order. The target can also have duplicates, and records
 // that the source has expired.
@@ -19,7 +23,7 @@ func (c *comparison) compareRecords(ctx context.Context) error {
 	c.target.seek(c.Verified.Target)
 	for {
 		r := c.source.next(ctx)
-		for ; len(pending) > 0 && (r == nil || pending[0] <= r.offset); pending = pending[1:] {
+		for ; len(pending) > 0 && (r == nil || pending[0] <= r.Offset); pending = pending[1:] {
 			c.resume[pending[0]] = c.Verified.Target
 		}
 		if r == nil {
@@ -29,7 +33,7 @@ func (c *comparison) compareRecords(ctx context.Context) error {
 		if found == nil {
 			return c.missing(r)
 		}
-		c.Verified = position{r.offset + 1, found.offset + 1}
+		c.Verified = position{r.Offset + 1, found.Offset + 1}
 	}
 }
 
@@ -41,22 +45,22 @@ func (c *comparison) skipExpired(ctx context.Context) error {
 	first := c.target.seek(0).next(ctx)
 	oldest := c.source.seek(c.Switched.Source).next(ctx)
 	kept, from, count := oldest, c.Verified.Source, int64(0)
-	for ; kept != nil && kept.timestamp < c.expiredBefore && !kept.matches(first); kept = c.source.next(ctx) {
-		if kept.offset < from {
+	for ; kept != nil && kept.Timestamp < c.expiredBefore && !kept.Matches(first); kept = c.source.next(ctx) {
+		if kept.Offset < from {
 			continue
 		}
 		if count >= c.target.start-c.Verified.Target {
 			break // the target has deleted no more than this, so the rest was never copied
 		}
-		from, count = kept.offset+1, count+1
+		from, count = kept.Offset+1, count+1
 	}
-	if kept != nil && kept.offset < c.Verified.Source {
-		if found := c.target.findFirst(ctx, kept); found == nil || found.offset >= c.Verified.Target {
-			return problemf("%s has deleted the record at offset %d before retention.ms; copy the topic again, or delete the same records in %s", c.flow.target, kept.offset, c.flow.source)
+	if kept != nil && kept.Offset < c.Verified.Source {
+		if found := c.target.findFirst(ctx, kept); found == nil || found.Offset >= c.Verified.Target {
+			return problemf("%s has deleted the record at offset %d before retention.ms; copy the topic again, or delete the same records in %s", c.flow.target, kept.Offset, c.flow.source)
 		}
 	}
 	// A target that still has the oldest record has expired nothing that the source keeps.
-	if count > 0 && (kept != nil && kept.matches(first) || c.target.findFirst(ctx, oldest) == nil) {
+	if count > 0 && (kept != nil && kept.Matches(first) || c.target.findFirst(ctx, oldest) == nil) {
 		c.Verified.Source, c.expired = from, count
 	}
 	return nil
@@ -67,19 +71,19 @@ func (c *comparison) translateVerified(ctx context.Context) ([]int64, error) {
 	pending := c.committedOffsets()
 	for ; len(pending) > 0 && pending[0] < c.Verified.Source; pending = pending[1:] {
 		unread := c.source.seek(pending[0]).next(ctx)
-		if unread == nil || unread.offset >= c.Verified.Source {
+		if unread == nil || unread.Offset >= c.Verified.Source {
 			break
 		}
 		found := c.target.findFirst(ctx, unread)
-		if found == nil || found.offset >= c.Verified.Target {
-			return nil, problemf("%s has deleted the record at offset %d; let group %s read it first", c.flow.target, unread.offset, c.yetToRead(unread))
+		if found == nil || found.Offset >= c.Verified.Target {
+			return nil, problemf("%s has deleted the record at offset %d; let group %s read it first", c.flow.target, unread.Offset, c.yetToRead(unread))
 		}
-		if c.targetTrimmed() && unread.offset >= c.Switched.Source {
+		if c.targetTrimmed() && unread.Offset >= c.Switched.Source {
 			// The match could be a later, identical record, so compare the unread ones again.
-			c.Verified = position{unread.offset, found.offset}
+			c.Verified = position{unread.Offset, found.Offset}
 			break
 		}
-		c.resume[pending[0]] = found.offset
+		c.resume[pending[0]] = found.Offset
 	}
 	return pending, nil
 }
@@ -89,7 +93,7 @@ func (c *comparison) checkLastRecord(ctx context.Context) error {
 	if !c.finish {
 		return nil
 	}
-	var last *record
+	var last *kafkaclient.Record
 	for r := c.target.next(ctx); r != nil; r = c.target.next(ctx) {
 		last = r
 	}

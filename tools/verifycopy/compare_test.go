@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 // memoryLog has one character per offset. A letter is a record with that key, a capital is its
@@ -30,9 +32,9 @@ func (l *memoryLog) call() error {
 
 func (l *memoryLog) offset(_ context.Context, timestamp int64, _ int8) (int64, error) {
 	switch timestamp {
-	case earliest:
+	case kafkaclient.Earliest:
 		return int64(strings.Count(l.text, "_")), l.call()
-	case latest:
+	case kafkaclient.Latest:
 		return int64(len(l.text)), l.call()
 	default:
 		return int64(strings.IndexFunc(l.text, func(r rune) bool { return int64(r) >= timestamp })), l.call()
@@ -172,10 +174,4 @@ func containsInOrder(target, source string) bool {
 		}
 	}
 	return len(wanted) == 0
-}
-
-func TestDigestSeparatesFields(t *testing.T) {
-	if digestOf(nil) == digestOf([]byte{}) || digestOf([]byte("ab"), []byte("c")) == digestOf([]byte("a"), []byte("bc")) {
-		t.Error("different fields have the same digest")
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 const (
@@ -14,10 +16,10 @@ const (
 )
 
 // connectionOf returns the settings of cluster a, and does not connect.
-func connectionOf(text string) (connection, error) {
+func connectionOf(text string) (kafkaclient.Connection, error) {
 	c, err := parseConfig([]byte(baseConfig + text))
 	if err != nil {
-		return connection{}, err
+		return kafkaclient.Connection{}, err
 	}
 	return c.connection("a")
 }
@@ -67,14 +69,14 @@ func TestConnection(t *testing.T) {
 	for mechanism, want := range map[string]string{"PLAIN": "\x00me\x00SECRET", "SCRAM-SHA-256": "n,,n=me,", "SCRAM-SHA-512": "n,,n=me,"} {
 		c, err := connectionOf(withSASL + "a.sasl.mechanism = " + mechanism)
 		must(t, err)
-		_, first, err := c.sasl.Authenticate(t.Context(), "")
+		_, first, err := c.SASL.Authenticate(t.Context(), "")
 		must(t, err)
-		if c.sasl.Name() != mechanism || !strings.HasPrefix(string(first), want) || c.tls == nil || !slices.Equal(c.servers, []string{"a.invalid:1", "[::1]:2"}) {
+		if c.SASL.Name() != mechanism || !strings.HasPrefix(string(first), want) || c.TLS == nil || !slices.Equal(c.Servers, []string{"a.invalid:1", "[::1]:2"}) {
 			t.Errorf("%s: %+v starts with %q", mechanism, c, first)
 		}
 	}
 	c, err := connectionOf(withSASL + "a.sasl.mechanism = GSSAPI\nverifycopy.a.bootstrap.servers = own.invalid:1")
-	if err != nil || c.sasl != nil || c.servers[0] != "own.invalid:1" {
+	if err != nil || c.SASL != nil || c.Servers[0] != "own.invalid:1" {
 		t.Errorf("with its own settings: %+v, %v", c, err)
 	}
 }
@@ -97,17 +99,6 @@ func FuzzConfig(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if c, err := parseConfig(text); err == nil && c.flow.source == c.flow.target {
 			t.Errorf("accepted %s", c.flow)
-		}
-	})
-}
-
-func FuzzJAAS(f *testing.F) {
-	f.Add(`a\" username="b'; `)
-	f.Fuzz(func(t *testing.T, password string) {
-		quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(password)
-		login, err := parseJAAS(jaasPrefix + `username="me" password="` + quoted + `";`)
-		if password != "" && (err != nil || login.User != "me" || login.Pass != password) {
-			t.Errorf("got %+v, %v", login, err)
 		}
 	})
 }

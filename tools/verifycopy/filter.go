@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 // filter selects topics or groups as MirrorMaker's default filters do.
@@ -13,7 +15,7 @@ type filter struct{ include, exclude *regexp.Regexp }
 var internalTopic = regexp.MustCompile(`^__|^\.|^mm2.*\.internal$|\.checkpoints\.internal$`)
 
 // newFilter takes the kind "topic" or "group".
-func newFilter(s settings, kind string) (f filter, err error) {
+func newFilter(s kafkaclient.Properties, kind string) (f filter, err error) {
 	if class := s[kind+".filter.class"]; class != "" && !strings.HasPrefix(class, "org.apache.kafka.connect.mirror.Default") {
 		return f, fmt.Errorf("%s.filter.class is not supported; use %[1]ss and %[1]ss.exclude", kind)
 	}
@@ -27,9 +29,9 @@ func newFilter(s settings, kind string) (f filter, err error) {
 // javaOnlyClass matches unions and intersections of character classes, which Go would accept with another meaning.
 var javaOnlyClass = regexp.MustCompile(`\[[^\]]*(\[|&&)`)
 
-func compilePatterns(s settings, key string) (*regexp.Regexp, error) {
-	pattern, err := regexp.Compile("^(?:" + strings.Join(s.list(key), "|") + ")$")
-	if err != nil || javaOnlyClass.MatchString(s[key]) || providerVariable.MatchString(s[key]) {
+func compilePatterns(s kafkaclient.Properties, key string) (*regexp.Regexp, error) {
+	pattern, err := regexp.Compile("^(?:" + strings.Join(s.List(key), "|") + ")$")
+	if err != nil || javaOnlyClass.MatchString(s[key]) || kafkaclient.ProviderVariable.MatchString(s[key]) {
 		return nil, fmt.Errorf("%s has an invalid or unsupported pattern; write it without lookaround, backreferences, nested classes or config providers", key)
 	}
 	return pattern, nil

@@ -11,8 +11,8 @@ import (
 
 func (v *verifier) setGroupOffsets(ctx context.Context) error {
 	for group, offsets := range v.translated {
-		if err := v.target.retry(ctx, "setting the offsets of group "+group, func(ctx context.Context) error {
-			return v.target.admin.CommitAllOffsets(ctx, group, offsets)
+		if err := v.target.Retry(ctx, "setting the offsets of group "+group, func(ctx context.Context) error {
+			return v.target.Admin.CommitAllOffsets(ctx, group, offsets)
 		}); err != nil {
 			return err
 		}
@@ -23,9 +23,9 @@ func (v *verifier) setGroupOffsets(ctx context.Context) error {
 // setReverseOffsets stores the target's ends as Connect offsets of the opposite direction, which
 // then copies only later records.
 func (v *verifier) setReverseOffsets(ctx context.Context) error {
-	return v.source.retry(ctx, "writing "+v.offsetTopic, func(ctx context.Context) error {
+	return v.source.Retry(ctx, "writing "+v.offsetTopic, func(ctx context.Context) error {
 		if _, exists := v.source.topics[v.offsetTopic]; !exists {
-			_, err := v.source.admin.CreateTopic(ctx, 1, v.offsetReplicas, map[string]*string{"cleanup.policy": new("compact")}, v.offsetTopic)
+			_, err := v.source.Admin.CreateTopic(ctx, 1, v.offsetReplicas, map[string]*string{"cleanup.policy": new("compact")}, v.offsetTopic)
 			if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 				return err
 			}
@@ -34,13 +34,13 @@ func (v *verifier) setReverseOffsets(ctx context.Context) error {
 		for _, p := range v.complete {
 			r := &kgo.Record{Topic: v.offsetTopic}
 			// Connect compares keys as bytes, so the order of the fields matters.
-			r.Key = fmt.Appendf(nil, `["MirrorSourceConnector",{"cluster":%q,"partition":%d,"topic":%q}]`, v.target.name, p.id.index, p.id.topic)
+			r.Key = fmt.Appendf(nil, `["MirrorSourceConnector",{"cluster":%q,"partition":%d,"topic":%q}]`, v.target.Name, p.id.Index, p.id.Topic)
 			if p.end.Target > 0 {
 				r.Value = fmt.Appendf(nil, `{"offset":%d}`, p.end.Target-1)
 			}
 			records = append(records, r)
 		}
-		return v.source.client.ProduceSync(ctx, records...).FirstErr()
+		return v.source.Client.ProduceSync(ctx, records...).FirstErr()
 	})
 }
 
@@ -54,6 +54,6 @@ func (v *verifier) recordSwitch(context.Context) error {
 	if err := v.progress.save(); err != nil {
 		return err
 	}
-	fmt.Fprintf(v.out, "The groups' offsets are set. Start the clients on %s.\n", v.target.name)
+	fmt.Fprintf(v.out, "The groups' offsets are set. Start the clients on %s.\n", v.target.Name)
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 // checkpoint is what earlier runs established about one partition, in one direction.
@@ -28,8 +30,8 @@ type progress struct {
 }
 
 // checkpointKey changes if either topic is created again.
-func checkpointKey(id partitionID, source, target *cluster) string {
-	return fmt.Sprintf("%s %s/%x %s/%x", id, source.name, source.topics[id.topic].id, target.name, target.topics[id.topic].id)
+func checkpointKey(id kafkaclient.PartitionID, source, target *cluster) string {
+	return fmt.Sprintf("%s %s/%x %s/%x", id, source.Name, source.topics[id.Topic].ID, target.Name, target.topics[id.Topic].ID)
 }
 
 func loadProgress(path string) (*progress, error) {

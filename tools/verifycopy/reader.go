@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 // partitionLog is a partition in one cluster.
@@ -28,9 +30,9 @@ type reader struct {
 
 func openReader(ctx context.Context, log partitionLog, timed bool) *reader {
 	r := &reader{log: log, timed: timed}
-	r.start = r.offset(ctx, earliest, readUncommitted)
-	r.end = r.offset(ctx, latest, readUncommitted)
-	r.stableEnd = min(r.end, r.offset(ctx, latest, readCommitted))
+	r.start = r.offset(ctx, kafkaclient.Earliest, kafkaclient.ReadUncommitted)
+	r.end = r.offset(ctx, kafkaclient.Latest, kafkaclient.ReadUncommitted)
+	r.stableEnd = min(r.end, r.offset(ctx, kafkaclient.Latest, kafkaclient.ReadCommitted))
 	return r
 }
 
@@ -47,7 +49,7 @@ func (r *reader) seek(offset int64) *reader {
 }
 
 // next returns nil at the end.
-func (r *reader) next(ctx context.Context) *record {
+func (r *reader) next(ctx context.Context) *kafkaclient.Record {
 	for r.err == nil && len(r.fetched) == 0 && r.position < r.stableEnd {
 		r.fetched, r.position, r.err = r.log.fetch(ctx, r.position)
 	}
@@ -56,23 +58,23 @@ func (r *reader) next(ctx context.Context) *record {
 	}
 	first := r.fetched[0]
 	r.fetched = r.fetched[1:]
-	return newRecord(first, r.timed)
+	return kafkaclient.NewRecord(first, r.timed)
 }
 
 // findNext returns the next match, or nil.
-func (r *reader) findNext(ctx context.Context, wanted *record) *record {
+func (r *reader) findNext(ctx context.Context, wanted *kafkaclient.Record) *kafkaclient.Record {
 	for {
-		if found := r.next(ctx); found == nil || wanted.matches(found) {
+		if found := r.next(ctx); found == nil || wanted.Matches(found) {
 			return found
 		}
 	}
 }
 
 // findFirst returns the first match in the partition, or nil.
-func (r *reader) findFirst(ctx context.Context, wanted *record) *record {
+func (r *reader) findFirst(ctx context.Context, wanted *kafkaclient.Record) *kafkaclient.Record {
 	from := r.start
-	if wanted.content.timestamp >= 0 {
-		from = r.offset(ctx, wanted.content.timestamp, readCommitted)
+	if wanted.Content.Timestamp >= 0 {
+		from = r.offset(ctx, wanted.Content.Timestamp, kafkaclient.ReadCommitted)
 	}
 	return r.seek(from).findNext(ctx, wanted)
 }

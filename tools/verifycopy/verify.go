@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
 // verifier is one run over all topics.
@@ -28,7 +30,7 @@ type verifier struct {
 }
 
 type completePartition struct {
-	id  partitionID
+	id  kafkaclient.PartitionID
 	end position
 }
 
@@ -50,11 +52,11 @@ func verify(ctx context.Context, o options, out io.Writer) error {
 	if v.source, err = newCluster(v.config, v.flow.source, o.timeout); err != nil {
 		return err
 	}
-	defer v.source.client.Close()
+	defer v.source.Client.Close()
 	if v.target, err = newCluster(v.config, v.flow.target, o.timeout); err != nil {
 		return err
 	}
-	defer v.target.client.Close()
+	defer v.target.Client.Close()
 	return v.run(ctx)
 }
 
@@ -84,20 +86,20 @@ func (v *verifier) connect(ctx context.Context) error {
 		}
 	}
 	if v.source.id != "" && v.source.id == v.target.id {
-		return fmt.Errorf("%s and %s are the same cluster; correct their bootstrap.servers", v.source.name, v.target.name)
+		return fmt.Errorf("%s and %s are the same cluster; correct their bootstrap.servers", v.source.Name, v.target.Name)
 	}
 	return nil
 }
 
 func (v *verifier) compareTopics(ctx context.Context) (err error) {
 	for _, name := range slices.Sorted(maps.Keys(v.source.topics)) {
-		switch have, want := len(v.target.topics[name].leaders), len(v.source.topics[name].leaders); {
+		switch have, want := len(v.target.topics[name].Leaders), len(v.source.topics[name].Leaders); {
 		case !v.copies(name):
 			v.notef("%s: MirrorMaker does not copy this topic", name)
 		case have == 0:
-			v.reportf("%s: does not exist in %s; read MirrorMaker's log", name, v.target.name)
+			v.reportf("%s: does not exist in %s; read MirrorMaker's log", name, v.target.Name)
 		case have != want:
-			v.reportf("%s: has %d partitions in %s and %d in %s; add the missing ones", name, want, v.source.name, have, v.target.name)
+			v.reportf("%s: has %d partitions in %s and %d in %s; add the missing ones", name, want, v.source.Name, have, v.target.Name)
 		default:
 			err = v.compareTopic(ctx, name)
 		}
@@ -108,29 +110,32 @@ func (v *verifier) compareTopics(ctx context.Context) (err error) {
 	return cmp.Or(err, v.progress.save())
 }
 
+// reportedConfigs decide which records a topic accepts and keeps.
+var reportedConfigs = []string{"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes", "message.timestamp.type"}
+
 func (v *verifier) compareTopic(ctx context.Context, name string) error {
-	from, err := v.source.topicConfigs(ctx, name)
+	from, err := v.source.TopicConfigs(ctx, name)
 	if err != nil {
 		return err
 	}
-	to, err := v.target.topicConfigs(ctx, name)
+	to, err := v.target.TopicConfigs(ctx, name)
 	if err != nil {
 		return err
 	}
 	for _, key := range reportedConfigs {
 		if from[key] != to[key] {
-			v.notef("%s: %s is %s in %s and %s in %s", name, key, from[key], v.source.name, to[key], v.target.name)
+			v.notef("%s: %s is %s in %s and %s in %s", name, key, from[key], v.source.Name, to[key], v.target.Name)
 		}
 	}
-	for i := range int32(len(v.source.topics[name].leaders)) {
-		if err := v.comparePartition(ctx, partitionID{name, i}, from, to); err != nil {
+	for i := range int32(len(v.source.topics[name].Leaders)) {
+		if err := v.comparePartition(ctx, kafkaclient.PartitionID{Topic: name, Index: i}, from, to); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v *verifier) comparePartition(ctx context.Context, id partitionID, from, to settings) error {
+func (v *verifier) comparePartition(ctx context.Context, id kafkaclient.PartitionID, from, to kafkaclient.Properties) error {
 	key, timed := checkpointKey(id, v.source, v.target), to["message.timestamp.type"] != "LogAppendTime"
 	c := &comparison{
 		source: openReader(ctx, partition{id, v.source}, timed), target: openReader(ctx, partition{id, v.target}, timed),
@@ -138,7 +143,7 @@ func (v *verifier) comparePartition(ctx context.Context, id partitionID, from, t
 		committed: map[string]int64{}, checkpoint: v.progress.Partitions[key],
 	}
 	// Since the last run, a topic without an ID may have been created again, and a compacted one cleaned.
-	if v.source.topics[id.topic].id == [16]byte{} || v.target.topics[id.topic].id == [16]byte{} || strings.Contains(to["cleanup.policy"], "compact") {
+	if v.source.topics[id.Topic].ID == [16]byte{} || v.target.topics[id.Topic].ID == [16]byte{} || strings.Contains(to["cleanup.policy"], "compact") {
 		c.Verified = c.Switched
 	}
 	for group, offset := range v.source.offsets[id] {
@@ -147,7 +152,7 @@ func (v *verifier) comparePartition(ctx context.Context, id partitionID, from, t
 	err := c.run(ctx)
 	v.progress.Partitions[key] = c.checkpoint
 	if c.expired > 0 {
-		v.notef("%s: records that are older than retention.ms and not in %s: %d", id, v.target.name, c.expired)
+		v.notef("%s: records that are older than retention.ms and not in %s: %d", id, v.target.Name, c.expired)
 	}
 	switch {
 	case isProblem(err):
@@ -161,11 +166,11 @@ func (v *verifier) comparePartition(ctx context.Context, id partitionID, from, t
 	return v.progress.saveIfDue()
 }
 
-func (v *verifier) collectOffsets(id partitionID, resume map[int64]int64) {
+func (v *verifier) collectOffsets(id kafkaclient.PartitionID, resume map[int64]int64) {
 	inSource, inTarget := v.source.offsets[id], v.target.offsets[id]
 	for _, group := range slices.Sorted(maps.Keys(inSource)) {
 		offsets, at := v.translated[group], resume[inSource[group].At]
-		offsets.Add(kadm.Offset{Topic: id.topic, Partition: id.index, At: at, LeaderEpoch: -1, Metadata: inSource[group].Metadata})
+		offsets.Add(kadm.Offset{Topic: id.Topic, Partition: id.Index, At: at, LeaderEpoch: -1, Metadata: inSource[group].Metadata})
 		v.translated[group] = offsets
 		if current, ok := inTarget[group]; !v.finish && (!ok || current.At > at) {
 			v.notef("%s: group %s could skip records until 'finish' sets its offset", id, group)
@@ -173,7 +178,7 @@ func (v *verifier) collectOffsets(id partitionID, resume map[int64]int64) {
 	}
 	for _, group := range slices.Sorted(maps.Keys(inTarget)) {
 		if _, ok := inSource[group]; !ok && inTarget[group].At > 0 {
-			v.reportf("%s: group %s has an offset only in %s, and would skip records; delete it there, or add the group to groups.exclude", id, group, v.target.name)
+			v.reportf("%s: group %s has an offset only in %s, and would skip records; delete it there, or add the group to groups.exclude", id, group, v.target.Name)
 		}
 	}
 }
@@ -183,9 +188,9 @@ func (v *verifier) summarize(context.Context) error {
 		return problem("do not switch the clients; see the problems above")
 	}
 	if len(v.complete) == 0 {
-		return problemf("no topic of %s matches; check the setting 'topics' and the user's rights", v.source.name)
+		return problemf("no topic of %s matches; check the setting 'topics' and the user's rights", v.source.Name)
 	}
-	fmt.Fprintf(v.out, "Every record is in %s. Partitions: %d. Groups: %d.\n", v.target.name, len(v.complete), len(v.translated))
+	fmt.Fprintf(v.out, "Every record is in %s. Partitions: %d. Groups: %d.\n", v.target.Name, len(v.complete), len(v.translated))
 	return nil
 }
 

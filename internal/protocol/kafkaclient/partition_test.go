@@ -1,4 +1,4 @@
-package main
+package kafkaclient
 
 import (
 	"context"
@@ -26,12 +26,12 @@ func TestFetchPassesEmptyBatch(t *testing.T) {
 func TestEmptyResponsesTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
-		err := (&cluster{timeout: time.Minute}).retry(t.Context(), "fetching", func(context.Context) error {
+		err := (&Cluster{timeout: time.Minute}).Retry(t.Context(), "fetching", func(context.Context) error {
 			calls++
 			_, _, err := decodeFetch(fetchResponse(nil), 3)
 			return err
 		})
-		if !errors.Is(err, errEmptyResponse) || calls < 2 {
+		if !errors.Is(err, ErrEmptyResponse) || calls < 2 {
 			t.Errorf("got %v after %d calls", err, calls)
 		}
 	})

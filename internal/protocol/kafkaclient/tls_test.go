@@ -1,4 +1,4 @@
-package main
+package kafkaclient
 
 import (
 	"crypto/tls"
@@ -45,8 +45,8 @@ func TestTLS(t *testing.T) {
 	} {
 		c, err := connectionOf("security.protocol=SSL\nssl.truststore.type=PEM\nssl.keystore.type=PEM" + k.settings)
 		must(t, err)
-		c.tls.ServerName = k.host
-		conn, err := tls.Dial("tcp", server.Listener.Addr().String(), c.tls)
+		c.TLS.ServerName = k.host
+		conn, err := tls.Dial("tcp", server.Listener.Addr().String(), c.TLS)
 		if err == nil {
 			must(t, conn.Close())
 		}

@@ -1,4 +1,4 @@
-package main
+package kafkaclient
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-func newTLS(s settings) (c *tls.Config, err error) {
+func newTLS(s Properties) (c *tls.Config, err error) {
 	c = &tls.Config{}
 	if c.RootCAs, err = trustStore(s); err != nil {
 		return nil, err
@@ -35,9 +35,9 @@ func newTLS(s settings) (c *tls.Config, err error) {
 		"keystore.type", "keystore.location", "keystore.key", "keystore.certificate.chain")
 }
 
-func tlsVersions(s settings) (lowest, highest uint16, err error) {
+func tlsVersions(s Properties) (lowest, highest uint16, err error) {
 	lowest, highest = tls.VersionTLS12, tls.VersionTLS13
-	protocol, enabled := cmp.Or(s["ssl.protocol"], "TLS"), s.list("ssl.enabled.protocols")
+	protocol, enabled := cmp.Or(s["ssl.protocol"], "TLS"), s.List("ssl.enabled.protocols")
 	if enabled != nil && !slices.Contains(enabled, "TLSv1.2") {
 		lowest = tls.VersionTLS13
 	}
@@ -62,7 +62,7 @@ func verifyWithoutHostName(roots *x509.CertPool) func(tls.ConnectionState) error
 }
 
 // trustStore returns nil for the system's authorities.
-func trustStore(s settings) (*x509.CertPool, error) {
+func trustStore(s Properties) (*x509.CertPool, error) {
 	text, err := readStore(s, "ssl.truststore", s["ssl.truststore.certificates"], "keytool -list -rfc -keystore FILE")
 	if text == nil {
 		return nil, err
@@ -74,7 +74,7 @@ func trustStore(s settings) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-func keyStore(s settings) ([]tls.Certificate, error) {
+func keyStore(s Properties) ([]tls.Certificate, error) {
 	text, err := readStore(s, "ssl.keystore", s["ssl.keystore.key"]+s["ssl.keystore.certificate.chain"], "openssl pkcs12 -nodes -in FILE")
 	if text == nil {
 		return nil, err
@@ -92,7 +92,7 @@ func keyStore(s settings) ([]tls.Certificate, error) {
 var pemBoundary = regexp.MustCompile(`\s*(-----(?:BEGIN|END) [A-Z0-9 ]+-----)\s*`)
 
 // readStore returns a store's PEM text, or nil if the store is not set.
-func readStore(s settings, store, inline, converter string) ([]byte, error) {
+func readStore(s Properties, store, inline, converter string) ([]byte, error) {
 	switch path := s[store+".location"]; {
 	case path == "" && inline == "":
 		return nil, nil

@@ -1,4 +1,4 @@
-package main
+package kafkaclient
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-func newSASL(s settings) (mechanism sasl.Mechanism, err error) {
+func newSASL(s Properties) (mechanism sasl.Mechanism, err error) {
 	login, err := parseJAAS(s["sasl.jaas.config"])
 	switch s["sasl.mechanism"] {
 	case "PLAIN":
@@ -32,7 +32,7 @@ var (
 )
 
 func parseJAAS(entry string) (scram.Auth, error) {
-	values := settings{}
+	values := Properties{}
 	for _, m := range jaasOption.FindAllStringSubmatch(entry, -1) {
 		values[m[1]] = jaasEscape.ReplaceAllString(m[2]+m[3]+m[4], "$1")
 	}
