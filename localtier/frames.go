@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"iter"
+	"math"
 	"sort"
 
 	"github.com/strandline/strandline/segment"
@@ -11,7 +12,7 @@ import (
 // no holes, so they end where the next frame's begin.
 type frameAt struct {
 	off    uint32 // in the segment file, whose offsets fit 32 bits
-	first  uint32 // its first seq less the segment's base: a row takes 3 bytes or more
+	first  uint32 // the low bits of its first seq less the segment's base; see frames.leaps
 	stream uint32 // number of its stream in this segment
 	prev   uint32 // the frame before it of that stream, counted from 1; 0: none
 }
@@ -33,6 +34,24 @@ const (
 type frames struct {
 	blocks [][]frameAt // each of its full length; the first one grows
 	n      int
+	leaps  []leap // in order; only gap frames can take a segment past 2^32 seqs
+}
+
+// leap has the bits that frameAt.first lacks, for the frames from one on.
+type leap struct {
+	from int
+	high segment.Seq
+}
+
+// firstOf is the first seq of frame i less the segment's base.
+func (f *frames) firstOf(i int) segment.Seq { return f.highBits(i) + segment.Seq(f.at(i).first) }
+
+func (f *frames) highBits(i int) segment.Seq {
+	if len(f.leaps) == 0 || i < f.leaps[0].from {
+		return 0
+	}
+	after := sort.Search(len(f.leaps), func(k int) bool { return f.leaps[k].from > i })
+	return f.leaps[after-1].high
 }
 
 func (f *frames) at(i int) frameAt { return f.blocks[i/blockFrames][i%blockFrames] }
@@ -87,9 +106,12 @@ func (t *frameTable) addStream(stream string) uint32 {
 }
 
 // addFrame appends a frame of the stream with that number.
-func (t *frameTable) addFrame(number, first, off uint32) {
+func (t *frameTable) addFrame(number uint32, first segment.Seq, off uint32) {
+	if high := first &^ math.MaxUint32; high != t.highBits(t.n) {
+		t.leaps = append(t.leaps, leap{from: t.n, high: high})
+	}
 	c := &t.chains[number]
-	e := frameAt{off: off, first: first, stream: number}
+	e := frameAt{off: off, first: uint32(first & math.MaxUint32), stream: number}
 	if c.n > 0 {
 		e.prev = c.last + 1
 	}
@@ -107,7 +129,7 @@ type view struct {
 }
 
 // first is the first seq of frame i.
-func (v *view) first(i int) segment.Seq { return v.base + segment.Seq(v.frames.at(i).first) }
+func (v *view) first(i int) segment.Seq { return v.base + v.frames.firstOf(i) }
 
 // end is the seq after the last of frame i.
 func (v *view) end(i int) segment.Seq {

@@ -121,5 +121,5 @@ func (t *frameTable) add(stream string, first, off uint32) {
 	if !known {
 		number = t.addStream(stream)
 	}
-	t.addFrame(number, first, off)
+	t.addFrame(number, segment.Seq(first), off)
 }

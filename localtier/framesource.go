@@ -34,7 +34,7 @@ type frameSource struct {
 	scratch *readScratch // if set, its buffer is reused instead
 }
 
-// load reads the batch frame at off into s.frame, and compares it with the index: stream and first.
+// load reads the batch or gap frame at off into s.frame, and compares it with the index: stream and first.
 // It is verified as recovery does it. maxBytes bounds the frame's length, or is 0.
 func (s *frameSource) load(off uint32, maxBytes int64, stream string, first segment.Seq) error {
 	at := int64(off)
@@ -57,7 +57,7 @@ func (s *frameSource) load(off uint32, maxBytes int64, stream string, first segm
 	if err != nil {
 		return misread(s.file, s.id, at, "%v", err)
 	}
-	if frame.Kind != segment.KindBatch {
+	if !frame.Kind.HasSeqs() {
 		return misread(s.file, s.id, at, "found a %s instead of rows of stream %q", frame.Kind, stream)
 	}
 	s.frame = frame

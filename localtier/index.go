@@ -157,17 +157,17 @@ func (x *index) add(f *pendingFrame, end wal.Offset) {
 		x.makeRoom(nil)
 	}
 	seg := x.segs[n-1]
-	seg.next = f.first + segment.Seq(f.rows)
+	seg.next = f.first + segment.Seq(f.rows) + segment.Seq(f.hole)
 	x.end = seg.next // settle has it known
-	if t := seg.table; t == nil || (t.n > 0 && f.first <= seg.base+segment.Seq(t.at(t.n-1).first)) {
+	if t := seg.table; t == nil || (t.n > 0 && f.first <= seg.base+t.firstOf(t.n-1)) {
 		return // it stood here at the start: whoever reads or read it through finds the frame
 	}
 	number, known := seg.table.numbers[f.stream]
 	if !known {
 		number = seg.table.addStream(strings.Clone(f.stream)) // not the request that it may be a part of
 	}
-	//nolint:gosec // offsets and rows of a segment fit 32 bits
-	seg.table.addFrame(number, uint32(f.first-seg.base), uint32(end.Byte-f.bytes-segment.FrameHeaderBytes))
+	//nolint:gosec // offsets of a segment fit 32 bits
+	seg.table.addFrame(number, f.first-seg.base, uint32(end.Byte-f.bytes-segment.FrameHeaderBytes))
 	x.held++
 }
 

@@ -42,13 +42,13 @@ func (r *rowReader) passFrames(ctx context.Context, sc *segment.Scanner, f *wal.
 		if ctx.Err() != nil {
 			return nil, false, context.Cause(ctx)
 		}
-		if err == nil && frame.Kind == segment.KindBatch {
+		if err == nil && frame.Kind.HasSeqs() {
 			err = decodeRows(frame, &b)
 		}
 		if err != nil {
 			return nil, false, damaged(err, f, seg.id)
 		}
-		if frame.Kind != segment.KindBatch {
+		if !frame.Kind.HasSeqs() {
 			continue
 		}
 		if b.First > r.to {
@@ -64,8 +64,13 @@ func (r *rowReader) passFrames(ctx context.Context, sc *segment.Scanner, f *wal.
 	return t, true, nil
 }
 
-// decodeRows sets b.Rows and b.First from a batch frame. It allocates no names.
+// decodeRows sets b.Rows and b.First from a batch or gap frame. It allocates no names.
 func decodeRows(frame *segment.Frame, b *segment.Batch) error {
+	if frame.Kind == segment.KindGap {
+		_, g, err := frame.Gap()
+		b.First, b.Rows = g.First, b.Rows[:0]
+		return err
+	}
 	rows := frame.Rows()
 	for b.Rows = b.Rows[:0]; ; {
 		n := len(b.Rows)
@@ -95,6 +100,6 @@ func (t *frameTable) addScanned(frame *segment.Frame, first segment.Seq) string 
 	if !known {
 		number = t.addStream(string(name))
 	}
-	t.addFrame(number, uint32(first), uint32(frame.Offset)) //nolint:gosec // offsets and rows of a segment fit 32 bits
+	t.addFrame(number, first, uint32(frame.Offset)) //nolint:gosec // offsets of a segment fit 32 bits
 	return t.names[number]
 }

@@ -14,7 +14,13 @@ type pendingFrame struct {
 	stream string
 	first  segment.Seq
 	rows   uint32
-	bytes  int64 // of its payload
+	hole   uint64 // the seqs of a gap frame, which has no rows
+	bytes  int64  // of its payload
+}
+
+// pendingHole describes a gap frame that the log has queued.
+func pendingHole(ticket wal.Ticket, h *segment.Hole) pendingFrame {
+	return pendingFrame{ticket: ticket, stream: h.Stream, first: h.First, hole: h.Rows, bytes: int64(h.Bytes())}
 }
 
 // keptPending is the ring that an empty queue keeps, so that appends allocate

@@ -63,7 +63,7 @@ func tableOf(ctx context.Context, log segmentOpener, id segment.ID, base segment
 			return nil, 0, context.Cause(ctx)
 		}
 		first := sc.NextSeq()
-		if err = sc.NextInto(&frame); err == nil && frame.Kind == segment.KindBatch {
+		if err = sc.NextInto(&frame); err == nil && frame.Kind.HasSeqs() {
 			t.addScanned(&frame, first-base)
 		}
 	}

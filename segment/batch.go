@@ -256,11 +256,11 @@ func DecodeBatchInto(p []byte, b *Batch) error {
 	return rows.Err()
 }
 
-// BatchSpan reads only what a scan needs of a batch frame's payload.
+// BatchSpan reads only what a scan needs of a batch or gap frame's payload.
 func BatchSpan(p []byte) (stream string, first Seq, rows int, err error) {
-	if isSparse(p) {
-		s, err := decodeSparse(p)
-		return string(s.stream), s.whole.First, int(s.whole.Rows), err
+	if isGap(p) || isSparse(p) {
+		name, g, err := recordedTally(p)
+		return string(name), g.First, int(g.Rows), err
 	}
 	r := newReader(p, "batch")
 	h := readBatchHead(&r)

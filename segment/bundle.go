@@ -166,10 +166,10 @@ func (c *bundleChunk) read(run []uint32, bytes int64) error {
 		if err != nil {
 			return chunkFault(err)
 		}
-		if (f.Kind == KindBatch) != (c.stream != 0) {
+		if f.Kind.HasSeqs() != (c.stream != 0) {
 			return corrupt(off, "the %s frame here has changed since it was planned", f.Kind)
 		}
-		if f.Kind == KindBatch {
+		if f.Kind.HasSeqs() {
 			if err := c.tally.add(f.Payload); err != nil {
 				return placed(err, c.b.slot.UUID, c.b.slot.ID, off)
 			}

@@ -78,16 +78,15 @@ func unsealed(err error, s *Scanner) error {
 // planFrame says which stream a frame goes to, and follows the consumers.
 func planFrame(f Frame, s *Scanner, ranks map[string]uint32, names *[]string, consumers map[string]Seq) (uint32, error) {
 	switch f.Kind {
-	case KindBatch:
-		r := newReader(f.Payload, "batch")
-		h := readBatchHead(&r)
-		if r.err != nil {
-			return 0, r.err
+	case KindBatch, KindGap:
+		name, _, _, err := spanOf(f.Payload)
+		if err != nil {
+			return 0, err
 		}
-		rank, ok := ranks[string(h.stream)] // no allocation in a look-up
+		rank, ok := ranks[string(name)] // no allocation in a look-up
 		if !ok {
 			rank = uint32(len(*names))
-			stream := string(h.stream)
+			stream := string(name)
 			ranks[stream] = rank
 			*names = append(*names, stream)
 		}

@@ -25,7 +25,7 @@ func EncodeChunk(room *[]byte, meta *Chunk, raw []byte) (stored []byte, err erro
 		return encodeCleaned(room, meta, raw)
 	}
 	if hasPacked(raw) {
-		return encodePacked(room, meta, raw)
+		return encodeWhole(room, meta, raw, CodecPacked, CodecPackedZstd)
 	}
 	stored, meta.Codec = raw, CodecNone
 	if len(raw) >= minCompressed {
@@ -71,7 +71,7 @@ func DecodeChunkInto(dst []byte, c *Chunk, stored []byte) (raw []byte, err error
 			return nil, c.corrupt(nil, "%d bytes stored, not compressed, of %d raw", c.Stored, c.Raw)
 		}
 		return stored, nil
-	case CodecPacked, CodecPackedZstd:
+	case CodecPacked, CodecPackedZstd, CodecGapsZstd:
 		if raw, err = decodePacked(dst, c, stored); err != nil {
 			return nil, c.corrupt(err, "packed frames do not expand")
 		}

@@ -42,8 +42,10 @@ const (
 	// These have gaps, and may have packed frames too.
 	CodecCleaned     Codec = 4
 	CodecCleanedZstd Codec = 5
-	// CodecSparse has gaps too, and keeps the rows between them as compressed Kafka batches.
+	// CodecSparse has gaps too, and stores whole frames, so that compressed Kafka batches can be sent as they are.
 	CodecSparse Codec = 6
+	// CodecGapsZstd is CodecPackedZstd for the frames of a slot that include gaps.
+	CodecGapsZstd Codec = 7
 )
 
 func (c Codec) String() string {
@@ -62,8 +64,18 @@ func (c Codec) String() string {
 		return "cleaned+zstd"
 	case CodecSparse:
 		return "sparse"
+	case CodecGapsZstd:
+		return "gaps+zstd"
 	}
 	return fmt.Sprintf("codec(%d)", uint8(c))
+}
+
+// canStore reports whether a chunk with this codec can have these lengths.
+func (c Codec) canStore(raw, stored int64) bool {
+	if stored == raw {
+		return c == CodecNone || c == CodecSparse
+	}
+	return stored < raw && c != CodecNone
 }
 
 // Footer is an object's own manifest.
@@ -199,9 +211,9 @@ func (f *Footer) makesSegment(raw int64) bool {
 	least, most := raw, raw
 	for i := range f.Chunks {
 		switch c := &f.Chunks[i]; c.Codec {
-		case CodecPacked:
+		case CodecPacked, CodecSparse:
 			least, most = least-c.Raw+c.Stored, most-c.Raw+c.Stored
-		case CodecPackedZstd:
+		case CodecPackedZstd, CodecGapsZstd:
 			least += c.Stored - c.Raw
 		default:
 		}
@@ -227,12 +239,12 @@ func (f *Footer) checkChunk(c *Chunk) error {
 	switch {
 	case c.Raw <= 0 || c.Raw > ChunkRawMax:
 		return fmt.Errorf("raw length %d, 1 to %d", c.Raw, ChunkRawMax)
-	case c.Stored <= 0 || c.Codec == CodecNone && c.Stored != c.Raw || c.Codec != CodecNone && c.Codec <= CodecSparse && c.Stored >= c.Raw:
+	case c.Codec > CodecGapsZstd, f.Slot != nil && (c.Codec == CodecCleaned || c.Codec == CodecCleanedZstd):
+		return fmt.Errorf("unknown %s", c.Codec)
+	case c.Stored <= 0 || !c.Codec.canStore(c.Raw, c.Stored):
 		return fmt.Errorf("%d bytes stored of %d raw with codec %s", c.Stored, c.Raw, c.Codec)
 	case c.SentBytes < 0 || c.SentBytes > maxChunkSentBytes:
 		return fmt.Errorf("%d bytes sent", c.SentBytes)
-	case c.Codec > CodecSparse, c.Codec.HasGaps() && f.Slot != nil:
-		return fmt.Errorf("unknown %s", c.Codec)
 	}
 	if f.Slot != nil {
 		if err := f.Slot.checkChunk(c); err != nil {

@@ -18,11 +18,14 @@ const (
 	KindSeal           Kind = 0x06
 	KindConsumerRemove Kind = 0x07
 	KindDigest         Kind = 0x08
-	// KindGap occurs only in chunks, never in a segment file. See Gap.
+	// KindGap stands for rows that were cleaned, or that an import left out. See Gap and Hole.
 	KindGap Kind = 0x09
 )
 
-func (k Kind) known() bool { return k == KindBatch || (k >= KindStart && k <= KindDigest) }
+func (k Kind) known() bool { return k == KindBatch || (k >= KindStart && k <= KindGap) }
+
+// HasSeqs reports whether frames of this kind belong to a stream and take seqs.
+func (k Kind) HasSeqs() bool { return k == KindBatch || k == KindGap }
 
 func (k Kind) String() string {
 	switch k {
@@ -224,9 +227,6 @@ func parsePlaced(f *Frame, b []byte, off int64) *InvalidFrameError {
 	if s := le.Uint32(b[12:]); int64(s) > off {
 		return &InvalidFrameError{Offset: off, Fault: FaultSynced, Detail: fmt.Sprint(s)}
 	}
-	if Kind(b[4]) == KindGap {
-		return &InvalidFrameError{Offset: off, Fault: FaultKind, Detail: KindGap.String()}
-	}
 	return parseBody(f, b, off)
 }
 
@@ -264,7 +264,7 @@ func parseBody(f *Frame, b []byte, off int64) *InvalidFrameError {
 
 // checkFields looks at the header's fields, whatever CRC vouches for them.
 func checkFields(b []byte, off int64) *InvalidFrameError {
-	if k := Kind(b[4]); !k.known() && k != KindGap {
+	if k := Kind(b[4]); !k.known() {
 		return &InvalidFrameError{Offset: off, Fault: FaultKind, Detail: k.String()}
 	}
 	if b[5]|b[6]|b[7] != 0 {

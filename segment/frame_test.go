@@ -121,7 +121,7 @@ func TestWrittenFaults(t *testing.T) {
 		spoil func(b []byte)
 	}{
 		{FaultKind, func(b []byte) { b[4] = 2 }},
-		{FaultKind, func(b []byte) { b[4] = 9 }},
+		{FaultKind, func(b []byte) { b[4] = 10 }},
 		{FaultKind, func(b []byte) { b[4] = 0 }},
 		{FaultPad, func(b []byte) { b[7] = 1 }},
 		{FaultLength, func(b []byte) { b[3] = 2 }},

@@ -134,10 +134,6 @@ func TestGoldenCleaned(t *testing.T) {
 	raw, _, _ = cleanAndStore(t, raw, allButEvery(5))
 	golden(t, "cleaned-frames", raw)
 	golden(t, "cleaned-chunk", mustDo(stripFrames(raw))(t))
-	SealFrameHeader(raw, uuidOf(1), 0, 0)
-	if _, _, err := ParseFrame(raw, uuidOf(1), 0); err == nil {
-		t.Error("a gap was accepted in a segment file")
-	}
 }
 
 func FuzzCleanedChunk(f *testing.F) {

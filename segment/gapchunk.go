@@ -13,12 +13,12 @@ import (
 // chunk with gaps is stored without frame headers, with its stream name once, and with each frame's
 // seq, time and offset relative to the frame before. DecodeChunk restores the frames.
 
-// HasGaps reports whether a chunk, or any chunk of a ref, has cleaned rows.
-func (c Codec) HasGaps() bool { return c == CodecCleaned || c == CodecCleanedZstd || c == CodecSparse }
+// HasGaps reports whether a chunk, or any chunk of a ref, has cleaned rows or holes.
+func (c Codec) HasGaps() bool { return CodecCleaned <= c && c <= CodecGapsZstd }
 
 // hasGap reports whether raw consists of batch and gap frames, with at least one gap.
 func hasGap(raw []byte) (found bool) {
-	for len(raw) > FrameHeaderBytes && (Kind(raw[4]) == KindBatch || Kind(raw[4]) == KindGap) && FrameLen(raw) <= int64(len(raw)) {
+	for len(raw) > FrameHeaderBytes && Kind(raw[4]).HasSeqs() && FrameLen(raw) <= int64(len(raw)) {
 		found, raw = found || Kind(raw[4]) == KindGap, raw[FrameLen(raw):]
 	}
 	return found && len(raw) == 0

@@ -127,6 +127,8 @@ func frameDetail(f Frame) string {
 			s += fmt.Sprintf(", packed with %s from %d bytes", o.Codec, o.Size)
 		}
 		return s
+	case KindGap:
+		return gapDetail(f)
 	case KindStart:
 		st, err := DecodeStart(f.Payload)
 		if err != nil {
@@ -155,6 +157,14 @@ func frameDetail(f Frame) string {
 		return problem(err)
 	}
 	return fmt.Sprintf("consumer %q at %d", c.Name, c.Cursor)
+}
+
+func gapDetail(f Frame) string {
+	stream, g, err := f.Gap()
+	if err != nil {
+		return problem(err)
+	}
+	return fmt.Sprintf("stream %q, seq %d to %d, %s without a record from offset %d", stream, g.First, g.Last, counted(g.Rows, "offset"), g.Offset)
 }
 
 // Text is the description in lines.

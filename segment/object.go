@@ -45,7 +45,11 @@ func (o *ObjectWriter) AddChunk(meta Chunk, raw []byte) error {
 
 // encode is EncodeChunk that records the compression ratio.
 func (o *ObjectWriter) encode(meta *Chunk, raw []byte) ([]byte, error) {
-	stored, err := EncodeChunk(&o.pack, meta, raw)
+	encode := EncodeChunk
+	if o.f.Slot != nil && hasGap(raw) {
+		encode = encodeWithHoles
+	}
+	stored, err := encode(&o.pack, meta, raw)
 	if err == nil {
 		o.ratio = float64(len(raw)) / float64(len(stored))
 	}

@@ -326,7 +326,7 @@ func TestDecodeChunkRefusals(t *testing.T) {
 		"raw over the cap": func(c *Chunk) { c.Raw = ChunkRawMax + 1 },
 		"raw less":         func(c *Chunk) { c.Raw-- },
 		"raw more":         func(c *Chunk) { c.Raw++ },
-		"codec unknown":    func(c *Chunk) { c.Codec = 7 },
+		"codec unknown":    func(c *Chunk) { c.Codec = 8 },
 		"codec none":       func(c *Chunk) { c.Codec = CodecNone },
 	} {
 		d := c

@@ -82,8 +82,8 @@ func collapse(dst, raw []byte) (s storedFrames, err error) {
 	return s, err
 }
 
-// encodePacked is EncodeChunk for a chunk that hasPacked.
-func encodePacked(room *[]byte, meta *Chunk, raw []byte) (stored []byte, _ error) {
+// encodeWhole stores whole frames, of which some may be packed, with one of two codecs.
+func encodeWhole(room *[]byte, meta *Chunk, raw []byte, plain, compressed Codec) (stored []byte, _ error) {
 	s, err := collapse(*room, raw)
 	if err != nil {
 		return nil, err
@@ -91,10 +91,10 @@ func encodePacked(room *[]byte, meta *Chunk, raw []byte) (stored []byte, _ error
 	if s.expanded > ChunkRawMax {
 		return nil, fmt.Errorf("%w: chunk of %d raw bytes, 1 to %d", ErrTooLarge, s.expanded, ChunkRawMax)
 	}
-	*room, stored, meta.Codec = s.frames, s.frames, CodecPacked
+	*room, stored, meta.Codec = s.frames, s.frames, plain
 	if saves(s.dense, len(stored)) {
 		if smaller := compress(nil, stored); saves(len(smaller), len(stored)) {
-			stored, meta.Codec = smaller, CodecPackedZstd
+			stored, meta.Codec = smaller, compressed
 		}
 	}
 	meta.Raw, meta.Stored = int64(s.expanded), int64(len(stored))
@@ -106,7 +106,7 @@ var errExpandedSize = errors.New("their size differs from the chunk table")
 
 // decodePacked writes at most c.Raw bytes to dst.
 func decodePacked(dst []byte, c *Chunk, stored []byte) (_ []byte, err error) {
-	if c.Codec == CodecPackedZstd {
+	if c.Codec == CodecPackedZstd || c.Codec == CodecGapsZstd {
 		if stored, err = decompressUpTo(stored, c.Raw); err != nil {
 			return nil, err
 		}

@@ -202,6 +202,8 @@ func (s *Scanner) accept(f *Frame) error {
 			return r.err
 		}
 		f.rows = rowsAt{h.first, uint32(h.rows), uint32(r.off)}
+	case KindGap:
+		return s.acceptHole(f.Payload)
 	case KindDigest:
 		_, err := DecodeDigest(f.Payload)
 		return err

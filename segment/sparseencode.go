@@ -21,13 +21,13 @@ const (
 // mayBeSparse reports whether CodecSparse is worth trying on verified frames, and allowed. Releases
 // before 0.5.0 cannot read it, but neither can they read a chunk in which a frame has its bytes sent.
 func mayBeSparse(frames []byte) bool {
-	var hasZstd, hasSent bool
+	var hasCompressed, hasSent bool
 	for ; len(frames) > 0; frames = frames[FrameLen(frames):] {
 		flags := frames[FrameHeaderBytes]
-		hasZstd = hasZstd || isPlainZstd(flags)
+		hasCompressed = hasCompressed || isPlainZstd(flags) || flags&batchPacked != 0
 		hasSent = hasSent || flags&batchHasSent != 0
 	}
-	return hasZstd && hasSent
+	return hasCompressed && hasSent
 }
 
 // encodeSparse returns the stored bytes of CodecSparse for verified frames, of which none is expanded.

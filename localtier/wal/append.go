@@ -132,7 +132,7 @@ func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest, packed *se
 		r.buf = buf[:mark]
 		return Ticket{}, err
 	}
-	t, err := l.enqueue(r, buf, mark, segment.KindBatch, len(b.Rows))
+	t, err := l.enqueue(r, buf, mark, segment.KindBatch, segment.Seq(len(b.Rows)))
 	if err == nil && b.Producer != "" {
 		r.producers = append(r.producers, segment.Producer{ID: b.Producer, Sequence: b.Sequence, First: b.First, Last: b.Last()})
 	}
@@ -188,7 +188,7 @@ func (l *Log) AppendConsumer(ctx context.Context, kind segment.Kind, c segment.C
 }
 
 // enqueue finishes the frame that begins at mark and wakes the committer.
-func (l *Log) enqueue(r *run, buf []byte, mark int, kind segment.Kind, rows int) (Ticket, error) {
+func (l *Log) enqueue(r *run, buf []byte, mark int, kind segment.Kind, seqs segment.Seq) (Ticket, error) {
 	// The committer seals the header again once it knows the synced offset.
 	buf, err := segment.EndFrame(buf, mark, r.uuid, r.off+int64(mark), kind, 0)
 	r.buf = buf
@@ -197,17 +197,21 @@ func (l *Log) enqueue(r *run, buf []byte, mark int, kind segment.Kind, rows int)
 	}
 	n := int64(len(buf) - mark)
 	r.marks = append(r.marks, mark)
-	r.rows += segment.Seq(rows)
+	r.rows += seqs
 	l.unflushed += n
 	l.queued.Add(1)
 	l.head.end += n
 	l.head.frames++
-	l.head.next += segment.Seq(rows)
+	l.head.next += seqs
 	switch {
 	case l.head.frames == 2:
 		l.armAge(l.cfg.SegmentAge)
 	case l.age == nil: // of a segment that was open before the last open of the log
 		l.armAge(ageLeft(l.head.start, l.cfg.Now(), l.cfg.SegmentAge))
+	}
+	rows := 0
+	if kind == segment.KindBatch {
+		rows = int(seqs)
 	}
 	l.metrics.appended(rows, n)
 	l.work.Signal()

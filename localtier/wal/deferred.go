@@ -27,6 +27,11 @@ type AppendOptions struct {
 
 // AppendWith is AppendBatch with options.
 func (l *Log) AppendWith(ctx context.Context, b *segment.Batch, o AppendOptions) (Ticket, error) {
+	return l.appendDelayed(ctx, o.Delay, func() (Ticket, error) { return l.appendDigested(b, o.Digest, o.Packed) })
+}
+
+// appendDelayed calls queue under mu, and lets the write of its frames wait for delay.
+func (l *Log) appendDelayed(ctx context.Context, delay time.Duration, queue func() (Ticket, error)) (Ticket, error) {
 	if err := ctx.Err(); err != nil {
 		return Ticket{}, context.Cause(ctx)
 	}
@@ -34,10 +39,10 @@ func (l *Log) AppendWith(ctx context.Context, b *segment.Batch, o AppendOptions)
 	defer l.mu.Unlock()
 	before := l.queued.Load()
 	if before == 0 {
-		l.deferral = deferral{wait: o.Delay}
+		l.deferral = deferral{wait: delay}
 	}
-	t, err := l.appendDigested(b, o.Digest, o.Packed)
-	if o.Delay > 0 && o.Delay >= l.deferral.wait {
+	t, err := queue()
+	if delay > 0 && delay >= l.deferral.wait {
 		l.deferral.frames += l.queued.Load() - before
 	}
 	return t, err

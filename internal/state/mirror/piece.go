@@ -41,11 +41,11 @@ type Sealer struct {
 // Seal is as Key.Seal.
 func (e *Sealer) Seal(k *Key, s mirrortable.Segment, from int64, first segment.Seq, raw []byte) (mirrortable.Piece, error) {
 	p := mirrortable.Piece{Segment: s, From: from, To: from + int64(len(raw)), First: first, Next: first, Key: k.ID}
-	for payload, err := range Batches(&p, raw) {
+	for frame, err := range Frames(&p, raw) {
 		if err != nil {
 			return p, err
 		}
-		stream, seq, rows, err := segment.BatchSpan(payload)
+		stream, seq, rows, err := segment.BatchSpan(frame.Payload)
 		if err != nil || seq != p.Next {
 			return p, damaged(&p, errors.Join(fmt.Errorf("expected a batch at seq %d", p.Next), err))
 		}
@@ -114,13 +114,24 @@ func place(p *mirrortable.Piece) []byte {
 // Payloads alias raw. An error is ErrDamaged, and ends the sequence.
 func Batches(p *mirrortable.Piece, raw []byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
+		for frame, err := range Frames(p, raw) {
+			if frame.Kind != segment.KindGap && !yield(frame.Payload, err) {
+				return
+			}
+		}
+	}
+}
+
+// Frames is like Batches, but yields the batch and gap frames.
+func Frames(p *mirrortable.Piece, raw []byte) iter.Seq2[segment.Frame, error] {
+	return func(yield func(segment.Frame, error) bool) {
 		for at := max(0, segment.HeaderBytes-p.From); at < int64(len(raw)); {
 			frame, n, err := segment.ParseFrame(raw[at:], p.UUID, p.From+at)
 			if err != nil {
-				yield(nil, damaged(p, err))
+				yield(segment.Frame{}, damaged(p, err))
 				return
 			}
-			if frame.Kind == segment.KindBatch && !yield(frame.Payload, nil) {
+			if frame.Kind.HasSeqs() && !yield(frame, nil) {
 				return
 			}
 			at += int64(n)
