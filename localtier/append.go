@@ -106,6 +106,9 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	if err := s.setOffsets(q, frames); err != nil {
 		return 0, queued, err
 	}
+	if q.partition.Imported() {
+		return s.queueImported(q.partition)
+	}
 	if q.Ack == AckMirrored {
 		s.limits.mirror.budget.wanted.Add(size)
 	}

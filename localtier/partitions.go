@@ -23,9 +23,22 @@ func (s *shardLog) share(shared *limits) {
 	})
 }
 
+// isImported reports whether a frame has records that an importer has copied.
+func isImported(stream, producer string) bool {
+	return producer == partitions.ImportProducer && topic.PrefixOf(stream) != ""
+}
+
 // classify decides whether a native append goes to a partition.
 func (s *shardLog) classify(ctx context.Context, q *request) (err error) {
+	if isImported(q.stream, q.Producer.ID) {
+		return fmt.Errorf("%w: the producer name %q is reserved; use another", ErrInvalid, q.Producer.ID)
+	}
 	q.partition, err = s.partitions.Classify(ctx, partitions.Native{Stream: q.stream, Rows: q.rows, Salvaged: isSalvage(q.Producer), Order: q.salvage.Order})
+	return asInvalid(err)
+}
+
+// asInvalid adds ErrInvalid to a *partitions.InvalidError.
+func asInvalid(err error) error {
 	if _, invalid := errors.AsType[*partitions.InvalidError](err); invalid {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}

@@ -19,14 +19,7 @@ func partRequest(part *partitions.Append, ack Ack) *request {
 // admitParts admits a part and those after it.
 func (s *shardLog) admitParts(q *request) (frames [][]segment.Row, size int64, err error) {
 	frames, size, err = s.admitFrame(nil, q)
-	if p := q.partition.Packed; p != nil {
-		const frameBytes = 2 * (headBytes + producerBytes) // an upper bound, without the records
-		if packed := int64(frameBytes + len(p.Data)); size+packed <= segment.MaxFrameBytes && p.Size <= segment.MaxFrameBytes {
-			size = min(size, packed)
-		} else { // an expanded frame must hold both
-			q.partition.Packed = nil
-		}
-	}
+	q.partition.Packed, size = packIfFits(q.partition.Packed, size)
 	if err != nil || len(q.partition.Rest) == 0 {
 		return frames, size, err
 	}
@@ -41,4 +34,17 @@ func (s *shardLog) admitParts(q *request) (frames [][]segment.Row, size int64, e
 		err = fmt.Errorf("%w: the batch takes %d bytes, and this writer can queue %d; lower the producer's batch.size", ErrTooLarge, size, limit)
 	}
 	return frames, size, cmp.Or(err, s.pressure(s.now(), size))
+}
+
+// packIfFits takes a frame's size as rows. It returns p, or nil if the rows must be stored, and the resulting size.
+func packIfFits(p *segment.Packed, size int64) (*segment.Packed, int64) {
+	if p == nil {
+		return nil, size
+	}
+	const frameBytes = 2 * (headBytes + producerBytes) // an upper bound, without the records
+	packed := int64(frameBytes + len(p.Data))
+	if size+packed > segment.MaxFrameBytes || p.Size > segment.MaxFrameBytes { // an expanded frame must hold both
+		return nil, size
+	}
+	return p, min(size, packed)
 }

@@ -319,6 +319,9 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 		if isReserved(b.Stream) {
 			continue // a system record: what it records went another way
 		}
+		if isImported(b.Stream, b.Producer) {
+			continue // only the importer can store these rows at their offsets
+		}
 		// Counted whoever has it: another copy's verdict may leave more of the segment.
 		shard := segment.ShardOf(b.Stream, j.Shards)
 		if ordinals[shard]++; b.Last() < l.Base {

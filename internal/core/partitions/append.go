@@ -8,11 +8,13 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Append is one append to a partition: native rows, or a part of a Kafka batch. Only one goroutine may use it.
+// Append is one append to a partition: native rows, or a part of a Kafka batch or of an import. Only one goroutine may use it.
 type Append struct {
 	Stream string
 	// Offset is that of the first row. Shard.Number sets it.
 	Offset int64
+	// Import is nil unless the append keeps the offsets of another cluster.
+	Import *Import
 
 	// The other exported fields are set only for a Kafka batch.
 

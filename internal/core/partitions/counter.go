@@ -36,9 +36,10 @@ type counter struct {
 
 // offsetMark is the end of a frame.
 type offsetMark struct {
-	last  segment.Seq
-	next  int64
-	first *firstBatch // nil unless the append is one
+	last     segment.Seq
+	next     int64
+	first    *firstBatch // nil unless the append is one
+	imported bool
 }
 
 func (c *counter) next() int64 {
@@ -72,10 +73,17 @@ func (c *counter) advance(unabsorbed segment.Pos) {
 func (c *counter) end(unabsorbed segment.Pos, unseen segment.Seq) topic.End {
 	c.advance(unabsorbed)
 	c.seen = max(c.seen, unseen) // the mirror starts again after a database failover
-	if n := c.before(c.seen); n > 0 {
+	// A loss leaves no gap after imported rows, so consumers see them only once they are in the bucket.
+	if n := c.before(c.seen); n > 0 && !c.marks[n-1].imported {
 		return c.endAt(c.marks[n-1], unabsorbed.Epoch)
 	}
 	return c.absorbed
+}
+
+// withholds reports whether the last result of end left out mirrored rows. The lock is held.
+func (c *counter) withholds() bool {
+	n := c.before(c.seen)
+	return n > 0 && c.marks[n-1].imported
 }
 
 // dropBegins leaves the old slice to its readers. The lock is held.

@@ -17,6 +17,9 @@
 // These calls do no I/O. If one cannot proceed, the log releases the lock and calls Shard.CheckRetry
 // or Shard.Load. If the disk refuses queued frames, Shard.RollBack frees their offsets.
 //
+// An import takes the same steps with the frames of CutImport, but Number compares their offsets
+// instead of writing them.
+//
 // # State
 //
 // Everything in memory can be rebuilt by the next owner. Offsets and the links between a producer's

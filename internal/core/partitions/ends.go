@@ -32,7 +32,7 @@ func (s *Shard) Begins(ctx context.Context, stream string, ended func(uint64) bo
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
 	c.dropBegins(func(b topic.Begin) bool { return ended(b.Transaction) })
-	return topic.Begins{End: c.end(unabsorbed, unseen), Since: c.since, Rows: slices.Clip(c.begins)}, nil
+	return topic.Begins{End: c.end(unabsorbed, unseen), Since: c.since, Rows: slices.Clip(c.begins), Withheld: c.withholds()}, nil
 }
 
 const (

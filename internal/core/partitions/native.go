@@ -41,7 +41,7 @@ func (s *Shard) Classify(ctx context.Context, n Native) (*Append, error) {
 		}
 		return nil, nil
 	}
-	if err := s.checkCompacted(ctx, n); err != nil {
+	if err := s.checkAdmission(ctx, n); err != nil {
 		return nil, err
 	}
 	if n.Salvaged {

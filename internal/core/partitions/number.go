@@ -25,6 +25,9 @@ func (s *Shard) Number(a *Append, frames [][]segment.Row) (err error) {
 	if err := s.counters.admitInOrder(a.counter, s.opts.Chain.Epoch, a.order); err != nil {
 		return err
 	}
+	if a.Imported() {
+		return s.admitImport(a)
+	}
 	next := a.Offset
 	for _, rows := range frames {
 		for i := range rows {
@@ -43,7 +46,7 @@ func (s *Shard) Queued(a *Append, first, last segment.Seq) {
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
 	c := a.counter
-	c.marks = append(c.marks, offsetMark{last: last, next: a.Offset + int64(last-first) + 1, first: a.first})
+	c.marks = append(c.marks, offsetMark{last: last, next: a.Offset + int64(last-first) + 1, first: a.first, imported: a.Imported()})
 	delete(c.refused, a.ProducerName)
 	if a.transaction == 0 {
 		return

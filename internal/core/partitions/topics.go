@@ -17,12 +17,13 @@ type Topics struct {
 	witness  Witness
 	prefix   topicPrefix
 	policies topicPolicies
+	starts   startQueue
 }
 
 // Witness returns the values of the writer's last poll of the catalog, without I/O.
 type Witness interface {
 	TopicPrefix() string
-	// Compacted changes whenever a topic becomes compacted.
+	// Compacted changes whenever a topic becomes compacted, or begins an import.
 	Compacted() string
 	// AbortFence is an encoded cleaned.Fence.
 	AbortFence() []byte

@@ -51,7 +51,8 @@ func ForgetEnds(ctx context.Context, cat catalog.Catalog, streams map[string]cat
 	state := statetable.Writable(cat)
 	ends, err := catalog.AllState(ctx, state, topic.EndKey(""))
 	for i := 0; err == nil && i < len(ends); i++ {
-		if _, err = cat.Stream(ctx, ends[i].Key[len(topic.EndKey("")):]); errors.Is(err, catalog.ErrNotFound) {
+		var unused bool
+		if unused, err = endIsUnused(ctx, cat, ends[i].Key[len(topic.EndKey("")):]); unused {
 			_, err = state.UpdateState(ctx, catalog.StateChange{Key: ends[i].Key, Expect: ends[i].Version, Delete: true})
 		}
 		if errors.Is(err, catalog.ErrConflict) { // in use again
@@ -59,4 +60,17 @@ func ForgetEnds(ctx context.Context, cat catalog.Catalog, streams map[string]cat
 		}
 	}
 	return err
+}
+
+// endIsUnused reports whether neither a stream nor its topic exists. An imported partition can have
+// a first offset before it has a stream.
+func endIsUnused(ctx context.Context, cat catalog.Catalog, stream string) (bool, error) {
+	if _, err := cat.Stream(ctx, stream); !errors.Is(err, catalog.ErrNotFound) {
+		return false, err
+	}
+	name, _, _ := topic.PrefixOf(stream).Parse(stream)
+	if _, err := statetable.Of(cat).GetState(ctx, topic.TopicKeys+name); !errors.Is(err, catalog.ErrNotFound) {
+		return false, err
+	}
+	return true, nil
 }

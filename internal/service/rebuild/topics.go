@@ -45,8 +45,8 @@ func (r *run) offsetGaps() (gaps []topic.OffsetGap) {
 // reportOffsetGaps lists those gaps, and says what applications then need.
 func (r *run) reportOffsetGaps(rep *Report) {
 	var names []string
-	for key := range r.state {
-		if name, ok := strings.CutPrefix(key, topic.TopicKeys); ok {
+	for key, record := range r.state {
+		if name, ok := strings.CutPrefix(key, topic.TopicKeys); ok && !topic.IsCopying(record) {
 			names = append(names, name)
 		}
 	}

@@ -31,7 +31,10 @@ type End struct {
 	// Skipped is the latest gap that was left because the last rows were deleted or lost before
 	// their end was saved. A consumer that had read them all is somewhere in it.
 	Skipped Gap `json:"skipped,omitzero"`
-	// Journaled means that a rebuild restores Skipped. It is set only while no row follows the gap.
+	// Imported means that Next comes from an import and no row shows it. It is the partition's first
+	// offset, or the first of lost rows that the importer copies again.
+	Imported bool `json:"imported,omitempty"`
+	// Journaled means that a rebuild restores Skipped and Imported. It is set only while no row follows the gap.
 	Journaled bool `json:"journaled,omitempty"`
 	// Trimmed describes a later row that is deleted as its slot is absorbed. It is saved before that,
 	// so it counts only once the catalog has the row.
@@ -45,7 +48,10 @@ type TrimmedRow struct {
 }
 
 // HasUnsavedGap reports whether e directly follows a gap that a rebuild would not restore.
-func (e End) HasUnsavedGap() bool { return e.Next > 0 && e.Skipped.To == e.Next && !e.Journaled }
+func (e End) HasUnsavedGap() bool {
+	followsGap := e.Imported || e.Next > 0 && e.Skipped.To == e.Next
+	return followsGap && !e.Journaled
+}
 
 // Gap is the offsets in [From, To).
 type Gap struct {
@@ -82,8 +88,14 @@ func SaveEnds(ctx context.Context, state catalog.StateStore, ends map[string]End
 
 // SaveGap is SaveEnd, but also writes if the saved End is after the same gap.
 func SaveGap(ctx context.Context, state catalog.StateStore, stream string, e End) error {
-	return saveOver(ctx, state, map[string]End{stream: e}, func(saved, e End) bool {
-		return saved.Last.Less(e.Last) || saved.Last == e.Last && saved.Skipped == e.Skipped
+	return SaveGaps(ctx, state, map[string]End{stream: e})
+}
+
+// SaveGaps is SaveGap for up to Page streams in one transaction.
+func SaveGaps(ctx context.Context, state catalog.StateStore, ends map[string]End) error {
+	return saveOver(ctx, state, ends, func(saved, e End) bool {
+		sameImport := saved.Imported == e.Imported && (!e.Imported || saved.Next == e.Next)
+		return saved.Last.Less(e.Last) || saved.Last == e.Last && saved.Skipped == e.Skipped && sameImport
 	})
 }
 

@@ -53,7 +53,7 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	if err != nil {
 		return End{}, err
 	}
-	var losses []OffsetGap
+	var losses lossList
 	name, _, _ := f.Prefix.Parse(stream)
 	if _, err := load(ctx, state, LossKey(name), &losses); err != nil {
 		return End{}, err
@@ -62,17 +62,26 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	if !end.Last.Less(last) {
 		return end.skipLosses(stream, losses), nil
 	}
-	known, rows, guessed, err := f.lastKnown(ctx, stream, end, last)
+	known, after, err := f.lastKnown(ctx, stream, end, last)
 	if errors.Is(err, objstore.ErrNotFound) {
 		err = fmt.Errorf("%w; restore the object, or run strandline fsck and accept-loss", err)
 	}
 	if err != nil {
 		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
 	}
-	known.Skipped, known.Journaled = end.Skipped, false
+	known.Skipped, known.Imported, known.Journaled = end.Skipped, false, false
 	end = known.skipLosses(stream, losses)
-	end.Last, end.Next = last, end.Next+rows
-	if rows > 0 && (guessed || len(plan.Refs) == 0) {
+	if end.Last = last; after.rows > after.readable {
+		var t importRecord
+		if _, err := load(ctx, state, TopicKeys+name, &t); err != nil {
+			return End{}, err
+		}
+		if t.copying() { // the importer copies the missing rows again, to the same offsets
+			end.Next, end.Imported = end.Next+after.readable, true
+			return end, nil
+		}
+	}
+	if end.Next += after.rows; after.rows > 0 && (after.guessed || len(plan.Refs) == 0) {
 		end.Skipped = Gap{From: known.Next + 1, To: end.Next}
 	}
 	return end, nil
@@ -109,22 +118,27 @@ func (f Finder) DeletedBefore(ctx context.Context, stream string) (offset int64,
 	return offset, err
 }
 
-// lastKnown searches backwards for a row with an offset, and falls back on the saved End. It also
-// returns how many rows follow, or an upper bound if some are deleted or lost. The number is guessed
-// if it is such a bound and none of those rows can be read.
-func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, rows int64, guessed bool, _ error) {
+// rowsAfter describes the rows after the last one whose offset is known.
+type rowsAfter struct {
+	rows     int64 // an upper bound if some are deleted or lost
+	readable int64
+	guessed  bool // rows is such a bound, and none of them can be read
+}
+
+// lastKnown searches backwards for a row with an offset, and falls back on the saved End.
+func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segment.Pos) (_ End, after rowsAfter, _ error) {
 	allLost, allCounted := true, true
 	for failed := ""; saved.Last.Less(at); {
 		plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: at, To: at, Limit: 1})
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return End{}, 0, false, err
+			return End{}, after, err
 		}
 		if len(plan.Refs) == 0 || plan.Dead(at) {
 			if saved.Trimmed.At == at {
-				return End{Last: at, Next: saved.Trimmed.Next}, rows, guessed, nil
+				return End{Last: at, Next: saved.Trimmed.Next}, after, nil
 			}
 			n, err := f.seqsBetween(ctx, stream, saved.Last, at)
-			return saved, rows + n, allLost, err
+			return saved, rowsAfter{after.rows + n, after.readable, allLost}, err
 		}
 		ref := &plan.Refs[0]
 		end, n, err := f.read(ctx, ref, saved.Last, at)
@@ -132,16 +146,18 @@ func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segm
 		case errors.Is(err, objstore.ErrNotFound) && ref.Key != failed:
 			failed = ref.Key // plan again: compaction may have replaced it
 		case err != nil || end != End{}:
-			return end, rows + n, guessed && n == 0, err
+			return end, rowsAfter{after.rows + n, after.readable + n, after.guessed && n == 0}, err
 		default:
 			allLost = allLost && ref.Kind == catalog.RefLost
 			knownCount := uint64(n) == ref.Rows && saved.Last.Less(ref.FirstPos())
 			allCounted = allCounted && knownCount
-			guessed = allLost && !allCounted
-			at, rows = ref.PrevLast, rows+n
+			after.guessed = allLost && !allCounted
+			if at, after.rows = ref.PrevLast, after.rows+n; ref.Kind != catalog.RefLost {
+				after.readable += n
+			}
 		}
 	}
-	return saved, rows, guessed, nil
+	return saved, after, nil
 }
 
 // read is lastKnown for a ref's rows in (after, last]. The End is zero if none has an offset.

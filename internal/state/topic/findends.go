@@ -49,7 +49,7 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 	var picks []slotread.Pick
 	for i, stream := range streams {
 		var saved End
-		var lost []OffsetGap
+		var lost lossList
 		switch last := plans[i].Stream.Last; {
 		case decode(stored[ends[i]], &saved) != nil || decode(stored[losses[i]], &lost) != nil:
 		case !saved.Last.Less(last):
@@ -59,6 +59,10 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 			picks = append(picks, slotread.Pick{From: last.Seq, Found: func(row segment.Row) {
 				if r, numbered := FromRow(row); numbered && row.Seq == last.Seq {
 					found(stream, End{Last: last, Next: r.Offset + 1, Skipped: saved.Skipped}.skipLosses(stream, lost))
+				}
+			}, Cleaned: func(g segment.Gap) {
+				if g.Offset >= 0 && g.Last == last.Seq {
+					found(stream, End{Last: last, Next: g.Offset + int64(g.Rows), Skipped: saved.Skipped}.skipLosses(stream, lost))
 				}
 			}})
 		}

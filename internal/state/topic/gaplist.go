@@ -45,11 +45,11 @@ func ListGaps(ctx context.Context, state catalog.StateStore) ([]ListedGap, error
 	}
 	topics := map[OffsetGap][]string{}
 	for _, r := range records {
-		var losses []OffsetGap
+		var losses lossList
 		if json.Unmarshal(r.Value, &losses) != nil {
 			return nil, unreadable(r.Key)
 		}
-		for _, l := range losses {
+		for _, l := range losses.gaps() {
 			topics[l] = append(topics[l], strings.TrimPrefix(r.Key, lossKeys))
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// The errors of imports. After either, nothing was stored.
+// The errors of imports. After either, nothing was stored, unless ErrUncertain accompanies it.
 var (
 	// ErrImporting means that only an importer may write to the topic.
 	ErrImporting = errors.New("the topic is being imported")
@@ -19,6 +19,8 @@ type Imported struct {
 	From, To int64
 	// Trimmed makes To the partition's first offset. From is then 0, and there are no batches.
 	Trimmed bool
+	// TopicID is required with Trimmed. Unless that topic is being imported, the result is ErrClosed.
+	TopicID string
 	// Batches have ascending offsets, which are kept, as are their times. Only Records, Packed and
 	// SentBytes are used. The offsets of a packed batch are consecutive.
 	Batches []Batch

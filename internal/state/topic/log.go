@@ -87,6 +87,9 @@ type Begins struct {
 	Since End
 	// Rows has each transaction's first row after Since, by offset, even if it is after End. It is immutable.
 	Rows []Begin
+	// Withheld means that End lacks imported rows which are only mirrored. It will advance without
+	// a further result of AwaitVisible.
+	Withheld bool
 }
 
 // Log is a writer's access to the partitions that it owns. Methods that take a stream fail with
@@ -101,8 +104,12 @@ type Log interface {
 	// ends. It keeps none of the records' bytes. After an error, nothing was stored. Producers in
 	// different namespaces are unrelated.
 	Enqueue(ctx context.Context, stream, namespace string, b Batch) (Pending, error)
+	// Import is Enqueue for records that keep their offsets. It fails with ErrImportOffset unless From
+	// is the partition's next offset. Wait returns From once all offsets before To are in the bucket,
+	// even if the two are equal. After ErrUncertain from either, the first offsets may be stored.
+	Import(ctx context.Context, stream string, in Imported) (Pending, error)
 	// End returns the end of the rows that consumers may see, which are the absorbed and the
-	// mirrored ones. Only a partition's first use makes requests.
+	// mirrored ones. Imported rows must be absorbed. Only a partition's first use makes requests.
 	End(ctx context.Context, stream string) (End, error)
 	// Begins is End with the transactions that the writer has appended to. It first forgets those
 	// for which ended, which must not block, reports true.
@@ -115,7 +122,7 @@ type Log interface {
 	// Loaded reports whether End needs no request.
 	Loaded(stream string) bool
 	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
-	// With seq 0 it does not wait. End then covers those rows.
+	// With seq 0 it does not wait. End then covers those rows, apart from Begins.Withheld.
 	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
 	// ReadFrames yields the frames that the disk has between two seqs, inclusive. The first can start
 	// earlier. Rows may have been trimmed, and are valid only during the call.

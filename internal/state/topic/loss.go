@@ -33,6 +33,26 @@ type OffsetGap struct {
 	Term segment.Term `json:"term,omitzero"`
 }
 
+// storedLoss is an entry in a topic's record of losses.
+type storedLoss struct {
+	OffsetGap
+	// Refilled means that the topic was being imported, so the loss leaves no gap. The entry is kept
+	// because a later owner or rebuild can record the same loss again, after the import.
+	Refilled bool `json:"refilled,omitempty"`
+}
+
+type lossList []storedLoss
+
+// gaps returns the losses that leave one.
+func (all lossList) gaps() (gaps []OffsetGap) {
+	for _, l := range all {
+		if !l.Refilled {
+			gaps = append(gaps, l.OffsetGap)
+		}
+	}
+	return gaps
+}
+
 func (l OffsetGap) before(o OffsetGap) bool {
 	if l.At != o.At {
 		return l.At.Less(o.At)
@@ -45,14 +65,16 @@ func (l OffsetGap) affects(stream string) bool {
 }
 
 // LossesOf returns the losses in a partition's shards, in order.
-func LossesOf(ctx context.Context, state catalog.StateStore, stream string) (losses []OffsetGap, _ error) {
+func LossesOf(ctx context.Context, state catalog.StateStore, stream string) ([]OffsetGap, error) {
+	var losses lossList
 	name, _, _ := PrefixOf(stream).Parse(stream)
 	_, err := load(ctx, state, LossKey(name), &losses)
-	return slices.DeleteFunc(losses, func(l OffsetGap) bool { return !l.affects(stream) }), err
+	return slices.DeleteFunc(losses.gaps(), func(l OffsetGap) bool { return !l.affects(stream) }), err
 }
 
 // RecordLoss makes the affected partitions of all existing topics skip LossGap offsets, so that no
 // offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
+// A topic that is being imported gets no gap, because its offsets must remain those of the source.
 func RecordLoss(ctx context.Context, state catalog.StateStore, l OffsetGap) error {
 	for {
 		// The new owners of several shards record their losses at once.
@@ -78,13 +100,13 @@ func (l OffsetGap) addToAll(ctx context.Context, state catalog.StateStore) error
 	var changes []catalog.StateChange
 	for _, t := range topics {
 		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
-		var losses []OffsetGap
+		var losses lossList
 		if r, ok := stored[key]; ok && json.Unmarshal(r.Value, &losses) != nil {
 			return unreadable(key)
 		}
-		if !slices.Contains(losses, l) {
-			before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i]) })
-			losses = slices.Insert(losses, before, l)
+		if !slices.ContainsFunc(losses, func(old storedLoss) bool { return old.OffsetGap == l }) {
+			before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i].OffsetGap) })
+			losses = slices.Insert(losses, before, storedLoss{l, IsCopying(t.Value)})
 		}
 		// An unchanged record is written too, because its journal entry may have failed the last time.
 		value, _ := json.Marshal(losses) // no field can fail to encode
@@ -99,8 +121,8 @@ func (l OffsetGap) addToAll(ctx context.Context, state catalog.StateStore) error
 }
 
 // skipLosses adds the gaps of the losses after e.
-func (e End) skipLosses(stream string, losses []OffsetGap) End {
-	for _, l := range losses {
+func (e End) skipLosses(stream string, losses lossList) End {
+	for _, l := range losses.gaps() {
 		added := OffsetGap{At: e.Loss, Term: e.LossTerm}
 		afterLastRow := e.Last.Less(l.At)
 		alreadySkipped := !added.before(l)
@@ -143,7 +165,7 @@ func Lag(ctx context.Context, state catalog.StateStore, name string, from int64,
 	if gaps == 0 {
 		return lag, nil
 	}
-	var losses []OffsetGap
+	var losses lossList
 	_, err := load(ctx, state, LossKey(name), &losses)
-	return max(lag-min(gaps, int64(len(losses)))*LossGap, 0), err
+	return max(lag-min(gaps, int64(len(losses.gaps())))*LossGap, 0), err
 }

@@ -1,0 +1,85 @@
+package partitions
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+const (
+	// maxPolicies bounds the topics that a writer remembers.
+	maxPolicies = 100_000
+	// policyRetry is how long appends use the last known policy after a failed lookup.
+	policyRetry = 30 * time.Second
+)
+
+// topicPolicies remembers which native rows the topics accept. A topic costs one query, and another
+// whenever the witness reports that some topic has become compacted or has begun an import.
+type topicPolicies struct {
+	mu     sync.Mutex
+	byName map[string]topicPolicy
+}
+
+type topicPolicy struct {
+	topic.Admission
+	asOf  string    // Witness.Compacted before the lookup
+	retry time.Time // zero unless the lookup failed
+}
+
+func (t *topicPolicies) get(name string) (p topicPolicy, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p, known = t.byName[name]
+	return p, known
+}
+
+func (t *topicPolicies) put(name string, p topicPolicy) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byName == nil || len(t.byName) >= maxPolicies {
+		t.byName = map[string]topicPolicy{}
+	}
+	t.byName[name] = p
+}
+
+// noteImport makes the topic's next native append look it up, even before the witness reports the import.
+func (t *topicPolicies) noteImport(name string) {
+	t.put(name, topicPolicy{Admission: topic.Admission{Copying: true}})
+}
+
+// admission returns what a partition's topic requires. Local appends continue during a catalog outage,
+// so a failed lookup normally leaves the last result in effect. Cleaning keeps a row without a key
+// that was accepted by mistake.
+func (s *Shard) admission(ctx context.Context, name, stream string, keyless bool) (topic.Admission, error) {
+	t := s.opts.Topics
+	asOf := t.witness.Compacted()
+	p, known := t.policies.get(name)
+	current := known && p.asOf == asOf
+	// The witness does not report that a requirement has ended, so a refusal needs a new lookup.
+	refuses := p.Copying || keyless && p.NeedsKeys
+	if current && !refuses && p.retry.IsZero() {
+		return p.Admission, nil
+	}
+	// A partition that is not loaded needs the catalog anyway.
+	mustSucceed := p.Copying || !s.Loaded(stream)
+	if !mustSucceed {
+		if current && s.opts.Now().Before(p.retry) {
+			return p.Admission, nil
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
+		defer cancel()
+	}
+	switch found, err := t.prefix.Get().LoadAdmission(ctx, s.opts.State, name); {
+	case err == nil:
+		p = topicPolicy{Admission: found, asOf: asOf}
+	case mustSucceed:
+		return topic.Admission{}, err
+	default:
+		p.asOf, p.retry = asOf, s.opts.Now().Add(policyRetry)
+	}
+	t.policies.put(name, p)
+	return p.Admission, nil
+}
