@@ -46,15 +46,15 @@ func TestRefusedSettings(t *testing.T) {
 		"a.sasl.mechanism = GSSAPI":              "sasl.mechanism",
 		"a.sasl.login.class = Mine":              "sasl.login.class",
 		"a.consumer.sasl.jaas.config = SECRET":   "a.consumer.sasl.jaas.config",
-		"a.ssl.truststore.location = trust.jks":  "keytool",
-		"a.ssl.key.password = SECRET":            "ssl.key.password",
+		"a.ssl.truststore.location = trust.jks":  "ssl.truststore.location",
+		"a.ssl.engine.factory.class = SECRET":    "ssl.engine.factory.class",
 		"a.ssl.cipher.suites = X":                "ssl.cipher.suites",
 		"a.ssl.enabled.protocols = TLSv1.1":      "ssl.enabled.protocols",
 
 		"a.sasl.jaas.config = " + jaasPrefix + `username=me password="SECRET;`: "sasl.jaas.config",
 		"config.providers = env\na.sasl.jaas.config = ${env:SECRET}":           "config provider",
 		"ssl.keystore.type = PEM\nssl.keystore.key = SECRET":                   "private key",
-		"ssl.keystore.type = PEM\nssl.keystore.key = ENCRYPTED SECRET":         "openssl pkey",
+		"ssl.keystore.type = PEM\nssl.keystore.key = ENCRYPTED SECRET":         "ssl.keystore.key",
 		"ssl.keystore.type = PEM\nssl.keystore.location = SECRET":              "no such file",
 		"ssl.truststore.type = PEM\nssl.truststore.location = /dev/null":       "no PEM certificate",
 	} {

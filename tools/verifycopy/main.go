@@ -16,7 +16,7 @@ const help = `Verify a copy made by MirrorMaker 2, in the direction that its con
   verifycopy check mm2.properties    compare every record, and change neither cluster
   verifycopy finish mm2.properties   also set the groups' offsets, and where a copy back starts
 
-It connects with MirrorMaker's settings: PLAINTEXT or SSL with PEM stores, and SASL PLAIN or SCRAM.
+It connects with MirrorMaker's settings: TLS with PEM, PKCS12 or JKS stores, and SASL PLAIN, SCRAM or OAUTHBEARER.
 Settings with the prefix verifycopy.CLUSTER. replace a cluster's address and all its security settings.
 Progress is saved in mm2.properties.verified. Keep that file for switching back.
 

@@ -23,6 +23,7 @@ type Cluster struct {
 	Name    string // for messages
 	Client  *kgo.Client
 	Admin   *kadm.Client
+	conn    Connection
 	timeout time.Duration
 
 	mu    sync.Mutex
@@ -35,12 +36,12 @@ func NewCluster(name string, conn Connection, timeout time.Duration, extra ...kg
 	versions.SetMaxKeyVersion(kmsg.Fetch.Int16(), 12) // later versions need topic IDs, which old clusters lack
 	attempt := min(timeout/2, time.Minute)
 	opts := append(conn.Options(), kgo.MaxVersions(versions),
-		kgo.DialTimeout(attempt), kgo.RequestTimeoutOverhead(attempt), kgo.MetadataMinAge(time.Second), kgo.RequestRetries(2))
+		kgo.Dialer(conn.dialer(attempt)), kgo.RequestTimeoutOverhead(attempt), kgo.MetadataMinAge(time.Second), kgo.RequestRetries(2))
 	client, err := kgo.NewClient(append(opts, extra...)...)
 	if err != nil {
 		return nil, fmt.Errorf("cluster %s: %w", name, err)
 	}
-	return &Cluster{Name: name, Client: client, Admin: kadm.NewClient(client), timeout: timeout, known: map[string]Topic{}}, nil
+	return &Cluster{Name: name, Client: client, Admin: kadm.NewClient(client), conn: conn, timeout: timeout, known: map[string]Topic{}}, nil
 }
 
 // Connect returns the cluster's ID. It does not use Retry, so that a wrong setting is reported promptly.
@@ -49,7 +50,7 @@ func (c *Cluster) Connect(ctx context.Context) (id string, err error) {
 	defer cancel()
 	brokers, err := c.Admin.BrokerMetadata(ctx)
 	if err != nil {
-		return "", fmt.Errorf("connecting to %s: %w; check its bootstrap.servers and security settings", c.Name, err)
+		return "", fmt.Errorf("connecting to %s: %w; %s", c.Name, printableError{err}, c.conn.advice(err))
 	}
 	return brokers.Cluster, nil
 }
@@ -70,6 +71,7 @@ func (c *Cluster) Retry(ctx context.Context, what string, request func(context.C
 	return nil
 }
 
+// Temporary reports whether a request can succeed if it is repeated.
 func Temporary(err error) bool {
 	if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok {
 		err = shards.Errs[0].Err

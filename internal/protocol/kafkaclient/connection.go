@@ -6,13 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // Connection is how to reach one cluster.
@@ -20,44 +22,38 @@ type Connection struct {
 	Servers []string
 	TLS     *tls.Config    // nil without TLS
 	SASL    sasl.Mechanism // nil without SASL
+
+	anyHostName          bool   // whether a trusted certificate is accepted for any host
+	file, encodingAdvice string // for errors
 }
 
+const defaultDialTimeout = 10 * time.Second
+
 var (
+	// ConnectionKey matches the settings that decide how to connect.
 	ConnectionKey = regexp.MustCompile(`^(bootstrap\.servers$|(security|ssl|sasl)\.)`)
 	serverAddress = regexp.MustCompile(`^(?:\w+://)?((?:[\w.-]+|\[[\w:.%]+\]):\d+)$`)
 )
 
-// Load reads a file of Kafka client properties. Its errors name the file.
-func Load(path string) (Connection, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return Connection{}, fmt.Errorf("%w; give the path of a Kafka client properties file", err)
-	}
-	var c Connection
-	s, err := ParseProperties(text)
-	if err == nil {
-		c, err = NewConnection(s)
-	}
-	if err != nil {
-		return Connection{}, fmt.Errorf("%s: %w", path, err)
-	}
-	return c, nil
-}
-
 // Options configures a client's addresses, TLS and SASL.
 func (c Connection) Options() []kgo.Opt {
-	opts := []kgo.Opt{kgo.SeedBrokers(c.Servers...), kgo.DialTLSConfig(c.TLS), kgo.DisableClientMetrics()}
+	opts := []kgo.Opt{kgo.SeedBrokers(c.Servers...), kgo.Dialer(c.dialer(defaultDialTimeout)), kgo.DisableClientMetrics()}
 	if c.SASL != nil {
 		opts = append(opts, kgo.SASL(c.SASL))
 	}
 	return opts
 }
 
+// NewConnection reads the stores that the properties name, and does not connect.
 func NewConnection(s Properties) (c Connection, err error) {
-	for _, server := range s.List("bootstrap.servers") {
+	key := "bootstrap.servers"
+	if s[key] == "" {
+		key = "metadata.broker.list" // librdkafka's other name
+	}
+	for _, server := range s.List(key) {
 		m := serverAddress.FindStringSubmatch(server)
 		if m == nil {
-			return c, errors.New("bootstrap.servers must be a list of HOST:PORT")
+			return c, fmt.Errorf("%s must be a list of HOST:PORT, without quotes or a comment", key)
 		}
 		c.Servers = append(c.Servers, m[1])
 	}
@@ -69,7 +65,7 @@ func NewConnection(s Properties) (c Connection, err error) {
 		return c, errors.New("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
 	}
 	if strings.HasSuffix(protocol, "SSL") {
-		if c.TLS, err = newTLS(s); err != nil {
+		if err = c.setTLS(s); err != nil {
 			return c, err
 		}
 	}
@@ -81,11 +77,23 @@ func NewConnection(s Properties) (c Connection, err error) {
 	return c, allowOnly(s, "security.", "protocol")
 }
 
+// irrelevantKey matches settings that change neither whom this client trusts nor how it authenticates.
+var irrelevantKey = regexp.MustCompile(`^(` + strings.Join([]string{
+	// These are for brokers.
+	`security\.inter\.broker\.protocol`, `ssl\.client\.auth`, `sasl\.enabled\.mechanisms`, `sasl\.mechanism\.\w+.*\.protocol`,
+	// These tune Java's implementation.
+	`ssl\.(keymanager|trustmanager)\.algorithm`, `ssl\.secure\.random\.implementation`,
+	`sasl\.login\.(refresh|retry|connect|read)\..*`, `sasl\.oauthbearer\.(header\.urlencode|(scope|sub)\.claim\.name)`,
+	`oauth\.(username\.claim|access\.token\.is\.jwt|(connect|read)\.timeout\.seconds)`,
+	// These apply only to GSSAPI, which is refused.
+	`sasl\.kerberos\..*`,
+}, "|") + `)$`)
+
 // allowOnly refuses other settings with the prefix, so that none is silently ignored.
 func allowOnly(s Properties, prefix string, names ...string) error {
 	for _, name := range slices.Sorted(maps.Keys(s.Under(prefix))) {
-		if s[prefix+name] != "" && !slices.Contains(names, name) {
-			return fmt.Errorf("%s is not supported; remove it", prefix+name)
+		if s[prefix+name] != "" && !slices.Contains(names, name) && !irrelevantKey.MatchString(prefix+name) {
+			return fmt.Errorf("%s is not supported; remove it", printable.Name(prefix+name))
 		}
 	}
 	return nil

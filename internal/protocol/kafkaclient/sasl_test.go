@@ -11,7 +11,7 @@ func FuzzJAAS(f *testing.F) {
 	f.Add(`a\" username="b'; `)
 	f.Fuzz(func(t *testing.T, password string) {
 		quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(password)
-		login, err := parseJAAS(jaasPrefix + `username="me" password="` + quoted + `";`)
+		login, err := passwordLogin(Properties{"sasl.jaas.config": jaasPrefix + `username="me" password="` + quoted + `";`})
 		if password != "" && (err != nil || login.User != "me" || login.Pass != password) {
 			t.Errorf("got %+v, %v", login, err)
 		}

@@ -1,38 +1,44 @@
 package kafkaclient
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 )
 
-func newTLS(s Properties) (c *tls.Config, err error) {
-	c = &tls.Config{}
-	if c.RootCAs, err = trustStore(s); err != nil {
-		return nil, err
-	}
-	if c.Certificates, err = keyStore(s); err != nil {
-		return nil, err
-	}
-	if c.MinVersion, c.MaxVersion, err = tlsVersions(s); err != nil {
-		return nil, err
-	}
+func (c *Connection) setTLS(s Properties) (err error) {
 	switch algorithm, set := s["ssl.endpoint.identification.algorithm"]; {
-	case set && algorithm == "":
-		c.InsecureSkipVerify, c.VerifyConnection = true, verifyWithoutHostName(c.RootCAs)
-	case set && !strings.EqualFold(algorithm, "https"):
-		return nil, errors.New("ssl.endpoint.identification.algorithm must be https or empty")
+	case !set || strings.EqualFold(algorithm, "https"):
+	case algorithm == "" || strings.EqualFold(algorithm, "none"):
+		c.anyHostName = true
+	default:
+		return errors.New("ssl.endpoint.identification.algorithm must be https, none or empty, without quotes")
 	}
-	return c, allowOnly(s, "ssl.", "protocol", "enabled.protocols", "endpoint.identification.algorithm",
-		"truststore.type", "truststore.location", "truststore.certificates",
-		"keystore.type", "keystore.location", "keystore.key", "keystore.certificate.chain")
+	for _, key := range []string{"ssl.truststore.type", "ssl.keystore.type"} {
+		if !slices.Contains([]string{"", "PEM", "JKS", "PKCS12"}, strings.ToUpper(s[key])) {
+			return fmt.Errorf("%s must be PEM, PKCS12 or JKS; convert the store with 'keytool -importkeystore'", key)
+		}
+	}
+	c.TLS = &tls.Config{}
+	if c.TLS.RootCAs, err = trustStore(s); err != nil {
+		return err
+	}
+	if c.TLS.Certificates, err = keyStore(s); err != nil {
+		return err
+	}
+	if c.TLS.MinVersion, c.TLS.MaxVersion, err = tlsVersions(s); err != nil {
+		return err
+	}
+	if err := limitCipherSuites(c.TLS, s.List("ssl.cipher.suites")); err != nil {
+		return err
+	}
+	return allowOnly(s, "ssl.", "protocol", "enabled.protocols", "cipher.suites", "endpoint.identification.algorithm",
+		"truststore.type", "truststore.location", "truststore.password", "truststore.certificates",
+		"keystore.type", "keystore.location", "keystore.password", "keystore.key", "keystore.certificate.chain", "key.password",
+		"ca.location", "ca.pem", "certificate.location", "certificate.pem", "key.location", "key.pem")
 }
 
 func tlsVersions(s Properties) (lowest, highest uint16, err error) {
@@ -44,69 +50,26 @@ func tlsVersions(s Properties) (lowest, highest uint16, err error) {
 	if protocol == "TLSv1.2" || enabled != nil && !slices.Contains(enabled, "TLSv1.3") {
 		highest = tls.VersionTLS12
 	}
-	if lowest > highest || !slices.Contains([]string{"TLS", "TLSv1.2", "TLSv1.3"}, protocol) {
+	if lowest > highest || !slices.Contains([]string{"SSL", "TLS", "TLSv1.2", "TLSv1.3"}, protocol) {
 		return 0, 0, errors.New("ssl.protocol and ssl.enabled.protocols must allow TLSv1.2 or TLSv1.3")
 	}
 	return lowest, highest, nil
 }
 
-func verifyWithoutHostName(roots *x509.CertPool) func(tls.ConnectionState) error {
-	return func(state tls.ConnectionState) error {
-		intermediates := x509.NewCertPool()
-		for _, certificate := range state.PeerCertificates[1:] {
-			intermediates.AddCert(certificate)
+// limitCipherSuites also disables a TLS version for which no suite is listed.
+func limitCipherSuites(c *tls.Config, names []string) error {
+	if names == nil {
+		return nil
+	}
+	var versions []uint16
+	for _, suite := range tls.CipherSuites() {
+		if version := slices.Max(suite.SupportedVersions); slices.Contains(names, suite.Name) && version >= c.MinVersion && version <= c.MaxVersion {
+			c.CipherSuites, versions = append(c.CipherSuites, suite.ID), append(versions, version)
 		}
-		_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates})
-		return err
 	}
-}
-
-// trustStore returns nil for the system's authorities.
-func trustStore(s Properties) (*x509.CertPool, error) {
-	text, err := readStore(s, "ssl.truststore", s["ssl.truststore.certificates"], "keytool -list -rfc -keystore FILE")
-	if text == nil {
-		return nil, err
+	if versions == nil {
+		return errors.New("ssl.cipher.suites has no supported suite for the enabled protocols; remove it, or use names such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384")
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return nil, errors.New("ssl.truststore has no PEM certificate; add that of the brokers' authority")
-	}
-	return pool, nil
-}
-
-func keyStore(s Properties) ([]tls.Certificate, error) {
-	text, err := readStore(s, "ssl.keystore", s["ssl.keystore.key"]+s["ssl.keystore.certificate.chain"], "openssl pkcs12 -nodes -in FILE")
-	if text == nil {
-		return nil, err
-	}
-	if bytes.Contains(text, []byte("ENCRYPTED")) {
-		return nil, errors.New("ssl.keystore has an encrypted key; decrypt it with 'openssl pkey -in FILE', and remove ssl.key.password")
-	}
-	pair, err := tls.X509KeyPair(text, text)
-	if err != nil {
-		return nil, errors.New("ssl.keystore must have a PEM private key and its certificate chain")
-	}
-	return []tls.Certificate{pair}, nil
-}
-
-var pemBoundary = regexp.MustCompile(`\s*(-----(?:BEGIN|END) [A-Z0-9 ]+-----)\s*`)
-
-// readStore returns a store's PEM text, or nil if the store is not set.
-func readStore(s Properties, store, inline, converter string) ([]byte, error) {
-	switch path := s[store+".location"]; {
-	case path == "" && inline == "":
-		return nil, nil
-	case s[store+".type"] != "PEM":
-		return nil, fmt.Errorf("%s.type must be PEM, which MirrorMaker reads too; convert the store with '%s', and remove its password", store, converter)
-	case path == "":
-		return []byte(pemBoundary.ReplaceAllString(inline, "\n$1\n")), nil // continued lines have lost their breaks
-	case inline != "":
-		return nil, fmt.Errorf("%s has both a location and inline PEM; remove one", store)
-	default:
-		text, err := os.ReadFile(path)
-		if err != nil { // omit the path, in case it is a key in the wrong setting
-			return nil, fmt.Errorf("%s.location: %w; check the path", store, errors.Unwrap(err))
-		}
-		return text, nil
-	}
+	c.MinVersion, c.MaxVersion = slices.Min(versions), slices.Max(versions)
+	return nil
 }

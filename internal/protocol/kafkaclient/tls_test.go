@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestTLS(t *testing.T) {
@@ -41,12 +42,15 @@ func TestTLS(t *testing.T) {
 		"wrong host":          {trust + identity, "other.invalid", false},
 		"any host":            {trust + identity + anyHost, "other.invalid", true},
 		"any host, untrusted": {identity + anyHost, "", false},
+		"listed suite":        {trust + identity + inline("cipher.suites", "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384"), "", true},
+		"other suite":         {trust + identity + inline("cipher.suites", "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"), "", false},
+		"no verification":     {identity + "\nenable.ssl.certificate.verification=false", "", true},
 		"only TLS 1.3":        {trust + identity + inline("enabled.protocols", "TLSv1.3"), "", false},
 	} {
 		c, err := connectionOf("security.protocol=SSL\nssl.truststore.type=PEM\nssl.keystore.type=PEM" + k.settings)
 		must(t, err)
 		c.TLS.ServerName = k.host
-		conn, err := tls.Dial("tcp", server.Listener.Addr().String(), c.TLS)
+		conn, err := c.dialer(time.Minute)(t.Context(), "tcp", server.Listener.Addr().String())
 		if err == nil {
 			must(t, conn.Close())
 		}
