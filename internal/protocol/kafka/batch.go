@@ -19,6 +19,7 @@ const (
 	batchChecksumAt   = 17
 	batchAttributesAt = 21
 	batchProducerAt   = 43
+	batchCountAt      = 57
 	batchHeaderBytes  = 61
 
 	codecMask        = 0x07
@@ -88,10 +89,17 @@ func startsEpoch(data []byte) bool {
 	return r.fixed(8) >= 0 && r.int16() >= 0 && r.int32() == 0 && !r.failed
 }
 
+func checkChecksum(data []byte) error {
+	if binary.BigEndian.Uint32(data[batchChecksumAt:]) != crc32.Checksum(data[batchAttributesAt:], castagnoli) {
+		return refuse(codeCorruptMessage, "the batch's checksum does not match; send it again")
+	}
+	return nil
+}
+
 // parseBatch follows checkFraming. Unless it is strict, it accepts two harmless faults that Kafka refuses.
 func parseBatch(data []byte, strict bool) (b batch, _ error) {
-	if binary.BigEndian.Uint32(data[batchChecksumAt:]) != crc32.Checksum(data[batchAttributesAt:], castagnoli) {
-		return b, refuse(codeCorruptMessage, "the batch's checksum does not match; send it again")
+	if err := checkChecksum(data); err != nil {
+		return b, err
 	}
 	r := reader{rest: data[batchAttributesAt:]}
 	attributes, lastDelta, firstTime, _ := r.int16(), r.int32(), r.fixed(8), r.fixed(8)

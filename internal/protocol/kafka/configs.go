@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/acl"
@@ -54,7 +55,8 @@ func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsReq
 			if !req.IncludeSynonyms {
 				config.ConfigSynonyms = nil
 			}
-			if len(r.ConfigNames) == 0 || slices.Contains(r.ConfigNames, config.Name) {
+			listed := len(r.ConfigNames) == 0 && config.Name != importwire.Config // topic managers would report it as drift
+			if listed || slices.Contains(r.ConfigNames, config.Name) {
 				wanted, contents = append(wanted, config), contents+len(*config.Value)*(1+len(config.ConfigSynonyms))
 			}
 		}
@@ -75,6 +77,9 @@ func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name
 		t, err := describe(name)
 		for _, config := range t.Configs {
 			out = append(out, topicConfig(config))
+		}
+		if t.Import.Phase != "" {
+			out = append(out, importConfig(t.Import))
 		}
 		return out, err
 	}

@@ -58,7 +58,7 @@ func errorCode(err error) int16 {
 		return codeRequestTimedOut
 	case is(access.ErrUnauthenticated): // the token has just expired; the client retries on a new connection
 		return codeNotLeaderOrFollower
-	case is(topics.ErrOldConnection):
+	case is(topics.ErrOldConnection, topic.ErrClosed):
 		return codeNotLeaderOrFollower
 	case is(topics.ErrTransactionalID):
 		return codeTransactionalIDAuthorizationFailed
@@ -72,7 +72,7 @@ func errorCode(err error) int16 {
 		return codeInvalidTopic
 	case is(topics.ErrTopicExists):
 		return codeTopicAlreadyExists
-	case is(topics.ErrPartitionLimit, topics.ErrRuleLimit, topics.ErrCompacted):
+	case is(topics.ErrPartitionLimit, topics.ErrRuleLimit, topics.ErrCompacted, topics.ErrImport, topic.ErrImporting):
 		return codePolicyViolation
 	case is(topics.ErrPartitions):
 		return codeInvalidPartitions
@@ -86,7 +86,7 @@ func errorCode(err error) int16 {
 		return codeInvalidRecord
 	case is(topics.ErrOffsetRange):
 		return codeOffsetOutOfRange
-	case is(topic.ErrSequence):
+	case is(topic.ErrSequence, topic.ErrImportOffset):
 		return codeOutOfOrderSequenceNumber
 	case is(topic.ErrProducerEpoch, txn.ErrFenced):
 		return codeInvalidProducerEpoch
@@ -204,6 +204,7 @@ var groupCodes = []kindCode{
 	{groups.ErrTopicForbidden, codeTopicAuthorizationFailed},
 	{groups.ErrCommitVersion, codeUnsupportedVersion},
 	{topics.ErrNoTopicID, codeUnknownTopicID},
+	{topics.ErrImport, codePolicyViolation},
 	{groups.ErrGroupSubscribed, codeGroupSubscribedToTopic},
 	{groups.ErrOffsetMetadata, codeOffsetMetadataTooLarge},
 	{groups.ErrCommitSize, codeInvalidCommitOffsetSize},

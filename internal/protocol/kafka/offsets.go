@@ -38,12 +38,16 @@ func (s offsetSession) commit(ctx context.Context, req *kmsg.OffsetCommitRequest
 	commit := groups.Commit{
 		Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation,
 		TopicIDs: map[string]topics.UUID{}, ClassicOnly: req.Version < 9, Retention: requestedRetention(req),
+		ImportSources: map[string]string{},
 	}
 	for _, t := range req.Topics {
 		if req.Version >= 10 {
 			if t.Topic, err = s.nameOf(ctx, t.TopicID, commit.TopicIDs); err != nil {
 				return nil, err
 			}
+		}
+		if source, found := importSource(&t.UnknownTags); found {
+			commit.ImportSources[t.Topic] = source
 		}
 		for _, p := range t.Partitions {
 			if req.Version < 6 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -46,6 +47,7 @@ type produceRequest struct {
 
 	transactionalID string
 	connected       time.Time // topics.Produce.Connected
+	arrived         time.Time // topics.Produce.Arrived
 
 	largest, total int // the uncompressed size of the largest batch, and of all
 }
@@ -59,6 +61,7 @@ type producedTopic struct {
 type producedPartition struct {
 	index    int32
 	data     []byte
+	span     []byte // the value of importwire.Tag, or nil
 	records  int
 	checksum uint32 // covers the producer, its sequence and the records
 	framed   bool   // the data is one batch
@@ -114,7 +117,9 @@ func decodeProduce(r *reader, version int16) (*produceRequest, error) {
 		t.partitions = make([]producedPartition, count())
 		for j := range t.partitions {
 			t.partitions[j] = producedPartition{index: r.int32(), data: r.nullable(length(4))}
-			skipTags()
+			if flexible {
+				t.partitions[j].span = r.findTag(importwire.Tag)
+			}
 		}
 		skipTags()
 	}
@@ -150,6 +155,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 		return h.malformed(err)
 	}
 	now := time.Now()
+	req.arrived = now
 	deadline := now.Add(req.timeout)
 	prompt, more := c.backlog.arrive(now)
 	req.blocked, req.more, req.burst = c.backlog.client, more, c.burst.join(&c.backlog, now)
@@ -172,10 +178,10 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 		}
 		for j := range t.partitions {
 			p := &t.partitions[j]
-			if p.first, p.err = startsEpoch(p.data), refusal; p.err == nil {
+			if p.first, p.err = p.span == nil && startsEpoch(p.data), refusal; p.err == nil {
 				p.err = c.server.enqueueBatch(ctx, session, req, t, p)
 			}
-			p.data = nil
+			p.data, p.span = nil, nil
 			if p.err != nil && (ctx.Err() != nil || req.acks == 0 || errors.Is(p.err, topics.ErrOldConnection) || p.first && retriable(produceCode(p.err))) {
 				stalled = p.closeError(t.name)
 			}
@@ -211,7 +217,9 @@ func (r *produceRequest) checkTransactionalID(caller *broker.Session) error {
 }
 
 func (r *produceRequest) hasTransactionalBatch() bool {
-	transactional := func(p producedPartition) bool { return checkFraming(p.data) == nil && isTransactional(p.data) }
+	transactional := func(p producedPartition) bool {
+		return p.span == nil && checkFraming(p.data) == nil && isTransactional(p.data)
+	}
 	return slices.ContainsFunc(r.topics, func(t producedTopic) bool { return slices.ContainsFunc(t.partitions, transactional) })
 }
 
@@ -233,7 +241,11 @@ func (r *produceRequest) preload(ctx context.Context, session *topics.Session) *
 
 // enqueueBatch sets p.pending. Of several faults it returns the one that Kafka finds first.
 func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req *produceRequest, t *producedTopic, p *producedPartition) error {
+	if p.span != nil {
+		return s.enqueueSpan(ctx, session, req, t, p)
+	}
 	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked, More: req.more, Burst: req.burst}, Retries: req.acks != 0}
+	batch.Arrived = req.arrived
 	err := checkFraming(p.data)
 	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {
 		err = errAcks

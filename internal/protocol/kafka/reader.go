@@ -48,11 +48,26 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
+func (r *reader) varint() int64 {
+	v := r.uvarint()
+	return int64(v>>1) ^ -int64(v&1)
+}
+
 func (r *reader) skipTags() {
 	for n := r.uvarint(); n > 0 && !r.failed; n-- {
 		r.uvarint()
 		r.take(int64(r.uvarint()))
 	}
+}
+
+// findTag is skipTags, and returns the value of one field, or nil.
+func (r *reader) findTag(tag uint64) (found []byte) {
+	for n := r.uvarint(); n > 0 && !r.failed; n-- {
+		if key, value := r.uvarint(), r.take(int64(r.uvarint())); key == tag {
+			found = value
+		}
+	}
+	return found
 }
 
 // length reads the length of a string (size 2) or an array (size 4).

@@ -30,6 +30,9 @@ type Commit struct {
 	Retention time.Duration
 	// Transaction is nil for a commit that takes effect at once.
 	Transaction *Transaction
+	// ImportSources is empty, unless an importer commits. Each topic must then be being copied from its
+	// source, and no member may subscribe to it. The offsets are in the journal on return.
+	ImportSources map[string]string
 
 	pending txn.Pending
 }
@@ -53,6 +56,9 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	if err != nil || len(t.names) == 0 {
 		return t.results, err
 	}
+	if c.imported() && !s.refuseImports(ctx, &c, &t, t.topics) {
+		return t.results, nil
+	}
 	if c.Transaction != nil {
 		if c.pending, err = s.readPending(ctx, name, c.Transaction.Identity); err != nil {
 			return t.results, err
@@ -65,7 +71,7 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 	if err != nil {
 		return t.results, err
 	}
-	if c.Generation < 0 {
+	if c.Generation < 0 && !c.imported() {
 		s.positions.refuseContinued(name, c.Offsets, &t)
 	}
 	err = journal.BatchUnderLock(ctx, func(batch context.Context) error {
@@ -78,7 +84,7 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 }
 
 // storeCommit writes in the journal's batch only if it must.
-func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, commit *Commit, t *offsetTargets) error {
+func (s *Session) storeCommit(ctx, batch context.Context, g *loadedGroup, commit *Commit, t *offsetTargets) error {
 	// The check is made in turn, so that no later generation gets its assignments before the write.
 	release, err := g.takeTurn(ctx)
 	if err != nil {
@@ -90,15 +96,15 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 			return err
 		}
 	}
-	if err := c.noteCommitted(ctx, g, t); err != nil {
+	if err := s.noteCommitted(ctx, g, t); err != nil {
 		return err
 	}
-	if err := g.with(func(m *membership.Group, now time.Time) error { return commit.check(m, now, t) }); err != nil {
+	if err := s.checkSender(ctx, g, commit, t); err != nil {
 		return err
 	}
-	stored, err := c.liveOffsets(ctx, g.name, t)
-	if err == nil {
-		err = c.refuseOldPositions(ctx, g, commit.Offsets, stored, t.results)
+	stored, err := s.liveOffsets(ctx, g.name, t)
+	if err == nil && !commit.imported() {
+		err = s.refuseOldPositions(ctx, g, commit.Offsets, stored, t.results)
 	}
 	if err != nil {
 		return err
@@ -109,23 +115,23 @@ func (c *Coordinator) storeCommit(ctx, batch context.Context, g *loadedGroup, co
 		}
 	}
 	if commit.Transaction != nil {
-		return c.storePending(ctx, batch, g, commit, t, stored)
+		return s.storePending(ctx, batch, g, commit, t, stored)
 	}
-	if err := c.extendRetention(ctx, g, commit.Retention); err != nil {
+	if err := s.extendRetention(ctx, g, commit.Retention); err != nil {
 		return err
 	}
-	c.startPaging(ctx, g, t, stored)
+	s.startPaging(ctx, g, t, stored)
 	changed, urgent := applyCommit(stored, commit, t.results, g.head.Order)
 	if urgent {
-		return c.writeJournaled(batch, g, t, changed)
+		return s.writeJournaled(batch, g, t, changed)
 	}
-	if err := c.resumeJournal(batch, g, t); err != nil {
+	if err := s.resumeJournal(batch, g, t); err != nil {
 		return err
 	}
 	if len(changed) > 0 {
-		c.unjournaled.Store(true)
+		s.unjournaled.Store(true)
 	}
-	return c.writeOffsets(ctx, g, changed)
+	return s.writeOffsets(ctx, g, changed)
 }
 
 // extendRetention has its own write, because a commit that repeats its offsets makes none. The turn is held.
@@ -175,6 +181,15 @@ func (c *Coordinator) resumeJournal(batch context.Context, g *loadedGroup, t *of
 	return err
 }
 
+func (c *Commit) imported() bool { return len(c.ImportSources) > 0 }
+
+func (s *Session) checkSender(ctx context.Context, g *loadedGroup, c *Commit, t *offsetTargets) error {
+	if c.imported() {
+		return s.checkImported(ctx, g, c, t)
+	}
+	return g.with(func(m *membership.Group, now time.Time) error { return c.check(m, now, t) })
+}
+
 func (c *Commit) check(m *membership.Group, now time.Time, t *offsetTargets) error {
 	if c.Transaction != nil && c.Generation < 0 && c.Identity == (membership.Identity{}) {
 		return nil // producers before KIP-447 do not name the member
@@ -213,10 +228,11 @@ func applyCommit(stored map[string]groupOffsets, c *Commit, results []error, las
 		if o.Order, o.Transaction, o.Plain = was.Order, 0, nil; was.Transaction != 0 || lastPending > was.Order {
 			o.Order = max(lastPending, was.Order) + 1
 		}
-		if results[i] != nil || known && was.Order == o.Order && was.Offset == o.Offset && was.LeaderEpoch == o.LeaderEpoch && slices.Equal(was.Metadata, o.Metadata) {
+		unchanged := known && was.Order == o.Order && was.Offset == o.Offset && was.LeaderEpoch == o.LeaderEpoch && slices.Equal(was.Metadata, o.Metadata)
+		if results[i] != nil || unchanged && !c.imported() {
 			continue
 		}
-		journalNow = journalNow || !known || c.Generation < 0 && o.Offset < was.Offset
+		journalNow = journalNow || c.imported() || !known || c.Generation < 0 && o.Offset < was.Offset
 		stored[o.Topic].set(o.Index, o.CommittedOffset)
 		changed[o.Topic] = stored[o.Topic]
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/streamops"
@@ -62,6 +63,10 @@ type topicEdit struct {
 	streams string
 	result  *Result
 	changed []string // the configs that any attempt gave another value
+
+	wantedImport   importwire.State // zero leaves it unchanged
+	importObstacle error            // why an import cannot start
+	importChanged  bool             // by any attempt
 }
 
 // CreateTopic creates a topic, which every writer can use at once. Rows that were appended to its
@@ -121,6 +126,9 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 		if err == nil || errors.Is(err, ErrTopicName) { // as in Kafka, these come before the name
 			err = cmp.Or(checkOperations(e.Changes), err, s.caller.CheckChange())
 		}
+		if err == nil {
+			err = s.takeImport(ctx, e)
+		}
 		if e.streams, e.result, results[i].Err = prefix.Streams(e.Name), &results[i], err; err == nil {
 			allowed = append(allowed, e)
 		}
@@ -143,6 +151,9 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 			e.result.Err = cmp.Or(e.result.Err, journalErr)
 			if e.create != nil || len(e.changed) > 0 { // MirrorMaker repeats every topic's configs periodically
 				outcomes = append(outcomes, broker.Outcome{Kind: kind, Subject: e.Name, Detail: detail, Err: e.result.Err})
+			}
+			if e.importChanged {
+				outcomes = append(outcomes, broker.Outcome{Kind: "topic-change", Subject: e.Name, Detail: e.importEvent(), Err: e.result.Err})
 			}
 		} else if !e.DryRun && errors.Is(e.result.Err, ErrTopicExists) { // after a failed attempt, a client takes this for success
 			e.result.Err = cmp.Or(journalErr, e.result.Err)
@@ -217,6 +228,9 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	if err := rec.checkPartitionRules(e.Name, e.streams, rules); err != nil {
 		return nil, err
 	}
+	if err := e.applyImport(rec); err != nil {
+		return nil, err
+	}
 	e.changed = slices.Concat(e.changed, o.notIn(before), before.notIn(o))
 	// An unchanged rule is written too, because its journal entry may have failed the last time.
 	age := rec.Configs.age()
@@ -240,6 +254,9 @@ func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
 	defined, err := s.DefinitionsOf(ctx, all)
 	if err == nil {
 		err = s.resumeJournal(ctx, names...)
+	}
+	if err == nil {
+		err = s.findImportObstacles(ctx, page, defined)
 	}
 	if err != nil {
 		return err
@@ -290,13 +307,13 @@ type editTransaction struct {
 	changes   []catalog.StateChange
 	names     map[string]bool
 	excluded  bool
-	compacts  bool            // a topic becomes compacted
+	compacts  bool            // a topic becomes compacted or starts an import, which restricts native appends
 	inherited *topic.Defaults // set if a topic starts to inherit its policy
 }
 
 func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition) Result {
 	before, compacted, undo := rec.Partitions, rec.Configs.compacts(), func() {}
-	inherited := rec.inheritsPolicy()
+	inherited, startsImport := rec.inheritsPolicy(), e.startsImport(rec)
 	rule, err := e.apply(&rec, tx.rules.Rules)
 	added := int(rec.Partitions - before)
 	if err == nil && added > 0 {
@@ -320,7 +337,7 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 	} else {
 		tx.changes, tx.names[e.Name] = append(tx.changes, rec.changes(e.Name, rec.version)...), true
 		tx.count.added += added
-		tx.compacts = tx.compacts || !compacted && rec.Configs.compacts()
+		tx.compacts = tx.compacts || startsImport || !compacted && rec.Configs.compacts()
 		if !inherited && rec.inheritsPolicy() {
 			tx.inherited = &rec.defaults
 		}

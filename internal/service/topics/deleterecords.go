@@ -159,7 +159,7 @@ func (s *Session) openDeletes(ctx context.Context, requests []*RecordDeletion) (
 			}
 			current[r.Topic] = rec
 		}
-		if rec.Configs.onlyCompacts() {
+		if followsSource := rec.copying() && s.may(toAlterConfigs, r.Topic); rec.Configs.onlyCompacts() && !followsSource {
 			r.Err = fmt.Errorf("%w: to delete records of %q, produce tombstones, or set %s=compact,delete", ErrCompacted, r.Topic, cleanupConfig)
 			continue
 		}

@@ -31,6 +31,8 @@ type Produce struct {
 	TransactionalID string
 	// Connected is zero, or when the client's connection was accepted.
 	Connected time.Time
+	// Arrived is zero, or when the request had been read. Its batches then share the query that confirms a refusal.
+	Arrived time.Time
 }
 
 // Produce enqueues a batch at its partition's leader, after those of earlier calls, and returns
@@ -39,7 +41,7 @@ type Produce struct {
 //
 // After an error, nothing was stored. Its kinds are ErrNoTopic, ErrNoTopicID, *RecordError, access.ErrForbidden,
 // topic.ErrSequence, topic.ErrProducerEpoch, topic.ErrProducerLimit, localtier.ErrTooLarge, localtier.ErrInvalid,
-// txn.ErrFenced, txn.ErrProducerID, txn.ErrState, ErrOldConnection, ErrTransactionalID,
+// txn.ErrFenced, txn.ErrProducerID, txn.ErrState, ErrOldConnection, ErrTransactionalID, topic.ErrImporting,
 // localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
 	grant, err := s.produceGrant(p.TransactionalID)
@@ -94,11 +96,16 @@ func (s *Session) produce(ctx context.Context, grant broker.Grant, p Produce) (t
 		if err == nil && p.Producer != nil {
 			open.noteProducer(*p.Producer, &b, pending.Time())
 		}
-		replaced := err != nil && ctx.Err() == nil && open.log.Served().Err() != nil
-		if !replaced && !errors.Is(err, topic.ErrClosed) {
+		if !open.needsReopening(ctx, err) {
 			return pending, err
 		}
 	}
+}
+
+// needsReopening reports whether an append failed only because the topic or the epoch has changed.
+func (p *partition) needsReopening(ctx context.Context, err error) bool {
+	replaced := err != nil && ctx.Err() == nil && p.log.Served().Err() != nil
+	return replaced || errors.Is(err, topic.ErrClosed)
 }
 
 // CheckProduce returns the errors of Produce that do not depend on the records.
@@ -107,12 +114,8 @@ func (s *Session) CheckProduce(ctx context.Context, p Produce) error {
 	return err
 }
 
-func (s *Session) openProduced(ctx context.Context, p *Produce) (open *partition, err error) {
-	if p.TopicID == (UUID{}) {
-		open, err = s.openPartition(ctx, toProduce, Partition{p.Topic, p.Partition})
-	} else {
-		open, err = s.openByID(ctx, toProduce, p.TopicID, p.Partition)
-	}
+func (s *Session) openProduced(ctx context.Context, p *Produce) (*partition, error) {
+	open, err := s.openAdmitted(ctx, p, Definition.checkWritable)
 	if errors.Is(err, ErrNoTopic) && reserved(p.Topic) {
 		return nil, reservedName(p.Topic)
 	} else if err != nil {

@@ -212,7 +212,7 @@ func (s *Service) follow(d *Directory) {
 	shared := map[string]*Definition{}
 	s.close(func(p Partition, open *partition) bool {
 		rec, listed := open.record.Load(), d.ByName[p.Topic]
-		if rec == nil || rec.ID != listed.ID || rec.version != listed.version || rec.defaults.Version > listed.defaults.Version {
+		if !listed.sameVersion(rec) || rec.defaults.Version > listed.defaults.Version {
 			return true
 		}
 		if rec.defaults.Version == listed.defaults.Version {

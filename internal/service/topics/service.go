@@ -28,6 +28,7 @@ type Service struct {
 	detached detachedReads
 	lone     loneLookups
 	upgrade  upgradeState
+	recheck  recheck
 
 	transactions  *openTransactions
 	beginSearches *semaphore.Weighted
@@ -41,6 +42,7 @@ type Service struct {
 
 	lookups, startRefreshes *semaphore.Weighted
 	retrying                *semaphore.Weighted // see retryEdits
+	claiming                *semaphore.Weighted // see claimPartitions
 	running                 context.Context     // ends with Run
 	stop                    context.CancelFunc
 
@@ -56,6 +58,7 @@ func New(b *broker.Broker) *Service {
 	s.liveChecks, s.plans = semaphore.NewWeighted(1), semaphore.NewWeighted(plansAtOnce)
 	s.prefetchChecks = semaphore.NewWeighted(1)
 	s.prefetches = newPrefetches(min(b.Options().Reads.WithDefaults().TotalBytes/2, maxPrefetched))
+	s.claiming, s.recheck.turn = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
 	s.retrying = semaphore.NewWeighted(1)
 	s.transactions, s.beginSearches = newOpenTransactions(), semaphore.NewWeighted(maxLookups)
 	s.running, s.stop = context.WithCancel(context.Background())

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -34,12 +35,20 @@ type Definition struct {
 	Factors Factors `json:"replicas,omitempty"`
 	// WasCompacted tells salvage that gaps may stand for replaced records, and not only for aborted ones.
 	WasCompacted bool `json:"was_compacted,omitempty"`
+	// Import needs formatlevel.Release05.
+	Import importwire.State `json:"import,omitzero"`
+	// Unclaimed are the partitions, in order, that accept no imported record yet; see claimPartitions.
+	Unclaimed []int32 `json:"unclaimed,omitempty"`
 
 	version  int64
 	defaults topic.Defaults // also in the result of a lookup that found no topic
 }
 
 func (r Definition) exists() bool { return r.ID != "" }
+
+func (r Definition) sameVersion(other *Definition) bool {
+	return other != nil && r.ID == other.ID && r.version == other.version
+}
 
 func (r Definition) checkLive(name string) error {
 	if !r.exists() || r.Deleting {
@@ -148,6 +157,7 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 			return err
 		}
 		count.added = n
+		rec.addUnclaimed(before)
 	}
 	changes := append(rec.changes(name, version), count.announce(s))
 	if u.rule != nil {

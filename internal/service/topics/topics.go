@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -43,6 +44,7 @@ type Topic struct {
 	Factors    Factors
 	Configs    []TopicConfig
 	Deleting   bool // only in the result of Topics
+	Import     importwire.State
 }
 
 // Partition names a partition.
