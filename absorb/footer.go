@@ -41,6 +41,9 @@ func FromFooter(f *segment.Footer, b Bucket, key string, size int64, who Caller)
 		if f.Chunks[i].Stream != "" {
 			a.Refs = append(a.Refs, refOf(&f.Chunks[i], s, key, b.Class))
 		}
+		if f.Chunks[i].Codec.HasGaps() {
+			a.Slot.Uncounted += f.Chunks[i].Rows
+		}
 	}
 	return a
 }

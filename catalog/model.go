@@ -104,6 +104,9 @@ type SlotRow struct {
 	Sealed time.Time
 	Closed bool // the chain's last slot
 	Void   bool
+	// Uncounted is how many of its seqs do not count towards Retention.Rows: those of its chunks
+	// that have the holes of an import. A footer does not show how many of them are records.
+	Uncounted uint64 `json:",omitempty"`
 }
 
 // Stream is one name, until an auditor forgets it.

@@ -104,6 +104,7 @@ func (o *EpochOrder) total(ctx context.Context, c segment.Chain) (volume, error)
 	for i := range slots {
 		if !slots[i].Void {
 			v.bytes += max(0, slots[i].Bytes)
+			v.rows -= min(slots[i].Uncounted, v.rows)
 		}
 	}
 	o.totals[c] = v

@@ -123,6 +123,7 @@ func PlanRetention(in RetentionInput) (Watermark, bool) {
 		released = agedSlots(&in, in.MinAge)
 	}
 	left := in.NewerBytes // bytes of the slots behind
+	var uncounted uint64  // of the same slots
 	for i := len(in.Slots) - 1; i >= 0; i-- {
 		s := &in.Slots[i]
 		if s.Void || s.ID >= row.AbsorbedEnd || s.Next < 1 || s.Next > row.NextSeq {
@@ -131,15 +132,16 @@ func PlanRetention(in RetentionInput) (Watermark, bool) {
 		if s.ID <= row.WatermarkSegment {
 			break
 		}
-		end := s.Next - 1
+		end, seqs := s.Next-1, uint64(row.NextSeq-s.Next)
 		limits := !p.limited() || i < old ||
-			p.Rows > 0 && uint64(row.NextSeq-s.Next)+in.NewerRows >= p.Rows ||
+			p.Rows > 0 && seqs-min(uncounted, seqs)+in.NewerRows >= p.Rows ||
 			p.Bytes > 0 && left >= p.Bytes ||
 			p.Segments > 0 && left >= p.fullSegments(p.Segments)
 		if limits && i < released && end > 0 && left >= p.floor() && (!slowest.OK || end <= slowest.Seq) {
 			return Watermark{Chain: row.Chain, Seq: end, Segment: s.ID}, true
 		}
 		left += max(0, s.Bytes)
+		uncounted += s.Uncounted
 	}
 	return Watermark{}, false
 }
@@ -192,6 +194,7 @@ func joinSlots(slots []SlotRow, join func(was, s *SlotRow) bool) []SlotRow {
 			was := &out[n-1]
 			s.First, s.Prev = was.First, was.Prev
 			s.Bytes += was.Bytes
+			s.Uncounted += was.Uncounted
 			if was.Sealed.IsZero() || !s.Sealed.IsZero() && was.Sealed.After(s.Sealed) {
 				s.Sealed = was.Sealed
 			}

@@ -56,6 +56,7 @@ func (x *Explainer) findMirrored(ctx context.Context, q *RowQuestion) (found *mi
 				switch {
 				case err != nil:
 					return nil, row, err
+				case b.Hole.Rows > 0:
 				case q.Word == FirstRow:
 					return p, b.Rows[0].Clone(), nil
 				case q.Word == LastRow:

@@ -149,7 +149,7 @@ func (f *RowFacts) servedIs(e *Explanation) {
 		return
 	case f.Read.Replaced != nil:
 		g := f.Read.Replaced
-		e.is(IsReplaced, "it was replaced by a later record of its key in a compacted topic, was an expired tombstone, or belonged to an aborted transaction; readers skip it")
+		e.is(IsReplaced, "it was replaced by a later record of its key in a compacted topic, was an expired tombstone, belonged to an aborted transaction, or had no record when its topic was imported; readers skip it")
 		e.why("the chunk records %s cleaned rows in seqs %d to %d", humanize.Comma(int64(g.Rows)), g.First, g.Last)
 		if g.Rows <= uint64(g.Last-g.First) && g.First < f.Seq && f.Seq < g.Last {
 			e.why("other streams have the remaining seqs of that range, which may include this one")

@@ -32,6 +32,7 @@ type heldChunk struct {
 	frameAt, frameLen int64       // the current frame; frameLen is 0 until it is parsed
 	first, last       segment.Seq // its rows
 	passed            segment.Seq // the last row before it
+	hole              bool        // the frame is a hole in a slot
 }
 
 // slotBody is a small slot that was downloaded whole for its footer.

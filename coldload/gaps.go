@@ -34,12 +34,7 @@ func (s *span) deliverGap(w *records.Watcher, f *segment.Frame, next, to segment
 
 // streamOf returns the stream of the first of some verified frames.
 func streamOf(raw []byte) (string, error) {
-	f := segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]}
-	if o, _ := f.Origin(); o.Gap {
-		stream, _, err := f.Gap()
-		return string(stream), err
-	}
-	stream, _, _, err := segment.BatchSpan(f.Payload)
+	stream, _, _, err := segment.BatchSpan(raw[segment.FrameHeaderBytes:segment.FrameLen(raw)])
 	return stream, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -121,11 +122,10 @@ func (s *tailSearch) searchMirror(ctx context.Context, p *catalog.Plan, planErr 
 	if !needed {
 		return planErr
 	}
-	var last []segment.Pos
+	tail := holes.Tail{Want: s.want, To: s.bounds.To}
 	w := &mirrorWalk{planned: planned, next: s.from, to: s.bounds.To, ttl: p.TTL, yield: func(row ShardRow) bool {
 		if s.bounds.times().contains(row.Time) {
-			last = append(last, segment.Pos{Epoch: row.Epoch, Seq: row.Seq})
-			last = last[max(len(last)-s.want, 0):]
+			tail.Add(segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, holes.LastSeq(s.gaps, row.Seq))
 		}
 		return true
 	}}
@@ -135,8 +135,9 @@ func (s *tailSearch) searchMirror(ctx context.Context, p *catalog.Plan, planErr 
 	if !w.found {
 		return planErr
 	}
-	if s.start, s.found = later(s.start, w.next), len(last); s.found > 0 {
-		s.start = last[0]
+	start, found := tail.Start()
+	if s.start, s.found = later(s.start, w.next), found; s.found > 0 {
+		s.start = start
 	}
 	return nil
 }

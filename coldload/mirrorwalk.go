@@ -9,8 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -154,7 +156,7 @@ func (w *mirrorWalk) deliver(ctx context.Context, p *mirrortable.Piece) error {
 			return nil
 		}
 		if err == nil {
-			w.damage, err = nil, w.deliverBatch(ctx, p, &batch)
+			w.damage, err = nil, w.deliverEntry(ctx, p, &batch)
 		}
 		if err != nil || w.over {
 			return err
@@ -172,6 +174,25 @@ func (w *mirrorWalk) firstGap(page *mirrortable.Page) *mirrorDamage {
 			return &mirrorDamage{at, ErrLost, fmt.Errorf("the mirror lacks seqs %d to %d of chain %s", g.First, g.Next-1, g.Chain)}
 		}
 	}
+	return nil
+}
+
+// deliverEntry skips a hole, unless the read's watcher wants a row for it.
+func (w *mirrorWalk) deliverEntry(ctx context.Context, p *mirrortable.Piece, e *mirror.Entry) error {
+	if e.Hole.Rows == 0 {
+		return w.deliverBatch(ctx, p, &e.Batch)
+	}
+	watcher := holes.WatcherOf(ctx)
+	from, end := later(w.next, segment.Pos{Epoch: p.Chain.Epoch}), segment.Pos{Epoch: p.Chain.Epoch, Seq: e.Hole.Last + 1}
+	if watcher == nil || !from.Less(end) {
+		return nil
+	}
+	defer func() { watcher.Origin = records.Origin{} }()
+	e.Rows = []segment.Row{holes.Announce(watcher, &e.Hole, from.Seq)}
+	if err := w.deliverBatch(ctx, p, &e.Batch); err != nil || w.over {
+		return err
+	}
+	w.next = end
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -80,7 +81,9 @@ func (m *merge) parseFrame(ctx context.Context, c *cursor) error {
 	if err != nil {
 		return m.corrupt(&c.piece, err.Error())
 	}
-	if o.Gap { // seek passes it as a frame that ends with the previous one
+	// Only in a slot is a gap known to have every seq of its range.
+	c.held.hole = o.Gap && c.ref.Kind == catalog.RefSlot
+	if o.Gap && !c.held.hole { // seek passes it as a frame that ends with the previous one
 		o.Last = uint64(c.held.passed)
 	}
 	c.held.frameLen, c.held.first, c.held.last = n, segment.Seq(o.First), segment.Seq(o.Last)

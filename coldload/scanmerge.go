@@ -88,8 +88,11 @@ type window struct {
 	st      *stretch
 	end     segment.Seq // inclusive
 	rows    []ShardRow
-	streams []string // of rows, with repeats
+	streams []string   // of rows, with repeats
+	holes   []seqRange // those of slots, in order
 }
+
+type seqRange struct{ first, last segment.Seq }
 
 const (
 	// windowBytes is the size at which a window takes no further frame.
@@ -125,7 +128,7 @@ func (m *merge) await(ctx context.Context) (segment.Seq, error) {
 // check finds them.
 func (m *merge) fill(ctx context.Context, w *window) (err error) {
 	clear(w.rows)
-	w.rows, w.streams = w.rows[:0], w.streams[:0]
+	w.rows, w.streams, w.holes = w.rows[:0], w.streams[:0], w.holes[:0]
 	if w.end, err = m.await(ctx); err != nil {
 		return err
 	}
@@ -138,10 +141,11 @@ func (m *merge) fill(ctx context.Context, w *window) (err error) {
 			break
 		}
 		overlap, size = overlap || at <= last, size+m.active[0].held.frameLen
-		if err := m.takeFrame(ctx, w); err != nil {
+		through, err := m.takeFrame(ctx, w)
+		if err != nil {
 			return err
 		}
-		last = max(last, w.rows[len(w.rows)-1].Seq)
+		last = max(last, through)
 	}
 	if overlap {
 		w.sort()
@@ -149,9 +153,26 @@ func (m *merge) fill(ctx context.Context, w *window) (err error) {
 	return nil
 }
 
-// takeFrame adds the rows of the lowest cursor's frame to w and advances the cursor.
-func (m *merge) takeFrame(ctx context.Context, w *window) error {
+// takeFrame adds the lowest cursor's frame to w, advances the cursor, and returns the last seq added.
+func (m *merge) takeFrame(ctx context.Context, w *window) (segment.Seq, error) {
 	c := m.active[0]
+	last := min(c.held.last, c.last(), w.end)
+	if c.held.hole {
+		w.holes = append(w.holes, seqRange{c.at, last})
+	} else if err := m.takeRows(ctx, w, c, last); err != nil {
+		return 0, err
+	}
+	more, err := m.seek(ctx, c, last+1)
+	if more {
+		heap.Fix(&m.active, 0)
+	} else {
+		heap.Pop(&m.active)
+		m.spent = append(m.spent, c.id())
+	}
+	return last, err
+}
+
+func (m *merge) takeRows(ctx context.Context, w *window, c *cursor, last segment.Seq) error {
 	payload, err := m.payload(ctx, c, c.held.frameLen)
 	if err != nil {
 		return err
@@ -161,27 +182,19 @@ func (m *merge) takeFrame(ctx context.Context, w *window) error {
 	if err := segment.DecodeBatchInto(payload, b); err != nil {
 		return m.corrupt(&c.piece, err.Error())
 	}
-	last := min(b.Last(), c.last(), w.end)
 	for _, row := range b.Rows[c.at-b.First : last-b.First+1] {
 		row.Payload, row.Txn = slices.Clip(row.Payload), slices.Clip(row.Txn)
 		w.rows = append(w.rows, ShardRow{Stream: c.ref.Stream, Epoch: m.chain.Epoch, Row: row})
 	}
 	w.streams = append(w.streams, c.ref.Stream)
-	more, err := m.seek(ctx, c, last+1)
-	if more {
-		heap.Fix(&m.active, 0)
-	} else {
-		heap.Pop(&m.active)
-		m.spent = append(m.spent, c.id())
-	}
-	return err
+	return nil
 }
 
 func (w *window) sort() {
 	slices.SortFunc(w.rows, func(a, b ShardRow) int { return cmp.Compare(a.Seq, b.Seq) })
 }
 
-// check: no row twice. missing is whether seqs of the window have no row, which a
+// check: no row twice. missing is whether seqs of the window have no row or hole, which a
 // dense stretch never has.
 func (w *window) check() (missing bool, err error) {
 	for i := 1; i < len(w.rows); i++ {
@@ -192,18 +205,31 @@ func (w *window) check() (missing bool, err error) {
 			}
 		}
 	}
-	missing = uint64(len(w.rows)) != uint64(w.end-w.next)+1
+	at, complete := w.covered()
+	missing = !complete
 	if missing && w.st.dense {
-		at := w.next
-		for i := 0; i < len(w.rows) && w.rows[i].Seq == at; i++ {
-			at++
-		}
 		return true, &ScanError{
 			Chain: w.chain, At: w.next, Key: segment.SlotKey(w.chain, w.st.slotOf(at).ID), Kind: ErrCorrupt,
 			Detail: fmt.Sprintf("it has %d rows from %d to %d", len(w.rows), w.next, w.end),
 		}
 	}
 	return missing, nil
+}
+
+// covered returns the seq after the consecutive rows and holes at the window's start, and whether
+// they are the whole window.
+func (w *window) covered() (next segment.Seq, complete bool) {
+	rows, holes := w.rows, w.holes
+	for next = w.next; ; {
+		switch {
+		case len(rows) > 0 && rows[0].Seq == next:
+			next, rows = next+1, rows[1:]
+		case len(holes) > 0 && holes[0].first == next:
+			next, holes = holes[0].last+1, holes[1:]
+		default:
+			return next, next > w.end && len(rows)+len(holes) == 0
+		}
+	}
 }
 
 // yield gives the window's rows to the caller, but for what is behind a loss: that ends the scan

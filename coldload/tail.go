@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,10 +20,7 @@ import (
 // without a time bound its cost depends on n, not on the length of the stream.
 func (r *Reader) TailStart(ctx context.Context, stream string, from segment.Pos, b Bounds, n int) (start segment.Pos, rows int, err error) {
 	for range r.cfg.Replans {
-		s := tailSearch{reader: r, stream: stream, from: from, bounds: b, want: n}
-		if w := records.WatcherOf(ctx); w != nil && w.Gaps {
-			s.gaps = w
-		}
+		s := tailSearch{reader: r, stream: stream, from: from, bounds: b, want: n, gaps: holes.WatcherOf(ctx)}
 		if err = s.run(ctx); !errors.Is(err, mirror.ErrAbsorbed) && (!s.started || !isGone(err) && !isTrimmed(err)) {
 			return s.start, s.found, err
 		}

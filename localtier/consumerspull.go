@@ -26,7 +26,8 @@ const pullBytes = 16 << 20
 //
 // Trimmed and deleted rows are left out too, if Options.Catalog is a catalog.StreamGetter, as
 // every catalog.Catalog is. If nothing else follows the cursor, Pull moves the cursor past
-// them: the consumer has no row to acknowledge, and would block retention.
+// them: the consumer has no row to acknowledge, and would block retention. The same goes for
+// the holes of an import.
 func (w *Writer) Pull(ctx context.Context, shard segment.Shard, name string, limit int) ([]ShardRow, error) {
 	if limit < 1 {
 		return nil, fmt.Errorf("%w: a pull of %d rows: must be 1 or more", ErrInvalid, limit)
@@ -60,11 +61,13 @@ func (w *Writer) Pull(ctx context.Context, shard segment.Shard, name string, lim
 }
 
 // pullLive collects the rows after a cursor that were not trimmed or deleted. last is the last
-// row that it examined.
+// seq that it examined.
 func (s *shardLog) pullLive(ctx context.Context, cursor segment.Seq, limit int) (live []ShardRow, last segment.Seq, err error) {
 	const skipRows = 1024 // read at a time once deleted rows were found
 	trims, bytes := catalog.Trims{}, 0
 	last = cursor
+	s.index.settle()
+	_, next := s.index.span()
 	for n := limit; len(live) < limit && bytes < pullBytes; n = max(limit, skipRows) {
 		rows, err := s.pull(ctx, last+1, n)
 		if len(live) > 0 && errors.Is(err, ErrNotLocal) {
@@ -75,6 +78,7 @@ func (s *shardLog) pullLive(ctx context.Context, cursor segment.Seq, limit int) 
 		}
 		read := len(rows)
 		if read == 0 {
+			last = max(last+1, next) - 1 // past any holes
 			break
 		}
 		last = rows[read-1].Seq

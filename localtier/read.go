@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -210,7 +211,7 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 		if watcher != nil {
 			watcher.Origin = src.origin
 		}
-		if more, err := r.frame(&src, b, yield); err != nil || !more {
+		if more, err := r.frame(&src, b, watcher, yield); err != nil || !more {
 			return false, err
 		}
 	}
@@ -218,13 +219,17 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 }
 
 // frame yields the frame that src has loaded. b is for its rows.
-func (r *rowReader) frame(src *frameSource, b *segment.Batch, yield func(string, segment.Row) bool) (more bool, err error) {
+func (r *rowReader) frame(src *frameSource, b *segment.Batch, w *records.Watcher, yield func(string, segment.Row) bool) (more bool, err error) {
 	if r.yieldFrame != nil {
 		err := r.mayYield(segment.Seq(src.origin.First))
 		return err == nil && r.yieldFrame(&src.frame), err
 	}
 	if err := decodeRows(&src.frame, b); err != nil {
 		return false, segment.InFile(err, segment.FileName(src.id), src.id)
+	}
+	if src.origin.Gap && w != nil && w.Gaps {
+		_, hole, _ := src.frame.Gap() // decodeRows has checked it
+		b.Rows = append(b.Rows, holes.Announce(w, &hole, r.from))
 	}
 	return r.rows(b, yield)
 }

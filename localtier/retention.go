@@ -90,7 +90,7 @@ func (s *shardLog) retainOnce(ctx context.Context, policy catalog.Retention) (Re
 	if err != nil {
 		return out, fmt.Errorf("read the slots: %w", err)
 	}
-	row, raised, err := s.raise(ctx, policy, slots)
+	row, raised, err := s.raise(ctx, policy, slots, row.NextSeq)
 	if errors.Is(err, errOlderEpoch) {
 		out.Kept = err.Error()
 		return out, nil
@@ -110,8 +110,9 @@ func (s *shardLog) retainOnce(ctx context.Context, policy catalog.Retention) (Re
 }
 
 // raise plans and commits with the cursors held still: a consumer that is made meanwhile
-// is counted here, or starts at the watermark committed.
-func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []catalog.SlotRow) (catalog.ChainRow, bool, error) {
+// is counted here, or starts at the watermark committed. Seqs from next on were absorbed after
+// slots was read. They may be holes, so they do not count.
+func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []catalog.SlotRow, next segment.Seq) (catalog.ChainRow, bool, error) {
 	now, err := s.catalog.Now(ctx)
 	if err != nil {
 		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's clock: %w", err)
@@ -122,8 +123,10 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	}
 	plan := func() (catalog.Watermark, catalog.ChainRow, bool) {
 		row := s.chainRow()
+		known := row
+		known.NextSeq = next
 		mark, ok := catalog.PlanRetention(catalog.RetentionInput{
-			Row: row, Policy: policy, Slots: slots, Local: s.carried.holding(), Now: now, MinAge: rules.Longest(),
+			Row: known, Policy: policy, Slots: slots, Local: s.carried.holding(), Now: now, MinAge: rules.Longest(),
 		})
 		return mark, row, ok
 	}

@@ -18,8 +18,10 @@ const (
 	maxSampledCost  = 1.1
 )
 
+// packed reports whether a chunk may have packed frames to compare.
 func (s *source) packed() bool {
-	return s.Codec == segment.CodecPacked || s.Codec == segment.CodecPackedZstd
+	hasHoles := s.Kind == catalog.RefSlot && s.Codec.HasGaps()
+	return hasHoles || s.Codec == segment.CodecPacked || s.Codec == segment.CodecPackedZstd
 }
 
 // uncompared reports whether a chunk has packed frames that splitPacked has not seen.

@@ -288,7 +288,7 @@ func testLatePolicy(t *testing.T, open Open) {
 	const slots = 12
 	for range slots {
 		a := w.Build("a:2")
-		a.Slot.Bytes = catalog.DefaultSegmentBytes / 3
+		a.Slot.Bytes, a.Slot.Uncounted = catalog.DefaultSegmentBytes/3, 1
 		_, err := w.C.AbsorbSlot(w.Ctx, a)
 		w.OK(err)
 		w.Continue(a)
@@ -311,6 +311,9 @@ func testLatePolicy(t *testing.T, open Open) {
 		}
 	}
 	Equal(t, "bytes", bytes, slots*(catalog.DefaultSegmentBytes/3)+1000)
+	byRows := catalog.Retention{Mode: catalog.RetentionInterest, Rows: 9}
+	kept, _ := catalog.PlanRetention(catalog.RetentionInput{Row: w.Row(), Policy: byRows, Slots: rows})
+	Equal(t, "nine slots have nine rows that count", kept.Segment, slots-9)
 	p := catalog.Retention{Mode: catalog.RetentionInterest, Segments: 2}
 	got, ok := catalog.PlanRetention(catalog.RetentionInput{Row: w.Row(), Policy: p, Slots: rows})
 	if !ok {

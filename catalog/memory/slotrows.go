@@ -69,6 +69,7 @@ func (t *tx) joinSlots(had []*slotRow) {
 		}
 		kept := *s
 		kept.First, kept.Bytes, kept.Sealed = stand[i].First, stand[i].Bytes, stand[i].Sealed
+		kept.Uncounted = stand[i].Uncounted
 		t.putSlot(&kept)
 	}
 }

@@ -133,7 +133,7 @@ func (t *tx) absorbVoid(a *catalog.Absorb, row *catalog.ChainRow) error {
 func (t *tx) insertSlot(s *catalog.SlotRow, key string, owed bool) {
 	t.exec(`INSERT INTO slot (epoch, shard, id, first, next, bytes, uuid, prev, digest, term, sealed, closed, void, owed, key)
  VALUES ($1::int8, $2::int8, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15)`,
-		int64(s.Epoch), int64(s.Shard), int64(s.ID), int64(s.First), int64(s.Next), s.Bytes, s.UUID[:], s.Prev[:], int64(s.Digest), int64(s.Term),
+		int64(s.Epoch), int64(s.Shard), int64(s.ID), int64(s.First), int64(s.Next), s.Bytes, column.SlotUUID(s), s.Prev[:], int64(s.Digest), int64(s.Term),
 		column.Nanos(s.Sealed), s.Closed, s.Void, owed, key)
 }
 

@@ -27,12 +27,15 @@ func (t *tx) mergeSlots(row *catalog.ChainRow, from segment.ID) error {
 	stand := catalog.MergeTrimmed(rows)
 	n := len(stand)
 	ids, firsts, bytes, sealed := make([]int64, n), make([]int64, n), make([]int64, n), make([]int64, n)
+	uuids := make([][]byte, n)
 	for i, s := range stand {
+		uuids[i] = column.SlotUUID(&s)
 		ids[i], firsts[i], bytes[i], sealed[i] = int64(s.ID), int64(s.First), s.Bytes, column.Nanos(s.Sealed)
 	}
 	t.exec("DELETE FROM slot WHERE epoch = $1::int8 AND shard = $2::int8 AND id >= $3 AND id < $4 AND id <> ALL($5::int8[])",
 		int64(row.Epoch), int64(row.Shard), begin, int64(end), ids)
-	t.exec(`UPDATE slot SET first = n.first, bytes = n.bytes, sealed = n.sealed FROM unnest($3::int8[], $4::int8[], $5::int8[], $6::int8[]) n(id, first, bytes, sealed)
- WHERE slot.epoch = $1::int8 AND slot.shard = $2::int8 AND slot.id = n.id`, int64(row.Epoch), int64(row.Shard), ids, firsts, bytes, sealed)
+	t.exec(`UPDATE slot SET first = n.first, bytes = n.bytes, sealed = n.sealed, uuid = n.uuid
+ FROM unnest($3::int8[], $4::int8[], $5::int8[], $6::int8[], $7::bytea[]) n(id, first, bytes, sealed, uuid)
+ WHERE slot.epoch = $1::int8 AND slot.shard = $2::int8 AND slot.id = n.id`, int64(row.Epoch), int64(row.Shard), ids, firsts, bytes, sealed, uuids)
 	return nil
 }

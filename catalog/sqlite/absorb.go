@@ -102,7 +102,7 @@ func (t *tx) absorbVoid(a *catalog.Absorb, row *catalog.ChainRow) error {
 
 func (t *tx) insertSlot(s *catalog.SlotRow, key string, owed bool) error {
 	return t.exec("INSERT INTO slot VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-		s.Epoch, s.Shard, int64(s.ID), int64(s.First), int64(s.Next), s.Bytes, s.UUID[:], s.Prev[:], int64(s.Digest), int64(s.Term),
+		s.Epoch, s.Shard, int64(s.ID), int64(s.First), int64(s.Next), s.Bytes, column.SlotUUID(s), s.Prev[:], int64(s.Digest), int64(s.Term),
 		column.Nanos(s.Sealed), s.Closed, s.Void, key, owed)
 }
 

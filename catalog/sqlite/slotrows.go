@@ -54,8 +54,8 @@ func (t *tx) joinSlots(rows []catalog.SlotRow, end segment.ID) error {
 		return err
 	}
 	for _, s := range stand { // as few as full-size segments are among them
-		if err := t.exec("UPDATE slot SET first = ?, bytes = ?, sealed = ? WHERE epoch = ? AND shard = ? AND id = ?",
-			int64(s.First), s.Bytes, column.Nanos(s.Sealed), row.Epoch, row.Shard, int64(s.ID)); err != nil {
+		if err := t.exec("UPDATE slot SET first = ?, bytes = ?, sealed = ?, uuid = ? WHERE epoch = ? AND shard = ? AND id = ?",
+			int64(s.First), s.Bytes, column.Nanos(s.Sealed), column.SlotUUID(&s), row.Epoch, row.Shard, int64(s.ID)); err != nil {
 			return err
 		}
 	}

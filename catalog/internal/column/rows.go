@@ -51,10 +51,14 @@ func Term(scan Scan) (r catalog.TermRow, err error) {
 func Slot(scan Scan, more ...any) (catalog.SlotRow, error) {
 	var r catalog.SlotRow
 	var digest, sealed int64
+	var id []byte
 	err := scan(append([]any{
-		&r.Epoch, &r.Shard, &r.ID, &r.First, &r.Next, &r.Bytes, &r.UUID, &r.Prev, &digest, &r.Term, &sealed, &r.Closed, &r.Void,
+		&r.Epoch, &r.Shard, &r.ID, &r.First, &r.Next, &r.Bytes, &id, &r.Prev, &digest, &r.Term, &sealed, &r.Closed, &r.Void,
 	}, more...)...)
 	r.Digest, r.Sealed = uint64(digest), At(sealed)
+	if err == nil {
+		err = readSlotUUID(&r, id)
+	}
 	return r, err
 }
 

@@ -66,6 +66,9 @@ func Decide(ctx context.Context, scan cleaned.Scanner, partitions []*Partition, 
 	return passes, nil
 }
 
+// minRecordBytes is less than the row of any Kafka record takes in a chunk's raw bytes.
+const minRecordBytes = 8
+
 // begin returns an upper bound of the dirty rows.
 func (p *Partition) begin() (rows uint64) {
 	p.decision = decision{bases: map[segment.Epoch]uint64{}, reached: p.Through}
@@ -74,7 +77,11 @@ func (p *Partition) begin() (rows uint64) {
 		if r.Epoch != before.Epoch {
 			p.bases[r.Epoch] = p.bases[before.Epoch] + uint64(before.Last)
 		}
-		if p.Through.Less(r.LastPos()) {
+		switch {
+		case !p.Through.Less(r.LastPos()):
+		case r.Codec.HasGaps(): // the holes of an import count in r.Rows
+			rows += min(r.Rows, uint64(r.Raw)/minRecordBytes+1)
+		default:
 			rows += r.Rows
 		}
 	}

@@ -126,10 +126,13 @@ func (m *mirrorTails) add(ctx context.Context, t *mirrorTail, p *mirrortable.Pie
 		t.dropBefore(p.First)
 	}
 	for b, err := range m.source.Decode(ctx, p, "") {
-		if err != nil {
+		switch {
+		case err != nil:
 			t.dropBefore(p.Next)
-		} else if b.First >= t.next {
-			t.batches, t.bytes, t.next = append(t.batches, b), t.bytes+batchBytes(&b), b.Last()+1
+		case b.Hole.Rows > 0:
+			t.next = max(t.next, b.Hole.Last+1)
+		case b.First >= t.next:
+			t.batches, t.bytes, t.next = append(t.batches, b.Batch), t.bytes+batchBytes(&b.Batch), b.Last()+1
 		}
 		if t.bytes > 2*maxBytes { // packed frames can expand to many times a piece
 			t.keepLast(maxBytes)

@@ -47,7 +47,7 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 // cleanedFrom reports whether a ref or a later one may have cleaned rows, which the disk would still
 // return. The disk rarely has settled rows, and only those cost a query.
 func (r *streamRead) cleanedFrom(ctx context.Context, ref *catalog.Ref) bool {
-	hasGaps := func(ref catalog.Ref) bool { return ref.Codec.HasGaps() }
+	hasGaps := func(ref catalog.Ref) bool { return ref.Codec.HasGaps() && ref.Kind.Settled() }
 	if hasGaps(*ref) || !ref.Kind.Settled() || !r.PrefixCache().Get().Has(r.stream) {
 		return hasGaps(*ref)
 	}

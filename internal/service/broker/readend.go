@@ -8,11 +8,13 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
-// maxTailWindow bounds the seqs that one step of a search in local files collects.
+// maxTailWindow bounds the seqs that one step of a search in local files reads, except after a step
+// that found few rows: a hole can have billions of seqs.
 const maxTailWindow = 1 << 16
 
 // streamEnd is where the last rows of a stream start, or the position after it if rows is 0.
@@ -121,32 +123,41 @@ func (l *localSearch) search(ctx context.Context) error {
 	if below := l.log.pos(floor.Seq - 1); l.cold.To == (segment.Pos{}) || below.Less(l.cold.To) {
 		l.cold.To = below
 	}
-	for width := segment.Seq(256); next > floor.Seq && (l.end.rows < l.want.Tail || !l.exists); width = min(4*width, maxTailWindow) {
+	for width := segment.Seq(256); next > floor.Seq && (l.end.rows < l.want.Tail || !l.exists); {
 		from := next - min(width, next-floor.Seq)
-		if err := l.count(ctx, from, next-1); err != nil {
+		read, err := l.count(ctx, from, next-1)
+		if err != nil {
 			return err
 		}
-		next = from
+		next, width = from, nextTailWindow(width, read)
 	}
 	return nil
 }
 
-func (l *localSearch) count(ctx context.Context, from, to segment.Seq) error {
+// nextTailWindow returns how many seqs to search after a window that had so many rows.
+func nextTailWindow(width segment.Seq, rows int) segment.Seq {
+	if rows > maxTailWindow/4 {
+		return maxTailWindow
+	}
+	return 4 * width
+}
+
+func (l *localSearch) count(ctx context.Context, from, to segment.Seq) (read int, _ error) {
 	r := l.want
 	minTime, maxTime := l.cold.MinTime(), l.cold.MaxTime()
-	var wanted []segment.Pos
+	wanted, gaps := holes.Tail{Want: r.Tail - l.end.rows, From: r.From, To: r.To}, holes.WatcherOf(ctx)
 	for row, err := range l.log.epoch.diskRows(ctx, l.stream, from, to) {
 		if err != nil {
-			return err
+			return read, err
 		}
 		l.exists = true
-		pos := l.log.pos(row.Seq)
-		if minTime <= row.Time && row.Time <= maxTime && !pos.Less(r.From) && (r.To == segment.Pos{} || !r.To.Less(pos)) {
-			wanted = append(wanted, pos)
+		read++
+		if minTime <= row.Time && row.Time <= maxTime {
+			wanted.Add(l.log.pos(row.Seq), min(holes.LastSeq(gaps, row.Seq), to))
 		}
 	}
-	if n := min(len(wanted), r.Tail-l.end.rows); n > 0 {
-		l.end.start, l.end.rows = wanted[len(wanted)-n], l.end.rows+n
+	if start, n := wanted.Start(); n > 0 {
+		l.end.start, l.end.rows = start, l.end.rows+n
 	}
-	return nil
+	return read, nil
 }

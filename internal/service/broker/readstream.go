@@ -11,10 +11,12 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -39,7 +41,7 @@ func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos,
 	return func(yield func(Row, error) bool) {
 		r := &streamRead{
 			epoch: e, streamOptions: o, stream: stream, next: from, resumed: from != segment.Pos{},
-			bounds: b, minTime: b.MinTime(), maxTime: b.MaxTime(), yield: yield,
+			bounds: b, minTime: b.MinTime(), maxTime: b.MaxTime(), yield: yield, gaps: holes.WatcherOf(ctx),
 		}
 		if err := r.run(ctx); err != nil && !r.done {
 			if errors.Is(err, ErrNoStream) && from != (segment.Pos{}) {
@@ -61,6 +63,7 @@ type streamRead struct {
 	streamOptions
 	minTime, maxTime int64 // of bounds
 	delivered        int
+	gaps             *records.Watcher // nil unless a row can stand for a gap
 
 	stream  string
 	next    segment.Pos // the first position that has not been delivered
@@ -267,7 +270,7 @@ func (r *streamRead) emit(row *Row) bool {
 			return false
 		}
 	}
-	r.next, r.exists, r.resumed = segment.Pos{Epoch: row.Epoch, Seq: row.Seq + 1}, true, true
+	r.next, r.exists, r.resumed = segment.Pos{Epoch: row.Epoch, Seq: holes.LastSeq(r.gaps, row.Seq) + 1}, true, true
 	return true
 }
 

@@ -153,7 +153,7 @@ func (r *run) dropConflicts(t *track) {
 		if winner.First != loser.First || winner.Last != loser.Last || winner.RowSum == loser.RowSum || loser.Last < t.live() {
 			continue
 		}
-		if winner.codec.HasGaps() || loser.codec.HasGaps() { // cleaning moves sums between chunks
+		if winner.mayBeCleaned() || loser.mayBeCleaned() { // cleaning moves sums between chunks
 			continue
 		}
 		if loser.object.slot != nil {
@@ -223,10 +223,13 @@ func (t *track) start() segment.Seq {
 	return start
 }
 
+// mayBeCleaned is false in a slot, whose gaps are the holes of an import.
+func (p *piece) mayBeCleaned() bool { return p.codec.HasGaps() && p.object.slot == nil }
+
 // cleanedObjects returns the objects in which the track has gaps, each with the track's last seq in it.
 func (t *track) cleanedObjects() (ends map[*object]segment.Seq) {
 	for _, p := range t.pieces {
-		if p.codec.HasGaps() {
+		if p.mayBeCleaned() {
 			if ends == nil {
 				ends = map[*object]segment.Seq{}
 			}
@@ -244,13 +247,13 @@ func (t *track) cleanedObjects() (ends map[*object]segment.Seq) {
 // supersedes reports whether a cleaned piece is a later revision of an object's rows up to their end.
 // That overrules the objects' times, which come from the clocks of different auditors.
 func supersedes(p *piece, o *object, end segment.Seq) bool {
-	return p.codec.HasGaps() && p.object.revision > o.revision && p.Last >= end
+	return p.mayBeCleaned() && p.object.revision > o.revision && p.Last >= end
 }
 
 // replaces reports whether a piece of the newest cleaned copy is used although another may reach further.
 // The other could end inside a gap, which does not record the seqs of the rows that are left.
 func replaces(cleaned, best *piece) bool {
-	return cleaned != nil && best.object != nil && best.object != cleaned.object && (!best.codec.HasGaps() || best.object.created < cleaned.object.created)
+	return cleaned != nil && best.object != nil && best.object != cleaned.object && (!best.mayBeCleaned() || best.object.created < cleaned.object.created)
 }
 
 func hasRival(p *piece, rest []*piece) bool {

@@ -182,7 +182,13 @@ func (r *run) seqAfter(c *chain, id segment.ID) segment.Seq {
 }
 
 func (o *object) slotRow() catalog.SlotRow {
-	return absorb.FromFooter(&segment.Footer{Slot: o.slot}, absorb.Bucket{}, o.key, o.size, absorb.Caller{}).Slot
+	row := absorb.FromFooter(&segment.Footer{Slot: o.slot}, absorb.Bucket{}, o.key, o.size, absorb.Caller{}).Slot
+	for i := range o.pieces {
+		if o.pieces[i].codec.HasGaps() {
+			row.Uncounted += o.pieces[i].Rows
+		}
+	}
+	return row
 }
 
 func (c *chain) addSlot(o *object) {
@@ -227,7 +233,7 @@ func (r *run) addVoid(c *chain, o *object) {
 
 // deletedSlots returns rows for the slots before the history. Retention plans with them, so
 // a seal time that is not known is taken from a later slot.
-func (c *chain) deletedSlots(now time.Time) (rows []catalog.SlotRow) {
+func (c *chain) deletedSlots(now time.Time, mayHaveHoles bool) (rows []catalog.SlotRow) {
 	next, last := c.row.WatermarkSeq+1, c.row.Trimmed-1
 	for _, id := range slices.Sorted(maps.Keys(c.oldSlots)) {
 		if s := c.oldSlots[id]; id > c.row.WatermarkSegment && id <= last && s.Next >= next && s.Next <= c.start.next {
@@ -245,9 +251,15 @@ func (c *chain) deletedSlots(now time.Time) (rows []catalog.SlotRow) {
 	if i := slices.IndexFunc(c.history, func(s catalog.LoadSlot) bool { return !s.Void }); i >= 0 {
 		rest.Sealed = c.history[i].Sealed
 	}
+	if mayHaveHoles { // only rows that were found are known not to be holes
+		rest.Uncounted = uint64(rest.Next - rest.First)
+	}
 	for _, t := range c.tracks {
 		for _, p := range t.within(interval{rest.First, rest.Next}) {
 			rest.Bytes += p.stored
+			if !p.codec.HasGaps() {
+				rest.Uncounted -= min(p.Rows, rest.Uncounted)
+			}
 		}
 	}
 	return append(rows, rest)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -74,7 +75,7 @@ func (r *run) chainPages(c *chain, yield func(*catalog.LoadPage) bool) bool {
 		Terms:   slices.Collect(maps.Values(c.terms)),
 		Markers: []catalog.LoadMarkers{{Duty: catalog.DutyTrimCheck, Markers: []catalog.Armed{{ID: catalog.ChainID(c.Chain)}}, Delay: r.readGrace()}},
 	}
-	for _, s := range c.deletedSlots(c.row.CondemnedAt) {
+	for _, s := range c.deletedSlots(c.row.CondemnedAt, formatlevel.Of(r.state) >= formatlevel.Release05) {
 		page.Slots = append(page.Slots, catalog.LoadSlot{SlotRow: s})
 	}
 	for slots := range slices.Chunk(c.history, pageRows) {

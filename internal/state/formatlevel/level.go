@@ -51,8 +51,8 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 	return Release03, nil
 }
 
-// levelOf returns the level that a journal's state records require.
-func levelOf(state map[string][]byte) Level {
+// Of returns the level that a journal's state records require.
+func Of(state map[string][]byte) Level {
 	// The defaults of topics, users and ACLs can reach the journal before the level's record.
 	if _, ok := state[topic.DefaultsKey]; ok || state[acl.IndexKey] != nil {
 		return Release05

@@ -40,7 +40,7 @@ func Initialize(ctx context.Context, cat catalog.Catalog) error {
 // Restore gives a rebuilt catalog the level of the state records that were recovered for it.
 // Older processes do not prevent that, because the data is already at that level.
 func Restore(ctx context.Context, cat catalog.Catalog, state map[string][]byte) error {
-	level := levelOf(state)
+	level := Of(state)
 	if level == Release03 {
 		return nil
 	}

@@ -51,30 +51,45 @@ func (s *Source) Table(ctx context.Context) (mirrortable.Store, error) {
 	return *table, nil
 }
 
-// Decode yields the batches of a piece, or only those of a stream if that is set. It decodes one at a
+// Entry is a batch, or a hole if Hole.Rows is set. The batch then has only its Stream.
+type Entry struct {
+	segment.Batch
+	Hole segment.Gap
+}
+
+// Decode yields the entries of a piece, or only those of a stream if that is set. It decodes one at a
 // time, because they can be packed. Its errors are those of Keyring.Open, and end the sequence.
-func (s *Source) Decode(ctx context.Context, p *mirrortable.Piece, stream string) iter.Seq2[segment.Batch, error] {
-	return func(yield func(segment.Batch, error) bool) {
+func (s *Source) Decode(ctx context.Context, p *mirrortable.Piece, stream string) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
 		raw, err := s.keys.Open(ctx, p)
 		if err != nil {
-			yield(segment.Batch{}, err)
+			yield(Entry{}, err)
 			return
 		}
-		for payload, err := range Batches(p, raw) {
+		for frame, err := range Frames(p, raw) {
 			if err != nil {
-				yield(segment.Batch{}, err)
+				yield(Entry{}, err)
 				return
 			}
-			if name, _, _, err := segment.BatchSpan(payload); err == nil && stream != "" && name != stream {
+			if name, _, _, err := segment.BatchSpan(frame.Payload); err == nil && stream != "" && name != stream {
 				continue
 			}
-			batch, err := segment.DecodeBatch(payload)
+			entry, err := decodeEntry(&frame)
 			if err != nil {
 				err = damaged(p, err)
 			}
-			if !yield(batch, err) || err != nil {
+			if !yield(entry, err) || err != nil {
 				return
 			}
 		}
 	}
+}
+
+func decodeEntry(frame *segment.Frame) (Entry, error) {
+	if frame.Kind == segment.KindGap {
+		stream, hole, err := frame.Gap()
+		return Entry{Batch: segment.Batch{Stream: string(stream)}, Hole: hole}, err
+	}
+	batch, err := segment.DecodeBatch(frame.Payload)
+	return Entry{Batch: batch}, err
 }
