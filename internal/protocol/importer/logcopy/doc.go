@@ -1,0 +1,13 @@
+// Package logcopy copies the committed records of Kafka partitions to the same offsets in
+// Strandline, and verifies them. It stores no state, and never writes to the source.
+//
+// Each partition has a goroutine that runs one session after another. A session finds both leaders,
+// checks the seam (the target's last records) against the source, and then fetches and appends
+// without waiting for acknowledgements. Any error ends it, including a new leader epoch in the
+// source, so nothing is appended after a possible truncation until the seam is checked again.
+//
+// Sessions make calls for one partition. A batcher joins the calls for a broker into one request.
+// One budget limits all records from their fetch until their acknowledgement.
+//
+// Package importer handles topics, configs and groups.
+package logcopy
