@@ -62,6 +62,21 @@ func isHarness(dir string) bool {
 	return within(dir, "internal/harness") || strings.HasSuffix(dir, "test") || strings.HasPrefix(dir, "objstore/fault")
 }
 
+func isImporter(dir string) bool {
+	return within(dir, "internal/protocol/importer") || within(dir, "internal/protocol/kafkaclient")
+}
+
+// mayUseKafkaClient keeps Kafka clients out of the server's packages and the embedded library.
+func mayUseKafkaClient(dir, imported string) bool {
+	if isHarness(dir) || isImporter(dir) {
+		return true
+	}
+	if isImporter(strings.TrimPrefix(imported, module+"/")) {
+		return within(dir, "cmd")
+	}
+	return imported != "github.com/twmb/franz-go/pkg/kgo" && imported != "github.com/twmb/franz-go/pkg/kadm"
+}
+
 func TestImportTable(t *testing.T) {
 	rules, files := readImportRules(t), goFiles(t)
 	if len(files) < 50 {
@@ -80,8 +95,8 @@ func TestImportTable(t *testing.T) {
 			if target := path.Clean("." + strings.TrimPrefix(imported, module)); within(imported, module) && !rules.allows(dir, target) {
 				t.Errorf("%s imports %s; see the rule for %s/ in docs/internals/architecture.md", file, imported, rules.folderOf(dir))
 			}
-			if imported == "github.com/twmb/franz-go/pkg/kgo" && !isHarness(dir) {
-				t.Errorf("%s imports a Kafka client, which is only for tests", file)
+			if !mayUseKafkaClient(dir, imported) {
+				t.Errorf("%s imports the Kafka client %s, which is only for the importer and tests", file, imported)
 			}
 		}
 	}
