@@ -43,7 +43,7 @@ func awaitingSalvage(fsys wal.FS, dir string, now time.Time) (rows uint64, _ err
 			continue
 		}
 		for _, l := range v.Left {
-			rows += uint64(l.Next - l.Base)
+			rows += l.salvageable()
 		}
 	}
 	return rows, err

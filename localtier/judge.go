@@ -127,7 +127,7 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	if err != nil {
 		return nil, fmt.Errorf("check whether the rows were acknowledged: %w", err)
 	}
-	return s.storeVerdict(ctx, q, left, unacknowledged)
+	return s.storeVerdict(ctx, q, left, unacknowledged || s.onlyImported(q, dir, left))
 }
 
 // storeVerdict reports and writes the verdict. It omits unacknowledged rows, so they are deleted like published ones.
@@ -260,7 +260,7 @@ func (s *shardLog) slotsOf(ctx context.Context, all []leftOver) (map[segment.UUI
 func (s *shardLog) auditAside(ctx context.Context, q Quarantine, v *verdict) error {
 	var rows uint64
 	for _, l := range v.Left {
-		rows += uint64(l.Next - l.Base)
+		rows += l.salvageable()
 	}
 	detail := fmt.Sprintf("the directory of writer %s was superseded; all its rows are in the log, so it was deleted", q.Writer)
 	if rows > 0 {

@@ -13,7 +13,7 @@ import (
 )
 
 // neverAcknowledged reports whether it is certain that no client got an acknowledgement for the rows
-// that the log lacks. It is the only rule by which a writer deletes such rows.
+// that the log lacks. Apart from onlyImported, it is the only rule by which a writer deletes such rows.
 //
 // A takeover publishes every row of the mirror and the bucket. So the others were not acknowledged if
 // each acknowledgement waited for one of the two, and neither has lost anything since.

@@ -21,7 +21,7 @@ import (
 
 // quarantineDir holds, beside the shard directories, those that did not continue
 // their chain: <chain>.<writer uuid>.<n>. Nothing in it that may hold a row which the
-// chain does not have is ever deleted by us, unless that row was neverAcknowledged.
+// chain does not have is ever deleted by us, unless that row was neverAcknowledged or an importer copies it again.
 const quarantineDir = "quarantine"
 
 // verdictFile says what of a quarantined directory the chain does not have. It is the
@@ -75,6 +75,8 @@ type leftOver struct {
 	Next  segment.Seq  `json:"next"`
 	Term  segment.Term `json:"term"`
 	Bytes int64        `json:"bytes"`
+	// Imported counts the seqs that salvage leaves to an importer.
+	Imported uint64 `json:"imported,omitempty"`
 }
 
 // ListQuarantine lists what was set aside under dir, which is Options.Dir. It changes
@@ -188,7 +190,7 @@ func describe(ctx context.Context, fsys wal.FS, q *Quarantine) error {
 	q.Provisional = isProvisional(fsys, q.Dir, v, time.Now())
 	for _, l := range left {
 		q.Segments++
-		q.Rows += uint64(l.Next - l.Base)
+		q.Rows += l.salvageable()
 		q.Bytes += l.Bytes
 	}
 	return nil

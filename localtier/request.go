@@ -51,7 +51,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
 	q := request{AppendOptions: o, stream: stream, rows: rows}
 	err = s.readSalvageRequest(&q)
-	for again := err == nil; again; again = err != nil && errors.Is(err, errNewPrefix) {
+	for again := err == nil; again; again = err != nil && (errors.Is(err, errNewPrefix) || errors.Is(err, partitions.ErrReclassify)) {
 		switch err = s.classify(ctx, &q); {
 		case err != nil:
 		case o.Producer.ID == "":

@@ -24,8 +24,9 @@ type topicPolicies struct {
 
 type topicPolicy struct {
 	topic.Admission
-	asOf  string    // Witness.Compacted before the lookup
-	retry time.Time // zero unless the lookup failed
+	asOf    string    // Witness.Compacted before the lookup
+	retry   time.Time // zero unless the lookup failed
+	imports uint64    // counts the topic's imported appends, each of which outdates earlier lookups
 }
 
 func (t *topicPolicies) get(name string) (p topicPolicy, known bool) {
@@ -35,18 +36,38 @@ func (t *topicPolicies) get(name string) (p topicPolicy, known bool) {
 	return p, known
 }
 
+// put ignores a policy that an import has outdated.
 func (t *topicPolicies) put(name string, p topicPolicy) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.byName[name].imports == p.imports {
+		t.store(name, p)
+	}
+}
+
+// noteImport makes the topic's native appends look it up, even before the witness reports the import.
+func (t *topicPolicies) noteImport(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.store(name, topicPolicy{Admission: topic.Admission{Copying: true}, imports: t.byName[name].imports + 1})
+}
+
+func (t *topicPolicies) store(name string, p topicPolicy) {
 	if t.byName == nil || len(t.byName) >= maxPolicies {
 		t.byName = map[string]topicPolicy{}
 	}
 	t.byName[name] = p
 }
 
-// noteImport makes the topic's next native append look it up, even before the witness reports the import.
-func (t *topicPolicies) noteImport(name string) {
-	t.put(name, topicPolicy{Admission: topic.Admission{Copying: true}})
+// admitted is a topic's count of imported appends, from before a native append was checked.
+type admitted struct {
+	topic   string
+	imports uint64
+}
+
+func (t *topicPolicies) current(name string) admitted {
+	p, _ := t.get(name)
+	return admitted{name, p.imports}
 }
 
 // admission returns what a partition's topic requires. Local appends continue during a catalog outage,
@@ -74,7 +95,7 @@ func (s *Shard) admission(ctx context.Context, name, stream string, keyless bool
 	}
 	switch found, err := t.prefix.Get().LoadAdmission(ctx, s.opts.State, name); {
 	case err == nil:
-		p = topicPolicy{Admission: found, asOf: asOf}
+		p = topicPolicy{Admission: found, asOf: asOf, imports: p.imports}
 	case mustSucceed:
 		return topic.Admission{}, err
 	default:

@@ -37,6 +37,7 @@ type Append struct {
 	appendTime  bool                   // see topic.Record
 	salvaged    bool                   // the native rows may have stored attributes
 	order       *stranded.SalvageOrder // nil unless they are salvaged into a compacted topic
+	admitted    admitted               // zero unless the rows are native
 	producer    *topic.Producer        // nil unless it is idempotent
 	closed      *atomic.Bool           // see topic.Batch
 	transaction uint64                 // see topic.Batch

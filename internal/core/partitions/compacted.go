@@ -11,9 +11,8 @@ import (
 )
 
 // checkAdmission applies the rules of compacted and imported topics to a native append to a partition.
-func (s *Shard) checkAdmission(ctx context.Context, n Native) error {
-	prefix, decode := s.opts.Topics.prefix.Get(), topic.FromExplicit
-	name, _, _ := prefix.Parse(n.Stream)
+func (s *Shard) checkAdmission(ctx context.Context, name string, n Native) error {
+	decode := topic.FromExplicit
 	if n.Salvaged {
 		if decode = topic.FromRow; n.Order == nil {
 			compacted, err := topic.KeepsLastValues(ctx, s.opts.State, name)

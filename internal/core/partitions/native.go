@@ -41,7 +41,9 @@ func (s *Shard) Classify(ctx context.Context, n Native) (*Append, error) {
 		}
 		return nil, nil
 	}
-	if err := s.checkAdmission(ctx, n); err != nil {
+	name, _, _ := s.opts.Topics.prefix.Get().Parse(n.Stream)
+	before := s.opts.Topics.policies.current(name)
+	if err := s.checkAdmission(ctx, name, n); err != nil {
 		return nil, err
 	}
 	if n.Salvaged {
@@ -49,7 +51,7 @@ func (s *Shard) Classify(ctx context.Context, n Native) (*Append, error) {
 			return nil, err
 		}
 	}
-	return &Append{Stream: n.Stream, salvaged: n.Salvaged, order: n.Order}, nil
+	return &Append{Stream: n.Stream, salvaged: n.Salvaged, order: n.Order, admitted: before}, nil
 }
 
 // isPartition queries the catalog only while the prefix is unknown. Rows with attributes must never be

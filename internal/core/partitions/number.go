@@ -15,6 +15,9 @@ func (s *Shard) Number(a *Append, frames [][]segment.Row) (err error) {
 	if a.closed != nil && a.closed.Load() {
 		return topic.ErrClosed
 	}
+	if name := a.admitted.topic; name != "" && s.opts.Topics.policies.current(name) != a.admitted {
+		return ErrReclassify
+	}
 	if err := s.checkFence(txn.Number(a.transaction)); err != nil {
 		return err
 	}

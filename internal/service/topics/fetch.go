@@ -19,6 +19,9 @@ const slowRound = 2 * time.Second
 // slowFetch is how long a fetch without records waits for its detached reads, whatever its MaxWait.
 const slowFetch = 5 * time.Second
 
+// withheldPoll is how often a waiting fetch checks whether mirrored rows of an import have reached the bucket.
+const withheldPoll = 100 * time.Millisecond
+
 // FetchRequest reads several partitions at their leader.
 type FetchRequest struct {
 	Partitions []FetchPartition
@@ -131,7 +134,7 @@ func (s *Session) Fetch(ctx context.Context, req FetchRequest) []Fetched {
 	f.applyChangedACLs()
 	out := make([]Fetched, len(f.parts))
 	for i, p := range f.parts {
-		out[i] = p.result()
+		out[i], p.staysActive = p.result(), p.endMoves
 	}
 	return out
 }
@@ -199,7 +202,7 @@ func (f *fetch) isOverdue() bool {
 
 // awaitsSignal reports whether another read is useless until the part's subscription signals.
 func (p *fetchPart) awaitsSignal() bool {
-	return p.sub != nil && p.Err == nil && p.offset == p.End && p.stable == p.End
+	return p.sub != nil && p.Err == nil && p.offset == p.End && p.stable == p.End && !p.endMoves
 }
 
 // EndsWait reports whether the response is due whatever its size. Lost records do not end the wait,
@@ -217,7 +220,7 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 		if v, err = p.open.view(ctx); err != nil {
 			return err
 		}
-		p.End = v.end.Next
+		p.End, p.endMoves = v.end.Next, v.withheld
 		if readable, err := f.isolate(ctx, p, &v); !readable {
 			return err
 		}
@@ -313,8 +316,13 @@ func (f *fetch) await(ctx context.Context) {
 	}
 }
 
-// awaitChange reports whether another round is due. It polls only while a part is held up by an open transaction.
+// awaitChange reports whether another round is due. It polls only while a part is held up by an open
+// transaction or an upload of imported rows.
 func (f *fetch) awaitChange(ctx context.Context, finished <-chan struct{}, wait time.Duration) bool {
+	var poll <-chan time.Time
+	if slices.ContainsFunc(f.parts, func(p *fetchPart) bool { return p.endMoves }) {
+		poll = time.After(withheldPoll)
+	}
 	for awaited, deadline := f.awaited(), time.Now().Add(wait); time.Now().Before(deadline); wakeup.Yield(ctx) {
 		var changed <-chan struct{}
 		if len(awaited) > 0 {
@@ -326,6 +334,7 @@ func (f *fetch) awaitChange(ctx context.Context, finished <-chan struct{}, wait 
 		case <-f.set.wake:
 		case <-f.set.rulesChanged:
 		case <-finished:
+		case <-poll:
 		case <-changed:
 			continue
 		case <-time.After(min(wait, time.Until(deadline))):

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// A fetch skips an offset only if a gap frame records it as cleaned. It keeps the result in its
-// bookmark, because the consumer will ask for the offset after the last record that it got.
+// A fetch skips an offset only if a gap frame records it as cleaned, or as a hole of an import. It keeps
+// the result in its bookmark, because the consumer will ask for the offset after the last record that it got.
 
 // pass moves a bookmark to the end of a gap, unless it is there already.
 func (b *bookmark) pass(end int64, last segment.Pos) {

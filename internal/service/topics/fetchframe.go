@@ -139,7 +139,7 @@ func firstOffset(f *segment.Frame, from segment.Seq) int64 {
 	if err != nil {
 		return 0
 	}
-	if o.Data == nil {
+	if o.Data == nil && !o.Gap {
 		var row segment.Row
 		rows := f.Rows()
 		rows.Next(&row)

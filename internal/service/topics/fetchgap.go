@@ -32,6 +32,18 @@ func (r *partitionRead) skipLeadingGap(ctx context.Context) error {
 	return nil
 }
 
+// checkImportedStart explains the missing offsets of a consumer that was waiting in an empty partition
+// when an import moved its start. Its bookmark does not show that.
+func (r *partitionRead) checkImportedStart(ctx context.Context) error {
+	if r.offset != 0 || r.open.record.Load().Import.Phase == "" {
+		return nil
+	}
+	if first, err := r.start(ctx, r.open, &r.partitionView); err == nil && first > 0 {
+		return r.outOfRange(r.offset)
+	}
+	return nil
+}
+
 // skipTrailingGap follows a read that began before the end and found no row.
 func (r *partitionRead) skipTrailingGap() error {
 	if r.offset < r.end.Next && !r.end.OnlyGaps(min(r.at.rowOffset(), r.end.Next), r.end.Next) {

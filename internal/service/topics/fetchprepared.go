@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -57,7 +58,7 @@ func (f *fetch) prepareNext() {
 
 func newPrepared(ctx context.Context, after *fetchPart) *preparedBatch {
 	b, last := &preparedBatch{from: after.left.pos.Seq}, after.onDisk
-	b.part = fetchPart{req: &FetchRequest{Emit: b.add}, fetchEntry: &fetchEntry{open: after.open}}
+	b.part = fetchPart{req: &FetchRequest{Emit: b.add}, fetchEntry: &fetchEntry{open: after.open, left: after.left}}
 	b.part.offset, b.part.End, b.part.limit = after.offset, after.readable(), min(after.maxBytes, after.req.MaxBytes, preparedBytes)
 	b.encode = sync.OnceFunc(func() {
 		if b.buffer, _ = preparedBuffers.Get().(*[preparedBytes]byte); b.buffer == nil {
@@ -73,7 +74,7 @@ func (b *preparedBatch) batchFor(r *topic.Record) *records.Packed {
 	free := b.buffer[:0]
 	if len(b.batches) > 0 {
 		last := &b.batches[len(b.batches)-1]
-		if last.Count < records.MaxMerged {
+		if last.Count < records.MaxMerged && r.Offset-last.Offset < math.MaxInt32 {
 			return last
 		}
 		free = last.Data[len(last.Data):]
@@ -84,7 +85,8 @@ func (b *preparedBatch) batchFor(r *topic.Record) *records.Packed {
 
 func (b *preparedBatch) add(_ int, r *topic.Record) {
 	out, at := b.batchFor(r), records.Millis(r.Time)
-	out.Data = records.AppendWire(out.Data, (*records.Record)(r), at-out.BaseTime, int64(out.Count))
+	out.Data = records.AppendWire(out.Data, (*records.Record)(r), at-out.BaseTime, r.Offset-out.Offset)
+	out.Cleaned = int(r.Offset-out.Offset) - out.Count // the holes of an imported partition
 	out.Count, out.Size, out.MaxTime = out.Count+1, len(out.Data), max(out.MaxTime, r.Time)
 	b.mixed = b.mixed || r.Packed != nil || r.Codec != records.Uncompressed || r.AppendTime
 	if n, all := txn.Number(r.Transaction), b.transactions; n != 0 && (len(all) == 0 || all[len(all)-1] != n) {

@@ -36,6 +36,8 @@ type progress struct {
 	limit  int   // on bytes
 	exempt bool  // its first record may exceed the limit
 	bytes  int
+	// endMoves means that End will advance without a signal; see topic.Begins.Withheld.
+	endMoves bool
 
 	lacks records.Codec // see FetchRequest
 	batch batchKind     // of the last record
@@ -91,7 +93,7 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	if err := r.checkSameTopic(ctx); err != nil {
 		return err
 	}
-	if r.End = r.end.Next; r.offset > r.End {
+	if r.End, r.endMoves = r.end.Next, r.withheld; r.offset > r.End {
 		return r.checkUnpublished(ctx)
 	}
 	if r.postponed = r.crowded && r.offset < r.End && !r.endsOnDisk(ctx, r.open.log); r.postponed {
@@ -100,7 +102,7 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	return r.open.unlessLost(readKey{at: r.offset}, func() error {
 		switch err := r.readAcrossGaps(ctx); {
 		case r.Count == 0 && Unreadable(err): // rows that a failover took out of the catalog can look lost
-			return cmp.Or(r.open.log.CheckUploads(ctx), err)
+			return cmp.Or(r.open.log.CheckUploads(ctx), r.checkImportedStart(ctx), err)
 		case err == nil || r.Count == 0:
 			return err
 		}
@@ -123,8 +125,11 @@ func (r *partitionRead) checkSameTopic(ctx context.Context) error {
 }
 
 // checkUnpublished accepts an offset beyond the visible end if the log has reached it, because
-// acks=1 returns such offsets.
+// acks=1 returns such offsets. During an import it accepts any, because the source may have reached it.
 func (r *partitionRead) checkUnpublished(ctx context.Context) error {
+	if r.open.record.Load().copying() {
+		return nil
+	}
 	_, next, err := r.open.log.Span(ctx)
 	if err != nil {
 		return err

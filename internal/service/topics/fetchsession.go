@@ -63,6 +63,7 @@ type fetchEntry struct {
 	sentStart, sentEnd, sentStable int64
 	sent, active, forgotten        bool
 	idle                           bool // the later rounds of a fetch skip it
+	staysActive                    bool // its end will advance without a signal
 	woken                          bool // guarded by FetchSession.mu
 }
 
@@ -183,7 +184,7 @@ func (s *FetchSession) Respond(results []Fetched, send func(i int, key FetchKey)
 			e.turn = s.turns
 		}
 		e.sent, e.sentStart, e.sentEnd, e.sentStable = f.Err == nil, f.Start, f.End, f.Stable
-		e.active = f.Err != nil || e.from != f.End || f.End < 0 || f.Stable != f.End || e.sub == nil
+		e.active = f.Err != nil || e.from != f.End || f.End < 0 || f.Stable != f.End || e.sub == nil || e.staysActive
 	}
 	s.active = slices.DeleteFunc(s.active, func(e *fetchEntry) bool { return !e.active })
 }

@@ -183,7 +183,7 @@ func (p *partition) view(ctx context.Context) (partitionView, error) {
 	if moved {
 		p.remember(end.Next, bookmarkAtEnd(end))
 	}
-	return partitionView{p.log.View(p.stream, end.Last), p.stream, end, got.Since.Last, got.Rows}, nil
+	return partitionView{p.log.View(p.stream, end.Last), p.stream, end, got.Since.Last, got.Rows, got.Withheld}, nil
 }
 
 func bookmarkAtEnd(end topic.End) bookmark {

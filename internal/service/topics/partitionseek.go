@@ -19,8 +19,9 @@ type partitionView struct {
 	stream string
 	end    topic.End
 	// Only the leader has these; see topic.Begins.
-	since  segment.Pos
-	begins []topic.Begin
+	since    segment.Pos
+	begins   []topic.Begin
+	withheld bool
 }
 
 func posOf(row *coldload.ShardRow) segment.Pos { return segment.Pos{Epoch: row.Epoch, Seq: row.Seq} }
@@ -105,12 +106,16 @@ func (v *partitionView) countTo(ctx context.Context, offset int64) (at bookmark,
 		if err != nil && !Unreadable(err) {
 			return at, false, err
 		}
+		if err == nil && rows < n { // no count above the number of rows can succeed
+			n -= (n - rows - 1) / topic.LossGap * topic.LossGap
+		}
 	}
 	return at, false, nil
 }
 
 // seqBits is enough for every seq, so that positions of several epochs can be bisected as numbers.
-const seqBits = 44
+// The holes of imports can take a shard to 2^48.
+const seqBits = 49
 
 // bisect searches by the stored offsets, for when rows cannot be counted. It stays before lost rows.
 func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, error) {
@@ -123,7 +128,7 @@ func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, err
 	}
 	number := func(p segment.Pos) uint64 { return uint64(p.Epoch)<<seqBits | uint64(p.Seq) }
 	for hi := number(v.end.Last.Next()); at.offset < offset && number(at.pos) < hi; {
-		mid := (number(at.pos) + hi - 1) / 2
+		mid := number(at.pos) + (hi-1-number(at.pos))/2
 		from := segment.Pos{Epoch: segment.Epoch(mid >> seqBits), Seq: segment.Seq(mid & (1<<seqBits - 1))}
 		switch row, _, found, err := v.firstRow(ctx, from, coldload.Bounds{}); {
 		case err != nil && !Unreadable(err):

@@ -100,7 +100,7 @@ func rowBytesOf(r *catalog.Ref) int64 {
 		return max(r.Bytes-r.Stored, r.Bytes/2)
 	case segment.CodecPackedZstd:
 		return r.Bytes / 2
-	case segment.CodecCleaned, segment.CodecCleanedZstd, segment.CodecSparse: // frame headers can be most of the raw bytes
+	case segment.CodecCleaned, segment.CodecCleanedZstd, segment.CodecSparse, segment.CodecGapsZstd: // frame headers can be most of the raw bytes
 		return min(r.Bytes, r.Stored)
 	default:
 		return r.Bytes
