@@ -324,6 +324,9 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"ForProduceWith": {[]string{access.Append}, func(s *Session) error {
 			return sitetest.ErrOf(s.ForProduceWith(s.ForProduce()).Produce(ctx, Produce{Topic: p.Topic, TransactionalID: "a"}))
 		}},
+		"AuthorizeImport": {admin, func(s *Session) error { return s.AuthorizeImport(ctx, p.Topic) }},
+		"CheckImport":     {admin, func(s *Session) error { return s.CheckImport(ctx, Import{Topic: p.Topic}) }},
+		"Import":          {admin, func(s *Session) error { return sitetest.ErrOf(s.Import(ctx, Import{Topic: p.Topic})) }},
 		"Producers": {view, func(s *Session) error {
 			_, errs := s.Producers(ctx, []Partition{p})
 			return errs[0]

@@ -2,7 +2,9 @@ package formatlevel
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/acl"
@@ -53,8 +55,8 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 
 // Of returns the level that a journal's state records require.
 func Of(state map[string][]byte) Level {
-	// The defaults of topics, users and ACLs can reach the journal before the level's record.
-	if _, ok := state[topic.DefaultsKey]; ok || state[acl.IndexKey] != nil {
+	// The defaults of topics, users, ACLs and imports can reach the journal before the level's record.
+	if _, ok := state[topic.DefaultsKey]; ok || state[acl.IndexKey] != nil || hasImport(state) {
 		return Release05
 	}
 	for level := Newest; level > Release03; level-- {
@@ -73,4 +75,17 @@ func Of(state map[string][]byte) Level {
 		}
 	}
 	return Release03
+}
+
+// hasImport reports whether any topic is or was imported.
+func hasImport(state map[string][]byte) bool {
+	for key, value := range state {
+		var record struct {
+			Import json.RawMessage `json:"import"`
+		}
+		if strings.HasPrefix(key, topic.TopicKeys) && json.Unmarshal(value, &record) == nil && record.Import != nil {
+			return true
+		}
+	}
+	return false
 }

@@ -105,3 +105,16 @@ func TestRestoreInfersTheLevelFromTheRecords(t *testing.T) {
 		wantLevel(t, cat, want)
 	}
 }
+
+func TestRestoreInfersTheLevelFromAnImport(t *testing.T) {
+	for record, want := range map[string]formatlevel.Level{
+		`{"id":"import"}`: formatlevel.Release03,
+		`{"id":"a","import":{"phase":"finished","source":"s"}}`: formatlevel.Release05,
+	} {
+		cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
+		if err := formatlevel.Restore(t.Context(), cat, map[string][]byte{topic.TopicKeys + "orders": []byte(record)}); err != nil {
+			t.Fatal(err)
+		}
+		wantLevel(t, cat, want)
+	}
+}
