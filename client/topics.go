@@ -22,6 +22,17 @@ type Topic struct {
 	Defaults map[string]string `json:"defaults,omitzero"`
 	// ClusterDefaults are set for all topics, and apply unless the topic sets the config. Only DescribeTopic sets it.
 	ClusterDefaults map[string]string `json:"cluster_defaults,omitempty"`
+	// Import is zero unless the topic is or was imported from another cluster.
+	Import TopicImport `json:"import,omitzero"`
+}
+
+// TopicImport is the state that strandline topics import has given a topic.
+type TopicImport struct {
+	// Phase is "copying", "finished" or "abandoned". While it is "copying", producers are refused.
+	Phase string `json:"phase"`
+	// Source identifies the cluster and the topic that the records come from.
+	Source  string    `json:"source"`
+	Started time.Time `json:"started"`
 }
 
 // TopicPartition is where a partition is stored, and its offsets.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/protocol/direct"
@@ -148,16 +149,34 @@ func (a *app) topicsList() *cobra.Command {
 			}
 			rows := [][]string{{"TOPIC", "PARTITIONS", "RETENTION", "STATE"}}
 			for _, t := range topics {
-				state := "active"
-				if t.Deleting {
-					state = "deleting"
-				}
-				rows = append(rows, []string{t.Name, strconv.Itoa(t.Partitions), topicRetention(&t), state})
+				rows = append(rows, []string{t.Name, strconv.Itoa(t.Partitions), topicRetention(&t), topicState(&t)})
 			}
 			return table(a.out, rows)
 		})
 	}
 	return cmd
+}
+
+func topicState(t *client.Topic) string {
+	switch {
+	case t.Deleting:
+		return "deleting"
+	case t.Import.Phase == string(importwire.Copying):
+		return "importing"
+	}
+	return "active"
+}
+
+// topicImportLine is empty for a topic that had no import.
+func topicImportLine(i client.TopicImport) string {
+	if i.Phase == "" {
+		return ""
+	}
+	line := fmt.Sprintf("Import: %s (source %q, started %s).", i.Phase, i.Source, i.Started.UTC().Format(time.RFC3339))
+	if i.Phase == string(importwire.Copying) {
+		line += " Producers are refused until you run strandline topics import --finish."
+	}
+	return line + "\n"
 }
 
 func (a *app) topicsDescribe() *cobra.Command {
@@ -178,7 +197,7 @@ func (a *app) topicsDescribe() *cobra.Command {
 			if a.json {
 				return a.printJSON(t)
 			}
-			fmt.Fprintf(a.out, "Topic %s: %s, %s\n\n", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t))
+			fmt.Fprintf(a.out, "Topic %s: %s, %s\n%s\n", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t), topicImportLine(t.Import))
 			if err := table(a.out, partitionRows(&t)); err != nil {
 				return err
 			}

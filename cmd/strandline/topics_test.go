@@ -44,6 +44,11 @@ func TestTopicsCommand(t *testing.T) {
 	cli(t, "", "topics", "list", "--server", up.url).want(t, exitOK, "2.0 KiB")
 	cli(t, "", "topics", "alter", "idle", "--set", "cleanup.policy=compact", "--server", up.url).want(t, exitOK)
 	cli(t, "a\n", "append", "topics/idle/0", "--server", up.url).want(t, exitUsage, "with a key")
+	cli(t, "", "topics", "create", "moving", "--set", "strandline.import=copying old/moving", "--server", up.url).want(t, exitOK)
+	cli(t, "", "topics", "list", "--server", up.url).want(t, exitOK, "importing")
+	cli(t, "", "topics", "describe", "moving", "--server", up.url).want(t, exitOK, "copying", "old/moving", "--finish")
+	cli(t, "a\n", "append", "topics/moving/0", "--server", up.url).want(t, exitUsage, "--finish")
 	up.end(t)
+	cli(t, "", "events", "--dir", dir).want(t, exitOK, "import from old/moving started")
 	cli(t, "", "topics", "describe", "idle", "--dir", dir).want(t, exitOK, "none", "--kafka")
 }

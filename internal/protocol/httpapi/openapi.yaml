@@ -1404,6 +1404,15 @@ components:
         partitions: {type: integer}
         configs: {type: object, additionalProperties: {type: string}}
         deleting: {type: boolean}
+        import:
+          description: Present if the topic is or was imported. While it is copying, appends are refused.
+          type: object
+          required: [phase, source, started]
+          additionalProperties: false
+          properties:
+            phase: {type: string, enum: [copying, finished, abandoned]}
+            source: {type: string, description: Identifies the source's cluster and topic.}
+            started: {type: string, format: date-time}
         defaults: {type: object, additionalProperties: {type: string}, description: The configs that are not set.}
         cluster_defaults: {type: object, additionalProperties: {type: string}, description: The defaults that are set for all topics.}
         details:

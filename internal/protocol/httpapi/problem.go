@@ -92,6 +92,7 @@ var kinds = []struct {
 	{topics.ErrTopicName, http.StatusBadRequest, "invalid-name"},
 	{topics.ErrPartitions, http.StatusBadRequest, "invalid-request"},
 	{topics.ErrTopicConfig, http.StatusBadRequest, "invalid-request"},
+	{topics.ErrImport, http.StatusBadRequest, "invalid-request"},
 	{groups.ErrNoGroup, http.StatusNotFound, "no-such-group"},
 	{groups.ErrGroupNotEmpty, http.StatusConflict, "group-active"},
 	{groups.ErrGroupName, http.StatusBadRequest, "invalid-name"},

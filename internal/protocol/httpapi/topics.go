@@ -24,6 +24,7 @@ var mainConfigs = []string{"cleanup.policy", "max.message.bytes", "message.times
 
 func topicOut(t topics.Topic) sdk.Topic {
 	out := sdk.Topic{Name: t.Name, Partitions: int(t.Partitions), Configs: map[string]string{}, Deleting: t.Deleting}
+	out.Import = sdk.TopicImport{Phase: string(t.Import.Phase), Source: t.Import.Source, Started: t.Import.Started}
 	for _, c := range t.Configs {
 		if !c.Default || c.Cluster != nil || slices.Contains(mainConfigs, c.Name) {
 			out.Configs[c.Name] = c.Value

@@ -12,6 +12,13 @@ const STREAM_PAGE = 1000;
 
 const describe = (api, name, first, limit) => api.json(`v1/topics/${encodeURIComponent(name)}`, { first, limit });
 const streamPrefix = (described) => described.details[0].stream.replace(/[^/]+\/\d+$/, "");
+const importing = (t) => t.import?.phase === "copying";
+const nameOf = (t) => (importing(t) ? [topicLink(t.topic), " ", badge("importing", "warn")] : topicLink(t.topic));
+
+function importNotice(t) {
+  if (!importing(t)) return "";
+  return card(null, h("p", {}, badge("importing", "warn"), " Consumers can read this topic. Producers are refused until you run ", code("strandline topics import --finish"), "."));
+}
 
 function retentionOf({ configs = {} }) {
   const { "retention.ms": ms, "retention.bytes": size, "cleanup.policy": policy } = configs;
@@ -38,7 +45,7 @@ export function topics(page) {
     label: "Filter by name", text: (t) => t.topic,
     headings: ["Topic", "Cleanup", "Retention", ">Partitions", ">Uploaded records", ">Stored size"],
     cells: (t) => (t.deleting ? [[t.topic, " ", badge("deleting", "warn")], "", "", number(t.partitions), "", ""] :
-      [topicLink(t.topic), t.configs["cleanup.policy"], retentionOf(t), number(t.partitions), sizes.get(t.topic)?.records ?? "…", sizes.get(t.topic)?.size ?? "…"]),
+      [nameOf(t), t.configs["cleanup.policy"], retentionOf(t), number(t.partitions), sizes.get(t.topic)?.records ?? "…", sizes.get(t.topic)?.size ?? "…"]),
     empty: ["No topics. Start a writer with ", code("--kafka"), ", then produce a record or run ", code("strandline topics create NAME"), "."],
     footnote: "Counts and sizes are estimates. Reload the page to update them.", changed: () => measure(),
   });
@@ -142,6 +149,6 @@ export function topic(page) {
     const wanted = partition ?? page.params.first ?? "0", first = partition ? wanted - (wanted % WINDOW) : Number(wanted);
     const t = /^\d+$/.test(wanted) && { ...(await describe(page.api, name, first, WINDOW)), first };
     if (!t.details?.[wanted - first]) return card(null, `The topic has no partition ${wanted}. `, link("Show all partitions", "topic", { name, tab }));
-    body.append(summary(page, t), tabs("topic", page.params, ["Records", "Partitions", "Consumers", "Settings"]), ...[content(page, t)].flat());
+    body.append(importNotice(t), summary(page, t), tabs("topic", page.params, ["Records", "Partitions", "Consumers", "Settings"]), ...[content(page, t)].flat());
   }), body];
 }
