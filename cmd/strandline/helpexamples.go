@@ -67,6 +67,12 @@ func examples() map[string][]string {
 		"topics describe": {"strandline topics describe orders"},
 		"topics alter":    {"strandline topics alter prices --set cleanup.policy=compact", "strandline topics alter orders --partitions 16 --reset retention.ms"},
 		"topics delete":   {"strandline topics delete orders"},
+		"topics import": {
+			"strandline topics import --from kafka.properties --to strandline.properties --dry-run",
+			"strandline topics import --from kafka.properties --to strandline.properties",
+			"strandline topics import --from kafka.properties --to strandline.properties --finish orders",
+			"strandline topics import --to strandline.properties --abandon clicks",
+		},
 
 		"groups":          {"strandline groups", "strandline groups describe billing"},
 		"groups list":     {"strandline groups list"},

@@ -25,10 +25,10 @@ import (
 func (a *app) topicsCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "topics",
-		Short: "Create, alter, list, describe and delete Kafka topics",
+		Short: "Create, alter, list, describe, import and delete Kafka topics",
 		Long: "Partition N of topic T is the stream topics/T/N, unless --kafka-prefix chose another prefix. " +
 			"A writer must have been started with --kafka once before topics can be created.",
-	}, a.topicsCreate(), a.topicsAlter(), a.topicsList(), a.topicsDescribe(), a.topicsDelete())
+	}, a.topicsCreate(), a.topicsAlter(), a.topicsList(), a.topicsDescribe(), a.topicsImport(), a.topicsDelete())
 }
 
 func (a *app) topicsCreate() *cobra.Command {

@@ -1,0 +1,227 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/strandline/strandline/internal/base/importwire"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+const restartAdvice = "keep the copy with --abandon, or delete it with strandline topics delete and run the import again"
+
+var (
+	errSourceGone = errors.New("the source has deleted the topic, or hides it from this user; keep the copy with --abandon, or delete it with strandline topics delete")
+	errStale      = tryAgain(errors.New("the topic is just being created or deleted; run this again"))
+	// errConflict is the kind of a problem that waiting does not solve.
+	errConflict = errors.New("the target's topic is no copy of the source's")
+)
+
+// side is a topic in one cluster.
+type side struct {
+	layout
+	configs configs
+}
+
+// topicPair is a topic in both clusters, and what has to change in the target.
+type topicPair struct {
+	name           string
+	source, target side
+	sourceID       string
+	state          importState
+	changes        []setting
+}
+
+type topicSet map[string]*topicPair
+
+func (t *topicPair) lacksPartitions() bool {
+	return t.state.exists && t.target.partitions < t.source.partitions
+}
+
+// purged recognises a repartition topic, whose records Kafka Streams deletes once it has read them.
+func (t *topicPair) purged() bool {
+	c := t.source.configs
+	return strings.HasSuffix(t.name, "-repartition") && !c.compacts() && c.value(topic.RetentionConfig) == "-1"
+}
+
+func (t *topicPair) edit(settings ...setting) edit {
+	e := edit{state: importwire.State{Phase: importwire.Copying, Source: t.sourceID}, settings: settings}
+	if !t.state.exists {
+		e.create = t.source.layout
+	}
+	return e
+}
+
+// plan has each topic either among its topics or among its problems.
+type plan struct {
+	topics   topicSet
+	problems problems
+}
+
+func (p plan) exclude(name string, err error) {
+	if err != nil {
+		p.problems[name] = err
+		delete(p.topics, name)
+	}
+}
+
+func (p plan) edits() map[string]edit {
+	edits := map[string]edit{}
+	for name, t := range p.topics {
+		if t.state.Phase == "" || len(t.changes) > 0 {
+			edits[name] = t.edit(t.changes...)
+		}
+	}
+	return edits
+}
+
+// plan compares topics in both clusters, and has the target validate the changes. It writes nothing.
+func (r *run) plan(ctx context.Context, names []string) plan {
+	p := r.describe(ctx, names)
+	absent := map[string]edit{}
+	for name, t := range p.topics {
+		if !t.state.exists {
+			absent[name] = t.edit()
+		}
+	}
+	for name, inherited := range r.target.apply(ctx, absent, validateOnly) {
+		p.topics[name].target.configs = inherited.value
+		p.exclude(name, inherited.err)
+	}
+	for _, t := range p.topics {
+		t.changes = configChanges(t.source.configs, t.target.configs, r.defaults)
+		r.omitUnsupported(t)
+	}
+	r.validate(ctx, p)
+	for name, grown := range r.target.grow(ctx, p.topics, validateOnly) {
+		p.exclude(name, grown.err)
+	}
+	return p
+}
+
+// describe drops the topics whose import has ended. It reads the target first, so that partitions
+// that another importer adds meanwhile do not look like a surplus.
+func (r *run) describe(ctx context.Context, names []string) plan {
+	states, targetLayouts, targetConfigs := r.target.states(ctx, names), r.target.layouts(ctx, names), r.target.configs(ctx, names)
+	sourceLayouts, sourceConfigs := r.source.layouts(ctx, names), r.source.configs(ctx, names)
+	p := plan{topicSet{}, problems{}}
+	for _, name := range names {
+		t := &topicPair{
+			name: name, state: states[name].value, sourceID: r.source.sourceOf(sourceLayouts[name].value),
+			source: side{sourceLayouts[name].value, sourceConfigs[name].value},
+			target: side{targetLayouts[name].value, targetConfigs[name].value},
+		}
+		err := cmp.Or(sourceLayouts[name].err, sourceConfigs[name].err, states[name].err, targetLayouts[name].err, targetConfigs[name].err)
+		if err == nil && r.dropIfEnded(cmp.Or(r.copying[name], t), t.state) {
+			continue
+		}
+		p.topics[name] = t
+		p.exclude(name, cmp.Or(err, r.checkPair(t)))
+	}
+	return p
+}
+
+// dropIfEnded drops a topic whose import was finished, abandoned, or deleted during this run.
+func (r *run) dropIfEnded(t *topicPair, now importState) bool {
+	sameSource := now.Source == t.sourceID
+	switch {
+	case sameSource && now.Phase == importwire.Finished:
+		r.finished[t.name] = t
+		r.drop(t.name, Dropped, "its import is already finished")
+	case sameSource && now.Phase == importwire.Abandoned:
+		r.drop(t.name, Dropped, "its import was abandoned; to start again, first delete the copy with strandline topics delete")
+	case !sameSource && r.copying[t.name] != nil:
+		r.drop(t.name, Dropped, "it was deleted in the target; to copy it again, restart the import")
+	default:
+		return false
+	}
+	return true
+}
+
+func (r *run) checkPair(t *topicPair) error {
+	inSource := t.source.exists() && t.source.configs != nil
+	inTarget := t.target.exists() && t.target.configs != nil
+	otherSource := t.state.Phase != "" && t.state.Source != t.sourceID
+	_, hasPolicy := t.source.configs[topic.PolicyConfig]
+	switch {
+	case !inSource && t.state.copiesFrom(r.source):
+		return errSourceGone
+	case !inSource || t.state.exists && !inTarget:
+		return errStale
+	case otherSource && t.state.copiesFrom(r.source):
+		return kindError{errors.New("the source has deleted the topic and created it again; " + restartAdvice), errConflict}
+	case otherSource:
+		return kindError{fmt.Errorf("the target's topic is a copy of another source (%s, not %s); check --from, or delete the copy with strandline topics delete", t.state.Source, t.sourceID), errConflict}
+	case t.state.exists && t.target.partitions > t.source.partitions:
+		return fmt.Errorf("it has %d partitions in the target, but only %d in the source, so keys would move; delete it in the target with strandline topics delete", t.target.partitions, t.source.partitions)
+	case !hasPolicy:
+		return errors.New("the source does not report its cleanup.policy; grant DescribeConfigs on the topic")
+	}
+	return nil
+}
+
+// validate leaves out the configs that the target refuses, unless they decide how the topic behaves.
+func (r *run) validate(ctx context.Context, p plan) {
+	verdicts := r.target.apply(ctx, p.edits(), validateOnly)
+	again := map[string]edit{}
+	for _, name := range sortedKeys(verdicts) {
+		if t := p.topics[name]; errors.Is(verdicts[name].err, kerr.InvalidConfig) {
+			r.findUnsupported(ctx, t)
+			r.omitUnsupported(t)
+			again[name] = t.edit(t.changes...)
+		}
+	}
+	maps.Copy(verdicts, r.target.apply(ctx, again, validateOnly))
+	for name, verdict := range verdicts {
+		p.exclude(name, verdict.err)
+	}
+}
+
+// findUnsupported costs one request per distinct setting, however many topics have it.
+func (r *run) findUnsupported(ctx context.Context, t *topicPair) {
+	for _, s := range t.changes {
+		if _, known := r.unsupported[s]; known || t.source.configs.hasEffect(s.name) {
+			continue
+		}
+		err := r.target.apply(ctx, map[string]edit{t.name: t.edit(s)}, validateOnly)[t.name].err
+		const quoted = 64 // the target shortens names in its errors
+		refused := errors.Is(err, kerr.InvalidConfig) && strings.Contains(err.Error(), s.name[:min(len(s.name), quoted)])
+		if err != nil && !refused {
+			return // the topic itself is refused
+		}
+		r.unsupported[s] = refused
+	}
+}
+
+func (r *run) omitUnsupported(t *topicPair) {
+	t.changes = slices.DeleteFunc(t.changes, func(s setting) bool {
+		omit := r.unsupported[s] && !t.source.configs.hasEffect(s.name)
+		if omit {
+			r.report(Warning, t.name, fmt.Sprintf("the target does not support %s, so that config is not copied", s))
+		}
+		return omit
+	})
+}
+
+// warnOfOverrides names the source's defaults that become configs of topics.
+func (r *run) warnOfOverrides(p plan) {
+	inherited := map[string]bool{}
+	for _, t := range p.topics {
+		for _, s := range t.changes {
+			if !s.reset && !t.source.configs[s.name].own {
+				inherited[s.String()] = true
+			}
+		}
+	}
+	if len(inherited) > 0 {
+		r.report(Warning, "", "these defaults of the source are set on each topic that inherits them: "+strings.Join(sortedKeys(inherited), ", ")+
+			". A topic manager may remove them, so if you use one, make them the target's defaults too.")
+	}
+}

@@ -1,0 +1,113 @@
+package importer
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
+)
+
+const (
+	// rateSamples is the window for the rate and the time left.
+	rateSamples = 30
+	// caughtUpSamples is how far a copy that has caught up may lag. It never reaches the end of a busy source.
+	caughtUpSamples = 3
+)
+
+// Progress covers all topics that are being copied.
+type Progress struct {
+	Topics           int   `json:"topics"`
+	Partitions       int   `json:"partitions"`
+	CopiedBytes      int64 `json:"copied_bytes"` // in this run
+	BytesPerSecond   int64 `json:"bytes_per_second"`
+	TotalOffsets     int64 `json:"total_offsets"`
+	RemainingOffsets int64 `json:"remaining_offsets"`
+	// UnknownPartitions are not yet counted in the offsets.
+	UnknownPartitions int `json:"unknown_partitions,omitempty"`
+	// SecondsLeft is nil unless the backlog is shrinking.
+	SecondsLeft *int64 `json:"seconds_left,omitempty"`
+	CaughtUp    bool   `json:"caught_up"`
+	// Retrying is one of the current temporary errors.
+	Retrying string `json:"retrying,omitempty"`
+}
+
+type sample struct {
+	Progress
+	at      time.Time
+	ends    int64 // the sum of the source's ends
+	stopped bool  // a topic has a permanent error
+}
+
+func newSample(at time.Time, topics []logcopy.Progress) sample {
+	s := sample{at: at, Progress: Progress{Topics: len(topics)}}
+	for _, t := range topics {
+		s.Partitions += len(t.Partitions)
+		s.CopiedBytes += t.Bytes
+		s.RemainingOffsets += t.Left()
+		s.stopped = s.stopped || t.Err != nil
+		if t.Retrying != nil && s.Retrying == "" {
+			s.Retrying = t.Topic + ": " + t.Retrying.Error()
+		}
+		for _, p := range t.Partitions {
+			if !p.Known {
+				s.UnknownPartitions++
+				continue
+			}
+			s.ends += p.End
+			s.TotalOffsets += max(p.End-p.Start, 0)
+		}
+	}
+	return s
+}
+
+// meter derives rates from recent samples of the same partitions.
+type meter struct{ samples []sample }
+
+func (m *meter) add(s sample) Progress {
+	if len(m.samples) > 0 && (m.samples[0].Partitions != s.Partitions || m.samples[0].UnknownPartitions != s.UnknownPartitions) {
+		m.samples = nil
+	}
+	m.samples = append(m.samples[max(len(m.samples)-rateSamples, 0):], s)
+	first, recent := m.samples[0], m.samples[max(len(m.samples)-1-caughtUpSamples, 0)]
+	seconds := s.at.Sub(first.at).Seconds()
+	if seconds > 0 {
+		s.BytesPerSecond = int64(float64(max(s.CopiedBytes-first.CopiedBytes, 0)) / seconds)
+	}
+	if s.UnknownPartitions > 0 {
+		return s.Progress
+	}
+	if gained := first.RemainingOffsets - s.RemainingOffsets; gained > 0 {
+		s.SecondsLeft = new(int64(min(math.Ceil(seconds*float64(s.RemainingOffsets)/float64(gained)), math.MaxInt32)))
+	}
+	healthy := s.Retrying == "" && !s.stopped
+	s.CaughtUp = healthy && s.RemainingOffsets <= s.ends-recent.ends
+	return s.Progress
+}
+
+// reportProgress reports at every tick until it is stopped. It sends caughtUp, if that is not empty,
+// once and then again after partitions were added.
+func (r *run) reportProgress(ctx context.Context, caughtUp string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		var m meter
+		announced := 0 // partitions
+		for sleep(ctx, r.Tick) == nil {
+			p := m.add(newSample(time.Now(), r.copier.Progress()))
+			if p.Topics > 0 {
+				r.send(Event{Kind: Progressed, Progress: &p})
+			}
+			announced = min(announced, p.Partitions)
+			if p.CaughtUp && p.Partitions > announced && caughtUp != "" {
+				announced = p.Partitions
+				r.report(CaughtUp, "", caughtUp)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
