@@ -14,7 +14,7 @@ import (
 const (
 	// A cursor sizes its fetches for usualDigests records, and fetches those beyond maxDigests again.
 	usualDigests, maxDigests = 4096, 12288
-	minCursorBytes           = 32 << 10
+	minCursorBytes           = 128 << 10
 	// noOffset is the offset after a cursor's last record, and the limit of one that reads to the log's end.
 	noOffset = math.MaxInt64
 )

@@ -98,10 +98,14 @@ func (f *fetcher) deliver(r *fetchCalls, resp *kmsg.FetchResponse) (again []*fet
 				again = append(again, call)
 			case part == nil:
 				call.fail(errOmitted)
-			default:
-				if !f.complete(call, part, resp.Version, throttled || size > 0) {
-					again = append(again, call)
+			case !f.complete(call, part, resp.Version, throttled || size > 0):
+				// Unless its limit grows, a partition with larger batches needs a request of its own.
+				if hadSpace := size+call.query.bytes <= requestBytes; hadSpace {
+					call.query.bytes = min(4*call.query.bytes, turnBytes)
 				}
+				again = append(again, call)
+			}
+			if part != nil {
 				size += len(part.RecordBatches)
 			}
 		}

@@ -47,7 +47,7 @@ type scanner struct {
 	converted batch                // from old messages, and not yet kept
 }
 
-// scan selects the committed batches of a response. The result shares no memory with it.
+// scan selects the committed batches of a response.
 func scan(p *kmsg.FetchResponseTopicPartition, from int64) (chunk, error) {
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 		return chunk{}, err
@@ -61,8 +61,16 @@ func scan(p *kmsg.FetchResponseTopicPartition, from int64) (chunk, error) {
 	if err := cmp.Or(s.addAll(p.RecordBatches), s.keepConverted()); err != nil {
 		return chunk{}, fmt.Errorf("%w at offset %d: %w", errCorrupt, s.next, err)
 	}
-	s.data, s.partial = bytes.Join(s.kept, nil), s.next == from && len(p.RecordBatches) > 0
+	s.data, s.partial = s.join(), s.next == from && len(p.RecordBatches) > 0
 	return s.chunk, nil
+}
+
+// join copies the kept batches, so that a slow partition does not hold a whole response in memory.
+func (s *scanner) join() []byte {
+	if fillsResponse := len(s.kept) == 1 && len(s.kept[0]) >= requestBytes; fillsResponse {
+		return s.kept[0]
+	}
+	return bytes.Join(s.kept, nil)
 }
 
 func (s *scanner) addAll(data []byte) error {

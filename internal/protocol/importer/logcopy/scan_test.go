@@ -152,3 +152,29 @@ func FuzzScan(f *testing.F) {
 		}
 	})
 }
+
+func TestLargeBatchesShareAFetch(t *testing.T) {
+	l := &fakeLog{}
+	l.put("k", string(make([]byte, minCursorBytes)))
+	source := &fakeSource{t: t, maxBytes: requestBytes, topics: map[string]*fakeTopic{"t": {logs: slices.Repeat([]*fakeLog{l}, 10)}}}
+	var calls []*fetchCall
+	var fetched int64
+	for i := range int32(10) {
+		calls = append(calls, &fetchCall{
+			route: route{partitionKey: partitionKey{"t", i}}, ctx: t.Context(), query: fetchQuery{bytes: minCursorBytes},
+			done: func(c chunk, err error) { fetched += must(c, err).records },
+		})
+	}
+	f := &fetcher{memory: newBudget(requestBytes)}
+	for len(calls) > 0 {
+		r := newBatcher(nil, 0, f.send).take(0, calls, maxWidth)
+		req, ok := newFetchRequest(r).(fetchByName)
+		if !ok {
+			t.Fatal("a topic without an ID is fetched by ID")
+		}
+		calls = f.deliver(r, source.fetch(0, req.FetchRequest))
+	}
+	if fetched != 10 || source.fetches != 2 {
+		t.Errorf("%d fetches returned %d records", source.fetches, fetched)
+	}
+}

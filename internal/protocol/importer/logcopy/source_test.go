@@ -313,7 +313,7 @@ func (s *fakeSource) listOffsets(broker int32, req *kmsg.ListOffsetsRequest) kms
 	return resp
 }
 
-func (s *fakeSource) fetch(broker int32, req *kmsg.FetchRequest) kmsg.Response {
+func (s *fakeSource) fetch(broker int32, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	if req.IsolationLevel != readCommitted || req.ReplicaID != -1 {
 		s.t.Error("the fetch is not that of a read_committed consumer")
 	}
