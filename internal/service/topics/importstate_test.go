@@ -87,6 +87,7 @@ func TestImportRefusesATopicThatHadRecords(t *testing.T) {
 		x.Must(w.DeleteTopic(ctx, "orders"))
 		sitetest.Must(w.CreateTopic(ctx, newImport("orders", 1)))(t)
 		x.Must(importOffsets(ctx, w.Session, orders0, 0, 2))
+		x.Must(x.setImport(w.Session, "finished a"))
 		w.wantRange(0, 2)
 	})
 }
