@@ -140,6 +140,9 @@ func (a *app) previewImport(ctx context.Context, o importer.Options, finishing b
 		return err
 	}
 	a.printImportTotals(preview)
+	if !o.ACLs {
+		fmt.Fprintln(a.out, "ACLs are copied only with --acls.")
+	}
 	for _, e := range events {
 		report(e)
 	}
@@ -181,7 +184,6 @@ func (a *app) printImportTotals(p *importer.Preview) {
 		fmt.Fprintf(a.out, "--finish would copy the offsets of %s: %s\n", countOf(len(groups), "group"), strings.Join(slices.Sorted(maps.Keys(groups)), ", "))
 	}
 	if p.ACLs == nil {
-		fmt.Fprintln(a.out, "ACLs are copied only with --acls.")
 		return
 	}
 	fmt.Fprintf(a.out, "--acls would add %s.\n", countOf(len(p.ACLs), "ACL"))

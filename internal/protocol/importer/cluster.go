@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,15 +23,18 @@ const (
 	requestTimeout = 45 * time.Second
 	// pageSize keeps requests within the limits of the smallest writer.
 	pageSize = 200
+	// parallelClients send requests that each wait for the bucket.
+	parallelClients = 16
 )
 
 // cluster is the source or the target.
 type cluster struct {
 	*kafkaclient.Cluster
-	id string
+	id   string
+	conn kafkaclient.Connection
 }
 
-func connect(ctx context.Context, name string, conn kafkaclient.Connection) (*cluster, error) {
+func newCluster(name string, conn kafkaclient.Connection) (*cluster, error) {
 	versions := kversion.Stable() // later versions than these identify topics by ID
 	versions.SetMaxKeyVersion(kmsg.Fetch.Int16(), 12)
 	versions.SetMaxKeyVersion(kmsg.OffsetFetch.Int16(), 9)
@@ -39,12 +43,49 @@ func connect(ctx context.Context, name string, conn kafkaclient.Connection) (*cl
 	if err != nil {
 		return nil, usageError(err)
 	}
-	id, err := c.Connect(ctx)
+	return &cluster{Cluster: c, conn: conn}, nil
+}
+
+func connect(ctx context.Context, name string, conn kafkaclient.Connection) (*cluster, error) {
+	c, err := newCluster(name, conn)
 	if err != nil {
+		return nil, err
+	}
+	if c.id, err = c.Connect(ctx); err != nil {
 		c.Client.Close()
 		return nil, err
 	}
-	return &cluster{c, id}, nil
+	return c, nil
+}
+
+// inParallel calls do for each name. Every worker has its own client, because a broker handles the
+// requests of one connection one at a time.
+func inParallel[T any](t target, names []string, do func(t target, name string) T) map[string]T {
+	queue := make(chan string, len(names))
+	for _, name := range names {
+		queue <- name
+	}
+	close(queue)
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	out := map[string]T{}
+	for range min(len(names), parallelClients) {
+		running.Go(func() {
+			worker := t
+			if own, err := newCluster(t.Name, t.conn); err == nil { // the same options were accepted for t
+				defer own.Client.Close()
+				worker = target{own}
+			}
+			for name := range queue {
+				got := do(worker, name)
+				mu.Lock()
+				out[name] = got
+				mu.Unlock()
+			}
+		})
+	}
+	running.Wait()
+	return out
 }
 
 // result is a response for one topic or group.

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/base/importwire"
 )
@@ -20,8 +18,6 @@ const (
 	fetchedOffsets = 20_000
 	// commitBytes bounds an OffsetCommit request, whose metadata can be large.
 	commitBytes = 128 << 10
-	// concurrentGroups commit at once, because each commit waits for the bucket.
-	concurrentGroups = 32
 	// stableVersion is the first version of OffsetFetch that reports pending offsets.
 	stableVersion = 7
 )
@@ -101,21 +97,8 @@ func byPartition(a, b commit) int { return cmp.Compare(a.partition, b.partition)
 
 // copyCommits stores the groups' offsets in some topics, and reads them back.
 func (t target) copyCommits(ctx context.Context, topics topicSet, groups map[string]groupCommits) problems {
-	var mu sync.Mutex
-	var running errgroup.Group
-	running.SetLimit(concurrentGroups)
-	stored := map[string]results[struct{}]{}
-	for group, commits := range groups {
-		running.Go(func() error {
-			got := t.commit(ctx, group, topics, commits)
-			mu.Lock()
-			defer mu.Unlock()
-			stored[group] = got
-			return nil
-		})
-	}
-	_ = running.Wait() // the errors are in the results
-	found, names := problems{}, sortedKeys(stored)
+	found, names := problems{}, sortedKeys(groups)
+	stored := inParallel(t, names, func(t target, group string) results[struct{}] { return t.commit(ctx, group, topics, groups[group]) })
 	readBack := t.commits(ctx, names, topics, quick)
 	for _, group := range names {
 		for name, got := range stored[group] {

@@ -60,8 +60,12 @@ func (r *run) finish(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	// An interrupted run may have opened a topic in the catalog only. The repeat saves that in the bucket.
+	if len(earlier) == 0 {
+		return nil
+	}
+	r.report(Checking, "", "Checking that the topics that were finished earlier have not grown in the source.")
 	found := r.checkNotGrown(ctx, earlier)
+	// An interrupted run may have opened a topic in the catalog only. The repeat saves that in the bucket.
 	for name, repeated := range r.target.apply(ctx, openings(earlier), store) {
 		found[name] = cmp.Or(found[name], repeated.err)
 	}
@@ -89,8 +93,14 @@ func (r *run) switchOver(ctx context.Context) error {
 		func() (problems, error) { return r.copyRest(ctx, idle, verified), nil },
 		func() (problems, error) { return r.reconcile(ctx) }, // the copy may have taken long
 		func() (problems, error) { return r.checkBounds(ctx, idle), nil },
-		func() (problems, error) { return r.target.copyCommits(ctx, r.copying, idle.commits), nil },
-		func() (problems, error) { return r.checkIdleSince(ctx, r.copying, idle, thorough) },
+		func() (problems, error) {
+			r.report(Checking, "", "Copying the groups' offsets.")
+			return r.target.copyCommits(ctx, r.copying, idle.commits), nil
+		},
+		func() (problems, error) {
+			r.report(Checking, "", "Checking that the source has not changed.")
+			return r.checkIdleSince(ctx, r.copying, idle, thorough)
+		},
 	}
 	for _, step := range steps {
 		found, err := step()

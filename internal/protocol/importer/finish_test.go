@@ -47,7 +47,7 @@ func TestFinishRefusesTopicsInUse(t *testing.T) {
 	m, ctx := newMigration(t), t.Context()
 	culprits := map[string]string{
 		"classic": "(old)", "matched": "(modern)", "old-counts-changelog": "(old)", "open": "payer", "pending": "(exact)",
-		"growing": "partition 0", "late": "", "moving": "(assigned)", "started": "group early",
+		"growing": "partition 0", "late": "", "last": "growing", "moving": "(assigned)", "started": "group early",
 	}
 	m.from.create(append(sortedKeys(culprits), "idle")...)
 	m.from.commitAt("old", "idle", 1) // an active group that no longer reads this topic
@@ -61,6 +61,7 @@ func TestFinishRefusesTopicsInUse(t *testing.T) {
 		m.from.commitAt("assigned", "moving", 1)
 		m.to.joinWithPattern("early", "started")
 	})
+	o = when(o, "has not changed", func() { m.from.produce("more", "last") })
 	if err := Finish(ctx, o); !Temporary(err) {
 		t.Errorf("got %v, want a temporary error", err)
 	}
@@ -75,7 +76,7 @@ func TestFinishCanBeRepeated(t *testing.T) {
 	m, ctx := newMigration(t), t.Context()
 	m.from.create("orders")
 	m.from.commitAt("billing", "orders", 1)
-	for _, step := range []string{"copying 1 partition", "is idle", "Copying the rest"} {
+	for _, step := range []string{"copying 1 partition", "is idle", "Copying the rest", "groups' offsets", "has not changed"} {
 		interrupted, cancel := context.WithCancel(ctx)
 		if err := Finish(interrupted, when(m.options(), step, cancel)); err == nil {
 			t.Fatalf("an interruption at %q was a success", step)

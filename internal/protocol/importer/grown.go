@@ -5,20 +5,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"maps"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
-const (
-	concurrentTails = 8
-	// tailOffsets is how far the search for a last record goes back over markers and aborted records.
-	tailOffsets = 1024
-)
+// tailOffsets is how far the search for a last record goes back over markers and aborted records.
+const tailOffsets = 1024
+
+// tail has a partition's bounds in the source, and its end in the target.
+type tail struct{ start, end, targetEnd int64 }
 
 // checkNotGrown looks for records that reached the source after their topic was finished.
 func (r *run) checkNotGrown(ctx context.Context, topics topicSet) problems {
@@ -32,38 +31,30 @@ func (r *run) checkNotGrown(ctx context.Context, topics topicSet) problems {
 	}
 	starts, ends := r.source.offsets(ctx, checked, logStart), r.source.offsets(ctx, checked, lastStable)
 	targetEnds := r.target.offsets(ctx, checked, lastStable)
-	var mu sync.Mutex
-	var running errgroup.Group
-	running.SetLimit(concurrentTails)
-	for name := range checked {
-		running.Go(func() error {
-			err := cmp.Or(starts[name].err, ends[name].err, targetEnds[name].err)
-			for p := 0; err == nil && p < len(ends[name].value); p++ {
-				err = r.checkTail(ctx, kafkaclient.PartitionID{Topic: name, Index: int32(p)}, starts[name].value[p], ends[name].value[p], targetEnds[name].value[p])
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			found[name] = err
-			return nil
-		})
-	}
-	_ = running.Wait() // the errors are in found
+	maps.Copy(found, inParallel(r.target, sortedKeys(checked), func(t target, name string) error {
+		err := cmp.Or(starts[name].err, ends[name].err, targetEnds[name].err)
+		for p := 0; err == nil && p < len(ends[name].value); p++ {
+			at := tail{starts[name].value[p], ends[name].value[p], targetEnds[name].value[p]}
+			err = t.checkTail(ctx, r.source, kafkaclient.PartitionID{Topic: name, Index: int32(p)}, at)
+		}
+		return err
+	}))
 	return found
 }
 
 // checkTail also compares the source's last record, because producers may have moved the target's end too.
 // It finds nothing if the target has already deleted its record at that offset.
-func (r *run) checkTail(ctx context.Context, id kafkaclient.PartitionID, start, end, targetEnd int64) error {
+func (t target) checkTail(ctx context.Context, source *cluster, id kafkaclient.PartitionID, at tail) error {
 	grown := fmt.Errorf("the source has grown since the import finished: partition %d ends at offset %d, with records that the target lacks; "+
-		"move its remaining producers to Strandline, and send those records again", id.Index, end)
-	if end > targetEnd {
+		"move its remaining producers to Strandline, and send those records again", id.Index, at.end)
+	if at.end > at.targetEnd {
 		return grown
 	}
-	last, err := r.source.lastRecord(ctx, id, start, end)
+	last, err := source.lastRecord(ctx, id, at.start, at.end)
 	if last == nil {
 		return err
 	}
-	copies, _, err := r.target.Fetch(ctx, id, last.Offset)
+	copies, _, err := t.Fetch(ctx, id, last.Offset)
 	if errors.Is(err, kerr.OffsetOutOfRange) {
 		return nil
 	}
