@@ -34,6 +34,11 @@ func parseConfig(text []byte) (c config, err error) {
 	if c.flow, err = enabledFlow(c.settings); err != nil {
 		return c, err
 	}
+	return configOf(c.settings, c.flow)
+}
+
+func configOf(settings kafkaclient.Properties, direction flow) (c config, err error) {
+	c.settings, c.flow = settings, direction
 	connector := kafkaclient.Properties{
 		"topics": ".*", "topics.exclude": `mm2.*\.internal, .*\.replica, __.*`,
 		"groups": ".*", "groups.exclude": "console-consumer-.*, connect-.*, __.*",

@@ -45,15 +45,19 @@ func (v *verifier) setReverseOffsets(ctx context.Context) error {
 }
 
 func (v *verifier) recordSwitch(context.Context) error {
+	if err := v.saveSwitch(); err != nil {
+		return err
+	}
+	fmt.Fprintf(v.out, "The groups' offsets are set. Start the clients on %s.\n", v.target.Name)
+	return nil
+}
+
+func (v *verifier) saveSwitch() error {
 	for _, p := range v.complete {
 		back := position{Source: p.end.Target, Target: p.end.Source}
 		v.progress.Partitions[checkpointKey(p.id, v.source, v.target)] = checkpoint{p.end, p.end}
 		v.progress.Partitions[checkpointKey(p.id, v.target, v.source)] = checkpoint{back, back}
 	}
 	v.progress.Finished = v.flow.String()
-	if err := v.progress.save(); err != nil {
-		return err
-	}
-	fmt.Fprintf(v.out, "The groups' offsets are set. Start the clients on %s.\n", v.target.Name)
-	return nil
+	return v.progress.save()
 }

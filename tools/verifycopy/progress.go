@@ -24,6 +24,8 @@ type progress struct {
 	// Finished is the last finished direction. It comes first, so that its line can be removed.
 	Finished   string                `json:"finished,omitempty"`
 	Partitions map[string]checkpoint `json:"partitions"`
+	// Prepared has the checkpointKey of partition 0 of each imported topic whose copy back is set up.
+	Prepared []string `json:"prepared,omitempty"`
 
 	path  string
 	saved time.Time

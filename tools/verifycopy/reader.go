@@ -78,3 +78,13 @@ func (r *reader) findFirst(ctx context.Context, wanted *kafkaclient.Record) *kaf
 	}
 	return r.seek(from).findNext(ctx, wanted)
 }
+
+// lastBefore returns the last record before an offset, or nil.
+func (r *reader) lastBefore(ctx context.Context, end int64) (last *kafkaclient.Record) {
+	for step := int64(16); last == nil && end > r.start; end, step = end-step, 2*step {
+		for found := r.seek(end - step).next(ctx); found != nil && found.Offset < end; found = r.next(ctx) {
+			last = found
+		}
+	}
+	return last
+}

@@ -71,6 +71,9 @@ func (v *verifier) run(ctx context.Context) error {
 			v.setGroupOffsets, v.setReverseOffsets, v.recordSwitch,
 		}
 	}
+	if v.prepare {
+		steps = []func(context.Context) error{v.connect, v.awaitMirrorMaker, v.findImportEnds, v.recordImportEnds}
+	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
