@@ -20,7 +20,7 @@
 //	                   Kafka Streams, Kafka Connect and Debezium
 //	compacted_test.go  their server, and the replay of a compacted topic
 //	tools_test.go      Apache Kafka's command-line tools
-//	migration*_test.go the steps of docs/guides/coming-from-kafka.md
+//	migration*_test.go the steps of docs/guides/coming-from-kafka.md and mirrormaker.md
 //	suite_test.go      franz-go's tests, as listed in testdata/franz-go.txt
 //
 // An adapter changes a client's default only where a scenario asks for the feature, or a comment says why.

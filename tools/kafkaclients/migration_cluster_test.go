@@ -3,6 +3,7 @@ package kafkaclients
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +36,11 @@ func newMigrationCluster(t *testing.T, e endpoint) migrationCluster {
 func (c migrationCluster) open(options ...kgo.Opt) *kgo.Client {
 	return openFranz(c.t, c.endpoint, append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(4<<20),
 		kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1), kgo.RequestTimeoutOverhead(patience))...)
+}
+
+// superuserFile writes client properties, and returns their path.
+func (c migrationCluster) superuserFile() string {
+	return writeProperties(c.t, job{endpoint: c.endpoint}.javaSettings())
 }
 
 func (c migrationCluster) await(what string, check func() error) {
@@ -87,10 +93,45 @@ func (c migrationCluster) trim(p topicPartition, offset int64) {
 	must(c.t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 }
 
-// end waits until the partition exists.
-func (c migrationCluster) end(p topicPartition) (offset int64) {
-	c.await(fmt.Sprint("the end of ", p), func() error {
-		resp, err := listOne(7, p.topic, p.index, -1).RequestWith(deadline(c.t), c.client)
+func (c migrationCluster) delete(topic string) {
+	resp, err := (&kmsg.DeleteTopicsRequest{TimeoutMillis: int32(patience.Milliseconds()), Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}}).RequestWith(deadline(c.t), c.client)
+	must(c.t, err)
+	must(c.t, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+	c.client.PurgeTopicsFromClient(topic)
+}
+
+// add makes p the last partition of its topic.
+func (c migrationCluster) add(p topicPartition) {
+	topic := kmsg.CreatePartitionsRequestTopic{Topic: p.topic, Count: p.index + 1}
+	resp, err := (&kmsg.CreatePartitionsRequest{TimeoutMillis: int32(patience.Milliseconds()), Topics: []kmsg.CreatePartitionsRequestTopic{topic}}).RequestWith(deadline(c.t), c.client)
+	must(c.t, err)
+	must(c.t, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+	c.end(p)
+}
+
+// partitions lists those of some topics, or of all but Kafka's own.
+func (c migrationCluster) partitions(topics ...string) (all []topicPartition) {
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(deadline(c.t), c.client)
+	must(c.t, err)
+	for _, topic := range resp.Topics {
+		wanted := len(topics) == 0 || slices.Contains(topics, *topic.Topic)
+		if topic.IsInternal || !wanted {
+			continue
+		}
+		for _, p := range topic.Partitions {
+			all = append(all, topicPartition{*topic.Topic, p.Partition})
+		}
+	}
+	return all
+}
+
+func (c migrationCluster) start(p topicPartition) int64 { return c.offset(p, -2) }
+func (c migrationCluster) end(p topicPartition) int64   { return c.offset(p, -1) }
+
+// offset waits until the partition exists.
+func (c migrationCluster) offset(p topicPartition, timestamp int64) (offset int64) {
+	c.await(fmt.Sprint("the offsets of ", p), func() error {
+		resp, err := listOne(7, p.topic, p.index, timestamp).RequestWith(deadline(c.t), c.client)
 		if err != nil {
 			return err
 		}
@@ -106,7 +147,7 @@ func (c migrationCluster) read(p topicPartition) (records []*kgo.Record) {
 	reader := c.open(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{p.topic: {p.index: kgo.NewOffset().AtStart()}}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond), kgo.DisableFetchSessions(), kgo.DisableClientMetrics())
 	defer reader.Close()
-	for next := int64(0); next < end; {
+	for next := c.start(p); next < end; {
 		fetches := reader.PollFetches(deadline(c.t))
 		must(c.t, fetches.Err())
 		for r := range fetches.RecordsAll() {

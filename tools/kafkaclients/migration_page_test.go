@@ -3,6 +3,7 @@ package kafkaclients
 import (
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,28 +33,46 @@ CLUSTER.scheduled.rebalance.max.delay.ms = 0
 CLUSTER.plugin.discovery = service_load
 `
 
-// migrationPage runs the blocks of docs/guides/coming-from-kafka.md in one shell, in a directory like Kafka's.
+// migrationPage runs the blocks of two guides in one shell, in a directory like Kafka's.
 type migrationPage struct {
 	t     *testing.T
 	dir   string
 	shell io.Writer
 	runs  int
 
-	start, check, stopAndFinish, finish, reverse string
+	dryRun, follow, finishImport                   string // of coming-from-kafka.md
+	prepare, reverse, check, stopAndFinish, finish string // of mirrormaker.md
+}
+
+func guideBlocks(t *testing.T, name string, want int) (blocks []string) {
+	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)\n```").FindAllStringSubmatch(fileText(t, "../../docs/guides/"+name), -1) {
+		blocks = append(blocks, m[1])
+	}
+	if len(blocks) != want {
+		t.Fatalf("%s has %d blocks, and the test runs %d", name, len(blocks), want)
+	}
+	return blocks
 }
 
 func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
-	var blocks []string
-	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(fileText(t, "../../docs/guides/coming-from-kafka.md"), -1) {
-		blocks = append(blocks, m[1])
+	blocks := guideBlocks(t, "coming-from-kafka.md", 3)
+	p := &migrationPage{t: t, dir: t.TempDir(), dryRun: blocks[0], follow: blocks[1], finishImport: blocks[2]}
+	must(t, os.Mkdir(filepath.Join(p.dir, "bin"), 0o700))
+	must(t, os.Symlink(binary, filepath.Join(p.dir, "bin", "strandline")))
+	for name, e := range map[string]endpoint{"kafka.properties": kafka, "strandline.properties": ours} {
+		must(t, os.Rename(writeProperties(t, job{endpoint: e}.javaSettings()), filepath.Join(p.dir, name)))
 	}
-	if len(blocks) != 5 {
-		t.Fatalf("the page has %d blocks, and the test runs 5", len(blocks))
-	}
-	p := &migrationPage{t: t, dir: t.TempDir(), start: blocks[1], check: blocks[2], stopAndFinish: blocks[3], reverse: blocks[4]}
-	_, p.finish, _ = strings.Cut(strings.TrimSpace(blocks[3]), "\n")
+	p.startShell()
+	return p
+}
+
+// installMirrorMaker adds what the way back needs.
+func (p *migrationPage) installMirrorMaker(kafka, ours endpoint) {
+	t, blocks := p.t, guideBlocks(p.t, "mirrormaker.md", 5)
+	p.prepare, p.reverse, p.check, p.stopAndFinish = blocks[1], blocks[2], blocks[3], blocks[4]
+	_, p.finish, _ = strings.Cut(p.stopAndFinish, "\n")
 	config := strings.NewReplacer("kafka.example.com:9092", kafka.Address, "strandline.example.com:9092", ours.Address,
-		"TOKEN", ours.Password, "factor = 3", "factor = 1").Replace(blocks[0])
+		"TOKEN", ours.Password, "factor = 3", "factor = 1").Replace(blocks[0]) + "\n"
 	if strings.Count(config, "bootstrap.servers = 127.") != 2 {
 		t.Fatalf("the page's addresses were not replaced:\n%s", config)
 	}
@@ -64,10 +83,9 @@ func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
 	for _, cluster := range []string{"kafka", "strandline"} {
 		config += strings.ReplaceAll(migrationTimings, "CLUSTER", cluster)
 	}
-	must(t, os.Mkdir(filepath.Join(p.dir, "bin"), 0o700))
 	must(t, os.Symlink(requireJava(t).JarDirectory(), filepath.Join(p.dir, "libs")))
 	for name, text := range map[string]string{
-		"mm2.properties": config, "mm2.log": "",
+		"mm2.properties": config,
 		// Maven Central has Kafka's jars, but not its scripts.
 		"bin/connect-mirror-maker.sh": "#!/bin/sh\nexec java -cp 'libs/*' org.apache.kafka.connect.mirror.MirrorMaker \"$@\"\n",
 	} {
@@ -76,8 +94,6 @@ func openMigrationPage(t *testing.T, kafka, ours endpoint) *migrationPage {
 	if output, err := exec.Command("go", "-C", "../verifycopy", "build", "-buildvcs=false", "-ldflags=-w", "-o", filepath.Join(p.dir, "bin")).CombinedOutput(); err != nil {
 		t.Fatalf("building verifycopy: %v\n%s", err, output)
 	}
-	p.startShell()
-	return p
 }
 
 func (p *migrationPage) startShell() {
@@ -92,11 +108,26 @@ func (p *migrationPage) startShell() {
 	t.Cleanup(func() {
 		must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL))
 		_ = cmd.Wait() // it reports the signal
-		t.Logf("MirrorMaker's log:\n%.30000s", p.log())
+		logs, err := fs.Glob(os.DirFS(p.dir), "*.log")
+		must(t, err)
+		for _, name := range logs {
+			t.Logf("%s:\n%.30000s", name, p.log(name))
+		}
 	})
 }
 
-func (p *migrationPage) log() string { return fileText(p.t, filepath.Join(p.dir, "mm2.log")) }
+func (p *migrationPage) log(name string) string { return fileText(p.t, filepath.Join(p.dir, name)) }
+
+// startImporter writes to NAME.log, and puts the process ID into $NAME.
+func (p *migrationPage) startImporter(name string) {
+	p.run(fmt.Sprintf("touch %[1]s.log; %[2]s >>%[1]s.log 2>&1 & %[1]s=$!", name, p.follow), 0)
+}
+
+func (p *migrationPage) awaitLog(name, pattern string) {
+	p.t.Helper()
+	wanted := regexp.MustCompile(pattern)
+	must(p.t, child.Poll(p.t.Context(), patience, name+" has "+pattern, func() (bool, error) { return wanted.MatchString(p.log(name)), nil }))
+}
 
 // run requires a block's exit code and parts of its output, and returns the output.
 func (p *migrationPage) run(block string, code int, parts ...string) (output string) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ type migration struct {
 	t              *testing.T
 	page           *migrationPage
 	source, target migrationCluster
+	server         *server
 	serial         int
 	// written has the committed records, which all differ.
 	written map[topicPartition][]string
@@ -38,21 +38,47 @@ var (
 	prices     = topicPartition{"prices", 0}
 	stock      = topicPartition{"stock", 0} // compacted, but not cleaned yet
 	payments   = topicPartition{"payments", 0}
+	stamped    = topicPartition{"stamped", 0}
+	drained    = topicPartition{"drained", 0} // all its records are deleted
+	large      = topicPartition{"large", 0}
+	recent     = topicPartition{"recent", 0}
+
+	// The imports of these fail.
+	expired   = topicPartition{"expired", 0}
+	recreated = topicPartition{"recreated", 0}
+	occupied  = topicPartition{"occupied", 0}
 )
 
-// TestComingFromKafka follows docs/guides/coming-from-kafka.md to Strandline and back.
-func TestComingFromKafka(t *testing.T) {
-	t.Parallel()
-	kafka, ours := endpoint{Address: startApache(t, "secret"), Password: "secret"}, secured(t, "append,read,admin")
+func newMigration(t *testing.T) *migration {
+	settings := withAuthorizer()
+	settings["message.max.bytes"] = "3000000"
+	kafka, ours := endpoint{Address: startApacheWith(t, "secret", settings), Password: "secret"}, secured(t, "append,read,admin")
 	m := &migration{
-		t: t, page: openMigrationPage(t, kafka, ours.endpoint), source: newMigrationCluster(t, kafka), target: newMigrationCluster(t, ours.endpoint),
+		t: t, server: &ours, source: newMigrationCluster(t, kafka), target: newMigrationCluster(t, ours.endpoint),
 		written: map[topicPartition][]string{}, consumed: map[groupPartition]int{},
 	}
+	m.page = openMigrationPage(t, m.readOnlyUser(), m.topicAdmin())
+	return m
+}
+
+// TestComingFromKafka follows docs/guides/coming-from-kafka.md to Strandline, and mirrormaker.md back.
+func TestComingFromKafka(t *testing.T) {
+	t.Parallel()
+	m := newMigration(t)
+	app := m.startStreams()
 	m.fillKafka()
-	m.moveIn()
-	m.source, m.target = m.target, m.source
+	app.stop()
+
+	m.startImport()
+	m.interruptImport()
+	m.recoverStoppedTopics()
+	app.switchOver()
+	m.refuseToFinish()
+	m.finishImport()
+	m.useImportedTopics()
+
 	m.moveBack()
-	if refusal := regexp.MustCompile(`.*(InvalidConfiguration|InvalidRequest|UnsupportedVersion|UnknownServer|Authorization)Exception.*`).FindString(m.page.log()); refusal != "" {
+	if refusal := regexp.MustCompile(`.*(InvalidConfiguration|InvalidRequest|UnsupportedVersion|UnknownServer|Authorization)Exception.*`).FindString(m.page.log("mm2.log")); refusal != "" {
 		t.Errorf("MirrorMaker logged: %s", refusal)
 	}
 	m.verifyFaultyCopies()
@@ -61,7 +87,7 @@ func TestComingFromKafka(t *testing.T) {
 func (m *migration) fillKafka() {
 	c := m.source
 	c.create("orders", 3, "retention.ms=86400000", "compression.zstd.level=5", "min.insync.replicas=1", "segment.bytes=2000000", "local.retention.ms=3600000", "leader.replication.throttled.replicas=*")
-	c.create("trimmed", 1, "retention.bytes=1000", "compression.type=lz4", "max.message.bytes=50000000")
+	c.create("trimmed", 1, "retention.bytes=1000000000", "compression.type=lz4", "max.message.bytes=50000000")
 	c.create("prices", 1, "cleanup.policy=compact", "segment.ms=60000", "min.cleanable.dirty.ratio=0")
 	c.create("stock", 1, "cleanup.policy=compact", "min.compaction.lag.ms=86400000")
 	c.create("payments", 1)
@@ -84,76 +110,66 @@ func (m *migration) fillKafka() {
 	c.await("Kafka cleans prices", func() error { return m.compare(prices, c.read(prices)) })
 
 	m.traffic()
-	// MirrorMaker cannot translate these offsets, which precede the first record or are in an empty partition.
+	// These offsets precede the first record, or are in an empty partition.
 	for _, p := range []topicPartition{trimmed, prices, payments, lateOrders} {
 		m.consume("stuck", p, 0)
 	}
 	m.consume("rewound", orders, len(m.written[orders]))
 	m.consume("lagging", idleOrders, 40)
 
-	c.create("recent", 2)
-	m.target.create("recent", 1) // as if on first use, after a refused config
-	m.write(c.client, m.records(topicPartition{"recent", 1}, 5))
-	c.configure("recent", "message.timestamp.before.max.ms", "3600000") // would refuse the copies
+	m.fillUnusualTopics()
+	m.fillLedger()
 }
 
-func (m *migration) moveIn() {
-	m.page.run(m.page.start, 0)
-	m.awaitCopy()
-	m.page.run(m.page.check, 0, "trimmed-0: group stuck could skip", "payments: retention.ms is 604800000 in kafka and -1", "retention.bytes is 1000 in kafka and -1")
-	m.source.configure("orders", "retention.ms", "172800000")
-	m.traffic()
-	m.awaitCopy()
-	m.target.awaitConfig("orders", "retention.ms", "172800000")
-	m.target.awaitConfig("orders", "compression.zstd.level", "5")
-	m.target.awaitConfig("prices", "cleanup.policy", "compact")
-	for _, group := range []string{"current", "lagging"} {
-		m.checkGroup(groupPartition{group, orders}, false) // as MirrorMaker translated it
+func (m *migration) fillUnusualTopics() {
+	c := m.source
+	c.create(stamped.topic, 1, "message.timestamp.type=LogAppendTime")
+	for _, p := range []topicPartition{drained, large, recent, expired, recreated, occupied} {
+		c.create(p.topic, 1)
 	}
-	m.consume("rewound", orders, 500)
-	m.page.run(m.page.finish+" --wait 0s", 1, "PROBLEM MirrorMaker")
-	m.switchClients()
-	m.page.run(m.page.finish, 1, "already finished")
+	for _, p := range []topicPartition{stamped, drained, recent, expired, recreated, occupied} {
+		m.fill(c, p, 200)
+	}
+	m.fill(c, stamped, 1) // too small to be compressed
+	c.trim(drained, 200)
+	c.configure(recent.topic, "message.timestamp.before.max.ms", "3600000") // would refuse its own records
+	m.writeLarge(c)
 }
 
-func (m *migration) moveBack() {
-	ends, old := map[topicPartition]int64{}, map[string]bool{}
-	for p, records := range m.written {
-		ends[p] = m.target.end(p)
-		for _, r := range records {
-			old[r] = true
+// fillLedger has Kafka clean transactions, which leaves empty batches and compressed ones with holes.
+func (m *migration) fillLedger() {
+	c, ledger := m.source, topicPartition{"ledger", 0}
+	c.create(ledger.topic, 1, "cleanup.policy=compact", "segment.ms=60000", "min.cleanable.dirty.ratio=0", "delete.retention.ms=0")
+	for i, end := range []ending{commits, commits, aborts, commits} {
+		j := job{endpoint: c.endpoint, Topic: ledger.topic, Codec: zstd, TransactionalID: fmt.Sprint("ledger", i), Ending: end}
+		for key := 0; key < 300; key += max(i, 1) {
+			j.Records = append(j.Records, record{Key: fmt.Append(nil, key), Value: fmt.Appendf(nil, "%100d", key*i)})
 		}
+		must(m.t, franz{}.produce(deadline(m.t), j))
 	}
-	added := topicPartition{"added", 0}
-	m.source.create(added.topic, 1)
-	m.write(m.source.client, slices.Concat(m.records(added, 10), m.records(lateOrders, 10)))
-	m.traffic()
-	m.consume("new", added, 4)
-	m.consume("new", orders, len(m.written[orders]))
-	m.consume("lagging", idleOrders, 70)
-	m.consume("rewound", orders, 100)
-	m.page.run(m.page.reverse, 0)
-	m.awaitCopy()
-	m.traffic()
-	m.consume("new", orders, len(m.written[orders]))
-	m.awaitCopy()
-	m.checkGroup(groupPartition{"new", orders}, false)
-	m.switchClients()
-	for p, end := range ends {
-		if slices.ContainsFunc(m.target.read(p), func(r *kgo.Record) bool { return r.Offset >= end && old[fingerprint(r)] }) {
-			m.t.Errorf("an old record of %v was copied back", p)
-		}
-	}
+	last := &kgo.Record{Topic: ledger.topic, Key: []byte("last"), Value: []byte("starts a segment"), Timestamp: time.Now().Add(30 * time.Minute)}
+	c.await("the last marker", func() error { return wantCount(int(c.end(ledger)), 300+300+150+100+4) })
+	must(m.t, c.client.ProduceSync(deadline(m.t), last).FirstErr())
+	c.await("Kafka cleans ledger", func() error { return wantCount(len(c.read(ledger)), 301) })
 }
 
-func (m *migration) switchClients() {
-	m.page.run(m.page.stopAndFinish, 0)
-	for p := range m.written {
-		must(m.t, m.compare(p, m.target.read(p)))
+func wantCount(got, want int) error {
+	if got != want {
+		return fmt.Errorf("counted %d, want %d", got, want)
 	}
-	for g := range m.consumed {
-		m.checkGroup(g, true)
-	}
+	return nil
+}
+
+// fill writes records that are only compared between the clusters.
+func (m *migration) fill(c migrationCluster, p topicPartition, n int) {
+	must(m.t, c.client.ProduceSync(deadline(m.t), m.records(p, n)...).FirstErr())
+}
+
+// writeLarge writes a record that only the Kafka broker's raised default admits.
+func (m *migration) writeLarge(c migrationCluster) {
+	records := m.records(large, 1)
+	records[0].Value = bytes.Repeat([]byte("large"), 400_000)
+	m.write(c.open(kgo.ProducerBatchCompression(kgo.NoCompression())), records)
 }
 
 // records are older than any topic's retention. Some have null or empty fields.
@@ -192,13 +208,13 @@ func (m *migration) write(producer *kgo.Client, records []*kgo.Record) {
 
 // traffic writes records and transactions to the source, and advances two groups there.
 func (m *migration) traffic() {
-	large := m.records(trimmed, 10)
-	large[0].Value = bytes.Repeat([]byte("large"), 400_000)
+	bulky := m.records(trimmed, 10)
+	bulky[0].Value = bytes.Repeat([]byte("large"), 400_000)
 	updates := m.records(stock, 10)
 	for i, r := range updates { // the tombstones delete keys of the previous round
 		r.Key = fmt.Append(nil, (len(m.written[stock])+i)%9)
 	}
-	m.write(m.source.client, slices.Concat(m.records(orders, 300), large, updates, m.records(prices, 10)))
+	m.write(m.source.client, slices.Concat(m.records(orders, 300), bulky, updates, m.records(prices, 10)))
 	producer := m.source.open(kgo.TransactionalID("till"), kgo.TransactionTimeout(patience))
 	for _, commit := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit, kgo.TryAbort} {
 		before := m.written[payments]
@@ -252,80 +268,4 @@ func (m *migration) awaitCopy() {
 	for p := range m.written {
 		m.target.await("the copy", func() error { return m.compare(p, m.target.read(p)) })
 	}
-}
-
-// checkGroup requires that a group skips no record in the target, and with exact that it repeats none.
-func (m *migration) checkGroup(g groupPartition, exact bool) {
-	offset, records := m.target.committed(g.group, g.topicPartition), m.target.read(g.topicPartition)
-	passed := len(slices.DeleteFunc(withoutRepeats(records), func(r *kgo.Record) bool { return r.Offset >= offset }))
-	exact = exact && len(m.source.read(g.topicPartition)) == len(m.written[g.topicPartition])
-	if passed > m.consumed[g] || exact && passed < m.consumed[g] || offset > m.target.end(g.topicPartition) {
-		m.t.Errorf("%v has read %d records, but resumes after %d, at offset %d", g, m.consumed[g], passed, offset)
-	}
-}
-
-// faultyCopies have records of the form KEY, VALUE, HEADER, TIME, with one character each. The value - is null.
-// The records before a | are deleted.
-var faultyCopies = []struct{ policy, original, copy, problem string }{
-	{"delete", "a1h0 b1h0", "a1h0", "offset 1 is missing"},
-	{"delete", "a1h0 b1h0 c1h0", "a1h0 c1h0 c1h0", "offset 1 is missing"},
-	{"delete", "a1h0 b1h0", "b1h0", "offset 0 is missing"},
-	{"delete", "a1h0 b1h0", "b1h0 a1h0", "offset 1 is missing"},
-	{"delete", "a1h0 a1h0", "a1h0", "offset 1 is missing"},
-	{"delete", "a1h0", "b1h0 a2h0 a1i0 a1h1", "offset 0 is missing"},
-	{"delete", "a1h0", "a1h0 b1h0", "offset 1 is only in"},
-	{"delete", "b1h0 c1h1 d1h2", "a1h0 b1h0 c1h1 b1h0 c1h1 d1h2 d1h2", ""},
-	{"delete", "a1h0 b1h0", "a1h0 | b1h0", ""},
-	{"delete", "a1h0 b1h0 c1h0", "a1h0 | b1h0", "offset 2 is missing"},
-	{"delete retention.ms=-1", "a1h0 b1h0", "a1h0 | b1h0", "offset 0 is missing"},
-	{"delete message.timestamp.type=LogAppendTime", "a1h0 b1h0", "a1h0 b1h0", ""},
-	{"compact,delete", "a1h0", "a1h0 |", ""},
-	{"compact", "a1h0 a-h0", "a1h0", "offset 1 is missing"},
-	{"compact", "a1h0 b1h0", "a1h0", "offset 1 is missing"},
-	{"compact", "a1h0 a2h0", "a2h0 a1h0", "offset 1 is missing"},
-	{"compact", "b1h0", "a1h0 b1h0", "offset 0 is only in"},
-	{"compact", "a1h0 b1h0 b-h0 a2h0 c2h0", "c1h0 a2h0 c2h0", ""},
-	{"compact,delete retention.ms=-1", "b1h0", "a1h0 b1h0", ""},
-	{"compact,delete retention.ms=-1", "a1h0 b1h0", "b1h0", "offset 0 is missing"},
-}
-
-// verifyFaultyCopies writes both clusters itself, and requires that finish reports exactly the faults and sets no offset.
-func (m *migration) verifyFaultyCopies() {
-	problems := []string{"absent: does not exist", "narrow: has 2 partitions", "payments-0: has an open transaction", "group busy: is still active", "orders-1: kafka has deleted"}
-	for i, c := range faultyCopies {
-		topic := fmt.Sprint("case", i)
-		for cluster, words := range map[migrationCluster]string{m.source: c.original, m.target: c.copy} {
-			cluster.create(topic, 1, strings.Fields("cleanup.policy="+c.policy)...)
-			var records []*kgo.Record
-			for w := range bytes.FieldsSeq([]byte(strings.ReplaceAll(words, "|", ""))) {
-				r := &kgo.Record{Topic: topic, Key: w[:1], Headers: []kgo.RecordHeader{{Key: "h", Value: w[2:3]}}, Timestamp: time.UnixMilli(int64(w[3]))}
-				if records = append(records, r); w[1] != '-' {
-					r.Value = w[1:2]
-				}
-			}
-			must(m.t, cluster.client.ProduceSync(deadline(m.t), records...).FirstErr())
-		}
-		if n := slices.Index(strings.Fields(c.copy), "|"); n > 0 {
-			m.target.trim(topicPartition{topic, 0}, int64(n))
-		}
-		if c.problem != "" {
-			problems = append(problems, topic+"-0: the record at "+c.problem)
-		}
-	}
-	m.source.create("absent", 1)
-	m.source.create("narrow", 2)
-	m.target.create("narrow", 1)
-	m.target.trim(idleOrders, 80)
-	must(m.t, franz{}.produce(deadline(m.t), job{endpoint: m.source.endpoint, Topic: payments.topic, Records: numbered(1), TransactionalID: "open", Ending: staysOpen}))
-	m.consume("busy", orders, 0)
-	must(m.t, m.source.open(kgo.ConsumerGroup("busy"), kgo.ConsumeTopics(orders.topic), kgo.DisableAutoCommit()).PollFetches(deadline(m.t)).Err())
-	m.source.commit("current", orders, 0)
-	m.target.commit("trial", orders, 5)
-	problems = append(problems, "group trial has an offset only in kafka")
-
-	output := m.page.run("sed -i.bak /finished/d mm2.properties.verified\n"+m.page.finish, 1, problems...)
-	if n := strings.Count(output, "PROBLEM"); n != len(problems) {
-		m.t.Errorf("finish reported %d problems, want %d", n, len(problems))
-	}
-	m.checkGroup(groupPartition{"current", orders}, true)
 }

@@ -49,6 +49,10 @@ func (c *clicks) move(nth int, region []byte) {
 
 func (c *clicks) awaitResults() {
 	c.t.Helper()
+	c.awaitTable("results", c.results())
+}
+
+func (c *clicks) results() map[string]string {
 	want := map[string]string{}
 	for key, n := range c.counts {
 		want[key] = fmt.Sprint(n)
@@ -58,7 +62,7 @@ func (c *clicks) awaitResults() {
 			want["join "+name] = want["count "+name] + " in " + region
 		}
 	}
-	c.awaitTable("results", want)
+	return want
 }
 
 // streamsUser returns a user with only the ACLs that Kafka documents for an exactly-once application
