@@ -37,6 +37,7 @@
 //	kafkacleaned.go    the read of a cleaned partition
 //	kafkasustained.go  the workloads that run only on request
 //	kafkakeyed.go      their keyed load and its replay
+//	kafkaimport.go     topics import against MirrorMaker
 //	kafkatrial.go      the setups
 //	kafkaservers.go    their servers
 //	kafkausage.go      the servers' CPU, memory, SQL statements and refs

@@ -34,6 +34,8 @@ func sustainedWorkloads() []workload {
 		{name: "busy-10000", partitions: 10_000, setups: []setup{plainS3, mirroredS3}, writers: 1, run: busyLoad},
 		{name: "sustained", partitions: 16, setups: []setup{apacheFsync, mirroredS3}, run: sustainedProducer},
 		{name: "cluster", partitions: 16, setups: []setup{apacheDefault, apacheFsync, mirroredS3}, writers: 3, run: clusterLoad},
+		{name: "import-16", partitions: 16, setups: []setup{plainS3}, writers: 1, run: importLoad},
+		{name: "import-2000", partitions: 2000, setups: []setup{plainS3}, writers: 1, run: importLoad},
 	}
 	for i := range all {
 		all[i].long, all[i].sustained = true, true
