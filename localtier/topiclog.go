@@ -19,6 +19,8 @@ type topicLog struct{ w *Writer }
 
 func (l topicLog) Prefix() *topic.PrefixCache { return l.w.limits.topics.Prefix() }
 
+func (l topicLog) NoteImport(name string) { l.w.limits.topics.NoteImport(name) }
+
 func (l topicLog) Evictions() int64 { return l.w.limits.windows.Forgotten() }
 
 // check returns ErrInvalid unless a stream is a partition.

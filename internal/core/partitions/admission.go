@@ -52,6 +52,9 @@ func (t *topicPolicies) noteImport(name string) {
 	t.store(name, topicPolicy{Admission: topic.Admission{Copying: true}, imports: t.byName[name].imports + 1})
 }
 
+// NoteImport implements topic.Log.
+func (t *Topics) NoteImport(name string) { t.policies.noteImport(name) }
+
 func (t *topicPolicies) store(name string, p topicPolicy) {
 	if t.byName == nil || len(t.byName) >= maxPolicies {
 		t.byName = map[string]topicPolicy{}
@@ -70,6 +73,15 @@ func (t *topicPolicies) current(name string) admitted {
 	return admitted{name, p.imports}
 }
 
+// excludesImport reports whether this writer has appended ordinary rows to a partition. Its import has
+// then ended or cannot begin, until the deletion of its topic unloads it.
+func (s *Shard) excludesImport(stream string) bool {
+	s.counters.mu.Lock()
+	defer s.counters.mu.Unlock()
+	c := s.counters.byStream[stream]
+	return c != nil && c.ordinary && c.next() > 0
+}
+
 // admission returns what a partition's topic requires. Local appends continue during a catalog outage,
 // so a failed lookup normally leaves the last result in effect. Cleaning keeps a row without a key
 // that was accepted by mistake.
@@ -83,11 +95,15 @@ func (s *Shard) admission(ctx context.Context, name, stream string, keyless bool
 	if current && !refuses && p.retry.IsZero() {
 		return p.Admission, nil
 	}
+	noImport := s.excludesImport(stream)
+	if noImport && !keyless {
+		return topic.Admission{}, nil
+	}
 	// A partition that is not loaded needs the catalog anyway.
-	mustSucceed := p.Copying || !s.Loaded(stream)
+	mustSucceed := p.Copying && !noImport || !s.Loaded(stream)
 	if !mustSucceed {
 		if current && s.opts.Now().Before(p.retry) {
-			return p.Admission, nil
+			return topic.Admission{NeedsKeys: p.NeedsKeys}, nil
 		}
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
@@ -102,5 +118,5 @@ func (s *Shard) admission(ctx context.Context, name, stream string, keyless bool
 		p.asOf, p.retry = asOf, s.opts.Now().Add(policyRetry)
 	}
 	t.policies.put(name, p)
-	return p.Admission, nil
+	return topic.Admission{NeedsKeys: p.NeedsKeys, Copying: p.Copying && !noImport}, nil
 }

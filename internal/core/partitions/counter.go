@@ -32,6 +32,7 @@ type counter struct {
 	seen           segment.Seq // consumers may have seen the rows before it
 	saved          segment.Pos // the Last of the saved End, if known
 	appended, used time.Time
+	ordinary       bool // the last queued rows were not imported
 }
 
 // offsetMark is the end of a frame.

@@ -29,7 +29,7 @@ func (a *Append) Imported() bool { return a != nil && a.Import != nil }
 // admitImport is Number for rows that have their offsets.
 func (s *Shard) admitImport(a *Append) error {
 	name, _, _ := s.opts.Topics.prefix.Get().Parse(a.Stream)
-	s.opts.Topics.policies.noteImport(name)
+	s.opts.Topics.NoteImport(name)
 	if a.Offset != a.Import.From {
 		return fmt.Errorf("%w: the next offset of stream %q is %d, not %d", topic.ErrImportOffset, a.Stream, a.Offset, a.Import.From)
 	}

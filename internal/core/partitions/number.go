@@ -50,6 +50,7 @@ func (s *Shard) Queued(a *Append, first, last segment.Seq) {
 	defer s.counters.mu.Unlock()
 	c := a.counter
 	c.marks = append(c.marks, offsetMark{last: last, next: a.Offset + int64(last-first) + 1, first: a.first, imported: a.Imported()})
+	c.ordinary = !a.Imported()
 	delete(c.refused, a.ProducerName)
 	if a.transaction == 0 {
 		return

@@ -69,27 +69,40 @@ func (m *Manager) SkipTrim(ctx context.Context, stream string, next segment.Pos)
 	return live, err == nil && next.Less(live)
 }
 
-// SkipCleaned advances a cursor past its ref if the rest of that is cleaned, so that the ref's expiry
+// SkipCleaned advances a cursor past the refs that have only gaps left for it, so that their expiry
 // does not count as missed rows. It does nothing if the cursor has changed since it was opened.
 func (m *Manager) SkipCleaned(ctx context.Context, id CursorID, from Opened) error {
-	if len(from.plan.Refs) == 0 || !from.plan.Refs[0].Codec.HasGaps() {
-		return nil
-	}
-	last := from.plan.Refs[0].LastPos()
-	if last.Less(from.From) {
-		return nil
-	}
-	if found, err := m.hasRow(ctx, refPlan{m.cat, from.plan}, later(from.From, from.plan.Refs[0].FirstPos()), last); found || err != nil {
+	next, err := m.afterGaps(ctx, from.plan, from.From)
+	if err != nil || next == from.From {
 		return err
 	}
 	c, err := m.loadCursor(ctx, id)
 	if err == nil && c.Next == from.stored {
-		err = m.saveCursor(ctx, &cursor{id: id, version: c.version, Pulled: c.Pulled, Next: last.Next()})
+		err = m.saveCursor(ctx, &cursor{id: id, version: c.version, Pulled: c.Pulled, Next: next})
 	}
 	if errors.Is(err, catalog.ErrConflict) {
 		return nil
 	}
 	return err
+}
+
+// afterGaps returns the position after the consecutive refs that have no row from next on. p is the plan from next.
+func (m *Manager) afterGaps(ctx context.Context, p catalog.Plan, next segment.Pos) (segment.Pos, error) {
+	stream := p.Stream
+	for len(p.Refs) > 0 && p.Refs[0].Codec.HasGaps() && !p.Refs[0].LastPos().Less(next) {
+		last := p.Refs[0].LastPos()
+		found, err := m.hasRow(ctx, refPlan{m.cat, p}, later(next, p.Refs[0].FirstPos()), last)
+		if found || err != nil {
+			return next, err
+		}
+		if !last.Less(stream.Last) {
+			return last.Next(), nil
+		}
+		if next, p, err = m.resumeAt(ctx, stream.Name, last.Next(), true); err != nil {
+			return next, err
+		}
+	}
+	return next, nil
 }
 
 // hasRow reports whether a ref has a row, live or not, between two positions inclusive.

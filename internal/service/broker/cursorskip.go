@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -17,6 +18,17 @@ func (b *Broker) mayHaveTransactions(ctx context.Context, stream string) bool {
 	}
 	view, err := b.outcomes.Refresh(ctx)
 	return err == nil && view.Used()
+}
+
+// mayHaveHoles reports whether a stream is a partition of an imported topic, and false if it cannot tell.
+func (b *Broker) mayHaveHoles(ctx context.Context, stream string) bool {
+	prefix := b.PrefixCache().Get()
+	if !prefix.Has(stream) {
+		return false
+	}
+	name, _, _ := prefix.Parse(stream)
+	imported, err := topic.HasImport(ctx, b.State(), name)
+	return err == nil && imported
 }
 
 // skipTrailing moves a cursor as an empty pull would. It leaves errors for the next pull to report.

@@ -110,9 +110,18 @@ func (s *Session) openPartition(ctx context.Context, need broker.Need, p Partiti
 			s.close(func(_ Partition, other *partition) bool { return other == open })
 			return nil, err
 		}
-		open.record.CompareAndSwap(nil, &rec)
+		open.define(&rec)
 	}
 	return open, nil
+}
+
+// define sets the record unless the partition has one. The log learns of an import before a consumer
+// loads the partition, because it accepts native rows for a loaded one during a catalog outage.
+func (p *partition) define(rec *Definition) {
+	if p.record.Load() == nil && rec.copying() {
+		p.log.Topics().NoteImport(p.topic)
+	}
+	p.record.CompareAndSwap(nil, rec)
 }
 
 // openByID is openPartition for the topic with an ID, and never for a later one of its name.

@@ -84,7 +84,7 @@ func (s *Session) openTogether(ctx context.Context, need broker.Need, partitions
 		case open.record.Load() == nil && defined[p.Topic].CheckPartition(p) != nil:
 			failed[open] = true
 		default:
-			open.record.CompareAndSwap(nil, shared[p.Topic])
+			open.define(shared[p.Topic])
 			opened = append(opened, open)
 		}
 	}

@@ -26,6 +26,13 @@ func IsCopying(record []byte) bool {
 	return json.Unmarshal(record, &t) == nil && t.copying()
 }
 
+// HasImport reports whether a topic is or was imported.
+func HasImport(ctx context.Context, state catalog.StateStore, name string) (bool, error) {
+	var t importRecord
+	_, err := load(ctx, state, TopicKeys+name, &t)
+	return t.Import.Phase != "", err
+}
+
 // Admission is what a topic requires of native appends.
 type Admission struct{ NeedsKeys, Copying bool }
 

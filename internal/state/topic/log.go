@@ -108,6 +108,9 @@ type Log interface {
 	// is the partition's next offset. Wait returns From once all offsets before To are in the bucket,
 	// even if the two are equal. After ErrUncertain from either, the first offsets may be stored.
 	Import(ctx context.Context, stream string, in Imported) (Pending, error)
+	// NoteImport makes the writer refuse native appends to a topic until it has seen that the topic is
+	// not being imported, even during a catalog outage.
+	NoteImport(name string)
 	// End returns the end of the rows that consumers may see, which are the absorbed and the
 	// mirrored ones. Imported rows must be absorbed. Only a partition's first use makes requests.
 	End(ctx context.Context, stream string) (End, error)
