@@ -117,7 +117,7 @@ func rfc5Written(t *testing.T) {
 	}{
 		"kind 0":          {func(f []byte) { f[4] = 0 }, "kind"},
 		"kind 2":          {func(f []byte) { f[4] = 2 }, "kind"},
-		"kind 9":          {func(f []byte) { f[4] = 9 }, "kind"},
+		"kind 10":         {func(f []byte) { f[4] = 10 }, "kind"},
 		"kind 255":        {func(f []byte) { f[4] = 255 }, "kind"},
 		"pad, first":      {func(f []byte) { f[5] = 1 }, "pad"},
 		"pad, last":       {func(f []byte) { f[7] = 0x80 }, "pad"},
