@@ -85,7 +85,7 @@ func startUp(t testing.TB, dir string, args ...string) *running {
 // start runs an owner's command on a free port until stopped.
 func start(t testing.TB, args ...string) *running {
 	t.Helper()
-	return serve(t, append(slices.Clone(args), "--http", "127.0.0.1:0")...)
+	return serve(t, append(slices.Clone(args), "--http", freeAddress(t))...)
 }
 
 // serve runs a command that says where it listens, until stopped.

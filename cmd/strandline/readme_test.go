@@ -194,7 +194,7 @@ func installed(t *testing.T, program string) string {
 }
 
 // freeAddress is a loopback address that nobody has.
-func freeAddress(t *testing.T) string {
+func freeAddress(t testing.TB) string {
 	t.Helper()
 	address, err := processes.ReserveAddress()
 	if err != nil {
