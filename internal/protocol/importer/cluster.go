@@ -137,7 +137,7 @@ func (b batch[T]) attempt(ctx context.Context, names []string, all results[T]) (
 	for _, name := range names {
 		r, responded := out[name]
 		if !responded {
-			r.err = cmp.Or(err, errOmitted)
+			r.err = cmp.Or(explainRights(err), errOmitted)
 		}
 		hidesCause := !responded && ctx.Err() != nil && all[name].err != nil
 		if !hidesCause {
@@ -153,16 +153,28 @@ func (b batch[T]) attempt(ctx context.Context, names []string, all results[T]) (
 // codeError prefers the broker's message to the code's general description.
 func codeError(code int16, message *string) error {
 	kind := kerr.TypedErrorForCode(code)
-	switch kind {
-	case nil:
+	switch {
+	case kind == nil:
 		return nil
-	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed:
+	case lacksRights(kind):
 		return kindError{fmt.Errorf("%s; grant the rights that strandline topics import --help lists", kind.Message), kind}
 	}
 	if text(message) == "" {
 		return kind
 	}
 	return kindError{fmt.Errorf("%s (%s)", *message, kind.Message), kind}
+}
+
+func lacksRights(kind *kerr.Error) bool {
+	return slices.Contains([]*kerr.Error{kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed}, kind)
+}
+
+// explainRights adds the next step to a refusal that the client got while it looked for the right broker.
+func explainRights(err error) error {
+	if kind, ok := errors.AsType[*kerr.Error](err); ok && lacksRights(kind) {
+		return codeError(kind.Code, nil)
+	}
+	return err
 }
 
 func text(s *string) string {

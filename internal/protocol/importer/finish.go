@@ -56,12 +56,12 @@ func (r *run) finish(ctx context.Context) (err error) {
 	}
 	earlier := maps.Clone(r.finished)
 	if len(r.copying) > 0 {
-		if err := r.switchOver(ctx); err != nil {
-			return err
-		}
+		err = r.switchOver(ctx)
+	} else {
+		err = r.copyACLs(ctx)
 	}
-	if len(earlier) == 0 {
-		return nil
+	if err != nil || len(earlier) == 0 {
+		return err
 	}
 	r.report(Checking, "", "Checking that the topics that were finished earlier have not grown in the source.")
 	found := r.checkNotGrown(ctx, earlier)

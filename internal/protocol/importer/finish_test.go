@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -100,5 +101,25 @@ func TestFinishCanBeRepeated(t *testing.T) {
 			t.Error("a record was silently left in the source")
 		}
 		m.want(Failed, "orders", end)
+	}
+}
+
+func TestFinishDoesNotIgnoreACLsOfFinishedTopics(t *testing.T) {
+	m := newMigration(t)
+	m.from.create("orders")
+	o := m.options()
+	check(Finish(t.Context(), o))
+	o.ACLs = true
+	if err := Finish(t.Context(), o); !errors.Is(err, kerr.SecurityDisabled) {
+		t.Errorf("got %v, want the refusal of a target without authentication", err)
+	}
+}
+
+func TestRefusedLookupNamesTheNextStep(t *testing.T) {
+	refused := func(context.Context, []string, results[struct{}]) error { return kerr.GroupAuthorizationFailed }
+	got := results[struct{}]{}
+	batch[struct{}]{send: refused}.attempt(t.Context(), []string{"billing"}, got)
+	if err := got["billing"].err; !errors.Is(err, kerr.GroupAuthorizationFailed) || !strings.Contains(err.Error(), "--help") {
+		t.Errorf("got %v, want a refusal that names --help", err)
 	}
 }

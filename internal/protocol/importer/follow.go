@@ -37,7 +37,7 @@ func Follow(ctx context.Context, o Options) error {
 		}
 	}
 	if len(r.copying) > 0 {
-		r.report(Done, "", "Stopped. Run the same command to continue. The topics refuse producers until you use --finish or --abandon.")
+		r.report(Done, "", "Stopped. Any topic that is not yet finished or abandoned still refuses producers. To continue its import, run the same command.")
 	}
 	return r.outcome("could not be imported")
 }
@@ -74,7 +74,7 @@ func (r *run) hasWork() bool {
 		return slices.ContainsFunc(r.Topics, func(name string) bool { return !r.stopped(name) })
 	}
 	if len(r.copying) == 0 {
-		r.report(Warning, "", "no topic is being copied; waiting for new ones (Ctrl-C stops)")
+		r.report(Warning, "", "no topic is being copied; waiting for new ones (Ctrl-C stops). If you expected some, check that --from and --to are not swapped, and that the source's user may read the topics.")
 	}
 	return true
 }

@@ -88,6 +88,23 @@ func TestOneTopicDoesNotStopTheOthers(t *testing.T) {
 	}
 }
 
+func TestChecksTheLeadersBeforeChangingATopic(t *testing.T) {
+	m, ctx := newMigration(t), t.Context()
+	check(must(m.from.Admin.CreateTopics(ctx, 2, 1, map[string]*string{"retention.ms": new("3600000")}, "used", "empty")).Error())
+	check(must(m.to.Admin.CreateTopics(ctx, 1, 1, nil, "used", "empty")).Error())
+	m.to.produce("other", "used")
+
+	if Finish(ctx, m.options()) == nil {
+		t.Error("a topic with other records was imported")
+	}
+	m.want(Failed, "used", foreignTopicAdvice) // not the refusal of the target, which can miss mirrored records
+	m.to.wantPhase("", "used")
+	m.to.wantPhase(importwire.Finished, "empty")
+	if got := m.to.config("used", "retention.ms"); got.own {
+		t.Errorf("somebody else's topic got the retention %+v", got)
+	}
+}
+
 func TestTheTargetDecidesWhatIsSupported(t *testing.T) {
 	m := newMigration(t)
 	r := newRun(m.options())

@@ -15,7 +15,10 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
-const restartAdvice = "keep the copy with --abandon, or delete it with strandline topics delete and run the import again"
+const (
+	restartAdvice      = "keep the copy with --abandon, or delete it with strandline topics delete and run the import again"
+	foreignTopicAdvice = "check --from and --to, then leave the topic out, or delete it in the target with strandline topics delete"
+)
 
 var (
 	errSourceGone = errors.New("the source has deleted the topic, or hides it from this user; keep the copy with --abandon, or delete it with strandline topics delete")
@@ -85,6 +88,7 @@ func (p plan) edits() map[string]edit {
 // plan compares topics in both clusters, and has the target validate the changes. It writes nothing.
 func (r *run) plan(ctx context.Context, names []string) plan {
 	p := r.describe(ctx, names)
+	r.excludeUsed(ctx, p)
 	absent := map[string]edit{}
 	for name, t := range p.topics {
 		if !t.state.exists {
@@ -160,7 +164,7 @@ func (r *run) checkPair(t *topicPair) error {
 	case otherSource:
 		return kindError{fmt.Errorf("the target's topic is a copy of another source (%s, not %s); check --from, or delete the copy with strandline topics delete", t.state.Source, t.sourceID), errConflict}
 	case t.state.exists && t.target.partitions > t.source.partitions:
-		return fmt.Errorf("it has %d partitions in the target, but only %d in the source, so keys would move; delete it in the target with strandline topics delete", t.target.partitions, t.source.partitions)
+		return fmt.Errorf("it has %d partitions in the target, but only %d in the source, so keys would move; %s", t.target.partitions, t.source.partitions, foreignTopicAdvice)
 	case !hasPolicy:
 		return errors.New("the source does not report its cleanup.policy; grant DescribeConfigs on the topic")
 	}
