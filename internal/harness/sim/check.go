@@ -211,7 +211,7 @@ func (k *checker) written(p *process, key string) {
 	if k.arrivesAfterPurge(key) {
 		k.leftovers = append(k.leftovers, leftover{key, o, k.era()})
 	}
-	if len(o.cleaned) > 0 {
+	if len(o.cleaned) > 0 && parsed.Kind != segment.KeySlot {
 		k.sim.cleanedUploaded()
 	}
 }
@@ -228,12 +228,12 @@ func (k *checker) acknowledged(p *process, recs []*record, res localtier.Result,
 	for i, r := range recs {
 		r.acked, r.chain, r.term, r.seq = ack, chain, res.Term, res.First+segment.Seq(i)
 		k.issued(p, r)
-		past := int(r.seq) <= len(h.rows)
+		past := r.seq <= h.last()
 		switch {
 		case past && r.inHistory:
 		case ack == localtier.AckMirrored && r.mirrored && k.excused(exemptMirrorLost, len(k.sim.back.former) > 0): // the catalog has lost it, or the slot before it
 		case ack != localtier.AckLocal && !k.excused(exemptAwaitsReplay, r.was):
-			k.violated("I8", "%s acknowledged %q as %s, at %s seq %d, where the history has %d rows and this is not among them", p.name, short(r.payload), ack, chain, r.seq, len(h.rows))
+			k.violated("I8", "%s acknowledged %q as %s, at %s seq %d, where the history has %d rows and this is not among them", p.name, short(r.payload), ack, chain, r.seq, h.last())
 		case !past:
 			h.waiting[r.seq] = append(h.waiting[r.seq], r)
 		}

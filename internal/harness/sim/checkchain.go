@@ -61,8 +61,8 @@ func (k *checker) monotonic(old, row *catalog.ChainRow) {
 // raised: retention goes past no consumer of the row, and gives up nothing that is not
 // absorbed.
 func (k *checker) raised(old, row *catalog.ChainRow) {
-	if int(row.WatermarkSeq) > len(k.model.chain(row.Chain).rows) {
-		k.violated("I1", "chain %s: watermark %d above the history's %d rows", row.Chain, row.WatermarkSeq, len(k.model.chain(row.Chain).rows))
+	if row.WatermarkSeq > k.model.chain(row.Chain).last() {
+		k.violated("I1", "chain %s: watermark %d above the history's %d rows", row.Chain, row.WatermarkSeq, k.model.chain(row.Chain).last())
 	}
 	for _, c := range old.Consumers {
 		if asked := max(k.asked[row.Chain], c.Cursor); row.WatermarkSeq > asked {
@@ -76,9 +76,8 @@ func (k *checker) raised(old, row *catalog.ChainRow) {
 
 // expiredInOrder checks that retention deleted no row while an older row of its stream is live.
 func (k *checker) expiredInOrder(v memory.View, old, row *catalog.ChainRow) {
-	rows := k.model.chain(row.Chain).rows
-	for seq := old.WatermarkSeq + 1; seq <= row.WatermarkSeq && int(seq) <= len(rows); seq++ {
-		stream := rows[seq-1].stream
+	for _, expired := range k.model.chain(row.Chain).between(old.WatermarkSeq+1, row.WatermarkSeq+1) {
+		stream, seq := expired.stream, expired.seq
 		t := k.model.stream(stream)
 		if i := t.find(segment.Pos{Epoch: row.Epoch, Seq: seq}) - 1; i >= 0 && k.isLive(v, stream, t.chain[i], t.at[i]) {
 			k.violated("I1", "chain %s: retention deleted seq %d of %q before its older row %s", row.Chain, seq, stream, t.at[i])
@@ -130,17 +129,17 @@ func (k *checker) absorbed(v memory.View, row *catalog.ChainRow, id segment.ID) 
 	}
 	h := k.model.chain(row.Chain)
 	next := slot.First // the history may be ahead by mirrored rows
-	if int(next) > len(h.rows)+1 || int(next) <= len(h.rows) && !k.sim.cfg.mirror {
-		k.violated("I8", "chain %s: slot %d begins at seq %d, the history ends at %d", row.Chain, id, slot.First, len(h.rows))
+	if next > h.last()+1 || next <= h.last() && !k.sim.cfg.mirror {
+		k.violated("I8", "chain %s: slot %d begins at seq %d, the history ends at %d", row.Chain, id, slot.First, h.last())
 		return
 	}
 	for _, r := range o.rows {
-		if r.seq != next {
-			k.violated("I8", "chain %s: slot %d has seq %d after %d", row.Chain, id, r.seq, next-1)
+		if r.first != next {
+			k.violated("I8", "chain %s: slot %d has seq %d after %d", row.Chain, id, r.first, next-1)
 			return
 		}
 		k.extendHistory(row.Chain, r)
-		next++
+		next = r.seq + 1
 	}
 	if slot.Next != next {
 		k.violated("I8", "chain %s: slot %d is said to end before seq %d, and holds rows up to %d", row.Chain, id, slot.Next, next-1)
@@ -150,7 +149,7 @@ func (k *checker) absorbed(v memory.View, row *catalog.ChainRow, id segment.ID) 
 // happened adds one row to the history.
 func (k *checker) happened(c segment.Chain, r slotRow) {
 	h := k.model.chain(c)
-	h.rows = append(h.rows, past{r.stream, r.sum})
+	h.rows = append(h.rows, r.pastRow)
 	k.model.stream(r.stream).add(segment.Pos{Epoch: c.Epoch, Seq: r.seq}, c, r.sum)
 	k.displaced(c, r)
 	k.again(c, r)

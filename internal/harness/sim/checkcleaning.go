@@ -63,7 +63,11 @@ func (k *checker) wasCleaned(stream string, at segment.Pos) bool {
 // countsCutGaps reports whether a trim or rebuild may have divided a ref's gaps. Its tally is then that
 // of its object, and no longer that of the history.
 func (k *checker) countsCutGaps(v memory.View, r *catalog.Ref) bool {
-	return r.Codec.HasGaps() && (k.sim.rebuilt || !k.isLive(v, r.Stream, k.model.stream(r.Stream).chain[0], k.model.stream(r.Stream).at[0]))
+	if !r.Codec.HasGaps() {
+		return false
+	}
+	t := k.model.stream(r.Stream)
+	return k.sim.rebuilt || !k.isLive(v, r.Stream, t.chain[0], segment.Pos{Epoch: t.at[0].Epoch, Seq: k.model.firstSeqOf(t, 0)})
 }
 
 // startOfGap returns the first entry of a cleaned entry's gap, or else e. A trim at an offset inside
@@ -79,20 +83,31 @@ func (k *checker) startOfGap(e *entry) *entry {
 	return e
 }
 
-// restOfGap counts the live rows before a ref that starts with the rest of a trimmed gap. The gap
-// numbers them with its last seqs, so the ref can start after their own.
+// restOfGap counts the live rows before a ref that starts with the rest of a trimmed or divided gap.
+// The gap numbers them with its last seqs, so the ref can start after their own.
 func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 	t, from := k.model.stream(r.Stream), v.LiveFrom(r)
 	mayHaveGaps := r.Kind == catalog.RefLost || k.countsCutGaps(v, r) // a lost ref has no codec
-	if !mayHaveGaps || !r.PrevLast.Less(from) || !r.PrevLast.Less(r.FirstPos()) || r.PrevLast.Epoch != r.Epoch {
+	if !mayHaveGaps || !r.PrevLast.Less(r.FirstPos()) || r.PrevLast.Epoch != r.Epoch {
 		return 0, false
 	}
-	for i := t.find(from); i < t.find(r.FirstPos()); i++ {
+	if trimmed := r.PrevLast.Less(from); !trimmed && !k.dividedByRebuild(r) {
+		return 0, false
+	}
+	for i := t.find(later(from, r.PrevLast.Next())); i < t.find(r.FirstPos()); i++ {
 		if rows++; !k.wasCleaned(r.Stream, t.at[i]) {
 			return 0, false
 		}
 	}
 	return rows, true
+}
+
+// dividedByRebuild reports whether a rebuilt ref follows a row of the history, and counts exactly the
+// rows after it. A rebuild divides a gap where the copy that it has chosen for the earlier rows ends.
+func (k *checker) dividedByRebuild(r *catalog.Ref) bool {
+	t := k.model.stream(r.Stream)
+	linked, _ := t.span(r.PrevLast, r.PrevLast)
+	return k.sim.rebuilt && linked == 1 && r.Rows == k.model.seqsIn(t, r.PrevLast.Next(), r.LastPos())
 }
 
 // checkCleaned follows every change of the refs. It checks what a replay would return at that moment.
@@ -104,7 +119,7 @@ func (k *checker) checkCleaned(v memory.View) {
 		history := k.historyOf(streamOf(part))
 		served := map[string]*entry{} // the last of each key so far
 		for _, e := range history {
-			if !k.isLive(v, e.stream, e.shard, e.pos) {
+			if e.isHole() || !k.isLive(v, e.stream, e.shard, e.pos) {
 				continue
 			}
 			r := refFrom(v, e.stream, e.pos)
@@ -179,6 +194,7 @@ func (k *checker) countCleaned(e *entry, replaced bool) {
 	count("a last tombstone", !replaced)
 	count("a packed batch", e.batch.Packed != nil)
 	count("a plain batch", e.batch.Packed == nil)
+	count("an imported record", e.imported != nil)
 	count("a mirrored record", e.mirrored)
 	count("after a rollback", s.cfg.Rollback && s.back.commitsLost)
 	count("after a rebuild", s.rebuilt)
@@ -236,7 +252,7 @@ func (k *checker) replacedErased(v memory.View) {
 			continue
 		}
 		history := slices.DeleteFunc(k.historyOf(streamOf(part)), func(e *entry) bool {
-			return !e.decision.visible() || !k.isLive(v, e.stream, e.shard, e.pos) || refFrom(v, e.stream, e.pos).Kind == catalog.RefLost
+			return e.isHole() || !e.decision.visible() || !k.isLive(v, e.stream, e.shard, e.pos) || refFrom(v, e.stream, e.pos).Kind == catalog.RefLost
 		})
 		last := lastOfKeys(history)
 		for i, e := range history {

@@ -29,7 +29,8 @@ func (k *checker) offsetFollows(e *entry) {
 			next = old.offset + 1
 		}
 	}
-	if e.offset > next {
+	start := k.importedStart(e.batch.partition(), e.life)
+	if e.offset > max(next, start) {
 		k.violated(ruleNoSkip, "%q got offset %d of %q, which ended at %d", short(e.payload), e.offset, e.stream, next)
 	}
 }

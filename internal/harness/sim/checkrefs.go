@@ -77,7 +77,9 @@ func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 		k.violated("I2", "stream %q: ref %s to %s: %s holds %d rows (sum %x), the history %d (sum %x)", r.Stream, r.FirstPos(), r.LastPos(), r.Key, rows, sum, want, wantSum)
 	}
 	if k.countsCutGaps(v, r) {
-		want, wantSum = o.counted[r.Stream].span(r.FirstPos(), r.LastPos())
+		want, wantSum = o.tally(r)
+	} else if r.Codec.HasGaps() {
+		want = k.model.seqsIn(t, r.FirstPos(), r.LastPos())
 	}
 	if r.Rows != want || r.RowSum != wantSum {
 		k.violated("I2", "stream %q: ref %s to %s in %s says %d rows (sum %x), the history has %d (sum %x)", r.Stream, r.FirstPos(), r.LastPos(), r.Key, r.Rows, r.RowSum, want, wantSum)

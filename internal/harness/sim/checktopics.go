@@ -155,6 +155,7 @@ func (k *checker) fetched(part topics.Partition, before topicState, at position,
 	}
 	if at.life == life {
 		k.passes(part, life, f.from, at.offset)
+		k.passesImported(k.sourceOf(part, life), f, at.offset)
 	}
 	k.topics.reached[part] = at
 	return at
@@ -167,8 +168,10 @@ func (k *checker) fetchFailed(part topics.Partition, before topicState, at posit
 	switch {
 	case at.life == unknownLife || at.life != k.lifeSince(part, before):
 	case errors.Is(err, topics.ErrOffsetRange):
-		if k.findEntry(part, at.life, func(v memory.View, e *entry) bool {
-			return e.offset >= at.offset && k.isDead(v, e) || k.excused(exemptDestroyed, e.destroyed)
+		deletedAtSource := at.offset < k.importedStart(part, at.life)
+		if !deletedAtSource && k.findEntry(part, at.life, func(v memory.View, e *entry) bool {
+			missed := e.offset >= at.offset && k.isDead(v, e) || k.deletedInHole(v, e, at.offset)
+			return missed || k.excused(exemptDestroyed, e.destroyed)
 		}) == nil {
 			k.violated(ruleOffset, "a consumer has missed no record, and got: %v", err)
 		}
@@ -218,7 +221,7 @@ func (k *checker) beginCommit(m *member) (accepted func(topics.Partition)) {
 // mayRepeat reports whether a stored batch's retry is new to its leader: the next topic inherited it,
 // or every copy of a slot with its producer's state is lost.
 func (k *checker) mayRepeat(r *record) bool {
-	if r.batch == nil {
+	if r.batch == nil || r.imported != nil {
 		return false
 	}
 	return k.excused(exemptInherited, r.inherited()) || k.producersDestroyed(&record{chain: r.in, seq: r.at})

@@ -102,13 +102,12 @@ func (p *process) policyOf(name string, life int) string {
 }
 
 // addKey gives a record a key, and may make it a tombstone, which has its payload in a header.
-func (p *producer) addKey(r *record, sent *topic.Record) {
-	s := p.p.sim
-	r.key = fmt.Sprint("key ", int(time.Since(s.trace.began)/keyPeriod)+p.rng.IntN(s.cfg.clean.keys))
+func (s *Sim) addKey(rng *rand.Rand, r *record, sent *topic.Record) {
+	r.key = fmt.Sprint("key ", int(time.Since(s.trace.began)/keyPeriod)+rng.IntN(s.cfg.clean.keys))
 	if sent.Key = []byte(r.key); s.cfg.Hooks.Key != nil {
 		sent.Key = s.cfg.Hooks.Key(sent.Key)
 	}
-	if r.tombstone = p.rng.IntN(100) < s.cfg.clean.tombstones; r.tombstone {
+	if r.tombstone = rng.IntN(100) < s.cfg.clean.tombstones; r.tombstone {
 		sent.Value, sent.Headers = nil, []topic.Header{{Key: "payload", Value: sent.Value}}
 	}
 }

@@ -72,10 +72,11 @@ type Config struct {
 	brokers bool
 	probes  bool // see WithProbes
 	// topics: writers serve topics and a group.
-	topics bool
-	load   topicLoad
-	clean  cleanLoad
-	txns   transactionLoad
+	topics  bool
+	load    topicLoad
+	clean   cleanLoad
+	txns    transactionLoad
+	imports importLoad
 	// deletes: their clients are deleteCallers.
 	deletes bool
 	forgets bool // GCMaxAge is short in every seed

@@ -75,11 +75,11 @@ func (k *checker) pulled(p *process, shards []localtier.ShardStatus, c segment.C
 	if !k.isOwner(shards, c) {
 		return
 	}
-	history := k.model.chain(c).rows
+	history := k.model.chain(c)
 	k.sim.cat.View(func(v memory.View) {
 		for _, row := range rows {
-			for seq := cursor + 1; seq < row.Seq && int(seq) <= len(history); seq++ {
-				if stream := history[seq-1].stream; stream[0] != '~' && k.isLive(v, stream, c, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
+			for _, omitted := range history.between(cursor+1, row.Seq) {
+				if stream, seq := omitted.stream, omitted.seq; !omitted.hole && stream[0] != '~' && k.isLive(v, stream, c, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
 					k.violated(ruleSkipped, "%s: a pull of chain %s omitted the live row %d of %q", p.name, c, seq, stream)
 				}
 			}
@@ -100,8 +100,8 @@ func (k *checker) consumersKept(v memory.View) {
 			continue
 		}
 		done := max(promise.cursor, k.asked[row.Chain], row.Consumers[0].Cursor)
-		if history := k.model.chain(row.Chain).rows; k.expiring && int(done) < len(history) {
-			if !k.isLive(v, history[done].stream, row.Chain, segment.Pos{Epoch: row.Epoch, Seq: done + 1}) {
+		if history := k.model.chain(row.Chain); k.expiring && done < history.last() {
+			if !k.isLive(v, history.at(done+1).stream, row.Chain, segment.Pos{Epoch: row.Epoch, Seq: done + 1}) {
 				k.violated(ruleSkipped, "chain %s: shard retention trimmed row %d, which the consumer has not acknowledged", row.Chain, done+1)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
@@ -24,8 +25,13 @@ type content struct {
 
 	// streams has the rows that gaps stand for too, and cleaned says which those are.
 	cleaned map[streamPos]bool
-	// counted is streams with the positions and sums that gaps give their rows.
-	counted map[string]*timeline
+	kept    map[string]*timeline // the other rows
+	gaps    map[string][]storedGap
+}
+
+type storedGap struct {
+	segment.Gap
+	epoch segment.Epoch
 }
 
 type streamPos struct {
@@ -34,9 +40,7 @@ type streamPos struct {
 }
 
 type slotRow struct {
-	seq     segment.Seq
-	stream  string
-	sum     uint64
+	pastRow
 	payload string
 	offset  int64 // -1 outside a partition
 	number  txn.Number
@@ -44,7 +48,8 @@ type slotRow struct {
 
 func slotRowOf(stream string, r segment.Row) slotRow {
 	rec, _ := topic.FromRow(r)
-	return slotRow{r.Seq, stream, segment.RowSum(r), payloadIn(&rec), rec.Offset, txn.Number(rec.Transaction)}
+	row := pastRow{past: past{stream, segment.RowSum(r)}, first: r.Seq, seq: r.Seq}
+	return slotRow{row, payloadIn(&rec), rec.Offset, txn.Number(rec.Transaction)}
 }
 
 func digest(body []byte) uint64 { return xxhash.Sum64(body) }
@@ -55,7 +60,7 @@ func (k *checker) decode(body []byte) (*content, error) {
 	if err != nil || need > 0 {
 		return nil, fmt.Errorf("footer (%d bytes more needed): %w", need, err)
 	}
-	out := &content{footer: f, streams: map[string]*timeline{}, counted: map[string]*timeline{}, cleaned: map[streamPos]bool{}}
+	out := &content{footer: f, streams: map[string]*timeline{}, kept: map[string]*timeline{}, gaps: map[string][]storedGap{}, cleaned: map[streamPos]bool{}}
 	for i := range f.Chunks {
 		c := &f.Chunks[i]
 		if stored := body[c.Offset:c.End()]; c.Stream == "" {
@@ -93,47 +98,76 @@ func (k *checker) addChunk(o *content, c *segment.Chunk, stored []byte) error {
 		_, err = segment.TallyFrames(raw) // verifies them
 	}
 	if o.streams[c.Stream] == nil {
-		o.streams[c.Stream], o.counted[c.Stream] = &timeline{total: []uint64{0}}, &timeline{total: []uint64{0}}
+		o.streams[c.Stream], o.kept[c.Stream] = &timeline{total: []uint64{0}}, &timeline{total: []uint64{0}}
 	}
 	for ; err == nil && len(raw) > 0; raw = raw[segment.FrameLen(raw):] {
-		f := segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]}
-		if _, gap, notGap := f.Gap(); notGap == nil {
-			k.addGap(o, c, &gap)
-		} else {
-			err = o.addBatch(c, f.Payload)
-		}
+		err = k.addFrame(o, c, segment.Frame{Payload: raw[segment.FrameHeaderBytes:segment.FrameLen(raw)]})
 	}
 	return err
 }
 
-func (o *content) addBatch(c *segment.Chunk, payload []byte) error {
-	b, err := segment.DecodeBatch(payload)
+// rowsInFrame decodes a batch, or the gap that a writer has stored for an imported hole.
+func rowsInFrame(f segment.Frame) (rows []slotRow, _ error) {
+	if stream, gap, notGap := f.Gap(); notGap == nil {
+		row := pastRow{past: past{string(stream), gap.RowSum}, first: gap.First, seq: gap.Last, hole: true}
+		last := gap.Offset + int64(gap.Rows) - 1
+		return []slotRow{{pastRow: row, payload: holeName(row.stream, gap.Offset, last), offset: last}}, nil
+	}
+	b, err := segment.DecodeBatch(f.Payload)
 	for i, r := range b.Rows {
 		r.Seq = b.First + segment.Seq(i)
-		at, chain, sum := segment.Pos{Epoch: c.Epoch, Seq: r.Seq}, segment.Chain{Epoch: c.Epoch, Shard: c.Shard}, segment.RowSum(r)
-		o.streams[c.Stream].add(at, chain, sum)
-		o.counted[c.Stream].add(at, chain, sum)
-		if o.footer.Kind == segment.ObjSlot {
-			o.rows = append(o.rows, slotRowOf(c.Stream, r))
+		rows = append(rows, slotRowOf(b.Stream, r))
+	}
+	return rows, err
+}
+
+func (k *checker) addFrame(o *content, c *segment.Chunk, f segment.Frame) error {
+	inSlot := o.footer.Kind == segment.ObjSlot
+	if _, gap, notGap := f.Gap(); notGap == nil {
+		o.gaps[c.Stream] = append(o.gaps[c.Stream], storedGap{gap, c.Epoch})
+		if !inSlot {
+			k.addGap(o, c, &gap)
+			return nil
 		}
 	}
+	rows, err := rowsInFrame(f)
+	for _, r := range rows {
+		at, chain := segment.Pos{Epoch: c.Epoch, Seq: r.seq}, segment.Chain{Epoch: c.Epoch, Shard: c.Shard}
+		o.streams[c.Stream].add(at, chain, r.sum)
+		if r.hole {
+			o.cleaned[streamPos{c.Stream, at}] = true
+		} else {
+			o.kept[c.Stream].add(at, chain, r.sum)
+		}
+	}
+	if inSlot {
+		o.rows = append(o.rows, rows...)
+	}
 	return err
+}
+
+// tally counts a ref's rows at the positions, and with the sums, that gaps give them.
+func (o *content) tally(r *catalog.Ref) (rows, sum uint64) {
+	rows, sum = o.kept[r.Stream].span(r.FirstPos(), r.LastPos())
+	for _, g := range o.gaps[r.Stream] {
+		if g.epoch == r.Epoch {
+			part := g.Cut(r.First, r.Last)
+			rows, sum = rows+part.Rows, sum+part.RowSum
+		}
+	}
+	return rows, sum
 }
 
 // addGap takes a gap's rows from the history, or from the part of it that the catalog has lost.
 func (k *checker) addGap(o *content, c *segment.Chunk, g *segment.Gap) {
 	chain := segment.Chain{Epoch: c.Epoch, Shard: c.Shard}
-	for seq := g.First; seq <= g.Last; seq++ {
-		at, row := segment.Pos{Epoch: c.Epoch, Seq: seq}, k.sim.back.lost[chain][seq]
-		if history := k.model.chain(chain).rows; int(seq) <= len(history) {
-			row = history[seq-1]
-		}
+	h := k.model.chain(chain)
+	lost := k.sim.back.lostBetween(chain, max(g.First, h.last()+1), g.Last+1)
+	for _, row := range slices.Concat(h.between(g.First, g.Last+1), lost) {
 		if row.stream == c.Stream {
+			at := segment.Pos{Epoch: c.Epoch, Seq: row.seq}
 			o.streams[c.Stream].add(at, chain, row.sum)
 			o.cleaned[streamPos{c.Stream, at}] = true
-		}
-		if part := g.Cut(seq, seq); part.Rows > 0 {
-			o.counted[c.Stream].add(at, chain, part.RowSum)
 		}
 	}
 	last, offset := segment.Pos{Epoch: c.Epoch, Seq: g.Last}, g.Offset+int64(g.Rows)-1

@@ -124,6 +124,7 @@ func (k *checker) countConsumed(e *entry) {
 	count("in a recreated topic", e.life > 0)
 	count("after a stream was forgotten", len(k.lives) > 0)
 	count("from the mirror", e.pos.Seq >= k.rows[e.shard].NextSeq)
+	count("during an import", e.imported != nil && !e.imported.log.wasOpened)
 	count("with automatic writers", s.cfg.auto)
 	count("with static writers", !s.cfg.auto)
 }
@@ -133,7 +134,7 @@ func WantedWithTopics() []string {
 	faults := slices.DeleteFunc(Wanted(), func(w string) bool {
 		return !strings.HasPrefix(w, "event ") && !strings.HasPrefix(w, "fault store ") && !strings.HasPrefix(w, "fault catalog ")
 	})
-	return append(faults,
+	return append(slices.Concat(faults, wantedWithImports()),
 		"consumed after a rollback", "consumed after a rebuild", "consumed after a reshard", "consumed after a salvage",
 		"consumed in a recreated topic", "consumed after a stream was forgotten", "consumed from the mirror",
 		"consumed with automatic writers", "consumed with static writers", "rollback replayed", "rebuilt after a rollback", "rebuilt after a drop",

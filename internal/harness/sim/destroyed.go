@@ -26,7 +26,7 @@ func (k *checker) writeOff(v memory.View, missing []rebuild.Missing) {
 		case !rec.inHistory:
 		case ref == nil || at.Less(ref.FirstPos()):
 			k.model.stream(rec.stream).remove(at)
-			k.model.chain(rec.in).rows[at.Seq-1].stream = "~missing"
+			k.model.chain(rec.in).at(at.Seq).stream = "~missing"
 		case ref.Kind != catalog.RefLost:
 			continue
 		}

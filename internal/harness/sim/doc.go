@@ -1,6 +1,6 @@
 // Package sim runs the real code of writers, auditors and readers against a bucket, a
 // catalog and disks in memory, in virtual time, from one seed; and holds the world to the
-// invariants I1 to I8 and I10 to I14 after every step, and, in the seeds of Calm, in which nothing goes
+// invariants I1 to I8 and I10 to I15 after every step, and, in the seeds of Calm, in which nothing goes
 // wrong, to I9 at the end.
 //
 //	seed ──> scheduler: which call of which process goes next, and what becomes of it
@@ -55,6 +55,8 @@
 //	transactions.go  runs with transactions; transactor.go their producers; committedreader.go their readers;
 //	                 transactionmodel.go their outcomes; checktransactions.go and checkisolation.go I14;
 //	                 abandoned.go how Flink finds the open ones; intruder.go a token for other IDs
+//	imports.go       runs with imports; importsource.go their sources; importer.go their importers;
+//	                 checkimports.go I15; coverimports.go what they reach
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
 //	                 rebuild.go the real rebuild; promises.go what must survive both
@@ -64,6 +66,7 @@
 //	exemptions.go    the cases in which a rule is relaxed; checkcuts.go commits that no loss may undo
 //	script.go        fixed sequences of actions: scriptfaults.go, scriptrecovery.go
 //	model.go         what clients know, and the one history of each chain and stream
+//	history.go       the rows of a chain by seq, with imported holes
 //	content.go       what an object holds
 //	check.go         the rules: checkchain.go I6 I8, checkrefs.go I1 I2, checkobjects.go I3 I4,
 //	                 checkslots.go what a slot, a burned key and a seq have to pass

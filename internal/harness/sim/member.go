@@ -221,6 +221,7 @@ func (f *fetched) take(p *process, r *topic.Record) {
 		p.hit("packed batch fetched as rows")
 	}
 	recordstest.Each((*records.Record)(r), func(r *records.Record) {
+		p.sim.check.equalsSource((*topic.Record)(r))
 		f.records = append(f.records, numbered{r.Offset, payloadIn((*topic.Record)(r))})
 	})
 }

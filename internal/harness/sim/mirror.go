@@ -112,7 +112,7 @@ func (k *checker) mirrored() {
 		}
 	}
 	for c, end := range ends {
-		if have := len(k.model.chain(c).rows); int(end.next) <= have {
+		if have := k.model.chain(c).last(); end.next <= have {
 			k.violated(ruleMirror, "chain %s has %d rows, but a new owner could continue only at seq %d", c, have, end.next)
 		}
 	}
@@ -153,15 +153,13 @@ func (k *checker) rowsOf(p *mirrortable.Piece) []slotRow {
 	}
 	raw, err := k.mirror.keys.Open(context.Background(), p)
 	var rows []slotRow
-	for payload, frameErr := range mirror.Batches(p, raw) {
-		batch, batchErr := segment.DecodeBatch(payload)
-		err = errors.Join(err, frameErr, batchErr)
-		for i, r := range batch.Rows {
-			r.Seq = batch.First + segment.Seq(i)
-			rows = append(rows, slotRowOf(batch.Stream, r))
-			if rec := k.model.byPayload[rows[len(rows)-1].payload]; rec != nil {
-				rec.mirrored = true
-			}
+	for frame, frameErr := range mirror.Frames(p, raw) {
+		inFrame, decodeErr := rowsInFrame(frame)
+		rows, err = append(rows, inFrame...), errors.Join(err, frameErr, decodeErr)
+	}
+	for _, r := range rows {
+		if rec := k.model.byPayload[r.payload]; rec != nil {
+			rec.mirrored = true
 		}
 	}
 	if err != nil {
@@ -180,10 +178,10 @@ func (k *checker) failedAtRestoredPiece(message string) bool {
 
 // extendHistory adds the next row of a chain, or checks one that the mirror has already added.
 func (k *checker) extendHistory(c segment.Chain, r slotRow) {
-	switch rows := k.model.chain(c).rows; {
-	case int(r.seq) > len(rows):
+	switch h := k.model.chain(c); {
+	case r.first > h.last():
 		k.happened(c, r)
-	case rows[r.seq-1] != past{r.stream, r.sum}:
+	case *h.at(r.first) != r.pastRow:
 		k.violated("I8", "chain %s seq %d was mirrored, and now holds another row, %q", c, r.seq, short(r.payload))
 	}
 }
@@ -192,12 +190,11 @@ func (k *checker) extendHistory(c segment.Chain, r slotRow) {
 // replaced. If its commits were lost, those rows are from then on only as safe as local ones.
 func (k *checker) dropMirrored(commitsLost bool) {
 	for c, h := range k.model.chains {
-		for next := max(1, k.rows[c].NextSeq); len(h.rows) >= int(next); {
-			last := len(h.rows) - 1
-			at := segment.Pos{Epoch: c.Epoch, Seq: segment.Seq(last + 1)}
-			k.mirror.dropped = append(k.mirror.dropped, droppedRow{h.rows[last], at})
-			k.model.stream(h.rows[last].stream).remove(at)
-			h.rows = h.rows[:last]
+		for next := max(1, k.rows[c].NextSeq); h.last() >= next; {
+			last := h.pop()
+			at := segment.Pos{Epoch: c.Epoch, Seq: last.seq}
+			k.mirror.dropped = append(k.mirror.dropped, droppedRow{last.past, at})
+			k.model.stream(last.stream).remove(at)
 		}
 	}
 	for _, r := range k.model.records {

@@ -34,10 +34,11 @@ type record struct {
 	tombstone bool
 
 	attempted time.Time
-	ackedAt   time.Time // of a batch
-	batch     *batch    // nil unless it was produced to a topic
-	entry     *entry    // its latest, in a run with topics
-	removed   bool      // an acknowledged delete covers it
+	ackedAt   time.Time   // of a batch
+	batch     *batch      // nil unless it was produced to a topic
+	imported  *sourceItem // nil unless it is a record or hole of a source
+	entry     *entry      // its latest, in a run with topics
+	removed   bool        // an acknowledged delete covers it
 	// removedEarly means that it was unpublished when the last such delete began.
 	removedEarly bool
 	pulled       bool // by the cursor of a run with transactions
@@ -61,7 +62,7 @@ type record struct {
 
 // history is a chain's rows, from seq 1 on.
 type history struct {
-	rows []past
+	rows []pastRow
 	// waiting are rows acknowledged as local whose seqs are not absorbed yet.
 	waiting map[segment.Seq][]*record
 }

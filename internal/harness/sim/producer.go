@@ -70,6 +70,10 @@ type batch struct {
 	transaction *transaction // nil for none
 }
 
+func (b *batch) partition() topics.Partition {
+	return topics.Partition{Topic: b.Topic, Index: b.Partition}
+}
+
 func (p *producer) turn() {
 	part := partitions[p.rng.IntN(len(partitions))]
 	state, w := p.p.sim.check.topicNow(part.Topic), p.windows[part]
@@ -102,7 +106,7 @@ func (p *producer) addBatch(part topics.Partition, w *window) {
 	for i, r := range b.records {
 		r.batch, b.Records = b, append(b.Records, topic.Record{Time: time.Now().Truncate(time.Millisecond).UnixNano(), Value: []byte(r.payload)})
 		if s.cfg.cleans() {
-			p.addKey(r, &b.Records[i])
+			s.addKey(p.rng, r, &b.Records[i])
 		}
 	}
 	if p.rng.IntN(3) > 0 {
@@ -205,7 +209,11 @@ func (t *topicServer) enqueue(ctx context.Context, b *batch, connected time.Time
 	defer serving(-1)
 	req := b.Produce
 	req.Connected, req.Burst = connected, burst
+	refused := s.check.beginProduce(b)
 	pending, err := t.topics().Produce(ctx, req)
+	if errors.Is(err, topic.ErrImporting) && t.p.alive() {
+		refused()
+	}
 	if errors.Is(err, topic.ErrProducerLimit) {
 		t.p.hit("producer delayed")
 	}

@@ -68,7 +68,7 @@ func (k *checker) everStored(p *process, stream string, rows []got) {
 		n, sum := k.model.stream(stream).span(r.at, r.at)
 		found := n == 1 && sum == r.sum || slices.Contains(k.mirror.dropped, droppedRow{past{stream, r.sum}, r.at})
 		for c, lost := range k.sim.back.lost {
-			found = found || c.Epoch == r.at.Epoch && lost[r.at.Seq] == past{stream, r.sum}
+			found = found || c.Epoch == r.at.Epoch && lost[r.at.Seq].past == past{stream, r.sum}
 		}
 		if !found {
 			k.violated("I7", "%s read a row of %q at %s that was never stored there", p.name, stream, r.at)

@@ -195,7 +195,7 @@ func (k *checker) scanOf(rng *rand.Rand) (segment.Chain, int, bool) {
 		return segment.Chain{}, 0, false
 	}
 	c := chains[rng.IntN(len(chains))]
-	return c, len(k.model.chain(c).rows), true
+	return c, int(k.model.chain(c).last()), true
 }
 
 // scanned is I7 for a shard scan.
@@ -212,7 +212,7 @@ func (k *checker) scanned(p *process, c segment.Chain, tip int, rows []coldload.
 	k.sim.cat.View(func(v memory.View) {
 		next := segment.Seq(1)
 		for _, r := range rows {
-			if r.Seq < next || int(r.Seq) > len(h.rows) || h.rows[r.Seq-1] != (past{r.Stream, segment.RowSum(r.Row)}) {
+			if r.Seq < next || r.Seq > h.last() || h.at(r.Seq).past != (past{r.Stream, segment.RowSum(r.Row)}) {
 				k.violated("I7", "%s scanned %s and got seq %d of %q, which is not the history's, or not in order", p.name, c, r.Seq, r.Stream)
 				return
 			}
@@ -228,9 +228,9 @@ func (k *checker) scanned(p *process, c segment.Chain, tip int, rows []coldload.
 }
 
 func (k *checker) unscanned(v memory.View, p *process, c segment.Chain, from, to segment.Seq) {
-	for seq := from; seq < to; seq++ {
-		stream := k.model.chain(c).rows[seq-1].stream
-		if stream[0] != '~' && k.isLive(v, stream, c, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
+	for _, row := range k.model.chain(c).between(from, to) {
+		stream, seq := row.stream, row.seq
+		if !row.hole && stream[0] != '~' && k.isLive(v, stream, c, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
 			k.violated("I7", "%s scanned %s and was not given seq %d of %q, which is live", p.name, c, seq, stream)
 			return
 		}
@@ -239,9 +239,9 @@ func (k *checker) unscanned(v memory.View, p *process, c segment.Chain, from, to
 
 // atChainLoss is atLoss for a scan.
 func (k *checker) atChainLoss(c segment.Chain, next segment.Seq) bool {
-	rows := k.model.chain(c).rows
-	for seq := next; int(seq) <= len(rows); seq++ {
-		if rows[seq-1].stream == "~missing" || k.isLost(rows[seq-1].stream, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
+	h := k.model.chain(c)
+	for _, row := range h.between(next, h.last()+1) {
+		if row.stream == "~missing" || k.isLost(row.stream, segment.Pos{Epoch: c.Epoch, Seq: row.seq}) {
 			return true // that row, or one that is merged with it; it may be dead by now
 		}
 	}

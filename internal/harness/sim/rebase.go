@@ -49,14 +49,12 @@ func (k *checker) forget(c segment.Chain, next segment.Seq) {
 	h := k.model.chain(c)
 	lost := k.sim.back.lost[c]
 	if lost == nil {
-		lost = map[segment.Seq]past{}
+		lost = map[segment.Seq]pastRow{}
 		k.sim.back.lost[c] = lost
 	}
-	for len(h.rows) >= int(next) {
-		seq := segment.Seq(len(h.rows))
-		row := h.rows[seq-1]
-		lost[seq] = row
-		h.rows = h.rows[:seq-1]
+	for h.last() >= next {
+		row := h.pop()
+		lost[row.seq] = row
 		t := k.model.stream(row.stream)
 		n := len(t.at) - 1
 		t.at, t.chain, t.total = t.at[:n], t.chain[:n], t.total[:n+1]
@@ -71,20 +69,22 @@ func (k *checker) forget(c segment.Chain, next segment.Seq) {
 // remember extends a chain's history to the end that a rebuild found: first with the rows that
 // the catalog had lost, then with those of slots that were never registered.
 func (k *checker) remember(v memory.View, c segment.Chain, next segment.Seq) {
-	h, lost := k.model.chain(c), k.sim.back.lost[c]
-	seq := segment.Seq(len(h.rows) + 1)
-	for ; seq < next && lost[seq] != (past{}); seq++ {
-		h.rows = append(h.rows, lost[seq])
-		k.model.stream(lost[seq].stream).add(segment.Pos{Epoch: c.Epoch, Seq: seq}, c, lost[seq].sum)
+	h := k.model.chain(c)
+	for _, row := range k.sim.back.lostBetween(c, h.last()+1, next) {
+		if row.first == h.last()+1 {
+			h.rows = append(h.rows, row)
+			k.model.stream(row.stream).add(segment.Pos{Epoch: c.Epoch, Seq: row.seq}, c, row.sum)
+		}
 	}
+	seq := h.last() + 1
 	k.relate(c, func(rec *record) { rec.inHistory = rec.inHistory || rec.was && rec.at < next })
 	for slot := range v.Slots(c, 0) {
 		if slot.First >= seq && !slot.Void && slot.Next > slot.First {
 			k.absorbed(v, v.Chain(c), slot.ID)
 		}
 	}
-	if len(h.rows)+1 != int(next) {
-		k.violated(ruleRebuild, "chain %s ends before seq %d, but %d rows were stored", c, next, len(h.rows))
+	if h.last()+1 != next {
+		k.violated(ruleRebuild, "chain %s ends before seq %d, but %d rows were stored", c, next, h.last())
 	}
 }
 
@@ -98,7 +98,7 @@ func (k *checker) relate(c segment.Chain, do func(*record)) {
 
 // again: a row whose absorb was lost is absorbed again as it was; nothing else takes its place.
 func (k *checker) again(c segment.Chain, r slotRow) {
-	if was, ok := k.sim.back.lost[c][r.seq]; ok && was != (past{r.stream, r.sum}) && !k.isLost(was.stream, segment.Pos{Epoch: c.Epoch, Seq: r.seq}) {
+	if was, ok := k.sim.back.lost[c][r.seq]; ok && was != r.pastRow && !k.isLost(was.stream, segment.Pos{Epoch: c.Epoch, Seq: r.seq}) {
 		k.violated("I8", "chain %s seq %d: a row of %q stood there before the catalog was rolled back, and now another one of %q does", c, r.seq, was.stream, r.stream)
 	}
 }

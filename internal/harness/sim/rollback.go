@@ -33,13 +33,13 @@ type rollback struct {
 	// state before the rollback, or at a rebuild's revocation if the catalog was valid until then.
 	lastValid *memory.Snapshot
 	// lost are the rows whose registration was lost.
-	lost map[segment.Chain]map[segment.Seq]past
+	lost map[segment.Chain]map[segment.Seq]pastRow
 	// loose are objects whose intent or marker was lost. The final sweep must delete them.
 	loose map[string]bool
 }
 
 func newRollback() rollback {
-	return rollback{loose: map[string]bool{}, lost: map[segment.Chain]map[segment.Seq]past{}}
+	return rollback{loose: map[string]bool{}, lost: map[segment.Chain]map[segment.Seq]pastRow{}}
 }
 
 // condemned reports whether a former catalog had condemned the key.

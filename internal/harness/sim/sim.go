@@ -280,6 +280,9 @@ func (s *Sim) start() {
 		s.startCleaning()
 	}
 	s.startTransactions()
+	if s.cfg.hasImports() {
+		s.startImports()
+	}
 }
 
 // begin starts a process of a role.

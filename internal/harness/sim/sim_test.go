@@ -27,6 +27,7 @@ var (
 	onlyTopics      = flag.Bool("topics", false, "skip the seeds of TestSim that have no topics")
 	onlyClean       = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	onlyTxns        = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
+	onlyImports     = flag.Bool("imports", false, "skip the seeds of TestSim that have no imports")
 	smallWindow     = flag.Bool("small-window", false, "give every recommended seed small producer tables")
 	onlyRecommended = flag.Bool("recommended", false, "skip the seeds of TestSim that do not run the recommended configuration")
 	logs            = flag.Bool("logs", false, "print what the processes log")
@@ -109,6 +110,8 @@ func selected(n uint64) bool {
 	switch {
 	case *onlyTopics && !hasTopics(n), *onlyClean && !hasCleaning(n), *onlyTxns && !hasTransactions(n), *onlyRecommended && !isRecommended(n):
 		return false
+	case *onlyImports && !hasImports(n):
+		return false
 	}
 	return true
 }
@@ -128,6 +131,9 @@ func hasCleaning(n uint64) bool { return n%13%6 == 4 }
 
 // hasTransactions selects half of those with cleaning, and at least half of those without.
 func hasTransactions(n uint64) bool { return hasTopics(n) && n%13 > 6 }
+
+// hasImports selects a quarter of the seeds with topics, by a modulus that no other choice uses.
+func hasImports(n uint64) bool { return hasTopics(n) && n%31%4 == 1 }
 
 func hasShortWindow(n uint64) bool { return n%17 == 9 || *short }
 
@@ -157,6 +163,9 @@ func ordinary(n uint64) sim.Config {
 	}
 	if hasTransactions(n) {
 		cfg = cfg.WithTransactions()
+	}
+	if hasImports(n) {
+		cfg = cfg.WithImports()
 	}
 	switch {
 	case isRecommended(n):
@@ -213,7 +222,7 @@ func (s *totals) add(r sim.Result) {
 
 // print says what was run, if it was many.
 func (s *totals) print() {
-	if s.seeds < round && !*onlyClean && !*onlyTxns && !*onlyRecommended {
+	if s.seeds < round && !*onlyClean && !*onlyTxns && !*onlyImports && !*onlyRecommended {
 		return
 	}
 	took := time.Since(s.began)
@@ -240,7 +249,7 @@ func (s *totals) enough(t *testing.T) {
 	if err := r.Err(); err != nil || r.Coverage[rare] == 0 {
 		t.Errorf("the script for %q reached it %d times: %v", rare, r.Coverage[rare], err)
 	}
-	if s.seeds < coverSeeds || *onlyTopics || *onlyClean || *onlyTxns || *onlyRecommended {
+	if s.seeds < coverSeeds || *onlyTopics || *onlyClean || *onlyTxns || *onlyImports || *onlyRecommended {
 		return
 	}
 	s.coverage[rare] += r.Coverage[rare]

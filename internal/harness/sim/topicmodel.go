@@ -25,6 +25,7 @@ type topicModel struct {
 	configs  map[string]map[string]string // by name
 
 	wasCompacted map[string]bool // by ID
+	sources      map[topicLife]*source
 
 	entries     map[string][]*entry // by stream, including those that the catalog has lost
 	deletions   []*deletion
@@ -39,6 +40,7 @@ func newTopicModel() topicModel {
 		states: map[string]topicState{}, lives: map[string]int{}, marked: map[string]int{}, expiring: map[string]bool{},
 		created: map[string]int{}, names: map[membership.TopicID]string{}, entries: map[string][]*entry{}, reached: map[topics.Partition]position{}, owners: map[topics.Partition]grant{},
 		recorded: map[string]stranded.Deletion{}, outdated: map[string]bool{}, configs: map[string]map[string]string{}, wasCompacted: map[string]bool{},
+		sources: map[topicLife]*source{},
 	}
 }
 
@@ -121,6 +123,7 @@ func (k *checker) readTopics() {
 		if m.states[name] = now; now.deleting {
 			m.marked[name] = max(m.marked[name], now.life+1)
 		}
+		k.readImport(name, def.Import)
 		for _, r := range k.model.records {
 			if b := r.batch; b != nil && b.Topic == name && b.serving > 0 && b.life < now.life && now.live() {
 				b.lastLife = max(b.lastLife, now.life)
@@ -166,8 +169,13 @@ func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 		if e.life = r.topicLife(); k.salvaging || k.excused(exemptInherited, b.inherited) {
 			e.life = max(b.life, k.topics.states[b.Topic].life)
 		}
-		k.offsetIsNew(e)
-		k.offsetFollows(e)
+		if r.imported != nil {
+			k.importedInOrder(e)
+		} else {
+			k.offsetIsNew(e)
+			k.offsetFollows(e)
+			k.followsImport(e)
+		}
 		k.tagged(e, row.number)
 		e.enteredIn = k.rows[c].Term
 		if k.topics.allow(e); e.salvaged && e.mayClean {

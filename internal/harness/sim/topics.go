@@ -233,7 +233,7 @@ func (s *Sim) withTopicServer(m *machine, do func(*topicClient) error) error {
 	})
 }
 
-// finishTopics follows the salvage. Producers retry what is unacknowledged, marked topics must
+// finishTopics follows the salvage. Imports end, producers retry what is unacknowledged, marked topics must
 // disappear, and every consumer must reach the end of its partitions.
 func (s *Sim) finishTopics() error {
 	if !s.cfg.topics {
@@ -241,6 +241,9 @@ func (s *Sim) finishTopics() error {
 	}
 	return s.withTopicServer(s.machines["w1"], func(c *topicClient) error {
 		s.check.deletionsFinished()
+		if err := c.finishImports(); err != nil {
+			return err
+		}
 		for _, producer := range s.producers {
 			producer.topicClient, producer.lostAcks = c, 0
 			for _, part := range partitions {

@@ -251,8 +251,7 @@ func (p *transactor) writeLate(t *transaction) {
 }
 
 func (t *transaction) firstPartition() topics.Partition {
-	b := t.records[0].batch
-	return topics.Partition{Topic: b.Topic, Index: b.Partition}
+	return t.records[0].batch.partition()
 }
 
 func (p *transactor) addBatchOf(t *transaction, part topics.Partition) *batch {
