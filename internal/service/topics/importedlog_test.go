@@ -214,3 +214,18 @@ func TestStrandedImportIsLeftToTheImporter(t *testing.T) {
 		})
 	}
 }
+
+// Counted twice, the rows would seem to cover every offset from 0 on.
+func TestEarliestOffsetOfAPartitionListedTwice(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		x.Must(w.copyTo(1, startingAt(5, w.createCopy(1))))
+		x.Must(w.copyTo(1, offsetsIn(5, 10, 7)))
+		w.Stop()
+		w = x.start()
+		w.wantLatest(10)
+		lookup := OffsetLookup{Partition: Partition{Topic: "orders"}, Timestamp: Earliest}
+		w.ListOffsets(t.Context(), []*OffsetLookup{new(lookup), new(lookup)})
+		w.wantEarliest(1, 5)
+	})
+}

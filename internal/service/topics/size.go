@@ -52,8 +52,12 @@ func runOf(r *catalog.Ref, first segment.Seq) storedRun {
 // is live and was not visited before. One query reads about catalog.MaxPage refs of all streams.
 func (s *Service) eachRef(ctx context.Context, streams []catalog.Stream, visit func(r *catalog.Ref, first segment.Seq)) error {
 	var pending []catalog.PlanRequest
+	listed := map[string]bool{} // a request can name a partition twice
 	for _, st := range streams {
-		pending = append(pending, catalog.PlanRequest{Stream: st.Name, To: st.Last})
+		if !listed[st.Name] {
+			listed[st.Name] = true
+			pending = append(pending, catalog.PlanRequest{Stream: st.Name, To: st.Last})
+		}
 	}
 	for len(pending) > 0 {
 		for i := range pending {
