@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -12,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -168,4 +170,30 @@ func TestDeleteCoversSlotsThatAFailoverLost(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A topic's deletion restarts the offsets before it deletes the rows, so the partition looks empty meanwhile.
+func TestDeleteRecordsDuringAnUnfinishedDeletion(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		var w *topicWriter
+		var racing atomic.Bool
+		x.Cat = verbs.Around(x.Cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			if v.Name == "TrimStreams" || v.Name == "DeleteStream" {
+				return catalog.ErrUnavailable
+			}
+			err := do(ctx)
+			readsTopic := v.Name == "GetStates" || v.Name == "GetState" && v.About[0] == topic.TopicKeys+"orders"
+			if readsTopic && racing.Swap(false) && w.DeleteTopic(t.Context(), "orders") == nil {
+				t.Error("the deletion finished without deleting rows")
+			}
+			return err
+		})
+		w = x.start()
+		w.create("orders", 1)
+		w.Write(orders0Stream, localtier.AckShared, 5, 10)
+		w.wantLatest(5)
+		synctest.Wait()
+		racing.Store(true)
+		x.Want(sitetest.ErrOf(w.DeleteRecords(t.Context(), orders0, Latest)), ErrNoTopic)
+	})
 }

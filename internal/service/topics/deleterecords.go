@@ -123,6 +123,9 @@ func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletio
 	all.each(ctx, readView)
 	s.includeUnpublished(ctx, all.where((*partitionDelete).needsAllRows))
 	for _, d := range all {
+		if d.Err == nil && d.view.end.Next == 0 { // a topic's deletion restarts the offsets before it deletes the rows
+			d.Err = s.checkSameTopic(ctx, d.open)
+		}
 		if d.offset() < 0 || d.offset() > d.view.end.Next {
 			d.Err = cmp.Or(d.Err, d.view.outOfRange(d.offset()))
 		}

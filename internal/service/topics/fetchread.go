@@ -90,7 +90,7 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	if r.partitionView, err = r.open.view(ctx); err != nil || r.endOnly {
 		return err
 	}
-	if err := r.checkSameTopic(ctx); err != nil {
+	if err := r.checkSameTopic(ctx, r.open); err != nil {
 		return err
 	}
 	if r.End, r.endMoves = r.end.Next, r.withheld; r.offset > r.End {
@@ -111,15 +111,14 @@ func (r *partitionRead) run(ctx context.Context) (err error) {
 	})
 }
 
-// checkSameTopic fails if the view may show a later topic of the same name.
-func (r *partitionRead) checkSameTopic(ctx context.Context) error {
-	if !r.open.closed.Load() {
+// checkSameTopic fails if a view of a partition may show its deletion, or a later topic of the same name.
+func (s *Service) checkSameTopic(ctx context.Context, p *partition) error {
+	if !p.closed.Load() {
 		return nil
 	}
-	name, _, _ := r.broker.PrefixCache().Get().Parse(r.stream)
-	rec, err := r.Definition(ctx, name)
-	if err == nil && (rec.Deleting || rec.ID != r.open.record.Load().ID) {
-		return noTopic(name)
+	rec, err := s.Definition(ctx, p.topic)
+	if err == nil && (rec.Deleting || rec.ID != p.record.Load().ID) {
+		return noTopic(p.topic)
 	}
 	return err
 }
