@@ -193,6 +193,9 @@ func (c *chain) end() catalog.ChainRow {
 		}
 		row.LastUUID, row.LastTerm, row.NextSeq, row.Closed, row.Consumers = s.UUID, s.Term, s.Next, s.Closed, s.Consumers
 		row.Owner = o.owner(row.Owner)
+		if c.hasRowsAfterFence(o) {
+			row.Closed = false
+		}
 	}
 	return row
 }

@@ -102,14 +102,14 @@ func (c *chain) firstRestored(limit segment.ID) segment.ID {
 }
 
 // reopen discards the end that an earlier rebuild recorded if a restored slot has replaced its
-// fence or has rows beyond it. The chain then gets a new fence. No other row can have the seqs
+// fence, or any object has rows beyond it. The chain then gets a new fence. No other row can have the seqs
 // that this adds, because all later appends went to a new epoch.
 func (c *chain) reopen() {
 	recorded, last := c.known, c.slots[c.known.AbsorbedEnd-1]
 	if last == nil || last.slot == nil {
 		return
 	}
-	replaced := !last.byRebuild && c.replacesFence(last.slot)
+	replaced := !last.byRebuild && c.replacesFence(last.slot) || c.hasRowsAfterFence(last)
 	if !replaced && (!last.byRebuild || last.slot.Prev != segment.UUID{}) {
 		return
 	}
@@ -127,6 +127,10 @@ func (c *chain) reopen() {
 		delete(c.terms, recorded.LastTerm) // the old fence's
 	}
 }
+
+// hasRowsAfterFence reports whether a slot is an earlier rebuild's fence, and rows of a lost last slot
+// have appeared since, for example in a delayed upload of a compacted object.
+func (c *chain) hasRowsAfterFence(o *object) bool { return o.byRebuild && o.slot.Next <= c.highestSeq }
 
 // replacesFence reports whether the slot at the last recorded position was copied over a fence.
 func (c *chain) replacesFence(s *segment.Slot) bool {

@@ -1,6 +1,8 @@
 package rebuild_test
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -8,8 +10,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -158,5 +162,39 @@ func TestLateUploadDoesNotReplaceALostSlot(t *testing.T) {
 		if s.sweep(); slices.Contains(s.keys(segment.SlotPrefix(firstChain)), segment.SlotKey(firstChain, 2)) {
 			s.Error("the slot is kept although the lost rows were deleted")
 		}
+	})
+}
+
+// The first run closes the shard before its lost last slot. A compacted copy of that slot's rows arrives afterwards.
+func TestRowsAfterTheFenceOfAnInterruptedRebuild(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a")
+		last := s.slot("a", "a")
+		s.stop()
+		before := map[string][]byte{}
+		for _, key := range s.keys("") {
+			before[key] = s.get(key)
+		}
+		s.compact()
+		restoreObjects, restorePacks := s.backUp("obj/"), s.backUp("pack/")
+		s.delete(s.keys("")...)
+		for key, body := range before {
+			s.put(key, body)
+		}
+		s.damageSlot(2, false)
+		o := options(s.Classes, nil)
+		o.Create = func(context.Context) (catalog.Catalog, error) { return nil, catalog.ErrUnavailable }
+		if _, err := rebuild.Run(s.ctx, o); !errors.Is(err, catalog.ErrUnavailable) {
+			s.Fatalf("the interrupted rebuild returned %v", err)
+		}
+		restoreObjects()
+		restorePacks()
+		for range 2 {
+			s.recovers()
+			if row := must(s.Catalog.Chain(s.ctx, firstChain)); row.NextSeq != last.Seq+1 || !row.Closed {
+				s.Fatalf("the shard's last row is %d, and its state is %+v", last.Seq, row)
+			}
+		}
+		s.converges()
 	})
 }
