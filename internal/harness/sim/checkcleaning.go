@@ -95,7 +95,9 @@ func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 		return 0, false
 	}
 	for i := t.find(later(from, r.PrevLast.Next())); i < t.find(r.FirstPos()); i++ {
-		if rows++; !k.wasCleaned(r.Stream, t.at[i]) {
+		o := k.objects[r.Key] // a rebuild can choose one that no ref has named before
+		inGap := k.sim.rebuilt && o != nil && o.cleaned[streamPos{r.Stream, t.at[i]}]
+		if rows++; !inGap && !k.wasCleaned(r.Stream, t.at[i]) {
 			return 0, false
 		}
 	}
