@@ -40,6 +40,9 @@ func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Contex
 	}
 	var err error
 	c := &call{p: p, what: "cat " + v.Name, key: keyOf(v.About...), mutates: v.Mutates}
+	if p.sim.cfg.looksForAbsentImport(c) {
+		return do(ctx)
+	}
 	c.apply = func(fate) {
 		if v.Name == "AcceptLoss" {
 			p.sim.check.accepting(v.About[0].(string))

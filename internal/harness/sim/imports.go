@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/internal/base/importwire"
@@ -26,6 +27,12 @@ func (c Config) WithImports() Config {
 	c.imports = importLoad{batches: 6 << rng.IntN(4), pace: 2 * time.Second << rng.IntN(3)}
 	c.Steps += 1000
 	return c
+}
+
+// looksForAbsentImport reports whether a call is a trim's check for an import, in a run without any.
+// It can find nothing there, so it takes no step.
+func (c *Config) looksForAbsentImport(call *call) bool {
+	return !c.hasImports() && strings.HasPrefix(call.key, topic.TopicKeys) && calledFrom(".beingImported")
 }
 
 // withImport adds the config that starts an import, if a life of a topic has one. Each request names

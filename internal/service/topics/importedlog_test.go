@@ -229,3 +229,24 @@ func TestEarliestOffsetOfAPartitionListedTwice(t *testing.T) {
 		w.wantEarliest(1, 5)
 	})
 }
+
+// An auditor records a trim whose own entry failed. Without the end, an importer would restore the deleted records.
+func TestImportKeepsItsEndIfATrimIsNotJournaled(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx, cat := t.Context(), x.Cat
+		x.failJournal(func() bool {
+			s, err := cat.Stream(ctx, orders0Stream)
+			return err == nil && s.Last.Less(s.LiveFrom)
+		})
+		w := x.start()
+		w.createCopy(1)
+		x.Must(w.copyTo(1, offsetsIn(0, 5, 1)))
+		x.Want(sitetest.ErrOf(w.DeleteRecords(ctx, orders0, 5)), catalog.ErrUnavailable)
+		w.Kill()
+		s := sitetest.Must(cat.Stream(ctx, orders0Stream))(t)
+		trim := &segment.TrimRecord{Epoch: 1, N: 1, Streams: []segment.StreamTrim{{Name: s.Name, LiveFrom: s.LiveFrom}}}
+		sitetest.Must(x.Reads.PutOnce(ctx, segment.TrimKey(trim.Chain(), 1), sitetest.Must(segment.EncodeTrim(trim))(t), nil))(t)
+		x.Rebuild(false)
+		x.start().wantLatest(5)
+	})
+}

@@ -98,8 +98,47 @@ func (j *Journal) prepareTrims(ctx context.Context, cuts []catalog.StreamCut) (c
 			emptied = append(emptied, cut.Name)
 		}
 	}
-	ctx, err = j.keepEnds(ctx, prefix, emptied)
-	return ctx, limited, err
+	saved, err := j.keepEnds(ctx, prefix, emptied)
+	if err != nil {
+		return ctx, nil, err
+	}
+	return saved, limited, j.recordImportedEnds(ctx, prefix, emptied)
+}
+
+// recordImportedEnds journals the ends of the partitions that are being imported. If a trim's own entry
+// fails, an auditor records the trim without the end. After a rebuild, other partitions then skip
+// offsets, but an importer would copy the deleted records again.
+func (j *Journal) recordImportedEnds(ctx context.Context, prefix topic.Prefix, emptied []string) error {
+	copying, err := j.beingImported(ctx, prefix, emptied)
+	if err != nil {
+		return err
+	}
+	// A full bucket must still be able to delete.
+	if err := j.recordEnds(ctx, copying); err != nil && !errors.Is(err, objstore.ErrNoSpace) {
+		return fmt.Errorf("write the recovery journal: %w", err)
+	}
+	return nil
+}
+
+// beingImported returns the partitions whose topics are being copied.
+func (j *Journal) beingImported(ctx context.Context, prefix topic.Prefix, streams []string) (copying []string, _ error) {
+	for page := range slices.Chunk(streams, pageSize) {
+		keys := make([]string, len(page))
+		for i, stream := range page {
+			name, _, _ := prefix.Parse(stream)
+			keys[i] = topic.TopicKeys + name
+		}
+		found, err := statetable.GetStates(ctx, statetable.Of(j.cat), keys)
+		if err != nil {
+			return nil, fmt.Errorf("look up the topics of partitions before deleting their rows; try again: %w", err)
+		}
+		for i, stream := range page {
+			if topic.IsCopying(found[keys[i]].Value) {
+				copying = append(copying, stream)
+			}
+		}
+	}
+	return copying, nil
 }
 
 // commitTrims is catalog.TrimStreams after prepareTrims.
