@@ -106,7 +106,7 @@ func transactionPlants() []Plant {
 		plant("a new owner describes the wrong producer", ruleFound, misreading(".listOpen", `"producer_id"`, `"other"`), abandons, func(cfg *Config) { cfg.load.ownerCrashes = 1 }),
 		plant("a token reaches any ID at the coordinator", ruleToken, unlimitedIn(".checkID"), intruders),
 		plant("a token lists every ID", ruleToken, unlimitedIn("transactions.(*Session).List"), intruders),
-		plant("a token produces for any ID", ruleToken, unlimitedIn(".produceRights"), intruders),
+		plant("a token produces for any ID", ruleToken, unlimitedIn(".produceGrant"), intruders),
 
 		plant("a commit does not wait for the bucket", ruleDurable, inMirror(func(m mirrortable.Store) mirrortable.Store { return seemsEnabled{m} }), rebuilt, unmirrored),
 		plant("aborts are not journaled", ruleAborted, hiding(".readHidden"), rebuilt, unmirrored),
