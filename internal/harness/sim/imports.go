@@ -25,6 +25,9 @@ func (c *Config) hasImports() bool { return c.imports.batches > 0 }
 func (c Config) WithImports() Config {
 	rng := rand.New(rand.NewPCG(c.Seed, 68))
 	c.imports = importLoad{batches: 6 << rng.IntN(4), pace: 2 * time.Second << rng.IntN(3)}
+	if (c.Rollback || c.Drop) && rng.IntN(4) > 0 { // the import should outlast the catalog
+		c.imports = importLoad{batches: 64, pace: 10 * time.Second}
+	}
 	c.Steps += 1000
 	return c
 }
