@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 const (
@@ -221,8 +222,11 @@ func (k *checker) beginCommit(m *member) (accepted func(topics.Partition)) {
 // mayRepeat reports whether a stored batch's retry is new to its leader: the next topic inherited it,
 // or every copy of a slot with its producer's state is lost.
 func (k *checker) mayRepeat(r *record) bool {
-	if r.batch == nil || r.imported != nil {
+	if r.batch == nil {
 		return false
+	}
+	if r.imported != nil { // an importer refills the offsets of a partition's lost end
+		return k.excused(exemptProducersLost, k.isLost(r.stream, segment.Pos{Epoch: r.in.Epoch, Seq: r.at}))
 	}
 	return k.excused(exemptInherited, r.inherited()) || k.producersDestroyed(&record{chain: r.in, seq: r.at})
 }
