@@ -44,10 +44,8 @@ func (s *Session) importInto(ctx context.Context, open *partition, span topic.Im
 	if open.unclaimed() {
 		return nil, cmp.Or(s.claimPartitions(ctx, open), topic.ErrClosed)
 	}
-	if !open.importJournaled.Load() {
-		if err := s.journalImports(ctx, open); err != nil {
-			return nil, err
-		}
+	if err := s.journalImports(ctx, open); err != nil {
+		return nil, err
 	}
 	return open.enqueueImport(ctx, s.storable(ctx, span))
 }

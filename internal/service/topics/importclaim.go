@@ -113,13 +113,22 @@ func (s *Service) storeClaims(ctx context.Context, unused map[string][]*partitio
 	})
 }
 
-// journalImports completes a claim whose request, on any writer, failed between its commit and its
-// journal entry. One query serves all open partitions.
+func (p *partition) mayLackImportEntry() bool {
+	rec := p.record.Load()
+	return rec != nil && rec.Import.Phase != "" && !p.importJournaled.Load()
+}
+
+// journalImports completes a claim or a final phase whose request, on any writer, failed between its
+// commit and its journal entry. It precedes appends, because a rebuild without that entry would confuse
+// imported and produced records. One query serves all open partitions.
 func (s *Service) journalImports(ctx context.Context, needed *partition) error {
+	if !needed.mayLackImportEntry() {
+		return nil
+	}
 	covered, keys := []*partition{needed}, map[string]bool{topic.TopicKeys + needed.topic: true}
 	s.mu.Lock()
 	for _, p := range s.partitions {
-		if rec := p.record.Load(); rec != nil && !p.importJournaled.Load() && rec.copying() {
+		if p.mayLackImportEntry() {
 			covered, keys[topic.TopicKeys+p.topic] = append(covered, p), true
 		}
 	}

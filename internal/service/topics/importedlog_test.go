@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/node"
@@ -248,5 +249,23 @@ func TestImportKeepsItsEndIfATrimIsNotJournaled(t *testing.T) {
 		sitetest.Must(x.Reads.PutOnce(ctx, segment.TrimKey(trim.Chain(), 1), sitetest.Must(segment.EncodeTrim(trim))(t), nil))(t)
 		x.Rebuild(false)
 		x.start().wantLatest(5)
+	})
+}
+
+func TestFirstProducerJournalsTheEndOfAnImport(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		var failing atomic.Bool
+		x.failJournal(failing.Load)
+		w := x.start()
+		w.createCopy(1)
+		failing.Store(true)
+		x.Want(setConfig(t, w.Session, importwire.Config, "finished source"), catalog.ErrUnavailable)
+		failing.Store(false)
+		w.produce(1)
+		w.Kill()
+		x.Rebuild(false)
+		if got := sitetest.Must(x.start().Definition(t.Context(), "orders"))(t).Import; got.Phase != importwire.Finished {
+			t.Errorf("the topic has accepted a producer, and its import is %q after a rebuild", got)
+		}
 	})
 }

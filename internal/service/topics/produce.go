@@ -63,6 +63,9 @@ func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error)
 func (s *Session) produce(ctx context.Context, grant broker.Grant, p Produce) (topic.Pending, error) {
 	for {
 		open, err := s.openProduced(ctx, &p)
+		if err == nil {
+			err = s.journalImports(ctx, open)
+		}
 		if err == nil && p.Retries {
 			err = s.awaitEnd(ctx, open)
 		}
