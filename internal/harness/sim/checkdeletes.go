@@ -31,7 +31,7 @@ func (d *deletion) names(stream string) bool {
 
 // mayDelete reports whether the request can have been meant for a row.
 func (d *deletion) mayDelete(e *entry) bool {
-	return d.names(e.stream) && (d.before == topics.Latest || e.offset < d.before) && (d.ended.IsZero() || !d.ended.Before(e.attempted))
+	return d.names(e.stream) && (d.before == topics.Latest || e.firstOffset() < d.before) && (d.ended.IsZero() || !d.ended.Before(e.attempted))
 }
 
 // during runs a delete, and records what it may remove and what it must.

@@ -83,6 +83,17 @@ func (k *checker) importedInOrder(e *entry) {
 	k.countImported(e)
 }
 
+// importedAgain reports whether another entry has the same record at the same offset, and replaces this lost one.
+func (e *entry) importedAgain() bool { return e.imported != nil && e.entry != e }
+
+// firstOffset differs from offset only in a hole.
+func (e *entry) firstOffset() int64 {
+	if e.isHole() {
+		return e.imported.from
+	}
+	return e.offset
+}
+
 // followsImport checks a producer's record that enters the history.
 func (k *checker) followsImport(e *entry) {
 	switch log := k.sourceOf(e.batch.partition(), e.life); {

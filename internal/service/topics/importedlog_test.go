@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -139,6 +140,36 @@ func TestImportRefillsALostSlot(t *testing.T) {
 		w.finishCopy()
 		w.wantSurvivors(fetchOfAll(1), 0, 9, []int64{1, 6})
 	})
+}
+
+func TestImportRefillsItsFirstRecords(t *testing.T) {
+	for _, start := range []int64{0, 100} {
+		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+			w, ctx := x.start(), t.Context()
+			if id := w.createCopy(1); start > 0 {
+				x.Must(w.copyTo(1, startingAt(start, id)))
+			}
+			x.Must(w.copyTo(1, offsetsIn(start, start+5, start, start+3)))
+			w.Write("later", localtier.AckShared, 1, 1)
+			w.Kill()
+			lost := x.refsOf(orders0Stream)[0].Key
+			sitetest.Must(x.Bucket.Delete(ctx, []string{lost}))(t)
+			sitetest.Must(x.Cat.AcceptLoss(ctx, lost, orders0Stream))(t)
+			w = x.start()
+			w.wantLatest(start)
+			x.Must(w.copyTo(1, offsetsIn(start, start+5, start, start+3)))
+			w.finishCopy()
+			w.Stop()
+			w = x.start()
+			w.wantSurvivors(fetchOfAll(1), start, start+5, []int64{start, start + 3})
+			if start > 0 { // nothing shows where the lost rows began, until the source's start is set again
+				x.Want(w.fetch(0).Err, coldload.ErrLost)
+				sitetest.Must(w.DeleteRecords(ctx, orders0, start))(t)
+			}
+			w.wantEarliest(1, start)
+			w.wantSurvivors(fetchOfAll(1), start, start+5, []int64{start, start + 3})
+		})
+	}
 }
 
 func TestEmptiedImportKeepsItsEnd(t *testing.T) {
