@@ -2,9 +2,11 @@ package partitions
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -109,9 +111,12 @@ func (s *Shard) admission(ctx context.Context, name, stream string, keyless bool
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 		defer cancel()
 	}
-	switch found, err := t.prefix.Get().LoadAdmission(ctx, s.opts.State, name); {
+	switch found, err := s.loadAdmission(ctx, name); {
 	case err == nil:
 		p = topicPolicy{Admission: found, asOf: asOf, imports: p.imports}
+	case found.ImportEnded && !noImport:
+		t.NoteImport(name) // the next lookup must succeed too
+		return topic.Admission{}, err
 	case mustSucceed:
 		return topic.Admission{}, err
 	default:
@@ -119,4 +124,17 @@ func (s *Shard) admission(ctx context.Context, name, stream string, keyless bool
 	}
 	t.policies.put(name, p)
 	return topic.Admission{NeedsKeys: p.NeedsKeys, Copying: p.Copying && !noImport}, nil
+}
+
+// loadAdmission also journals the end of an import, if the importer's request failed before that.
+// Otherwise a rebuild would resume the import, and take native rows for imported ones.
+func (s *Shard) loadAdmission(ctx context.Context, name string) (topic.Admission, error) {
+	found, err := s.opts.Topics.prefix.Get().LoadAdmission(ctx, s.opts.State, name)
+	if err != nil || !found.ImportEnded {
+		return found, err
+	}
+	if err := journal.Resume(ctx, s.opts.State, func(key string) bool { return key == topic.TopicKeys+name }); err != nil {
+		return found, fmt.Errorf("no rows were appended, because the end of the import of topic %q must be journaled first: %w", name, err)
+	}
+	return found, nil
 }

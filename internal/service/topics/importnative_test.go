@@ -2,10 +2,13 @@ package topics
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -60,6 +63,32 @@ func TestANewOwnerProtectsAnImportDuringAnOutage(t *testing.T) {
 		w.wantLatest(5)
 		x.Want(w.appendInOutage([]byte("k")), context.DeadlineExceeded)
 		x.Must(w.copyTo(1, offsetsIn(5, 9, 5)))
+	})
+}
+
+func TestFirstNativeAppendJournalsTheEndOfAnImport(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		var failing atomic.Bool
+		x.failJournal(failing.Load)
+		w := x.start()
+		appendRow := func() error {
+			return sitetest.ErrOf(w.Log.Append(t.Context(), orders0Stream, []segment.Row{{}}, localtier.AckShared))
+		}
+		w.createCopy(1)
+		failing.Store(true)
+		x.Want(setConfig(t, w.Session, importwire.Config, "finished source"), catalog.ErrUnavailable)
+		w.Stop()
+		w = x.start()
+		w.wantLatest(0)
+		x.Want(w.appendInOutage([]byte("k")), context.DeadlineExceeded)
+		x.Want(appendRow(), catalog.ErrUnavailable)
+		failing.Store(false)
+		x.Must(appendRow())
+		w.Kill()
+		x.Rebuild(false)
+		if got := sitetest.Must(x.start().Definition(t.Context(), "orders"))(t).Import; got.Phase != importwire.Finished {
+			t.Errorf("the topic has accepted a native row, and its import is %q after a rebuild", got)
+		}
 	})
 }
 

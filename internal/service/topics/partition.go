@@ -116,9 +116,10 @@ func (s *Session) openPartition(ctx context.Context, need broker.Need, p Partiti
 }
 
 // define sets the record unless the partition has one. The log learns of an import before a consumer
-// loads the partition, because it accepts native rows for a loaded one during a catalog outage.
+// loads the partition, because it accepts native rows for a loaded one during a catalog outage. That
+// includes an import that has ended, because its end may not be journaled yet.
 func (p *partition) define(rec *Definition) {
-	if p.record.Load() == nil && rec.copying() {
+	if p.record.Load() == nil && rec.Import.Phase != "" {
 		p.log.Topics().NoteImport(p.topic)
 	}
 	p.record.CompareAndSwap(nil, rec)

@@ -34,7 +34,7 @@ func HasImport(ctx context.Context, state catalog.StateStore, name string) (bool
 }
 
 // Admission is what a topic requires of native appends.
-type Admission struct{ NeedsKeys, Copying bool }
+type Admission struct{ NeedsKeys, Copying, ImportEnded bool }
 
 // LoadAdmission reads one topic with one query. A topic that does not exist requires nothing.
 func (p Prefix) LoadAdmission(ctx context.Context, state catalog.StateStore, name string) (Admission, error) {
@@ -43,7 +43,9 @@ func (p Prefix) LoadAdmission(ctx context.Context, state catalog.StateStore, nam
 		return Admission{}, fmt.Errorf("look up topic %q: %w", name, err)
 	}
 	_, compacted, err := p.decodeCompacted(found[TopicKeys+name], defaults)
-	return Admission{NeedsKeys: compacted, Copying: IsCopying(found[TopicKeys+name].Value)}, err
+	var t importRecord
+	imported := json.Unmarshal(found[TopicKeys+name].Value, &t) == nil && t.Import.Phase != ""
+	return Admission{NeedsKeys: compacted, Copying: imported && t.copying(), ImportEnded: imported && !t.copying()}, err
 }
 
 // Start is the first offset of an imported partition that has no records yet.
