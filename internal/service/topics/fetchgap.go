@@ -38,10 +38,11 @@ func (r *partitionRead) checkImportedStart(ctx context.Context) error {
 	if r.offset != 0 || r.open.record.Load().Import.Phase == "" {
 		return nil
 	}
-	if first, err := r.start(ctx, r.open, &r.partitionView); err == nil && first > 0 {
+	first, err := r.start(ctx, r.open, &r.partitionView)
+	if err == nil && first > 0 {
 		return r.outOfRange(r.offset)
 	}
-	return nil
+	return err
 }
 
 // skipTrailingGap follows a read that began before the end and found no row.
