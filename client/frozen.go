@@ -110,6 +110,9 @@ func (c *Client) isFrozen(ctx context.Context, base string) bool {
 	if time.Now().Before(l.next) {
 		return l.frozenAt.Load() != nil
 	}
+	if hasEnded(ctx) {
+		return false
+	}
 	header, silent := c.probe(ctx, base)
 	// The second check also rules out that this process or its network has stalled.
 	frozen := silent && c.otherWriter(ctx, base) != ""
@@ -128,6 +131,12 @@ func (c *Client) isFrozen(ctx context.Context, base string) bool {
 		l.next = now.Add(probeRest)
 	}
 	return false
+}
+
+// hasEnded also reads the clock, because requests that share a deadline are cancelled one at a time.
+func hasEnded(ctx context.Context) bool {
+	deadline, limited := ctx.Deadline()
+	return ctx.Err() != nil || limited && !time.Now().Before(deadline)
 }
 
 // otherWriter returns a configured server other than base that responds with failoverHeader, or "".

@@ -91,6 +91,20 @@ func TestAppendLeavesOnlyAFrozenWriter(t *testing.T) {
 	}
 }
 
+// lateContext has reached its deadline, but has not been cancelled yet.
+type lateContext struct{ context.Context }
+
+func (lateContext) Deadline() (time.Time, bool) { return time.Now(), true }
+
+func TestAnExpiredRequestSendsNoProbe(t *testing.T) {
+	withTwoWriters(t, func(ctx context.Context, t *testing.T, n *hosts, c *Client) {
+		n.set("a", ok())
+		if c.isFrozen(lateContext{ctx}, "http://a") || len(n.requests()) > 0 {
+			t.Errorf("sent %d probes, want none", len(n.requests()))
+		}
+	})
+}
+
 func TestFollowLeavesAFrozenWriter(t *testing.T) {
 	withTwoWriters(t, func(ctx context.Context, t *testing.T, n *hosts, c *Client) {
 		n.set("a", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
