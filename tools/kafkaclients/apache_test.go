@@ -38,12 +38,7 @@ func writeProperties(t *testing.T, settings map[string]string) string {
 }
 
 // startApache starts an Apache Kafka broker that requires SASL/PLAIN, and returns its address.
-func startApache(t *testing.T, password string) string {
-	t.Helper()
-	return startApacheWith(t, password, nil)
-}
-
-func startApacheWith(t *testing.T, password string, overrides map[string]string) string {
+func startApache(t *testing.T, password string, overrides map[string]string) string {
 	t.Helper()
 	all := map[string]string{
 		"inter.broker.listener.name": "SASL_PLAINTEXT", "sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",

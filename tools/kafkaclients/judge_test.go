@@ -128,7 +128,7 @@ func TestAgainstApacheKafka(t *testing.T) {
 	t.Parallel()
 	intended := readDifferences(t)
 	token, tokens := tokenFile(t, "append,read,admin")
-	theirs := connect(t, startApacheWith(t, token, withAuthorizer()), token)
+	theirs := connect(t, startApache(t, token, withAuthorizer()), token)
 	theirs.barriers = 2
 	ours := connect(t, up(t, "--token-file", tokens).Address, token)
 	var results [][]exchange

@@ -52,7 +52,7 @@ var (
 func newMigration(t *testing.T) *migration {
 	settings := withAuthorizer()
 	settings["message.max.bytes"] = "3000000"
-	kafka, ours := endpoint{Address: startApacheWith(t, "secret", settings), Password: "secret"}, secured(t, "append,read,admin")
+	kafka, ours := endpoint{Address: startApache(t, "secret", settings), Password: "secret"}, secured(t, "append,read,admin")
 	m := &migration{
 		t: t, server: &ours, source: newMigrationCluster(t, kafka), target: newMigrationCluster(t, ours.endpoint),
 		written: map[topicPartition][]string{}, consumed: map[groupPartition]int{},
