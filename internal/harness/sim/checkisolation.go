@@ -54,7 +54,7 @@ func (r isolatedRead) omits(reader string, committed bool, passed func(*entry) b
 		return
 	}
 	e := r.findEntry(r.part, r.lifeSince(r.part, r.topic), func(v memory.View, e *entry) bool {
-		if !passed(e) || e.wasCleaned || e.wasDead || !r.isReadable(v, e) {
+		if !passed(e) || e.wasCleaned || e.wasDead || !r.isFetchable(v, e) {
 			return false
 		}
 		hidden := committed && e.decision.everHidden()

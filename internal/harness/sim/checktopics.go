@@ -107,8 +107,7 @@ func (k *checker) findEntry(part topics.Partition, life int, match func(memory.V
 // passes checks that the group has seen every live record in a range of offsets, unless it was cleaned.
 func (k *checker) passes(part topics.Partition, life int, from, to int64) {
 	if e := k.findEntry(part, life, func(v memory.View, e *entry) bool {
-		unseen := !e.seen && !e.importedAgain()
-		return from <= e.offset && e.offset < to && unseen && !e.decision.everHidden() && !e.wasCleaned && !e.wasDead && k.isReadable(v, e)
+		return from <= e.offset && e.offset < to && !e.seen && !e.decision.everHidden() && !e.wasCleaned && !e.wasDead && k.isFetchable(v, e)
 	}); e != nil {
 		k.violated(ruleGroup, "the group continues at offset %d of %q, and has not seen %q at %d", to, e.stream, short(e.payload), e.offset)
 	}

@@ -81,7 +81,7 @@ func (k *checker) replayed(r *replay, f *fetched) (over bool) {
 // replaySkips checks that the live records before the replay's next offset were cleaned.
 func (k *checker) replaySkips(r *replay, next int64) {
 	if e := k.findEntry(r.part, r.at.life, func(v memory.View, e *entry) bool {
-		skipped := r.at.offset <= e.offset && e.offset < next && !e.wasDead && k.isReadable(v, e)
+		skipped := r.at.offset <= e.offset && e.offset < next && !e.wasDead && k.isFetchable(v, e)
 		if skipped && e.wasCleaned {
 			k.sim.cover.hitLocked(k.sim, "replay skipped a cleaned record")
 		}

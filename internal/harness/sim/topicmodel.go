@@ -201,6 +201,12 @@ func (k *checker) isReadable(v memory.View, e *entry) bool {
 	return k.isLive(v, e.stream, e.shard, e.pos) && k.model.stream(e.stream).has(got{e.pos, e.sum})
 }
 
+// isFetchable reports whether a fetch of an entry's offset reads that entry. Once an importer has
+// refilled a lost offset, the new entry is checked in its place.
+func (k *checker) isFetchable(v memory.View, e *entry) bool {
+	return k.isReadable(v, e) && !e.importedAgain()
+}
+
 // isDead reports whether an entry is deleted, or was by a change that the catalog has lost.
 func (k *checker) isDead(v memory.View, e *entry) bool {
 	return e.wasDead || !k.isLive(v, e.stream, e.shard, e.pos)
