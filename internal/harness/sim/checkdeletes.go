@@ -91,6 +91,9 @@ func (k *checker) trimAsked(s *catalog.Stream, from segment.Pos, c *call) {
 		if e.pos.Less(from) || !e.pos.Less(s.LiveFrom) || e.wasDead || !k.model.stream(s.Name).has(got{e.pos, e.sum}) || e.pos.Less(k.forgottenEnd(s.Name)) {
 			continue
 		}
+		if e.importedAgain() && k.isLost(s.Name, e.pos) { // the refilled entry is checked in its place
+			continue
+		}
 		if e.cleaned && k.wasCleaned(s.Name, s.LiveFrom) {
 			k.sim.cover.hitLocked(k.sim, "trim inside a gap")
 		}
