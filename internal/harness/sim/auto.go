@@ -56,10 +56,11 @@ func stateful(c catalog.Catalog) statefulCatalog { return statefulCatalog{c, cat
 // assignmentChecker sees an automatic writer's catalog calls as they are applied.
 type assignmentChecker struct {
 	*verbs.Forwarder
-	p       *process
-	reads   int // counted at most about once per heartbeat
-	readAt  time.Time
-	members map[string]sighting
+	p        *process
+	reads    int // counted at most about once per heartbeat
+	readAt   time.Time
+	members  map[string]sighting
+	acquired []catalog.ChainRow
 }
 
 // sighting is what one process has read of a member.
@@ -119,6 +120,7 @@ func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.
 		case time.Now().Before(k.pinnedUntil) && (claim.Released || row.Address != c.p.name):
 			k.violated(ruleEarlyMove, "%s moved chain %s away from %s %s too early", c.p.name, chain, row.Address, time.Until(k.pinnedUntil))
 		case !shard.Current() || claim.Term <= old.Term || row.Address == c.p.name:
+		case c.updatesOwnTerm(row, claim):
 		case old.Released:
 			c.p.hit("handover")
 		case !c.silent(old.Member):
@@ -132,8 +134,19 @@ func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.
 	return stored, nil
 }
 
+// updatesOwnTerm reports whether a claim is for a term that this process acquired before a rollback.
+// That acquisition was checked when it happened, and a claim without Preempts stops no writer.
+func (c *assignmentChecker) updatesOwnTerm(row catalog.ChainRow, claim assign.Claim) bool {
+	return !claim.Preempts && slices.ContainsFunc(c.acquired, func(own catalog.ChainRow) bool {
+		return own.Chain == row.Chain && own.Term == claim.Term && own.Owner == claim.Owner
+	})
+}
+
 func (c *assignmentChecker) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
 	row, err := c.Forwarder.AcquireChain(ctx, a)
+	if err == nil {
+		c.acquired = append(c.acquired, row)
+	}
 	if k := c.p.sim.check; err == nil && a.Steal {
 		k.preempted = append(k.preempted, termOf{a.Chain, a.Expect})
 		k.stranded(k.model.records)
