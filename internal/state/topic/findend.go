@@ -76,6 +76,8 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 		if _, err := load(ctx, state, TopicKeys+name, &t); err != nil {
 			return End{}, err
 		}
+		// BUG: if rows after the saved end were deleted, and not only lost, the importer restores them too.
+		// Simulator seed 21012274 shows it. Such an import should stop instead.
 		if t.copying() { // the importer copies the missing rows again, to the same offsets
 			end.Next, end.Imported = end.Next+after.readable, true
 			return end, nil
