@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
 )
 
@@ -147,7 +148,7 @@ func (r *run) copyRest(ctx context.Context, idle snapshot, verified map[string]i
 
 func (r *run) cancelStalled(ctx context.Context, cancels map[string]context.CancelCauseFunc) {
 	ticks, left := map[string]int{}, map[string]int64{}
-	for sleep(ctx, r.Tick) == nil {
+	for wakeup.Wait(ctx, r.Tick) == nil {
 		for _, p := range r.copier.Progress() {
 			if p.Retrying == nil || p.Left() != left[p.Topic] {
 				ticks[p.Topic], left[p.Topic] = 0, p.Left()

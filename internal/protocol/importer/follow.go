@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
 )
 
@@ -57,7 +58,7 @@ func (r *run) follow(ctx context.Context) (err error) {
 	}
 	defer r.reportProgress(ctx, "Caught up, and following the source. To switch, stop the topics' producers and consumers, then run this command with --finish.")()
 	for took := time.Duration(0); r.hasWork(); {
-		if err := sleep(ctx, min(max(refreshPauseFactor*took, minRefreshTicks*r.Tick), maxRefreshTicks*r.Tick)); err != nil {
+		if err := wakeup.Wait(ctx, min(max(refreshPauseFactor*took, minRefreshTicks*r.Tick), maxRefreshTicks*r.Tick)); err != nil {
 			return err
 		}
 		began := time.Now()
@@ -126,7 +127,7 @@ func (r *run) reconcile(ctx context.Context) (problems, error) {
 			return found, context.Cause(ctx)
 		}
 		maps.DeleteFunc(found, func(_ string, err error) bool { return mayBeRace(err) })
-		if err := sleep(ctx, r.Tick); err != nil {
+		if err := wakeup.Wait(ctx, r.Tick); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // idleTicks is how long the source must stay unchanged before the rest is copied.
@@ -98,7 +100,7 @@ func (r *run) observe(ctx context.Context, topics topicSet, how thoroughness) (s
 		return first, nil, err
 	}
 	r.report(Checking, "", fmt.Sprintf("Checking for %s that the source is idle.", idleTicks*r.Tick))
-	if err := sleep(ctx, idleTicks*r.Tick); err != nil {
+	if err := wakeup.Wait(ctx, idleTicks*r.Tick); err != nil {
 		return first, nil, err
 	}
 	found, err := r.checkIdleSince(ctx, topics, first, how)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
 )
 
@@ -94,7 +95,7 @@ func (r *run) reportProgress(ctx context.Context, caughtUp string) (stop func())
 	running.Go(func() {
 		var m meter
 		announced := 0 // partitions
-		for sleep(ctx, r.Tick) == nil {
+		for wakeup.Wait(ctx, r.Tick) == nil {
 			p := m.add(newSample(time.Now(), r.copier.Progress()))
 			if p.Topics > 0 {
 				r.send(Event{Kind: Progressed, Progress: &p})
