@@ -125,7 +125,7 @@ func compress(dst, raw []byte) []byte {
 // equally, as compressed or encrypted rows do.
 func looksRandom(raw []byte) bool {
 	const samples = 4096
-	if len(raw) < zstdBlockMax {
+	if len(raw) <= samples {
 		return smallLooksRandom(raw)
 	}
 	var counts [256]int
@@ -137,24 +137,27 @@ func looksRandom(raw []byte) bool {
 	for _, n := range counts {
 		squares += n * n
 	}
+	if len(raw) < zstdBlockMax {
+		return squares-samples < samples*(samples-1)/unshrinkableOdds
+	}
 	// Two samples are equal less than once in 224 times: over 7.8 bits of entropy per byte.
 	return squares < samples*samples/224
 }
 
-// smallLooksRandom reports whether two of raw's bytes are equal less than once in 132 times. That is
-// over 7.04 bits of entropy per byte, so entropy coding alone cannot save the 12% that a chunk needs.
-// Building its tables is most of the cost of a chunk with one row.
+// If two bytes are equal less than once in unshrinkableOdds times, they have over 7.04 bits of
+// entropy each, so entropy coding alone cannot save the 12% that a chunk needs.
+const unshrinkableOdds = 132
+
+// smallLooksRandom counts every byte. Building the tables for entropy coding is most of the cost
+// of a chunk with one row.
 func smallLooksRandom(raw []byte) bool {
-	if len(raw) > 4096 { // counting costs more than it can save
-		return false
-	}
 	var counts [256]uint16
 	equalPairs := 0
 	for _, b := range raw {
 		equalPairs += int(counts[b])
 		counts[b]++
 	}
-	return equalPairs < len(raw)*(len(raw)-1)/2/132
+	return equalPairs < len(raw)*(len(raw)-1)/2/unshrinkableOdds
 }
 
 // decompress decodes stored, which must give exactly want bytes. It allocates
