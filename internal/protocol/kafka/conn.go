@@ -23,13 +23,6 @@ import (
 	"github.com/strandline/strandline/internal/state/isolation"
 )
 
-// lingerTime is how long a closing connection discards input. Closing a socket with unread input
-// resets it, and the client may then lose the last responses.
-const lingerTime = 500 * time.Millisecond
-
-// transferTime limits reading a request or writing a response, because both hold memory.
-func transferTime(bytes int) time.Duration { return time.Duration(30+bytes>>20) * time.Second }
-
 // conn is one client connection.
 type conn struct {
 	server *Server
@@ -158,7 +151,7 @@ func (c *conn) serveRequests(requests io.Reader, chain []*x509.Certificate) {
 	close(c.tail)
 	responder.Wait()
 	<-interrupted
-	c.linger()
+	relay.Linger(c.stream)
 }
 
 // handshake starts TLS over the socket, if the listener has it, and returns the client's certificates.
@@ -229,13 +222,6 @@ func (c *conn) closeNow(cause error) {
 	c.note(cause)
 	c.abort() // first, so that a handler that is woken next cannot respond
 	c.stopReading(net.ErrClosed)
-}
-
-func (c *conn) linger() {
-	if half, ok := c.stream.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
-		_ = c.socket.SetReadDeadline(time.Now().Add(lingerTime))
-		_, _ = io.Copy(io.Discard, c.socket)
-	}
 }
 
 // write sends one response, which starts with its size.

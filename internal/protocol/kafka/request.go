@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/protocol/relay"
 )
 
 const (
@@ -147,7 +149,7 @@ func (c *conn) readBody(size int, key kmsg.Key) (body []byte, held reservation, 
 
 // fill returns a copy of body that is extended to n bytes from the connection.
 func (c *conn) fill(body []byte, n int) ([]byte, error) {
-	stall, deadline := c.server.opts.StallTimeout, time.Now().Add(transferTime(n))
+	stall, deadline := c.server.opts.StallTimeout, time.Now().Add(relay.TransferTime(n))
 	slow := time.AfterFunc(stall, func() { c.closeAfterResponses(errSending) })
 	defer slow.Stop()
 	for body = append(c.server.buffers.get(n), body...); len(body) < n; slow.Reset(min(stall, time.Until(deadline))) {
@@ -315,7 +317,7 @@ func (c *conn) respond(h header, resp kmsg.Response, of *call) {
 	}
 	parts, size := of.splices.into(frame, resp.IsFlexible())
 	binary.BigEndian.PutUint32(frame, uint32(size-4))
-	limit := transferTime(size)
+	limit := relay.TransferTime(size)
 	if h.key == kmsg.Produce { // the requests after it hold memory that other producers need
 		limit = c.server.opts.StallTimeout
 	}

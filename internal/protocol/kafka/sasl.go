@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/protocol/relay"
 	"github.com/strandline/strandline/internal/service/login"
 )
 
@@ -106,7 +107,7 @@ func (c *call) saslAuthenticate(_ context.Context, req *kmsg.SASLAuthenticateReq
 func (c *conn) authenticateBare(message []byte) {
 	if reply, err := c.authenticate(message); err == nil {
 		frame := binary.BigEndian.AppendUint32(nil, uint32(len(reply)))
-		c.write(kmsg.SASLAuthenticate, [][]byte{append(frame, reply...)}, transferTime(0))
+		c.write(kmsg.SASLAuthenticate, [][]byte{append(frame, reply...)}, relay.TransferTime(0))
 	}
 }
 

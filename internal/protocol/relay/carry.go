@@ -9,10 +9,6 @@ import (
 	"time"
 )
 
-// lingerTime is how long a closing connection discards input. Closing a socket with unread input
-// resets it, and the client may then lose the last responses.
-const lingerTime = 500 * time.Millisecond
-
 // carrier is the entry's side of a hop.
 type carrier struct {
 	links         *Links
@@ -47,7 +43,7 @@ func (ls *Links) Carry(ctx, stopping context.Context, client, owner net.Conn, p 
 	c.stopReading()
 	closeSocket(owner)
 	requestErr := <-requests
-	c.linger()
+	Linger(c.client)
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -77,13 +73,6 @@ func (c *carrier) endRequests() error {
 
 func (c *carrier) stopReading() { _ = c.client.SetReadDeadline(time.Now()) }
 
-func (c *carrier) linger() {
-	if closeWrite(c.client) == nil {
-		_ = c.client.SetReadDeadline(time.Now().Add(lingerTime))
-		_, _ = io.Copy(io.Discard, c.client)
-	}
-}
-
 func (c *carrier) passRequests(stopping context.Context) error {
 	in := c.links.newFrameReader(c.client)
 	out := countingWriter{c.owner, &c.links.counts.requests[c.route]}
@@ -98,7 +87,7 @@ func (c *carrier) passRequests(stopping context.Context) error {
 		if c.sender != nil {
 			err = c.routeRequest(in, sizeBytes+size)
 		} else {
-			n := in.peekRun()
+			n, _ := in.peekRun()
 			uncork := cork(c.owner, n)
 			err = in.copyTo(out, n)
 			uncork()
@@ -124,9 +113,9 @@ func (c *carrier) passResponses() error {
 		if size < 0 {
 			return errNegativeSize
 		}
-		n := in.peekRun()
-		c.waits.respond(time.Now())
-		_ = c.client.SetWriteDeadline(time.Now().Add(transferTime(n)))
+		n, responses := in.peekRun()
+		c.waits.respond(time.Now(), responses)
+		_ = c.client.SetWriteDeadline(time.Now().Add(TransferTime(n)))
 		uncork := cork(c.client, n)
 		err = in.copyTo(out, n)
 		uncork()

@@ -27,6 +27,7 @@ func (c *carrier) routeRequest(in *frameReader, n int) error {
 	if _, err := in.Peek(min(n, clientIDAt)); err != nil {
 		return err
 	}
+	c.waits.arrive()
 	reason := notDirect
 	clientID, isProduce := parseProduce(in.buffered()[:min(n, in.Buffered())])
 	if isProduce {
@@ -84,7 +85,7 @@ func (c *carrier) streamRequest(in *frameReader, start *message, n int) error {
 // readMessage reads as much of n bytes as there is memory for. It reserves a chunk at a time, so
 // that a client cannot take memory by announcing a request. The caller releases it, also after an error.
 func (r *frameReader) readMessage(n int) (*message, error) {
-	slow := time.AfterFunc(transferTime(n), r.interrupt)
+	slow := time.AfterFunc(TransferTime(n), r.interrupt)
 	defer slow.Stop()
 	m := new(message)
 	for m.length < n {

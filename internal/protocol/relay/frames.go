@@ -20,9 +20,6 @@ const (
 
 var errNegativeSize = errors.New("a message has a negative size; check that the client speaks Kafka's protocol, and agrees with the listener about TLS")
 
-// transferTime limits how long a client may take for a message, as at the Kafka listener.
-func transferTime(bytes int) time.Duration { return time.Duration(30+bytes>>20) * time.Second }
-
 func sizeOf(frame []byte) int { return int(int32(binary.BigEndian.Uint32(frame))) }
 
 // frameReader reads one direction of a connection.
@@ -52,12 +49,12 @@ func (r *frameReader) buffered() []byte {
 	return b
 }
 
-// peekRun returns the length of the Kafka frames whose sizes have arrived, so that they can share a write.
-func (r *frameReader) peekRun() (n int) {
-	for b := r.buffered(); n+sizeBytes <= len(b) && sizeOf(b[n:]) >= 0; {
+// peekRun returns the length and number of the Kafka frames whose sizes have arrived, so that they can share a write.
+func (r *frameReader) peekRun() (n, frames int) {
+	for b := r.buffered(); n+sizeBytes <= len(b) && sizeOf(b[n:]) >= 0; frames++ {
 		n += sizeBytes + sizeOf(b[n:])
 	}
-	return n
+	return n, frames
 }
 
 // copyTo passes on n bytes as they arrive. Without memory for a chunk, it only needs more system calls.

@@ -86,7 +86,8 @@ func (r *receiver) readFrame() error {
 	case err != nil:
 		return err
 	case size >= 0:
-		return r.readDirect(r.in.peekRun())
+		n, _ := r.in.peekRun()
+		return r.readDirect(n)
 	case size < -pointerBytes:
 		return errPrivateFrame
 	}

@@ -148,7 +148,7 @@ func (s *sender) writeMessages(messages []*message) error {
 	defer s.links.memory.release(held)
 	s.writing.take()
 	defer s.writing.release()
-	_ = s.conn.SetWriteDeadline(time.Now().Add(transferTime(length)))
+	_ = s.conn.SetWriteDeadline(time.Now().Add(TransferTime(length)))
 	return s.write(slices.DeleteFunc(append(parts, pointers), func(b []byte) bool { return len(b) == 0 }))
 }
 
@@ -232,7 +232,7 @@ func (s *sender) sendReceipt() {
 		defer s.writing.release()
 		s.receiptDue.Store(false)
 		r := receipt{int(s.delivered.Swap(0)), int(s.gets.Swap(0)), s.links.downloader.declineFor()}
-		_ = s.conn.SetWriteDeadline(time.Now().Add(transferTime(0)))
+		_ = s.conn.SetWriteDeadline(time.Now().Add(TransferTime(0)))
 		_ = s.write(net.Buffers{r.frame()}) // the next message fails too
 	}()
 }

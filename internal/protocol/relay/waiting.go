@@ -14,6 +14,11 @@ const (
 	// maxRequestGap limits what one pause counts for, such as a failover.
 	maxRequestGap = 500 * time.Millisecond
 
+	// A producer that spaces usualInFlight requests by minSpacing can keep sending during a normal
+	// trip through the bucket. linger.ms=100 gives that spacing, with room for jitter.
+	usualInFlight = 5
+	minSpacing    = 75 * time.Millisecond
+
 	// A producer is relayed again once it has not waited for firstHold. That time grows by holdFactor
 	// whenever the producer is blocked again within trialTime, up to maxHold.
 	firstHold, maxHold = 5 * time.Second, time.Hour
@@ -25,24 +30,35 @@ const (
 // delay its records twice, and lower its throughput. Only the entry can see that.
 type waitDetector struct {
 	responded atomic.Int64 // in Unix nanoseconds
+	inFlight  atomic.Int64 // requests of every kind
 
 	// The fields below belong to the reader of requests.
 	requested   time.Time
+	spaced      int  // requests in a row that came at least minSpacing after the previous one
+	wasFull     bool // the previous request made it usualInFlight or more
 	excess      time.Duration
 	hold        time.Duration
 	directUntil time.Time
 	relayed     bool // a request has used the bucket since the producer was last blocked
 }
 
-func (d *waitDetector) respond(now time.Time) { d.responded.Store(now.UnixNano()) }
+// arrive counts a request of any kind.
+func (d *waitDetector) arrive() { d.inFlight.Add(1) }
 
-// request counts a Produce request, and reports whether the producer is blocked.
+func (d *waitDetector) respond(now time.Time, responses int) {
+	d.responded.Store(now.UnixNano())
+	d.inFlight.Add(-int64(responses))
+}
+
+// request follows arrive for a Produce request, and reports whether the producer is blocked.
 func (d *waitDetector) request(now time.Time) bool {
 	gap := min(now.Sub(d.requested), maxRequestGap)
 	sinceResponse := now.Sub(time.Unix(0, d.responded.Load()))
 	d.requested = now
+	keepsUp := d.notePace(gap)
 	// A shorter gap is no evidence, because any response within it would be recent.
-	if gap > promptTime && sinceResponse < promptTime {
+	waited := gap > promptTime && sinceResponse < promptTime
+	if waited && !keepsUp {
 		d.excess += gap - sinceResponse
 	}
 	d.excess = min(max(d.excess-gap*toleratedWaitPercent/100, 0), blockedExcess)
@@ -50,6 +66,19 @@ func (d *waitDetector) request(now time.Time) bool {
 		d.block(now)
 	}
 	return now.Before(d.directUntil)
+}
+
+// notePace reports whether the producer had filled its pipeline with spaced requests. Such a producer
+// waits only while the bucket or the owner is slow, and loses no throughput, because its next request
+// carries everything that has accumulated. One with a backlog sends several requests at once.
+func (d *waitDetector) notePace(gap time.Duration) bool {
+	d.spaced++
+	if gap < minSpacing {
+		d.spaced = 0
+	}
+	keepsUp := d.wasFull && d.spaced >= usualInFlight
+	d.wasFull = d.inFlight.Load() >= usualInFlight
+	return keepsUp
 }
 
 func (d *waitDetector) block(now time.Time) {

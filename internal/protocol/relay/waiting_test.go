@@ -26,7 +26,7 @@ func TestWaitingProducersGoDirectly(t *testing.T) {
 				now = now.Add(10 * time.Second)
 			}
 			if c.waits(i, direct) {
-				d.respond(now.Add(-time.Millisecond))
+				d.respond(now.Add(-time.Millisecond), 0)
 			}
 			if direct = d.request(now); direct {
 				count++
@@ -54,7 +54,7 @@ func TestPacedProducersAreNotBlocked(t *testing.T) {
 		for millis := range 60_000 {
 			now := time.UnixMilli(int64(millis))
 			if millis%c.responseMillis == 4 {
-				d.respond(now)
+				d.respond(now, 0)
 			}
 			if millis%c.requestMillis == 0 && d.request(now) {
 				direct++
@@ -62,6 +62,62 @@ func TestPacedProducersAreNotBlocked(t *testing.T) {
 		}
 		if direct > 0 {
 			t.Errorf("%s: %d requests went directly", name, direct)
+		}
+	}
+}
+
+// modelProducer sends whenever its linger has passed and it may have another request in flight.
+type modelProducer struct{ lingerMillis, maxInFlight int }
+
+// directPercent runs for ten minutes against an owner that responds every 250 ms. For 15 s of each
+// minute, the bucket takes slowMillis longer.
+func (p modelProducer) directPercent(slowMillis int) int {
+	const detourMillis, uploadMillis = 175, 250
+	var d waitDetector
+	var due []int
+	sent, requests, direct := 0, 0, 0
+	for millis := range 600_000 {
+		now := time.UnixMilli(int64(millis))
+		for millis%uploadMillis == 0 && len(due) > 0 && due[0] <= millis {
+			d.respond(now, 1)
+			due = due[1:]
+		}
+		if len(due) == p.maxInFlight || millis-sent < p.lingerMillis {
+			continue
+		}
+		trip := 50
+		if millis%60_000 < 15_000 {
+			trip += slowMillis
+		}
+		d.arrive()
+		if d.request(now) {
+			direct++
+		} else {
+			d.relayed = true
+			trip += detourMillis
+		}
+		sent, due = millis, append(due, millis+trip)
+		requests++
+	}
+	return 100 * direct / requests
+}
+
+func TestSlowBucketDoesNotChangeAProducersRoute(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		modelProducer
+		least, most int // percent
+	}{
+		"linger.ms=100":          {modelProducer{101, 5}, 0, 0},
+		"linger.ms=20":           {modelProducer{21, 5}, 95, 100},
+		"a backlog":              {modelProducer{1, 5}, 95, 100},
+		"one request in flight":  {modelProducer{101, 1}, 95, 100},
+		"two requests in flight": {modelProducer{101, 2}, 95, 100},
+	} {
+		for _, slowMillis := range []int{0, 400, 900} {
+			if got := c.directPercent(slowMillis); got < c.least || got > c.most {
+				t.Errorf("%s, %d ms slower: %d%% went directly, want %d to %d", name, slowMillis, got, c.least, c.most)
+			}
 		}
 	}
 }
