@@ -149,6 +149,7 @@ func (s *service) listenKafka(ctx context.Context) (open []kafkaListener, _ erro
 		}
 		open, o.External = append(open, kafkaListener{listener, s.kafka.ServeExternal, "kafka"}), k.external.advertised(listener.Addr())
 	}
+	s.kafkaAddress, s.externalAddress = o.Advertise, o.External
 	entry, err := s.listenEntry(ctx)
 	if err != nil {
 		return open, err

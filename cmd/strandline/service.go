@@ -61,7 +61,7 @@ type service struct {
 	now       atomic.Pointer[serving]
 	lastLeft  atomic.Pointer[[]node.LeftShard] // what the last look found
 
-	entryAddress string // as advertised; set before HTTP is served
+	kafkaAddress, externalAddress, entryAddress string // as advertised; set before HTTP is served
 }
 
 // serving is the writer of one epoch.

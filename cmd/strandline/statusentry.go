@@ -17,7 +17,7 @@ const maxEntryStatusBytes = 1 << 20
 
 // entryStatus takes the address of the HTTP listener.
 func (s *service) entryStatus(address string) health.KafkaEntry {
-	e := health.KafkaEntry{Writer: s.advertised(address)}
+	e := health.KafkaEntry{Writer: s.advertised(address), Listener: s.kafkaAddress, ExternalListener: s.externalAddress}
 	if s.relay == nil {
 		return e
 	}

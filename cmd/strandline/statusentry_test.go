@@ -49,3 +49,19 @@ func TestOnlyAMissingRouteMeansNoEntry(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusShowsTheKafkaAddressOfAWriterWithoutShards(t *testing.T) {
+	t.Parallel()
+	tier := shared(t)
+	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, exitOK)
+	for _, address := range []string{"localhost:1", "localhost:2"} {
+		startWriter(t, tier, t.TempDir(), "--shards", "auto", "--kafka", "127.0.0.1:0", "--kafka-advertise", address)
+	}
+	const both = "Kafka address: localhost:1,localhost:2\n"
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		if got := cli(t, "", with([]string{"status"}, tier...)...); strings.Contains(got.out, both) || time.Now().After(deadline) {
+			got.want(t, exitOK, both)
+			return
+		}
+	}
+}

@@ -12,6 +12,10 @@ import (
 // KafkaEntry is what one writer knows about the Kafka connections that it relays.
 type KafkaEntry struct {
 	Writer string `json:"writer,omitempty"`
+	// Listener and ExternalListener are the advertised addresses of --kafka and --kafka-external.
+	// The catalog has them only while the writer owns a shard.
+	Listener         string `json:"listener,omitempty"`
+	ExternalListener string `json:"external_listener,omitempty"`
 	// Address is where clients reach the entry.
 	Address string `json:"address,omitempty"`
 	// ShardPorts is --kafka-entry-shards, or 0 without --kafka-entry.
@@ -38,8 +42,11 @@ type CrossingClient struct {
 // namedClients limits the clients in one problem.
 const namedClients = 5
 
-// AddEntry records a writer's entry, unless it has nothing to report.
+// AddEntry records a writer's Kafka addresses, and its entry unless that has nothing to report.
 func (st *Status) AddEntry(e KafkaEntry) {
+	if st.Kafka != nil {
+		st.Kafka.addAddresses(e.Listener, e.ExternalListener)
+	}
 	if e.ShardPorts == 0 && len(e.CrossingClients) == 0 {
 		return
 	}

@@ -19,7 +19,7 @@ const namedTopics = 10
 
 // Kafka is where clients connect, and a summary of the topics.
 type Kafka struct {
-	// Addresses and External are advertised by the writers that have a lease. Both are sorted.
+	// Addresses and External are advertised by the writers that have a lease or were queried. Both are sorted.
 	Addresses      []string `json:"addresses"`
 	External       []string `json:"external,omitempty"`
 	Prefix         string   `json:"prefix"`
@@ -31,8 +31,12 @@ type Kafka struct {
 
 // AddListener records a writer's addresses.
 func (k *Kafka) AddListener(at topic.Endpoint) {
-	k.Addresses = withAddress(k.Addresses, net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port))))
-	k.External = withAddress(k.External, at.External)
+	k.addAddresses(net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port))), at.External)
+}
+
+func (k *Kafka) addAddresses(address, external string) {
+	k.Addresses = withAddress(k.Addresses, address)
+	k.External = withAddress(k.External, external)
 }
 
 // EntryAddresses returns the distinct addresses of the entries that were queried.
