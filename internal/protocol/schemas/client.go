@@ -12,6 +12,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 const maxResponseBytes = 4 * maxSourceBytes // JSON escapes the schema's text
@@ -68,7 +70,10 @@ func openClient(address string) (*client, error) {
 			return nil, fmt.Errorf("read the CA file: %w", err)
 		}
 		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(pem) {
+		if !config.RootCAs.AppendCertsFromPEM([]byte(textfile.Normalize(string(pem)))) {
+			if textfile.IsUTF16(string(pem)) {
+				return nil, fmt.Errorf("the CA file %q: %w", file, textfile.ErrUTF16)
+			}
 			return nil, fmt.Errorf("the CA file %q has no certificate; use the PEM format", file)
 		}
 	}

@@ -52,6 +52,12 @@ func readFile(name string) (text []byte, err error) {
 func pair(certName, keyName string, cert, key []byte) (*tls.Certificate, error) {
 	p, err := tls.X509KeyPair(cert, key)
 	if err != nil {
+		if textfile.IsUTF16(string(cert)) {
+			return nil, fmt.Errorf("certificate %s: %w", certName, textfile.ErrUTF16)
+		}
+		if textfile.IsUTF16(string(key)) {
+			return nil, fmt.Errorf("key %s: %w", keyName, textfile.ErrUTF16)
+		}
 		return nil, fmt.Errorf("certificate %s with key %s: %w", certName, keyName, err)
 	}
 	// It leaves out what it cannot read: a chain whose end is not written yet would be served
@@ -98,6 +104,9 @@ func authorities(name string, text []byte) (*x509.CertPool, error) {
 		return nil, fmt.Errorf("%s: certificate %d is truncated or corrupt", name, n+1)
 	}
 	if n == 0 {
+		if textfile.IsUTF16(string(text)) {
+			return nil, fmt.Errorf("%s: %w", name, textfile.ErrUTF16)
+		}
 		return nil, fmt.Errorf("%s: no certificate found; expected PEM", name)
 	}
 	return pool, nil

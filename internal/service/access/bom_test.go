@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 func TestFilesWithByteOrderMark(t *testing.T) {
@@ -31,14 +33,14 @@ func TestUTF16FilesAreNamedAsSuch(t *testing.T) {
 			}
 			return out
 		}
-		if _, err := parse(encode(entry.Line())); !errors.Is(err, errUTF16) {
+		if _, err := parse(encode(entry.Line())); !errors.Is(err, textfile.ErrUTF16) {
 			t.Errorf("the server's file: %v", err)
 		}
 		path := filepath.Join(t.TempDir(), "token")
 		if err := os.WriteFile(path, encode(token), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := readToken(path); !errors.Is(err, errUTF16) {
+		if _, err := readToken(path); !errors.Is(err, textfile.ErrUTF16) {
 			t.Errorf("the client's file: %v", err)
 		}
 	}

@@ -137,8 +137,8 @@ func parse(text []byte) ([]Entry, error) {
 		entries = append(entries, e)
 	}
 	switch {
-	case len(errs) > 0 && isUTF16(string(text)):
-		return nil, errUTF16
+	case len(errs) > 0 && textfile.IsUTF16(string(text)):
+		return nil, textfile.ErrUTF16
 	case len(errs) > 0:
 	case len(entries) == 0:
 		errs = append(errs, errors.New("the file has no tokens: create one with strandline token new"))

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/filewatch"
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // Source gives the token that this process presents to others: from a file, read again
@@ -63,13 +64,6 @@ func (s *Source) Token(context.Context) (string, error) {
 // byteOrderMark starts files that some Windows editors save as UTF-8.
 const byteOrderMark = "\ufeff"
 
-var errUTF16 = errors.New("the text is UTF-16; save it as UTF-8, or convert it with iconv -f UTF-16 -t UTF-8")
-
-// isUTF16 recognises a byte order mark, or the zero bytes of two leading ASCII characters.
-func isUTF16(text string) bool {
-	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || strings.Count(text[:min(len(text), 4)], "\x00") == 2
-}
-
 func readToken(path string) (string, error) {
 	f, err := filewatch.Open(path)
 	if err != nil {
@@ -81,7 +75,7 @@ func readToken(path string) (string, error) {
 		return "", err
 	}
 	token := strings.TrimSpace(strings.TrimPrefix(string(text), byteOrderMark))
-	if !isUTF16(token) && strings.ContainsAny(token, " \t\r\n") {
+	if !textfile.IsUTF16(token) && strings.ContainsAny(token, " \t\r\n") {
 		return "", errors.New("the file must contain only the token (the first line from strandline token new), not a server's token file")
 	}
 	return token, checkToken(token)

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // The scopes, as routes ask for them.
@@ -63,8 +65,8 @@ func HashOf(token string) (Hash, error) {
 // checkToken holds a token against the characters of RFC 6750.
 func checkToken(token string) error {
 	switch {
-	case isUTF16(token):
-		return fmt.Errorf("%w: %w", ErrToken, errUTF16)
+	case textfile.IsUTF16(token):
+		return fmt.Errorf("%w: %w", ErrToken, textfile.ErrUTF16)
 	case len(token) < leastToken:
 		return fmt.Errorf("%w: %d characters: use %d or more, from a random source (strandline token new)", ErrToken, len(token), leastToken)
 	case len(token) > mostToken:

@@ -1,0 +1,21 @@
+package schemas
+
+import (
+	"errors"
+	"net/url"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/strandline/strandline/internal/base/textfile"
+)
+
+func TestUTF16FilesAreNamedAsSuch(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "wide.pem")
+	if err := os.WriteFile(path, []byte("\xff\xfe-\x00-\x00"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openClient("https://localhost?ca=" + url.QueryEscape(path)); !errors.Is(err, textfile.ErrUTF16) {
+		t.Errorf("CA file: got %v, want ErrUTF16", err)
+	}
+}
