@@ -56,6 +56,7 @@ func TestRangesAreKept(t *testing.T) {
 		"drain-delay":          {"--shutdown-timeout", "1h"},
 		"auditor-orphan-grace": {"--auditor-read-grace", "1s"},
 		"cache-bytes":          nil,
+		"kafka-entry-shards":   {"--kafka", "127.0.0.1:9092", "--kafka-entry", "127.0.0.1:9500"},
 	}
 	base := map[string][]string{"cache": {"--cache-dir", t.TempDir(), "--store", "standard=file:///x"}}
 	tried := 0

@@ -50,6 +50,9 @@ func (o *ownerFlags) validateEntry() error {
 		errs = append(errs, fmt.Errorf("--kafka-entry-shards %d: must be 1 to %d", e.shards, maxEntryShards))
 	}
 	if e.listen == "" {
+		if e.shards != defaultEntryShards {
+			errs = append(errs, errors.New("--kafka-entry-shards needs --kafka-entry: add --kafka-entry HOST:PORT"))
+		}
 		return errors.Join(errs...)
 	}
 	if o.kafka.listen == "" {

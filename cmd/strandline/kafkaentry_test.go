@@ -17,7 +17,8 @@ func TestKafkaEntryFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"--kafka-entry 127.0.0.1:9100":                               "needs --kafka",
 		"--kafka-entry-advertise kafka:9100":                         "without a listener",
-		"--kafka-entry-shards 0":                                     "--kafka-entry-shards",
+		"--kafka-entry-shards 0":                                     "1 to 1024",
+		"--kafka-entry-shards 8":                                     "needs --kafka-entry",
 		"--kafka-relay-window 100ms --zone a":                        "needs --kafka-entry",
 		"--kafka-relay-window 2s":                                    "10ms to 1s",
 		entry + "127.0.0.1:9100 --kafka-relay-window 100ms":          "needs --zone",
