@@ -25,6 +25,7 @@ func (h *topicHint) suggestion(found topics.Namesake) (purpose string, words []s
 	command, partition := pathOf(h.cmd), shellWord(found.Stream)
 	all := shellWord(strings.TrimRight(found.Stream, "0123456789"))
 	describe := []string{"topics describe", h.name}
+	needsOnePartition := !h.byPrefix && len(h.typedFlags("follow", "tail")) > 0
 	switch {
 	case command == "rm":
 		return "The topic's records are not deleted. To delete the topic permanently", []string{"topics delete", h.name}
@@ -42,7 +43,7 @@ func (h *topicHint) suggestion(found topics.Namesake) (purpose string, words []s
 		return "To list the topic's streams", []string{"streams --prefix", all}
 	case command == "explain":
 		return "To explain a partition's last record", []string{command, partition, "last"}
-	case command == "cat" && (h.byPrefix || len(h.typedFlags("follow", "tail")) == 0):
+	case command == "cat" && !needsOnePartition:
 		return "To read the topic", append([]string{"cat --prefix", all}, h.typedFlags("since", "until", "limit")...)
 	}
 	words = []string{command, partition}
@@ -56,7 +57,10 @@ func (h *topicHint) suggestion(found topics.Namesake) (purpose string, words []s
 func (h *topicHint) typedFlags(names ...string) (words []string) {
 	for _, name := range names {
 		f := h.cmd.Flag(name)
-		if f == nil || !f.Changed || name != "config" && !h.app.typed(h.cmd, name) {
+		if f == nil || !f.Changed {
+			continue
+		}
+		if onCommandLine := name == "config" || h.app.typed(h.cmd, name); !onCommandLine {
 			continue
 		}
 		for _, value := range flagValues(f) {

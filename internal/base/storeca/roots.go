@@ -13,7 +13,7 @@ import (
 const caBundle = "AWS_CA_BUNDLE"
 
 // Roots is the system's pool with the certificates of caFile, or else of the file that
-// AWS_CA_BUNDLE names, added. nil stands for the system's alone.
+// AWS_CA_BUNDLE names, added. Without either file it returns nil, so TLS uses the system's pool.
 func Roots(caFile string) (*x509.CertPool, error) {
 	from := caFile
 	if caFile == "" {

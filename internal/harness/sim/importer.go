@@ -58,8 +58,9 @@ func (im *importer) advance(src *source) error {
 		end, known := im.copied[l]
 		return known && end == l.end
 	})
+	dueToEnd := len(left) == 0 || time.Now().After(src.abandonAt)
 	switch {
-	case src.stopped.Load(), !src.finishes() && (len(left) == 0 || time.Now().After(src.abandonAt)):
+	case src.stopped.Load(), !src.finishes() && dueToEnd:
 		return im.conclude(src, importwire.Abandoned)
 	case len(left) > 0:
 		log := left[im.rng.IntN(len(left))]

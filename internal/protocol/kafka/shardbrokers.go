@@ -23,7 +23,7 @@ func (c *conn) shard() (_ segment.Shard, ok bool) {
 	return segment.Shard(c.entry.Shard), true
 }
 
-// shardBroker returns the broker that stands for a shard, or topics.ErrNoLeader if it has no port.
+// shardBroker returns the broker that clients see for a shard, or topics.ErrNoLeader if the shard has no port.
 func (c *conn) shardBroker(shard segment.Shard, rack string) (topic.Endpoint, error) {
 	if port, ok := c.entry.PortOf(int(shard)); ok {
 		return topic.Endpoint{ID: int32(shard), Host: c.entry.Host, Port: port, Rack: rack}, nil

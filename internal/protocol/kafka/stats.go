@@ -78,7 +78,8 @@ func (s *stats) countFailedLogin(m login.Mechanism, err error) {
 
 // countProduced counts a batch that timed out, because the retry that finds it stored is not counted.
 func (s *Server) countProduced(topicName string, p *producedPartition) {
-	if mayBeStored := p.err == nil || errors.Is(p.err, topic.ErrUncertain); mayBeStored && !p.pending.Repeated() {
+	mayBeStored := p.err == nil || errors.Is(p.err, topic.ErrUncertain)
+	if mayBeStored && !p.pending.Repeated() {
 		s.stack.Topics.CountTraffic(topicName, topics.Traffic{RecordsIn: int64(p.records), BytesIn: int64(p.bytes)})
 	}
 }

@@ -64,7 +64,8 @@ func (r *avroReader) index(length int) (int64, bool) {
 
 func (r *avroReader) value(t *avroType, depth int) {
 	r.values++
-	if !r.require(depth <= maxDepth, errTooDeep) || !r.require(r.values <= maxValues && len(r.out) <= maxTextBytes, errTooLarge) {
+	withinLimits := r.values <= maxValues && len(r.out) <= maxTextBytes
+	if !r.require(depth <= maxDepth, errTooDeep) || !r.require(withinLimits, errTooLarge) {
 		return
 	}
 	switch t.kind {
@@ -162,7 +163,8 @@ func (r *avroReader) text() {
 func (r *avroReader) bytes(t *avroType, b []byte) {
 	switch {
 	case t.logical == "decimal":
-		if r.require(len(b) <= maxDecimalBytes && t.scale >= 0 && t.scale <= maxDecimalScale, errTooLarge) {
+		scaleInRange := t.scale >= 0 && t.scale <= maxDecimalScale
+		if r.require(len(b) <= maxDecimalBytes && scaleInRange, errTooLarge) {
 			r.out = append(r.out, avro.RatFromBytes(b, t.scale).FloatString(t.scale)...)
 		}
 	case t.logical == "uuid" && len(b) == len(uuid.UUID{}):

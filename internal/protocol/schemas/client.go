@@ -46,13 +46,19 @@ func parseURL(address string) (*url.URL, error) {
 		return nil, errForm
 	}
 	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	namesServer := isHTTP && u.Hostname() != ""
 	splitPassword := u.Fragment != "" || strings.Contains(u.Path+u.RawQuery, "@")
-	if !isHTTP || u.Hostname() == "" || splitPassword {
+	if !namesServer || splitPassword {
 		return nil, errForm
 	}
+	if u.RawQuery == "" {
+		return u, nil
+	}
 	query, err := url.ParseQuery(u.RawQuery)
-	onlyCA := err == nil && len(query) == 1 && len(query["ca"]) == 1 && query.Get("ca") != ""
-	if u.RawQuery != "" && (!onlyCA || u.Scheme != "https") {
+	oneParameter := err == nil && len(query) == 1
+	oneCAFile := len(query["ca"]) == 1 && query.Get("ca") != ""
+	onlyCA := oneParameter && oneCAFile
+	if !onlyCA || u.Scheme != "https" {
 		return nil, errors.New("the only parameter is ca=FILE, which needs https")
 	}
 	return u, nil
