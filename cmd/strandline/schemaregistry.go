@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/protocol/schemas"
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 // registryFlag is the URL of --schema-registry.
@@ -18,9 +19,12 @@ func (f *registryFlag) Set(text string) error {
 
 func (*registryFlag) Type() string { return "string" }
 
-// String hides the credentials, even in a URL that is not valid.
+// String hides the password. In an invalid URL, it hides everything that may be part of one.
 func (f *registryFlag) String() string {
 	text := string(*f)
+	if schemas.CheckURL(text) == nil {
+		return settings.Shown(text)
+	}
 	at := strings.LastIndex(text, "@")
 	if at < 0 {
 		return text

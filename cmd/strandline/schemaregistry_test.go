@@ -102,6 +102,7 @@ func TestDecodedReadWithoutARegistryHasTheID(t *testing.T) {
 
 func TestConfigHidesRegistryCredentials(t *testing.T) {
 	t.Parallel()
+	cli(t, "", "config", "up", "--json", "--", "--dir", t.TempDir(), "--schema-registry", "https://me:hunter2@127.0.0.1").want(t, exitOK, "https://me:set@127.0.0.1")
 	for credentials, valid := range map[string]bool{
 		"https://me:hunter2": true, "https://hunter2": true,
 		"https://me:1/hunter2": false, "https://me:#hunter2": false, "https://me:?hunter2": false, "https://me:%hunter2": false, "me:/hunter2": false,
