@@ -9,8 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/strandline/strandline/catalog/postgres"
@@ -71,25 +69,6 @@ func (t *trial) startServers(ctx context.Context) error {
 		}
 	}
 	return t.awaitBalance(ctx)
-}
-
-// lowerPriority changes each thread, because Linux has no priority for a whole process. New threads inherit it.
-func lowerPriority(pid int) error {
-	const lowest = 19
-	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
-	if err != nil {
-		return err
-	}
-	for _, thread := range threads {
-		id, err := strconv.Atoi(thread.Name())
-		if err != nil {
-			return err
-		}
-		if err := syscall.Setpriority(syscall.PRIO_PROCESS, id, lowest); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (t *trial) startUp(ctx context.Context, dir string) (err error) {

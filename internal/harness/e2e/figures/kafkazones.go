@@ -39,7 +39,10 @@ func (t *trial) reportChange(name string, value, mostAdded float64) {
 }
 
 func fastZones(ctx context.Context, t *trial) error {
-	u, err := t.measureZones(ctx, cmp.Or(t.rate, billedRate/zoneRecordBytes), t.lasting(time.Minute), 5)
+	// The writers exchange shards once, a minute after the topic is created. The game day measures such moves.
+	const settling, length = 66 * time.Second, 90 * time.Second
+	child.Pause(ctx, settling)
+	u, err := t.measureZones(ctx, cmp.Or(t.rate, billedRate/zoneRecordBytes), t.lasting(length), 5)
 	if err != nil {
 		return err
 	}
