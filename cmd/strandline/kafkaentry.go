@@ -140,7 +140,7 @@ func (s *service) newRouter(address string) (*kafkarelay.Router, error) {
 	o := kafkarelay.RouterOptions{
 		Deployment: relayDeployment{s.broker, s.isolation}, DeploymentID: s.broker.Deployment().String(),
 		Links:  kafkarelay.NewLinks(kafkarelay.LinkOptions{Zone: k.zone, Memory: s.bodies.Pool(), Logger: s.log, Window: k.entry.window, Bucket: store.CountedDriver()}),
-		Logger: s.log, Address: s.advertised(address), Zone: k.zone, LastMove: s.broker.LastMove, Secure: s.around.tls != nil,
+		Logger: s.log, Address: s.advertised(address), Zone: k.zone, LastArrival: s.broker.LastArrival, Secure: s.around.tls != nil,
 		// The owner checks each client by its own rules, so this writer's certificate lends them no rights.
 		Dial: (&net.Dialer{Timeout: peerDialTime}).DialContext, TLS: own.tls, Transport: greetingTransport(own),
 	}

@@ -17,12 +17,12 @@ const (
 // now reach that entry. The writer that serves the requests decides whether closing is harmless.
 func (p *Path) ShouldRehome() bool {
 	r := p.router
-	if r.opts.Zone == "" || r.opts.LastMove == nil {
+	if r.opts.Zone == "" || r.opts.LastArrival == nil {
 		return false
 	}
-	moved := r.opts.LastMove()
-	if moved.Before(r.started) { // this may be the returning writer, which has seen no earlier owners
-		moved = r.started
+	arrived := r.opts.LastArrival()
+	if arrived.Before(r.started) { // this may be the returning writer, which has seen no earlier owners
+		arrived = r.started
 	}
-	return p.opened.Before(moved.Add(readyLag)) && time.Since(moved) >= p.rehomeDelay
+	return p.opened.Before(arrived.Add(readyLag)) && time.Since(arrived) >= p.rehomeDelay
 }

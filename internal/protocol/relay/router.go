@@ -35,9 +35,9 @@ type RouterOptions struct {
 	// Address is the URL that this writer advertises.
 	Address string
 	Zone    string
-	// LastMove, if set, returns when any shard last got a new owner. With a Zone, clients then
+	// LastArrival, if set, returns when a writer last began serving shards. With a Zone, clients then
 	// reconnect once, which returns them to their own zone's entry.
-	LastMove func() time.Time
+	LastArrival func() time.Time
 	// Ports is the number of shards that have an entry port on this writer. It is 0 without an entry.
 	Ports int
 	// Secure means that this writer's listeners use TLS.

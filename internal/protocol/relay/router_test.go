@@ -316,7 +316,7 @@ func TestOwnerWatchIsShared(t *testing.T) {
 func TestClientsReconnectOnceAfterAWriterReturns(t *testing.T) {
 	withFleet(t, "zones", func(t *testing.T, f *fleet) {
 		var moved time.Time
-		f.entry.opts.LastMove = func() time.Time { return moved }
+		f.entry.opts.LastArrival = func() time.Time { return moved }
 		want := func(p *Path, rehome bool) {
 			t.Helper()
 			if p.ShouldRehome() != rehome || p.Valid().Err() != nil {

@@ -34,6 +34,7 @@ type waitDetector struct {
 
 	// The fields below belong to the reader of requests.
 	requested   time.Time
+	requests    int
 	spaced      int  // requests in a row that came at least minSpacing after the previous one
 	wasFull     bool // the previous request made it usualInFlight or more
 	excess      time.Duration
@@ -55,6 +56,7 @@ func (d *waitDetector) request(now time.Time) bool {
 	gap := min(now.Sub(d.requested), maxRequestGap)
 	sinceResponse := now.Sub(time.Unix(0, d.responded.Load()))
 	d.requested = now
+	d.requests++
 	keepsUp := d.notePace(gap)
 	// A shorter gap is no evidence, because any response within it would be recent.
 	waited := gap > promptTime && sinceResponse < promptTime
@@ -65,7 +67,18 @@ func (d *waitDetector) request(now time.Time) bool {
 	if d.excess == blockedExcess {
 		d.block(now)
 	}
+	if waited && d.mayBeRetry() {
+		return true
+	}
 	return now.Before(d.directUntil)
+}
+
+// mayBeRetry recognises an idempotent producer that has reconnected. It repeats the requests that
+// were in flight one at a time, so its newer records would wait for the sum of their detours.
+// The first request is no evidence, because it always follows a response.
+func (d *waitDetector) mayBeRetry() bool {
+	early := 1 < d.requests && d.requests <= usualInFlight
+	return early && d.inFlight.Load() == 1
 }
 
 // notePace reports whether the producer had filled its pipeline with spaced requests. Such a producer

@@ -66,6 +66,20 @@ func TestPacedProducersAreNotBlocked(t *testing.T) {
 	}
 }
 
+func TestRetriesAfterReconnectingGoDirectly(t *testing.T) {
+	t.Parallel()
+	var d waitDetector
+	now := time.Unix(1, 0)
+	for i, want := range []bool{false, true, true, true, true, false} {
+		d.arrive()
+		if got := d.request(now.Add(time.Millisecond)); got != want {
+			t.Errorf("request %d goes directly: %t", i, got)
+		}
+		now = now.Add(250 * time.Millisecond)
+		d.respond(now, 1)
+	}
+}
+
 // modelProducer sends whenever its linger has passed and it may have another request in flight.
 type modelProducer struct{ lingerMillis, maxInFlight int }
 

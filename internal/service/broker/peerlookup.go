@@ -127,10 +127,10 @@ func (p *peers) refreshOwners(ctx context.Context) error {
 		return err
 	}
 	next := &ownerTable{addresses: addresses, embedded: map[segment.Chain]bool{}, read: began}
-	next.terms, next.holders = map[segment.Chain]segment.Term{}, map[string]bool{}
+	next.terms, next.holders = map[segment.Chain]segment.Term{}, map[segment.Chain]string{}
 	for i := range rows {
 		if row := &rows[i]; !row.Closed {
-			next.terms[row.Chain], next.holders[strings.TrimSuffix(row.Address, "/")] = row.Term, true
+			next.terms[row.Chain], next.holders[row.Chain] = row.Term, strings.TrimSuffix(row.Address, "/")
 		}
 	}
 	// Without the heartbeats, no owner counts as silent.
@@ -155,9 +155,9 @@ func (p *peers) refreshOwners(ctx context.Context) error {
 
 // noteChanges records what only a comparison with the previous table shows.
 func (t *ownerTable) noteChanges(last *ownerTable) {
-	t.moved = last.moved
-	if !maps.Equal(last.terms, t.terms) {
-		t.moved = t.read
+	t.arrived = last.arrived
+	if t.hasArrivalSince(last) {
+		t.arrived = t.read
 	}
 	t.evicted = map[string]time.Time{}
 	maps.Copy(t.evicted, last.evicted)

@@ -47,12 +47,12 @@ type peers struct {
 type ownerTable struct {
 	addresses map[segment.Chain]string
 	terms     map[segment.Chain]segment.Term
-	holders   map[string]bool          // the addresses in open chains, even if the lease has ended
+	holders   map[segment.Chain]string // the addresses in open chains, even if the lease has ended
 	members   []string                 // the addresses of automatic writers, when their heartbeats were last read
 	embedded  map[segment.Chain]bool   // the lease is valid, but its holder has no address
 	silences  map[string]time.Duration // by address: the age of each automatic writer's heartbeat
 	evicted   map[string]time.Time     // by address: when a late writer's heartbeat was found deleted
-	moved     time.Time                // when a lookup last found other terms than the one before it
+	arrived   time.Time                // see Broker.LastArrival
 	read      time.Time
 	failed    bool // the last lookup failed at read, and the rest is older
 }

@@ -58,16 +58,38 @@ func (b *Broker) OwnerFailed(ctx context.Context, c segment.Chain, address strin
 func (b *Broker) IsWriter(ctx context.Context, address string) bool {
 	table := b.recentOwners(ctx)
 	member := slices.Contains(table.members, address)
-	return address != "" && (member || table.holders[address])
+	return address != "" && (member || table.holdsShard(address))
 }
 
-// LastMove returns when this process last noticed that a shard had begun a new term, or the zero time.
-// It makes no request.
-func (b *Broker) LastMove() time.Time {
+func (t *ownerTable) holdsShard(address string) bool {
+	for _, holder := range t.holders {
+		if holder == address {
+			return true
+		}
+	}
+	return false
+}
+
+// LastArrival returns when this process last noticed that a writer had begun or resumed serving
+// shards, or the zero time. It makes no request.
+func (b *Broker) LastArrival() time.Time {
 	if b.peers == nil || b.peers.owners.Load() == nil {
 		return time.Time{}
 	}
-	return b.peers.owners.Load().moved
+	return b.peers.owners.Load().arrived
+}
+
+// hasArrivalSince ignores a shard that has moved to a writer which was already serving others.
+func (t *ownerTable) hasArrivalSince(last *ownerTable) bool {
+	for chain, holder := range t.holders {
+		previous, sameEpoch := last.holders[chain]
+		restarted := holder == previous && t.terms[chain] != last.terms[chain]
+		joined := holder != previous && !last.holdsShard(holder)
+		if !sameEpoch || restarted || joined {
+			return true
+		}
+	}
+	return false
 }
 
 // recentOwners returns an empty table if nothing is known.

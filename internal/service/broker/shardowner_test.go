@@ -72,17 +72,45 @@ func TestShardOwner(t *testing.T) {
 		o.broker.Serve(leaselessWriter{}, catalog.Topology{Epoch: 1, Shards: 1})
 		o.wantOwner(t, "")
 		o.replaced.Store(true)
-		before := o.broker.LastMove()
+		before := o.broker.LastArrival()
 		o.wantOwner(t, "http://c")
 		noticed := time.Now()
 		o.wantOwner(t, "http://c")
-		if after := o.broker.LastMove(); !before.IsZero() || !after.Equal(noticed) {
-			t.Errorf("the last move changed from %v to %v", before, after)
+		if after := o.broker.LastArrival(); !before.IsZero() || !after.Equal(noticed) {
+			t.Errorf("the last arrival changed from %v to %v", before, after)
 		}
 		if o.broker.IsWriter(t.Context(), "http://static") {
 			t.Error("a replaced writer may still vouch")
 		}
 	})
+}
+
+func TestOnlyAnArrivingWriterCounts(t *testing.T) {
+	t.Parallel()
+	// Writer b always has shard 1.
+	table := func(epoch segment.Epoch, term segment.Term, holder string) *ownerTable {
+		first, second := segment.Chain{Epoch: epoch}, segment.Chain{Epoch: epoch, Shard: 1}
+		return &ownerTable{
+			read:    time.Unix(1, 0),
+			terms:   map[segment.Chain]segment.Term{first: term, second: 1},
+			holders: map[segment.Chain]string{first: holder, second: "b"},
+		}
+	}
+	for name, c := range map[string]struct {
+		next *ownerTable
+		want bool
+	}{
+		"no change":                 {table(1, 1, "a"), false},
+		"an exchange or a failover": {table(1, 2, "b"), false},
+		"a new writer":              {table(1, 2, "c"), true},
+		"a restart":                 {table(1, 2, "a"), true},
+		"a reshard":                 {table(2, 1, "a"), true},
+	} {
+		c.next.noteChanges(table(1, 1, "a"))
+		if got := !c.next.arrived.IsZero(); got != c.want {
+			t.Errorf("%s counts as an arrival: %t", name, got)
+		}
+	}
 }
 
 func TestOwnerFailed(t *testing.T) {
