@@ -111,9 +111,17 @@ func must[T any](v T, err error) T {
 }
 
 // compress appends raw, compressed, to dst[:0].
-func compress(dst, raw []byte) []byte {
+func compress(dst, raw []byte) []byte { return compressAs(dst, raw, looksRandom(raw)) }
+
+// compressForAnyGain is for a result that is kept even if it saves less than a chunk needs.
+func compressForAnyGain(raw []byte) []byte {
+	mayGainSlightly := entropySamples < len(raw) && len(raw) < zstdBlockMax
+	return compressAs(nil, raw, !mayGainSlightly && looksRandom(raw))
+}
+
+func compressAs(dst, raw []byte, random bool) []byte {
 	encoders := &zstdEncoders
-	if looksRandom(raw) {
+	if random {
 		encoders = &zstdMatchers
 	}
 	e := encoders.get()
@@ -121,10 +129,12 @@ func compress(dst, raw []byte) []byte {
 	return e.EncodeAll(raw, dst[:0])
 }
 
+const entropySamples = 4096
+
 // looksRandom reports whether a sample of raw uses all byte values about
 // equally, as compressed or encrypted rows do.
 func looksRandom(raw []byte) bool {
-	const samples = 4096
+	const samples = entropySamples
 	if len(raw) <= samples {
 		return smallLooksRandom(raw)
 	}

@@ -40,3 +40,13 @@ func TestCompressionShortcutsKeepSavings(t *testing.T) {
 		}
 	}
 }
+
+func TestSlightGainsAreKeptOnRequest(t *testing.T) {
+	raw, random := make([]byte, 50_000), rand.New(rand.NewPCG(1, 2))
+	for i := range raw {
+		raw[i] = byte(random.IntN(150)) // 7.2 bits
+	}
+	if got := len(compressForAnyGain(raw)); got > len(raw)*93/100 {
+		t.Errorf("%d bytes became %d", len(raw), got)
+	}
+}
