@@ -4,9 +4,9 @@ import "time"
 
 // While a zone's writer is down, its clients connect to entries in other zones. Busy connections never
 // close, so those clients would keep paying for the detour. No writer can tell a client's zone, but
-// each sees the returning writer take shards. Once that has settled, older connections close once.
+// each sees the returning writer arrive. Once that has settled, older connections close once.
 const (
-	// readyLag is how long after taking its shards a writer may still be missing from the load balancer.
+	// readyLag is how long after its arrival a writer may still be missing from the load balancer.
 	readyLag = time.Minute
 	// settleTime exceeds readyLag, so that the next connection stays open. Each path waits up to
 	// twice as long, so that clients do not all reconnect together.

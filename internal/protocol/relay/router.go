@@ -35,7 +35,7 @@ type RouterOptions struct {
 	// Address is the URL that this writer advertises.
 	Address string
 	Zone    string
-	// LastArrival, if set, returns when a writer last began serving shards. With a Zone, clients then
+	// LastArrival, if set, returns when a writer last started or returned. With a Zone, clients then
 	// reconnect once, which returns them to their own zone's entry.
 	LastArrival func() time.Time
 	// Ports is the number of shards that have an entry port on this writer. It is 0 without an entry.

@@ -35,6 +35,7 @@ type waitDetector struct {
 	// The fields below belong to the reader of requests.
 	requested   time.Time
 	requests    int
+	waits       int  // requests in a row that waited
 	spaced      int  // requests in a row that came at least minSpacing after the previous one
 	wasFull     bool // the previous request made it usualInFlight or more
 	excess      time.Duration
@@ -56,42 +57,46 @@ func (d *waitDetector) request(now time.Time) bool {
 	gap := min(now.Sub(d.requested), maxRequestGap)
 	sinceResponse := now.Sub(time.Unix(0, d.responded.Load()))
 	d.requested = now
-	d.requests++
-	keepsUp := d.notePace(gap)
 	// A shorter gap is no evidence, because any response within it would be recent.
 	waited := gap > promptTime && sinceResponse < promptTime
-	if waited && !keepsUp {
+	d.notePace(gap, waited)
+	if waited && !d.keepsUp() {
 		d.excess += gap - sinceResponse
 	}
 	d.excess = min(max(d.excess-gap*toleratedWaitPercent/100, 0), blockedExcess)
 	if d.excess == blockedExcess {
 		d.block(now)
 	}
-	if waited && d.mayBeRetry() {
-		return true
-	}
-	return now.Before(d.directUntil)
+	d.wasFull = d.inFlight.Load() >= usualInFlight
+	return d.isRetrying() || now.Before(d.directUntil)
 }
 
-// mayBeRetry recognises an idempotent producer that has reconnected. It repeats the requests that
-// were in flight one at a time, so its newer records would wait for the sum of their detours.
-// The first request is no evidence, because it always follows a response.
-func (d *waitDetector) mayBeRetry() bool {
-	early := 1 < d.requests && d.requests <= usualInFlight
-	return early && d.inFlight.Load() == 1
-}
-
-// notePace reports whether the producer had filled its pipeline with spaced requests. Such a producer
-// waits only while the bucket or the owner is slow, and loses no throughput, because its next request
-// carries everything that has accumulated. One with a backlog sends several requests at once.
-func (d *waitDetector) notePace(gap time.Duration) bool {
+func (d *waitDetector) notePace(gap time.Duration, waited bool) {
+	d.requests++
 	d.spaced++
+	d.waits++
 	if gap < minSpacing {
 		d.spaced = 0
 	}
-	keepsUp := d.wasFull && d.spaced >= usualInFlight
-	d.wasFull = d.inFlight.Load() >= usualInFlight
-	return keepsUp
+	if !waited || d.requests == 1 { // the first request always follows a response
+		d.waits = 0
+	}
+}
+
+// keepsUp recognises a producer that waits only because the bucket or the owner is slow. It had
+// filled its pipeline with spaced requests, and it catches up with larger ones. A producer with a
+// backlog differs: it follows every response with a request at once.
+func (d *waitDetector) keepsUp() bool {
+	paced := d.wasFull && d.spaced >= usualInFlight
+	return paced && d.waits < usualInFlight
+}
+
+// isRetrying recognises an idempotent producer that has reconnected. It repeats the requests that
+// were in flight one at a time, so its newer records would wait for the sum of their detours.
+// One wait is no evidence, because some clients always wait for their first response.
+func (d *waitDetector) isRetrying() bool {
+	oneAtATime := d.waits > 1 && d.inFlight.Load() == 1
+	return oneAtATime && d.requests <= usualInFlight
 }
 
 func (d *waitDetector) block(now time.Time) {

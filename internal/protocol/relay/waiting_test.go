@@ -70,13 +70,33 @@ func TestRetriesAfterReconnectingGoDirectly(t *testing.T) {
 	t.Parallel()
 	var d waitDetector
 	now := time.Unix(1, 0)
-	for i, want := range []bool{false, true, true, true, true, false} {
+	for i, want := range []bool{false, false, true, true, true, false} {
 		d.arrive()
 		if got := d.request(now.Add(time.Millisecond)); got != want {
 			t.Errorf("request %d goes directly: %t", i, got)
 		}
 		now = now.Add(250 * time.Millisecond)
 		d.respond(now, 1)
+	}
+}
+
+// Evenly spread responses space the requests of a producer with a backlog too.
+func TestSpacedBacklogGoesDirectly(t *testing.T) {
+	t.Parallel()
+	var d waitDetector
+	relayed := 0
+	for i := range 1000 {
+		now := time.UnixMilli(int64(100 * i))
+		if i >= usualInFlight {
+			d.respond(now, 1)
+		}
+		d.arrive()
+		if !d.request(now.Add(time.Millisecond)) {
+			relayed++
+		}
+	}
+	if relayed > 30 {
+		t.Errorf("%d requests were relayed", relayed)
 	}
 }
 

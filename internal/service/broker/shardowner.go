@@ -70,8 +70,8 @@ func (t *ownerTable) holdsShard(address string) bool {
 	return false
 }
 
-// LastArrival returns when this process last noticed that a writer had begun or resumed serving
-// shards, or the zero time. It makes no request.
+// LastArrival returns when this process last noticed that a writer had started or returned,
+// or the zero time. It makes no request.
 func (b *Broker) LastArrival() time.Time {
 	if b.peers == nil || b.peers.owners.Load() == nil {
 		return time.Time{}
@@ -81,6 +81,12 @@ func (b *Broker) LastArrival() time.Time {
 
 // hasArrivalSince ignores a shard that has moved to a writer which was already serving others.
 func (t *ownerTable) hasArrivalSince(last *ownerTable) bool {
+	// A takeover deletes the heartbeat of a writer that may still hold other shards when it returns.
+	for _, member := range t.members {
+		if !slices.Contains(last.members, member) {
+			return true
+		}
+	}
 	for chain, holder := range t.holders {
 		previous, sameEpoch := last.holders[chain]
 		restarted := holder == previous && t.terms[chain] != last.terms[chain]

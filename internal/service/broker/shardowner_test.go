@@ -96,6 +96,8 @@ func TestOnlyAnArrivingWriterCounts(t *testing.T) {
 			holders: map[segment.Chain]string{first: holder, second: "b"},
 		}
 	}
+	rejoined := table(1, 1, "a")
+	rejoined.members = []string{"a"}
 	for name, c := range map[string]struct {
 		next *ownerTable
 		want bool
@@ -103,6 +105,7 @@ func TestOnlyAnArrivingWriterCounts(t *testing.T) {
 		"no change":                 {table(1, 1, "a"), false},
 		"an exchange or a failover": {table(1, 2, "b"), false},
 		"a new writer":              {table(1, 2, "c"), true},
+		"a returning heartbeat":     {rejoined, true},
 		"a restart":                 {table(1, 2, "a"), true},
 		"a reshard":                 {table(2, 1, "a"), true},
 	} {
