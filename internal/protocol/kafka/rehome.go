@@ -40,3 +40,10 @@ func (r *rehoming) noteBatch(idempotent bool, acks int16) {
 		r.pinned = true
 	}
 }
+
+// logRehoming explains the disconnects that clients report minutes after their cause.
+func (s *Server) logRehoming() {
+	s.rehomeNotice.Do(func() {
+		s.opts.Logger.Info("closing older Kafka connections once after a reshard or a writer's arrival, so that clients reconnect to their own zone's entry")
+	})
+}

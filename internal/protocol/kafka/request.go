@@ -61,6 +61,7 @@ func (c *conn) readRequest() (done <-chan struct{}, _ error) {
 		return nil, err
 	}
 	if c.rehoming.closesBefore(key) {
+		c.server.logRehoming()
 		return nil, errRehome
 	}
 	body, held, err := c.readBody(size, key)

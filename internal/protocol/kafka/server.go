@@ -67,6 +67,7 @@ type Server struct {
 
 	externalWarning rate.Sometimes
 	portWarning     rate.Sometimes
+	rehomeNotice    rate.Sometimes
 }
 
 // NewServer returns a server for a broker that has Kafka enabled.
@@ -79,6 +80,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
 	s.olderWarning.Interval, s.externalWarning.Interval = time.Minute, time.Minute
 	s.portWarning.Interval = time.Minute
+	s.rehomeNotice.Interval = time.Minute
 	s.logins = login.New(services.Broker.Directory(), o.Tokens, o.Issuer)
 	s.codecs.Limit = usualBatchBytes
 	for _, a := range table() {

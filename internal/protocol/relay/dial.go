@@ -99,6 +99,9 @@ func requestUpgrade(conn net.Conn, req *http.Request) (http.Header, error) {
 	case http.StatusNotFound, http.StatusNotImplemented:
 		return nil, errOldOwner
 	}
+	if resp.Header.Get(unknownEntryHeader) != "" {
+		return nil, fmt.Errorf("%w: %w", errRefused, errNotWriter)
+	}
 	reason, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes)) // the status is enough
 	return nil, fmt.Errorf("%w with status %d: %q", errRefused, resp.StatusCode, strings.TrimSpace(string(reason)))
 }

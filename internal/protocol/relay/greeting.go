@@ -22,6 +22,8 @@ const (
 	ticketHeader   = "Strandline-Ticket"
 	zoneHeader     = "Strandline-Zone"
 	pointersHeader = "Strandline-Pointers"
+	// unknownEntryHeader marks a refusal with errNotWriter.
+	unknownEntryHeader = "Strandline-Unknown-Entry"
 )
 
 const (

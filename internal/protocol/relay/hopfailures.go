@@ -20,7 +20,8 @@ const (
 	HopRefused     HopFailure = "refused"
 	// HopUnsupported means that the owner is too old for the greeting, or has no Kafka listener.
 	HopUnsupported HopFailure = "unsupported"
-	// HopMoved means that the writer does not own the shard, which is normal during a move.
+	// HopMoved means that the writer does not own the shard, or does not know the entry yet.
+	// That is normal during a move or a reshard.
 	HopMoved HopFailure = "moved"
 )
 
@@ -91,6 +92,10 @@ func (f *hopFailures) note(owner string, err error) {
 		o.first = now
 	}
 	o.FailingOwner = describeFailure(owner, err)
+	mayBeRegistering := errors.Is(err, errNotWriter) && now.Sub(o.first) < reportAfter
+	if mayBeRegistering { // every writer does so again after a reshard
+		o.Reason = HopMoved
+	}
 	o.last = now
 	f.counts[o.Reason]++
 	if o.persistent() && now.Sub(o.warned) >= warnEvery {

@@ -66,6 +66,9 @@ func (r *Router) serveUpgrade(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, err.Error(), http.StatusNotImplemented)
 		return
 	}
+	if errors.Is(err, errNotWriter) {
+		w.Header().Set(unknownEntryHeader, "true")
+	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return

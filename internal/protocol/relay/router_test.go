@@ -40,6 +40,7 @@ type fleetWriter struct {
 	// intercept replaces the router's handler.
 	intercept                 atomic.Pointer[http.HandlerFunc]
 	crashed, vanished, failed atomic.Bool
+	unregistered              atomic.Bool
 	dialled, lookups, logged  atomic.Int64
 	last                      atomic.Pointer[Inbound]
 }
@@ -141,7 +142,7 @@ func (w *fleetWriter) OwnerFailed(_ context.Context, _ segment.Chain, address st
 }
 
 func (w *fleetWriter) IsWriter(_ context.Context, address string) bool {
-	return address == "http://entry"
+	return address == "http://entry" && !w.fleet.entry.unregistered.Load()
 }
 
 // route expects a hop to owner, or a local path if that is nil.
@@ -244,6 +245,18 @@ func TestRouteWithoutAReachableOwner(t *testing.T) {
 	withFleet(t, "a refused entry sends its clients elsewhere", func(_ *testing.T, f *fleet) {
 		f.entry.crashed.Store(true)
 		f.wantAfter(f.route(nil).Valid(), refusedLife, false)
+	})
+	withFleet(t, "an unknown entry is reported only if that lasts", func(t *testing.T, f *fleet) {
+		f.entry.unregistered.Store(true)
+		f.route(nil)
+		time.Sleep(reportAfter / 2)
+		if st := f.entry.Stats(); len(st.Failing) != 0 || st.Failures[HopRefused] != 0 || f.entry.logged.Load() != 0 {
+			t.Errorf("while it registers: %+v", st)
+		}
+		time.Sleep(reportAfter / 2)
+		if st := f.entry.Stats(); len(st.Failing) != 1 || st.Failing[0].Reason != HopRefused {
+			t.Errorf("later: %+v", st)
+		}
 	})
 	withFleet(t, "a short gap is hidden", func(_ *testing.T, f *fleet) {
 		f.owner.Store(nil)
