@@ -30,11 +30,8 @@ func Roots(caFile string) (*x509.CertPool, error) {
 	if err != nil {
 		pool = x509.NewCertPool() // no system pool on this platform: the file alone counts
 	}
-	if !pool.AppendCertsFromPEM([]byte(textfile.Normalize(string(pem)))) {
-		if textfile.IsUTF16(string(pem)) {
-			return nil, fmt.Errorf("%s: %w", from, textfile.ErrUTF16)
-		}
-		return nil, fmt.Errorf("%s: no certificate in PEM form in it", from)
+	if err := textfile.AddCertificates(pool, pem); err != nil {
+		return nil, fmt.Errorf("%s: %w", from, err)
 	}
 	return pool, nil
 }

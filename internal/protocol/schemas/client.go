@@ -76,11 +76,8 @@ func openClient(address string) (*client, error) {
 			return nil, fmt.Errorf("read the CA file: %w", err)
 		}
 		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM([]byte(textfile.Normalize(string(pem)))) {
-			if textfile.IsUTF16(string(pem)) {
-				return nil, fmt.Errorf("the CA file %q: %w", file, textfile.ErrUTF16)
-			}
-			return nil, fmt.Errorf("the CA file %q has no certificate; use the PEM format", file)
+		if err := textfile.AddCertificates(config.RootCAs, pem); err != nil {
+			return nil, fmt.Errorf("the CA file %q: %w", file, err)
 		}
 	}
 	return &client{

@@ -104,10 +104,7 @@ func authorities(name string, text []byte) (*x509.CertPool, error) {
 		return nil, fmt.Errorf("%s: certificate %d is truncated or corrupt", name, n+1)
 	}
 	if n == 0 {
-		if textfile.IsUTF16(string(text)) {
-			return nil, fmt.Errorf("%s: %w", name, textfile.ErrUTF16)
-		}
-		return nil, fmt.Errorf("%s: no certificate found; expected PEM", name)
+		return nil, fmt.Errorf("%s: %w", name, textfile.NoCertificate(text))
 	}
 	return pool, nil
 }
