@@ -2,15 +2,15 @@ package kafka
 
 import (
 	"fmt"
-	"sync/atomic"
 	"time"
+
+	"github.com/strandline/strandline/internal/protocol/relay"
 )
 
 // backlog detects a producer that has more records than its requests in flight can carry. Such a
 // client follows each response with another full batch. One that keeps up soon sends a small one.
 type backlog struct {
-	inFlight  atomic.Int32
-	responded atomic.Int64 // in Unix nanoseconds
+	relay.Pipeline // Produce requests
 
 	// The fields below belong to the reader.
 	fullBytes int // the largest recent batch
@@ -20,9 +20,8 @@ type backlog struct {
 }
 
 const (
-	// Clients allow five requests in flight, and batches of 16 KiB or more.
-	usualInFlight = 5
-	minFullBytes  = 8 << 10
+	// Clients allow batches of 16 KiB or more.
+	minFullBytes = 8 << 10
 	// promptTime covers a round trip within a region, and the client's work.
 	promptTime = 50 * time.Millisecond
 	// blockedScore requests in a row make a producer blocked.
@@ -31,15 +30,10 @@ const (
 
 // arrive counts a request, and reports whether it seems to have waited for a response. more is topic.Batch.More.
 func (b *backlog) arrive(now time.Time) (prompt, more bool) {
-	n := b.inFlight.Add(1)
+	n := b.Request()
 	b.most = max(b.most, n)
-	prompt = n <= usualInFlight && now.UnixNano()-b.responded.Load() < int64(promptTime)
-	return prompt, b.client != "" && n < b.most && b.most <= usualInFlight
-}
-
-func (b *backlog) respond(now time.Time) {
-	b.responded.Store(now.UnixNano())
-	b.inFlight.Add(-1)
+	prompt = n <= relay.UsualInFlight && now.Sub(b.LastResponse()) < promptTime
+	return prompt, b.client != "" && n < b.most && b.most <= relay.UsualInFlight
 }
 
 // judge takes the uncompressed size of a request's largest batch.

@@ -33,7 +33,7 @@ func TestOnlyAProducerWithABacklogIsBlocked(t *testing.T) {
 			}
 			now = now.Add(250 * time.Millisecond)
 			for range c.round {
-				b.respond(now)
+				b.Respond(now, 1)
 			}
 		}
 	}

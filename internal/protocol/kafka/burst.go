@@ -3,6 +3,8 @@ package kafka
 import (
 	"sync"
 	"time"
+
+	"github.com/strandline/strandline/internal/protocol/relay"
 )
 
 const (
@@ -35,7 +37,7 @@ type burst struct {
 
 // join returns topic.Batch.Burst for a request that flow has counted. Call leave after its batches.
 func (b *burst) join(flow *backlog, now time.Time) <-chan struct{} {
-	inFlight, responded := flow.inFlight.Load(), time.Unix(0, flow.responded.Load())
+	inFlight, responded := flow.InFlight(), flow.LastResponse()
 	if b.gap -= b.gap / 16; inFlight > 1 && responded.Before(b.arrived) {
 		b.gap = max(b.gap, min(now.Sub(b.arrived), maxBurstGap))
 	}
@@ -60,7 +62,7 @@ func (b *burst) large() bool { return b.bytes >= minBurstBytes }
 func (b *burst) leave(flow *backlog, bytes int, now time.Time) {
 	more, pause := flow.client != "" && b.requests < max(b.peak, b.before), max(2*b.gap, b.upload)
 	if b.large() {
-		more, pause = flow.inFlight.Load() < usualInFlight, 2*b.gap
+		more, pause = flow.InFlight() < relay.UsualInFlight, 2*b.gap
 	}
 	b.bytes, b.ends = max(bytes, b.bytes/2), now
 	switch {

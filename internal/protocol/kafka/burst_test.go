@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/protocol/relay"
 )
 
 func TestABurstEndsWhenItsClientWaits(t *testing.T) {
@@ -20,8 +21,8 @@ func TestABurstEndsWhenItsClientWaits(t *testing.T) {
 			return b.join(&flow, time.Now())
 		}
 		respond := func() {
-			for flow.inFlight.Load() > 0 {
-				flow.respond(time.Now())
+			for flow.InFlight() > 0 {
+				flow.Respond(time.Now(), 1)
 			}
 		}
 		for range 3 {
@@ -32,7 +33,7 @@ func TestABurstEndsWhenItsClientWaits(t *testing.T) {
 		}
 		send(minBurstBytes)
 		first := send(minBurstBytes)
-		for range usualInFlight - 2 {
+		for range relay.UsualInFlight - 2 {
 			if first == nil || wakeup.Closed(first) || send(minBurstBytes) != first {
 				t.Fatal("overlapping requests are not in one burst")
 			}
@@ -67,7 +68,7 @@ func (p *smallProducer) send() <-chan struct{} {
 func (p *smallProducer) respond(n int, after time.Duration) {
 	time.Sleep(after)
 	for range n {
-		p.flow.respond(time.Now())
+		p.flow.Respond(time.Now(), 1)
 	}
 }
 
@@ -77,12 +78,12 @@ func TestABlockedProducersRequestsShareABurst(t *testing.T) {
 		const upload = 20 * time.Millisecond
 		var p smallProducer
 		for range 5 {
-			for range usualInFlight {
+			for range relay.UsualInFlight {
 				p.send()
 			}
-			p.respond(usualInFlight, upload)
+			p.respond(relay.UsualInFlight, upload)
 		}
-		for range usualInFlight {
+		for range relay.UsualInFlight {
 			p.send()
 		}
 		// One shard is late, so the responses come in two groups.
@@ -100,7 +101,7 @@ func TestABlockedProducersRequestsShareABurst(t *testing.T) {
 		}
 
 		// The backlog ends. Only one request waits for others, and no longer than an upload takes.
-		p.respond(usualInFlight, upload)
+		p.respond(relay.UsualInFlight, upload)
 		for i := range 10 {
 			ended, sent := p.send(), time.Now()
 			if <-ended; time.Since(sent) > upload || i > 0 && time.Since(sent) > 0 {

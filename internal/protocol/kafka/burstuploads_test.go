@@ -83,7 +83,7 @@ func (l blockedLoad) produce(t *testing.T, w *localtier.Writer, rng *rand.Rand, 
 					t.Error(err)
 				}
 			}
-			flow.respond(time.Now())
+			flow.Respond(time.Now(), 1)
 			<-inFlight
 		}
 	})

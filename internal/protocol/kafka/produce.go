@@ -304,7 +304,7 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 			resp.Topics = append(resp.Topics, out)
 		}
 	}
-	if c.backlog.respond(time.Now()); req.acks != 0 {
+	if c.backlog.Respond(time.Now(), 1); req.acks != 0 {
 		c.respond(h, resp, nil)
 	}
 }

@@ -114,7 +114,7 @@ func (c *carrier) passResponses() error {
 			return errNegativeSize
 		}
 		n, responses := in.peekRun()
-		c.waits.respond(time.Now(), responses)
+		c.waits.Respond(time.Now(), responses)
 		_ = c.client.SetWriteDeadline(time.Now().Add(TransferTime(n)))
 		uncork := cork(c.client, n)
 		err = in.copyTo(out, n)

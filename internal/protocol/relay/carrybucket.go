@@ -27,7 +27,7 @@ func (c *carrier) routeRequest(in *frameReader, n int) error {
 	if _, err := in.Peek(min(n, clientIDAt)); err != nil {
 		return err
 	}
-	c.waits.arrive()
+	c.waits.Request()
 	reason := notDirect
 	clientID, isProduce := parseProduce(in.buffered()[:min(n, in.Buffered())])
 	if isProduce {
@@ -60,7 +60,7 @@ func (c *carrier) routeRequest(in *frameReader, n int) error {
 func (c *carrier) chooseForProduce(clientID []byte, n int) directReason {
 	host, _, _ := net.SplitHostPort(c.client.RemoteAddr().String())
 	c.sender.client.name(string(clientID), host)
-	if c.waits.request(time.Now()) {
+	if c.waits.produce(time.Now()) {
 		return directBlocked
 	}
 	return c.sender.choose(n)

@@ -1,9 +1,6 @@
 package relay
 
-import (
-	"sync/atomic"
-	"time"
-)
+import "time"
 
 const (
 	// A request within promptTime of a response seems to have waited for it.
@@ -14,10 +11,9 @@ const (
 	// maxRequestGap limits what one pause counts for, such as a failover.
 	maxRequestGap = 500 * time.Millisecond
 
-	// A producer that spaces usualInFlight requests by minSpacing can keep sending during a normal
+	// A producer that spaces UsualInFlight requests by minSpacing can keep sending during a normal
 	// trip through the bucket. linger.ms=100 gives that spacing, with room for jitter.
-	usualInFlight = 5
-	minSpacing    = 75 * time.Millisecond
+	minSpacing = 75 * time.Millisecond
 
 	// A producer is relayed again once it has not waited for firstHold. That time grows by holdFactor
 	// whenever the producer is blocked again within trialTime, up to maxHold.
@@ -29,33 +25,24 @@ const (
 // waitDetector finds a producer that waits for a response before it can send. The bucket would
 // delay its records twice, and lower its throughput. Only the entry can see that.
 type waitDetector struct {
-	responded atomic.Int64 // in Unix nanoseconds
-	inFlight  atomic.Int64 // requests of every kind
+	Pipeline // requests of every kind
 
 	// The fields below belong to the reader of requests.
 	requested   time.Time
 	requests    int
 	waits       int  // requests in a row that waited
 	spaced      int  // requests in a row that came at least minSpacing after the previous one
-	wasFull     bool // the previous request made it usualInFlight or more
+	wasFull     bool // the previous request made it UsualInFlight or more
 	excess      time.Duration
 	hold        time.Duration
 	directUntil time.Time
 	relayed     bool // a request has used the bucket since the producer was last blocked
 }
 
-// arrive counts a request of any kind.
-func (d *waitDetector) arrive() { d.inFlight.Add(1) }
-
-func (d *waitDetector) respond(now time.Time, responses int) {
-	d.responded.Store(now.UnixNano())
-	d.inFlight.Add(-int64(responses))
-}
-
-// request follows arrive for a Produce request, and reports whether the producer is blocked.
-func (d *waitDetector) request(now time.Time) bool {
+// produce follows Request for a Produce request, and reports whether the producer is blocked.
+func (d *waitDetector) produce(now time.Time) bool {
 	gap := min(now.Sub(d.requested), maxRequestGap)
-	sinceResponse := now.Sub(time.Unix(0, d.responded.Load()))
+	sinceResponse := now.Sub(d.LastResponse())
 	d.requested = now
 	// A shorter gap is no evidence, because any response within it would be recent.
 	waited := gap > promptTime && sinceResponse < promptTime
@@ -67,7 +54,7 @@ func (d *waitDetector) request(now time.Time) bool {
 	if d.excess == blockedExcess {
 		d.block(now)
 	}
-	d.wasFull = d.inFlight.Load() >= usualInFlight
+	d.wasFull = d.InFlight() >= UsualInFlight
 	return d.isRetrying() || now.Before(d.directUntil)
 }
 
@@ -87,16 +74,16 @@ func (d *waitDetector) notePace(gap time.Duration, waited bool) {
 // filled its pipeline with spaced requests, and it catches up with larger ones. A producer with a
 // backlog differs: it follows every response with a request at once.
 func (d *waitDetector) keepsUp() bool {
-	paced := d.wasFull && d.spaced >= usualInFlight
-	return paced && d.waits < usualInFlight
+	paced := d.wasFull && d.spaced >= UsualInFlight
+	return paced && d.waits < UsualInFlight
 }
 
 // isRetrying recognises an idempotent producer that has reconnected. It repeats the requests that
 // were in flight one at a time, so its newer records would wait for the sum of their detours.
 // One wait is no evidence, because some clients always wait for their first response.
 func (d *waitDetector) isRetrying() bool {
-	oneAtATime := d.waits > 1 && d.inFlight.Load() == 1
-	return oneAtATime && d.requests <= usualInFlight
+	oneAtATime := d.waits > 1 && d.InFlight() == 1
+	return oneAtATime && d.requests <= UsualInFlight
 }
 
 func (d *waitDetector) block(now time.Time) {

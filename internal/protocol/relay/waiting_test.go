@@ -26,9 +26,9 @@ func TestWaitingProducersGoDirectly(t *testing.T) {
 				now = now.Add(10 * time.Second)
 			}
 			if c.waits(i, direct) {
-				d.respond(now.Add(-time.Millisecond), 0)
+				d.Respond(now.Add(-time.Millisecond), 0)
 			}
-			if direct = d.request(now); direct {
+			if direct = d.produce(now); direct {
 				count++
 			} else {
 				d.relayed = true
@@ -54,9 +54,9 @@ func TestPacedProducersAreNotBlocked(t *testing.T) {
 		for millis := range 60_000 {
 			now := time.UnixMilli(int64(millis))
 			if millis%c.responseMillis == 4 {
-				d.respond(now, 0)
+				d.Respond(now, 0)
 			}
-			if millis%c.requestMillis == 0 && d.request(now) {
+			if millis%c.requestMillis == 0 && d.produce(now) {
 				direct++
 			}
 		}
@@ -71,12 +71,12 @@ func TestRetriesAfterReconnectingGoDirectly(t *testing.T) {
 	var d waitDetector
 	now := time.Unix(1, 0)
 	for i, want := range []bool{false, false, true, true, true, false} {
-		d.arrive()
-		if got := d.request(now.Add(time.Millisecond)); got != want {
+		d.Request()
+		if got := d.produce(now.Add(time.Millisecond)); got != want {
 			t.Errorf("request %d goes directly: %t", i, got)
 		}
 		now = now.Add(250 * time.Millisecond)
-		d.respond(now, 1)
+		d.Respond(now, 1)
 	}
 }
 
@@ -87,11 +87,11 @@ func TestSpacedBacklogGoesDirectly(t *testing.T) {
 	relayed := 0
 	for i := range 1000 {
 		now := time.UnixMilli(int64(100 * i))
-		if i >= usualInFlight {
-			d.respond(now, 1)
+		if i >= UsualInFlight {
+			d.Respond(now, 1)
 		}
-		d.arrive()
-		if !d.request(now.Add(time.Millisecond)) {
+		d.Request()
+		if !d.produce(now.Add(time.Millisecond)) {
 			relayed++
 		}
 	}
@@ -113,7 +113,7 @@ func (p modelProducer) directPercent(slowMillis int) int {
 	for millis := range 600_000 {
 		now := time.UnixMilli(int64(millis))
 		for millis%uploadMillis == 0 && len(due) > 0 && due[0] <= millis {
-			d.respond(now, 1)
+			d.Respond(now, 1)
 			due = due[1:]
 		}
 		if len(due) == p.maxInFlight || millis-sent < p.lingerMillis {
@@ -123,8 +123,8 @@ func (p modelProducer) directPercent(slowMillis int) int {
 		if millis%60_000 < 15_000 {
 			trip += slowMillis
 		}
-		d.arrive()
-		if d.request(now) {
+		d.Request()
+		if d.produce(now) {
 			direct++
 		} else {
 			d.relayed = true
