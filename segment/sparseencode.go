@@ -148,7 +148,7 @@ func (b *sparseBuilder) appendTo(stored, frames []byte) []byte {
 		return append(stored, frames...)
 	}
 	s := b.run.sparseFrame
-	s.Size, s.Data, s.heads = len(b.run.plain), compressForAnyGain(b.run.plain), compress(nil, b.run.descriptions)
+	s.Size, s.Data, s.heads = len(b.run.plain), compressFor(anyGain, nil, b.run.plain), compress(nil, b.run.descriptions)
 	frame := s.appendFrame(nil)
 	var err error
 	b.restored, err = expandSparse(b.restored[:0], frame[FrameHeaderBytes:])

@@ -110,18 +110,20 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+// gain is the least saving for which the caller keeps a compressed result.
+type gain int
+
+const (
+	chunkGain gain = iota // 12%
+	anyGain
+)
+
 // compress appends raw, compressed, to dst[:0].
-func compress(dst, raw []byte) []byte { return compressAs(dst, raw, looksRandom(raw)) }
+func compress(dst, raw []byte) []byte { return compressFor(chunkGain, dst, raw) }
 
-// compressForAnyGain is for a result that is kept even if it saves less than a chunk needs.
-func compressForAnyGain(raw []byte) []byte {
-	mayGainSlightly := entropySamples < len(raw) && len(raw) < zstdBlockMax
-	return compressAs(nil, raw, !mayGainSlightly && looksRandom(raw))
-}
-
-func compressAs(dst, raw []byte, random bool) []byte {
+func compressFor(needed gain, dst, raw []byte) []byte {
 	encoders := &zstdEncoders
-	if random {
+	if looksRandom(raw, needed) {
 		encoders = &zstdMatchers
 	}
 	e := encoders.get()
@@ -129,12 +131,10 @@ func compressAs(dst, raw []byte, random bool) []byte {
 	return e.EncodeAll(raw, dst[:0])
 }
 
-const entropySamples = 4096
-
 // looksRandom reports whether a sample of raw uses all byte values about
 // equally, as compressed or encrypted rows do.
-func looksRandom(raw []byte) bool {
-	const samples = entropySamples
+func looksRandom(raw []byte, needed gain) bool {
+	const samples = 4096
 	if len(raw) <= samples {
 		return smallLooksRandom(raw)
 	}
@@ -147,7 +147,7 @@ func looksRandom(raw []byte) bool {
 	for _, n := range counts {
 		squares += n * n
 	}
-	if len(raw) < zstdBlockMax {
+	if needed == chunkGain && len(raw) < zstdBlockMax {
 		return squares-samples < samples*(samples-1)/unshrinkableOdds
 	}
 	// Two samples are equal less than once in 224 times: over 7.8 bits of entropy per byte.

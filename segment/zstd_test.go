@@ -32,8 +32,8 @@ func TestCompressionShortcutsKeepSavings(t *testing.T) {
 	} {
 		var meta Chunk
 		stored, err := EncodeChunk(new([]byte), &meta, c.raw)
-		if err != nil || meta.Codec != c.codec || looksRandom(c.raw) != c.random {
-			t.Errorf("%s: codec %s, looks random %t, error %v", name, meta.Codec, looksRandom(c.raw), err)
+		if err != nil || meta.Codec != c.codec || looksRandom(c.raw, chunkGain) != c.random {
+			t.Errorf("%s: codec %s, looks random %t, error %v", name, meta.Codec, looksRandom(c.raw, chunkGain), err)
 		}
 		if raw, err := DecodeChunk(&meta, stored); err != nil || !bytes.Equal(raw, c.raw) {
 			t.Errorf("%s does not decode to its input: %v", name, err)
@@ -46,7 +46,7 @@ func TestSlightGainsAreKeptOnRequest(t *testing.T) {
 	for i := range raw {
 		raw[i] = byte(random.IntN(150)) // 7.2 bits
 	}
-	if got := len(compressForAnyGain(raw)); got > len(raw)*93/100 {
+	if got := len(compressFor(anyGain, nil, raw)); got > len(raw)*93/100 {
 		t.Errorf("%d bytes became %d", len(raw), got)
 	}
 }
