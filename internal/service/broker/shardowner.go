@@ -56,9 +56,11 @@ func (b *Broker) OwnerFailed(ctx context.Context, c segment.Chain, address strin
 
 // IsWriter reports whether an address is that of an automatic writer, or of an open chain's latest owner.
 func (b *Broker) IsWriter(ctx context.Context, address string) bool {
+	if address == "" {
+		return false
+	}
 	table := b.recentOwners(ctx)
-	member := slices.Contains(table.members, address)
-	return address != "" && (member || table.holdsShard(address))
+	return slices.Contains(table.members, address) || table.holdsShard(address)
 }
 
 func (t *ownerTable) holdsShard(address string) bool {
