@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 )
 
@@ -153,6 +155,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	}
 	t.watch.Watch(t.audited(t.watched(), aud))
 	if !r.once {
+		defer runtime.KeepAlive(memlimit.Current().PaceCollector())
 		defer r.listen.beginAuditor(ctx, t, aud.ID)()
 		run := auditing(aud)
 		if r.listen.http != "" {
