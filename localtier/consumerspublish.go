@@ -3,6 +3,7 @@ package localtier
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -93,4 +94,9 @@ func (c *carried) resumeUnpublished(published []segment.Consumer, last segment.I
 	for _, k := range published {
 		delete(c.unconfirmed, k.Name)
 	}
+}
+
+// sameNames compares two sets of consumers that are sorted by name.
+func sameNames(a, b []segment.Consumer) bool {
+	return slices.EqualFunc(a, b, func(x, y segment.Consumer) bool { return x.Name == y.Name })
 }

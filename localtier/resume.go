@@ -153,11 +153,17 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	if st.Open && st.Frames <= 1 {
 		written--
 	}
+	// A takeover publishes only the mirrored part of a segment, which can omit its last changes of
+	// consumers. The next slot has the whole set, so it must not wait for an append.
+	consumersOmitted := written <= absorbed && !sameNames(row.Consumers, s.carried.consumers())
+	if consumersOmitted {
+		written = absorbed + 1
+	}
 	s.carried.resumeUnpublished(row.Consumers, written)
-	if !st.Open {
+	if !st.Open && !consumersOmitted {
 		return nil // the next append opens a segment, of this term
 	}
-	err := s.startTerm(ctx, st)
+	err := s.startTerm(ctx, st, consumersOmitted)
 	if errors.Is(err, wal.ErrFull) && s.wal.Err() == nil {
 		// Publishing needs no new segment. The first append that fits opens one.
 		s.log.Warn("the disk is full; publishing existing rows, and rejecting appends until space is freed", "chain", s.chain.String(), "error", err)
@@ -169,15 +175,15 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	return err
 }
 
-// startTerm seals the previous term's open segment and opens the next one.
-func (s *shardLog) startTerm(ctx context.Context, st wal.State) error {
+// startTerm seals the previous term's open segment and opens the next one. With publish, it seals that too.
+func (s *shardLog) startTerm(ctx context.Context, st wal.State, publish bool) error {
 	if err := s.wal.StartSegment(ctx, s.startAfter(st)); err != nil {
 		return fmt.Errorf("begin a segment of term %d: %w", s.term, err)
 	}
-	if st.Start.ProducersFrom != 0 {
-		// Publish this snapshot, because renewSnapshot watches only the newest segment.
+	// A new snapshot of the producers is published because renewSnapshot watches only the newest segment.
+	if publish || st.Start.ProducersFrom != 0 {
 		if _, err := s.wal.SealEmpty(ctx); err != nil {
-			return fmt.Errorf("seal the producer table: %w", err)
+			return fmt.Errorf("seal the tables of producers and consumers: %w", err)
 		}
 	}
 	return nil
