@@ -2,8 +2,10 @@ package auditor
 
 import (
 	"context"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -51,7 +53,32 @@ func (a *Auditor) retireSlotLeftovers(ctx context.Context, chain segment.Chain) 
 	if err != nil {
 		return err
 	}
-	refs, err := a.Catalog.Liveness(ctx, segment.SlotKey(chain, row.Rewritten))
+	return a.retireLeftoversIn(ctx, segment.SlotKey(chain, row.Rewritten))
+}
+
+// retireOverdueLeftovers checks the slots of a chain whose settle has waited too long for a teardown.
+func (a *Auditor) retireOverdueLeftovers(ctx context.Context, chain segment.Chain) error {
+	prefix := catalog.ChainID(chain)
+	markers, err := a.Catalog.MarkersOf(ctx, catalog.DutySettle, prefix, scanPage)
+	if err != nil {
+		return err
+	}
+	for _, m := range markers {
+		if !strings.HasPrefix(m.ID, prefix) {
+			break
+		}
+		if !strings.HasPrefix(m.LastError, retries.OverduePrefix) {
+			continue
+		}
+		if err := a.retireLeftoversIn(ctx, segment.SegPrefix+m.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *Auditor) retireLeftoversIn(ctx context.Context, key string) error {
+	refs, err := a.Catalog.Liveness(ctx, key)
 	if err != nil {
 		return err
 	}

@@ -49,3 +49,22 @@ func TestDeletionFinishesAfterALostRetirement(t *testing.T) {
 		})
 	}
 }
+
+// A slot that is never settled keeps all later slots of its chain in the bucket.
+func TestLostRetirementDoesNotHoldSlotsUntilTheirDeadline(t *testing.T) {
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	e.remove()
+	for _, m := range e.Markers(catalog.DutyTeardown) {
+		e.Must(e.DB.Resolve(e.Ctx(), m.MarkerRef))
+	}
+	for range 15 {
+		e.Clock.Advance(20 * time.Minute)
+		e.audit(auditor.Config{})
+	}
+	if pending := e.Markers(catalog.DutySettle); len(pending) > 0 {
+		t.Errorf("%d slots are not settled: %s", len(pending), pending[0].LastError)
+	}
+	if keys := e.holders(); len(keys) > 0 {
+		t.Errorf("deleted rows are still stored in %v", keys)
+	}
+}
