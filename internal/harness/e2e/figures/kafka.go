@@ -68,7 +68,7 @@ func runKafka(ctx context.Context, args []string) error {
 	fs.Float64Var(&b.scale, "scale", 1, "factor on durations and on the buffer that drains; the targets apply at 1")
 	fs.IntVar(&b.rounds, "rounds", 3, "rounds of each short load")
 	fs.DurationVar(&b.duration, "duration", 0, fmt.Sprint("length of each load of ", sustainedWorkloads(), " (default: 5 to 15 minutes)"))
-	fs.IntVar(&b.rate, "rate", 0, "records per second of their keyed loads (default: 2000, or 10000 in busy-10000, 12000 in zones-clients, and 50000 in zones-48, zones-1200 and zones-linger20)")
+	fs.IntVar(&b.rate, "rate", 0, "records per second of their keyed loads (default: 2000, or 10000 in busy-10000, 12000 in zones-clients, and 50000 in zones-48 and its variants)")
 	fs.DurationVar(&b.timeout, "timeout", time.Hour, "time limit per deployment, besides -duration")
 	if err := fs.Parse(args); err != nil {
 		return err

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/pem"
@@ -46,7 +47,7 @@ func (t *trial) startZone(ctx context.Context, flags ...string) (_ *server, err 
 	flags = append(flags, "--zone", fmt.Sprint("zone-", len(t.zones)), "--kafka-entry", z.entry, "--kafka-entry-shards", fmt.Sprint(t.site.shards))
 	t.zones = append(t.zones, z)
 	if t.setup == relayedS3 {
-		flags = append(flags, "--kafka-relay-window", relayWindow.String())
+		flags = append(flags, "--kafka-relay-window", cmp.Or(t.workload.window, relayWindow).String())
 	}
 	if t.certificate != "" {
 		flags = append(flags, "--tls-cert", t.certificate, "--tls-key", t.certificate+".key", "--ca", t.certificate)

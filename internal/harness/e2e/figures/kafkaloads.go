@@ -36,8 +36,9 @@ type workload struct {
 	// writers run with a separate auditor, in place of up. Several get a synchronous standby, and Kafka as many brokers.
 	writers      int
 	entry        entryKind
-	lingerMillis int     // of the zone load
-	maxRefs      float64 // a target
+	lingerMillis int           // of the zone load
+	window       time.Duration // of the relay; by default relayWindow
+	maxRefs      float64       // a target
 }
 
 func (w workload) String() string { return w.name }

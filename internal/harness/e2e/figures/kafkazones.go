@@ -18,12 +18,15 @@ func entryWorkloads() []workload {
 	zones := func(name string, partitions, lingerMillis int, run func(context.Context, *trial) error) workload {
 		return workload{name: name, partitions: partitions, setups: []setup{plainS3, relayedS3}, writers: 3, entry: countedEntry, lingerMillis: lingerMillis, run: run}
 	}
+	longWindow := zones("zones-window150", 48, 100, fastZones)
+	longWindow.window = 150 * time.Millisecond
 	return []workload{
 		{name: "hop-plain", partitions: 1, setups: hopSetups, writers: 2, entry: plainEntry, run: hopLoad},
 		{name: "hop-tls", partitions: 1, setups: hopSetups, writers: 2, entry: tlsEntry, run: hopLoad},
 		zones("zones-48", 48, 100, fastZones),
 		zones("zones-1200", 1200, 100, fastZones),
 		zones("zones-linger20", 48, 20, fastZones),
+		longWindow,
 		zones("zones-low", 48, 100, slowZones(1000)),
 		zones("zones-even", 48, 100, slowZones(7000)), // where relaying begins to pay
 		zones("zones-clients", 48, 100, clientsBesideLoad),
