@@ -5,6 +5,8 @@ import "time"
 const (
 	// A request within promptTime of a response seems to have waited for it.
 	promptTime = 20 * time.Millisecond
+	// lateTime replaces it for a producer at its limit of requests, which may be distant or short of CPU.
+	lateTime = 150 * time.Millisecond
 	// A producer is blocked once its waits exceed toleratedWaitPercent of its time by blockedExcess.
 	toleratedWaitPercent = 40
 	blockedExcess        = time.Second
@@ -30,9 +32,10 @@ type waitDetector struct {
 	// The fields below belong to the reader of requests.
 	requested   time.Time
 	requests    int
-	waits       int  // requests in a row that waited
-	spaced      int  // requests in a row that came at least minSpacing after the previous one
-	wasFull     bool // the previous request made it UsualInFlight or more
+	waits       int   // requests in a row that waited
+	spaced      int   // requests in a row that came at least minSpacing after the previous one
+	wasFull     bool  // the previous request made it UsualInFlight or more
+	most        int32 // requests that were ever in flight
 	excess      time.Duration
 	hold        time.Duration
 	directUntil time.Time
@@ -41,11 +44,12 @@ type waitDetector struct {
 
 // produce follows Request for a Produce request, and reports whether the producer is blocked.
 func (d *waitDetector) produce(now time.Time) bool {
+	d.most = max(d.most, d.InFlight())
 	gap := min(now.Sub(d.requested), maxRequestGap)
 	sinceResponse := now.Sub(d.LastResponse())
 	d.requested = now
 	// A shorter gap is no evidence, because any response within it would be recent.
-	waited := gap > promptTime && sinceResponse < promptTime
+	waited := gap > promptTime && sinceResponse < min(gap, d.reactionTime())
 	d.notePace(gap, waited)
 	if waited && !d.keepsUp() {
 		d.excess += gap - sinceResponse
@@ -56,6 +60,17 @@ func (d *waitDetector) produce(now time.Time) bool {
 	}
 	d.wasFull = d.InFlight() >= UsualInFlight
 	return d.isRetrying() || now.Before(d.directUntil)
+}
+
+// reactionTime is how long after a response a request still seems to have waited for it.
+func (d *waitDetector) reactionTime() time.Duration {
+	filledQuickly := d.wasFull && d.spaced < UsualInFlight && d.most == UsualInFlight
+	// Without the detour, a paced producer can also get each response before its next request.
+	neverOverlapped := d.relayed && d.most == 1 && d.requests > UsualInFlight
+	if filledQuickly || neverOverlapped {
+		return lateTime
+	}
+	return promptTime
 }
 
 func (d *waitDetector) notePace(gap time.Duration, waited bool) {

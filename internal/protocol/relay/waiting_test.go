@@ -66,6 +66,20 @@ func TestPacedProducersAreNotBlocked(t *testing.T) {
 	}
 }
 
+// While traffic is too low for the bucket, a fast owner responds before each next request.
+func TestPacedProducerWithQuickResponsesIsNotBlocked(t *testing.T) {
+	t.Parallel()
+	var d waitDetector
+	for i := range 600 {
+		now := time.UnixMilli(int64(101 * i))
+		d.Request()
+		if d.produce(now) {
+			t.Fatalf("request %d went directly", i)
+		}
+		d.Respond(now.Add(60*time.Millisecond), 1)
+	}
+}
+
 func TestRetriesAfterReconnectingGoDirectly(t *testing.T) {
 	t.Parallel()
 	var d waitDetector
@@ -104,19 +118,22 @@ func TestSpacedBacklogGoesDirectly(t *testing.T) {
 type modelProducer struct{ lingerMillis, maxInFlight int }
 
 // directPercent runs for ten minutes against an owner that responds every 250 ms. For 15 s of each
-// minute, the bucket takes slowMillis longer.
-func (p modelProducer) directPercent(slowMillis int) int {
+// minute, the bucket takes slowMillis longer. The producer reacts to a response after lagMillis.
+func (p modelProducer) directPercent(slowMillis, lagMillis int) int {
 	const detourMillis, uploadMillis = 175, 250
 	var d waitDetector
-	var due []int
+	var due, noticed []int
 	sent, requests, direct := 0, 0, 0
 	for millis := range 600_000 {
 		now := time.UnixMilli(int64(millis))
 		for millis%uploadMillis == 0 && len(due) > 0 && due[0] <= millis {
 			d.Respond(now, 1)
-			due = due[1:]
+			due, noticed = due[1:], append(noticed, millis+lagMillis)
 		}
-		if len(due) == p.maxInFlight || millis-sent < p.lingerMillis {
+		for len(noticed) > 0 && noticed[0] <= millis {
+			noticed = noticed[1:]
+		}
+		if len(due)+len(noticed) == p.maxInFlight || millis-sent < p.lingerMillis {
 			continue
 		}
 		trip := 50
@@ -149,8 +166,31 @@ func TestSlowBucketDoesNotChangeAProducersRoute(t *testing.T) {
 		"two requests in flight": {modelProducer{101, 2}, 95, 100},
 	} {
 		for _, slowMillis := range []int{0, 400, 900} {
-			if got := c.directPercent(slowMillis); got < c.least || got > c.most {
+			if got := c.directPercent(slowMillis, 0); got < c.least || got > c.most {
 				t.Errorf("%s, %d ms slower: %d%% went directly, want %d to %d", name, slowMillis, got, c.least, c.most)
+			}
+		}
+	}
+}
+
+// A distant or overloaded client reacts late. Through the bucket, its backlog would outlast delivery.timeout.ms.
+func TestProducersThatReactLateKeepTheirRoute(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		modelProducer
+		least, most int // percent
+	}{
+		"linger.ms=100":         {modelProducer{101, 5}, 0, 0},
+		"linger.ms=400":         {modelProducer{401, 5}, 0, 0},
+		"no limit in flight":    {modelProducer{30, 1000}, 0, 0},
+		"a backlog":             {modelProducer{1, 5}, 95, 100},
+		"one request in flight": {modelProducer{1, 1}, 95, 100},
+	} {
+		for _, lagMillis := range []int{25, 50, 100} {
+			for _, slowMillis := range []int{0, 400} {
+				if got := c.directPercent(slowMillis, lagMillis); got < c.least || got > c.most {
+					t.Errorf("%s, %d ms late, %d ms slower: %d%% went directly, want %d to %d", name, lagMillis, slowMillis, got, c.least, c.most)
+				}
 			}
 		}
 	}
