@@ -70,7 +70,11 @@ func (a *Auditor) retireOverdueLeftovers(ctx context.Context, chain segment.Chai
 		if !strings.HasPrefix(m.LastError, retries.OverduePrefix) {
 			continue
 		}
-		if err := a.retireLeftoversIn(ctx, segment.SegPrefix+m.ID); err != nil {
+		_, id, err := catalog.ParseSettleID(m.ID)
+		if err != nil {
+			return err
+		}
+		if err := a.retireLeftoversIn(ctx, segment.SlotKey(chain, id)); err != nil {
 			return err
 		}
 	}
