@@ -35,7 +35,7 @@ func (c Config) WithImports() Config {
 // looksForAbsentImport reports whether a call is a trim's check for an import, in a run without any.
 // It can find nothing there, so it takes no step.
 func (c *Config) looksForAbsentImport(call *call) bool {
-	return !c.hasImports() && strings.HasPrefix(call.key, topic.TopicKeys) && calledFrom(".beingImported")
+	return !c.hasImports() && strings.HasPrefix(call.key, topic.TopicKeys) && calledFrom(".importKeys")
 }
 
 // withImport adds the config that starts an import, if a life of a topic has one. Each request names

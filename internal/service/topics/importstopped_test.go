@@ -1,9 +1,11 @@
 package topics
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -101,13 +103,19 @@ func TestImportStopsIfItsOnlyObjectIsTrimmedAndLost(t *testing.T) {
 	})
 }
 
+// recordOnlyTheTrim writes what an auditor does for an emptied partition.
+func (x *topicSite) recordOnlyTheTrim() {
+	t := x.T
+	s := sitetest.Must(x.Cat.Stream(t.Context(), orders0Stream))(t)
+	trim := &segment.TrimRecord{Epoch: 1, N: 1, Streams: []segment.StreamTrim{{Name: s.Name, LiveFrom: s.Last.Next()}}}
+	sitetest.Must(x.Reads.PutOnce(t.Context(), segment.TrimKey(trim.Chain(), 1), sitetest.Must(segment.EncodeTrim(trim))(t), nil))(t)
+}
+
 // While the bucket is full, a delete journals nothing. An auditor later records only the trim.
 func TestImportStopsIfARebuildFindsATrimWithoutItsEnd(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		x.crashDuringImport(0)
-		s := sitetest.Must(x.Cat.Stream(t.Context(), orders0Stream))(t)
-		trim := &segment.TrimRecord{Epoch: 1, N: 1, Streams: []segment.StreamTrim{{Name: s.Name, LiveFrom: s.Last.Next()}}}
-		sitetest.Must(x.Reads.PutOnce(t.Context(), segment.TrimKey(trim.Chain(), 1), sitetest.Must(segment.EncodeTrim(trim))(t), nil))(t)
+		x.recordOnlyTheTrim()
 		x.Rebuild(false)
 		w := x.start()
 		end := w.wantStopped()
@@ -132,4 +140,33 @@ func TestImportContinuesAfterDeletesWithoutALoss(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The entries of the mark and of the delete both fail, and an auditor records only the trim.
+func TestRebuildFinishesTheDeletionOfAnEmptiedCopy(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.crashDuringImport(0)
+		ctx, cat := t.Context(), x.Cat
+		isEmptied := func() bool {
+			s := sitetest.Must(cat.Stream(ctx, orders0Stream))(t)
+			return s.Last.Less(s.LiveFrom)
+		}
+		var marking atomic.Bool
+		x.failJournal(func() bool { return marking.Swap(false) || isEmptied() })
+		w := x.start()
+		time.Sleep(3 * topicsPoll)
+		marking.Store(true)
+		x.Want(w.DeleteTopic(ctx, "orders"), catalog.ErrUnavailable)
+		time.Sleep(3 * topicsPoll)
+		if !isEmptied() {
+			t.Fatal("the deletion did not continue")
+		}
+		w.Kill()
+		x.recordOnlyTheTrim()
+		x.Rebuild(false)
+		w = x.start()
+		time.Sleep(3 * topicsPoll)
+		w.createCopy(1)
+		x.Must(w.copyTo(1, offsetsIn(0, 5, 1, 3)))
+	})
 }

@@ -107,21 +107,21 @@ func (j *Journal) prepareTrims(ctx context.Context, cuts []catalog.StreamCut) (c
 
 // recordImportedEnds journals the ends of the partitions that are being imported. If a trim's own entry
 // fails, an auditor records the trim without the end. After a rebuild, the partition then skips
-// offsets, which would stop its import.
+// offsets, which would stop its import. If the topic is being deleted, its mark is journaled instead.
 func (j *Journal) recordImportedEnds(ctx context.Context, prefix topic.Prefix, emptied []string) error {
-	copying, err := j.beingImported(ctx, prefix, emptied)
+	keys, err := j.importKeys(ctx, prefix, emptied)
 	if err != nil {
 		return err
 	}
 	// A full bucket must still be able to delete.
-	if err := j.recordEnds(ctx, copying); err != nil && !errors.Is(err, objstore.ErrNoSpace) {
+	if err := j.recordRecent(ctx, keys); err != nil && !errors.Is(err, objstore.ErrNoSpace) {
 		return fmt.Errorf("write the recovery journal: %w", err)
 	}
 	return nil
 }
 
-// beingImported returns the partitions whose topics are being copied.
-func (j *Journal) beingImported(ctx context.Context, prefix topic.Prefix, streams []string) (copying []string, _ error) {
+// importKeys returns the keys of the state records that recordImportedEnds needs.
+func (j *Journal) importKeys(ctx context.Context, prefix topic.Prefix, streams []string) (needed []string, _ error) {
 	for page := range slices.Chunk(streams, pageSize) {
 		keys := make([]string, len(page))
 		for i, stream := range page {
@@ -133,12 +133,15 @@ func (j *Journal) beingImported(ctx context.Context, prefix topic.Prefix, stream
 			return nil, fmt.Errorf("look up the topics of partitions before deleting their rows; try again: %w", err)
 		}
 		for i, stream := range page {
-			if topic.IsCopying(found[keys[i]].Value) {
-				copying = append(copying, stream)
+			switch record := found[keys[i]].Value; {
+			case topic.IsCopying(record):
+				needed = append(needed, topic.EndKey(stream))
+			case topic.IsDeletingCopy(record):
+				needed = append(needed, keys[i])
 			}
 		}
 	}
-	return copying, nil
+	return slices.Compact(needed), nil
 }
 
 // commitTrims is catalog.TrimStreams after prepareTrims.
@@ -276,15 +279,21 @@ func (j *Journal) streamsExpiring(ctx context.Context, w catalog.Watermark) ([]s
 	return slices.Collect(maps.Keys(names)), nil
 }
 
-// recordEnds writes an entry with the saved ends of partitions, unless Maintain has recorded them all.
+// recordEnds is recordRecent for the saved ends of partitions.
 func (j *Journal) recordEnds(ctx context.Context, streams []string) error {
-	if len(streams) == 0 {
-		return nil
-	}
-	keys := []string{progressKey}
+	var keys []string
 	for _, stream := range streams {
 		keys = append(keys, topic.EndKey(stream))
 	}
+	return j.recordRecent(ctx, keys)
+}
+
+// recordRecent writes an entry with some state records, unless Maintain has recorded them all.
+func (j *Journal) recordRecent(ctx context.Context, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	keys = append([]string{progressKey}, keys...)
 	stored := map[string]catalog.StateRecord{}
 	for page := range slices.Chunk(keys, pageSize) {
 		found, err := statetable.GetStates(ctx, statetable.Of(j.cat), page)
@@ -294,7 +303,7 @@ func (j *Journal) recordEnds(ctx context.Context, streams []string) error {
 		maps.Copy(stored, found)
 	}
 	var maintained progress
-	_ = json.Unmarshal(stored[progressKey].Value, &maintained) // without it, every end counts as recent
+	_ = json.Unmarshal(stored[progressKey].Value, &maintained) // without it, every record counts as recent
 	delete(stored, progressKey)
 	recent := &batch{state: map[string]int64{}}
 	for key, r := range stored {

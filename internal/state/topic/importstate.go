@@ -26,6 +26,12 @@ func IsCopying(record []byte) bool {
 	return json.Unmarshal(record, &t) == nil && t.copying()
 }
 
+// IsDeletingCopy reports whether a topic's record shows that its deletion has interrupted an import.
+func IsDeletingCopy(record []byte) bool {
+	var t importRecord
+	return json.Unmarshal(record, &t) == nil && t.Import.Phase == importwire.Copying && t.Deleting
+}
+
 // HasImport reports whether a topic is or was imported.
 func HasImport(ctx context.Context, state catalog.StateStore, name string) (bool, error) {
 	var t importRecord
