@@ -68,7 +68,7 @@ func (s *shardLog) setOffsets(q *request, frames [][]segment.Row) error {
 	if errors.Is(err, partitions.ErrNewerRecords) {
 		return fmt.Errorf("%w: %w", ErrCondition, err)
 	}
-	return err
+	return asInvalid(err)
 }
 
 // confirmFence responds to an auditor that is waiting to forget aborted transactions.

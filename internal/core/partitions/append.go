@@ -44,6 +44,7 @@ type Append struct {
 	sentBytes   int64                  // its share of topic.Batch.SentBytes
 	first       *firstBatch            // set by Shard.TakeSequence if no batch precedes it
 	counter     *counter               // set by Shard.Number
+	reloaded    bool                   // see counters.reloadAfterImport
 }
 
 // Produced reports whether the append is from a Kafka producer. It is false for nil.

@@ -56,7 +56,7 @@ func (c *counter) before(seq segment.Seq) int {
 }
 
 func (c *counter) endAt(m offsetMark, epoch segment.Epoch) topic.End {
-	return topic.End{Last: segment.Pos{Epoch: epoch, Seq: m.last}, Next: m.next, Skipped: c.absorbed.Skipped}
+	return topic.End{Last: segment.Pos{Epoch: epoch, Seq: m.last}, Next: m.next}.Following(c.absorbed)
 }
 
 // advance drops the marks before the first unabsorbed row.
@@ -95,12 +95,15 @@ func (c *counter) dropBegins(drop func(topic.Begin) bool) {
 }
 
 // peek returns a partition's next offset. The append lock is held.
-func (cs *counters) peek(stream string, now time.Time) (*counter, int64, error) {
+func (cs *counters) peek(a *Append, now time.Time) (*counter, int64, error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	c := cs.byStream[stream]
+	c := cs.byStream[a.Stream]
 	if c == nil || c.loading != nil {
 		return nil, 0, ErrNotLoaded
+	}
+	if !a.Imported() && c.next() < c.absorbed.RefillTo {
+		return nil, 0, cs.reloadAfterImport(a)
 	}
 	c.appended, c.used = now, now
 	return c, c.next(), nil

@@ -48,6 +48,17 @@ func (cs *counters) checkImport(a *Append) error {
 	return a.counter.absorbed.CheckImport(a.Stream)
 }
 
+// reloadAfterImport refuses an ordinary append at the offset of a lost row. The partition's next load
+// finds out how the import has ended. The lock is held.
+func (cs *counters) reloadAfterImport(a *Append) error {
+	if a.reloaded { // a database failover has undone the import's end
+		return &InvalidError{fmt.Errorf("cannot append to stream %q: %w; run strandline topics import --finish first", a.Stream, topic.ErrImporting)}
+	}
+	a.reloaded = true
+	delete(cs.byStream, a.Stream)
+	return ErrNotLoaded
+}
+
 // AwaitBarrier returns once the offsets before an import without frames are in the bucket. It follows Number.
 func (s *Shard) AwaitBarrier(ctx context.Context, a *Append) error {
 	if s.absorbedEnd(a.counter) >= a.Offset {

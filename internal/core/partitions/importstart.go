@@ -53,6 +53,7 @@ func NewStart(stream string, in topic.Imported) *Append {
 func (s *Shard) holdForStart(p *pendingStart, empty *counter) {
 	s.counters.mu.Lock()
 	defer s.counters.mu.Unlock()
+	p.End = p.End.Following(empty.absorbed)
 	p.End.Last, p.shard, p.counter = empty.absorbed.Last, s, s.counters.begin(p.Stream)
 }
 

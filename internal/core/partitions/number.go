@@ -22,7 +22,7 @@ func (s *Shard) Number(a *Append, frames [][]segment.Row) (err error) {
 		return err
 	}
 	now := s.opts.Now()
-	if a.counter, a.Offset, err = s.counters.peek(a.Stream, now); err != nil {
+	if a.counter, a.Offset, err = s.counters.peek(a, now); err != nil {
 		return err
 	}
 	if err := s.counters.admitInOrder(a.counter, s.opts.Chain.Epoch, a.order); err != nil {

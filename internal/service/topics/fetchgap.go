@@ -56,6 +56,27 @@ func (r *partitionRead) skipTrailingGap() error {
 	return nil
 }
 
+// crossLoss moves past the accepted loss that has failed a read, if no offset is missing there. An importer
+// may have copied its rows again, and a range that a rebuild marked as possibly lost may have had none.
+func (r *partitionRead) crossLoss(ctx context.Context, failure error) error {
+	after, accepted := afterAcceptedLoss(failure)
+	if !accepted || r.Count > 0 {
+		return failure
+	}
+	next, found, err := r.firstKeptRow(ctx, after)
+	if err != nil && !Unreadable(err) {
+		return err
+	}
+	if !found {
+		next = bookmarkAtEnd(r.end)
+	}
+	if err != nil || next.offset != r.at.rowOffset() {
+		return failure
+	}
+	r.at.pos = next.pos
+	return nil
+}
+
 // missingBefore is the error for offsets that have no rows and are in no gap.
 func (r *partitionRead) missingBefore(offset int64, at segment.Pos) error {
 	return &coldload.ReadError{Stream: r.stream, At: at, Kind: coldload.ErrLost, Detail: fmt.Sprintf("offsets %d to %d are missing", r.at.rowOffset(), offset-1)}

@@ -187,11 +187,6 @@ func (r *partitionRead) readVisible(ctx context.Context) error {
 	case r.Count > 0:
 	case overtaken(err), errors.Is(err, errNoRows): // the bookmark can be in deleted rows of other streams
 		return r.seekAndRead(ctx)
-	case Unreadable(err): // so can a range that a rebuild marked as possibly lost
-		if at, found, _ := r.countTo(ctx, r.offset); found && at.pos != r.at.pos {
-			r.at = at
-			return r.read(ctx)
-		}
 	}
 	return err
 }
@@ -226,9 +221,9 @@ func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
 // read continues at r.at, and leaves a bookmark where it ends.
 func (r *partitionRead) read(ctx context.Context) error {
 	from := r.at.rowOffset()
-	err := r.readAhead(ctx)
+	err := r.crossLoss(ctx, r.readAhead(ctx))
 	for err == nil && !r.More && !r.end.Last.Less(r.at.pos) {
-		err = r.readPage(ctx)
+		err = r.crossLoss(ctx, r.readPage(ctx))
 	}
 	if r.at.rowOffset() > from || r.More {
 		r.at.left, r.at.behind = time.Now(), r.More

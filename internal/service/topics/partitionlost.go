@@ -1,12 +1,15 @@
 package topics
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // lossMemory is how long a read of lost rows fails without asking the bucket again. Clients repeat
@@ -16,6 +19,27 @@ const lossMemory = 10 * time.Second
 // Unreadable reports whether a read failed because its rows are lost or corrupt.
 func Unreadable(err error) bool {
 	return broker.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) || broker.IsAny(err, objstore.ErrNotFound) && !overtaken(err) && !broker.IsOutage(err)
+}
+
+// afterAcceptedLoss returns where a read can continue, if it failed on rows that are marked as lost.
+func afterAcceptedLoss(err error) (_ segment.Pos, accepted bool) {
+	if e, ok := errors.AsType[*coldload.ReadError](err); ok && e.Accepted() {
+		return e.First, true
+	}
+	return segment.Pos{}, false
+}
+
+// firstKeptRow is firstRow, but passes the rows that are marked as lost.
+func (v *partitionView) firstKeptRow(ctx context.Context, from segment.Pos) (bookmark, bool, error) {
+	for !v.end.Last.Less(from) {
+		at, _, found, err := v.firstRow(ctx, from, coldload.Bounds{})
+		after, accepted := afterAcceptedLoss(err)
+		if !accepted {
+			return at, found, err
+		}
+		from = after
+	}
+	return bookmark{}, false, nil
 }
 
 // readKey is the offset of a fetch, or the timestamp of a lookup.

@@ -117,12 +117,9 @@ func (v *partitionView) countTo(ctx context.Context, offset int64) (at bookmark,
 // The holes of imports can take a shard to 2^48.
 const seqBits = 49
 
-// bisect searches by the stored offsets, for when rows cannot be counted. It stays before lost rows.
+// bisect searches by the stored offsets, for when rows cannot be counted.
 func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, error) {
-	at, err := v.first(ctx)
-	if err == nil && at.offset > offset {
-		err = v.outOfRange(offset)
-	}
+	at, err := v.firstUpTo(ctx, offset)
 	if err != nil {
 		return at, err
 	}
@@ -130,7 +127,7 @@ func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, err
 	for hi := number(v.end.Last.Next()); at.offset < offset && number(at.pos) < hi; {
 		mid := number(at.pos) + (hi-1-number(at.pos))/2
 		from := segment.Pos{Epoch: segment.Epoch(mid >> seqBits), Seq: segment.Seq(mid & (1<<seqBits - 1))}
-		switch row, _, found, err := v.firstRow(ctx, from, coldload.Bounds{}); {
+		switch row, found, err := v.firstKeptRow(ctx, from); {
 		case err != nil && !Unreadable(err):
 			return at, err
 		case !found || row.offset >= offset:
@@ -140,4 +137,18 @@ func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, err
 		}
 	}
 	return at, nil
+}
+
+// firstUpTo returns the first readable row. It fails if an offset is before that, and so is deleted or lost.
+func (v *partitionView) firstUpTo(ctx context.Context, offset int64) (bookmark, error) {
+	at, failure := v.first(ctx)
+	if after, accepted := afterAcceptedLoss(failure); accepted {
+		if kept, found, err := v.firstKeptRow(ctx, after); err != nil || found && kept.offset <= offset {
+			return kept, err
+		}
+	}
+	if failure == nil && at.offset > offset {
+		return at, v.outOfRange(offset)
+	}
+	return at, failure
 }

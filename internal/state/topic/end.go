@@ -34,6 +34,8 @@ type End struct {
 	// Imported means that Next comes from an import and no row shows it. It is the partition's first
 	// offset, or the first of lost rows that the importer copies again.
 	Imported bool `json:"imported,omitempty"`
+	// RefillTo is an upper bound of the offsets of those lost rows. It is 0 once Next has reached it.
+	RefillTo int64 `json:"refill_to,omitempty"`
 	// Journaled means that a rebuild restores Skipped and Imported. It is set only while no row follows the gap.
 	Journaled bool `json:"journaled,omitempty"`
 	// Trimmed describes a later row that is deleted as its slot is absorbed. It is saved before that,

@@ -60,7 +60,8 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	}
 	last := plan.Stream.Last
 	if !end.Last.Less(last) {
-		return end.skipLosses(stream, losses), nil
+		end, err = end.closeRefill(ctx, state, name)
+		return end.skipLosses(stream, losses), err
 	}
 	known, after, err := f.lastKnown(ctx, stream, end, last)
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -69,7 +70,10 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	if err != nil {
 		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
 	}
-	known.Skipped, known.Imported, known.Journaled = end.Skipped, false, false
+	known.Imported, known.Journaled = false, false
+	if known, err = known.Following(end).closeRefill(ctx, state, name); err != nil {
+		return End{}, err
+	}
 	end = known.skipLosses(stream, losses)
 	var t importRecord
 	if end.Last = last; after.rows > after.readable {
@@ -78,6 +82,7 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 		}
 	}
 	if t.copying() && !after.deleted { // the importer copies the lost rows again, to the same offsets
+		end.RefillTo = max(end.RefillTo, end.Next+after.rows)
 		end.Next, end.Imported = end.Next+after.readable, true
 		return end, nil
 	}

@@ -50,19 +50,24 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 	for i, stream := range streams {
 		var saved End
 		var lost lossList
+		report := func(e End) {
+			if e = e.Following(saved); !e.AwaitsRefill() {
+				found(stream, e.skipLosses(stream, lost))
+			}
+		}
 		switch last := plans[i].Stream.Last; {
 		case decode(stored[ends[i]], &saved) != nil || decode(stored[losses[i]], &lost) != nil:
 		case !saved.Last.Less(last):
-			found(stream, saved.skipLosses(stream, lost))
+			report(saved)
 		default:
 			lasts = append(lasts, catalog.PlanRequest{Stream: stream, From: last, To: last, Limit: 1})
 			picks = append(picks, slotread.Pick{From: last.Seq, Found: func(row segment.Row) {
 				if r, numbered := FromRow(row); numbered && row.Seq == last.Seq {
-					found(stream, End{Last: last, Next: r.Offset + 1, Skipped: saved.Skipped}.skipLosses(stream, lost))
+					report(End{Last: last, Next: r.Offset + 1})
 				}
 			}, Cleaned: func(g segment.Gap) {
 				if g.Offset >= 0 && g.Last == last.Seq {
-					found(stream, End{Last: last, Next: g.Offset + int64(g.Rows), Skipped: saved.Skipped}.skipLosses(stream, lost))
+					report(End{Last: last, Next: g.Offset + int64(g.Rows)})
 				}
 			}})
 		}

@@ -1,0 +1,40 @@
+package topic
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/importwire"
+)
+
+// If a partition loses its last rows during an import, its end moves back, and the importer copies
+// them again. Consumers may have seen those offsets, so no other record may get them.
+
+// AwaitsRefill reports whether the next offset may be that of a lost row, which only an importer may use.
+func (e End) AwaitsRefill() bool { return e.Next < e.RefillTo }
+
+// Following returns e with what it inherits from an earlier end of its partition.
+func (e End) Following(earlier End) End {
+	e.Skipped = earlier.Skipped
+	if e.Next < earlier.RefillTo {
+		e.RefillTo = earlier.RefillTo
+	}
+	return e
+}
+
+// closeRefill stops waiting for an import that has ended. A finished one has copied every record.
+// After an abandoned one, the remaining offsets stay lost, and reading them fails.
+func (e End) closeRefill(ctx context.Context, state catalog.StateStore, name string) (End, error) {
+	if !e.AwaitsRefill() {
+		return e, nil
+	}
+	var t importRecord
+	if _, err := load(ctx, state, TopicKeys+name, &t); err != nil || t.Import.Phase == importwire.Copying {
+		return e, err
+	}
+	if t.Import.Phase == importwire.Abandoned {
+		e.Next, e.Imported = e.RefillTo, false
+	}
+	e.RefillTo = 0
+	return e, nil
+}
