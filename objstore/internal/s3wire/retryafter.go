@@ -68,3 +68,12 @@ func loadCode(code string) bool {
 	}
 	return false
 }
+
+// minioIsStarting recognises the error code of each stage of MinIO's startup.
+func minioIsStarting(code string) bool {
+	switch code {
+	case "XMinioServerNotInitialized", "XMinioIAMNotInitialized", "XMinioBucketMetadataNotInitialized":
+		return true
+	}
+	return false
+}

@@ -63,7 +63,12 @@ func FuzzRetryAfter(f *testing.F) {
 }
 
 func TestStartingMinIOIsRetriedSoon(t *testing.T) {
-	for code, want := range map[string]time.Duration{"XMinioServerNotInitialized": time.Second, "SlowDown": time.Minute} {
+	for code, want := range map[string]time.Duration{
+		"XMinioServerNotInitialized":         time.Second,
+		"XMinioIAMNotInitialized":            time.Second,
+		"XMinioBucketMetadataNotInitialized": time.Second,
+		"SlowDown":                           time.Minute,
+	} {
 		ex := &Exchange{attempted: true, status: http.StatusServiceUnavailable, code: code, header: http.Header{"Retry-After": {"60"}}}
 		if got := objstore.RetryAfter(Verdict(ex, "k", objstore.ErrUnavailable)); got != want {
 			t.Errorf("%s: %v, want %v", code, got, want)

@@ -29,7 +29,7 @@ func Verdict(ex *Exchange, key string, err error) error {
 	if ex.status >= http.StatusBadRequest || ex.code != "" {
 		e.RetryAfter, e.Throttled = RetryAfter(ex.header, time.Now()), ex.overloaded()
 	}
-	if ex.code == "XMinioServerNotInitialized" { // it asks for a minute, but starts in seconds
+	if minioIsStarting(ex.code) { // it asks for a minute, but starts in seconds
 		e.RetryAfter = min(e.RetryAfter, time.Second)
 	}
 	return e
