@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -66,6 +67,31 @@ func (r *run) scheduleInterruptedChecks() (scheduled bool) {
 	}
 	r.changeCatalog(func(cat catalog.Catalog) error { return cat.Arm(r.ctx, catalog.DutySweep, "buckets", "", 0) })
 	return true
+}
+
+// scheduleUnregisteredProofs brings the daily sweep forward if a writer was interrupted between storing
+// and registering the proof of a clean stop. Only that sweep finds such a proof. If any other mirror key
+// is unregistered, it schedules nothing, so that the key is reported as a leak.
+func (r *run) scheduleUnregisteredProofs() (scheduled bool) {
+	stored := r.objects(mirror.KeyPrefix)
+	if len(stored) == 0 {
+		return false
+	}
+	status := r.mirrorStatus()
+	for object := range stored {
+		id, _ := mirror.KeyOfObject(object)
+		if _, registered := status.Key(id); registered {
+			continue
+		}
+		if !mirror.IsProof(id) {
+			return false
+		}
+		scheduled = true
+	}
+	if scheduled {
+		r.changeCatalog(func(cat catalog.Catalog) error { return cat.Arm(r.ctx, catalog.DutySweep, "buckets", "", 0) })
+	}
+	return scheduled
 }
 
 // judgeBucket checks, without fsck's code, that an idle bucket holds what refs name, the

@@ -22,7 +22,8 @@ func (r *run) finish() {
 		r.salvage()
 	}
 	r.cleanUp()
-	if late, interrupted := r.scheduleLateSlots(), r.scheduleInterruptedChecks(); late || interrupted {
+	slots, checks, proofs := r.scheduleLateSlots(), r.scheduleInterruptedChecks(), r.scheduleUnregisteredProofs()
+	if slots || checks || proofs {
 		r.cleanUp()
 	}
 	r.judgeAll()

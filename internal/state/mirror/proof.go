@@ -34,7 +34,8 @@ func proofOf(key mirrortable.KeyID) (proof mirrortable.KeyID) {
 // name in the bucket must always get the same bytes.
 func proofObject() []byte { return append([]byte{formatVersion}, make([]byte, secretBytes)...) }
 
-func isProof(id mirrortable.KeyID) bool { return bytes.HasPrefix(id[:], []byte(proofPrefix)) }
+// IsProof reports whether an ID is that of a proof.
+func IsProof(id mirrortable.KeyID) bool { return bytes.HasPrefix(id[:], []byte(proofPrefix)) }
 
 // ProvePublished stores a proof for each of the keys that is still in the bucket. Every row under them
 // must be published, or covered by a journaled gap in offsets, and no writer may use them again.
@@ -67,7 +68,7 @@ func ProvePublished(ctx context.Context, table mirrortable.Store, classes objsto
 // UnprovenKeys returns the registered keys that have no registered proof.
 func UnprovenKeys(status *mirrortable.Status) (keys []mirrortable.Key) {
 	for _, key := range status.Keys {
-		if _, proven := status.Key(proofOf(key.ID)); !proven && !isProof(key.ID) {
+		if _, proven := status.Key(proofOf(key.ID)); !proven && !IsProof(key.ID) {
 			keys = append(keys, key)
 		}
 	}
@@ -83,7 +84,7 @@ func AllPublished(objects []string) bool {
 		}
 	}
 	for id := range listed {
-		if !isProof(id) && !listed[proofOf(id)] {
+		if !IsProof(id) && !listed[proofOf(id)] {
 			return false
 		}
 	}
