@@ -143,8 +143,12 @@ func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, err
 func (v *partitionView) firstUpTo(ctx context.Context, offset int64) (bookmark, error) {
 	at, failure := v.first(ctx)
 	if after, accepted := afterAcceptedLoss(failure); accepted {
-		if kept, found, err := v.firstKeptRow(ctx, after); err != nil || found && kept.offset <= offset {
+		kept, found, err := v.firstKeptRow(ctx, after)
+		if err != nil {
 			return kept, err
+		}
+		if afterLoss := found && kept.offset <= offset; afterLoss {
+			return kept, nil
 		}
 	}
 	if failure == nil && at.offset > offset {
