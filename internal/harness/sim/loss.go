@@ -132,6 +132,15 @@ func (k *checker) stillLost(key string) bool {
 	return k.lost[key] != nil && !k.sim.standsAsItWas(key, k.lost[key])
 }
 
+// registered returns the content that the refs of a key must describe. A late upload can fill
+// the key of a lost slot with other rows, which no reader may return.
+func (k *checker) registered(key string) *content {
+	if k.stillLost(key) {
+		return k.lost[key]
+	}
+	return k.objects[key]
+}
+
 // accepting: only what stands in no bucket is given up.
 func (k *checker) accepting(key string) {
 	for _, b := range k.sim.buckets {
@@ -229,6 +238,25 @@ func (s *Sim) acceptLosses() error {
 		if err := p.acceptLoss(p.ctx, key); err != nil {
 			return err
 		}
+		if err := p.acceptReplacement(key); err != nil {
+			return err
+		}
 	}
 	return p.acceptMirrorLoss()
+}
+
+// acceptReplacement gives up a late upload that a rebuild found at a lost slot's key and kept for the operator.
+func (p *process) acceptReplacement(key string) error {
+	if !p.sim.isReplaced(key) {
+		return nil
+	}
+	_, err := check.ProveVoid(p.ctx, p.catalog, p.classes, key)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_, err = p.catalog.AcceptLoss(p.ctx, key, "")
+	return err
 }

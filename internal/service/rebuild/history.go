@@ -14,7 +14,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// hole is a run of positions whose slots are missing or corrupt, and the seqs they held.
+// hole is a run of positions whose slots are missing, corrupt or replaced, and the seqs they held.
 type hole struct {
 	interval
 	from, to segment.ID   // inclusive
@@ -80,6 +80,10 @@ func (r *run) traceHistory(c *chain) {
 		case c.start == link{o.slot.UUID, o.slot.Next}, !linked && afterLoss && !o.byRebuild && o.slot.Next <= c.start.next:
 			c.closeHole(&open, o.slot.Next)
 			c.addSlot(o)
+		case !linked && !afterLoss && c.replacesLostSlot(o, lowest):
+			open = hole{from: id, to: id}
+			r.damaged(o.key, "it holds another segment, and the original is missing")
+			r.addVoid(c, o)
 		default:
 			r.addVoid(c, o)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // chooseLinkedCopies prefers the copy of a slot that a later slot or the chain's recorded end links to.
@@ -51,4 +52,31 @@ func (r *run) useLinkedCopy(ctx context.Context, c *chain, o *object, linked map
 		return nil
 	}
 	return nil
+}
+
+// replacesLostSlot reports whether o has taken the key of the slot that c.start names, which no
+// bucket has. Otherwise o is void, and that slot was at a lower position. lowest locates each link.
+func (c *chain) replacesLostSlot(o *object, lowest map[link]segment.ID) bool {
+	s := o.slot
+	if o.byRebuild || s.Base > c.start.next || c.descendsFromStart(s, lowest) {
+		return false
+	}
+	leavesGap := s.Base < c.start.next
+	continuesExistingSlot := lowest[link{s.Prev, s.Base}] != 0
+	return leavesGap || continuesExistingSlot
+}
+
+// descendsFromStart reports whether the links from s lead back to the slot that c.start names.
+func (c *chain) descendsFromStart(s *segment.Slot, lowest map[link]segment.ID) bool {
+	for {
+		prev := link{s.Prev, s.Base}
+		if prev == c.start {
+			return true
+		}
+		id := lowest[prev]
+		if id == 0 || id >= s.ID {
+			return false
+		}
+		s = c.slots[id].slot
+	}
 }
