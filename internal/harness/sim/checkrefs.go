@@ -57,7 +57,7 @@ func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 		k.givenUp(r)
 		return int(live)
 	}
-	o := k.registered(r.Key)
+	o := k.registered(v, r.Key)
 	if k.excusedAsStale() {
 		return int(live) // the rebuild replaces these refs
 	}

@@ -134,11 +134,16 @@ func (k *checker) stillLost(key string) bool {
 
 // registered returns the content that the refs of a key must describe. A late upload can fill
 // the key of a lost slot with other rows, which no reader may return.
-func (k *checker) registered(key string) *content {
-	if k.stillLost(key) {
-		return k.lost[key]
+func (k *checker) registered(v memory.View, key string) *content {
+	current, lost := k.objects[key], k.lost[key]
+	if current == nil || lost == nil || lost.footer.Slot == nil {
+		return current
 	}
-	return k.objects[key]
+	slot := lost.footer.Slot
+	if row, _ := v.Slot(slot.Chain, slot.ID); row != nil && row.UUID == slot.UUID && row.Next == slot.Next {
+		return lost
+	}
+	return current
 }
 
 // accepting: only what stands in no bucket is given up.
