@@ -26,6 +26,11 @@ func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment
 		done(err)
 		return err
 	}
+	if s.contested != 0 {
+		if err := s.waitShared(ctx, s.contested); err != nil {
+			return err
+		}
+	}
 	if last != 0 { // a consumer's change has no rows, and is never salvaged
 		if err := s.withdrawAckRecord(ctx); err != nil {
 			return err

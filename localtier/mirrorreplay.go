@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/localtier/wal"
 )
 
 // mirroredExtents returns the chain's mirrored segments.
@@ -103,20 +101,4 @@ func (s *shardLog) publishMirroredSegment(ctx context.Context, keys *mirror.Keyr
 	}
 	s.log.Info("published the previous owner's mirrored rows", "chain", s.chain.String(), "rows", done.Chain.NextSeq-row.NextSeq)
 	return done.Chain, nil
-}
-
-// hasMirrored reports whether the directory holds every mirrored row. An old copy of it may not.
-func (s *shardLog) hasMirrored(ctx context.Context, row catalog.ChainRow) (bool, error) {
-	extents, err := s.inheritedExtents(ctx, row)
-	if err != nil {
-		return false, err
-	}
-	if mirrortable.End(row.NextSeq, extents) == row.NextSeq {
-		return true, nil // every mirrored row is published
-	}
-	last, st := extents[len(extents)-1], s.wal.State()
-	if st.UUID == last.UUID {
-		return st.DurableNext >= last.Next, nil
-	}
-	return slices.ContainsFunc(s.wal.Sealed(), func(seg wal.SealedSegment) bool { return seg.UUID == last.UUID && seg.Next >= last.Next }), nil
 }

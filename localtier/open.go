@@ -58,6 +58,8 @@ type shardLog struct {
 	term  segment.Term
 	seen  catalog.ChainRow // before it was taken
 
+	contested segment.ID // local acknowledgements wait until it is absorbed; see compareMirrored
+
 	unregistered int         // slots found after seen's end
 	unconfirmed  atomic.Bool // the witness must advance before the next upload
 	lapsed       atomic.Bool // the lease expired since the witness was last checked

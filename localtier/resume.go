@@ -127,7 +127,7 @@ func overtaken(found absorb.Standing, row catalog.ChainRow, term segment.Term) *
 
 // goOn serves what lies here, in the term just taken.
 func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segment.ID) error {
-	switch complete, err := s.hasMirrored(ctx, row); {
+	switch complete, err := s.compareMirrored(ctx, row); {
 	case err != nil:
 		return err
 	case !complete:
