@@ -19,6 +19,8 @@ type tripper struct {
 func newTripper(t *testing.T) *tripper {
 	d := &tripper{DB: openWith(t, Options{MaxConns: 1})}
 	d.hook = &hook{before: func(*tx) error { d.n++; return nil }, after: func(_ *tx, err error) error { return err }}
+	// On a busy machine, the normal idle limit can end a large transaction, and its retry would be counted.
+	d.ended.raised.Store(new(time.Now().Add(time.Hour)))
 	prepareChain(t, d)
 	return d
 }
