@@ -250,7 +250,7 @@ func (s *Sim) acceptLosses() error {
 	return p.acceptMirrorLoss()
 }
 
-// acceptReplacement gives up a late upload that a rebuild found at a lost slot's key and kept for the operator.
+// acceptReplacement runs accept-loss on a delayed upload that a rebuild found at a lost slot's key and kept.
 func (p *process) acceptReplacement(key string) error {
 	if !p.sim.isReplaced(key) {
 		return nil
