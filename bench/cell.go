@@ -99,14 +99,15 @@ func window(l peer.Log, phase *atomic.Int32, t task, producers []*producer, fail
 	return s, nil
 }
 
-// prolonged caps a phase that waits for a slow log's acknowledgements.
+// prolonged caps a phase that waits for a slow log's acknowledgements. A phase of under a second
+// counts as one second, so that a brief stall does not leave it with nothing to measure.
 const prolonged = 10
 
 // pass waits so long, and longer if not even `each` records a producer came back
 // meanwhile: of a log that takes half a second for one round, a second tells little.
 func pass(seconds float64, producers []*producer, each int64, failed <-chan error) error {
 	want := acknowledged(producers) + each*int64(len(producers))
-	wait, latest := seconds, time.Now().Add(time.Duration(seconds*prolonged*float64(time.Second)))
+	wait, latest := seconds, time.Now().Add(time.Duration(max(seconds, 1)*prolonged*float64(time.Second)))
 	for {
 		select {
 		case <-time.After(time.Duration(wait * float64(time.Second))):

@@ -4,12 +4,16 @@ import (
 	"context"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/segment"
 )
 
 // quick is as little as says that everything was measured.
@@ -106,6 +110,33 @@ func TestPostgres(t *testing.T) {
 	if err := c.QueryRow(ctx, "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'strandline%'").Scan(&left); err != nil || left != 0 {
 		t.Errorf("%d schemas are left, %v", left, err)
 	}
+}
+
+// On a busy machine the period can end before any client has started.
+func TestLateClientsAreMeasured(t *testing.T) {
+	c, err := found(t.Context(), memory.New(memory.Options{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	counter := &renewalCounter{Catalog: c.cat}
+	c.cat = counter
+	s, err := c.renewed(t.Context(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if calls := counter.calls.Load(); calls != shards || s.perSecond <= 0 {
+		t.Errorf("%d renewals at %v per second, want one from each of %d clients", calls, s.perSecond, shards)
+	}
+}
+
+type renewalCounter struct {
+	catalog.Catalog
+	calls atomic.Int64
+}
+
+func (r *renewalCounter) RenewChain(ctx context.Context, c segment.Chain, owner segment.UUID, term segment.Term, lease time.Duration) (catalog.ChainRow, error) {
+	r.calls.Add(1)
+	return r.Catalog.RenewChain(ctx, c, owner, term, lease)
 }
 
 // TestCancelled: the throw-away file goes then, too.

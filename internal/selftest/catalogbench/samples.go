@@ -145,20 +145,23 @@ func counting(got, want int, took time.Duration, err error) (sample, error) {
 	return sample{rows: want, took: took}, err
 }
 
-// renewed is the compare-and-set: 16 clients, each with a chain of its own.
+// renewed is the compare-and-set: 16 clients, each with a chain of its own. Each makes at
+// least one call, even if it starts after the period has ended.
 func (c *chain) renewed(ctx context.Context, during time.Duration) (sample, error) {
 	var calls atomic.Int64
 	began := time.Now()
 	g, ctx := errgroup.WithContext(ctx)
 	for shard := range segment.Shard(shards) {
 		g.Go(func() error {
-			for time.Since(began) < during {
+			for {
 				if _, err := c.cat.RenewChain(ctx, segment.Chain{Epoch: 1, Shard: shard}, owner, 1, 24*time.Hour); err != nil {
 					return err
 				}
 				calls.Add(1)
+				if time.Since(began) >= during {
+					return nil
+				}
 			}
-			return nil
 		})
 	}
 	err := g.Wait()
