@@ -117,14 +117,14 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		d.Wait = wakeup.Wait
 	}
 	cfg = cfg.withDefaults()
-	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger}
+	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger, ledger: newLedger()}
 	del := orphan.NewDeleter(d.Classes)
 	var trims reap.TrimCatalog = savingProducers{d.Catalog, d.Classes, cfg.ProducerWindow}
 	if cfg.DryRun {
 		del, trims = orphan.NewDryRun(d.Classes), d.Catalog
 	}
 	a := &Auditor{
-		Deps: d, cfg: cfg, ledger: newLedger(), del: del,
+		Deps: d, cfg: cfg, ledger: guard.ledger, del: del,
 		guard: guard, monitor: witness.MonitorOf(d.Catalog, d.Classes),
 		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes},
 		trimmer:  reap.NewTrimmer(trims, d.Classes, del, cfg.ConsumerHoldMax),
@@ -140,7 +140,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()
 	if !cfg.DryRun {
-		del.Asking(a.witnessed, a.still).Confirming(a.confirmDelete)
+		del.Asking(a.witnessed, a.guard.still).Confirming(a.confirmDelete)
 	}
 	a.duties = a.wire()
 	a.stalls = newStalls(a.duties)

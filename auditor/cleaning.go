@@ -92,7 +92,7 @@ func (h cleanerHost) FooterStore(ctx context.Context) (*objstore.Store, error) {
 }
 
 func (h cleanerHost) CheckClocks(ctx context.Context) error {
-	err := h.still(ctx)
+	err := h.guard.still(ctx)
 	if errors.Is(err, errHeld) {
 		return fmt.Errorf("%w: %w", cleaner.ErrHeld, err)
 	}

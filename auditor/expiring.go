@@ -23,7 +23,7 @@ func (a *Auditor) expire(ctx context.Context) (int, error) {
 	if a.Expirer == nil || a.cfg.DryRun || a.restsFrom(&a.expired, a.cfg.RetentionEvery) {
 		return 0, nil
 	}
-	trims, err := a.Expirer.Expire(ctx, a.still)
+	trims, err := a.Expirer.Expire(ctx, a.guard.still)
 	a.ledger.count(string(catalog.DutyReclaim), "streams trimmed", trims)
 	if errors.Is(err, errHeld) {
 		return trims, nil // the guard has reported it

@@ -19,6 +19,7 @@ type guard struct {
 	classes objstore.Classes
 	clock   func() time.Time
 	log     *slog.Logger
+	ledger  *ledger // gets each verdict under mu, so that an older one cannot replace a newer one
 
 	mu     sync.Mutex // state, stamps, start
 	state  clockState
@@ -77,8 +78,9 @@ func (g *guard) observeStore(ctx context.Context, store, before, after time.Time
 	return g.say(ctx, held, why, grace)
 }
 
-// say tells of a hold once. g.mu is held.
+// say records the verdict on the clocks, and logs each hold once. g.mu is held.
 func (g *guard) say(ctx context.Context, before time.Time, why string, grace time.Duration) error {
+	g.ledger.hold(HoldClock, why, g.clock())
 	if why == "" || g.state.heldUntil.Equal(before) {
 		return nil
 	}

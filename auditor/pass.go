@@ -80,17 +80,15 @@ func (a *Auditor) mayDelete(ctx context.Context, d catalog.Duty) (bool, error) {
 		err = a.guard.belongs(ctx)
 	}
 	if ctx.Err() == nil {
-		a.noteHold(why, err)
+		a.noteUnread(err)
 	}
 	if err != nil {
 		a.fail(d, "", err)
 		if errors.Is(err, ErrNotOurs) {
-			a.ledger.hold(err.Error())
 			a.ledger.keep(string(d), "bucket not ours", 1)
 		}
 		return false, err
 	}
-	a.ledger.hold(why)
 	if why != "" {
 		a.ledger.keep(string(d), "clock", 1)
 	}

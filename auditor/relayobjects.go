@@ -53,7 +53,7 @@ func (a *Auditor) deleteRelayObjects(ctx context.Context, class segment.Class, s
 		}
 		return 0, nil
 	}
-	if err := a.still(ctx); err != nil {
+	if err := a.guard.still(ctx); err != nil {
 		return 0, err
 	}
 	if err := a.guard.belongs(ctx); err != nil {

@@ -26,7 +26,7 @@ func (a *Auditor) checkCatalog(ctx context.Context) error {
 	if witness.IsStale(err) {
 		// Another deployment's witness is no evidence against this catalog.
 		if foreign := a.guard.belongs(ctx); errors.Is(foreign, ErrNotOurs) {
-			a.noteHold("", foreign)
+			a.noteUnread(foreign)
 			return foreign
 		}
 	}

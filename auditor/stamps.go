@@ -33,6 +33,7 @@ func (g *guard) belongs(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.clock()
+	defer func() { g.ledger.hold(HoldNotOurs, g.stamps.whyNotOurs(), now) }()
 	if !g.stamps.at.IsZero() && now.Sub(g.stamps.at) < g.stamps.validFor() {
 		return g.stamps.err
 	}
@@ -47,6 +48,14 @@ func (g *guard) belongs(ctx context.Context) error {
 	}
 	g.log.Error("deletes suspended: a bucket no longer belongs to this deployment", "error", err)
 	return errors.Join(err, g.cat.Audit(ctx, "bucket", "auditor", err.Error()))
+}
+
+// whyNotOurs is empty unless the last check found a bucket without our stamp.
+func (s stampState) whyNotOurs() string {
+	if !errors.Is(s.err, ErrNotOurs) {
+		return ""
+	}
+	return s.err.Error()
 }
 
 // validFor is short after an outage, which would otherwise keep deletes failing for a minute after its end.

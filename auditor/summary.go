@@ -1,6 +1,7 @@
 package auditor
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -62,7 +63,7 @@ type ledger struct {
 	mu     sync.Mutex // all below
 	duties map[string]*DutySummary
 	rounds int
-	held   string
+	held   map[string]string // the explanations of HoldClock and HoldNotOurs
 
 	watched watched
 
@@ -71,7 +72,7 @@ type ledger struct {
 }
 
 func newLedger() *ledger {
-	return &ledger{duties: map[string]*DutySummary{}, watched: watched{holds: map[string]time.Time{}, garbage: map[string]find{}}}
+	return &ledger{duties: map[string]*DutySummary{}, held: map[string]string{}, watched: watched{holds: map[string]time.Time{}, garbage: map[string]find{}}}
 }
 
 func (l *ledger) auditors(live int) {
@@ -129,10 +130,12 @@ func (l *ledger) fail(duty string, err error) {
 	})
 }
 
-func (l *ledger) hold(why string) {
+// hold records a verdict of the guard. An empty why ends the hold for that reason.
+func (l *ledger) hold(reason, why string, now time.Time) {
+	l.holdFor(reason, why != "", now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.held = why
+	l.held[reason] = why
 }
 
 func (l *ledger) round() {
@@ -160,7 +163,7 @@ func (l *ledger) debts(owed *catalog.Debts) {
 func (l *ledger) snapshot(now time.Time, holdLife time.Duration) Summary {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := Summary{Duties: make(map[string]DutySummary, len(l.duties)), Rounds: l.rounds, Held: l.held}
+	s := Summary{Duties: make(map[string]DutySummary, len(l.duties)), Rounds: l.rounds, Held: cmp.Or(l.held[HoldNotOurs], l.held[HoldClock])}
 	for name, d := range l.duties {
 		c := *d
 		c.Outcomes, c.Kept, c.Requests = maps.Clone(d.Outcomes), maps.Clone(d.Kept), maps.Clone(d.Requests)

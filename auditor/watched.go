@@ -92,24 +92,9 @@ func (l *ledger) show(s *Summary, now time.Time, holdLife time.Duration) {
 	}
 }
 
-// noteHold enters what the guard said before a pass.
-func (a *Auditor) noteHold(why string, err error) {
-	now := a.Clock()
-	a.ledger.holdFor(HoldNotOurs, errors.Is(err, ErrNotOurs), now)
-	a.ledger.holdFor(HoldUnread, err != nil && !errors.Is(err, ErrNotOurs), now)
-	if err == nil {
-		a.ledger.holdFor(HoldClock, why != "", now)
-	}
-}
-
-// still is asked right before each request that deletes: have the clocks stepped since the
-// pass began?
-func (a *Auditor) still(ctx context.Context) error {
-	err := a.guard.still(ctx)
-	if errors.Is(err, errHeld) { // the next pass that deletes may be a while away
-		a.ledger.hold(err.Error())
-	}
-	return err
+// noteUnread records whether err kept the guard from reaching a verdict.
+func (a *Auditor) noteUnread(err error) {
+	a.ledger.holdFor(HoldUnread, err != nil && !errors.Is(err, ErrNotOurs), a.Clock())
 }
 
 // noteHeads enters, and tells of, the result of a check of the catalog.
