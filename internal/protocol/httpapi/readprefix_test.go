@@ -250,12 +250,16 @@ func TestPrefixReadFailsIfATakeoverLosesYieldedRows(t *testing.T) {
 	}
 }
 
+// On the real clock, a slow run would also count the GET that checks the witness once a minute.
 func TestPrefixReadFetchesEachObjectOnce(t *testing.T) {
+	inVirtualTime(t, prefixReadFetchesEachObjectOnce)
+}
+
+func prefixReadFetchesEachObjectOnce(t *testing.T, s *site, _ http.Handler) {
 	streams := 100_000 // not parallel, because it measures the heap
 	if testing.Short() {
 		streams = 1000
 	}
-	s := newSite(t, 1)
 	var g errgroup.Group
 	g.SetLimit(1000)
 	for i := range streams + streams/10 {
