@@ -63,6 +63,7 @@ type conn struct {
 	lagging      bool // that response left records out
 	fetchSession fetchSession
 	offsets      offsetQueue
+	slowCommit   slowCommit
 	gaps         sequenceGaps
 	lookups      repeatedLookups
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/isolation"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -45,6 +46,7 @@ type testOptions struct {
 	tokens  *access.Tokens
 	serving isolation.Signal
 	window  producerwindow.Limits
+	catalog verbs.Func // runs around each call
 }
 
 // uploadGate delays uploads while it is closed.
@@ -68,6 +70,9 @@ func startServer(t testing.TB, o testOptions) *testServer {
 	t.Helper()
 	ctx := context.WithoutCancel(t.Context())
 	n := must(node.Open(ctx, node.Config{Dir: t.TempDir(), MaxConns: node.DefaultMaxConns, Logger: slog.New(slog.DiscardHandler)}, node.ModeCreate))
+	if o.catalog != nil {
+		n.Catalog = verbs.Around(n.Catalog, o.catalog)
+	}
 	top := must(n.Bootstrap(ctx, 1))
 	wo := n.WriterOptions(top)
 	uploads := &uploadGate{}

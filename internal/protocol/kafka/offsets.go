@@ -66,7 +66,13 @@ func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) 
 	if req.Generation >= 0 {
 		c.conn.offsets.isMember()
 	}
-	results, err := withOffsets(ctx, c, func(ctx context.Context, s offsetSession) ([]error, error) { return s.commit(ctx, req) })
+	attempt := c.conn.slowCommit.take(req)
+	results, err := withOffsets(ctx, c, func(ctx context.Context, s offsetSession) ([]error, error) {
+		return attempt.storeOnce(func() ([]error, error) { return s.commit(ctx, req) })
+	})
+	if errors.Is(err, errOffsetsSlow) {
+		c.conn.slowCommit.keep(req, attempt)
+	}
 	if req.Version >= 9 && errors.Is(err, groups.ErrNoGroup) {
 		err = groups.ErrNoGroup // earlier versions report another generation
 	}
