@@ -34,7 +34,7 @@ func requestedRetention(req *kmsg.OffsetCommitRequest) time.Duration {
 	return time.Duration(min(max(req.RetentionTimeMillis, 0), longest)) * time.Millisecond
 }
 
-func (s offsetSession) commit(ctx context.Context, req *kmsg.OffsetCommitRequest) (_ []error, err error) {
+func (s offsetSession) commit(ctx context.Context, req *kmsg.OffsetCommitRequest, attempt *commitAttempt) (_ []error, err error) {
 	commit := groups.Commit{
 		Identity: identity(req.MemberID, req.InstanceID), Generation: req.Generation,
 		TopicIDs: map[string]topics.UUID{}, ClassicOnly: req.Version < 9, Retention: requestedRetention(req),
@@ -59,7 +59,8 @@ func (s offsetSession) commit(ctx context.Context, req *kmsg.OffsetCommitRequest
 			})
 		}
 	}
-	return s.groups.CommitOffsets(ctx, req.Group, commit)
+	store := func() ([]error, error) { return s.groups.CommitOffsets(ctx, req.Group, commit) }
+	return attempt.storeOnce(store, func() bool { return s.hasOffsets(ctx, req.Group, &commit) })
 }
 
 func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
@@ -68,7 +69,7 @@ func (c *call) offsetCommit(ctx context.Context, req *kmsg.OffsetCommitRequest) 
 	}
 	attempt := c.conn.slowCommit.take(req)
 	results, err := withOffsets(ctx, c, func(ctx context.Context, s offsetSession) ([]error, error) {
-		return attempt.storeOnce(func() ([]error, error) { return s.commit(ctx, req) })
+		return s.commit(ctx, req, attempt)
 	})
 	if errors.Is(err, errOffsetsSlow) {
 		c.conn.slowCommit.keep(req, attempt)
