@@ -39,17 +39,24 @@ func encodeSlot(start *segment.Start, stream, text string) ([]byte, *segment.Foo
 }
 
 func encodeObject(stream string, batches ...[]segment.Row) []byte {
-	var raw []byte
-	for _, rows := range batches {
-		batch := must(segment.AppendBatch(nil, &segment.Batch{Stream: stream, First: rows[0].Seq, Rows: rows}))
-		raw = must(segment.AppendFrame(raw, uuid.Nil, 0, segment.KindBatch, 0, batch))
-	}
-	chunk := segment.Chunk{Stream: stream, Epoch: 1}
-	chunk.SetTally(must(segment.TallyFrames(raw)))
-	stored := must(segment.EncodeChunk(new([]byte), &chunk, raw))
+	return encodeChunks(stream, batches)
+}
+
+// encodeChunks returns a stream object with a chunk for each list of batches.
+func encodeChunks(stream string, chunks ...[][]segment.Row) []byte {
 	var body bytes.Buffer
 	w := segment.NewObjectWriter(&body, &segment.Footer{Kind: segment.ObjStream, Object: uuid.New()})
-	must(w, w.AddStored(chunk, stored))
+	for _, batches := range chunks {
+		var raw []byte
+		for _, rows := range batches {
+			batch := must(segment.AppendBatch(nil, &segment.Batch{Stream: stream, First: rows[0].Seq, Rows: rows}))
+			raw = must(segment.AppendFrame(raw, uuid.Nil, 0, segment.KindBatch, 0, batch))
+		}
+		chunk := segment.Chunk{Stream: stream, Epoch: 1}
+		chunk.SetTally(must(segment.TallyFrames(raw)))
+		stored := must(segment.EncodeChunk(new([]byte), &chunk, raw))
+		must(w, w.AddStored(chunk, stored))
+	}
 	must(w.Finish())
 	return body.Bytes()
 }

@@ -132,9 +132,9 @@ func (t *track) gapsIn(s *span) (gaps intervals) {
 		in.first = p.Last + 1
 		switch {
 		case gap.size() == 0, i > 0 && found[i-1].object == p.object:
-		case (!counted || rows >= s.rows) && p.object != nil && (p.object.key == s.key || p.object.revision > revisionOf(s.key)):
-			// Compaction copies every live row.
-		case len(t.chain.inSlots.gaps(gap)) == 0, t.follows(p, gap.first):
+		case len(t.chain.inSlots.gaps(gap)) == 0:
+		case (!counted || rows >= s.rows) && t.inCopyOf(s, p):
+		case t.follows(p, gap.first):
 		default:
 			gaps = append(gaps, gap)
 		}
@@ -143,6 +143,23 @@ func (t *track) gapsIn(s *span) (gaps intervals) {
 		gaps = append(gaps, in)
 	}
 	return gaps
+}
+
+// inCopyOf reports whether the first row of a chosen piece is in the span's object or a later revision.
+// Compaction copies every live row, so that object also has the span's rows before it. The piece itself
+// can be from an older object, whose chunk reaches further.
+func (t *track) inCopyOf(s *span, chosen *piece) bool {
+	if chosen.object == nil {
+		return false
+	}
+	revision := revisionOf(s.key)
+	hasRow := func(p *piece) bool {
+		if p.object == nil || p.corrupt || chosen.First < p.First || p.Last < chosen.First {
+			return false
+		}
+		return p.object.key == s.key || p.object.revision > revision
+	}
+	return hasRow(chosen) || slices.ContainsFunc(t.pieces, hasRow)
 }
 
 // follows reports whether the row before a piece is known to be below seq.
