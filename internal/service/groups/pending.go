@@ -144,6 +144,7 @@ func (s *Session) Unstable(ctx context.Context, name string) (map[topics.Partiti
 }
 
 // ApplyPending returns the conditional changes that commit offsets of any groups. It makes one query.
+// It includes a topic whose deletion a rebuild could undo, because that rebuild may keep the commit.
 func ApplyPending(ctx context.Context, state catalog.StateStore, all []txn.Pending) (changes []catalog.StateChange, _ error) {
 	var keys []string
 	for _, p := range all {
@@ -172,7 +173,7 @@ func ApplyPending(ctx context.Context, state catalog.StateStore, all []txn.Pendi
 			var live topics.Definition
 			if r, ok := found[topic.TopicKeys+name]; ok && json.Unmarshal(r.Value, &live) != nil {
 				return nil, fmt.Errorf("%w: state record %q; upgrade this process", ErrGroupUnreadable, r.Key)
-			} else if live.ID != t.TopicID || live.Deleting {
+			} else if live.ID != t.TopicID || live.DeletionIsFinal() {
 				continue
 			}
 			main := topic.CommitKey(string(p.Group), name)

@@ -150,6 +150,12 @@ func (d *topicDeletion) mark(rec *Definition) error {
 	return nil
 }
 
+// DeletionIsFinal reports whether the topic's mark is known to be in the journal, so that no rebuild
+// brings the topic back. The mark is journaled before any partition leaves the pending list.
+func (r Definition) DeletionIsFinal() bool {
+	return r.Deleting && len(r.Pending) < int(r.Partitions)
+}
+
 func (s *Session) awaitDeletions(ctx context.Context, left []*requestedDeletion) {
 	for began := time.Now(); ; {
 		deletions := make([]*topicDeletion, len(left))
