@@ -65,6 +65,7 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 		return done, err
 	}
 	var batch []catalog.StreamCut
+	var counted []string // the streams of the batch that the result includes
 	first := true
 	flush := func() error {
 		err := journal.Batch(ctx, func(ctx context.Context) error {
@@ -78,20 +79,19 @@ func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptio
 		if err != nil {
 			return err
 		}
-		batch = slices.DeleteFunc(batch, func(cut catalog.StreamCut) bool { return !cut.Delete })
-		for _, cut := range batch[:min(len(batch), sampleSize-len(done.Sample))] {
-			done.Sample = append(done.Sample, cut.Name)
-		}
-		done.Streams, batch, first = done.Streams+len(batch), nil, false
+		done.Sample = append(done.Sample, counted[:min(len(counted), sampleSize-len(done.Sample))]...)
+		done.Streams += len(counted)
+		batch, counted, first = nil, nil, false
 		return nil
 	}
 	err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
 		switch {
 		case o.Only != nil && !o.Only(s.Name):
-		case s.Deleted && !o.Purge: // an earlier attempt may have failed before its journal entry
-			batch = append(batch, catalog.StreamCut{Name: s.Name, Below: s.LiveFrom})
+		case s.Deleted && !o.Purge: // the earlier delete may lack its journal entry, or be lost in a failover
+			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true, Through: s.Last})
 		default:
 			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true})
+			counted = append(counted, s.Name)
 		}
 		if len(batch) < batchSize {
 			return true, nil

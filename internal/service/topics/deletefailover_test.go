@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/storage/verbs"
@@ -137,6 +138,22 @@ func TestRepeatedDeleteFailsIfAFailoverLosesTheFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRepeatedPrefixDeleteLeavesTheStreamDeletedAfterAFailover(t *testing.T) {
+	const stream = "jobs/1"
+	atEachCall(t, func(ctx context.Context, x *topicSite, f *failover) {
+		w := x.start()
+		w.Write(stream, localtier.AckShared, 5, 10)
+		f.standby = f.db.Snapshot()
+		sitetest.Must(f.db.DeleteStream(x.T.Context(), stream))(x.T) // an attempt that was not journaled
+		if _, err := w.broker.Parts().Streams.DeletePrefix(ctx, "jobs/", streamops.DeleteOptions{}); err != nil {
+			return
+		}
+		if s := sitetest.Must(f.db.Stream(x.T.Context(), stream))(x.T); !s.Deleted {
+			x.T.Errorf("after a failover at call %d, the stream is not deleted: %+v", f.at, s)
+		}
+	})
 }
 
 func TestDeleteRecordsCoversSlotsThatAFailoverLost(t *testing.T) {
