@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -213,6 +214,42 @@ func TestPrefixReadDuringChanges(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The catalog lets an epoch open while the one before it is still closing.
+func TestPrefixReadNoticesATrimAfterAClosingEpoch(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1)
+	s.append("p/a", "yielded")
+	s.reshard(1)
+	s.append("p/b", "before the trim", "also before the trim")
+	s.flush()
+	s.append("p/a", "trimmed", "kept")
+	s.flush()
+	reader, err := coldload.New(s.cat, s.classes, coldload.Config{})
+	s.must(err)
+	served := serverOf(setup{Writer: s.writer, Reader: shortStretches{reader}, Catalog: firstEpochClosing{verbs.Forward(s.cat)}, Epoch: 2, Shards: 1})
+	var failure error
+	for row, err := range served.Broker.As(broker.Caller{}).ReadPrefix(t.Context(), broker.PrefixRead{Prefix: "p/"}) {
+		failure = err
+		if row.Stream == "p/b" {
+			_, err = s.cat.TrimStream(t.Context(), "p/a", segment.Pos{Epoch: 2, Seq: 4})
+			s.must(err)
+		}
+	}
+	if !errors.Is(failure, coldload.ErrTrimmed) {
+		t.Errorf("got %v, want %v", failure, coldload.ErrTrimmed)
+	}
+}
+
+type firstEpochClosing struct{ *verbs.Forwarder }
+
+func (c firstEpochClosing) Topologies(ctx context.Context) ([]catalog.Topology, error) {
+	tops, err := c.Forwarder.Topologies(ctx)
+	if err == nil {
+		tops[0].State = catalog.TopologyClosing
+	}
+	return tops, err
 }
 
 // shortStretches scans two seqs at a time, as if each pair needed a plan of its own.

@@ -70,6 +70,8 @@ type prefixRead struct {
 	rows    int
 	done    bool // the caller wants no more rows
 
+	lastEpoch segment.Epoch // no later one is read
+
 	// begun has the streams with a yielded row.
 	begun       map[string]streamProgress
 	skipped     []segment.Shard // whose owner could not be asked
@@ -139,6 +141,9 @@ func (r *prefixRead) run(ctx context.Context) error {
 		return err
 	}
 	tops = slices.DeleteFunc(tops, func(t catalog.Topology) bool { return t.State == catalog.TopologyOpening })
+	for i := range tops {
+		r.lastEpoch = max(r.lastEpoch, tops[i].Epoch)
+	}
 	chains, err := r.catalog.Chains(ctx) // before the streams, so that an upload in between hides none
 	if err != nil {
 		return err
@@ -227,7 +232,7 @@ func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) erro
 			return err
 		}
 	}
-	if top.State != catalog.TopologyClosed { // no later epoch is read
+	if top.Epoch == r.lastEpoch {
 		for _, name := range names {
 			delete(r.begun, name)
 		}

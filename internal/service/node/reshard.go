@@ -175,12 +175,40 @@ func (r *Reshard) change(ctx context.Context, tops []catalog.Topology, next cata
 		}
 	}
 	// Crash here: every lower epoch is closed, and the next run only opens.
-	_, err := r.Node.Catalog.SetTopologyState(ctx, next.Epoch, catalog.TopologyOpening, catalog.TopologyOpen)
+	err := r.open(ctx, next.Epoch)
+	if errors.Is(err, catalog.ErrSessionEnded) {
+		err = r.open(ctx, next.Epoch)
+	}
 	if err != nil {
 		return fmt.Errorf("open epoch %d: %w; run the same command again to resume", next.Epoch, err)
 	}
 	r.Node.log().Info("the new epoch is open", "epoch", next.Epoch, "shards", next.Shards)
 	return nil
+}
+
+// open opens an epoch. The catalog checks only that the earlier chains are closed, and a failover may
+// have undone the closing of their epoch. So that is checked here, in the same database session.
+func (r *Reshard) open(ctx context.Context, epoch segment.Epoch) error {
+	cat := r.Node.Catalog
+	session, err := cat.Session(ctx)
+	if err != nil {
+		return err
+	}
+	ctx = catalog.Within(ctx, session)
+	tops, err := cat.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	for _, old := range tops {
+		if old.Epoch >= epoch || old.State != catalog.TopologyClosing {
+			continue
+		}
+		if _, err := cat.SetTopologyState(ctx, old.Epoch, catalog.TopologyClosing, catalog.TopologyClosed); err != nil {
+			return err
+		}
+	}
+	_, err = cat.SetTopologyState(ctx, epoch, catalog.TopologyOpening, catalog.TopologyOpen)
+	return err
 }
 
 // close ends an epoch: no more rows, then every chain fenced for good.
