@@ -32,6 +32,9 @@ func (r *run) advanceCommits(ctx context.Context, cat catalog.Catalog) error {
 		}
 	}
 	err := each(ctx, r.Concurrency, slices.Sorted(maps.Keys(starts)), func(ctx context.Context, stream string) (err error) {
+		if r.hasOnlyForgottenRows(stream) { // they have no offsets in this topic
+			return nil
+		}
 		if *starts[stream], err = finder.DeletedBefore(ctx, stream); errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt) || segment.IsStructural(err) {
 			return nil // damage must not stop a rebuild
 		}

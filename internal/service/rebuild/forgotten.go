@@ -67,11 +67,13 @@ func (r *run) unlisted(c *chain) intervals {
 func (s *stream) deleteForgotten(end segment.Pos, unlisted map[*chain]intervals) {
 	keep := end
 	var found []segment.Pos // the last rows of candidates
+	var lastDead, lastForgotten segment.Pos
 	for _, t := range s.tracks {
 		judge := func(first, last segment.Seq, listed bool) {
 			in := interval{max(first, t.live()), last + 1}
 			switch {
 			case last < t.live():
+				lastDead = later(lastDead, t.pos(last))
 			case !listed && unlisted[t.chain].gaps(in).size() == in.size():
 				found = append(found, t.pos(last))
 			case t.pos(in.first).Less(keep):
@@ -88,12 +90,27 @@ func (s *stream) deleteForgotten(end segment.Pos, unlisted map[*chain]intervals)
 	for _, last := range found {
 		switch {
 		case !last.Less(keep):
+			continue
 		case keep == end: // the stream's true last row is unknown
 			s.trim(segment.StreamTrim{LiveFrom: end, Deleted: true})
 		default:
 			s.trim(segment.StreamTrim{LiveFrom: last.Next(), Deleted: true})
 		}
+		lastForgotten = later(lastForgotten, last)
 	}
+	if s.last.Less(s.liveFrom) {
+		lastDead = later(lastDead, s.last)
+	}
+	// Dead rows after the forgotten ones can belong to a later stream of this name.
+	if lastForgotten != (segment.Pos{}) && !lastForgotten.Less(lastDead) {
+		s.forgottenTo = segment.Pos{Epoch: s.liveFrom.Epoch, Seq: s.liveFrom.Seq - 1}
+	}
+}
+
+// hasOnlyForgottenRows reports whether a stream exists only because such rows have returned.
+func (r *run) hasOnlyForgottenRows(name string) bool {
+	s := r.streams[name]
+	return s != nil && s.forgottenTo != (segment.Pos{}) && s.forgottenTo == s.last
 }
 
 // forgottenBefore bounds the seqs of a chain that forgotten streams may have had. Their slots were

@@ -104,6 +104,8 @@ type stream struct {
 	purging        bool // a purge was requested, and may not have finished
 	created        time.Time
 	tracks         []*track // by epoch
+	// forgottenTo is set if all rows up to it belong to a forgotten stream of this name.
+	forgottenTo segment.Pos
 }
 
 func (s *stream) deleted() bool { return s.removed && s.last.Less(s.liveFrom) }

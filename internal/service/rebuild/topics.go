@@ -26,6 +26,15 @@ func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
 			return err
 		}
 	}
+	// A partition is forgotten only after its topic's deletion, so a later topic must not count those rows.
+	for _, s := range r.sorted {
+		if s.forgottenTo == (segment.Pos{}) || !topic.Prefix(prefix).Has(s.name) {
+			continue
+		}
+		if err := topic.IgnoreRowsThrough(ctx, state, s.name, s.forgottenTo); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

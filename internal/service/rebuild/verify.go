@@ -127,13 +127,14 @@ func (t *track) gapsIn(s *span) (gaps intervals) {
 	if s.rows == 0 || counted && rows == s.rows && found[0].First >= s.first && found[len(found)-1].Last == s.last {
 		return nil
 	}
+	lacksRows := counted && rows < s.rows
 	for i, p := range found {
 		gap := interval{in.first, p.First}
 		in.first = p.Last + 1
 		switch {
 		case gap.size() == 0, i > 0 && found[i-1].object == p.object:
 		case len(t.chain.inSlots.gaps(gap)) == 0:
-		case (!counted || rows >= s.rows) && t.inCopyOf(s, p):
+		case !lacksRows && t.inCopyOf(s, p):
 		case t.follows(p, gap.first):
 		default:
 			gaps = append(gaps, gap)

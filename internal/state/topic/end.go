@@ -88,6 +88,22 @@ func SaveEnds(ctx context.Context, state catalog.StateStore, ends map[string]End
 	return saveOver(ctx, state, ends, func(saved, e End) bool { return saved.Last.Less(e.Last) })
 }
 
+// IgnoreRowsThrough moves a partition's saved End past the rows of an earlier topic of its name.
+// The next offset is then what it would be without those rows. Record all losses first.
+func IgnoreRowsThrough(ctx context.Context, state catalog.StateStore, stream string, last segment.Pos) error {
+	var passed lossList
+	name, _, _ := PrefixOf(stream).Parse(stream)
+	if _, err := load(ctx, state, LossKey(name), &passed); err != nil {
+		return err
+	}
+	passed = slices.DeleteFunc(passed, func(l storedLoss) bool { return last.Less(l.At) })
+	return updateEnds(ctx, state, map[string]End{stream: {}}, func(saved, _ End) (End, bool) {
+		moved := saved.skipLosses(stream, passed)
+		moved.Last = last
+		return moved, saved.Last.Less(last)
+	})
+}
+
 // SaveGap is SaveEnd, but also writes if the saved End is after the same gap.
 func SaveGap(ctx context.Context, state catalog.StateStore, stream string, e End) error {
 	return SaveGaps(ctx, state, map[string]End{stream: e})
