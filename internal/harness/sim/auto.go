@@ -108,11 +108,15 @@ func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.
 		return c.Forwarder.UpdateState(ctx, changes...)
 	}
 	before, _ := c.GetState(ctx, changes[0].Key) // zero if there is none
+	k, old := c.p.sim.check, assign.ClaimOf(before)
+	if old.Local && assign.ClaimOf(catalog.StateRecord{Value: changes[0].Value}).Local {
+		k.carriedClaims[before.Key] = append(k.carriedClaims[before.Key], old)
+	}
 	stored, err := c.Forwarder.UpdateState(ctx, changes...)
 	if err != nil {
 		return nil, err
 	}
-	k, old, claim := c.p.sim.check, assign.ClaimOf(before), assign.ClaimOf(stored[0])
+	claim := assign.ClaimOf(stored[0])
 	for chain, row := range k.rows {
 		shard := assign.Shard{Row: row, Claim: old}
 		switch {
@@ -154,11 +158,20 @@ func (c *assignmentChecker) AcquireChain(ctx context.Context, a catalog.Acquire)
 	return row, err
 }
 
-// localClaims returns the terms whose owners have told the catalog of local rows.
+// localClaims returns the terms whose owners have told the catalog of local rows. A claim that a
+// restarted owner has carried into a new term also stands for the terms that made it before.
 func (k *checker) localClaims() (terms []termOf) {
 	for chain := range k.rows {
-		if r, err := k.sim.cat.GetState(context.Background(), assign.ClaimKey(chain)); err == nil && assign.ClaimOf(r).Local {
-			terms = append(terms, termOf{chain, assign.ClaimOf(r).Term})
+		r, err := k.sim.cat.GetState(context.Background(), assign.ClaimKey(chain))
+		claim := assign.ClaimOf(r)
+		if err != nil || !claim.Local {
+			continue
+		}
+		terms = append(terms, termOf{chain, claim.Term})
+		for _, earlier := range k.carriedClaims[r.Key] {
+			if earlier.Owner == claim.Owner && earlier.Term < claim.Term {
+				terms = append(terms, termOf{chain, earlier.Term})
+			}
 		}
 	}
 	return terms

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -53,6 +54,8 @@ type checker struct {
 	cuts       map[string][]cut // by stream
 	unsalvaged map[string]bool  // streams that salvage listed as skipped
 
+	carriedClaims map[string][]assign.Claim // by key: claims of local rows that another such claim replaced
+
 	lostClaims  []termOf  // terms whose claim of local rows a replaced catalog has lost
 	preempted   []termOf  // terms that an automatic writer ended without waiting for the lease
 	pinnedUntil time.Time // a scenario allows no shard to move before this
@@ -72,6 +75,7 @@ func newChecker(s *Sim) *checker {
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
 		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, burnedIn: map[string]int{}, lost: map[string]*content{}, promised: newPromises(),
+		carriedClaims: map[string][]assign.Claim{},
 	}
 }
 
