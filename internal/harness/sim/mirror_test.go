@@ -61,16 +61,17 @@ func TestMirrorWithAutoWriters(t *testing.T) {
 	}
 }
 
-// A rebuild cannot publish mirrored rows that follow a destroyed slot, and holds their key.
-// The run ends clean only if the operator accepts that loss.
+// A rebuild cannot publish mirrored rows that follow a destroyed slot which the previous catalog has
+// not registered, and holds their key. The run ends clean only if the operator accepts that loss.
 func TestOperatorReleasesKeysHeldAfterALostSlot(t *testing.T) {
 	t.Parallel()
 	cfg := Default(1)
 	mirrorScript(func(s *script) {
-		owner := s.publish(s.spawn("w1"))
-		s.must(s.append(owner, localtier.AckShared))
-		s.crash(s.mirror(owner))
+		s.crash(s.twoMirroredSegments())
+		s.bucketAway(0)
 		s.backUp()
+		taker := s.spawn("w2")
+		s.dieBefore(taker, "store put "+segment.SlotKey(scriptChain, 3), func() error { return s.open(taker) })
 		s.must(s.trim(s.spawn("op1"), 2))
 		key := s.loseSlot(2, s.buckets...)
 		s.check.lost[key] = s.check.objects[key]

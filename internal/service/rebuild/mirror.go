@@ -115,14 +115,14 @@ func (r *run) replayMirror(ctx context.Context, c *chain) error {
 		return context.Cause(ctx)
 	}
 	for {
-		row := c.end()
-		id := row.AbsorbedEnd
-		// If the chain's last slots are lost, the pieces may be only a part of them.
-		endUnverified := c.endsCorrupt(id) && !r.previousCurrent
-		endLost := row.NextSeq <= c.highestSeq || endUnverified
-		if row.Closed || endLost || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
+		row, known, err := r.endBeforeMirror(ctx, c)
+		if err != nil {
+			return err
+		}
+		if !known || row.Closed || mirrortable.End(row.NextSeq, extents) == row.NextSeq {
 			return nil
 		}
+		id := row.AbsorbedEnd
 		file, _, err := r.mirror.keys.SegmentAfter(ctx, r.mirror.table, &row, extents)
 		var damage *mirror.DamageError
 		switch {
@@ -150,6 +150,28 @@ func (r *run) replayMirror(ctx context.Context, c *chain) error {
 			return nil
 		}
 	}
+}
+
+// endBeforeMirror returns the row that a chain's mirrored rows must continue. If its last slots are
+// lost, that is known only if the previous catalog has registered them all. Otherwise the pieces may
+// be only a part of those slots.
+func (r *run) endBeforeMirror(ctx context.Context, c *chain) (_ catalog.ChainRow, known bool, _ error) {
+	end := c.end()
+	endUnverified := c.endsCorrupt(end.AbsorbedEnd) && !r.previousCurrent
+	endLost := end.NextSeq <= c.highestSeq || endUnverified
+	if end.Closed || !endLost {
+		return end, true, nil
+	}
+	registered, err := r.Previous.Chain(ctx, c.Chain)
+	if errors.Is(err, catalog.ErrCorrupt) || errors.Is(err, catalog.ErrNotFound) {
+		return end, false, nil
+	}
+	if err != nil {
+		return end, false, fmt.Errorf("read the previous catalog: %w", err)
+	}
+	hasAllRows := registered.NextSeq == c.highestSeq+1
+	hasAllSlots := registered.AbsorbedEnd >= end.AbsorbedEnd && registered.AbsorbedEnd > c.packedSlot
+	return registered, hasAllRows && hasAllSlots, nil
 }
 
 func (r *run) putMirrored(ctx context.Context, c *chain, id segment.ID, file []byte) error {

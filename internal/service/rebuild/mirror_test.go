@@ -217,14 +217,13 @@ func TestStaleMirrorRevealsALostLastSlot(t *testing.T) {
 		s.drain() // writes a checkpoint
 		s.slot("a", "a")
 		lost := slices.Max(s.keys("seg/"))
-		s.mirrored("a")
 		stale := memory.New(memory.Options{})
 		stale.Restore(s.Direct.(*memory.Catalog).Snapshot())
 		s.ok(must(mirrortable.Of(s.ctx, stale)).Enable(s.ctx))
 		s.remove("b") // the snapshot is now stale
 		s.delete(lost)
 		report := s.rebuild(func(o *rebuild.Options) { o.Previous = stale })
-		s.expectMissing(report, ":3-0", ":5-5", "a:3-4", "b:3-4")
+		s.expectMissing(report, ":3-0", "a:3-4", "b:3-4")
 		if m := report.Missing[0]; m.Key != lost || strings.Contains(m.Reason, "corrupt") {
 			s.Errorf("want %s reported as missing: %+v", lost, m)
 		}
@@ -232,4 +231,39 @@ func TestStaleMirrorRevealsALostLastSlot(t *testing.T) {
 			s.Errorf("read across the lost slot: %v", err)
 		}
 	})
+}
+
+func TestRebuildPublishesMirroredRowsAfterALostSlot(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ stale, corrupt bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		onSite(t, func(s *site) {
+			s.enableMirror()
+			s.slot("b")
+			s.drain() // writes a checkpoint
+			s.slot("a", "a")
+			lost := slices.Max(s.keys("seg/"))
+			s.mirrored("a", "a")
+			previous := memory.New(memory.Options{})
+			previous.Restore(s.Direct.(*memory.Catalog).Snapshot())
+			s.ok(must(mirrortable.Of(s.ctx, previous)).Enable(s.ctx))
+			if c.stale {
+				s.remove("b")
+			}
+			if s.delete(lost); c.corrupt {
+				s.put(lost, []byte("corrupt"))
+			}
+			report := s.rebuild(func(o *rebuild.Options) { o.Previous = previous })
+			otherRows := func(m rebuild.Missing) bool { return m.First != 3 || m.Last != 4 }
+			if !report.Incomplete() || slices.ContainsFunc(report.Missing, otherRows) {
+				s.Errorf("%+v: want only the slot's rows reported: %+v", c, report.Missing)
+			}
+			if _, err := s.read("a", segment.Pos{}); !errors.Is(err, coldload.ErrLost) {
+				s.Errorf("%+v: read across the lost slot: %v", c, err)
+			}
+			want := s.want["a"][3:]
+			if got, err := s.read("a", segment.Pos{Epoch: 1, Seq: 5}); err != nil || !slices.Equal(got, want) {
+				s.Errorf("%+v: got %v, %v after the lost slot, want %v", c, got, err, want)
+			}
+		})
+	}
 }
