@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
@@ -204,6 +205,31 @@ func TestRebuildMovesCommitsPastDeletedRecords(t *testing.T) {
 			s.ok(json.Unmarshal(must(catalog.StateOf(s.Catalog).GetState(s.ctx, key)).Value, &got))
 			if p := got.Partitions[0]; p.Offset != max(deleted, 1) || string(p.Metadata) != "m" || got.TopicID != "id" {
 				s.Errorf("%d deleted records: %+v", deleted, got)
+			}
+		})
+	}
+}
+
+func TestGroupOffsetsAreSavedAfterTheCatalogsClockWentBack(t *testing.T) {
+	t.Parallel()
+	for _, untilSaved := range []time.Duration{0, 2 * time.Hour} {
+		onSite(t, func(s *site) {
+			s.createTopic()
+			var behind time.Duration
+			db := memory.New(memory.Options{Clock: func() time.Time { return time.Now().Add(-behind) }})
+			db.Restore(s.Direct.(*memory.Catalog).Snapshot())
+			s.use(db)
+			j := journal.New(db, s.Classes)
+			s.ok(j.Maintain(s.ctx))
+
+			behind = time.Hour
+			commit := topic.Commits{TopicID: "id", Partitions: map[int32]topic.CommittedOffset{0: {Offset: 7}}}.Put(topic.CommitKey("g", "t"))
+			must(db.UpdateState(s.ctx, commit))
+			time.Sleep(untilSaved)
+			s.ok(j.Maintain(s.ctx))
+			s.rebuild()
+			if got, err := catalog.StateOf(s.Catalog).GetState(s.ctx, commit.Key); !slices.Equal(got.Value, commit.Value) {
+				s.Errorf("saved after %s: got %s, %v; want %s", untilSaved, got.Value, err, commit.Value)
 			}
 		})
 	}

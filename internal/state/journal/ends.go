@@ -307,7 +307,7 @@ func (j *Journal) recordRecent(ctx context.Context, keys []string) error {
 	delete(stored, progressKey)
 	recent := &batch{state: map[string]int64{}}
 	for key, r := range stored {
-		if !r.Updated.Before(maintained.Synced.Add(-commitSlack)) {
+		if maintained.mayLack(&r) {
 			recent.state[key] = r.Version
 		}
 	}

@@ -35,7 +35,14 @@ type progress struct {
 	Slots        segment.ID `json:"slots"`  // registered by then, over all chains
 	Listed       uint64     `json:"listed"` // the last entry when the journal was last listed
 	Synced       time.Time  `json:"synced"`
-	Digest       uint64     `json:"digest"` // of the state at Synced
+	Digest       uint64     `json:"digest"`  // of the state at Synced
+	Version      int64      `json:"version"` // the highest of a state record at Synced
+}
+
+// mayLack reports whether a record may have changed since the journal last got all changes. Its version
+// shows that if the catalog's clock went back, and its time if it was committed out of order.
+func (p *progress) mayLack(r *catalog.StateRecord) bool {
+	return r.Version > p.Version || !r.Updated.Before(p.Synced.Add(-commitSlack))
 }
 
 // Maintain records what changes without an entry of its own (cursors, arrival times,
@@ -67,7 +74,7 @@ func (j *Journal) SaveChanges(ctx context.Context) error {
 }
 
 func (j *Journal) writeChanges(ctx context.Context, p progress) error {
-	return j.write(ctx, false, func(e *entry) error { return e.addChanges(ctx, p.Synced.Add(-commitSlack)) })
+	return j.write(ctx, false, func(e *entry) error { return e.addChanges(ctx, &p) })
 }
 
 func (j *Journal) readProgress(ctx context.Context) (p progress, now time.Time, _ error) {
@@ -84,7 +91,7 @@ func (j *Journal) writeFirst(ctx context.Context, fill func(*entry) error) error
 	if err != nil {
 		return err
 	}
-	digest, slots, err := j.summarize(ctx)
+	sum, err := j.summarize(ctx)
 	if err != nil {
 		return err
 	}
@@ -97,7 +104,7 @@ func (j *Journal) writeFirst(ctx context.Context, fill func(*entry) error) error
 	if err != nil {
 		return err
 	}
-	return j.saveProgress(ctx, progress{Checkpointed: now, Slots: slots, Synced: now, Digest: digest})
+	return j.saveProgress(ctx, progress{Checkpointed: now, Slots: sum.slots, Synced: now, Digest: sum.digest, Version: sum.version})
 }
 
 func (j *Journal) saveProgress(ctx context.Context, p progress) error {
@@ -113,7 +120,7 @@ func (j *Journal) saveProgress(ctx context.Context, p progress) error {
 }
 
 func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progress, error) {
-	digest, slots, err := j.summarize(ctx)
+	sum, err := j.summarize(ctx)
 	if err != nil {
 		return p, err
 	}
@@ -128,10 +135,10 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 			return p, err
 		}
 	}
-	if err := j.maintainCut(ctx, slots); err != nil {
+	if err := j.maintainCut(ctx, sum.slots); err != nil {
 		return p, err
 	}
-	due := p.Checkpointed.IsZero() || slots != p.Slots && now.Sub(p.Checkpointed) >= checkpointAge
+	due := p.Checkpointed.IsZero() || sum.slots != p.Slots && now.Sub(p.Checkpointed) >= checkpointAge
 	if !due && last != p.Listed {
 		if due, err = j.tooLong(ctx); err != nil {
 			return p, err
@@ -140,45 +147,52 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 	p.Listed = last
 	switch {
 	case due:
-		p.Checkpointed, p.Slots, err = now, slots, j.Checkpoint(ctx)
+		p.Checkpointed, p.Slots, err = now, sum.slots, j.Checkpoint(ctx)
 		if err == nil {
 			_ = j.resumeAbandoned(ctx) // the checkpoint has their changes, and the next one tries again
 		}
-	case digest != p.Digest:
+	case sum.digest != p.Digest:
 		err = j.writeChanges(ctx, p)
 	default:
 		return p, nil
 	}
-	p.Synced, p.Digest = now, digest
+	p.Synced, p.Digest, p.Version = now, sum.digest, sum.version
 	return p, err
 }
 
-// summarize returns a digest of what addChanges records, and the number of registered slots.
-func (j *Journal) summarize(ctx context.Context) (digest uint64, slots segment.ID, err error) {
+// catalogSummary shows whether the catalog has changed.
+type catalogSummary struct {
+	digest  uint64     // of what addChanges records
+	version int64      // the highest of those state records
+	slots   segment.ID // how many are registered
+}
+
+func (j *Journal) summarize(ctx context.Context) (sum catalogSummary, _ error) {
 	settings, err := readSettings(ctx, j.cat)
 	if err != nil {
-		return 0, 0, err
+		return sum, err
 	}
 	rows, err := j.cat.Chains(ctx)
 	if err != nil {
-		return 0, 0, err
+		return sum, err
 	}
-	digest = xxhash.Sum64String(fmt.Sprint(*settings))
+	sum.digest = xxhash.Sum64String(fmt.Sprint(*settings))
 	for _, r := range rows {
 		if !r.Closed {
 			r.Consumers = nil // they are in its slots
 		}
-		digest += xxhash.Sum64String(fmt.Sprint(r.Chain, r.WatermarkSeq, r.Consumers))
-		slots += r.AbsorbedEnd
+		sum.digest += xxhash.Sum64String(fmt.Sprint(r.Chain, r.WatermarkSeq, r.Consumers))
+		sum.slots += r.AbsorbedEnd
 	}
 	err = eachDurable(ctx, j.cat, func(r *catalog.StateRecord) error {
-		digest += xxhash.Sum64String(fmt.Sprintln(r.Key, r.Version))
+		sum.digest += xxhash.Sum64String(fmt.Sprintln(r.Key, r.Version))
+		sum.version = max(sum.version, r.Version)
 		return nil
 	})
-	return digest, slots, err
+	return sum, err
 }
 
-func (e *entry) addChanges(ctx context.Context, since time.Time) error {
+func (e *entry) addChanges(ctx context.Context, since *progress) error {
 	rows, err := e.cat.Chains(ctx)
 	if err != nil {
 		return err
@@ -192,7 +206,7 @@ func (e *entry) addChanges(ctx context.Context, since time.Time) error {
 		return err
 	}
 	return eachDurable(ctx, e.cat, func(r *catalog.StateRecord) error {
-		if r.Updated.Before(since) {
+		if !since.mayLack(r) {
 			return nil
 		}
 		return e.addState(State{Key: []byte(r.Key), Value: r.Value})
