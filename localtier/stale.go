@@ -51,12 +51,16 @@ func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error 
 		return err
 	}
 	displacedNobody := s.seen.Owner == s.owner || s.seen.Owner == uuid.Nil
-	if displacedNobody {
-		s.unconfirmed.Store(true)
-		s.log.Warn("cannot record the new term in the bucket; retrying before the first upload", "chain", s.chain.String(), "error", err)
-		return nil
+	if !displacedNobody {
+		return err
 	}
-	return err
+	row.Owner, row.Term = s.owner, s.term
+	if _, err := s.stillHas(ctx, row); err != nil { // a failover may have lost the term meanwhile
+		return err
+	}
+	s.unconfirmed.Store(true)
+	s.log.Warn("cannot record the new term in the bucket; retrying before the first upload", "chain", s.chain.String(), "error", err)
+	return nil
 }
 
 func (s *shardLog) confirmOwnTerm(ctx context.Context, row catalog.ChainRow) error {

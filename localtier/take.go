@@ -125,7 +125,8 @@ func (s *shardLog) fits(ctx context.Context, row catalog.ChainRow) (decision, er
 	local, st := s.wal.Sealed(), s.wal.State()
 	d := decide(row, s.owner, local, st)
 	if st.Segment != 0 && row.Owner == uuid.Nil {
-		const next = " matches this directory; if it does, move the directory elsewhere to keep its rows, and start with an empty one"
+		const next = " matches this directory; if it does and the database was restored or failed over, run `strandline rebuild`; " +
+			"otherwise move the directory elsewhere to keep its rows, and start with an empty one"
 		return d, advise(s.notAcquired(ErrLeftover, errors.New("the catalog has no record of an owner for the chain")),
 			advice.Term{Command: "check that " + advice.Catalog.Command + next, Library: "check that " + advice.Catalog.Library + next})
 	}
