@@ -8,8 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -79,9 +77,7 @@ func files(t *testing.T, dir string) []string {
 
 func TestDoctorUnreachable(t *testing.T) {
 	t.Parallel()
-	away := httptest.NewServer(http.NotFoundHandler())
-	away.Close()
-	host := strings.TrimPrefix(away.URL, "http://")
+	host := freeAddress(t)
 	cli(t, "", "doctor", "--store", "standard=minio://"+host+"/bucket?tls=false").want(t, exitUnavailable)
 	cli(t, "", "doctor", "--store", "standard").want(t, exitUsage, "CLASS=URL")
 	// Beside a bucket that is fit, before it and after it.
