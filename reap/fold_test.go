@@ -35,6 +35,14 @@ func journal(t *testing.T, x *tiertest.Tier) map[uint64]*segment.TrimRecord {
 // record puts one trim record and moves the chain's number past it.
 func record(t *testing.T, x *tiertest.Tier, n uint64, name string, seq segment.Seq, deleted bool) {
 	t.Helper()
+	putRecord(t, x, n, name, seq, deleted)
+	if err := x.Catalog.AdvanceJournal(t.Context(), x.Chain, n); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func putRecord(t *testing.T, x *tiertest.Tier, n uint64, name string, seq segment.Seq, deleted bool) {
+	t.Helper()
 	body, err := segment.EncodeTrim(&segment.TrimRecord{
 		Epoch: x.Chain.Epoch, Shard: x.Chain.Shard, N: n,
 		Streams: []segment.StreamTrim{{Name: name, LiveFrom: segment.Pos{Epoch: 1, Seq: seq}, Deleted: deleted}},
@@ -45,8 +53,28 @@ func record(t *testing.T, x *tiertest.Tier, n uint64, name string, seq segment.S
 	if _, err := x.Store.PutOnce(t.Context(), segment.TrimKey(x.Chain, n), body, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := x.Catalog.AdvanceJournal(t.Context(), x.Chain, n); err != nil {
-		t.Fatal(err)
+}
+
+func TestFoldDoesNotFreeARecordNumber(t *testing.T) {
+	x := tiertest.New(t, nil)
+	const last = 64
+	for n := uint64(1); n < last; n++ {
+		record(t, x, n, "s", segment.Seq(n), false)
+	}
+	putRecord(t, x, last, "s", last, false) // its writer crashed before it told the catalog
+	trimmer := reap.NewTrimmer(x.Catalog, x.Classes, orphan.NewDeleter(x.Classes), 0)
+	for range 2 {
+		if _, err := trimmer.Fold(t.Context(), x.Chain); err != nil {
+			t.Fatal(err)
+		}
+		x.Clock.Advance(tiertest.ReadGrace + time.Second)
+	}
+	if journal(t, x)[last] != nil {
+		t.Fatal("the last record was not folded")
+	}
+	row, err := x.Catalog.Chain(t.Context(), x.Chain)
+	if err != nil || row.TrimJournal <= last {
+		t.Errorf("the next record gets number %d, although %d was deleted: %v", row.TrimJournal, last, err)
 	}
 }
 

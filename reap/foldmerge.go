@@ -3,12 +3,14 @@ package reap
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -59,7 +61,32 @@ func (t *Trimmer) openJournal(ctx context.Context, chain segment.Chain) (j *trim
 		return j, nil
 	}
 	slices.SortFunc(j.records, func(a, b trimRecordAt) int { return cmp.Compare(a.n, b.n) })
-	return j, CheckHead(ctx, j.at.set.First(), t.cat, chain)
+	if err := CheckHead(ctx, j.at.set.First(), t.cat, chain); err != nil {
+		return j, err
+	}
+	return j, t.advancePastListed(ctx, j)
+}
+
+// advancePastListed marks the listed numbers as used, in case a record's writer failed to. Otherwise
+// a new record could get the key of a deleted one, and a delayed delete would then remove it.
+func (t *Trimmer) advancePastListed(ctx context.Context, j *trimJournal) error {
+	if t.del.Dry() {
+		return nil
+	}
+	row, err := t.cat.Chain(ctx, j.chain)
+	if err != nil {
+		return err
+	}
+	for i := range j.records {
+		n := j.records[i].n
+		if n < row.TrimJournal {
+			continue
+		}
+		if err := t.cat.AdvanceJournal(ctx, j.chain, n); err != nil && !errors.Is(err, catalog.ErrConflict) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (j *trimJournal) read(ctx context.Context, at *trimRecordAt) ([]segment.StreamTrim, error) {
