@@ -227,6 +227,9 @@ func (f *finished) keepStored(ctx context.Context, renew func() error) error {
 	if err := f.addUploads(ctx, keys); err != nil {
 		return err
 	}
+	if err := f.keepWithObjectRefs(ctx, renew); err != nil {
+		return err
+	}
 	err := f.eachObject(ctx, segment.PackPrefix, func(page []catalog.LiveRef) error {
 		for i := range page {
 			keys[page[i].Key] = page[i].Class
@@ -263,6 +266,21 @@ func (f *finished) keepStored(ctx context.Context, renew func() error) error {
 		}
 	}
 	return nil
+}
+
+// keepWithObjectRefs keeps the streams that still have refs to their own objects. The catalog's
+// check for refs is not enough, because another auditor may retire expired ones just before it.
+func (f *finished) keepWithObjectRefs(ctx context.Context, renew func() error) error {
+	names := make(map[int64]string, len(f.streams))
+	for name, s := range f.streams {
+		names[s.ID] = name
+	}
+	return f.eachObject(ctx, segment.ObjPrefix, func(page []catalog.LiveRef) error {
+		for i := range page {
+			delete(f.streams, names[page[i].StreamID])
+		}
+		return renew()
+	})
 }
 
 func (f *finished) keepPacked(ctx context.Context, packs []string, classes map[string]segment.Class, ends map[string]segment.Pos) error {

@@ -132,6 +132,51 @@ func TestOlderProcessKeepsStreamsAndPurges(t *testing.T) {
 	}
 }
 
+// lateReclaim is a catalog in which another auditor retires the expired refs just before streams are forgotten.
+type lateReclaim struct {
+	*verbs.Forwarder
+	e *erasure
+}
+
+func (lateReclaim) RetireRefs(context.Context, []catalog.Ref) (int, error) {
+	return 0, catalog.ErrUnavailable
+}
+
+func (lateReclaim) ArmWatchers(context.Context, []catalog.Ref) error { return nil }
+
+func (c lateReclaim) ForgetStreams(ctx context.Context, b forgotten.Batch) (int, error) {
+	refs, _, err := c.e.DB.DeadRefs(ctx, c.e.Chain, catalog.MaxPage)
+	c.e.Must(err)
+	_, err = c.e.DB.RetireRefs(ctx, refs)
+	c.e.Must(err)
+	return c.Forwarder.ForgetStreams(ctx, b)
+}
+
+func TestExpiredStreamOutlivesItsObjects(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.New(t, memstore.Options{}), 64<<10)
+	end := e.Boundary(3)
+	e.SettleAll()
+	e.Slot(audittest.Write{Stream: "kept", Rows: 1, Size: 10})
+	_, err := e.DB.RaiseWatermark(e.Ctx(), end)
+	e.Must(err)
+	for range 8 {
+		_, err := e.AuditorOn("a", forgetSoon, e.Store, lateReclaim{verbs.Forward(e.DB), e}).Once(e.Ctx(), auditor.OnceOptions{})
+		if !errors.Is(err, catalog.ErrUnavailable) {
+			e.Must(err)
+		}
+		if !slices.Contains(e.streams(), "gone") {
+			t.Fatalf("the stream was forgotten with its rows in %v", e.Keys(segment.KeyStream))
+		}
+		e.Clock.Advance(audittest.ReadGrace)
+	}
+	e.audit(forgetSoon)
+	e.audit(forgetSoon)
+	if left := e.Keys(segment.KeyStream); len(left) > 0 || slices.Contains(e.streams(), "gone") {
+		t.Errorf("objects %v, streams %v", left, e.streams())
+	}
+}
+
 // Streams that share the horizon with a forgotten one are read from any position that it cannot have had.
 func TestHorizonSparesOtherStreams(t *testing.T) {
 	t.Parallel()
@@ -245,12 +290,7 @@ func TestRebuildDoesNotReviveAForgottenStream(t *testing.T) {
 			e.Damaged = true
 			e.SettleAll()
 			e.Must(journal.New(e.DB, e.Classes).Checkpoint(e.Ctx()))
-			saved := map[string][]byte{}
-			for _, key := range e.Keys(restored...) {
-				body, _, err := e.Store.ReadAll(e.Ctx(), key, 1<<24)
-				e.Must(err)
-				saved[key] = body
-			}
+			saved := e.bodies(e.Keys(restored...))
 			if name == "other loss" {
 				_, err := e.DB.AcceptLoss(e.Ctx(), e.Keys(segment.KeyPack)[0], "kept")
 				e.Must(err)
@@ -260,10 +300,8 @@ func TestRebuildDoesNotReviveAForgottenStream(t *testing.T) {
 			e.audit(forgetSoon)
 			copied := memstore.New(memstore.Options{})
 			store := e.Open(copied)
-			for _, key := range e.Keys() {
+			for key, body := range e.bodies(e.Keys()) {
 				if name != "backup" || !strings.HasPrefix(key, segment.JournalPrefix) {
-					body, _, err := e.Store.ReadAll(e.Ctx(), key, 1<<24)
-					e.Must(err)
 					saved[key] = body
 				}
 			}
