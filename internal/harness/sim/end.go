@@ -212,11 +212,17 @@ func (s *Sim) runDry() error {
 	if s.cfg.gcMaxAge() > 0 {
 		duties = append(duties, catalog.DutyDeadBytes)
 	}
+	// Two pauses reach the last looks at burned keys.
+	pause, pauses := s.cfg.OrphanGrace+13*time.Hour, 2
+	if s.cfg.clean.minLag > 0 {
+		// A tombstone is dated, cleaned, hidden and removed in separate passes, so run more in the same time.
+		pause, pauses = pause/2, 4
+	}
 	for n := range dryRounds {
 		before := s.compactedObjects()
 		_, err = a.Once(p.ctx, auditor.OnceOptions{})
 		if s.compactedObjects() < before {
-			quiet = min(quiet, 1) // a tombstone may have waited for that object, so the cleaner needs another pass
+			quiet = min(quiet, pauses-1) // a tombstone may have waited for that object, so the cleaner needs another pass
 		}
 		due, owed, nerr := s.cat.NextDue(p.ctx, duties)
 		if nerr != nil {
@@ -226,10 +232,10 @@ func (s *Sim) runDry() error {
 			due, owed = s.databaseNow().Add(s.cfg.OrphanGrace+time.Hour), true
 		}
 		if !owed {
-			if quiet++; quiet > 2 || err != nil && quiet > 1 {
+			if quiet++; quiet > pauses || err != nil && quiet > 1 {
 				return err
 			}
-			time.Sleep(s.cfg.OrphanGrace + 13*time.Hour) // two of them reach the last looks at burned keys
+			time.Sleep(pause)
 			continue
 		}
 		quiet = 0
