@@ -47,7 +47,7 @@ func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (c
 	}
 	// If the catalog lost this term, the old owner could mirror more rows after a replayed slot or
 	// the fence has taken their place.
-	if err := s.confirmOwnTerm(ctx, row); err != nil {
+	if err := s.confirm(ctx, s.withOwnTerm(row)); err != nil {
 		return row, err
 	}
 	keys := mirror.NewKeyring(s.classes)

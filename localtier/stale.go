@@ -44,7 +44,8 @@ func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.
 // confirmTerm makes the loss of a new term detectable, before the term acknowledges anything. A writer that
 // displaced nobody may start while the bucket rejects writes; its publisher then confirms the term first.
 func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error {
-	err := s.confirmOwnTerm(ctx, row)
+	row = s.withOwnTerm(row)
+	err := s.confirm(ctx, row)
 	var storeErr *objstore.Error
 	bucketFailed := errors.As(err, &storeErr) && ctx.Err() == nil
 	if !bucketFailed {
@@ -54,7 +55,6 @@ func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error 
 	if !displacedNobody {
 		return err
 	}
-	row.Owner, row.Term = s.owner, s.term
 	if _, err := s.stillHas(ctx, row); err != nil { // a failover may have lost the term meanwhile
 		return err
 	}
@@ -63,9 +63,10 @@ func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error 
 	return nil
 }
 
-func (s *shardLog) confirmOwnTerm(ctx context.Context, row catalog.ChainRow) error {
-	row.Owner, row.Term = s.owner, s.term // the row may have been read after they were lost
-	return s.confirm(ctx, row)
+// withOwnTerm sets this writer's owner and term in a row, which may have been read after they were lost.
+func (s *shardLog) withOwnTerm(row catalog.ChainRow) catalog.ChainRow {
+	row.Owner, row.Term = s.owner, s.term
+	return row
 }
 
 // reconfirm runs the checks for lost commits that were postponed until the next upload, if any.

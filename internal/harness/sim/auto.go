@@ -159,7 +159,7 @@ func (c *assignmentChecker) AcquireChain(ctx context.Context, a catalog.Acquire)
 }
 
 // localClaims returns the terms whose owners have told the catalog of local rows. A claim that a
-// restarted owner has carried into a new term also stands for the terms that made it before.
+// restarted owner has carried into a new term also covers the earlier terms that made it.
 func (k *checker) localClaims() (terms []termOf) {
 	for chain := range k.rows {
 		r, err := k.sim.cat.GetState(context.Background(), assign.ClaimKey(chain))

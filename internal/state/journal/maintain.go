@@ -138,7 +138,8 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 	if err := j.maintainCut(ctx, sum.slots); err != nil {
 		return p, err
 	}
-	due := p.Checkpointed.IsZero() || sum.slots != p.Slots && now.Sub(p.Checkpointed) >= checkpointAge
+	outdated := sum.slots != p.Slots && now.Sub(p.Checkpointed) >= checkpointAge
+	due := p.Checkpointed.IsZero() || outdated
 	if !due && last != p.Listed {
 		if due, err = j.tooLong(ctx); err != nil {
 			return p, err
