@@ -257,6 +257,10 @@ func (x *Measurement) setAges(ctx context.Context, page []*Backlog) error {
 				if arrived, err = x.m.arrivalOf(ctx, b.Stream, lag.oldest, reloaded); err != nil {
 					return err
 				}
+				// That is when its segment was sealed. A measurement may have seen the row earlier.
+				if seen, ok := x.m.lag.seen.get(seenKey{b.Stream, Place{lag.oldest, -1}}); ok {
+					arrived = slices.MinFunc([]time.Time{arrived, now.Add(-time.Since(seen))}, time.Time.Compare)
+				}
 			}
 			if !arrived.IsZero() && (lag.Records > 0 || !b.Tail.Failed) {
 				lag.Seconds = new(float64(max(now.Sub(arrived).Milliseconds(), 0)) / 1000)
