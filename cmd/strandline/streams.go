@@ -104,7 +104,7 @@ func (a *app) trimCommand() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
-	yes = yesFlag(cmd.Flags())
+	yes = cmd.Flags().Bool("yes", false, "with --before, do not ask on a terminal; a trim at POS never asks")
 	cmd.Flags().StringVar(&before, "before", "", "delete rows older than this: a duration such as 30d, a date, or a time")
 	return cmd
 }
