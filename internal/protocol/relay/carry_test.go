@@ -129,6 +129,7 @@ func FuzzLinkFrames(f *testing.F) {
 	f.Add(slices.Concat(linkFrame(1, 9), linkFrame(2, 0), private), uint16(99))
 	f.Add(slices.Concat(linkFrame(1, 2*idleBytes), private), uint16(idleBytes))
 	f.Add(private, uint16(0))
+	f.Add(slices.Concat(linkFrame(1, 9), linkFrame(2, 2*idleBytes)[:idleBytes/2]), uint16(idleBytes))
 	f.Fuzz(func(t *testing.T, sent []byte, step uint16) {
 		whole, allowed := 0, 0
 		for allowed+sizeBytes <= len(sent) && sent[allowed] < 0x80 {

@@ -49,10 +49,15 @@ func (r *frameReader) buffered() []byte {
 	return b
 }
 
-// peekRun returns the length and number of the Kafka frames whose sizes have arrived, so that they can share a write.
+// peekRun returns the length and number of the next Kafka frames that can share a write. A frame that has
+// not fully arrived is sent alone, so that the frames before it neither wait for it nor fail with it.
 func (r *frameReader) peekRun() (n, frames int) {
 	for b := r.buffered(); n+sizeBytes <= len(b) && sizeOf(b[n:]) >= 0; frames++ {
-		n += sizeBytes + sizeOf(b[n:])
+		end := n + sizeBytes + sizeOf(b[n:])
+		if frames > 0 && end > len(b) {
+			break
+		}
+		n = end
 	}
 	return n, frames
 }
