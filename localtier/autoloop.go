@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/segment"
 )
@@ -249,9 +250,10 @@ func (a *assigner) keepAlive(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var beating sync.WaitGroup
 	beating.Go(func() {
-		for pause(ctx, a.self.Interval()-a.w.opts.Config.jitter(fastRound)) {
+		interval := func(wakeup.Outcome) time.Duration { return a.self.Interval() - a.w.opts.Config.jitter(fastRound) }
+		wakeup.Poll{Pause: interval}.Repeat(ctx, func() {
 			_ = within(ctx, catalogTimeout, a.heartbeat) // the next one is the retry
-		}
+		})
 	})
 	return func() { cancel(); beating.Wait() }
 }

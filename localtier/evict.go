@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier/wal"
@@ -42,13 +43,10 @@ func (w *Writer) evictLoop(ctx context.Context) {
 		every = cfg.Housekeeping // each pass lists the streams
 	}
 	done := map[segment.Shard]evictState{}
-	for failing := false; pause(ctx, every); {
-		err := errors.Join(w.evict(ctx, done), w.confirmFence(ctx))
-		if err != nil && !failing && ctx.Err() == nil {
-			w.opts.Logger.Warn("cannot remove local copies of deleted slots; retrying", "error", err)
-		}
-		failing = err != nil
-	}
+	poll := wakeup.Poll{Every: every, Logger: w.opts.Logger, Warning: "cannot remove local copies of deleted slots; retrying"}
+	poll.Run(ctx, func(ctx context.Context) error {
+		return errors.Join(w.evict(ctx, done), w.confirmFence(ctx))
+	})
 }
 
 func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) error {

@@ -38,11 +38,11 @@ func pollForced(ctx context.Context, cat Catalog, now time.Time) (p forcedPoll, 
 
 // forcedPollLoop makes one query for all shards, and never waits for the bucket.
 func (w *Writer) forcedPollLoop(ctx context.Context) {
-	for pause(ctx, stranded.ForcedPoll) {
+	wakeup.Poll{Every: stranded.ForcedPoll}.Repeat(ctx, func() {
 		held := w.held()
 		p, err := pollForced(ctx, w.opts.Catalog, w.opts.Now())
 		if err != nil {
-			continue // the lease renewal reports an outage
+			return // the lease renewal reports an outage
 		}
 		for _, s := range held {
 			select {
@@ -50,7 +50,7 @@ func (w *Writer) forcedPollLoop(ctx context.Context) {
 			default:
 			}
 		}
-	}
+	})
 }
 
 func (s *shardLog) forcedLoop(ctx context.Context) {
@@ -110,15 +110,14 @@ func (s *shardLog) adoptForced(ctx context.Context) ([]stranded.Forced, error) {
 	if err := s.loadContact(); err != nil {
 		return nil, err
 	}
-	for {
-		work, err := s.forcedWork(ctx)
-		if err == nil {
-			err = s.storeCuts(ctx, work)
+	var work []stranded.Forced
+	err := statetable.Retry(ctx, func() (err error) {
+		if work, err = s.forcedWork(ctx); err != nil {
+			return err
 		}
-		if !errors.Is(err, catalog.ErrConflict) {
-			return work, err
-		}
-	}
+		return s.storeCuts(ctx, work)
+	})
+	return work, err
 }
 
 // serveAdopted completes the forced deletes before a new owner's first request. A failure stops the start
@@ -165,22 +164,26 @@ func (s *shardLog) storeCuts(ctx context.Context, work []stranded.Forced) error 
 
 // serveForced continues until a poll finds no more work.
 func (s *shardLog) serveForced(ctx context.Context, work []stranded.Forced) error {
-	for len(work) > 0 {
-		err := s.attemptForced(ctx, work)
-		if err != nil {
-			if !errors.Is(err, catalog.ErrConflict) {
-				return err
-			}
-			// Another process has changed a record, so poll again while the shard runs.
-			if !pause(ctx, retryFlush) || s.stoppedBy() != nil {
-				return err
-			}
-		}
-		if work, err = s.forcedWork(ctx); err != nil {
-			return err
-		}
+	if len(work) == 0 {
+		return nil
 	}
-	return nil
+	// If another process has changed a record, poll again while the shard runs.
+	retry := statetable.RetryPolicy{On: func(err error) bool {
+		return errors.Is(err, catalog.ErrConflict) && pause(ctx, retryFlush) && s.stoppedBy() == nil
+	}}
+	outdated := false
+	return retry.Run(ctx, func() (err error) {
+		for err == nil {
+			if outdated {
+				if work, err = s.forcedWork(ctx); err != nil || len(work) == 0 {
+					return err
+				}
+			}
+			outdated = true
+			err = s.attemptForced(ctx, work)
+		}
+		return err
+	})
 }
 
 // attemptForced records which rows precede each delete, publishes them, and then finishes the deletes.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -19,7 +20,7 @@ const pressureLook = 5 * time.Second
 // readers.
 func (s *shardLog) housekeepLoop(ctx context.Context) {
 	last := s.now()
-	for pause(ctx, min(s.cfg.Housekeeping, pressureLook)) {
+	wakeup.Poll{Every: min(s.cfg.Housekeeping, pressureLook)}.Repeat(ctx, func() {
 		if s.now().Sub(last) >= s.cfg.Housekeeping || s.pressed() {
 			s.housekeep(ctx)
 			last = s.now()
@@ -28,7 +29,7 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 		s.renewAckRecord(ctx)
 		s.catchUpCheckpoint(ctx)
 		s.partitions.SaveEnds(ctx, partitions.QuietTime)
-	}
+	})
 }
 
 func (s *shardLog) housekeep(ctx context.Context) {

@@ -52,7 +52,9 @@ const renewing = "renew the lease"
 // cost nothing, and oftener once one failed.
 func (s *shardLog) renewLoop(ctx context.Context) {
 	every := s.cfg.LeaseTime / 3
-	for wait := every; pause(ctx, wait); {
+	wait := every
+	poll := wakeup.Poll{Pause: func(wakeup.Outcome) time.Duration { return wait }}
+	poll.Run(ctx, func(ctx context.Context) error {
 		asked, seen := s.now(), s.chainRow()
 		row, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
 		if err == nil {
@@ -71,21 +73,22 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		switch {
 		case isFatal(err):
 			s.stopAndTell(ctx, err)
-			return
+			return wakeup.ErrStop
 		case err == nil:
 			s.mended(renewing) // a shard without rows absorbs nothing that would
 			wait = every
 			s.retryMark(ctx)
 		case errors.Is(err, catalog.ErrFenced):
 			s.stopAndTell(ctx, s.fenced(fmt.Sprintf("the lease could not be renewed: %v", err)))
-			return
+			return wakeup.ErrStop
 		default:
 			if ctx.Err() == nil {
 				s.note(renewing, err)
 			}
 			wait = max(every/10, time.Millisecond)
 		}
-	}
+		return err
+	})
 }
 
 // pause waits; false if ctx ended first.

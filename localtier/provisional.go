@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -92,11 +93,11 @@ const rejudgeEvery = 30 * time.Second
 // rejudgeLoop ensures that unacknowledged rows do not wait for a restart.
 func rejudgeLoop(ctx context.Context, o Options) {
 	o.Shards = nil // so that judgeOthers skips none
-	for pause(ctx, rejudgeEvery) {
+	wakeup.Poll{Every: rejudgeEvery}.Repeat(ctx, func() {
 		if o.witness.MinAck() != "" && awaitsVerdict(o) {
 			reconcileEnded(ctx, o)
 		}
-	}
+	})
 }
 
 // awaitsVerdict reports whether a directory with an ackRecord is of an earlier epoch, or is

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
@@ -66,11 +67,11 @@ func (w *Writer) topology(ctx context.Context) (catalog.Topology, error) {
 
 // retainLoop is retention's schedule. What it does not manage it says, and tries again.
 func (w *Writer) retainLoop(ctx context.Context) {
-	for pause(ctx, w.opts.Config.RetentionEvery) {
-		if _, err := w.Retain(ctx); err != nil && ctx.Err() == nil {
-			w.opts.Logger.Warn("retention failed; retrying", "error", err)
-		}
-	}
+	poll := wakeup.Poll{Every: w.opts.Config.RetentionEvery, Logger: w.opts.Logger, Warning: "retention failed; retrying"}
+	poll.Run(ctx, func(ctx context.Context) error {
+		_, err := w.Retain(ctx)
+		return err
+	})
 }
 
 func (s *shardLog) retainOnce(ctx context.Context, policy catalog.Retention) (RetainOutcome, error) {

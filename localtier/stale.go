@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -169,7 +170,7 @@ const witnessEvery = 5 * time.Second
 
 // witnessLoop stops all shards once the catalog is found to be stale.
 func (w *Writer) witnessLoop(ctx context.Context) {
-	for pause(ctx, witnessEvery) {
+	wakeup.Poll{Every: witnessEvery}.Repeat(ctx, func() {
 		err := w.opts.witness.Poll(ctx, w.opts.Now())
 		w.limits.mirror.pollErr.noteBucket(err)
 		w.limits.topics.Refresh()
@@ -182,7 +183,7 @@ func (w *Writer) witnessLoop(ctx context.Context) {
 			// Concurrently, so that no shard keeps serving while another records its stop.
 			_ = w.each(func(s *shardLog) error { stopAllIfStale(ctx, []*shardLog{s}, err); return nil })
 		}
-	}
+	})
 }
 
 // blameCatalog replaces a symptom of a rollback during Open with its cause.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -107,17 +108,15 @@ func (w *Writer) Over() <-chan struct{} { return w.over }
 
 // watchLoop looks whether the epoch goes on.
 func (w *Writer) watchLoop(ctx context.Context) {
-	for failing := false; pause(ctx, w.opts.Config.TopologyEvery); {
+	poll := wakeup.Poll{Every: w.opts.Config.TopologyEvery, Logger: w.opts.Logger, Warning: "cannot read the topology; retrying"}
+	poll.Run(ctx, func(ctx context.Context) error {
 		t, err := w.topology(ctx)
-		switch {
-		case err != nil && ctx.Err() == nil && !failing:
-			w.opts.Logger.Warn("cannot read the topology; retrying", "error", err)
-		case err == nil && t.State != catalog.TopologyOpen:
-			w.finishEpoch(ctx, t.State)
-			return
+		if err != nil || t.State == catalog.TopologyOpen {
+			return err
 		}
-		failing = err != nil
-	}
+		w.finishEpoch(ctx, t.State)
+		return wakeup.ErrStop
+	})
 }
 
 // finishEpoch refuses rows, and gives each chain back once all of it is absorbed.

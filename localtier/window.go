@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -92,14 +93,18 @@ func (s *shardLog) windowLoop(ctx context.Context) {
 		return
 	}
 	var published segment.ID
-	for ctx.Err() == nil && pause(ctx, s.limits.windows.Tick()) && !s.isStopped() {
+	wakeup.Poll{Every: s.limits.windows.Tick()}.Run(ctx, func(ctx context.Context) error {
+		if s.isStopped() {
+			return wakeup.ErrStop
+		}
 		row := s.chainRow()
 		stuck := s.progress.sealedBytes.Load() > 0 && row.AbsorbedEnd == published
 		if published = row.AbsorbedEnd; w.Tick(row.NextSeq, !stuck && s.refusal() == nil) {
 			s.expireWindow(ctx)
 		}
 		s.saveWindow(ctx)
-	}
+		return nil
+	})
 }
 
 // expireWindow keeps every entry if it cannot read the transactions. The next tick tries again.
