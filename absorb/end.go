@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,16 +21,7 @@ const replicaPatience = 2 * time.Second
 // The slot may have been lost from the first bucket. It reports whether to read the end again.
 func pastEnd(ctx context.Context, cat Catalog, b Bucket, row catalog.ChainRow) (bool, error) {
 	key := segment.SlotKey(row.Chain, row.AbsorbedEnd)
-	for _, replica := range b.others() {
-		if b.Owed.behind(replica) {
-			continue // it has just failed to respond
-		}
-		bounded, cancel := context.WithTimeout(ctx, replicaPatience)
-		_, err := replica.Head(bounded, key)
-		cancel()
-		if err != nil {
-			continue
-		}
+	if replica := replicaWith(ctx, b, key); replica != nil {
 		if _, _, err := copyTo(ctx, replica, b.Set.First(), key); err != nil {
 			return false, fmt.Errorf("restore %s from %s: %w", key, replica.Name(), err)
 		}
@@ -46,6 +39,23 @@ func pastEnd(ctx context.Context, cat Catalog, b Bucket, row catalog.ChainRow) (
 		return err == nil, err
 	}
 	return false, witness.Stale("it ends chain %s before %s, which is missing, but the bucket has %s", row.Chain, key, after.Key)
+}
+
+// replicaWith returns nil if no replica that responds has the key.
+func replicaWith(ctx context.Context, b Bucket, key string) (found *objstore.Store) {
+	optional := objread.Optional{Patience: replicaPatience}
+	responding := slices.DeleteFunc(slices.Clone(b.others()), b.Owed.behind)
+	err := objread.Any(ctx, responding, func(replica *objstore.Store) error {
+		found = replica
+		return optional.Read(ctx, replica, func(ctx context.Context) error {
+			_, err := replica.Head(ctx, key)
+			return err
+		})
+	})
+	if err != nil {
+		return nil
+	}
+	return found
 }
 
 // refuseVoid fails for a valid slot with rows. Its writer saw a different predecessor

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
@@ -177,21 +178,18 @@ func (a *Auditor) sampleSlots(ctx context.Context, last segment.Key, class segme
 // deadInSlot returns the stored size of a slot's chunks that have trimmed rows. It looks up only
 // the slot's streams, so that the scan does not hold every deleted name in memory.
 func (a *Auditor) deadInSlot(ctx context.Context, key string, class segment.Class) (bytes int64, _ error) {
-	store, err := a.footerStore(ctx, class)
+	set, err := a.footerSet(ctx, class)
 	if err != nil {
 		return 0, err
 	}
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, key, n)
-		return tail, info.Size, err
-	})
-	if errors.Is(err, objstore.ErrNotFound) || segment.IsStructural(err) { // a void slot may have no footer
+	tail, err := objread.AnyFooter(ctx, set, objread.Object{Key: key})
+	if objread.IsLost(err) { // a void slot may have no footer
 		return 0, nil
 	}
 	if err != nil {
 		return 0, fmt.Errorf("read the footer of %s: %w", key, err)
 	}
-	for chunks := range slices.Chunk(slices.DeleteFunc(footer.Chunks, func(c segment.Chunk) bool { return c.Rows == 0 }), scanPage) {
+	for chunks := range slices.Chunk(slices.DeleteFunc(tail.Footer.Chunks, func(c segment.Chunk) bool { return c.Rows == 0 }), scanPage) {
 		names := make([]string, len(chunks))
 		for i := range chunks {
 			names[i] = chunks[i].Stream
@@ -276,8 +274,17 @@ func (a *Auditor) scanObject(ctx context.Context, r *catalog.Ref) error {
 	return a.recordDead(ctx, r.Key, deadFinding{atLeast: t.DeadBytes + t.CutBytes, exact: true})
 }
 
-// footerStore charges one footer read to the budget and returns the store to read from.
+// footerStore is footerSet for a settled object, which only the first bucket has.
 func (a *Auditor) footerStore(ctx context.Context, class segment.Class) (*objstore.Store, error) {
+	set, err := a.footerSet(ctx, class)
+	if err != nil {
+		return nil, err
+	}
+	return set.First(), nil
+}
+
+// footerSet charges one footer read to the budget and returns the buckets to read from.
+func (a *Auditor) footerSet(ctx context.Context, class segment.Class) (objstore.Set, error) {
 	set, err := a.Classes.Set(string(class))
 	if err == nil && a.Budget != nil {
 		err = a.Budget.Spend(ctx, segment.TailBytes, 1)
@@ -286,5 +293,5 @@ func (a *Auditor) footerStore(ctx context.Context, class segment.Class) (*objsto
 		return nil, err
 	}
 	a.ledger.count(string(catalog.DutyGC), "footers read", 1)
-	return set.First(), nil
+	return set, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -50,12 +51,7 @@ func (p *purge) checkMetadata(ctx context.Context, c segment.Chain, class segmen
 		return err
 	}
 	key := segment.SlotKey(c, slot.ID)
-	var info objstore.Info
-	for _, store := range set {
-		if info, err = store.Head(ctx, key); !errors.Is(err, objstore.ErrNotFound) {
-			break
-		}
-	}
+	info, err := objread.Head(ctx, set, key)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
 	}

@@ -2,11 +2,11 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,11 +19,8 @@ func (x *Explainer) rowObject(ctx context.Context, f *RowFacts, q *RowQuestion) 
 	if f.Object, err = x.gather(ctx, f.Ref.Key); err != nil {
 		return err
 	}
-	for _, store := range x.bucketsOf(f.Object) {
+	err = objread.Any(ctx, x.bucketsOf(f.Object), func(store *objstore.Store) error {
 		o, err := readObject(ctx, store, f.Ref.Key)
-		if errors.Is(err, objstore.ErrNotFound) || unsound(err) || refused(err) && ctx.Err() == nil {
-			continue
-		}
 		if err != nil {
 			return err
 		}
@@ -33,12 +30,23 @@ func (x *Explainer) rowObject(ctx context.Context, f *RowFacts, q *RowQuestion) 
 				f.Chunk = &ChunkFact{Bucket: store.Name(), Offset: c.Offset, Stored: c.Stored, Raw: c.Raw, Codec: c.Codec.String(), First: c.First, Last: c.Last, chunk: *c}
 			}
 		}
-		break
+		return nil
+	})
+	if err != nil && !isFinding(ctx, err) {
+		return err
 	}
 	if f.Chunk == nil || !q.Read && !f.Chunk.chunk.Codec.HasGaps() { // only the chunk shows which rows were cleaned
 		return nil
 	}
 	return x.readRow(ctx, f)
+}
+
+// isFinding reports whether a failed read belongs in the explanation instead of ending it.
+func isFinding(ctx context.Context, err error) bool {
+	if objread.IsLost(err) {
+		return true
+	}
+	return refused(err) && ctx.Err() == nil
 }
 
 // bucketsOf are the buckets that have an object, in their order.
@@ -57,21 +65,22 @@ func (x *Explainer) bucketsOf(f *KeyFacts) (stores []*objstore.Store) {
 // readRow decodes the chunk, from the first bucket that has it whole.
 func (x *Explainer) readRow(ctx context.Context, f *RowFacts) error {
 	var broken []string
-	anyUnread := false
-	for _, store := range x.bucketsOf(f.Object) {
+	err := objread.Any(ctx, x.bucketsOf(f.Object), func(store *objstore.Store) error {
 		read, err := readChunk(ctx, store, f)
 		if err == nil {
 			read.Bucket, f.Read = store.Name(), read
 			return nil
 		}
-		unread := refused(err) && ctx.Err() == nil
-		if !errors.Is(err, objstore.ErrNotFound) && !unsound(err) && !unread {
-			return fmt.Errorf("read %s: %w", f.Ref.Key, err)
-		}
-		anyUnread = anyUnread || unread
 		broken = append(broken, fmt.Sprintf("%s: %v", store.Name(), err))
+		return err
+	})
+	if err == nil {
+		return nil
 	}
-	f.Read = &ReadFact{Broken: strings.Join(broken, "; "), Unread: anyUnread}
+	if !isFinding(ctx, err) {
+		return fmt.Errorf("read %s: %w", f.Ref.Key, err)
+	}
+	f.Read = &ReadFact{Broken: strings.Join(broken, "; "), Unread: !objread.IsLost(err)}
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -155,7 +156,7 @@ func (w *walk) look(ctx context.Context, at place, refs []catalog.LiveRef, slot 
 // unsound: the object was read, and it is not what was put there. The store may say
 // so before we do; a range beyond its end is a shorter object.
 func unsound(err error) bool {
-	return segment.IsStructural(err) || errors.Is(err, objstore.ErrCorrupt) || errors.Is(err, objstore.ErrRange)
+	return objread.IsDamaged(err)
 }
 
 // object is an object's own word about itself.
@@ -167,15 +168,10 @@ type object struct {
 // readObject reads a footer: one GET, two for a large one. Bytes that are no footer are read
 // once more: one read may have met a proxy's or a disk's bad moment.
 func readObject(ctx context.Context, s *objstore.Store, key string) (o object, err error) {
-	for look := 1; look <= 2; look++ {
-		o.footer, err = segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-			tail, info, err := s.ReadSuffix(ctx, key, n)
-			o.info = info
-			return tail, info.Size, err
-		})
-		if !unsound(err) {
-			break
-		}
-	}
+	err = objread.Confirm(func() error {
+		tail, err := objread.Footer(ctx, s, objread.Object{Key: key})
+		o = object{footer: tail.Footer, info: tail.Info}
+		return err
+	})
 	return o, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,9 +21,9 @@ func (o *object) otherThan(row *catalog.SlotRow) string {
 	switch {
 	case s == nil:
 		return fmt.Sprintf("it is a %s, but the catalog expects a slot", o.footer.Kind)
-	case s.Chain != row.Chain || s.ID != row.ID:
+	case objread.SlotAt(row.Chain, row.ID).Check(o.footer) != nil:
 		return fmt.Sprintf("it is slot %d of chain %s", s.ID, s.Chain)
-	case s.UUID != row.UUID || s.Digest != row.Digest:
+	case objread.Registered(row).Check(o.footer) != nil:
 		return fmt.Sprintf("it is segment %s of digest %016x, but the catalog has %s of %016x", s.UUID, s.Digest, row.UUID, row.Digest)
 	case s.Term != row.Term || s.Next != row.Next:
 		return fmt.Sprintf("it is of term %d and ends before seq %d, but the catalog has term %d before seq %d", s.Term, s.Next, row.Term, row.Next)

@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -123,35 +124,21 @@ func expect(ref *catalog.Ref, ps []piece) error {
 	return nil
 }
 
-// eachBucket tries the buckets of the ref's class in order, the deciding one first:
-// the next where one is away, has no object, or holds bytes that do not verify. A key is
-// gone only if every bucket answered so; a fault is never "gone". It is corrupt only if no
-// bucket is left that may hold it whole: one that is away may.
+// eachBucket is objread.Any for the buckets of a ref's class, with this package's errors.
 func (r *Reader) eachBucket(ctx context.Context, ref *catalog.Ref, read func(*objstore.Store) error) error {
 	set, err := r.classes.Set(string(ref.Class))
 	if err != nil {
 		return fmt.Errorf("stream %q: %w", ref.Stream, err)
 	}
-	var faults, corrupt []error
-	for _, s := range set {
-		err := read(s)
-		switch {
-		case err == nil:
-			return nil
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case errors.Is(err, objstore.ErrNotFound):
-		case isCorrupt(err):
-			corrupt = append(corrupt, err)
-		default:
-			faults = append(faults, err)
-		}
-	}
+	err = objread.Any(ctx, set, read)
 	switch {
-	case len(faults) > 0:
-		return fmt.Errorf("stream %q: read %s: %w", ref.Stream, ref.Key, errors.Join(faults...))
-	case len(corrupt) > 0:
-		err := errors.Join(corrupt...)
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case objread.StateOf(err) == objread.Unreachable:
+		return fmt.Errorf("stream %q: read %s: %w", ref.Stream, ref.Key, err)
+	case objread.IsDamaged(err):
 		if bad := (*badChunk)(nil); errors.As(err, &bad) {
 			ref = bad.ref
 		}
@@ -169,6 +156,11 @@ type badChunk struct {
 
 func (e *badChunk) Error() string { return fmt.Sprintf("chunk at byte %d: %v", e.offset, e.err) }
 func (e *badChunk) Unwrap() error { return e.err }
+
+// Is lets objread recognise a chunk that decodes, but has other rows than its ref records.
+func (e *badChunk) Is(target error) bool {
+	return target == segment.ErrCorrupt && errors.Is(e.err, ErrCorrupt)
+}
 
 // goneError: no object stands at the key.
 type goneError struct{ key string }

@@ -1,20 +1,11 @@
 package coldload
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
-
-// isCorrupt: the object was read, and it is not what the ref says; a range beyond its
-// end is a shorter object.
-func isCorrupt(err error) bool {
-	return errors.Is(err, ErrCorrupt) || segment.IsStructural(err) ||
-		errors.Is(err, objstore.ErrCorrupt) || errors.Is(err, objstore.ErrRange)
-}
 
 // span follows one ref while its rows are delivered and proves at its end that
 // they were all there: the row count and the row sum are the catalog's.

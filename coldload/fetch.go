@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -183,7 +184,7 @@ func (p *pipeline) delivered(f *fetched) {
 func (p *pipeline) fetch(ctx context.Context, g *group) (l loaded, err error) {
 	ref := g.pieces[0].ref
 	body := p.buffers.lend(g.length, p.bufferLimit())
-	err = twice(func() error {
+	err = objread.Confirm(func() error {
 		return p.reader.eachBucket(ctx, ref, func(s *objstore.Store) error {
 			if _, err := s.ReadInto(ctx, ref.Key, g.offset, body); err != nil {
 				return err
@@ -193,17 +194,6 @@ func (p *pipeline) fetch(ctx context.Context, g *group) (l loaded, err error) {
 		})
 	})
 	return l, err
-}
-
-// twice: bytes that do not fit their checksums are read once more, from every
-// bucket of the set, before they are called corrupt. One read may have met a
-// proxy's bad moment.
-func twice(read func() error) error {
-	err := read()
-	if isCorrupt(err) {
-		err = read()
-	}
-	return err
 }
 
 // decode decodes the chunks in body. If none is compressed they stay there; otherwise all go

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -85,43 +86,25 @@ func (c *footerCache) drop(key string) {
 
 // footer returns an object's footer from the cache, or reads it starting with the last
 // tailBytes. If that read covered the whole object, body is the object.
-// If slot is set, a copy that holds another segment counts as corrupt.
-func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, slot *catalog.SlotRow, tailBytes int64) (f *segment.Footer, body []byte, err error) {
-	if f, ok := r.footers.get(ref.Key, r.cfg.Clock()); ok && checkSlot(f, slot) == nil {
+func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, identity objread.Identity, tailBytes int64) (f *segment.Footer, body []byte, err error) {
+	if f, ok := r.footers.get(ref.Key, r.cfg.Clock()); ok && identity.Check(f) == nil {
 		return f, nil, nil
 	}
-	err = twice(func() error {
+	var tail objread.Tail
+	err = objread.Confirm(func() error {
 		return r.eachBucket(ctx, ref, func(s *objstore.Store) (err error) {
-			f, err = segment.ReadFooterSized(tailBytes, func(n int64) ([]byte, int64, error) {
-				tail, info, err := s.ReadSuffix(ctx, ref.Key, n)
-				if body = nil; int64(len(tail)) == info.Size {
-					body = tail
-				}
-				return tail, info.Size, err
-			})
-			if err != nil {
-				return err
-			}
-			return checkSlot(f, slot)
+			tail, err = objread.Footer(ctx, s, objread.Object{Key: ref.Key, Identity: identity, TailBytes: tailBytes})
+			return err
 		})
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	r.footers.put(ref.Key, f, r.cfg.Clock().Add(keepFor))
-	return f, body, nil
-}
-
-// checkSlot compares a footer with the registered slot, if one is given. Once a bucket has lost
-// a slot, a replaced writer's delayed upload can store another valid segment under its key.
-func checkSlot(f *segment.Footer, slot *catalog.SlotRow) error {
-	if slot == nil {
-		return nil
+	if int64(len(tail.Bytes)) == tail.Info.Size {
+		body = tail.Bytes
 	}
-	if f.Slot == nil || f.Slot.UUID != slot.UUID || f.Slot.Digest != slot.Digest {
-		return &segment.CorruptionError{Reason: "it does not match the slot registered in the catalog"}
-	}
-	return nil
+	r.footers.put(ref.Key, tail.Footer, r.cfg.Clock().Add(keepFor))
+	return tail.Footer, body, nil
 }
 
 // footerSet is the outcome of reading footers, by object key.

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -209,7 +210,7 @@ func (m *merge) download(ctx context.Context, g *group, use func(*piece, []byte)
 	}
 	body := m.buffers.lend(g.length, m.reader.share()/4)
 	defer m.buffers.back(body)
-	return twice(func() error {
+	return objread.Confirm(func() error {
 		return m.reader.eachBucket(ctx, ref, func(s *objstore.Store) error {
 			if _, err := s.ReadInto(ctx, ref.Key, g.offset, body); err != nil {
 				return err

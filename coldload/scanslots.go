@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -79,7 +80,7 @@ func (sc *scan) slotRefs(ctx context.Context, slot *catalog.SlotRow, class segme
 	if slot.Bytes <= smallSlotBytes {
 		tailBytes = max(tailBytes, slot.Bytes)
 	}
-	f, body, err := sc.reader.footer(ctx, &ref, slot, tailBytes)
+	f, body, err := sc.reader.footer(ctx, &ref, objread.Registered(slot), tailBytes)
 	if err != nil {
 		return nil, sc.inScan(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -189,7 +190,7 @@ func (s *shardLog) restoreOne(ctx context.Context, slot catalog.SlotRow, end *hy
 		// Given up, or adopted, since it was planned.
 		s.log.Info("slot is no longer needed locally", "chain", s.chain.String(), "position", slot.ID, "reason", err)
 		return nil
-	case segment.IsStructural(err), errors.Is(err, absorb.ErrStructural):
+	case objread.IsDamaged(err):
 		s.log.Error("slot cannot be restored", "chain", s.chain.String(), "position", slot.ID, "error", err)
 		return s.catalog.Audit(ctx, "damage", segment.SlotKey(s.chain, slot.ID), err.Error())
 	}
@@ -199,28 +200,18 @@ func (s *shardLog) restoreOne(ctx context.Context, slot catalog.SlotRow, end *hy
 // adoptSlot restores a slot's segment file into the log's directory, from the first
 // bucket of the set whose copy can be read and is what was absorbed.
 func (s *shardLog) adoptSlot(ctx context.Context, slot catalog.SlotRow) error {
-	var sick, damaged []error
-	for _, store := range s.bucket.Set {
-		id, err := s.adoptFrom(ctx, store, slot)
-		switch {
-		case err == nil:
-			return s.adopted(id)
-		case ctx.Err() != nil, errors.Is(err, errCut), errors.Is(err, wal.ErrOrder), errors.Is(err, wal.ErrClosed):
-			return err
-		case errors.Is(err, objstore.ErrNotFound):
-		case segment.IsStructural(err), errors.Is(err, absorb.ErrStructural):
-			damaged = append(damaged, err)
-		default:
-			sick = append(sick, err)
+	var id segment.ID
+	err := objread.Any(ctx, s.bucket.Set, func(store *objstore.Store) (err error) {
+		id, err = s.adoptFrom(ctx, store, slot)
+		if errors.Is(err, errCut) || errors.Is(err, wal.ErrOrder) || errors.Is(err, wal.ErrClosed) {
+			return objread.Abort(err)
 		}
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	switch {
-	case len(sick) > 0: // a bucket that is away may hold a sound copy
-		return errors.Join(sick...)
-	case len(damaged) > 0:
-		return errors.Join(damaged...)
-	}
-	return fmt.Errorf("%w: slot %d of chain %s", objstore.ErrNotFound, slot.ID, s.chain)
+	return s.adopted(id)
 }
 
 // adoptFrom is adoptSlot from one bucket, and the id of the file that it made.
@@ -230,11 +221,8 @@ func (s *shardLog) adoptFrom(ctx context.Context, store *objstore.Store, slot ca
 	if err != nil {
 		return 0, err
 	}
-	if got := found.Footer.Slot; got.UUID != slot.UUID || got.Digest != slot.Digest {
-		return 0, &segment.CorruptionError{
-			File: found.Key, Segment: slot.ID, UUID: got.UUID,
-			Reason: fmt.Sprintf("it holds segment %s (digest %016x), %s (%016x) was absorbed", got.UUID, got.Digest, slot.UUID, slot.Digest),
-		}
+	if err := objread.Registered(&slot).Check(found.Footer); err != nil {
+		return 0, segment.InFile(err, found.Key, slot.ID)
 	}
 	chunks := slotread.NewChunks(ctx, store, found.Key, found.Footer)
 	start, err := chunks.Start()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -39,24 +40,15 @@ func look(ctx context.Context, store TailStore, key string) (Finding, error) {
 		return Partial, nil
 	}
 	// A HEAD's 404 has no code: a missing bucket looks the same. The GET has one.
-	err = readTail(ctx, store, key)
-	switch {
-	case err == nil:
+	_, err = objread.Footer(ctx, store, objread.Object{Key: key})
+	switch objread.StateOf(err) {
+	case objread.Intact:
 		return Intact, nil
-	case errors.Is(err, objstore.ErrNotFound):
+	case objread.Missing:
 		return Absent, nil
-	case segment.IsStructural(err):
+	case objread.Corrupt:
 		return Partial, nil
+	default:
+		return "", fmt.Errorf("check %s: %w", key, err)
 	}
-	return "", fmt.Errorf("check %s: %w", key, err)
-}
-
-// readTail reads and decodes the footer, to tell an object from an upload that
-// never completed.
-func readTail(ctx context.Context, store TailStore, key string) error {
-	_, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, key, n)
-		return tail, info.Size, err
-	})
-	return err
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,19 +23,16 @@ func (s *Sweeper) onlyCopy(ctx context.Context, store *objstore.Store, key strin
 	if !ok {
 		return true, err // it cannot be ruled out
 	}
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, key, n)
-		return tail, info.Size, err
-	})
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt) || segment.IsStructural(err) {
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
+	if objread.IsLost(err) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
 	exists := map[string]bool{}
-	for i := range footer.Chunks {
-		c := &footer.Chunks[i]
+	for i := range tail.Footer.Chunks {
+		c := &tail.Footer.Chunks[i]
 		if c.Last >= seen.chains[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}].NextSeq {
 			return true, nil
 		}
@@ -77,10 +75,12 @@ func (s *Sweeper) served(ctx context.Context, cat planner, c *segment.Chunk, exi
 
 func (s *Sweeper) exists(ctx context.Context, ref *catalog.Ref) (bool, error) {
 	set, err := s.classes.Set(string(ref.Class))
-	for _, store := range set {
-		if _, err := store.Head(ctx, ref.Key); !errors.Is(err, objstore.ErrNotFound) {
-			return err == nil, err
-		}
+	if err != nil {
+		return false, err
 	}
-	return false, err
+	_, err = objread.Head(ctx, set, ref.Key)
+	if objread.StateOf(err) == objread.Missing {
+		return false, nil
+	}
+	return err == nil, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,15 +38,15 @@ func cutBytes(c *segment.Chunk, refs []catalog.LiveRef, of []int) int64 {
 // such rows are left out, and an object that does not exist has none.
 func StoredBefore(ctx context.Context, store Store, key string, liveFrom map[string]segment.Pos) (map[string]int64, error) {
 	stored := map[string]int64{}
-	footer, _, err := readFooter(ctx, store, key)
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
 	if errors.Is(err, objstore.ErrNotFound) {
 		return stored, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the footer of %s: %w", key, err)
 	}
-	for i := range footer.Chunks {
-		if c := &footer.Chunks[i]; (segment.Pos{Epoch: c.Epoch, Seq: c.First}).Less(liveFrom[c.Stream]) {
+	for i := range tail.Footer.Chunks {
+		if c := &tail.Footer.Chunks[i]; (segment.Pos{Epoch: c.Epoch, Seq: c.First}).Less(liveFrom[c.Stream]) {
 			stored[c.Stream] += c.Stored
 		}
 	}

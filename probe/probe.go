@@ -2,10 +2,10 @@ package probe
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,10 +60,9 @@ func Probe(ctx context.Context, store Store, cat Catalog, o Object, gcLeast int6
 		return "", Tally{}, &RefsError{Key: key, Err: err}
 	}
 	// The object first: a ref that dies in between makes the verdict too careful.
-	footer, size, err := readFooter(ctx, store, key)
-	gone := errors.Is(err, objstore.ErrNotFound)
-	// A store that says that its own record of the object does not validate has read it, too.
-	structural := segment.IsStructural(err) || errors.Is(err, objstore.ErrCorrupt)
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
+	footer, size := tail.Footer, tail.Info.Size
+	gone, structural := objread.StateOf(err) == objread.Missing, objread.IsDamaged(err)
 	if err != nil && !gone && !structural {
 		return "", Tally{}, fmt.Errorf("probe %s: %w", key, err)
 	}
@@ -99,15 +98,4 @@ func settledKind(key string) (segment.ObjectKind, error) {
 		return segment.ObjPack, nil
 	}
 	return 0, fmt.Errorf("%w: %s is not a settled object: slots and records are never probed", segment.ErrUnknownKey, key)
-}
-
-// readFooter reads the object's end: one suffix GET, a second one only for a
-// footer larger than that. size is 0 if nothing was read.
-func readFooter(ctx context.Context, store Store, key string) (footer *segment.Footer, size int64, err error) {
-	footer, err = segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, key, n)
-		size = info.Size
-		return tail, info.Size, err
-	})
-	return footer, size, err
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -152,26 +153,20 @@ func (s *sources) fetch(ctx context.Context, src *object) error {
 		src.etag = info.ETag
 		return err
 	}
-	var errs []error
-	for i, store := range src.set {
+	return objread.Any(ctx, src.set, func(store *objstore.Store) error {
 		err := s.fetchFrom(ctx, store, src)
-		if err == nil && i > 0 {
+		if err == nil && store != src.set.First() {
 			// What is copied within the store is copied from the first, under its ETag.
 			info, herr := src.set.First().Head(ctx, src.key)
 			if src.etag = ""; herr == nil {
 				src.etag = info.ETag
 			}
 		}
-		if err == nil || ctx.Err() != nil {
-			return err
+		if err != nil {
+			s.forget(src)
 		}
-		errs = append(errs, err)
-		s.forget(src)
-	}
-	if len(errs) == 1 {
-		return errs[0]
-	}
-	return errors.Join(errs...)
+		return err
+	})
 }
 
 func (s *sources) fetchFrom(ctx context.Context, store *objstore.Store, src *object) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -69,16 +70,6 @@ func (m *mover) winner(ctx context.Context, a *announced, b *assembled, cause er
 
 // readTail reads an object's footer, and what the store says of the object.
 func readTail(ctx context.Context, store *objstore.Store, key string) (footer *segment.Footer, info objstore.Info, err error) {
-	footer, err = segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, got, err := store.ReadSuffix(ctx, key, n)
-		if err == nil && info.ETag != "" && got.ETag != info.ETag {
-			err = &objstore.Error{Op: "get", Key: key, Kind: objstore.ErrPrecondition, Err: errors.New("the object changed while it was read")}
-		}
-		info = got
-		return tail, got.Size, err
-	})
-	if err != nil {
-		return nil, info, segment.InFile(err, key, 0)
-	}
-	return footer, info, nil
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
+	return tail.Footer, tail.Info, segment.InFile(err, key, 0)
 }

@@ -11,16 +11,14 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // printObjectRows prints the rows of every valid chunk, and then reports the corrupt ones.
 func (a *app) printObjectRows(ctx context.Context, b *backendFlags, store *objstore.Store, key string) error {
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, key, n)
-		return tail, info.Size, err
-	})
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
 	if err != nil {
 		return segment.InFile(err, key, 0)
 	}
@@ -33,8 +31,8 @@ func (a *app) printObjectRows(ctx context.Context, b *backendFlags, store *objst
 		return view
 	})
 	var failed error
-	for i := range footer.Chunks {
-		c := &footer.Chunks[i]
+	for i := range tail.Footer.Chunks {
+		c := &tail.Footer.Chunks[i]
 		if segment.CheckStream(c.Stream) != nil {
 			continue // reserved
 		}

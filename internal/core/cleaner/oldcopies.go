@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -114,18 +115,15 @@ func (s *shardPass) checkCopy(ctx context.Context, key string, isOld func(*segme
 	if err != nil {
 		return err
 	}
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, key, n)
-		return tail, info.Size, err
-	})
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("read the footer of %s: %w", key, err)
 	}
 	var bytes int64
-	for i := range footer.Chunks {
-		if c := &footer.Chunks[i]; isOld(c) {
+	for i := range tail.Footer.Chunks {
+		if c := &tail.Footer.Chunks[i]; isOld(c) {
 			bytes += c.Stored
 		}
 	}

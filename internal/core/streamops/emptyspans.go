@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -162,15 +164,12 @@ func (m *Manager) readChunks(ctx context.Context, spans []*innerSpan) error {
 	if err != nil {
 		return err
 	}
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := set.First().ReadSuffix(ctx, spans[0].ref.Key, n)
-		return tail, info.Size, err
-	})
+	tail, err := objread.AnyFooter(ctx, set, objread.Object{Key: spans[0].ref.Key})
 	if err != nil {
 		return err
 	}
 	for _, s := range spans {
-		for _, c := range footer.Chunks {
+		for _, c := range tail.Footer.Chunks {
 			if c.Stream == s.ref.Stream && c.Epoch == s.ref.Epoch {
 				c.Ordinals = nil
 				s.chunks = append(s.chunks, c)
@@ -188,18 +187,33 @@ func (m *Manager) readRuns(ctx context.Context, spans []*innerSpan) error {
 		return err
 	}
 	start, last := spans[0].around.Offset, spans[len(spans)-1]
-	body, _, err := set.First().ReadRange(ctx, last.ref.Key, start, last.around.End()-start)
-	if err != nil {
-		return err
+	err = objread.Any(ctx, set, func(store *objstore.Store) error {
+		body, _, err := store.ReadRange(ctx, last.ref.Key, start, last.around.End()-start)
+		if err != nil {
+			return err
+		}
+		return m.decodeRuns(spans, body)
+	})
+	if objread.IsDamaged(err) {
+		return nil // the other objects can still be read
 	}
+	return err
+}
+
+// decodeRuns sets the runs of each span whose chunk is valid. body starts at the first span's chunk.
+func (m *Manager) decodeRuns(spans []*innerSpan, body []byte) (damage error) {
+	start := spans[0].around.Offset
 	for _, s := range spans {
-		if end := s.around.End() - start; end <= int64(len(body)) {
-			if s.runs = joinRuns(runsOf(s.around, body[s.around.Offset-start:end])); s.runs != nil {
-				m.runs.put(s.chunkID(), s.runs, maxCachedRuns)
+		if end := s.around.End() - start; s.runs == nil && end <= int64(len(body)) {
+			s.runs = joinRuns(runsOf(s.around, body[s.around.Offset-start:end]))
+			if s.runs == nil {
+				damage = segment.ErrCorrupt
+				continue
 			}
+			m.runs.put(s.chunkID(), s.runs, maxCachedRuns)
 		}
 	}
-	return nil
+	return damage
 }
 
 // runsOf returns the runs of a chunk, or nil if it is corrupt.

@@ -2,15 +2,13 @@ package rebuild
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/internal/storage/objread"
 )
 
 const restoredOffsetsNote = "Group offsets are those last saved in the bucket, by an auditor (every 5 minutes) or a writer that stopped cleanly. Any later commits are undone, and consumers then read those records again."
@@ -35,7 +33,7 @@ func (r *run) advanceCommits(ctx context.Context, cat catalog.Catalog) error {
 		if r.hasOnlyForgottenRows(stream) { // they have no offsets in this topic
 			return nil
 		}
-		if *starts[stream], err = finder.DeletedBefore(ctx, stream); errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt) || segment.IsStructural(err) {
+		if *starts[stream], err = finder.DeletedBefore(ctx, stream); objread.IsLost(err) {
 			return nil // damage must not stop a rebuild
 		}
 		return err

@@ -3,11 +3,11 @@ package rebuild
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sort"
 
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -280,33 +280,50 @@ func groupCuts(cuts []cut) (groups [][]cut) {
 	return groups
 }
 
+// decodeCuts counts the rows of cuts in one object. A chunk is corrupt only if it is so in every copy.
 func (r *run) decodeCuts(ctx context.Context, cuts []cut) error {
 	o, start, last := cuts[0].object, cuts[0].offset, cuts[len(cuts)-1]
-	for retried := false; len(cuts) > 0; retried = true {
-		body, _, err := o.copies[0].ReadRange(ctx, o.key, start, last.offset+last.stored-start)
-		if errors.Is(err, objstore.ErrNotFound) {
-			return errVanished
-		}
-		if err != nil {
-			return fmt.Errorf("read %s: %w", o.key, err)
-		}
-		var failed []cut
-		for _, c := range cuts {
-			switch tally, err := c.rowsFrom(c.from, body[c.offset-start:][:c.stored]); {
-			case err == nil:
-				r.mu.Lock()
-				r.cuts[c] = tally
-				r.mu.Unlock()
-			case retried:
-				c.corrupt = true
-				r.damaged(o.key, causeOf(err))
-			default:
-				failed = append(failed, c)
+	var causes []error // for each of the remaining cuts
+	err := objread.Any(ctx, o.copies, func(store *objstore.Store) error {
+		return objread.Confirm(func() error {
+			body, _, err := store.ReadRange(ctx, o.key, start, last.offset+last.stored-start)
+			if err != nil {
+				return err
 			}
+			cuts, causes = r.countCuts(cuts, body, start)
+			if len(cuts) > 0 {
+				return segment.ErrCorrupt
+			}
+			return nil
+		})
+	})
+	switch {
+	case objread.StateOf(err) == objread.Missing:
+		return errVanished
+	case objread.IsDamaged(err) && len(causes) > 0:
+		for i, c := range cuts {
+			c.corrupt = true
+			r.damaged(o.key, causeOf(causes[i]))
 		}
-		cuts = failed
+	case err != nil:
+		return fmt.Errorf("read %s: %w", o.key, err)
 	}
 	return nil
+}
+
+// countCuts records the rows of each valid cut, given the object's bytes from start on.
+func (r *run) countCuts(cuts []cut, body []byte, start int64) (failed []cut, causes []error) {
+	for _, c := range cuts {
+		tally, err := c.rowsFrom(c.from, body[c.offset-start:][:c.stored])
+		if err != nil {
+			failed, causes = append(failed, c), append(causes, err)
+			continue
+		}
+		r.mu.Lock()
+		r.cuts[c] = tally
+		r.mu.Unlock()
+	}
+	return failed, causes
 }
 
 // index is that of the first chosen piece that ends at or after seq.

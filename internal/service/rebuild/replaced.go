@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -36,22 +37,25 @@ func (r *run) chooseLinkedCopies(ctx context.Context, c *chain) error {
 
 // useLinkedCopy replaces o with another bucket's copy, if one is linked.
 func (r *run) useLinkedCopy(ctx context.Context, c *chain, o *object, linked map[link]bool) error {
-	for _, store := range o.copies[1:] {
+	err := objread.Any(ctx, o.copies[1:], func(store *objstore.Store) error {
 		other := c.newSlot(o.slot.ID)
 		other.copies = []*objstore.Store{store}
 		if err := r.readObject(ctx, other); err != nil {
 			return err
 		}
 		if other.slot == nil || !linked[link{other.slot.UUID, other.slot.Next}] {
-			continue
+			return objstore.ErrNotFound
 		}
 		r.damaged(o.key, fmt.Sprintf("in %s: it holds another segment; the copy in %s is used", o.copies[0].Name(), store.Name()))
 		r.mu.Lock()
 		c.slots[o.slot.ID], r.objects[o.key] = other, other
 		r.mu.Unlock()
 		return nil
+	})
+	if objread.IsLost(err) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // replacesLostSlot reports whether o has taken the key of the slot that c.start names, which no

@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -104,36 +105,17 @@ func (t *tail) corrupt(c *segment.Chunk) bool {
 
 // readTail returns a tail together with an error if only some of its chunks are corrupt.
 func readTail(ctx context.Context, store *objstore.Store, key string, k segment.Key) (*tail, error) {
-	var t tail
-	var err error
-	t.Footer, err = segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		b, info, err := store.ReadSuffix(ctx, key, n)
-		t.bytes, t.size = b, info.Size
-		return b, info.Size, err
-	})
+	read, err := objread.Footer(ctx, store, objread.Object{Key: key, Identity: objread.StoredAt(k)})
 	if err != nil {
 		return nil, err
 	}
-	if !belongsAt(t.Footer, k) {
-		return nil, &segment.CorruptionError{Reason: "its footer describes another object"}
-	}
+	t := tail{Footer: read.Footer, bytes: read.Bytes, size: read.Info.Size}
 	for i := range t.Chunks {
 		if c := &t.Chunks[i]; t.corrupt(c) {
 			return &t, &segment.CorruptionError{Offset: c.Offset, Reason: "a chunk does not match its checksum"}
 		}
 	}
 	return &t, nil
-}
-
-func belongsAt(f *segment.Footer, k segment.Key) bool {
-	switch c := &f.Chunks[0]; k.Kind {
-	case segment.KeySlot:
-		return f.Slot != nil && f.Slot.Chain == k.Chain && f.Slot.ID == k.ID
-	case segment.KeyPack:
-		return f.Kind == segment.ObjPack && c.Epoch == k.Chain.Epoch && c.Shard == k.Chain.Shard
-	default:
-		return f.Kind == segment.ObjStream && c.Epoch == k.Chain.Epoch && k.IsOf(c.Stream)
-	}
 }
 
 // readObject reads the first valid copy. Damage counts only if a second read confirms it.
@@ -143,29 +125,32 @@ func (r *run) readObject(ctx context.Context, o *object) error {
 		return err
 	}
 	var best *tail
-	o.absent = true
-	for i, store := range o.copies {
-		t, err := readTail(ctx, store, o.key, k)
-		if isDamage(err) {
+	chosen := 0
+	err = objread.Any(ctx, o.copies, func(store *objstore.Store) error {
+		var t *tail
+		err := objread.Confirm(func() (err error) {
 			t, err = readTail(ctx, store, o.key, k)
+			return err
+		})
+		if objread.StateOf(err) == objread.Unreachable {
+			// No catalog identifies the slot, so only the order of the buckets decides between valid copies.
+			return objread.Abort(err)
 		}
-		switch {
-		case errors.Is(err, objstore.ErrNotFound):
-			continue
-		case isDamage(err):
+		if objread.IsDamaged(err) {
 			r.damaged(o.key, fmt.Sprintf("in %s: %s", store.Name(), causeOf(err)))
-		case err != nil:
-			return fmt.Errorf("read %s: %w", o.key, err)
 		}
-		o.absent = false
-		if t != nil && (best == nil || err == nil) {
-			best, o.copies[0], o.copies[i] = t, store, o.copies[0]
+		if better := best == nil || err == nil; t != nil && better {
+			best, chosen = t, slices.Index(o.copies, store)
 		}
-		if err == nil {
-			break
-		}
+		return err
+	})
+	if objread.StateOf(err) == objread.Unreachable {
+		return fmt.Errorf("read %s: %w", o.key, err)
 	}
-	if o.corrupt = best == nil && !o.absent; best != nil {
+	o.absent = objread.StateOf(err) == objread.Missing
+	o.corrupt = best == nil && !o.absent
+	if best != nil {
+		o.copies[0], o.copies[chosen] = o.copies[chosen], o.copies[0]
 		r.addFooter(o, k, best)
 	}
 	return nil

@@ -2,20 +2,24 @@ package journal
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // footersAtOnce bounds the requests of addExpired.
 const footersAtOnce = 16
+
+// replicaPatience bounds how long an unreachable replica delays the deletion of slots.
+const replicaPatience = 2 * time.Second
 
 // addExpired adds the streams of the slots that retention reached before they were recorded. Their
 // refs may be gone, so once the slots are deleted nothing else shows where those streams ended.
@@ -37,7 +41,7 @@ func (c *recording) addExpired(ctx context.Context, e *entry, row *catalog.Chain
 	if err != nil {
 		return err
 	}
-	names, err := streamsIn(ctx, set.First(), slots)
+	names, err := streamsIn(ctx, set, slots)
 	if err != nil {
 		return err
 	}
@@ -53,17 +57,18 @@ func (c *recording) addExpired(ctx context.Context, e *entry, row *catalog.Chain
 	return nil
 }
 
-// streamsIn skips slots that are corrupt, or that an earlier pass recorded and deleted.
-func streamsIn(ctx context.Context, store *objstore.Store, slots []catalog.SlotRow) ([]string, error) {
+// streamsIn skips slots that are lost, or that an earlier pass recorded and deleted.
+func streamsIn(ctx context.Context, set objstore.Set, slots []catalog.SlotRow) ([]string, error) {
 	var mu sync.Mutex
 	names := map[string]bool{}
+	optional := &objread.Optional{Patience: replicaPatience}
 	var g errgroup.Group
 	g.SetLimit(footersAtOnce)
 	for i := range slots {
 		g.Go(func() error {
-			footer, err := slotFooter(ctx, store, &slots[i])
+			footer, err := condemnedFooter(ctx, set, optional, &slots[i])
 			switch {
-			case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrCorrupt), segment.IsStructural(err):
+			case objread.IsLost(err):
 				return nil
 			case err != nil:
 				return err
@@ -80,9 +85,18 @@ func streamsIn(ctx context.Context, store *objstore.Store, slots []catalog.SlotR
 	return slices.Sorted(maps.Keys(names)), err
 }
 
-func slotFooter(ctx context.Context, store *objstore.Store, s *catalog.SlotRow) (*segment.Footer, error) {
-	return segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, segment.SlotKey(s.Chain, s.ID), n)
-		return tail, info.Size, err
+func condemnedFooter(ctx context.Context, set objstore.Set, optional *objread.Optional, s *catalog.SlotRow) (*segment.Footer, error) {
+	slot := objread.Object{Key: segment.SlotKey(s.Chain, s.ID), Identity: objread.Registered(s)}
+	var tail objread.Tail
+	err := objread.Any(ctx, set, func(store *objstore.Store) error {
+		read := func(ctx context.Context) (err error) {
+			tail, err = objread.Footer(ctx, store, slot)
+			return err
+		}
+		if store == set.First() {
+			return read(ctx)
+		}
+		return optional.Read(ctx, store, read)
 	})
+	return tail.Footer, err
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/slotread"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -102,5 +102,5 @@ func (f Finder) endsOfRefs(ctx context.Context, refs []*catalog.Ref) (map[string
 }
 
 func isDamage(err error) bool {
-	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt) || errors.Is(err, catalog.ErrCorrupt) || segment.IsStructural(err)
+	return objread.IsLost(err) || errors.Is(err, catalog.ErrCorrupt)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -151,30 +152,32 @@ const replicaPatience = 500 * time.Millisecond
 
 // readReplicas returns nil if no replica that responds has the slot.
 func readReplicas(ctx context.Context, replicas []*objstore.Store, c segment.Chain, id segment.ID) *segment.Footer {
-	for _, replica := range replicas {
-		bounded, cancel := context.WithTimeout(ctx, replicaPatience)
-		slot, err := readSlot(bounded, replica, c, id)
-		cancel()
-		if err == nil && slot != nil {
-			return slot
-		}
+	optional := objread.Optional{Patience: replicaPatience}
+	var tail objread.Tail
+	err := objread.Any(ctx, replicas, func(replica *objstore.Store) error {
+		return optional.Read(ctx, replica, func(ctx context.Context) (err error) {
+			tail, err = objread.Footer(ctx, replica, slotAt(c, id))
+			return err
+		})
+	})
+	if err != nil {
+		return nil
 	}
-	return nil
+	return tail.Footer
 }
 
 // readSlot returns nil if no valid slot is at the position.
 func readSlot(ctx context.Context, store *objstore.Store, c segment.Chain, id segment.ID) (*segment.Footer, error) {
-	footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, segment.SlotKey(c, id), n)
-		return tail, info.Size, err
-	})
-	switch {
-	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrCorrupt), segment.IsStructural(err):
-		return nil, nil
-	case err != nil:
-		return nil, fmt.Errorf("check the end of chain %s: %w", c, err)
-	case footer.Slot == nil || footer.Slot.Chain != c || footer.Slot.ID != id:
+	tail, err := objread.Footer(ctx, store, slotAt(c, id))
+	if objread.IsLost(err) {
 		return nil, nil
 	}
-	return footer, nil
+	if err != nil {
+		return nil, fmt.Errorf("check the end of chain %s: %w", c, err)
+	}
+	return tail.Footer, nil
+}
+
+func slotAt(c segment.Chain, id segment.ID) objread.Object {
+	return objread.Object{Key: segment.SlotKey(c, id), Identity: objread.SlotAt(c, id)}
 }

@@ -2,10 +2,10 @@ package lostrows
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -33,14 +33,9 @@ func Unaccepted(ctx context.Context, cat Lister, chain segment.Chain) (lost []ca
 
 // MayBeIn reports whether any copy of a slot has seqs of the lost refs, or is unreadable.
 func MayBeIn(ctx context.Context, set objstore.Set, key string, lost []catalog.Ref) (bool, error) {
-	for _, store := range set {
-		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-			tail, info, err := store.ReadSuffix(ctx, key, n)
-			return tail, info.Size, err
-		})
-		switch {
-		case errors.Is(err, objstore.ErrNotFound):
-		case errors.Is(err, objstore.ErrCorrupt), segment.IsStructural(err):
+	for tail, err := range objread.EveryFooter(ctx, set, objread.Object{Key: key}) {
+		switch footer := tail.Footer; {
+		case objread.IsDamaged(err):
 			return true, nil // its seqs are unknown, and the read itself may have been faulty
 		case err != nil:
 			return false, err

@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -50,15 +51,15 @@ func PickRows(ctx context.Context, classes objstore.Classes, picks []Pick) {
 }
 
 func pickFrom(ctx context.Context, store *objstore.Store, key string, byStream map[string]Pick) error {
-	footer, err := readFooter(ctx, store, key)
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
 	if err != nil {
 		return err
 	}
 	var wanted segment.Footer
 	var picks []Pick
-	for _, c := range footer.Chunks {
+	for _, c := range tail.Footer.Chunks {
 		p, ok := byStream[c.Stream]
-		if !ok || !matchesRef(&c, p.Ref) {
+		if !ok || !objread.MatchesRef(&c, p.Ref) {
 			continue
 		}
 		if c.Epoch == p.Ref.Epoch && c.Last >= p.From && c.First <= p.Ref.Last {

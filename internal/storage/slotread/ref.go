@@ -2,10 +2,9 @@ package slotread
 
 import (
 	"context"
-	"errors"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -34,36 +33,31 @@ func RowsIn(from, to segment.Seq, visit func(segment.Row) (more bool), cleaned f
 }
 
 // EachFrame visits the frames of those chunks of a ref that have rows in [from, to]. If a copy of the
-// object is missing or corrupt, it continues in the next bucket.
+// object cannot be read, it continues in the next bucket.
 func EachFrame(ctx context.Context, classes objstore.Classes, ref *catalog.Ref, from, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
 	set, err := classes.Set(string(ref.Class))
 	if err != nil {
 		return err
 	}
-	var visitErr error
-	for _, store := range set {
-		err = eachFrameIn(ctx, store, ref, &from, to, func(f *segment.Frame) (more bool, _ error) {
-			more, visitErr = visit(f)
-			return more, visitErr
+	return objread.Any(ctx, set, func(store *objstore.Store) error {
+		return eachFrameIn(ctx, store, ref, &from, to, func(f *segment.Frame) (bool, error) {
+			more, err := visit(f)
+			if err != nil {
+				return false, objread.Abort(err)
+			}
+			return more, nil
 		})
-		if visitErr != nil || !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, objstore.ErrCorrupt) && !segment.IsStructural(err) {
-			break
-		}
-	}
-	return err
+	})
 }
 
 // eachFrameIn advances from past each chunk that it has visited.
 func eachFrameIn(ctx context.Context, store *objstore.Store, ref *catalog.Ref, from *segment.Seq, to segment.Seq, visit func(*segment.Frame) (more bool, _ error)) error {
-	footer, err := readFooter(ctx, store, ref.Key)
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: ref.Key, Identity: objread.Serving(ref)})
 	if err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(footer.Chunks, func(c segment.Chunk) bool { return matchesRef(&c, ref) }) {
-		return &segment.CorruptionError{File: ref.Key, Reason: "it does not match the slot registered in the catalog; run strandline fsck"}
+		return segment.InFile(err, ref.Key, 0)
 	}
 	var wanted segment.Footer
-	for _, chunk := range footer.Chunks {
+	for _, chunk := range tail.Footer.Chunks {
 		if chunk.Stream == ref.Stream && chunk.Epoch == ref.Epoch && chunk.Last >= *from && chunk.First <= to {
 			wanted.Chunks = append(wanted.Chunks, chunk)
 		}
@@ -82,15 +76,6 @@ func eachFrameIn(ctx context.Context, store *objstore.Store, ref *catalog.Ref, f
 	return nil
 }
 
-// matchesRef reports whether a chunk can be the one that a ref was registered with. Only a slot's
-// key can hold other rows: writers compete for it, and the loser's upload succeeds if the slot is lost.
-func matchesRef(c *segment.Chunk, ref *catalog.Ref) bool {
-	if !ref.IsSlot() {
-		return true
-	}
-	return c.Stream == ref.Stream && c.Sum == ref.Sum
-}
-
 func eachFrameOf(chunk []byte, visit func(*segment.Frame) (more bool, _ error)) (more bool, _ error) {
 	for len(chunk) > 0 {
 		f, n, err := segment.ParseChunkFrame(chunk)
@@ -103,11 +88,4 @@ func eachFrameOf(chunk []byte, visit func(*segment.Frame) (more bool, _ error)) 
 		chunk = chunk[n:]
 	}
 	return true, nil
-}
-
-func readFooter(ctx context.Context, store *objstore.Store, key string) (*segment.Footer, error) {
-	return segment.ReadFooter(func(n int64) ([]byte, int64, error) {
-		tail, info, err := store.ReadSuffix(ctx, key, n)
-		return tail, info.Size, err
-	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -61,7 +62,7 @@ func snapshotSurvives(ctx context.Context, b absorb.Bucket, row catalog.ChainRow
 	}
 	last, start, err := readStart(ctx, b, row.Chain, row.AbsorbedEnd-1)
 	switch {
-	case isDamage(err):
+	case objread.IsLost(err):
 		return start, false, nil
 	case err != nil:
 		return start, false, err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
@@ -36,7 +37,7 @@ func (w WindowPolicy) survives(ctx context.Context, b absorb.Bucket, row catalog
 	snapshot := last
 	if last.ProducersFrom != 0 {
 		var err error
-		if _, snapshot, err = readStart(ctx, b, row.Chain, last.ProducersFrom); err != nil && !isDamage(err) {
+		if _, snapshot, err = readStart(ctx, b, row.Chain, last.ProducersFrom); err != nil && !objread.IsLost(err) {
 			return false, err
 		}
 		// Void slots move segments to other positions.

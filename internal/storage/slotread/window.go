@@ -9,8 +9,8 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -136,7 +136,7 @@ func (r *windowReplay) run(ctx context.Context) error {
 func (r *windowReplay) lineage(ctx context.Context, fetched []*slotProducers) (slots []*slotProducers, continues bool, _ error) {
 	for _, p := range fetched {
 		p = r.resolve(ctx, p, r.want)
-		if p.err != nil && !isDamage(p.err) {
+		if p.err != nil && !objread.IsLost(p.err) {
 			return nil, false, p.err
 		}
 		if !p.holds(r.want) {
@@ -155,10 +155,6 @@ func (r *windowReplay) lineage(ctx context.Context, fetched []*slotProducers) (s
 	return slots, r.skipped < producerWalk, nil
 }
 
-func isDamage(err error) bool {
-	return segment.IsStructural(err) || errors.Is(err, objstore.ErrNotFound)
-}
-
 // replay reads slots in groups. It stops at a damaged one, or once the table is complete.
 func (r *windowReplay) replay(ctx context.Context, slots []*slotProducers) (intact bool, _ error) {
 	for len(slots) > 0 {
@@ -169,11 +165,11 @@ func (r *windowReplay) replay(ctx context.Context, slots []*slotProducers) (inta
 			wg.Go(func() { p.err = p.readAnyCopy(ctx, r.bucket, r.Row) })
 		}
 		wg.Wait()
-		if i := slices.IndexFunc(group, func(p *slotProducers) bool { return p.err != nil && !isDamage(p.err) }); i >= 0 {
+		if i := slices.IndexFunc(group, func(p *slotProducers) bool { return p.err != nil && !objread.IsLost(p.err) }); i >= 0 {
 			return false, group[i].err
 		}
 		for _, p := range group {
-			if isDamage(p.err) {
+			if objread.IsLost(p.err) {
 				return false, nil
 			}
 			if r.passed(p); r.complete {
