@@ -4,6 +4,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,6 +21,15 @@ type Bounds struct {
 	Since time.Time
 	// Until omits rows with this timestamp or a later one.
 	Until time.Time
+	// PublishedOnly omits rows that are mirrored but not yet in the bucket. A shard's owner reads
+	// those from its disk.
+	PublishedOnly bool
+
+	// Watcher receives the origin of the rows in a read of one stream. It is for Strandline's own
+	// servers; other programs leave it nil.
+	Watcher *records.Watcher
+	// Streams limits a scan to some streams. It too is for Strandline's own servers.
+	Streams selection.Streams
 }
 
 // MinTime is Since as a row timestamp, clamped to the range that timestamps can have.

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -107,12 +106,8 @@ const (
 
 // start launches the feeder; close ends everything it started and waits for it. The
 // buffers and the read-ahead are those of the read, from one pipeline of it to the next.
-func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahead int64) *pipeline {
+func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahead, room int64) *pipeline {
 	ctx, cancel := context.WithCancelCause(ctx)
-	room := r.share()
-	if records.WatcherOf(ctx) != nil {
-		room = min(room, max(fetchAheadBytes/max(r.reads.Load(), 1), leastShare))
-	}
 	ahead = min(max(ahead, firstAheadBytes), room)
 	lender.begin()
 	p := &pipeline{

@@ -52,10 +52,10 @@ func afterPlan(p *catalog.Plan, planErr error, to segment.Pos) (_ segment.Pos, n
 // published since that plan, it reports that the read needs another.
 func (rd *reading) mirrored(ctx context.Context, p *catalog.Plan, planErr error) (again bool, _ error) {
 	planned, needed := afterPlan(p, planErr, rd.to)
-	if !needed {
+	if !needed || rd.publishedOnly {
 		return false, planErr
 	}
-	w := &mirrorWalk{planned: planned, next: rd.next, to: rd.to, ttl: p.TTL, yield: func(row ShardRow) bool {
+	w := &mirrorWalk{planned: planned, next: rd.next, to: rd.to, ttl: p.TTL, gaps: rd.watcher.IfGaps(), yield: func(row ShardRow) bool {
 		if !rd.times.contains(row.Time) {
 			return true
 		}
@@ -92,6 +92,9 @@ func (sc *scan) withMirrored(ctx context.Context, row catalog.ChainRow) error {
 }
 
 func (sc *scan) mirrored(ctx context.Context) error {
+	if sc.bounds.PublishedOnly {
+		return nil
+	}
 	table, err := sc.reader.mirror.Table(ctx)
 	if table == nil {
 		return err
@@ -119,11 +122,11 @@ func (sc *scan) mirrored(ctx context.Context) error {
 // with planErr, which it returns unless mirrored rows make up for it.
 func (s *tailSearch) searchMirror(ctx context.Context, p *catalog.Plan, planErr error) error {
 	planned, needed := afterPlan(p, planErr, s.bounds.To)
-	if !needed {
+	if !needed || s.bounds.PublishedOnly {
 		return planErr
 	}
 	tail := holes.Tail{Want: s.want, To: s.bounds.To}
-	w := &mirrorWalk{planned: planned, next: s.from, to: s.bounds.To, ttl: p.TTL, yield: func(row ShardRow) bool {
+	w := &mirrorWalk{planned: planned, next: s.from, to: s.bounds.To, ttl: p.TTL, gaps: s.gaps, yield: func(row ShardRow) bool {
 		if s.bounds.times().contains(row.Time) {
 			tail.Add(segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, holes.LastSeq(s.gaps, row.Seq))
 		}

@@ -26,7 +26,8 @@ type mirrorWalk struct {
 	reader *Reader
 	table  mirrortable.Store
 	query  mirrortable.Query
-	ttl    time.Duration // of the caller's plan, or zero
+	ttl    time.Duration    // of the caller's plan, or zero
+	gaps   *records.Watcher // nil unless a row can stand for a hole
 	yield  func(ShardRow) bool
 
 	planned segment.Pos // the caller has dealt with the published rows before it
@@ -182,7 +183,7 @@ func (w *mirrorWalk) deliverEntry(ctx context.Context, p *mirrortable.Piece, e *
 	if e.Hole.Rows == 0 {
 		return w.deliverBatch(ctx, p, &e.Batch)
 	}
-	watcher := holes.WatcherOf(ctx)
+	watcher := w.gaps
 	from, end := later(w.next, segment.Pos{Epoch: p.Chain.Epoch}), segment.Pos{Epoch: p.Chain.Epoch, Seq: e.Hole.Last + 1}
 	if watcher == nil || !from.Less(end) {
 		return nil

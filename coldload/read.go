@@ -96,7 +96,7 @@ func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos
 	return func(yield func(Row, error) bool) {
 		defer r.begin()()
 		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), times: b.times(), yield: yield}
-		rd.fromStart, rd.watcher = from == segment.Pos{}, records.WatcherOf(ctx)
+		rd.fromStart, rd.watcher, rd.publishedOnly = from == segment.Pos{}, b.Watcher, b.PublishedOnly
 		if rd.paged = b.paged(); rd.paged {
 			if p := r.pages.take(pageKey{stream: stream}, from); p != nil {
 				rd.kept = p.chunks
@@ -122,6 +122,8 @@ type reading struct {
 	times     timeRange // other rows are omitted
 	fromStart bool      // it reads from the first live row, and has yielded none yet
 	trimmed   bool      // revalidate found that a trim has overtaken it
+
+	publishedOnly bool
 
 	plan    planned // the rows of its refs are being delivered
 	stuck   replans
@@ -260,7 +262,7 @@ func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, err
 		}
 		rd.kept.close() // a read that stays open would hold that chunk until it ends
 	}
-	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead)
+	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead, rd.room())
 	defer pl.close()
 	for f := range pl.queue {
 		select {

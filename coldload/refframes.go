@@ -2,7 +2,6 @@ package coldload
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,9 +23,13 @@ var frameBodies = sync.Pool{New: func() any { return new([leastShare]byte) }}
 // Consecutive refs that are close together in one object share a GET, whatever their streams. The
 // caller may keep the frames. After an error, those of the refs that could not be read are nil.
 func (r *Reader) RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, error) {
+	return r.WatchedFrames(ctx, refs, records.Watcher{})
+}
+
+// WatchedFrames is RefFrames for Strandline's own servers. The watcher says which chunks stay encoded.
+func (r *Reader) WatchedFrames(ctx context.Context, refs []*catalog.Ref, watcher records.Watcher) ([][]byte, error) {
 	defer r.begin()()
 	pieces, frames := make([]piece, len(refs)), make([][]byte, len(refs))
-	watcher := cmp.Or(records.WatcherOf(ctx), new(records.Watcher))
 	for i, ref := range refs {
 		if ref.Chunks != 1 || ref.Kind == catalog.RefLost || !ref.Kind.Known() {
 			return frames, fmt.Errorf("%w: the ref of stream %q at %s is not one stored chunk; use Rows", segment.ErrInvalid, ref.Stream, ref.FirstPos())
@@ -95,7 +98,7 @@ func staysCompressed(ref *catalog.Ref) bool {
 
 // decoder verifies the checksums at once, so that a damaged chunk is read from the next bucket.
 func (p *piece) decoder(stored []byte) (records.Decoder, error) {
-	if _, err := segment.DecodeChunk(&p.chunk, stored); err != nil { // RefFrames has removed its codec
+	if _, err := segment.DecodeChunk(&p.chunk, stored); err != nil { // WatchedFrames has removed its codec
 		return nil, &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}
 	}
 	stored = bytes.Clone(stored)

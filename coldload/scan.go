@@ -52,9 +52,9 @@ func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segme
 		defer r.begin()()
 		sc := &scan{
 			reader: r, chain: chain, next: from, yield: yield, trims: catalog.Trims{},
-			bounds: b, left: b.rows(), times: b.times(),
+			bounds: b, left: b.rows(), times: b.times(), only: b.Streams,
 		}
-		if sc.only = selection.From(ctx); sc.only != nil {
+		if sc.only != nil {
 			sc.selectedRefs = int(r.share() / selectedRefBytes)
 		}
 		if err := sc.told(ctx, sc.run(ctx)); err != nil && !sc.over {

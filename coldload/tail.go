@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,7 +19,7 @@ import (
 // without a time bound its cost depends on n, not on the length of the stream.
 func (r *Reader) TailStart(ctx context.Context, stream string, from segment.Pos, b Bounds, n int) (start segment.Pos, rows int, err error) {
 	for range r.cfg.Replans {
-		s := tailSearch{reader: r, stream: stream, from: from, bounds: b, want: n, gaps: holes.WatcherOf(ctx)}
+		s := tailSearch{reader: r, stream: stream, from: from, bounds: b, want: n, gaps: b.Watcher.IfGaps()}
 		if err = s.run(ctx); !errors.Is(err, mirror.ErrAbsorbed) && (!s.started || !isGone(err) && !isTrimmed(err)) {
 			return s.start, s.found, err
 		}

@@ -10,6 +10,15 @@ import (
 // fetchAheadBytes bounds the read-ahead of all fetches, which pause between a consumer's requests.
 const fetchAheadBytes = 48 << 20
 
+// room returns the memory that the read's next pipeline may use.
+func (rd *reading) room() int64 {
+	r := rd.reader
+	if rd.watcher == nil {
+		return r.share()
+	}
+	return min(r.share(), max(fetchAheadBytes/max(r.reads.Load(), 1), leastShare))
+}
+
 func (rd *reading) takesWhole() bool { return rd.watcher != nil && rd.watcher.Whole }
 
 func (rd *reading) takesBatch() bool { return rd.watcher != nil && rd.watcher.TakesBatch() }

@@ -30,10 +30,16 @@ import (
 // serves no rows, for some may never enter the history. A row's bytes stay valid, and
 // are shared with the rows next to it: they must not be changed.
 func (w *Writer) Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error] {
+	return topicLog{w}.ReadWatched(ctx, stream, from, to, nil)
+}
+
+func (l topicLog) ReadWatched(ctx context.Context, stream string, from, to segment.Seq, watcher *records.Watcher) iter.Seq2[segment.Row, error] {
 	return func(yield func(segment.Row, error) bool) {
-		s, err := w.routeRead(ctx, stream)
+		s, err := l.w.routeRead(ctx, stream)
 		if err == nil {
-			err = s.read(ctx, stream, from, to, func(_ string, r segment.Row) bool { return yield(r, nil) })
+			reader := s.reader(stream, from, to)
+			reader.watcher = watcher
+			err = s.readWith(ctx, reader, func(_ string, r segment.Row) bool { return yield(r, nil) })
 		}
 		if err != nil {
 			yield(segment.Row{}, err)
@@ -88,11 +94,14 @@ func (s *shardLog) unreadableNow() error {
 }
 
 func (s *shardLog) read(ctx context.Context, stream string, from, to segment.Seq, yield func(string, segment.Row) bool) error {
+	return s.readWith(ctx, s.reader(stream, from, to), yield)
+}
+
+func (s *shardLog) readWith(ctx context.Context, r rowReader, yield func(string, segment.Row) bool) error {
 	if err := s.unreadableNow(); err != nil {
 		return err
 	}
 	s.index.settle()
-	r := s.reader(stream, from, to)
 	err := r.run(ctx, yield)
 	if segment.IsStructural(err) {
 		s.corrupt.Add(1)
@@ -123,6 +132,7 @@ type rowReader struct {
 	from, to  segment.Seq
 	may       func() error // asked before each frame's rows are given out
 	watermark func() segment.Seq
+	watcher   *records.Watcher // may be nil
 
 	// ReadFrames sets these, in place of a function that takes each row.
 	yieldFrame func(*segment.Frame) bool
@@ -192,7 +202,7 @@ func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, seg
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	src := frameSource{file: f, id: v.id, scratch: r.scratch}
-	b, watcher := new(segment.Batch), records.WatcherOf(ctx)
+	b, watcher := new(segment.Batch), r.watcher
 	if watcher != nil {
 		defer func() { watcher.Origin = records.Origin{} }()
 	}

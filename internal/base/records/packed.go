@@ -1,7 +1,6 @@
 package records
 
 import (
-	"context"
 	"errors"
 	"slices"
 )
@@ -75,7 +74,7 @@ type Watcher struct {
 	// Gaps makes a read yield one row for each run of cleaned rows, with only their first seq and
 	// greatest time. A search for the last N rows then counts cleaned rows too.
 	Gaps bool
-	// Decoders is nil, or has an element for each ref of a call of RefFrames. For a zstd chunk that
+	// Decoders is nil, or has an element for each ref of a call of WatchedFrames. For a zstd chunk that
 	// StaysCompressed, that call then sets the element and returns no frames.
 	Decoders []Decoder
 }
@@ -97,15 +96,10 @@ func (w *Watcher) TakesBatch() bool {
 	return w.Whole
 }
 
-type watcherKey struct{}
-
-// Watch returns a context whose reads report to w.
-func Watch(ctx context.Context, w *Watcher) context.Context {
-	return context.WithValue(ctx, watcherKey{}, w)
-}
-
-// WatcherOf returns nil for an ordinary read.
-func WatcherOf(ctx context.Context) *Watcher {
-	w, _ := ctx.Value(watcherKey{}).(*Watcher)
-	return w
+// IfGaps returns the watcher if it wants gaps, and otherwise nil. w may be nil.
+func (w *Watcher) IfGaps() *Watcher {
+	if w != nil && w.Gaps {
+		return w
+	}
+	return nil
 }

@@ -204,8 +204,8 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	}
 	below := s.Last.Next()
 	// A gap with a row to keep is kept whole, so the first offset passes no row that is too young.
-	withGaps := records.Watch(ctx, &records.Watcher{Gaps: true})
-	for row, err := range m.reader.RowsWithin(withGaps, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1}) {
+	withGaps := &records.Watcher{Gaps: true}
+	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1, Watcher: withGaps}) {
 		if err != nil {
 			return s, false, fmt.Errorf("find the first row to keep: %w", err)
 		}
@@ -220,7 +220,7 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	// LiveFrom can advance without passing a row of this stream, so only the first row shows whether
 	// any is deleted. If it is unreadable, it counts as deleted: that must not prevent the trim.
 	unchanged = true
-	for row, err := range m.reader.RowsWithin(withGaps, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1}) {
+	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1, Watcher: withGaps}) {
 		unchanged = err == nil && !row.Pos().Less(below)
 	}
 	if below, err = m.trimStranded(ctx, &s, t, below); err != nil || below == (segment.Pos{}) {

@@ -171,8 +171,8 @@ func (s *datedScan) readFirstToKeep(ctx context.Context, plan catalog.Plan, from
 		return 0, err
 	}
 	// As in a trim by time, a gap with a row to keep is kept whole.
-	withGaps := records.Watch(ctx, &records.Watcher{Gaps: true})
-	for row, err := range reader.RowsWithin(withGaps, plan.Stream.Name, from, within) {
+	within.Watcher = &records.Watcher{Gaps: true}
+	for row, err := range reader.RowsWithin(ctx, plan.Stream.Name, from, within) {
 		if err == nil {
 			s.keptTimes.put(rowID{plan.Refs[0].StreamID, row.Pos()}, []int64{row.Time}, maxCachedRuns)
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
@@ -167,7 +168,7 @@ func (b *bucket) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, error
 	return catalog.Plan{LiveFrom: b.live}, nil
 }
 
-func (b *bucket) RefFrames(context.Context, []*catalog.Ref) ([][]byte, error) {
+func (b *bucket) WatchedFrames(context.Context, []*catalog.Ref, records.Watcher) ([][]byte, error) {
 	panic("only Kafka fetches read refs")
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -55,7 +56,7 @@ type Reader interface {
 	RowsWithin(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.Row, error]
 	TailStart(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, n int) (segment.Pos, int, error)
 	SplitRefs(ctx context.Context, refs []*catalog.Ref) ([][]catalog.Ref, error)
-	RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, error)
+	WatchedFrames(ctx context.Context, refs []*catalog.Ref, w records.Watcher) ([][]byte, error)
 	ShardScanner
 	Check(ctx context.Context, stream string, tok segment.Token) error
 	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error

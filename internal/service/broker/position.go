@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -69,6 +70,8 @@ type Range struct {
 	// FromEnd starts Tail rows before the end of a stream.
 	FromEnd bool
 	Tail    int
+
+	watcher *records.Watcher // may be nil
 }
 
 // ParseRange reads the positions of a Range: from and to are inclusive, and after is the position
@@ -98,7 +101,7 @@ func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error
 }
 
 func (r *Range) bounds() coldload.Bounds {
-	return coldload.Bounds{To: r.To, Limit: r.Limit, Since: r.Since, Until: r.Until}
+	return coldload.Bounds{To: r.To, Limit: r.Limit, Since: r.Since, Until: r.Until, Watcher: r.watcher}
 }
 
 func later(a, b segment.Pos) segment.Pos {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -61,7 +60,7 @@ func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bo
 	if search.log.Exists() {
 		switch err := search.run(ctx); {
 		case err == nil:
-			end, ctx = search.end, mirror.Omit(ctx)
+			end, search.cold.PublishedOnly = search.end, true
 		case !follow || !LogStopped(err):
 			return end, err
 		default:
@@ -145,8 +144,8 @@ func nextTailWindow(width segment.Seq, rows int) segment.Seq {
 func (l *localSearch) count(ctx context.Context, from, to segment.Seq) (read int, _ error) {
 	r := l.want
 	minTime, maxTime := l.cold.MinTime(), l.cold.MaxTime()
-	wanted, gaps := holes.Tail{Want: r.Tail - l.end.rows, From: r.From, To: r.To}, holes.WatcherOf(ctx)
-	for row, err := range l.log.epoch.diskRows(ctx, l.stream, from, to) {
+	wanted, gaps := holes.Tail{Want: r.Tail - l.end.rows, From: r.From, To: r.To}, r.watcher.IfGaps()
+	for row, err := range l.log.epoch.writerRows(ctx, l.stream, from, to, r.watcher) {
 		if err != nil {
 			return read, err
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/txn"
-	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -243,9 +242,9 @@ func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) erro
 // readBucket reads up to a seq, or with 0 all published and mirrored rows.
 func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
 	b := r.times
-	b.To.Seq = to
+	b.To.Seq, b.Streams = to, r
 	return r.deliverStored(ctx, Origin{}, func() iter.Seq2[coldload.ShardRow, error] {
-		return r.reader.ScanWithin(selection.With(ctx, r), r.chain, r.next, b)
+		return r.reader.ScanWithin(ctx, r.chain, r.next, b)
 	})
 }
 

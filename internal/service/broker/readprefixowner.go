@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -67,8 +66,10 @@ func (r *prefixRead) skipOwner(ctx context.Context) error {
 
 func (r *prefixRead) readDisk(ctx context.Context, log Log) error {
 	if log.Exists() {
+		b := r.times
+		b.Streams = r
 		scan := func() iter.Seq2[coldload.ShardRow, error] {
-			return log.epoch.shardSource(r.chain).RowsWithin(selection.With(ctx, r), r.chain, r.next, r.times)
+			return log.epoch.shardSource(r.chain).RowsWithin(ctx, r.chain, r.next, b)
 		}
 		// A source that no longer has the shard ends with the published rows, without an error.
 		if err := r.deliverStored(ctx, Origin{Chain: r.chain, Term: log.term}, scan); err != nil || r.done || r.LogOf(r.chain) == log {

@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/holes"
@@ -41,7 +40,7 @@ func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos,
 	return func(yield func(Row, error) bool) {
 		r := &streamRead{
 			epoch: e, streamOptions: o, stream: stream, next: from, resumed: from != segment.Pos{},
-			bounds: b, minTime: b.MinTime(), maxTime: b.MaxTime(), yield: yield, gaps: holes.WatcherOf(ctx),
+			bounds: b, minTime: b.MinTime(), maxTime: b.MaxTime(), yield: yield, gaps: b.Watcher.IfGaps(),
 		}
 		if err := r.run(ctx); err != nil && !r.done {
 			if errors.Is(err, ErrNoStream) && from != (segment.Pos{}) {
@@ -230,7 +229,7 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 		return nil
 	}
 	if r.owned {
-		ctx = mirror.Omit(ctx)
+		b.PublishedOnly = true
 	}
 	err := r.deliver(r.reader.RowsWithin(ctx, r.stream, r.next, b))
 	if errors.Is(err, catalog.ErrNotFound) {
@@ -289,7 +288,7 @@ func (r *streamRead) readDisk(ctx context.Context, trims *trimFilter) error {
 		last = to.Seq
 	}
 	row := Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: r.number}, Term: r.origin.termIn(r.number)}
-	for stored, err := range r.writer.Read(ctx, r.stream, first, last) {
+	for stored, err := range r.writerRows(ctx, r.stream, first, last, r.bounds.Watcher) {
 		if err != nil {
 			return err
 		}
@@ -300,6 +299,14 @@ func (r *streamRead) readDisk(ctx context.Context, trims *trimFilter) error {
 		}
 	}
 	return nil
+}
+
+// writerRows reads a stream from the writer's files for a watcher, which may be nil.
+func (e *epoch) writerRows(ctx context.Context, stream string, from, to segment.Seq, w *records.Watcher) iter.Seq2[segment.Row, error] {
+	if w == nil {
+		return e.writer.Read(ctx, stream, from, to)
+	}
+	return e.writer.Topics().ReadWatched(ctx, stream, from, to, w)
 }
 
 // diskRows yields a stream's rows in the writer's files, including trimmed ones.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -41,12 +42,12 @@ func (v *StreamView) BucketRows(ctx context.Context, from segment.Pos, b coldloa
 }
 
 // CountBack returns the position of the first of the last n rows from a position on, and how many
-// of them are live.
-func (v *StreamView) CountBack(ctx context.Context, from segment.Pos, n int64) (segment.Pos, int64, error) {
+// of them are live. Cleaned rows count only for a watcher that wants gaps. w may be nil.
+func (v *StreamView) CountBack(ctx context.Context, from segment.Pos, n int64, w *records.Watcher) (segment.Pos, int64, error) {
 	if v.last == (segment.Pos{}) {
 		return segment.Pos{}, 0, nil
 	}
-	found, err := v.epoch.findEnd(ctx, v.stream, &Range{From: from, To: v.last, Tail: int(min(n, math.MaxInt))}, false)
+	found, err := v.epoch.findEnd(ctx, v.stream, &Range{From: from, To: v.last, Tail: int(min(n, math.MaxInt)), watcher: w}, false)
 	if IsAbsent(err) {
 		return segment.Pos{}, 0, nil
 	}

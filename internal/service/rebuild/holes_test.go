@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/state/formatlevel"
@@ -193,7 +194,7 @@ func TestBatchesBetweenHolesStayPacked(t *testing.T) {
 		for _, step := range []func(){s.publish, s.drain} {
 			step()
 			w, batches := &records.Watcher{Whole: true}, 0
-			for _, err := range s.reader().Rows(records.Watch(s.ctx, w), partition, segment.Pos{}, segment.Pos{}) {
+			for _, err := range s.reader().RowsWithin(s.ctx, partition, segment.Pos{}, coldload.Bounds{Watcher: w}) {
 				s.ok(err)
 				batches++
 			}

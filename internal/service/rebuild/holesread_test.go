@@ -28,7 +28,7 @@ func (s *holeSite) view(b *broker.Session, stream string) *broker.StreamView {
 }
 
 func (s *holeSite) countBack(b *broker.Session, stream string, n int64) segment.Pos {
-	at, found, err := s.view(b, stream).CountBack(records.Watch(s.ctx, &records.Watcher{Gaps: true}), segment.Pos{}, n)
+	at, found, err := s.view(b, stream).CountBack(s.ctx, segment.Pos{}, n, &records.Watcher{Gaps: true})
 	if err != nil || found != n {
 		s.Fatalf("%s: counted back %d of %d offsets: %v", stream, found, n, err)
 	}
@@ -58,7 +58,7 @@ func (s *holeSite) checkAll() {
 func (s *holeSite) checkOffsets(b *broker.Session, stream string, from segment.Pos, next int64) {
 	s.Helper()
 	w := &records.Watcher{Gaps: true}
-	for r, err := range s.view(b, stream).Rows(records.Watch(s.ctx, w), from, coldload.Bounds{}) {
+	for r, err := range s.view(b, stream).Rows(s.ctx, from, coldload.Bounds{Watcher: w}) {
 		s.ok(err)
 		offset, n := w.Offset, int64(w.Count)
 		if !w.Gap {

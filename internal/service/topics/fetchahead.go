@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -146,9 +145,9 @@ func (r *partitionRead) openAhead(ctx context.Context) *openRead {
 		return nil
 	}
 	o := &openRead{partition: r.open, mark: r.mark, watcher: records.Watcher{Whole: true, Gaps: true}}
-	ctx, o.cancel = context.WithCancel(records.Watch(mirror.Omit(context.WithoutCancel(ctx)), &o.watcher))
+	ctx, o.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	// With a limit, the read starts from the chunk that the previous page left.
-	b := coldload.Bounds{To: to, Limit: int(min(r.end.Next-r.at.offset, 1<<31-2))}
+	b := coldload.Bounds{To: to, Limit: int(min(r.end.Next-r.at.offset, 1<<31-2)), PublishedOnly: true, Watcher: &o.watcher}
 	o.next, o.stop = iter.Pull(o.fill(r.BucketRows(ctx, r.at.pos, b)))
 	return o
 }

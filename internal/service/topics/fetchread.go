@@ -135,7 +135,7 @@ func (r *partitionRead) checkUnpublished(ctx context.Context) error {
 	}
 	if ahead := r.offset - r.End; ahead < int64(next) {
 		all := r.open.log.View(r.stream, segment.Pos{Epoch: r.open.log.Chain().Epoch, Seq: next - 1})
-		_, rows, err := all.CountBack(ctx, bookmarkAtEnd(r.end).pos, ahead)
+		_, rows, err := all.CountBack(ctx, bookmarkAtEnd(r.end).pos, ahead, nil)
 		if rows == ahead || err != nil && !overtaken(err) {
 			return err
 		}
@@ -239,7 +239,7 @@ func (r *partitionRead) readPage(ctx context.Context) error {
 	rows := int(min(max(int64(room-room/8)/int64(cmp.Or(r.at.rowBytes, guessedRowBytes)), 1), r.end.Next-r.at.offset))
 	seen, surplus, watcher := 0, 0, &records.Watcher{Gaps: true, WholeSparse: true}
 	pageEnd := r.at.rowOffset() + int64(rows)
-	for row, err := range r.Rows(records.Watch(ctx, watcher), r.at.pos, coldload.Bounds{Limit: rows}) {
+	for row, err := range r.Rows(ctx, r.at.pos, coldload.Bounds{Limit: rows, Watcher: watcher}) {
 		if err == nil && !r.More {
 			err = r.add(&row, &watcher.Origin)
 		}

@@ -35,15 +35,15 @@ func (v *partitionView) outOfRange(offset int64) error {
 
 // CountBack includes cleaned rows, because they keep their offsets.
 func (v *partitionView) CountBack(ctx context.Context, from segment.Pos, n int64) (segment.Pos, int64, error) {
-	return v.StreamView.CountBack(records.Watch(ctx, &records.Watcher{Gaps: true}), from, n)
+	return v.StreamView.CountBack(ctx, from, n, &records.Watcher{Gaps: true})
 }
 
 // firstRow returns the first row from a position on, and its time. If there is none, found is false.
 // Without a time bound, that can be a cleaned row.
 func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldload.Bounds) (at bookmark, rowTime int64, found bool, _ error) {
-	b.Limit = 1
 	watcher := &records.Watcher{Gaps: b.Since.IsZero()}
-	for row, err := range v.Rows(records.Watch(ctx, watcher), from, b) {
+	b.Limit, b.Watcher = 1, watcher
+	for row, err := range v.Rows(ctx, from, b) {
 		if from == (segment.Pos{}) && broker.IsAbsent(err) {
 			break
 		}

@@ -112,7 +112,7 @@ func (d *sharedDownload) read(ctx context.Context, chosen []sharedRef) {
 		refs[i] = r.Ref
 	}
 	decoders := make([]records.Decoder, len(refs))
-	frames, _ := d.broker.Parts().Reader.RefFrames(records.Watch(ctx, &records.Watcher{WholeSparse: true, Decoders: decoders}), refs)
+	frames, _ := d.broker.Parts().Reader.WatchedFrames(ctx, refs, records.Watcher{WholeSparse: true, Decoders: decoders})
 	for i, r := range chosen {
 		downloaded := len(frames[i]) > 0 || decoders[i] != nil
 		if s := r.of; len(s.chunks) == r.index && downloaded && !r.LastPos().Less(s.next) {

@@ -24,18 +24,9 @@ func NewSource(cat unwrap.Clock, classes objstore.Classes) *Source {
 	return &Source{catalog: cat, keys: NewKeyring(classes)}
 }
 
-type omitKey struct{}
-
-// Omit returns a context whose reads leave out mirrored rows. It is for a shard's owner, which
-// reads them from its disk.
-func Omit(ctx context.Context) context.Context { return context.WithValue(ctx, omitKey{}, true) }
-
 // Table returns the mirror, or nil if no row was mirrored when the caller's last catalog call
-// began, or if ctx is from Omit.
+// began.
 func (s *Source) Table(ctx context.Context) (mirrortable.Store, error) {
-	if ctx.Value(omitKey{}) != nil {
-		return nil, nil
-	}
 	table := s.table.Load()
 	if table == nil {
 		found, err := mirrortable.Of(ctx, s.catalog)

@@ -3,8 +3,10 @@ package topic
 import (
 	"context"
 	"errors"
+	"iter"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -129,6 +131,8 @@ type Log interface {
 	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
 	// With seq 0 it does not wait. End then covers those rows, apart from Begins.Withheld.
 	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
+	// ReadWatched is the writer's Read, and reports the origin of the rows to w.
+	ReadWatched(ctx context.Context, stream string, from, to segment.Seq, w *records.Watcher) iter.Seq2[segment.Row, error]
 	// ReadFrames yields the frames that the disk has between two seqs, inclusive. The first can start
 	// earlier. Rows may have been trimmed, and are valid only during the call.
 	ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func(*segment.Frame) bool) error

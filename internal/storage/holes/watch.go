@@ -1,19 +1,9 @@
 package holes
 
 import (
-	"context"
-
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
-
-// WatcherOf returns the context's watcher if it wants gaps, and otherwise nil.
-func WatcherOf(ctx context.Context) *records.Watcher {
-	if w := records.WatcherOf(ctx); w != nil && w.Gaps {
-		return w
-	}
-	return nil
-}
 
 // Announce describes a hole from a seq on to a watcher, and returns the row that stands for that part.
 // from must not be after the hole.

@@ -1,3 +1,3 @@
-// Package selection limits a shard scan to some streams. It travels in the context, because the
-// scan's exported signature cannot change.
+// Package selection limits a shard scan to some streams. A prefix read passes its selection in
+// coldload.Bounds, so that the scan downloads no other stream's chunks.
 package selection

@@ -17,14 +17,3 @@ type Streams interface {
 	// row's epoch as the scan knows it, or 0. An error ends the scan.
 	Advance(stream string, row segment.Pos, live segment.Seq) error
 }
-
-type key struct{}
-
-// With returns a context whose scans read only the selected streams.
-func With(ctx context.Context, s Streams) context.Context { return context.WithValue(ctx, key{}, s) }
-
-// From returns nil if all streams are wanted.
-func From(ctx context.Context) Streams {
-	s, _ := ctx.Value(key{}).(Streams)
-	return s
-}
