@@ -37,7 +37,7 @@ func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment
 		}
 	}
 	if ack == ackLeader {
-		s.wantSeal(end.Segment)
+		s.sealer.Want(end.Segment)
 	}
 	// The lease is asked again after the fsync: a process that was stalled in between
 	// may have lost the chain.
@@ -71,7 +71,7 @@ func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
 			// They stay in a segment that only the next start can seal.
 			return fmt.Errorf("the rows are durable in %s, but not in the bucket: %w", s.dir, s.poisoned(poison))
 		}
-		if s.wantSeal(id); look == nil {
+		if s.sealer.Want(id); look == nil {
 			look = time.Tick(poisonLook)
 		}
 		select {

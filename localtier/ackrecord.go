@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -157,7 +158,7 @@ func (s *shardLog) renewAckRecord(ctx context.Context) {
 	a := &s.acks
 	_ = s.withMark(ctx, func() {
 		if a.next == nil && s.ackRecordOutdated() {
-			_ = within(ctx, markTimeout, s.prepareAckRecord)
+			_ = timeout.Do(ctx, markTimeout, s.prepareAckRecord)
 		}
 		if a.next == nil {
 			return

@@ -61,12 +61,12 @@ func (s *shardLog) poisoned(err error) error {
 func (s *shardLog) leaseRefusal() error { return s.leaseRefusalAt(s.now()) }
 
 func (s *shardLog) leaseRefusalAt(now time.Time) error {
-	if s.cfg.AckAfterLease || s.lease.goodAt(now) {
+	if s.cfg.AckAfterLease || s.lease.GoodAt(now) {
 		return nil
 	}
 	return &ShardError{
 		Chain: s.chain, Dir: s.dir, Doing: "acknowledge", Kind: ErrLeaseLost,
-		Next: fmt.Sprintf("it expired at %s; appends resume once the catalog renews it", s.lease.end().Format(time.RFC3339)),
+		Next: fmt.Sprintf("it expired at %s; appends resume once the catalog renews it", s.lease.End().Format(time.RFC3339)),
 	}
 }
 

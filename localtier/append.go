@@ -47,7 +47,7 @@ func (s *shardLog) answer(ctx context.Context, last wal.Ticket, ack Ack, first s
 func (s *shardLog) settleThrough(last segment.Seq) {
 	// One of those whose frames one write made durable has them all settled.
 	if !s.index.has(last) && s.index.settle() >= s.cfg.MaxStreams {
-		s.wantSealNow()
+		s.sealer.WantNow()
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/localtier/internal/lease"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -77,7 +79,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	w.auto = &assigner{
 		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
-		trust: trust{heard: lease{life: assign.Trust, now: time.Now}}, prober: assign.NewProber(ctx),
+		trust: trust{heard: lease.Lease{Life: assign.Trust, Now: time.Now}}, prober: assign.NewProber(ctx),
 	}
 	if o.unchecked {
 		w.auto.bucketErr = witness.ErrUnchecked // until the first probe
@@ -91,7 +93,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(err, within(context.WithoutCancel(ctx), catalogTimeout, w.Close))
+		return nil, errors.Join(err, timeout.Do(context.WithoutCancel(ctx), catalogTimeout, w.Close))
 	}
 	return w, nil
 }
@@ -182,7 +184,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 			return s.release(ctx, "")
 		})
 		// If this fails, the other writers delete the record.
-		_ = within(ctx, assign.Heartbeat, func(ctx context.Context) error {
+		_ = timeout.Do(ctx, assign.Heartbeat, func(ctx context.Context) error {
 			return a.update(ctx, catalog.StateChange{Key: assign.MemberPrefix + a.id, Expect: catalog.AnyVersion, Delete: true})
 		})
 		err = errors.Join(err, a.lock.Close())

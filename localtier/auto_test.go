@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -263,7 +264,7 @@ func TestAutoFailover(t *testing.T) {
 		if _, _, err := a.Local(f.Context(), "s"); !errors.Is(err, catalog.ErrUnavailable) {
 			f.Errorf("read: %v", err)
 		}
-		a.auto.trust.heard.extend(time.Now()) // as if the writer had frozen after routing the append
+		a.auto.trust.heard.Extend(time.Now()) // as if the writer had frozen after routing the append
 		a.noCatalog.Store(false)
 		if err := send(a, 3); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrNotOwner) {
 			f.Errorf("append: %v", err)
@@ -379,7 +380,7 @@ func TestAutoMovesNothing(t *testing.T) {
 	})
 	withStandby(t, "failed drain", AckLocal, func(f *fleet, a, b *fleetWriter) {
 		a.noBucket.Store(true)
-		if err := within(f.Context(), 5*time.Second, a.Close); !errors.Is(err, ErrUnpublished) {
+		if err := timeout.Do(f.Context(), 5*time.Second, a.Close); !errors.Is(err, ErrUnpublished) {
 			f.Errorf("close: %v", err)
 		}
 		f.after(fleetLease/2, "[0]", b)
@@ -412,7 +413,7 @@ func TestAutoHandoverKilledAtEachStep(t *testing.T) {
 					a.noBucket.Store(true)
 				}
 			}))
-			err := within(f.Context(), 10*time.Second, a.Close)
+			err := timeout.Do(f.Context(), 10*time.Second, a.Close)
 			if finished = calls.Load() < step; finished {
 				noError(f.T, err)
 			}

@@ -192,8 +192,7 @@ func (a *assigner) startTidying(v *assign.View, dirs map[segment.Shard]segment.U
 			continue
 		}
 		if a.launch(jobKey{n, jobTidy}, func(ctx context.Context) error {
-			s := newShard(a.w.opts, a.bucket, n)
-			s.share(a.limits)
+			s := newShard(a.w.opts, a.bucket, n, a.limits)
 			if onDisk {
 				if err := s.tidy(ctx); err != nil {
 					return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -252,7 +253,7 @@ func (a *assigner) keepAlive(ctx context.Context) (stop func()) {
 	beating.Go(func() {
 		interval := func(wakeup.Outcome) time.Duration { return a.self.Interval() - a.w.opts.Config.jitter(fastRound) }
 		wakeup.Poll{Pause: interval}.Repeat(ctx, func() {
-			_ = within(ctx, catalogTimeout, a.heartbeat) // the next one is the retry
+			_ = timeout.Do(ctx, catalogTimeout, a.heartbeat) // the next one is the retry
 		})
 	})
 	return func() { cancel(); beating.Wait() }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -53,7 +54,7 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard, incumbent assig
 
 // give hands a shard over. If its rows cannot be published, the shard stays in service.
 func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) error {
-	if err := within(ctx, backlogTimeout, s.flush); err != nil {
+	if err := timeout.Do(ctx, backlogTimeout, s.flush); err != nil {
 		return err
 	}
 	if err := a.prober.Check(ctx, to); err != nil {
@@ -61,7 +62,7 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	}
 	ended := make(chan struct{})
 	s.auto.paused.Store(&ended)
-	if err := within(ctx, pauseTimeout, s.finishAppends); err != nil {
+	if err := timeout.Do(ctx, pauseTimeout, s.finishAppends); err != nil {
 		s.auto.paused.Store(nil)
 		close(ended)
 		return err
@@ -69,18 +70,12 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	a.w.removeShard(s)
 	close(ended)
 	// After a crash or an error from here on, the claim still names this writer, which resumes.
-	if err := within(ctx, catalogTimeout, func(ctx context.Context) error { return s.release(ctx, to.ID) }); err != nil {
+	if err := timeout.Do(ctx, catalogTimeout, func(ctx context.Context) error { return s.release(ctx, to.ID) }); err != nil {
 		return err
 	}
 	a.handovers.Add(1)
 	s.log.Info("shard handed over", "chain", s.chain.String(), "to", to.Address)
 	return s.discard()
-}
-
-func within(ctx context.Context, limit time.Duration, f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return f(ctx)
 }
 
 // finishAppends publishes until the appends in flight have returned and nothing is left.
@@ -111,7 +106,7 @@ func (s *shardLog) release(ctx context.Context, successor string) error {
 // drop closes a shard that another writer took over. Its directory stays for tidy.
 func (a *assigner) drop(ctx context.Context, s *shardLog) error {
 	a.w.removeShard(s)
-	if err := within(ctx, catalogTimeout, s.close); !errors.Is(err, ErrFenced) {
+	if err := timeout.Do(ctx, catalogTimeout, s.close); !errors.Is(err, ErrFenced) {
 		return err
 	}
 	return nil

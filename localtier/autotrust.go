@@ -11,24 +11,25 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/localtier/internal/lease"
 )
 
 // trust says whether a writer may rely on its claims without asking the catalog.
 type trust struct {
-	heard   lease                         // from the last heartbeat that was followed by a check of the claims
+	heard   lease.Lease                   // from the last heartbeat that was followed by a check of the claims
 	quick   atomic.Bool                   // only assign.QuickTrust of that lease counts
 	renewed atomic.Pointer[chan struct{}] // closed by the next renewal; nil before the first
 }
 
 func (t *trust) good() bool {
 	if t.quick.Load() {
-		return t.heard.goodAt(time.Now().Add(assign.Trust - assign.QuickTrust))
+		return t.heard.GoodAt(time.Now().Add(assign.Trust - assign.QuickTrust))
 	}
-	return t.heard.good()
+	return t.heard.Good()
 }
 
 func (t *trust) renew(beatAt time.Time) {
-	t.heard.extend(beatAt)
+	t.heard.Extend(beatAt)
 	next := make(chan struct{})
 	if last := t.renewed.Swap(&next); last != nil {
 		close(*last)
@@ -58,13 +59,13 @@ func (a *assigner) awaitTrust(ctx context.Context) bool {
 		if a.trust.good() {
 			return true
 		}
-		if renewed == nil || !a.trust.heard.good() || wakeup.Closed(a.stopped) {
+		if renewed == nil || !a.trust.heard.Good() || wakeup.Closed(a.stopped) {
 			return false
 		}
 		select {
 		case <-*renewed:
 		case <-a.stopped:
-		case <-time.After(time.Until(a.trust.heard.end())):
+		case <-time.After(time.Until(a.trust.heard.End())):
 		case <-ctx.Done():
 			return false
 		}

@@ -88,7 +88,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	s.end()
 	s.hydrating.Wait()
 	s.running.Wait()
-	s.contact.close()
+	s.contact.Close()
 	s.catchUpCheckpoint(context.WithoutCancel(ctx))
 	left, bytes := s.unpublished()
 	var err error
@@ -123,7 +123,7 @@ func (s *shardLog) notReleased(err error) error {
 	}
 	return &ShardError{
 		Chain: s.chain, Dir: s.dir, Doing: "release the lease (all rows are published)", Err: err,
-		Next: fmt.Sprintf("it expires at %s; another writer can take over then, or a restart on this directory can immediately", s.lease.end().Format(time.RFC3339)),
+		Next: fmt.Sprintf("it expires at %s; another writer can take over then, or a restart on this directory can immediately", s.lease.End().Format(time.RFC3339)),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -118,7 +119,7 @@ type Config struct {
 	RefLimits reflimit.Limits
 
 	outageBackoff time.Duration // replaces MaxBackoff where a retry is cheap
-	pacing        pacing
+	pacing        sealing.Pacing
 }
 
 // minConsumerHold is a segment of the default size: with less, every consumer reads

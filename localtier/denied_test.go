@@ -23,7 +23,7 @@ func TestNotReadyWhileUploadsAreDenied(t *testing.T) {
 	s := writer.shards[0]
 	deny.Store(true)
 	w.mustAppend(writer, "s", AckLocal, "row")
-	s.wantSealNow()
+	s.sealer.WantNow()
 	eventually(t, s, "not ready", func() bool { return errors.Is(writer.Ready(), objstore.ErrDenied) })
 	deny.Store(false)
 	eventually(t, s, "ready", func() bool { return writer.Ready() == nil })

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -17,9 +18,9 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 		return err
 	}
 	// Acknowledgements come first: they rest on the catalog, not on CHECKPOINT.
-	s.bursts.uploaded(time.Now())
+	s.sealer.Uploaded()
 	s.absorbedThrough(seg)
-	if s.window() <= shortWindow && s.checkpoints.postpone(seg.End(), time.Now()) {
+	if s.sealer.Window() <= sealing.ShortWindow && s.checkpoints.postpone(seg.End(), time.Now()) {
 		return nil
 	}
 	// A crash here leaves CHECKPOINT behind the chain row: resume brings it up.
@@ -44,7 +45,7 @@ func (c *lazyCheckpoint) postpone(end wal.Offset, now time.Time) bool {
 	if now.Sub(c.last) >= DefaultSharedWindow {
 		c.streak = 0
 	}
-	if c.last, c.streak = now, c.streak+1; c.streak <= busySeals {
+	if c.last, c.streak = now, c.streak+1; c.streak <= sealing.BusySeals {
 		return false
 	}
 	c.pending.Store(&end)

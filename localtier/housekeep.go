@@ -25,7 +25,7 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 			s.housekeep(ctx)
 			last = s.now()
 		}
-		s.boundFiles()
+		s.sealer.BoundFiles()
 		s.renewAckRecord(ctx)
 		s.catchUpCheckpoint(ctx)
 		s.partitions.SaveEnds(ctx, partitions.QuietTime)

@@ -39,7 +39,7 @@ func (j *importJob) run(ctx context.Context) error {
 		return err
 	}
 	// The importer continues at the partition's end, which includes these frames only once they are published.
-	j.s.wantSeal(j.s.wal.State().Segment)
+	j.s.sealer.Want(j.s.wal.State().Segment)
 	return uncertain(err)
 }
 
@@ -94,7 +94,7 @@ func (s *shardLog) enqueueImport(ctx context.Context, a *partitions.Append, size
 		err = s.pressure(s.now(), size)
 	}
 	if err == nil {
-		err = s.checkContact(s.now())
+		err = s.contact.Check(s.now())
 	}
 	if err != nil {
 		return 0, queued, err

@@ -42,7 +42,7 @@ func TestNoVerdictAcrossACatalogRollback(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newShard(o, absorb.Bucket{}, 0)
+	s := newShard(o, absorb.Bucket{}, 0, newLimits(o))
 	if v, err := s.verdictOf(t.Context(), Quarantine{Dir: s.dir}); !errors.Is(err, ErrRolledBack) {
 		t.Errorf("verdict %+v, error %v", v, err)
 	}

@@ -4,47 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 )
-
-// lease is this process's view of its lease. It is on the careful side: counted
-// from before the call that renewed it, and over as soon as the monotonic clock or
-// the wall clock says so (a suspended machine stops the first, an operator turns
-// back the second).
-type lease struct {
-	life time.Duration
-	now  func() time.Time
-
-	renewed atomic.Pointer[time.Time] // nil: never; every append looks at it twice
-}
-
-// extend only ever moves the end forward.
-func (l *lease) extend(asked time.Time) {
-	for {
-		have := l.renewed.Load()
-		if have != nil && !asked.After(*have) || l.renewed.CompareAndSwap(have, &asked) {
-			return
-		}
-	}
-}
-
-func (l *lease) end() time.Time {
-	if renewed := l.renewed.Load(); renewed != nil {
-		return renewed.Add(l.life)
-	}
-	return time.Time{}.Add(l.life)
-}
-
-func (l *lease) good() bool { return l.goodAt(l.now()) }
-
-func (l *lease) goodAt(now time.Time) bool {
-	end := l.end()
-	return now.Before(end) && now.Round(0).Before(end.Round(0))
-}
 
 const renewing = "renew the lease"
 
@@ -58,11 +22,11 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		asked, seen := s.now(), s.chainRow()
 		row, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
 		if err == nil {
-			if !s.lease.good() {
+			if !s.lease.Good() {
 				s.lapsed.Store(true)
-				s.contact.lapse(s.now())
+				s.contact.Lapse(s.now())
 			}
-			s.lease.extend(asked)
+			s.lease.Extend(asked)
 			s.chainMoved(row)
 			err = s.replay(ctx, seen, row)
 		} else if errors.Is(err, catalog.ErrFenced) {

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -77,7 +78,7 @@ func (s *shardLog) retryMark(ctx context.Context) {
 }
 
 func (s *shardLog) storeMark(ctx context.Context) {
-	err := within(ctx, markTimeout, func(ctx context.Context) error { return s.updateMark(ctx, s.holder().Mark()) })
+	err := timeout.Do(ctx, markTimeout, func(ctx context.Context) error { return s.updateMark(ctx, s.holder().Mark()) })
 	s.setMarkFailed(err != nil)
 	if err != nil {
 		s.log.Warn("cannot record that the shard has local rows; until a retry succeeds, a failover is reported only when this disk returns", "chain", s.chain.String(), "error", err)
@@ -187,7 +188,7 @@ func (s *shardLog) recordCleanEnd(ctx context.Context) {
 	if noSuccessor {
 		return
 	}
-	err := within(ctx, markTimeout, func(ctx context.Context) error {
+	err := timeout.Do(ctx, markTimeout, func(ctx context.Context) error {
 		return stranded.RecordCleanTerm(ctx, statetable.Writable(s.catalog), s.chain, s.term)
 	})
 	if err != nil && !errors.Is(err, catalog.ErrNoState) {

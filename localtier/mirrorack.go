@@ -89,7 +89,7 @@ func (s *shardLog) waitMirrored(ctx context.Context, id segment.ID, row segment.
 		if needsUpload && !sealing {
 			sealing, fallback = true, true
 			s.mirror.fallbacks.Add(1)
-			s.wantSeal(id)
+			s.sealer.Want(id)
 		}
 		select {
 		case <-state.mirrorChanged:
@@ -176,5 +176,5 @@ func (s *shardLog) limitAge(id segment.ID) *time.Timer {
 	if s.cfg.WAL.SegmentAge <= mirrortable.MaxSealDelay {
 		return nil
 	}
-	return time.AfterFunc(mirrortable.MaxSealDelay, func() { s.wantSeal(id) })
+	return time.AfterFunc(mirrortable.MaxSealDelay, func() { s.sealer.Want(id) })
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -175,10 +176,10 @@ func (s *shardLog) renewMirrorMark(ctx context.Context, server lostcommits.Serve
 		}
 		olderRowsUnpublished := s.mark.witnessed.Load() && s.chainRow().NextSeq < m.before
 		if olderRowsUnpublished {
-			s.wantSeal(s.segmentOf(segment.Producer{First: m.before - 1, Last: m.before - 1}))
+			s.sealer.Want(s.segmentOf(segment.Producer{First: m.before - 1, Last: m.before - 1}))
 			return nil
 		}
-		return within(ctx, markTimeout, func(ctx context.Context) error {
+		return timeout.Do(ctx, markTimeout, func(ctx context.Context) error {
 			row, err := s.catalog.Chain(ctx, s.chain)
 			if err != nil {
 				return err

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -84,7 +85,7 @@ func (m *mirrorSender) proveCleanStop(ctx context.Context) {
 	if m.ended.Swap(true) || ctx.Err() != nil {
 		return
 	}
-	err := within(ctx, proofTimeout, func(ctx context.Context) error {
+	err := timeout.Do(ctx, proofTimeout, func(ctx context.Context) error {
 		if err := m.prove(ctx, m.keys.uses.takePublished()); err != nil {
 			return err
 		}

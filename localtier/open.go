@@ -11,17 +11,17 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"golang.org/x/time/rate"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
-	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/localtier/internal/forced"
+	"github.com/strandline/strandline/localtier/internal/lease"
+	"github.com/strandline/strandline/localtier/internal/producers"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -64,12 +64,8 @@ type shardLog struct {
 	unconfirmed  atomic.Bool // the witness must advance before the next upload
 	lapsed       atomic.Bool // the lease expired since the witness was last checked
 
-	startedUnchecked bool   // Options.unchecked
-	unchecked        bool   // resumed without the bucket; the publisher's own after opening
-	producerCache    string // Options.ProducerCache
-
-	contact     contact
-	forcedPolls chan forcedPoll // capacity 1
+	startedUnchecked bool // Options.unchecked
+	unchecked        bool // resumed without the bucket; the publisher's own after opening
 
 	auto *autoShard // nil unless Options.Auto
 
@@ -79,16 +75,19 @@ type shardLog struct {
 	mirrorTimeline string          // of the database when the term began, if mirroring was on
 	acked          ackedCommits
 
-	partitions *partitions.Shard // set with limits
+	// The parts that own the rest of its state; see assemble.
+	partitions *partitions.Shard
+	contact    *forced.Contact
+	deletes    *forced.Deletes
+	sealer     *sealing.Sealer
+	producers  *producers.Window
 
 	mark      localMark
 	acks      ackRecorder
 	carried   carried
-	producers shardWindow
 	aliases   aliases
-	ancestors []ancestorEpoch // newest first; read-only after opening
 	snapshots snapshotFloor
-	lease     lease
+	lease     lease.Lease
 	progress  progress
 	stalls    stalls
 	index     index
@@ -108,18 +107,8 @@ type shardLog struct {
 
 	hiddenThrough segment.Seq // progress.mu; see hideBefore
 
-	sealMu     sync.Mutex
-	sealWanted segment.ID    // sealMu: the newest segment that a shared acknowledgement waits for
-	sealSoon   chan struct{} // sealWanted grew; capacity 1
-	sealAtOnce chan struct{} // capacity 1
-
-	blocked      blockedReport
-	bursts       shardBursts
-	lastBurst    atomic.Value // the topic.Batch.Burst of the last batch that had one
-	tooManyFiles atomic.Bool
-	refs         reflimit.Backlog
-	checkpoints  lazyCheckpoint
-	offered      chan *syncingSegment // capacity 1
+	checkpoints lazyCheckpoint
+	offered     chan *syncingSegment // capacity 1
 
 	placed  *placed                     // the publisher's own
 	silent  bool                        // likewise: the bucket did not answer the last slot that was sent
@@ -144,29 +133,23 @@ type shardLog struct {
 // limits bound the resources of a writer, whatever the number of its shards.
 type limits struct {
 	uploads uploadBudget
-	seals   *rate.Limiter
+	seals   *sealing.Budget
 	fetch   chan struct{}
 	spares  spareKeepers
-	closed  closedTables
 	mirror  *mirrorSender
 
-	blockedWarning rate.Sometimes
-	refWarning     rate.Sometimes
-
-	topics      *partitions.Topics
-	windows     *producerwindow.Budget
-	windowReads chan struct{}
-	retries     *semaphore.Weighted // see retryBytes
+	topics  *partitions.Topics
+	windows *producers.Shared
+	retries *semaphore.Weighted // see retryBytes
 }
 
 func newLimits(o Options) *limits {
 	c := o.Config
-	l := &limits{uploads: newUploadBudget(c.Publishing), seals: newSealBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
-	if c.SharedWindow <= shortWindow {
+	l := &limits{uploads: newUploadBudget(c.Publishing), seals: sealing.NewBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	if c.SharedWindow <= sealing.ShortWindow {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
-	l.blockedWarning.Interval, l.refWarning.Interval = reportFor, reportFor
-	l.windows, l.windowReads = producerwindow.NewBudget(c.ProducerWindow), make(chan struct{}, 2*c.Hydrating)
+	l.windows = producers.NewShared(c.ProducerWindow, 2*c.Hydrating)
 	l.topics, l.retries = partitions.NewTopics(o.witness), semaphore.NewWeighted(retryBytes)
 	return l
 }
@@ -175,8 +158,7 @@ func newLimits(o Options) *limits {
 // takes nothing yet: a directory that is refused one chain must not have taken
 // others from their living owner by then.
 func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Shard, shared *limits) (*shardLog, error) {
-	s := newShard(o, b, shard)
-	s.share(shared)
+	s := newShard(o, b, shard, shared)
 	s.fetch = shared.fetch
 	if err := s.recover(ctx); err != nil {
 		return nil, s.opening("recover the directory", s.tellDamage(ctx, err))
@@ -194,7 +176,7 @@ func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Sh
 	if err != nil {
 		return nil, errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
-	if err := s.loadAncestors(ctx); err != nil {
+	if err := s.producers.LoadAncestors(ctx); err != nil {
 		return nil, errors.Join(s.opening("read the producers of earlier epochs", err), s.closeLog())
 	}
 	return s, nil
@@ -213,13 +195,13 @@ func (s *shardLog) own(ctx context.Context) error {
 	if err := s.take(ctx); err != nil {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
-	forced, err := s.adoptForced(ctx)
+	adopted, err := s.deletes.Adopt(ctx)
 	if err != nil {
 		return errors.Join(s.opening("check for forced deletes", err), s.closeLog())
 	}
 	bucketDown := s.unchecked || s.unconfirmed.Load()
 	s.serve()
-	if err := s.serveAdopted(ctx, forced, bucketDown); err != nil {
+	if err := s.deletes.ServeAdopted(ctx, adopted, bucketDown); err != nil {
 		failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
 		return errors.Join(failed, s.giveBack(ctx))
 	}
@@ -227,7 +209,7 @@ func (s *shardLog) own(ctx context.Context) error {
 	return nil
 }
 
-func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
+func newShard(o Options, b absorb.Bucket, shard segment.Shard, shared *limits) *shardLog {
 	chain := segment.Chain{Epoch: o.Topology.Epoch, Shard: shard}
 	if len(b.Set) > 1 {
 		b.Owed = absorb.NewOwed()
@@ -236,16 +218,14 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard) *shardLog {
 		chain: chain, shards: o.Topology.Shards, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
 		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
-		cursors: make(chan struct{}, 1),
+		limits: shared, cursors: make(chan struct{}, 1),
 	}
-	s.lease = lease{life: o.Config.LeaseTime, now: o.Now}
-	s.contact.window = lease{life: stranded.ContactTime, now: o.Now}
-	s.contact.lock, s.forcedPolls = make(chan struct{}, 1), make(chan forcedPoll, 1)
-	s.startedUnchecked, s.producerCache = o.unchecked, o.ProducerCache
+	s.lease = lease.Lease{Life: o.Config.LeaseTime, Now: o.Now}
+	s.startedUnchecked = o.unchecked
 	s.progress.changed = make(chan struct{})
 	s.mark.lock, s.offered = make(chan struct{}, 1), make(chan *syncingSegment, 1)
-	s.sealSoon, s.sealAtOnce = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.disk = freeDisk{dir: s.dir, least: o.Config.MinFreeDisk, now: o.Now}
+	s.assemble(o)
 	return s
 }
 
@@ -305,11 +285,11 @@ func (s *shardLog) serve() {
 	s.end = end
 	s.boundSpares()
 	s.findAliases()
-	s.beginWindow()
-	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealLoop, s.forcedLoop} {
+	s.producers.Begin(s.unchecked)
+	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealer.Run, s.deletes.Run} {
 		s.running.Go(func() { loop(ctx) })
 	}
-	s.running.Go(func() { s.windowLoop(wakeup.Of(ctx).Start(ctx, "window")) })
+	s.running.Go(func() { s.producers.Run(wakeup.Of(ctx).Start(ctx, "window")) })
 	// Closing ends it first, so that it holds nothing up.
 	hydrating, endHydrate := context.WithCancel(ctx)
 	s.endHydrate = endHydrate

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
@@ -418,22 +419,22 @@ func TestNoIdentity(t *testing.T) {
 // TestLease: what the process believes of its lease, by both clocks.
 func TestLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := lease{life: time.Minute, now: time.Now}
-		if l.good() {
+		l := lease.Lease{Life: time.Minute, Now: time.Now}
+		if l.Good() {
 			t.Error("good before it was ever renewed")
 		}
-		l.extend(time.Now())
+		l.Extend(time.Now())
 		time.Sleep(59 * time.Second)
-		if !l.good() {
+		if !l.Good() {
 			t.Error("over too soon")
 		}
 		time.Sleep(time.Second)
-		if l.good() {
+		if l.Good() {
 			t.Error("good at its end")
 		}
-		l.extend(time.Now().Add(-30 * time.Second))
-		l.extend(time.Now().Add(-50 * time.Second)) // an older answer arrives later
-		if got := time.Until(l.end()); got != 30*time.Second {
+		l.Extend(time.Now().Add(-30 * time.Second))
+		l.Extend(time.Now().Add(-50 * time.Second)) // an older answer arrives later
+		if got := time.Until(l.End()); got != 30*time.Second {
 			t.Errorf("ends in %v", got)
 		}
 	})
@@ -447,7 +448,7 @@ func TestLeaseLost(t *testing.T) {
 	w.mustAppend(a, "s", AckLocal, "one")
 	c.away.Store(true)
 	s := a.shards[0]
-	eventually(t, s, "the lease runs out", func() bool { return !s.lease.good() })
+	eventually(t, s, "the lease runs out", func() bool { return !s.lease.Good() })
 	if err := w.append(a, "s", AckLocal, "two"); !errors.Is(err, ErrLeaseLost) {
 		t.Errorf("append: %v", err)
 	}
@@ -463,7 +464,7 @@ func TestLeaseLost(t *testing.T) {
 		}
 	}
 	c.away.Store(false)
-	eventually(t, s, "the lease is renewed", s.lease.good)
+	eventually(t, s, "the lease is renewed", s.lease.Good)
 	w.mustAppend(a, "s", AckShared, "three")
 	w.mustClose(a)
 	w.checkStored()
@@ -552,7 +553,7 @@ func TestAckAfterLease(t *testing.T) {
 	})
 	c.away.Store(true)
 	s := a.shards[0]
-	eventually(t, s, "the lease runs out", func() bool { return !s.lease.good() })
+	eventually(t, s, "the lease runs out", func() bool { return !s.lease.Good() })
 	w.mustAppend(a, "s", AckLocal, "two")
 	c.away.Store(false)
 	w.mustClose(a)

@@ -84,7 +84,7 @@ func (l partitionLog) find(stream, producer string) (last lastAppend, known bool
 	if known {
 		return last, true
 	}
-	last.closed, last.Append = l.s.ancestorOf(stream, producer)
+	last.closed, last.Append = l.s.producers.AncestorOf(stream, producer)
 	return last, last.closed != nil
 }
 

@@ -8,15 +8,12 @@ import (
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
 
-// share gives a shard the state that it shares with the writer's other shards, and the partitions that depend on it.
-func (s *shardLog) share(shared *limits) {
-	s.limits, s.producers.Window = shared, producerwindow.New(shared.windows)
-	s.partitions = partitions.NewShard(partitionLog{s}, partitions.Options{
-		Chain: s.chain, Topics: shared.topics, State: statetable.Writable(s.catalog), Classes: s.classes, Now: s.now, Logger: s.log,
+func (s *shardLog) newPartitions() *partitions.Shard {
+	return partitions.NewShard(partitionLog{s}, partitions.Options{
+		Chain: s.chain, Topics: s.limits.topics, State: statetable.Writable(s.catalog), Classes: s.classes, Now: s.now, Logger: s.log,
 		Catalog: func(ctx context.Context) (topic.Catalog, error) {
 			return catalogWith[topic.Catalog](ctx, s.catalog, "Plan")
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -202,7 +203,7 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 		return placement{}, err
 	}
 	client := q.partition.Blocked
-	if !s.awaitsBurst(q.Ack, client) {
+	if !s.sealer.AwaitsBurst(s.waitOf(q.Ack), client) {
 		q.partition.Burst = nil
 	}
 	first, queued, refused := s.enqueueIf(ctx, q, frames, size)
@@ -210,22 +211,22 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 		return placement{}, refused
 	}
 	burst := q.partition.Burst
-	s.joinBurst(q.Ack, client, burst)
+	s.sealer.JoinBurst(s.waitOf(q.Ack), client, burst)
 	if burst == nil {
-		s.batchQueued(q.Ack, client)
+		s.sealer.BatchQueued(s.waitOf(q.Ack), client)
 	}
 	p, ack, last := placement{offset: q.partition.Offset, time: q.partition.Time()}, q.Ack, first-1
 	for _, rows := range frames[:len(queued.earlier)+1] {
 		last += segment.Seq(len(rows))
 	}
 	// Only with a short window does the first batch of a burst request the upload for the others.
-	if burst != nil && ack == AckShared && s.window() <= shortWindow && s.lastBurst.Swap(burst) == burst {
+	if burst != nil && ack == AckShared && s.sealer.Window() <= sealing.ShortWindow && s.sealer.RepeatsBurst(burst) {
 		p.deferrable = queued.last
 	}
 	leads := p.deferrable == wal.Ticket{}
 	p.wait = func(ctx context.Context) error {
 		if burst != nil && awaitClosed(ctx, burst) == nil && (leads || !isDone(queued.last)) {
-			s.batchQueued(ack, client)
+			s.sealer.BatchQueued(s.waitOf(ack), client)
 		}
 		end, err := s.awaitDurable(context.WithoutCancel(ctx), queued.last, last)
 		if _, takenBack := errors.AsType[*BackpressureError](err); takenBack && len(queued.earlier) == 0 {

@@ -168,7 +168,7 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 		// Publishing needs no new segment. The first append that fits opens one.
 		s.log.Warn("the disk is full; publishing existing rows, and rejecting appends until space is freed", "chain", s.chain.String(), "error", err)
 		if st.Frames > 1 {
-			s.wantSeal(st.Segment)
+			s.sealer.Want(st.Segment)
 		}
 		return nil
 	}

@@ -80,11 +80,7 @@ func (s *shardLog) findAliases() {
 			s.aliases.note(Producer{ID: p.ID, Sequence: p.Sequence}, true)
 		}
 	}
-	for _, epoch := range s.ancestors {
-		for _, c := range epoch.chains {
-			note(c.table.List())
-		}
-	}
+	s.producers.EachAncestorTable(note)
 	s.carried.mu.Lock()
 	defer s.carried.mu.Unlock()
 	note(s.carried.listProducers())
@@ -147,7 +143,7 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 		alias.Producer = aliasOf(q.ownOrigin())
 	}
 	_, stored, _ := s.carried.producer(alias.Producer.ID)
-	earlier, _ := s.ancestorOf(q.stream, alias.Producer.ID)
+	earlier, _ := s.producers.AncestorOf(q.stream, alias.Producer.ID)
 	hasAlias := stored || earlier != nil
 	needsAlias := origin != nil && origin.Aliased
 	if !hasAlias && !needsAlias {

@@ -1,149 +1,51 @@
 package localtier
 
 import (
-	"context"
-	"errors"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/localtier/wal"
-	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/localtier/internal/sealing"
+	"github.com/strandline/strandline/objstore"
 )
 
-// The log seals by size and age. Two more reasons are known here only: a shared
-// acknowledgement that waits, and a segment with very many streams.
-
-// wantSeal requests an early seal of segment id.
-func (s *shardLog) wantSeal(id segment.ID) {
-	s.sealMu.Lock()
-	defer s.sealMu.Unlock()
-	// With a short window, the first request may have found the segment empty; see batchQueued.
-	if s.sealWanted > id || s.sealWanted == id && s.cfg.SharedWindow > shortWindow {
-		return
+// forBuckets precedes withDefaults. Without compaction, small slots would stay.
+func (c Config) forBuckets(stores objstore.Set, compacted bool) Config {
+	billed := func(s *objstore.Store) bool { return !strings.HasPrefix(s.Name(), "file://") }
+	directory := compacted && len(stores) > 0 && !slices.ContainsFunc(stores, billed)
+	if directory {
+		set(&c.PublishRate, sealing.DirectoryRate)
 	}
-	s.sealWanted = id
-	s.wakeSealLoop()
+	if c.SharedWindow == 0 && directory {
+		c.pacing, c.SharedWindow = sealing.PaceDirectory, sealing.DirectoryWindow
+	} else if c.SharedWindow == 0 {
+		c.pacing = sealing.PaceBucket
+	}
+	return c
 }
 
-func (s *shardLog) wakeSealLoop() {
-	select {
-	case s.sealSoon <- struct{}{}:
-	default: // the loop is about to look anyway
+// waitOf returns what an acknowledgement currently waits for.
+func (s *shardLog) waitOf(ack Ack) sealing.Wait {
+	switch {
+	case ack == AckMirrored && s.mirrorTable.Known() == mirrortable.Enabled:
+		return sealing.ForMirror
+	case ack == AckMirrored, ack == AckShared:
+		return sealing.ForUpload
 	}
+	return sealing.ForDisk
 }
 
-// wantSealNow asks for the open segment to be sealed at once.
-func (s *shardLog) wantSealNow() {
-	select {
-	case s.sealAtOnce <- struct{}{}:
-	default:
+// writeDelay is how long a Kafka batch may wait to share its fsync, with the seal or with its client's next batches.
+func (s *shardLog) writeDelay(q *request) time.Duration {
+	switch {
+	case !q.partition.Produced():
+	case q.partition.Burst != nil && s.sealer.Window() <= sealing.ShortWindow:
+		return DefaultSharedWindow / 2
+	case s.waitOf(q.Ack) == sealing.ForUpload && s.sealer.Window() <= sealing.ShortWindow:
+		return sealing.MaxGather
+	case q.partition.More:
+		return 2 * time.Millisecond
 	}
-}
-
-// sealLoop seals early for shared acknowledgements once three conditions hold: the shard
-// has no slot queued, its last early seal is a shared window ago, and the writer's budget
-// allows it. Until then rows accumulate in the open segment.
-func (s *shardLog) sealLoop(ctx context.Context) {
-	var last, notBefore time.Time
-	reserved, streak := false, 0
-	for {
-		var due <-chan time.Time
-		wanted, queueChanged := s.sealState()
-		now := time.Now()
-		wait := notBefore.Sub(now)
-		bursts := s.bursts.wait(now)
-		if !reserved {
-			wait = max(wait, s.untilSeal(now, last, bursts))
-		}
-		switch {
-		case !wanted || queueChanged != nil:
-			// A reservation is not saved for later: that would allow unbounded bursts.
-			reserved = reserved && wait > 0
-			if reserved {
-				due = time.After(wait)
-			}
-		case wait > 0:
-			due = time.After(wait)
-		case !reserved:
-			notBefore, reserved = now.Add(s.limits.seals.ReserveN(now, 1).DelayFrom(now)), true
-			continue
-		default:
-			frequent := s.window() <= shortWindow && now.Sub(last) < DefaultSharedWindow/2
-			last, reserved = now, false
-			s.bursts.sealed(now)
-			if !s.seal(ctx) {
-				notBefore = now.Add(s.window() + stallPause)
-				due = time.After(time.Until(notBefore))
-			}
-			if streak++; !frequent {
-				streak = 0
-			} else if streak > busySeals {
-				s.openAhead(ctx)
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.sealAtOnce:
-			s.seal(ctx)
-		case <-s.sealSoon:
-		case <-queueChanged:
-		case <-bursts.ended:
-		case <-due:
-		}
-		wakeup.Yield(ctx)
-	}
-}
-
-// busySeals in quick succession make it likely that another follows.
-const busySeals = 4
-
-// openAhead creates the next segment during an upload, so that the next append need not wait for
-// that. Such a segment repeats the whole producer table, so that must be small.
-func (s *shardLog) openAhead(ctx context.Context) {
-	const fewProducers = 100
-	if st := s.wal.State(); !st.Open && st.Start.ProducersFrom == 0 && len(st.Start.Producers) <= fewProducers {
-		if _, err := s.roll(ctx, st.Segment); err != nil && ctx.Err() == nil {
-			s.note("create a segment", err)
-		}
-	}
-}
-
-// untilSeal is the wait before the shard may reserve an early seal.
-func (s *shardLog) untilSeal(now, last time.Time, bursts burstWait) time.Duration {
-	wait := s.window() - now.Sub(last)
-	// A blocked producer sends a fixed amount per upload, so its buffered records would expire.
-	if !bursts.blocked {
-		wait = max(s.window(), s.refs.Interval(now)) - now.Sub(last)
-	}
-	if bursts.blocked && s.cfg.pacing == paceBucket {
-		wait = min(wait, untilSpare(s.limits.seals, now))
-	}
-	return max(wait, bursts.left)
-}
-
-// sealState reports whether a shared acknowledgement waits for the open segment. If it
-// does and a slot is queued, queueChanged is closed when the queue may have changed.
-func (s *shardLog) sealState() (wanted bool, queueChanged <-chan struct{}) {
-	s.sealMu.Lock()
-	id := s.sealWanted
-	s.sealMu.Unlock()
-	if st := s.wal.State(); !st.Open || st.Segment > id || s.wal.Err() != nil {
-		return false, nil
-	}
-	p := &s.progress
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.sealed) > 0 {
-		return true, p.changed
-	}
-	return true, nil
-}
-
-func (s *shardLog) seal(ctx context.Context) (ok bool) {
-	_, err := s.wal.Seal(ctx)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {
-		s.note("seal a segment", err)
-	}
-	return err == nil
+	return 0
 }

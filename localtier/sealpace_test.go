@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -65,7 +66,7 @@ func TestBlockedProducersUseOnlySpareBudget(t *testing.T) {
 			if got := b.writer.Status()[shard].Blocked; (c.client != "") != (strings.Contains(got, "app") && strings.Contains(got, "batch.size")) {
 				t.Errorf("%s: the status is %q", name, got)
 			}
-			if time.Sleep(2 * reportFor); b.writer.Status()[shard].Blocked != "" {
+			if time.Sleep(2 * sealing.ReportFor); b.writer.Status()[shard].Blocked != "" {
 				t.Errorf("%s: the report does not end", name)
 			}
 		})
@@ -85,7 +86,7 @@ func TestOnlyACompactedDirectoryHasNoWindow(t *testing.T) {
 		compacted   bool
 		given, want time.Duration
 	}{
-		{objstore.Set{directory}, true, 0, directoryWindow},
+		{objstore.Set{directory}, true, 0, sealing.DirectoryWindow},
 		{objstore.Set{directory}, true, time.Second, time.Second},
 		{objstore.Set{directory}, false, 0, DefaultSharedWindow},
 		{objstore.Set{bucket}, true, 0, DefaultSharedWindow},
@@ -101,20 +102,20 @@ func TestADirectorySlowsDownWhileSlotsAccumulate(t *testing.T) {
 	t.Parallel()
 	withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
 		o, old := b.writer.opts, time.Now().Add(-time.Hour)
-		o.Config.pacing, o.Config.SharedWindow = paceDirectory, directoryWindow
-		s := newShard(o, b.writer.shards[0].bucket, 0)
+		o.Config.pacing, o.Config.SharedWindow = sealing.PaceDirectory, sealing.DirectoryWindow
+		s := newShard(o, b.writer.shards[0].bucket, 0, newLimits(o))
 		for _, c := range []struct {
 			row  catalog.ChainRow
 			want time.Duration
 		}{
 			{catalog.ChainRow{AbsorbedEnd: 50_000, TransitSince: old}, DefaultSharedWindow},
-			{catalog.ChainRow{AbsorbedEnd: 50_000, TransitSince: time.Now()}, directoryWindow},
+			{catalog.ChainRow{AbsorbedEnd: 50_000, TransitSince: time.Now()}, sealing.DirectoryWindow},
 			{catalog.ChainRow{AbsorbedEnd: 1e6, Rewritten: 1e6}, DefaultSharedWindow},
-			{catalog.ChainRow{AbsorbedEnd: 50, TransitSince: old}, directoryWindow},
+			{catalog.ChainRow{AbsorbedEnd: 50, TransitSince: old}, sealing.DirectoryWindow},
 		} {
 			s.progress.row = c.row
-			if s.boundFiles(); s.window() != c.want {
-				t.Errorf("the window is %v for %+v", s.window(), c.row)
+			if s.sealer.BoundFiles(); s.sealer.Window() != c.want {
+				t.Errorf("the window is %v for %+v", s.sealer.Window(), c.row)
 			}
 		}
 	})
@@ -122,10 +123,10 @@ func TestADirectorySlowsDownWhileSlotsAccumulate(t *testing.T) {
 
 func TestAPostponedCheckpointIsWritten(t *testing.T) {
 	t.Parallel()
-	withSlowBucket(t, 1, Config{SharedWindow: directoryWindow}, func(t *testing.T, b *slowBucket) {
+	withSlowBucket(t, 1, Config{SharedWindow: sealing.DirectoryWindow}, func(t *testing.T, b *slowBucket) {
 		s := b.writer.shards[0]
 		for _, finish := range []func(){func() { time.Sleep(2 * pressureLook) }, func() { noError(t, b.writer.Close(t.Context())) }} {
-			for range busySeals + 3 {
+			for range sealing.BusySeals + 3 {
 				b.append("s", 1, AckShared)
 			}
 			before, _ := s.wal.LastCheckpoint()
@@ -145,7 +146,7 @@ func incompressible(n int) []byte {
 
 func TestAShortWindowTakesTwoFsyncsPerUpload(t *testing.T) {
 	t.Parallel()
-	withSlowBucket(t, 1, Config{SharedWindow: directoryWindow}, func(t *testing.T, b *slowBucket) {
+	withSlowBucket(t, 1, Config{SharedWindow: sealing.DirectoryWindow}, func(t *testing.T, b *slowBucket) {
 		const rounds = 100
 		b.produceBlocked(4, rounds, "app")
 		noError(t, b.writer.Flush(t.Context()))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 )
 
 func TestUploadsSlowDownWithoutAnAuditor(t *testing.T) {
@@ -28,7 +29,7 @@ func TestUploadsSlowDownWithoutAnAuditor(t *testing.T) {
 		if rate := putsPerSecond(10, "app"); rate < 10 {
 			t.Errorf("%.1f PUTs per second for a blocked producer", rate)
 		}
-		if time.Sleep(2 * reportFor); warning() != "" {
+		if time.Sleep(2 * sealing.ReportFor); warning() != "" {
 			t.Error("an idle shard keeps its warning")
 		}
 	})

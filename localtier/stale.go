@@ -88,7 +88,7 @@ func (s *shardLog) reconfirm(ctx context.Context) error {
 // checkAfterLapse checks the witness before a shared acknowledgement, if this writer may have been frozen
 // or cut off. Another one may have owned the chain meanwhile, and a restored catalog would not show that.
 func (s *shardLog) checkAfterLapse(ctx context.Context) error {
-	leaseUnbroken := s.lease.good() && !s.lapsed.Swap(false)
+	leaseUnbroken := s.lease.Good() && !s.lapsed.Swap(false)
 	if leaseUnbroken && !s.witness.Overdue(s.now()) {
 		return nil
 	}

@@ -12,7 +12,7 @@ func (s *shardLog) status() ShardStatus {
 	out := ShardStatus{
 		Chain: s.chain, Dir: s.dir, Owner: s.owner, Term: s.term,
 		NextSeq: st.Next, UnpublishedSegments: segments, UnpublishedBytes: bytes,
-		UnflushedBytes: s.wal.Unflushed(), LeaseEnd: s.lease.end(),
+		UnflushedBytes: s.wal.Unflushed(), LeaseEnd: s.lease.End(),
 		Log: s.wal.Metrics(), Consumers: s.consumers(),
 	}
 	out.Hydrated, out.HydrateTotal = s.hydrated.read()
@@ -33,8 +33,8 @@ func (s *shardLog) status() ShardStatus {
 	out.Unabsorbed = uint64(max(st.DurableNext, out.Row.NextSeq) - out.Row.NextSeq)
 	out.Behind = s.behind(out.Consumers)
 	out.State, out.Stalled = s.stateOf(stopped), s.stallReason()
-	out.ProducerWindow, out.ProducerWarning = s.windowStatus()
-	out.Blocked, out.RefWarning = s.blocked.report(time.Now()), s.refWarning()
+	out.ProducerWindow, out.ProducerWarning = s.producers.Status()
+	out.Blocked, out.RefWarning = s.sealer.Blocked(), s.sealer.RefWarning()
 	if stopped != nil {
 		last = stopped
 	}
@@ -56,7 +56,7 @@ func (s *shardLog) stateOf(stopped error) State {
 		return StateClosed
 	case stopped != nil || s.wal.Err() != nil:
 		return StateHalted
-	case !s.lease.good():
+	case !s.lease.Good():
 		return StateLeaseLost
 	}
 	return StateServing

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -25,7 +26,7 @@ type syncingSegment struct {
 
 // offerSyncing is the log's OnSealWritten. It replaces an offer that the publisher did not take.
 func (s *shardLog) offerSyncing(seg wal.SealedSegment, ticket wal.Ticket) {
-	if seg.Bytes > maxQueuedEncode || s.window() > shortWindow {
+	if seg.Bytes > maxQueuedEncode || s.sealer.Window() > sealing.ShortWindow {
 		return
 	}
 	select {

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -73,7 +74,7 @@ func openWithShortWindow(t *testing.T, store *objstore.Store, fs wal.FS) *Writer
 	noError(t, err)
 	w, err := Open(t.Context(), Options{
 		Dir: "/w", Catalog: cat, Topology: topo, Classes: objstore.Classes{string(topo.Class): {store}},
-		Config: Config{SharedWindow: directoryWindow, MinFreeDisk: -1, WAL: wal.Config{FS: fs}},
+		Config: Config{SharedWindow: sealing.DirectoryWindow, MinFreeDisk: -1, WAL: wal.Config{FS: fs}},
 	})
 	noError(t, err)
 	return w
@@ -114,7 +115,7 @@ func TestASlotIsPreparedDuringTheFsyncAndVisibleAfterIt(t *testing.T) {
 				key := segment.SlotKey(s.chain, s.chainRow().AbsorbedEnd)
 				expect := func(when string, visible bool, staged int) {
 					t.Helper()
-					time.Sleep(100 * directoryWindow)
+					time.Sleep(100 * sealing.DirectoryWindow)
 					_, err := store.Head(t.Context(), key)
 					temporary, _ := os.ReadDir(filepath.Join(dir, "@tmp")) // a bucket has none
 					if visible != (err == nil) || len(temporary) != staged {
@@ -147,7 +148,7 @@ func TestASlotIsPreparedDuringTheFsyncAndVisibleAfterIt(t *testing.T) {
 func TestABurstTakesOneUploadPerShard(t *testing.T) {
 	t.Parallel()
 	const shards, partitions, rounds = 3, 12, 4
-	withSlowBucket(t, shards, Config{SharedWindow: directoryWindow}, func(t *testing.T, b *slowBucket) {
+	withSlowBucket(t, shards, Config{SharedWindow: sealing.DirectoryWindow}, func(t *testing.T, b *slowBucket) {
 		ctx := t.Context()
 		_, err := topic.RecordPrefix(ctx, b.writer.opts.Catalog.(catalog.Catalog), "")
 		noError(t, err)
@@ -162,7 +163,7 @@ func TestABurstTakesOneUploadPerShard(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			close(ended)
-			time.Sleep(2 * directoryWindow)
+			time.Sleep(2 * sealing.DirectoryWindow)
 			for _, st := range b.writer.Status() {
 				if st.UnpublishedSegments != 1 {
 					t.Fatalf("%d segments are sealed before the first wait of round %d", st.UnpublishedSegments, round)

@@ -248,7 +248,7 @@ func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume
 	switch {
 	case err == nil:
 		s.term = got.Term
-		s.lease.extend(asked)
+		s.lease.Extend(asked)
 		return got, s.at(StepAcquired)
 	case errors.As(err, &c) && c.Guard == "lease":
 		return got, advise(s.notAcquired(ErrHeld, err), heldNext)

@@ -50,8 +50,7 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
 		return catalog.ChainRow{}, err
 	}
-	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard)
-	s.share(newLimits(o))
+	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard, newLimits(o))
 	s.owner = uuid.New() // of this act: nothing resumes it
 	row, err := s.closeChain(ctx, preempt)
 	if err == nil {
@@ -62,7 +61,7 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 		err = s.reportStranded(ctx)
 	}
 	if err == nil {
-		err = s.finishClosed(ctx)
+		err = s.deletes.FinishClosed(ctx)
 	}
 	if err != nil {
 		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
@@ -239,7 +238,7 @@ func judgeOthers(ctx context.Context, o Options) {
 		done[q.Chain] = true
 		other := o
 		other.Topology.Epoch = q.Chain.Epoch
-		if err := newShard(other, absorb.Bucket{}, q.Chain.Shard).judgeAside(ctx); err != nil {
+		if err := newShard(other, absorb.Bucket{}, q.Chain.Shard, newLimits(other)).judgeAside(ctx); err != nil {
 			o.Logger.Warn("cannot compare quarantined rows with the log", "chain", q.Chain.String(), "error", err)
 		}
 	}
@@ -251,7 +250,7 @@ func reconcileOne(ctx context.Context, o Options, chain segment.Chain) error {
 		return err
 	}
 	o.Topology = catalog.Topology{Epoch: chain.Epoch}
-	s := newShard(o, absorb.Bucket{}, chain.Shard)
+	s := newShard(o, absorb.Bucket{}, chain.Shard, newLimits(o))
 	if err := s.recover(ctx); err != nil {
 		var locked *wal.LockedError
 		if errors.As(err, &locked) {

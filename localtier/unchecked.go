@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/witness"
-	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -96,45 +94,4 @@ func (a *assigner) resumable(v *assign.View, dirs map[segment.Shard]segment.UUID
 		}
 	}
 	return own
-}
-
-func (s *shardLog) cachedProducersPath(chain segment.Chain) string {
-	return filepath.Join(s.producerCache, chain.String())
-}
-
-// cachedProducers returns the local copy of a closed chain's producers, or nil if there is none.
-func (s *shardLog) cachedProducers(row catalog.ChainRow) *segment.Producers {
-	if s.producerCache == "" {
-		return nil
-	}
-	body, err := wal.ReadFile(s.fs(), s.cachedProducersPath(row.Chain), segment.MaxHeadBytes)
-	if err != nil {
-		return nil
-	}
-	saved, err := segment.DecodeProducerRecord(body)
-	if err != nil || saved.UUID != row.LastUUID || saved.Segment != row.AbsorbedEnd-1 {
-		return nil
-	}
-	table := segment.NewProducers(saved.Producers)
-	table.AddDigests(saved.Digests...)
-	return table
-}
-
-// cacheProducers keeps a closed chain's producers for later starts, also without the bucket.
-func (s *shardLog) cacheProducers(row catalog.ChainRow, table *segment.Producers) {
-	if s.producerCache == "" || row.NextSeq <= 1 {
-		return
-	}
-	body, err := segment.EncodeProducerRecord(segment.ProducerRecord{
-		Segment: row.AbsorbedEnd - 1, UUID: row.LastUUID, Producers: table.List(), Digests: table.Digests(),
-	})
-	if err == nil {
-		err = s.fs().MkdirAll(s.producerCache)
-	}
-	if err == nil {
-		err = wal.ReplaceFile(s.fs(), s.cachedProducersPath(row.Chain), body)
-	}
-	if err != nil {
-		s.log.Warn("cannot save the producers of a closed shard; a restart will need the bucket", "chain", row.Chain.String(), "error", err)
-	}
 }

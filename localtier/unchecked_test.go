@@ -51,7 +51,7 @@ func TestResumeWithAnUncheckedBucket(t *testing.T) {
 			w.mustAppend(wr, "s", AckLocal, "before")
 			s, err := wr.route(t.Context(), "s")
 			noError(t, err)
-			s.wantSeal(s.wal.State().Segment)
+			s.sealer.Want(s.wal.State().Segment)
 			<-reached
 			down.Store(true)
 			for _, rows := range [][]string{{"first restart"}, nil, {"third restart"}} {

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -180,7 +181,7 @@ func TestKafkaBatchIsNeverStoredUnchecked(t *testing.T) {
 		w = f.start("b", smallWindow(producerwindow.Limits{}), func(o *Options) {
 			o.Classes = objstore.Classes{string(segment.ClassStandard): {newStore(f.T, faults)}}
 		})
-		time.AfterFunc(2*localPatience, func() { faults.repaired.Store(true) })
+		time.AfterFunc(2*producers.LocalPatience, func() { faults.repaired.Store(true) })
 		retry := firstBatchOf(0)
 		retry.AckAll = false // the level that is closest to ack=local
 		producesAt(f.T, w.Writer, retry, 0)

@@ -1,17 +1,16 @@
-package localtier
+package sealing
 
 import (
 	"fmt"
 	"sync"
 	"time"
-
-	"github.com/strandline/strandline/internal/state/mirrortable"
 )
 
 const (
-	// A producer is reported once it has been blocked for reportAfter, and until reportFor afterwards.
+	// reportAfter is how long a producer is blocked before it is reported.
 	reportAfter = 3 * time.Second
-	reportFor   = time.Minute
+	// ReportFor is how long a report outlasts its cause.
+	ReportFor = time.Minute
 	// blockedPause without a batch ends a period in which producers were blocked.
 	blockedPause = time.Second
 )
@@ -48,11 +47,10 @@ func (b *blockedReport) usesMirror(yes bool) {
 	}
 }
 
-// report is ShardStatus.Blocked.
 func (b *blockedReport) report(now time.Time) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.client == "" || now.Sub(b.reportedAt) > reportFor {
+	if b.client == "" || now.Sub(b.reportedAt) > ReportFor {
 		return ""
 	}
 	return fmt.Sprintf("Kafka producer %s is limited by %s", b.client, blockedBy(b.mirrored))
@@ -67,35 +65,20 @@ func blockedBy(mirrored bool) string {
 	return "upload latency; turn mirroring on (strandline mirror enable), or " + batches
 }
 
-func (s *shardLog) needsUpload(ack Ack) bool {
-	return ack == AckShared || ack == AckMirrored && s.mirrorTable.Known() != mirrortable.Enabled
-}
-
-// writeDelay is how long a Kafka batch may wait to share its fsync, with the seal or with its client's next batches.
-func (s *shardLog) writeDelay(q *request) time.Duration {
+// BatchQueued follows a Kafka batch, or the end of its burst. client is topic.Batch.Blocked.
+func (s *Sealer) BatchQueued(wait Wait, client string) {
+	now, uploads := time.Now(), wait == ForUpload
 	switch {
-	case !q.partition.Produced():
-	case q.partition.Burst != nil && s.window() <= shortWindow:
-		return DefaultSharedWindow / 2
-	case s.needsUpload(q.Ack) && s.window() <= shortWindow:
-		return maxGather
-	case q.partition.More:
-		return 2 * time.Millisecond
-	}
-	return 0
-}
-
-// batchQueued follows a Kafka batch, or the end of its burst. client is topic.Batch.Blocked.
-func (s *shardLog) batchQueued(ack Ack, client string) {
-	now, uploads := time.Now(), s.needsUpload(ack)
-	switch {
-	case uploads && s.window() <= shortWindow:
-		s.wantSeal(s.wal.State().Segment) // so that the seal can share the batch's fsync
-	case client == "" || !uploads && !s.limits.mirror.budget.limits(now):
-		s.blocked.usesMirror(!uploads && ack == AckMirrored)
+	case uploads && s.Window() <= ShortWindow:
+		s.Want(s.WAL().State().Segment) // so that the seal can share the batch's fsync
+	case client == "" || !uploads && !s.opts.MirrorLimited(now):
+		s.blocked.usesMirror(wait == ForMirror)
 	case s.blocked.lasts(client, !uploads, now):
-		s.limits.blockedWarning.Do(func() {
-			s.log.Warn("a Kafka producer is blocked", "client", client, "limited_by", blockedBy(!uploads))
+		s.opts.Budget.blockedWarning.Do(func() {
+			s.Logger.Warn("a Kafka producer is blocked", "client", client, "limited_by", blockedBy(!uploads))
 		})
 	}
 }
+
+// Blocked describes a producer that has been blocked for some time, or returns "".
+func (s *Sealer) Blocked() string { return s.blocked.report(time.Now()) }

@@ -1,4 +1,4 @@
-package localtier
+package forced
 
 import (
 	"context"
@@ -27,21 +27,31 @@ func (c trimming) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Abs
 	return c.Catalog.AbsorbSlot(ctx, a)
 }
 
-// forcedTrims returns what is deleted of a slot that was just uploaded. If the shard is in contact,
+// CatalogFor returns the catalog with which to register a slot that was just uploaded. It trims the
+// slot's deleted rows in the same transaction.
+func (d *Deletes) CatalogFor(ctx context.Context, slot *segment.Footer) (absorb.Catalog, error) {
+	trims, err := d.slotTrims(ctx, slot)
+	if err != nil {
+		return nil, err
+	}
+	return trimming{d.Catalog, trims}, nil
+}
+
+// slotTrims returns what is deleted of a slot that was just uploaded. If the shard is in contact,
 // no forced delete has stopped waiting, and one that does will find the slot itself.
-func (s *shardLog) forcedTrims(ctx context.Context, slot *segment.Footer) (trims []catalog.StreamCut, _ error) {
-	if s.inContact() {
+func (d *Deletes) slotTrims(ctx context.Context, slot *segment.Footer) (trims []catalog.StreamCut, _ error) {
+	if d.contact.inContact() {
 		return nil, nil
 	}
-	p, err := pollForced(ctx, s.catalog, s.now())
+	p, err := List(ctx, d.Catalog, d.Now())
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	work := slices.DeleteFunc(p.found, func(f stranded.Forced) bool { return f.Chain() != s.chain || f.Term > s.term })
-	if err := s.storeCuts(ctx, work); err != nil {
+	work := slices.DeleteFunc(p.found, func(f stranded.Forced) bool { return f.Chain() != d.Chain || f.Term > d.Term() })
+	if err := d.storeCuts(ctx, work); err != nil {
 		return nil, err
 	}
 	below := map[string]segment.Seq{}
@@ -56,14 +66,14 @@ func (s *shardLog) forcedTrims(ctx context.Context, slot *segment.Footer) (trims
 				continue
 			}
 			f.Trimmed = []byte(f.Asked(c.Stream))
-			err := journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, statetable.Writable(s.catalog)) })
+			err := journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, statetable.Writable(d.Catalog)) })
 			if err != nil {
 				return nil, err
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(below)) {
-		trims = append(trims, catalog.StreamCut{Name: name, Below: segment.Pos{Epoch: s.chain.Epoch, Seq: below[name]}})
+		trims = append(trims, catalog.StreamCut{Name: name, Below: segment.Pos{Epoch: d.Chain.Epoch, Seq: below[name]}})
 	}
 	return trims, nil
 }
@@ -79,21 +89,21 @@ func deletesFrom(f *stranded.Forced, term segment.Term, c *segment.Chunk) bool {
 	return precedesDelete && userRows && f.Matches(c.Stream)
 }
 
-// completeForced applies a committed delete. After a crash, the next owner repeats it.
-func (s *shardLog) completeForced(ctx context.Context, f *stranded.Forced) error {
-	cat, err := catalogWith[catalog.Catalog](ctx, s.catalog, "TrimStream")
+// complete applies a committed delete. After a crash, the next owner repeats it.
+func (d *Deletes) complete(ctx context.Context, f *stranded.Forced) error {
+	cat, err := d.shard.TrimCatalog(ctx)
 	if err != nil {
 		return err
 	}
-	state := statetable.Writable(s.catalog)
+	state := statetable.Writable(d.Catalog)
 	err = journal.Batch(ctx, func(ctx context.Context) error {
 		if err := f.Store(ctx, state); err != nil { // journals the cut
 			return err
 		}
-		if err := s.trimForced(ctx, cat, f); err != nil {
+		if err := d.trim(ctx, cat, f); err != nil {
 			return err
 		}
-		ownTerm := f.Chain() == s.chain && f.Term == s.term
+		ownTerm := f.Chain() == d.Chain && f.Term == d.Term()
 		if ownTerm {
 			return nil // the term continues, and the record would also cover its later rows
 		}
@@ -103,26 +113,26 @@ func (s *shardLog) completeForced(ctx context.Context, f *stranded.Forced) error
 		return err
 	}
 	// The removal clears the note on disk, so the catalog must not lose the cut unnoticed.
-	if err := s.witness.Advance(ctx); err != nil {
+	if err := d.Witness.Advance(ctx); err != nil {
 		return err
 	}
 	return journal.Batch(ctx, func(ctx context.Context) error { return f.Remove(ctx, state) })
 }
 
-// trimForced trims by position, so an owner that stalls here cannot delete later rows.
-func (s *shardLog) trimForced(ctx context.Context, cat catalog.Catalog, f *stranded.Forced) error {
+// trim trims by position, so an owner that stalls here cannot delete later rows.
+func (d *Deletes) trim(ctx context.Context, cat catalog.Catalog, f *stranded.Forced) error {
 	terms, err := cat.Terms(ctx, f.Chain())
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
 	// An owner between the delete and this one may be of release 0.3.0, and have salvaged deleted rows.
-	last := max(f.Term, s.term-1)
-	if f.Chain() != s.chain {
+	last := max(f.Term, d.Term()-1)
+	if f.Chain() != d.Chain {
 		last = ^segment.Term(0)
 	}
-	end, cut, kept := seqAfterTerm(terms, last), f.From, 0
+	end, cut, kept := SeqAfterTerm(terms, last), f.From, 0
 	if f.Cut != nil {
-		cut = min(f.Cut.Before, seqAfterTerm(terms, f.Cut.Term))
+		cut = min(f.Cut.Before, SeqAfterTerm(terms, f.Cut.Term))
 	}
 	spans, err := forcedSpans(ctx, cat, f, end)
 	if err != nil {
@@ -154,7 +164,7 @@ func (s *shardLog) trimForced(ctx context.Context, cat catalog.Catalog, f *stran
 	if kept == 0 {
 		return nil
 	}
-	s.log.Warn("kept rows that may be newer than a forced delete; see strandline status", "chain", f.Chain().String(), "streams", kept)
+	d.Logger.Warn("kept rows that may be newer than a forced delete; see strandline status", "chain", f.Chain().String(), "streams", kept)
 	return cat.Audit(ctx, stranded.KeptAlarm, f.Chain().String(), fmt.Sprintf("a forced delete kept rows in shard %d, because they may be newer than it", f.Shard))
 }
 
@@ -167,7 +177,7 @@ func trimAndPurge(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, 
 	return stream, cat.Arm(ctx, catalog.DutyPurge, catalog.StreamID(stream.ID), "", 0)
 }
 
-// addTrimmed adds the streams of forcedTrims whose refs are gone. They still need a journal entry and their purge.
+// addTrimmed adds the streams of slotTrims whose refs are gone. They still need a journal entry and their purge.
 func addTrimmed(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, spans map[string]seqSpan) error {
 	add := func(s catalog.Stream) {
 		if _, known := spans[s.Name]; !known && f.Matches(s.Name) && (segment.Pos{Epoch: f.Epoch, Seq: f.From}).Less(s.LiveFrom) {
@@ -193,8 +203,8 @@ func addTrimmed(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, sp
 	return nil
 }
 
-// seqAfterTerm returns the seq after the published rows of all terms up to one.
-func seqAfterTerm(terms []catalog.TermRow, term segment.Term) (next segment.Seq) {
+// SeqAfterTerm returns the seq after the published rows of all terms up to one.
+func SeqAfterTerm(terms []catalog.TermRow, term segment.Term) (next segment.Seq) {
 	for _, t := range terms {
 		if t.Term <= term && t.First != 0 {
 			next = max(next, t.LastSeq+1)
@@ -228,3 +238,5 @@ func forcedSpans(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, e
 	}
 	return spans, nil
 }
+
+func isReserved(stream string) bool { return strings.HasPrefix(stream, "~") }

@@ -1,4 +1,4 @@
-package localtier
+package producers
 
 import (
 	"context"
@@ -42,22 +42,23 @@ type pendingCheckpoint struct {
 	state         producerwindow.State
 }
 
-// saveWindow runs once per tick. A crash at any point leaves the previous checkpoint and the slots after it.
-func (s *shardLog) saveWindow(ctx context.Context) {
-	v := &s.producers.saves
-	if v.ticks++; v.rest > 0 {
+// save runs once per tick. A crash at any point leaves the previous checkpoint and the slots after it.
+func (w *Window) save(ctx context.Context) {
+	v := &w.saves
+	v.ticks++
+	if v.rest > 0 {
 		v.rest--
 		return
 	}
 	if v.pending == nil {
-		v.pending = s.nextCheckpoint(ctx)
+		v.pending = w.nextCheckpoint(ctx)
 	}
 	p := v.pending
-	if p == nil || s.chainRow().NextSeq < p.needs {
+	if p == nil || w.shard.ChainRow().NextSeq < p.needs {
 		return
 	}
 	v.pending = nil
-	if s.windowFailed(ctx, producerwindow.Write(ctx, s.bucket.Set.First(), s.chain, p.body)) {
+	if w.failed(ctx, producerwindow.Write(ctx, w.Bucket.Set.First(), w.Chain, p.body)) {
 		v.slot, v.rest = 0, checkpointRetryTicks
 		return
 	}
@@ -65,9 +66,9 @@ func (s *shardLog) saveWindow(ctx context.Context) {
 }
 
 // nextCheckpoint returns nil unless a checkpoint is due.
-func (s *shardLog) nextCheckpoint(ctx context.Context) *pendingCheckpoint {
-	w, v, limits := &s.producers, &s.producers.saves, s.limits.windows
-	row, state, bytes := s.chainRow(), w.State(), s.wal.Metrics().Bytes
+func (w *Window) nextCheckpoint(ctx context.Context) *pendingCheckpoint {
+	v, limits := &w.saves, w.budget
+	row, state, bytes := w.shard.ChainRow(), w.evicted.State(), w.WAL().Metrics().Bytes
 	// The next owner would keep the stored entries for another window.
 	shrunk := state.Entries+limits.Recent < v.state.Entries/2
 	leftAncestors := v.state.Inherits && !state.Inherits
@@ -77,21 +78,19 @@ func (s *shardLog) nextCheckpoint(ctx context.Context) *pendingCheckpoint {
 	if due := v.slot == 0 || outdated || aged || grown; !due {
 		return nil
 	}
-	if allowed, err := s.hasCheckpoints(ctx); err != nil || !allowed {
+	if allowed, err := w.hasCheckpoints(ctx); err != nil || !allowed {
 		v.rest = checkpointRetryTicks
 		return nil
 	}
-	s.number.Lock() // so that carried has every queued frame
-	recent, next := s.carried.recent(s.wal.State().DurableNext)
-	s.number.Unlock()
+	recent, next := w.recent.Durable()
 	if next < row.NextSeq {
 		return nil // a published frame has not been reported as durable yet
 	}
 	v.slot, v.bytes, v.ticks = row.AbsorbedEnd, bytes, 0
 	if !outdated && limits.CompleteFrom(recent.Producers) <= v.covered {
-		w.failure.set(nil)
+		w.failure.Store(nil)
 		return nil
 	}
-	body := w.Encode(producerwindow.Position{Next: next, Slot: row.AbsorbedEnd}, recent)
-	return &pendingCheckpoint{body: body, covers: next, needs: s.wal.State().DurableNext, state: state}
+	body := w.evicted.Encode(producerwindow.Position{Next: next, Slot: row.AbsorbedEnd}, recent)
+	return &pendingCheckpoint{body: body, covers: next, needs: w.WAL().State().DurableNext, state: state}
 }

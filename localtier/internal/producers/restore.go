@@ -1,4 +1,4 @@
-package localtier
+package producers
 
 import (
 	"context"
@@ -13,6 +13,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// publishedPoll is how often a restore checks whether the last run's rows are published.
+const publishedPoll = 50 * time.Millisecond
+
 // inheritedWindow is the state of a shard when it began to serve.
 type inheritedWindow struct {
 	recent   producerwindow.Recent
@@ -20,32 +23,32 @@ type inheritedWindow struct {
 	absorbed segment.ID
 }
 
-// beginWindow runs before the shard serves, and does no I/O. If the recent tables may have evicted
-// producers, it leaves the restore to windowLoop, and only unknown producers wait for that.
-func (s *shardLog) beginWindow() {
-	w, limit := &s.producers, s.limits.windows.Recent
+// Begin runs before the shard serves, and does no I/O. If the recent tables may have evicted
+// producers, it leaves the restore to Run, and only unknown producers wait for that.
+func (w *Window) Begin(bucketDown bool) {
+	limit := w.budget.Recent
 	w.started = time.Now()
-	if s.unchecked {
-		w.started = w.started.Add(-localPatience)
+	if bucketDown {
+		w.started = w.started.Add(-LocalPatience)
 	}
-	remembered := s.carried.producerCount()
-	for _, epoch := range s.ancestors {
+	remembered := w.recent.Len()
+	for _, epoch := range w.ancestors {
 		_, most := epoch.sizes()
 		remembered += most
 	}
 	if remembered >= limit {
-		w.inherited = &inheritedWindow{end: s.wal.State().Next, absorbed: s.chainRow().AbsorbedEnd}
-		w.inherited.recent, _ = s.carried.recent(w.inherited.end)
+		w.inherited = &inheritedWindow{end: w.WAL().State().Next, absorbed: w.shard.ChainRow().AbsorbedEnd}
+		w.inherited.recent, _ = w.recent.Durable()
 		w.restoring.Store(true)
 	} else {
-		w.Restore(producerwindow.Restored{Table: &producerwindow.Table{}, Ancestors: s.smallAncestors()}, nil)
+		w.evicted.Restore(producerwindow.Restored{Table: &producerwindow.Table{}, Ancestors: w.smallAncestors()}, nil)
 	}
-	s.carried.evictInto(w.Window, limit)
+	w.recent.EvictInto(w.evicted, limit)
 }
 
 // smallAncestors returns the windows of earlier epochs whose recent tables have evicted nothing.
-func (s *shardLog) smallAncestors() (out []producerwindow.Epoch) {
-	for _, epoch := range s.ancestors {
+func (w *Window) smallAncestors() (out []producerwindow.Epoch) {
+	for _, epoch := range w.ancestors {
 		chains := map[segment.Shard]*producerwindow.Ancestor{}
 		for shard, c := range epoch.chains {
 			chains[shard] = &producerwindow.Ancestor{Chain: c.chain, Term: c.term, Table: c.compacted()}
@@ -55,42 +58,39 @@ func (s *shardLog) smallAncestors() (out []producerwindow.Epoch) {
 	return out
 }
 
-// restoreWindow returns once it has succeeded, or the shard has stopped.
-func (s *shardLog) restoreWindow(ctx context.Context) {
-	w, cfg := &s.producers, s.cfg
-	cfg.MaxBackoff = cfg.outageBackoff
-	for tries := 0; !s.isStopped(); tries++ {
-		restored, err := s.readWindow(ctx)
-		if !s.windowFailed(ctx, err) {
-			w.Restore(restored, w.inherited.recent.Producers)
-			w.inherited, w.saves.state = nil, w.State()
+// restore returns once it has succeeded, or the shard has stopped.
+func (w *Window) restore(ctx context.Context) {
+	for tries := 0; w.shard.StoppedBy() == nil; tries++ {
+		restored, err := w.read(ctx)
+		if !w.failed(ctx, err) {
+			w.evicted.Restore(restored, w.inherited.recent.Producers)
+			w.inherited, w.saves.state = nil, w.evicted.State()
 			w.restoring.Store(false)
 			return
 		}
-		if !pause(ctx, backoff(cfg, tries, err)) {
+		if !w.opts.Backoff(ctx, tries, err) {
 			return
 		}
 	}
 }
 
-func (s *shardLog) readWindow(ctx context.Context) (r producerwindow.Restored, _ error) {
-	w := &s.producers
-	if allowed, err := s.hasCheckpoints(ctx); err != nil || !allowed {
+func (w *Window) read(ctx context.Context) (r producerwindow.Restored, _ error) {
+	if allowed, err := w.hasCheckpoints(ctx); err != nil || !allowed {
 		r.Table, r.Incomplete = &producerwindow.Table{}, true
 		r.Table.CutBefore(w.inherited.end)
 		return r, err
 	}
 	// After a restart, the last appends are read from their slots too.
-	for s.chainRow().NextSeq < w.inherited.end {
-		if err := s.stoppedBy(); err != nil {
+	for w.shard.ChainRow().NextSeq < w.inherited.end {
+		if err := w.shard.StoppedBy(); err != nil {
 			return r, err
 		}
-		if !pause(ctx, retryFlush) {
+		if wakeup.Sleep(ctx, publishedPoll) != nil {
 			return r, context.Cause(ctx)
 		}
 	}
-	row := s.chainRow()
-	own, err := s.storedWindow(ctx, s.bucket, slotread.WindowRequest{
+	row := w.shard.ChainRow()
+	own, err := w.storedWindow(ctx, w.Bucket, slotread.WindowRequest{
 		Row: row, Recent: w.inherited.recent, End: w.inherited.end, Backlog: int(row.AbsorbedEnd - w.inherited.absorbed),
 	})
 	if err != nil {
@@ -100,26 +100,26 @@ func (s *shardLog) readWindow(ctx context.Context) (r producerwindow.Restored, _
 	if !own.Table.NeedsAncestors() {
 		return r, nil
 	}
-	err = s.eachAncestorEpoch(ctx, func() bool { return needsEarlier(r.Ancestors) }, func(b absorb.Bucket, epoch ancestorEpoch) error {
-		return s.inheritEpoch(ctx, b, epoch, &r)
+	err = w.eachAncestorEpoch(ctx, func() bool { return needsEarlier(r.Ancestors) }, func(b absorb.Bucket, epoch ancestorEpoch) error {
+		return w.inheritEpoch(ctx, b, epoch, &r)
 	})
 	if err == nil && len(r.Ancestors) > 0 {
-		r.Open, err = s.partitions.OpenTransactions(ctx)
+		r.Open, err = w.opts.OpenTransactions(ctx)
 	}
 	return r, err
 }
 
 // storedWindow limits how many shards hold checkpoints and slots in memory at once.
-func (s *shardLog) storedWindow(ctx context.Context, b absorb.Bucket, q slotread.WindowRequest) (slotread.StoredWindow, error) {
+func (w *Window) storedWindow(ctx context.Context, b absorb.Bucket, q slotread.WindowRequest) (slotread.StoredWindow, error) {
 	select {
-	case s.limits.windowReads <- struct{}{}:
-		defer func() { <-s.limits.windowReads }()
+	case w.opts.Shared.reads <- struct{}{}:
+		defer func() { <-w.opts.Shared.reads }()
 		wakeup.Yield(ctx)
 	case <-ctx.Done():
 		return slotread.StoredWindow{}, context.Cause(ctx)
 	}
-	q.Limits = s.limits.windows.Limits
-	return slotread.Window(ctx, s.catalog, b, q)
+	q.Limits = w.budget.Limits
+	return slotread.Window(ctx, w.Catalog, b, q)
 }
 
 func needsEarlier(epochs []producerwindow.Epoch) bool {
@@ -134,11 +134,11 @@ func needsEarlier(epochs []producerwindow.Epoch) bool {
 	return false
 }
 
-func (s *shardLog) inheritEpoch(ctx context.Context, b absorb.Bucket, epoch ancestorEpoch, r *producerwindow.Restored) error {
+func (w *Window) inheritEpoch(ctx context.Context, b absorb.Bucket, epoch ancestorEpoch, r *producerwindow.Restored) error {
 	chains := map[segment.Shard]*producerwindow.Ancestor{}
 	for _, shard := range slices.Sorted(maps.Keys(epoch.chains)) {
 		c := epoch.chains[shard]
-		stored, err := s.closedWindow(ctx, b, c)
+		stored, err := w.closedWindow(ctx, b, c)
 		if err != nil {
 			return err
 		}
@@ -150,9 +150,9 @@ func (s *shardLog) inheritEpoch(ctx context.Context, b absorb.Bucket, epoch ance
 }
 
 // closedWindow returns the window of a closed chain, which the writer's shards share until releaseAncestors.
-func (s *shardLog) closedWindow(ctx context.Context, b absorb.Bucket, c *closedProducers) (*slotread.StoredWindow, error) {
-	if !slices.Contains(s.producers.held, c) {
-		s.producers.held = append(s.producers.held, c)
+func (w *Window) closedWindow(ctx context.Context, b absorb.Bucket, c *closedProducers) (*slotread.StoredWindow, error) {
+	if !slices.Contains(w.held, c) {
+		w.held = append(w.held, c)
 		c.windowUsers.Add(1)
 	}
 	select {
@@ -165,11 +165,11 @@ func (s *shardLog) closedWindow(ctx context.Context, b absorb.Bucket, c *closedP
 	if stored := c.window.Load(); stored != nil {
 		return stored, nil
 	}
-	row, err := s.catalog.Chain(ctx, c.chain)
+	row, err := w.Catalog.Chain(ctx, c.chain)
 	if err != nil {
 		return nil, err
 	}
-	stored, err := s.storedWindow(ctx, b, slotread.WindowRequest{Row: row, Recent: producerwindow.RecentOf(c.table), End: row.NextSeq})
+	stored, err := w.storedWindow(ctx, b, slotread.WindowRequest{Row: row, Recent: producerwindow.RecentOf(c.table), End: row.NextSeq})
 	if err != nil {
 		return nil, err
 	}
@@ -177,11 +177,11 @@ func (s *shardLog) closedWindow(ctx context.Context, b absorb.Bucket, c *closedP
 	return &stored, nil
 }
 
-func (s *shardLog) releaseAncestors() {
-	for _, c := range s.producers.held {
+func (w *Window) releaseAncestors() {
+	for _, c := range w.held {
 		if c.windowUsers.Add(-1) == 0 {
 			c.window.Store(nil)
 		}
 	}
-	s.producers.held = nil
+	w.held = nil
 }

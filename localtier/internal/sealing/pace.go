@@ -1,4 +1,4 @@
-package localtier
+package sealing
 
 import (
 	"slices"
@@ -15,50 +15,47 @@ import (
 // How often a shard may seal early. Requests bound that on a real bucket, and files in a directory.
 
 const (
-	// A directory has no request bill. Its rate is one that an auditor can compact.
-	directoryWindow = time.Millisecond
-	directoryRate   = 500
-	// shortWindow is the longest window that costs a waiting append no more than its upload does.
-	shortWindow = 5 * time.Millisecond
+	// DirectoryWindow is short, because a directory has no request bill.
+	DirectoryWindow = time.Millisecond
+	// DirectoryRate is how many slots per second an auditor can compact.
+	DirectoryRate = 500
+	// ShortWindow is the longest window that costs a waiting append no more than its upload does.
+	ShortWindow = 5 * time.Millisecond
 
-	// A shard on a directory returns to DefaultSharedWindow at these limits. With default settings,
+	// A shard on a directory returns to Options.DefaultWindow at these limits. With default settings,
 	// slots are compacted within ten minutes and deleted within twenty more.
 	maxCompactionLag = 15 * time.Minute
-	maxStoredSlots   = directoryRate * 25 * 60
+	maxStoredSlots   = DirectoryRate * 25 * 60
 	minFreeInodes    = 100_000
 )
 
-// pacing is why a shard may deviate from Config.SharedWindow.
-type pacing int
+// Pacing is why a shard may deviate from Options.Window.
+type Pacing int
 
+// The kinds of pacing.
 const (
-	paceFixed     pacing = iota // the user has set the window
-	paceBucket                  // blocked producers may shorten it
-	paceDirectory               // too many files may lengthen it
+	PaceFixed     Pacing = iota // the user has set the window
+	PaceBucket                  // blocked producers may shorten it
+	PaceDirectory               // too many files may lengthen it
 )
 
-// forBuckets precedes withDefaults. Without compaction, small slots would stay.
-func (c Config) forBuckets(stores objstore.Set, compacted bool) Config {
-	billed := func(s *objstore.Store) bool { return !strings.HasPrefix(s.Name(), "file://") }
-	directory := compacted && len(stores) > 0 && !slices.ContainsFunc(stores, billed)
-	if directory {
-		set(&c.PublishRate, directoryRate)
-	}
-	if c.SharedWindow == 0 && directory {
-		c.pacing, c.SharedWindow = paceDirectory, directoryWindow
-	} else if c.SharedWindow == 0 {
-		c.pacing = paceBucket
-	}
-	return c
+// Budget is what the sealers of one writer share.
+type Budget struct {
+	seals                      *rate.Limiter
+	blockedWarning, refWarning rate.Sometimes
 }
 
-// newSealBudget paces the early seals of a writer. Each shard holds at most one
+// NewBudget paces the early seals of a writer. Each shard holds at most one
 // reservation and they are served in order, so active shards get equal shares. A small
 // burst lets a few idle shards seal together. The refill is lower by one burst per five
 // seconds, so that the burst does not take the average above the limit.
-func newSealBudget(perSecond int) *rate.Limiter {
+func NewBudget(perSecond int) *Budget {
 	burst := max(1, perSecond/8)
-	return rate.NewLimiter(rate.Limit(float64(perSecond)-float64(burst)/5), burst)
+	return &Budget{
+		seals:          rate.NewLimiter(rate.Limit(float64(perSecond)-float64(burst)/5), burst),
+		blockedWarning: rate.Sometimes{Interval: ReportFor},
+		refWarning:     rate.Sometimes{Interval: ReportFor},
+	}
 }
 
 // untilSpare returns how long it takes until the budget has a seal that no other shard has reserved.
@@ -66,24 +63,25 @@ func untilSpare(budget *rate.Limiter, now time.Time) time.Duration {
 	return time.Duration((1 - budget.TokensAt(now)) / float64(budget.Limit()) * float64(time.Second))
 }
 
-func (s *shardLog) window() time.Duration {
+// Window returns the current interval between early seals.
+func (s *Sealer) Window() time.Duration {
 	if s.tooManyFiles.Load() {
-		return DefaultSharedWindow
+		return s.opts.DefaultWindow
 	}
-	return s.cfg.SharedWindow
+	return s.opts.Window
 }
 
-// boundFiles slows a shard on a directory down while its slots accumulate.
-func (s *shardLog) boundFiles() {
-	if s.cfg.pacing != paceDirectory {
+// BoundFiles slows a shard on a directory down while its slots accumulate.
+func (s *Sealer) BoundFiles() {
+	if s.opts.Pacing != PaceDirectory {
 		return
 	}
-	reason := auditorLag(s.chainRow(), s.now())
-	if s.pressed() || slices.ContainsFunc(s.bucket.Set, lacksInodes) {
+	reason := auditorLag(s.shard.ChainRow(), s.Now())
+	if s.shard.LowOnDisk() || slices.ContainsFunc(s.Bucket.Set, lacksInodes) {
 		reason = "the disk is low on space or inodes; free some"
 	}
 	if was := s.tooManyFiles.Swap(reason != ""); !was && reason != "" {
-		s.log.Warn("uploading less often, to limit the number of files", "chain", s.chain.String(), "window", DefaultSharedWindow, "reason", reason)
+		s.Logger.Warn("uploading less often, to limit the number of files", "chain", s.Chain.String(), "window", s.opts.DefaultWindow, "reason", reason)
 	}
 }
 

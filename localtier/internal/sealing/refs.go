@@ -1,4 +1,4 @@
-package localtier
+package sealing
 
 import (
 	"fmt"
@@ -10,27 +10,27 @@ import (
 	"github.com/strandline/strandline/internal/storage/reflimit"
 )
 
-// countRefs adds a registered slot to the backlog that paces the shard's early seals.
-func (s *shardLog) countRefs(slot absorb.Standing, row *catalog.ChainRow) {
+// CountRefs adds a registered slot to the backlog that paces the shard's early seals.
+func (s *Sealer) CountRefs(slot absorb.Standing, row *catalog.ChainRow) {
 	streams := make([]string, len(slot.Footer.Chunks))
 	for i := range streams {
 		streams[i] = slot.Footer.Chunks[i].Stream
 	}
-	s.refs.Add(s.cfg.RefLimits, reflimit.Slot{Streams: streams, Bytes: slot.Info.Size, TransitBytes: row.TransitBytes}, time.Now())
-	if warning := s.refWarning(); warning != "" {
-		s.limits.refWarning.Do(func() {
-			s.log.Warn("uploading less often, to limit the catalog's load", "chain", s.chain.String(), "reason", warning)
+	s.refs.Add(s.opts.RefLimits, reflimit.Slot{Streams: streams, Bytes: slot.Info.Size, TransitBytes: row.TransitBytes}, time.Now())
+	if warning := s.RefWarning(); warning != "" {
+		s.opts.Budget.refWarning.Do(func() {
+			s.Logger.Warn("uploading less often, to limit the catalog's load", "chain", s.Chain.String(), "reason", warning)
 		})
 	}
 }
 
-// refWarning is ShardStatus.RefWarning. All shards have the same text, so that status prints it once.
-func (s *shardLog) refWarning() string {
-	if s.refs.Interval(time.Now()) <= s.window() {
+// RefWarning is ShardStatus.RefWarning. All shards have the same text, so that status prints it once.
+func (s *Sealer) RefWarning() string {
+	if s.refs.Interval(time.Now()) <= s.Window() {
 		return ""
 	}
 	remedy := "turn mirroring on (strandline mirror enable)"
-	if s.mirrorTable.Known() == mirrortable.Enabled {
+	if s.Mirror.Known() == mirrortable.Enabled {
 		remedy = "use ack=mirrored within --mirror-rate"
 	}
 	return fmt.Sprintf("busy partitions or streams add refs to the catalog faster than they are compacted, so uploads wait for up to %v; "+

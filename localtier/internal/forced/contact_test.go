@@ -1,4 +1,4 @@
-package localtier
+package forced
 
 import (
 	"bytes"

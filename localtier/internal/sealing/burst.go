@@ -1,4 +1,4 @@
-package localtier
+package sealing
 
 import (
 	"slices"
@@ -14,8 +14,8 @@ import (
 // their upload when that has ended. The shard then skips its window, as far as the writer has budget
 // to spare.
 
-// maxGather limits a seal's wait for other bursts, as does the duration of the last upload.
-const maxGather = 25 * time.Millisecond
+// MaxGather limits a seal's wait for other bursts, as does the duration of the last upload.
+const MaxGather = 25 * time.Millisecond
 
 // shardBursts lets the bursts of several blocked producers share an upload. Otherwise the first to
 // end would seal the segment, and the producers would take turns, with twice as many uploads.
@@ -56,12 +56,11 @@ func (b *shardBursts) sealed(now time.Time) {
 	b.waiting, b.ends = 0, nil
 }
 
-// uploaded must precede the acknowledgements, which start the next bursts.
 func (b *shardBursts) uploaded(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.expected, b.uploading = b.waiting+b.uploading, 0
-	b.gatherFrom, b.patience = now, min(now.Sub(b.sealedAt), maxGather)
+	b.gatherFrom, b.patience = now, min(now.Sub(b.sealedAt), MaxGather)
 }
 
 // burstWait is how blocked producers affect the next seal.
@@ -90,19 +89,25 @@ func (b *shardBursts) wait(now time.Time) burstWait {
 	return burstWait{blocked: true}
 }
 
-// awaitsBurst decides whether a batch requests its upload only when its burst has ended. That helps
+// AwaitsBurst decides whether a batch requests its upload only when its burst has ended. That helps
 // only if the upload would otherwise start at once. client is topic.Batch.Blocked.
-func (s *shardLog) awaitsBurst(ack Ack, client string) bool {
-	uploadsAtOnce := client != "" || s.window() <= shortWindow
-	return uploadsAtOnce && s.needsUpload(ack)
+func (s *Sealer) AwaitsBurst(wait Wait, client string) bool {
+	uploadsAtOnce := client != "" || s.Window() <= ShortWindow
+	return uploadsAtOnce && wait == ForUpload
 }
 
-// joinBurst makes the next seal wait for the rest of a blocked producer's burst.
-func (s *shardLog) joinBurst(ack Ack, client string, ended <-chan struct{}) {
-	if client == "" || !s.needsUpload(ack) {
+// JoinBurst makes the next seal wait for the rest of a blocked producer's burst.
+func (s *Sealer) JoinBurst(wait Wait, client string, ended <-chan struct{}) {
+	if client == "" || wait != ForUpload {
 		return
 	}
 	if s.bursts.join(ended, time.Now()) {
-		s.wakeSealLoop()
+		s.wake()
 	}
 }
+
+// RepeatsBurst records a batch's burst, and reports whether the previous call had the same one.
+func (s *Sealer) RepeatsBurst(burst <-chan struct{}) bool { return s.lastBurst.Swap(burst) == burst }
+
+// Uploaded records the end of an upload. It must precede the acknowledgements, which start the next bursts.
+func (s *Sealer) Uploaded() { s.bursts.uploaded(time.Now()) }

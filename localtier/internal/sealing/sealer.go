@@ -1,0 +1,206 @@
+package sealing
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// Shard is what a Sealer needs from its shard.
+type Shard interface {
+	// ChainRow returns the chain's row as last seen.
+	ChainRow() catalog.ChainRow
+	// QueueChanged returns nil if no sealed segment waits for its upload. Otherwise the channel is
+	// closed when that may have changed.
+	QueueChanged() <-chan struct{}
+	// Roll opens a segment after id, if that is still the newest.
+	Roll(ctx context.Context, id segment.ID) (rolled bool, err error)
+	// LowOnDisk reports whether appends will soon be refused for lack of space.
+	LowOnDisk() bool
+	// NoteFailure reports a failure that will be retried.
+	NoteFailure(doing string, err error)
+}
+
+// Options configure a Sealer. All are required.
+type Options struct {
+	Window        time.Duration // between early seals
+	DefaultWindow time.Duration // replaces Window while a directory has too many files
+	RetryPause    time.Duration // is added to the window after a failed seal
+	Pacing        Pacing
+	RefLimits     reflimit.Limits
+	Budget        *Budget
+	// MirrorLimited reports whether the mirror's rate limit is slowing appends down.
+	MirrorLimited func(now time.Time) bool
+}
+
+// Wait is what an append's acknowledgement waits for.
+type Wait int
+
+// Only ForUpload needs a seal.
+const (
+	ForDisk Wait = iota
+	ForMirror
+	ForUpload
+)
+
+// Sealer seals one shard's segments early. It is safe for concurrent use, and holds none of its
+// locks while it calls the shard.
+type Sealer struct {
+	*shardenv.Env
+	shard Shard
+	opts  Options
+
+	mu     sync.Mutex
+	wanted segment.ID    // under mu: the newest segment that an acknowledgement waits for
+	soon   chan struct{} // wakes Run; capacity 1
+	atOnce chan struct{} // capacity 1
+
+	blocked      blockedReport
+	bursts       shardBursts
+	lastBurst    atomic.Value // see RepeatsBurst
+	tooManyFiles atomic.Bool
+	refs         reflimit.Backlog
+}
+
+// New returns a Sealer, which seals nothing until Run is called.
+func New(env *shardenv.Env, shard Shard, o Options) *Sealer {
+	return &Sealer{Env: env, shard: shard, opts: o, soon: make(chan struct{}, 1), atOnce: make(chan struct{}, 1)}
+}
+
+// Want requests an early seal of segment id.
+func (s *Sealer) Want(id segment.ID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// With a short window, the first request may have found the segment empty; see BatchQueued.
+	if s.wanted > id || s.wanted == id && s.opts.Window > ShortWindow {
+		return
+	}
+	s.wanted = id
+	s.wake()
+}
+
+func (s *Sealer) wake() {
+	select {
+	case s.soon <- struct{}{}:
+	default: // the loop is about to look anyway
+	}
+}
+
+// WantNow asks for the open segment to be sealed at once.
+func (s *Sealer) WantNow() {
+	select {
+	case s.atOnce <- struct{}{}:
+	default:
+	}
+}
+
+// Run seals early for shared acknowledgements once three conditions hold: the shard
+// has no slot queued, its last early seal is a shared window ago, and the writer's budget
+// allows it. Until then rows accumulate in the open segment.
+func (s *Sealer) Run(ctx context.Context) {
+	var last, notBefore time.Time
+	reserved, streak := false, 0
+	for {
+		var due <-chan time.Time
+		wanted, queueChanged := s.state()
+		now := time.Now()
+		wait := notBefore.Sub(now)
+		bursts := s.bursts.wait(now)
+		if !reserved {
+			wait = max(wait, s.untilSeal(now, last, bursts))
+		}
+		switch {
+		case !wanted || queueChanged != nil:
+			// A reservation is not saved for later: that would allow unbounded bursts.
+			reserved = reserved && wait > 0
+			if reserved {
+				due = time.After(wait)
+			}
+		case wait > 0:
+			due = time.After(wait)
+		case !reserved:
+			notBefore, reserved = now.Add(s.opts.Budget.seals.ReserveN(now, 1).DelayFrom(now)), true
+			continue
+		default:
+			frequent := s.Window() <= ShortWindow && now.Sub(last) < s.opts.DefaultWindow/2
+			last, reserved = now, false
+			s.bursts.sealed(now)
+			if !s.seal(ctx) {
+				notBefore = now.Add(s.Window() + s.opts.RetryPause)
+				due = time.After(time.Until(notBefore))
+			}
+			if streak++; !frequent {
+				streak = 0
+			} else if streak > BusySeals {
+				s.openAhead(ctx)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.atOnce:
+			s.seal(ctx)
+		case <-s.soon:
+		case <-queueChanged:
+		case <-bursts.ended:
+		case <-due:
+		}
+		wakeup.Yield(ctx)
+	}
+}
+
+// BusySeals in quick succession make it likely that another follows.
+const BusySeals = 4
+
+// openAhead creates the next segment during an upload, so that the next append need not wait for
+// that. Such a segment repeats the whole producer table, so that must be small.
+func (s *Sealer) openAhead(ctx context.Context) {
+	const fewProducers = 100
+	if st := s.WAL().State(); !st.Open && st.Start.ProducersFrom == 0 && len(st.Start.Producers) <= fewProducers {
+		if _, err := s.shard.Roll(ctx, st.Segment); err != nil && ctx.Err() == nil {
+			s.shard.NoteFailure("create a segment", err)
+		}
+	}
+}
+
+// untilSeal is the wait before the shard may reserve an early seal.
+func (s *Sealer) untilSeal(now, last time.Time, bursts burstWait) time.Duration {
+	wait := s.Window() - now.Sub(last)
+	// A blocked producer sends a fixed amount per upload, so its buffered records would expire.
+	if !bursts.blocked {
+		wait = max(s.Window(), s.refs.Interval(now)) - now.Sub(last)
+	}
+	if bursts.blocked && s.opts.Pacing == PaceBucket {
+		wait = min(wait, untilSpare(s.opts.Budget.seals, now))
+	}
+	return max(wait, bursts.left)
+}
+
+// state reports whether a shared acknowledgement waits for the open segment. If it
+// does and a slot is queued, queueChanged is closed when the queue may have changed.
+func (s *Sealer) state() (wanted bool, queueChanged <-chan struct{}) {
+	s.mu.Lock()
+	id := s.wanted
+	s.mu.Unlock()
+	if st := s.WAL().State(); !st.Open || st.Segment > id || s.WAL().Err() != nil {
+		return false, nil
+	}
+	return true, s.shard.QueueChanged()
+}
+
+func (s *Sealer) seal(ctx context.Context) (ok bool) {
+	_, err := s.WAL().Seal(ctx)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {
+		s.shard.NoteFailure("seal a segment", err)
+	}
+	return err == nil
+}

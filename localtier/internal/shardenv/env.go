@@ -1,0 +1,53 @@
+package shardenv
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// Catalog is the writer's catalog without the operations on a lease, which only the shard calls.
+type Catalog interface {
+	absorb.Catalog
+	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
+	Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error)
+	Topologies(ctx context.Context) ([]catalog.Topology, error)
+	Session(ctx context.Context) (catalog.Session, error)
+	Now(ctx context.Context) (time.Time, error)
+}
+
+// Env is a shard's identity and dependencies. It is read-only.
+type Env struct {
+	Chain   segment.Chain
+	Shards  uint32 // of the chain's epoch
+	Dir     string
+	Address string // of the writer
+
+	FS      wal.FS
+	Catalog Catalog
+	Mirror  mirrortable.Store
+	Bucket  absorb.Bucket
+	Classes objstore.Classes
+	Witness *witness.Witness
+	Logger  *slog.Logger
+	Now     func() time.Time
+
+	// The results of these change while the shard opens, and are fixed once it serves. They take no lock.
+	WAL   func() *wal.Log // returns nil while no directory is open
+	Owner func() segment.UUID
+	Term  func() segment.Term
+}
+
+// Holder identifies the current term in the catalog's records.
+func (e *Env) Holder() stranded.Holder {
+	return stranded.Holder{Epoch: e.Chain.Epoch, Shard: e.Chain.Shard, Writer: e.Owner(), Address: e.Address, Term: e.Term()}
+}

@@ -1,0 +1,2 @@
+// Package timeout runs a call with a time limit.
+package timeout

@@ -1,0 +1,40 @@
+package localtier
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+// shardView implements the Shard interfaces of the packages in localtier/internal, which document its methods.
+type shardView struct{ s *shardLog }
+
+func (v shardView) ChainRow() catalog.ChainRow          { return v.s.chainRow() }
+func (v shardView) SealedBytes() int64                  { return v.s.progress.sealedBytes.Load() }
+func (v shardView) Refusal() error                      { return v.s.refusal() }
+func (v shardView) StoppedBy() error                    { return v.s.stoppedBy() }
+func (v shardView) LowOnDisk() bool                     { return v.s.pressed() }
+func (v shardView) NoteFailure(doing string, err error) { v.s.note(doing, err) }
+func (v shardView) Flush(ctx context.Context) error     { return v.s.flush(ctx) }
+
+func (v shardView) Roll(ctx context.Context, id segment.ID) (bool, error) { return v.s.roll(ctx, id) }
+
+func (v shardView) QueueChanged() <-chan struct{} {
+	p := &v.s.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.sealed) == 0 {
+		return nil
+	}
+	return p.changed
+}
+
+func (v shardView) StreamEnds(ctx context.Context, from segment.Seq) (map[string]segment.Seq, error) {
+	ends, _, err := v.s.streamEnds(ctx, from)
+	return ends, err
+}
+
+func (v shardView) TrimCatalog(ctx context.Context) (catalog.Catalog, error) {
+	return catalogWith[catalog.Catalog](ctx, v.s.catalog, "TrimStream")
+}
