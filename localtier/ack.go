@@ -17,7 +17,7 @@ func (a Ack) known() bool { return a == AckLocal || a == AckMirrored || a == Ack
 func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment.Seq, ack Ack) error {
 	if ack == AckMirrored {
 		// The gate takes the place of the lease.
-		return s.waitMirrored(ctx, end.Segment, last)
+		return s.mirror.Wait(ctx, end.Segment, last)
 	}
 	if ack == AckShared {
 		// No look at the lease: the absorb is guarded by the catalog itself.
@@ -32,7 +32,7 @@ func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment
 		}
 	}
 	if last != 0 { // a consumer's change has no rows, and is never salvaged
-		if err := s.withdrawAckRecord(ctx); err != nil {
+		if err := s.acks.Withdraw(ctx); err != nil {
 			return err
 		}
 	}

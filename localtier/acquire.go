@@ -27,13 +27,13 @@ func (s *shardLog) acquire(ctx context.Context, before catalog.ChainRow) error {
 	} else {
 		s.carried.restart(row.Consumers, nil) // the epoch before left them
 	}
-	if err := s.takeMirrorMark(ctx, false); err != nil {
+	if err := s.mirrorMark.Take(ctx, false); err != nil {
 		return err
 	}
-	if err := s.confirmTerm(ctx, row); err != nil {
+	if err := s.rollback.confirmTerm(ctx, row, s.seen.Owner); err != nil {
 		return err
 	}
-	if err := s.beginAckRecord(ctx, row.NextSeq); err != nil {
+	if err := s.acks.Begin(ctx, row.NextSeq); err != nil {
 		return err
 	}
 	start := segment.Start{

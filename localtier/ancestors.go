@@ -27,7 +27,7 @@ func (s *shardLog) retryOfAncestor(ctx context.Context, q *request) (Result, err
 		return Result{}, err
 	case same:
 		return s.repeated(q, Result{Epoch: c.Chain.Epoch, Shard: c.Chain.Shard, Term: c.Term, First: last.First, Last: last.Last}), nil
-	case known, p.Sequence == last.Sequence+1, p.Sequence > last.Sequence && s.followsAlias(p):
+	case known, p.Sequence == last.Sequence+1, p.Sequence > last.Sequence && s.aliases.followsAlias(p):
 		return Result{}, nil
 	}
 	return Result{}, &SequenceError{Chain: c.Chain, Producer: p.ID, Sequence: p.Sequence, Expect: last.Sequence + 1, Others: p.Sequence == last.Sequence}

@@ -73,7 +73,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	} else if p.ID != "" && !q.Keyed {
 		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
 	}
-	s.retryAckRecord(ctx)
+	s.acks.Retry(ctx)
 	s.number.Lock()
 	defer s.number.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -85,7 +85,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	if p.ID != "" && !s.takeSequence(q) {
 		return 0, queued, errTaken
 	}
-	if err := s.checkOrigin(q); err != nil {
+	if err := s.aliases.checkOrigin(q); err != nil {
 		return 0, queued, err
 	}
 	if err := s.checkPaused(q); err != nil {
@@ -110,7 +110,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 		return s.queueImported(q.partition)
 	}
 	if q.Ack == AckMirrored {
-		s.limits.mirror.budget.wanted.Add(size)
+		s.limits.mirror.CountAppend(size)
 	}
 	var previous segment.Seq
 	for i, rows := range frames {

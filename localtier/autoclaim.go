@@ -145,7 +145,7 @@ func (s *shardLog) allowLocal(ctx context.Context) error {
 		a.used.Store(true)
 	}
 	if a.local.Load() {
-		return s.markLocal(ctx)
+		return s.localMark.Mark(ctx)
 	}
 	err := s.withClaim(ctx, func(ctx context.Context) error {
 		if a.local.Load() {
@@ -158,7 +158,7 @@ func (s *shardLog) allowLocal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.markLocal(ctx)
+	return s.localMark.Mark(ctx)
 }
 
 // localIdle reports whether all local rows are published and none came for a whole lease.
@@ -183,7 +183,7 @@ func (s *shardLog) syncClaim(ctx context.Context, idle bool) error {
 		if err := s.putClaim(ctx, assign.Claim{Member: a.member, Local: !idle}); err != nil || !idle {
 			return err
 		}
-		return s.unmarkLocal(ctx)
+		return s.localMark.Unmark(ctx)
 	})
 }
 
@@ -196,7 +196,7 @@ func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shar
 		}
 		if s.auto == nil { // a static writer has no claim and no handovers
 			if ack == AckLocal {
-				return s, s.markLocal(ctx)
+				return s, s.localMark.Mark(ctx)
 			}
 			return s, nil
 		}

@@ -198,7 +198,7 @@ func (a *assigner) startTidying(v *assign.View, dirs map[segment.Shard]segment.U
 					return err
 				}
 			}
-			return s.judgeAside(ctx)
+			return s.quarantine.judgeAside(ctx)
 		}) {
 			a.tidied[n] = row.Term
 		}

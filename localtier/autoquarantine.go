@@ -34,7 +34,7 @@ func awaitingSalvage(fsys wal.FS, dir string, now time.Time) (rows uint64, _ err
 			continue // judgeAside reports a corrupt verdict
 		}
 		if v == nil {
-			if pending := readPending(fsys, q.Dir); !pending.inGrace(now) {
+			if pending := readPending(fsys, q.Dir); !pendingInGrace(pending, now) {
 				rows += pending.Rows
 			}
 			continue

@@ -99,8 +99,8 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	case cause == nil:
 		s.partitions.SaveEnds(ctx, 0)
 		// A crash before this leaves a lease that ends by itself.
-		if err = s.unmarkLocal(ctx); err == nil {
-			err = s.endMirrorMark(ctx)
+		if err = s.localMark.Unmark(ctx); err == nil {
+			err = s.mirrorMark.End(ctx)
 		}
 		if err == nil {
 			s.recordCleanEnd(ctx)
@@ -112,7 +112,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	}
 	err = errors.Join(err, s.wal.Close())
 	s.retire()
-	s.closeReceipt()
+	s.receipts.Close()
 	return err
 }
 

@@ -22,7 +22,7 @@ func (s *shardLog) fence(ctx context.Context, row catalog.ChainRow, closing bool
 		if err := s.inherit(ctx, row); err != nil {
 			return row, err
 		}
-		if err := s.skipDoubtfulOffsets(ctx, row.NextSeq); err != nil {
+		if err := s.mirrorMark.SkipDoubtfulOffsets(ctx, row.NextSeq); err != nil {
 			return row, err
 		}
 		p, err := s.fenceParcel(row.AbsorbedEnd, row.NextSeq, row.LastUUID, row.Consumers)

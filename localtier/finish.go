@@ -14,7 +14,7 @@ import (
 // finish is step 4, after the absorb: shared acknowledgements go out, CHECKPOINT
 // advances, and the next segment may be sent.
 func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
-	if err := s.checkAfterLapse(ctx); err != nil {
+	if err := s.rollback.checkAfterLapse(ctx); err != nil {
 		return err
 	}
 	// Acknowledgements come first: they rest on the catalog, not on CHECKPOINT.
@@ -65,7 +65,7 @@ func (s *shardLog) catchUpCheckpoint(ctx context.Context) {
 // absorbedThrough takes the segment off the queue and wakes who waits for it.
 func (s *shardLog) absorbedThrough(seg wal.SealedSegment) {
 	s.placed = nil
-	s.acked.published.Store(uint64(seg.Next))
+	s.receipts.NotePublished(seg.Next)
 	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +74,7 @@ func (s *shardLog) absorbedThrough(seg wal.SealedSegment) {
 		p.sealedBytes.Add(-seg.Bytes)
 	}
 	p.absorbed = max(p.absorbed, seg.ID)
-	s.releaseMirrored(seg.ID)
+	s.mirror.ReleaseLocked(seg.ID)
 	p.lastErr, p.lastAbsorbed = nil, s.now()
 	p.broadcast()
 }

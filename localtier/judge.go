@@ -15,36 +15,48 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
+// quarantineJudge decides which rows of a chain's quarantined directories are left for salvage, and
+// deletes the rest. Its state is each directory's verdict, under that directory's file lock. It needs
+// no open log, so it also runs for chains that the writer does not serve.
+type quarantineJudge struct {
+	*shardenv.Env
+	rollback *rollbackGuard
+	receipts *mirroring.Receipts
+	at       func(Step) error // where tests cut
+}
+
 // judgeAside judges what lies in quarantine of this chain, and ends removals that were cut.
-func (s *shardLog) judgeAside(ctx context.Context) error {
-	dir := filepath.Dir(s.dir)
-	if err := sweepRemoved(s.fs(), dir); err != nil {
-		s.log.Warn("could not free the disk space of a deleted quarantine directory", "dir", dir, "error", err)
+func (j *quarantineJudge) judgeAside(ctx context.Context) error {
+	dir := filepath.Dir(j.Dir)
+	if err := sweepRemoved(j.FS, dir); err != nil {
+		j.Logger.Warn("could not free the disk space of a deleted quarantine directory", "dir", dir, "error", err)
 	}
-	entries, err := aside(s.fs(), dir)
+	entries, err := aside(j.FS, dir)
 	if err != nil {
 		return err
 	}
 	for _, q := range entries {
-		if q.Chain != s.chain {
+		if q.Chain != j.Chain {
 			continue
 		}
-		err := s.judgeOne(ctx, q)
+		err := j.judgeOne(ctx, q)
 		var locked *wal.LockedError
 		switch {
 		case errors.As(err, &locked), errors.Is(err, fs.ErrNotExist):
 			// Its owner still dies, or somebody salvages from it or removed it.
-			s.log.Info("an old shard directory is in use, and will be checked later", "dir", q.Dir, "error", err)
+			j.Logger.Info("an old shard directory is in use, and will be checked later", "dir", q.Dir, "error", err)
 		case errors.Is(err, wal.ErrFull):
-			s.log.Warn("the disk is full; a quarantined directory will be checked at the next start", "dir", q.Dir, "error", err)
+			j.Logger.Warn("the disk is full; a quarantined directory will be checked at the next start", "dir", q.Dir, "error", err)
 		case segment.IsStructural(err):
 			// A person has to look; the chain goes on without it.
-			s.log.Error("quarantined directory is damaged", "dir", q.Dir, "error", err)
-			if aerr := s.catalog.Audit(ctx, "corruption", q.Dir, err.Error()); aerr != nil {
+			j.Logger.Error("quarantined directory is damaged", "dir", q.Dir, "error", err)
+			if aerr := j.Catalog.Audit(ctx, "corruption", q.Dir, err.Error()); aerr != nil {
 				return errors.Join(err, aerr)
 			}
 		case err != nil:
@@ -56,38 +68,38 @@ func (s *shardLog) judgeAside(ctx context.Context) error {
 
 // judgeOne finds out what of a quarantined directory the chain does not have. One that
 // was judged, and holds what the verdict says, is left alone: somebody may salvage from it.
-func (s *shardLog) judgeOne(ctx context.Context, q Quarantine) error {
-	if v, err := readVerdict(s.fs(), q.Dir); err != nil || v != nil && len(v.Left) > 0 {
-		proven, perr := s.provenFiles(q, v)
+func (j *quarantineJudge) judgeOne(ctx context.Context, q Quarantine) error {
+	if v, err := readVerdict(j.FS, q.Dir); err != nil || v != nil && len(v.Left) > 0 {
+		proven, perr := j.provenFiles(q, v)
 		if err = errors.Join(err, perr); err != nil || len(proven) == 0 {
 			return err
 		}
 	}
-	lock, err := lockAside(s.fs(), q.Dir)
+	lock, err := lockAside(j.FS, q.Dir)
 	if err != nil {
 		return err
 	}
-	v, err := s.verdictOf(ctx, q)
+	v, err := j.verdictOf(ctx, q)
 	if err == nil && v != nil {
-		err = s.unlinkProven(q, v)
+		err = j.unlinkProven(q, v)
 	}
 	if err = errors.Join(err, lock.Close()); err != nil || v == nil || len(v.Left) > 0 {
 		return err
 	}
-	return removeAside(ctx, s.fs(), q)
+	return removeAside(ctx, j.FS, q)
 }
 
 // verdictOf is the standing verdict, or a new one. It is nil while it is too soon.
-func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error) {
-	v, err := readVerdict(s.fs(), q.Dir)
+func (j *quarantineJudge) verdictOf(ctx context.Context, q Quarantine) (*verdict, error) {
+	v, err := readVerdict(j.FS, q.Dir)
 	if err != nil || v != nil {
 		return v, err
 	}
-	dir, err := survey(ctx, s.fs(), q.Dir)
+	dir, err := survey(ctx, j.FS, q.Dir)
 	if err != nil {
 		return nil, err
 	}
-	row, err := s.catalog.Chain(ctx, s.chain)
+	row, err := j.Catalog.Chain(ctx, j.Chain)
 	if err != nil {
 		return nil, fmt.Errorf("read the chain row: %w", err)
 	}
@@ -98,15 +110,15 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 	}
 	// A verdict is final. One based on a catalog that lost commits during these reads would
 	// list published rows, and salvage would append them a second time.
-	if err := s.confirm(ctx, row); err != nil {
+	if err := j.rollback.confirm(ctx, row); err != nil {
 		return nil, err
 	}
 	var left []leftOver
 	for {
-		if left, err = s.unpublishedRows(ctx, row, dir); err != nil {
+		if left, err = j.unpublishedRows(ctx, row, dir); err != nil {
 			return nil, err
 		}
-		now, err := s.stillHas(ctx, row)
+		now, err := j.rollback.stillHas(ctx, row)
 		if err != nil {
 			return nil, err
 		}
@@ -117,35 +129,37 @@ func (s *shardLog) verdictOf(ctx context.Context, q Quarantine) (*verdict, error
 		}
 		row = now
 	}
-	if err := s.witness.Poll(ctx, s.now()); err != nil {
+	if err := j.Witness.Poll(ctx, j.Now()); err != nil {
 		return nil, err
 	}
-	if err := s.reportLostInQuarantine(ctx, q, row, left); err != nil {
-		return nil, err
+	if len(left) > 0 && !row.Rebuilt() { // a rebuild has its own report
+		if err := j.receipts.ReportLostInQuarantine(ctx, q.Dir, left[0].Base); err != nil {
+			return nil, err
+		}
 	}
-	unacknowledged, err := s.neverAcknowledged(ctx, q, row, dir, left)
+	unacknowledged, err := j.neverAcknowledged(ctx, q, row, dir, left)
 	if err != nil {
 		return nil, fmt.Errorf("check whether the rows were acknowledged: %w", err)
 	}
-	return s.storeVerdict(ctx, q, left, unacknowledged || s.onlyImported(q, dir, left))
+	return j.storeVerdict(ctx, q, left, unacknowledged || j.onlyImported(q, dir, left))
 }
 
 // storeVerdict reports and writes the verdict. It omits unacknowledged rows, so they are deleted like published ones.
-func (s *shardLog) storeVerdict(ctx context.Context, q Quarantine, left []leftOver, unacknowledged bool) (_ *verdict, err error) {
-	v := &verdict{Version: verdictVersion, ID: uuid.New(), Since: s.now().UTC(), Left: left}
+func (j *quarantineJudge) storeVerdict(ctx context.Context, q Quarantine, left []leftOver, unacknowledged bool) (_ *verdict, err error) {
+	v := &verdict{Version: verdictVersion, ID: uuid.New(), Since: j.Now().UTC(), Left: left}
 	if unacknowledged {
 		v.Left = []leftOver{}
-		err = s.auditUnacknowledged(ctx, q, left)
+		err = j.auditUnacknowledged(ctx, q, left)
 	} else {
-		err = s.auditAside(ctx, q, v)
+		err = j.auditAside(ctx, q, v)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(v.Left) == 0 {
-		err = stranded.Resolve(ctx, statetable.Writable(s.catalog), s.chain, q.Writer)
+		err = stranded.Resolve(ctx, statetable.Writable(j.Catalog), j.Chain, q.Writer)
 	} else {
-		err = s.reportUnmarked(ctx, q, left)
+		err = j.reportUnmarked(ctx, q, left)
 	}
 	if err != nil {
 		return nil, err
@@ -156,10 +170,10 @@ func (s *shardLog) storeVerdict(ctx context.Context, q Quarantine, left []leftOv
 	}
 	// A crash before this: the same again, with a second audit record. After it: the
 	// verdict stands, and what it does not list is unlinked at the next start.
-	if err := wal.ReplaceFile(s.fs(), filepath.Join(q.Dir, verdictFile), b); err != nil {
+	if err := wal.ReplaceFile(j.FS, filepath.Join(q.Dir, verdictFile), b); err != nil {
 		return nil, fmt.Errorf("write the verdict: %w", err)
 	}
-	return v, s.at(StepJudged)
+	return v, j.at(StepJudged)
 }
 
 // leftOvers is the decision what stays: the rows from the first on that is not proven
@@ -192,8 +206,8 @@ const slotPage = 1000
 //
 // A term of another writer proves only what CHECKPOINT covers here: those segments came
 // from the bucket (hydrate). Above it, it is a catalog that gave the term out twice.
-func (s *shardLog) proof(ctx context.Context, dir surveyed) (func(leftOver) segment.Seq, error) {
-	terms, err := s.catalog.Terms(ctx, s.chain)
+func (j *quarantineJudge) proof(ctx context.Context, dir surveyed) (func(leftOver) segment.Seq, error) {
+	terms, err := j.Catalog.Terms(ctx, j.Chain)
 	if err != nil {
 		return nil, fmt.Errorf("read the terms: %w", err)
 	}
@@ -203,11 +217,11 @@ func (s *shardLog) proof(ctx context.Context, dir surveyed) (func(leftOver) segm
 			last[t.Term] = t
 		}
 	}
-	slots, err := s.slotsOf(ctx, dir.all)
+	slots, err := j.slotsOf(ctx, dir.all)
 	if err != nil {
 		return nil, err
 	}
-	row, err := s.catalog.Chain(ctx, s.chain) // behind them: what is not trimmed by now was listed
+	row, err := j.Catalog.Chain(ctx, j.Chain) // behind them: what is not trimmed by now was listed
 	if err != nil {
 		return nil, fmt.Errorf("read the chain row: %w", err)
 	}
@@ -232,14 +246,14 @@ func (s *shardLog) proof(ctx context.Context, dir surveyed) (func(leftOver) segm
 }
 
 // slotsOf are the chain's rows of these segments, as far as it has them: the others are zero.
-func (s *shardLog) slotsOf(ctx context.Context, all []leftOver) (map[segment.UUID]catalog.SlotRow, error) {
+func (j *quarantineJudge) slotsOf(ctx context.Context, all []leftOver) (map[segment.UUID]catalog.SlotRow, error) {
 	slots := make(map[segment.UUID]catalog.SlotRow)
 	for _, l := range all {
 		slots[l.UUID] = catalog.SlotRow{}
 	}
 	// Positions never lie below the local id, which the segment had from its chain.
 	for from := segment.ID(1); len(all) > 0; {
-		page, err := s.catalog.Slots(ctx, s.chain, max(from, all[0].ID), slotPage)
+		page, err := j.Catalog.Slots(ctx, j.Chain, max(from, all[0].ID), slotPage)
 		if err != nil {
 			return nil, fmt.Errorf("read the slots: %w", err)
 		}
@@ -257,29 +271,29 @@ func (s *shardLog) slotsOf(ctx context.Context, all []leftOver) (map[segment.UUI
 }
 
 // auditAside records what is left where everybody looks.
-func (s *shardLog) auditAside(ctx context.Context, q Quarantine, v *verdict) error {
+func (j *quarantineJudge) auditAside(ctx context.Context, q Quarantine, v *verdict) error {
 	var rows uint64
 	for _, l := range v.Left {
 		rows += l.salvageable()
 	}
 	detail := fmt.Sprintf("the directory of writer %s was superseded; all its rows are in the log, so it was deleted", q.Writer)
 	if rows > 0 {
-		s.log.Warn("keeping quarantined rows, because they may have been acknowledged; see strandline quarantine ls", "rows", rows, "dir", q.Dir)
+		j.Logger.Warn("keeping quarantined rows, because they may have been acknowledged; see strandline quarantine ls", "rows", rows, "dir", q.Dir)
 		detail = fmt.Sprintf("the directory of writer %s diverged from the log: quarantined %s in %s, from seq %d of term %d, in %s: append them again with `strandline salvage`",
 			q.Writer, printable.Count(rows, "row"), printable.Count(len(v.Left), "segment"), v.Left[0].Base, v.Left[0].Term, q.Dir)
 	}
-	if err := s.catalog.Audit(ctx, "quarantine", s.chain.String(), detail); err != nil {
+	if err := j.Catalog.Audit(ctx, "quarantine", j.Chain.String(), detail); err != nil {
 		return fmt.Errorf("record the quarantine: %w", err)
 	}
 	return nil
 }
 
 // provenFiles names the segments that the verdict does not list.
-func (s *shardLog) provenFiles(q Quarantine, v *verdict) (out []string, err error) {
+func (j *quarantineJudge) provenFiles(q Quarantine, v *verdict) (out []string, err error) {
 	if v == nil {
 		return nil, nil
 	}
-	names, err := s.fs().ReadDir(q.Dir)
+	names, err := j.FS.ReadDir(q.Dir)
 	for _, name := range names {
 		id, ok := segment.ParseFileName(name)
 		if ok && !slices.ContainsFunc(v.Left, func(l leftOver) bool { return l.ID == id }) {
@@ -290,16 +304,16 @@ func (s *shardLog) provenFiles(q Quarantine, v *verdict) (out []string, err erro
 }
 
 // unlinkProven unlinks them.
-func (s *shardLog) unlinkProven(q Quarantine, v *verdict) error {
-	proven, err := s.provenFiles(q, v)
+func (j *quarantineJudge) unlinkProven(q Quarantine, v *verdict) error {
+	proven, err := j.provenFiles(q, v)
 	if err != nil || len(proven) == 0 {
 		return err
 	}
 	for _, name := range proven {
-		if err := s.fs().Remove(filepath.Join(q.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := j.FS.Remove(filepath.Join(q.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("unlink a segment that the chain has: %w", err)
 		}
 	}
 	// A crash before this brings some back: not listed, so unlinked again.
-	return s.fs().SyncDir(q.Dir)
+	return j.FS.SyncDir(q.Dir)
 }

@@ -13,16 +13,16 @@ func (l leftOver) salvageable() uint64 { return uint64(l.Next-l.Base) - l.Import
 
 // onlyImported sets Imported in each segment, and reports whether they have nothing else. Imported rows
 // are acknowledged only from the bucket, so the importer copies these again and nobody has to act.
-func (s *shardLog) onlyImported(q Quarantine, dir surveyed, left []leftOver) bool {
+func (j *quarantineJudge) onlyImported(q Quarantine, dir surveyed, left []leftOver) bool {
 	// If the bucket once had the rows, they were acknowledged, and this may be their last copy.
 	if len(left) == 0 || left[0].ID <= dir.checkpoint {
 		return false
 	}
 	only := true
 	for i := range left {
-		n, err := countImported(s.fs(), q.Dir, left[i])
+		n, err := countImported(j.FS, q.Dir, left[i])
 		if err != nil {
-			s.log.Warn("cannot read a quarantined segment, so it is kept", "dir", q.Dir, "error", err)
+			j.Logger.Warn("cannot read a quarantined segment, so it is kept", "dir", q.Dir, "error", err)
 			return false
 		}
 		left[i].Imported = n

@@ -43,7 +43,7 @@ func TestNoVerdictAcrossACatalogRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newShard(o, absorb.Bucket{}, 0, newLimits(o))
-	if v, err := s.verdictOf(t.Context(), Quarantine{Dir: s.dir}); !errors.Is(err, ErrRolledBack) {
+	if v, err := s.quarantine.verdictOf(t.Context(), Quarantine{Dir: s.dir}); !errors.Is(err, ErrRolledBack) {
 		t.Errorf("verdict %+v, error %v", v, err)
 	}
 }

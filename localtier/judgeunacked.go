@@ -10,6 +10,9 @@ import (
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/internal/ackrecord"
+	"github.com/strandline/strandline/localtier/internal/marks"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
 )
 
 // neverAcknowledged reports whether it is certain that no client got an acknowledgement for the rows
@@ -17,62 +20,72 @@ import (
 //
 // A takeover publishes every row of the mirror and the bucket. So the others were not acknowledged if
 // each acknowledgement waited for one of the two, and neither has lost anything since.
-func (s *shardLog) neverAcknowledged(ctx context.Context, q Quarantine, row catalog.ChainRow, dir surveyed, left []leftOver) (bool, error) {
+func (j *quarantineJudge) neverAcknowledged(ctx context.Context, q Quarantine, row catalog.ChainRow, dir surveyed, left []leftOver) (bool, error) {
 	if len(left) == 0 || row.Rebuilt() {
 		return false, nil
 	}
-	r, err := readAckRecord(s.fs(), q.Dir)
+	r, err := ackrecord.Read(j.FS, q.Dir)
 	if err != nil {
 		return false, err
 	}
 	first, newest := left[0], dir.all[len(dir.all)-1]
-	if !r.describes(dir.writer, newest.Term) || first.Base < r.From {
+	if !r.Describes(dir.writer, newest.Term) || first.Base < r.From {
 		return false, nil
 	}
 	if first.ID <= dir.checkpoint { // the bucket once had the row
 		return false, nil
 	}
 	// These two cover an older release, or a copy of the directory, that acknowledged a retry locally.
-	if unmarked, err := isUnmarked(s.fs(), q.Dir); unmarked || err != nil {
+	if unmarked, err := marks.IsUnmarked(j.FS, q.Dir); unmarked || err != nil {
 		return false, err
 	}
-	state := statetable.Of(s.catalog)
-	if suspected, err := stranded.Suspected(ctx, state, s.chain, q.Writer); suspected || err != nil {
+	state := statetable.Of(j.Catalog)
+	if suspected, err := stranded.Suspected(ctx, state, j.Chain, q.Writer); suspected || err != nil {
 		return false, err
 	}
 	if generation, err := catalog.Generation(ctx, state); generation != r.Generation || err != nil {
 		return false, err
 	}
-	if lost, err := lostcommits.Possible(ctx, s.catalog, r.Server); lost || err != nil {
+	if lost, err := lostcommits.Possible(ctx, j.Catalog, r.Server); lost || err != nil {
 		return false, err
 	}
-	lost, err := s.lostFromMirror(ctx, q, first)
+	lost, err := j.lostFromMirror(ctx, q, first)
 	return !lost && err == nil, err
 }
 
 // lostFromMirror looks for the losses that lostcommits does not know of: one that only this directory's
 // receipt reveals, and one that an operator has accepted.
-func (s *shardLog) lostFromMirror(ctx context.Context, q Quarantine, first leftOver) (bool, error) {
-	receipt, err := loadReceipt(s.fs(), q.Dir)
+func (j *quarantineJudge) lostFromMirror(ctx context.Context, q Quarantine, first leftOver) (bool, error) {
+	receipt, err := mirroring.LoadReceipt(j.FS, q.Dir)
 	if err != nil {
 		return false, err
 	}
-	if receipt != nil && receipt.next > first.Base {
+	if receipt != nil && receipt.Next > first.Base {
 		return true, nil
 	}
-	return mirror.LossAccepted(ctx, statetable.Of(s.catalog), s.chain, first.Term)
+	return mirror.LossAccepted(ctx, statetable.Of(j.Catalog), j.Chain, first.Term)
 }
 
 // auditUnacknowledged records that rows are about to be deleted.
-func (s *shardLog) auditUnacknowledged(ctx context.Context, q Quarantine, left []leftOver) error {
+func (j *quarantineJudge) auditUnacknowledged(ctx context.Context, q Quarantine, left []leftOver) error {
 	first, last := left[0], left[len(left)-1]
 	rows := uint64(last.Next - first.Base)
 	detail := fmt.Sprintf("the directory of writer %s was superseded and deleted with %s; all its acknowledged rows are in the log",
 		q.Writer, printable.Count(rows, "unacknowledged row"))
-	if err := s.catalog.Audit(ctx, "quarantine", s.chain.String(), detail); err != nil {
+	if err := j.Catalog.Audit(ctx, "quarantine", j.Chain.String(), detail); err != nil {
 		return fmt.Errorf("record the deletion of unacknowledged rows: %w", err)
 	}
-	s.log.Info("deleting rows that were never acknowledged; no action is needed", "chain", s.chain.String(),
+	j.Logger.Info("deleting rows that were never acknowledged; no action is needed", "chain", j.Chain.String(),
 		"rows", rows, "first_seq", uint64(first.Base), "first_term", uint64(first.Term), "last_term", uint64(last.Term))
 	return nil
+}
+
+// reportUnmarked records the failover that left rows in a quarantined directory, if the new owner could not know of them.
+func (j *quarantineJudge) reportUnmarked(ctx context.Context, q Quarantine, left []leftOver) error {
+	if unmarked, err := marks.IsUnmarked(j.FS, q.Dir); !unmarked {
+		return err
+	}
+	h := j.Holder()
+	h.Writer, h.Term = q.Writer, left[len(left)-1].Term
+	return stranded.ReportUnmarked(ctx, j.Catalog, h)
 }

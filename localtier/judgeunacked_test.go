@@ -2,7 +2,6 @@ package localtier
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -20,6 +19,8 @@ import (
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/internal/ackrecord"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -49,10 +50,16 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 	write := func(f *fleet, s *shardLog, name string, b []byte) {
 		noError(f.T, os.WriteFile(filepath.Join(s.dir, name), b, 0o600))
 	}
-	edit := func(change func(*ackRecord)) func(*fleet, *shardLog) {
+	record := func(f *fleet, s *shardLog) *ackrecord.Record {
+		r, err := ackrecord.Read(s.fs(), s.dir)
+		noError(f.T, err)
+		return r
+	}
+	edit := func(change func(*ackrecord.Record)) func(*fleet, *shardLog) {
 		return func(f *fleet, s *shardLog) {
-			change(s.acks.current)
-			noError(f.T, s.saveAckRecord(s.acks.current))
+			r := record(f, s)
+			change(r)
+			noError(f.T, r.Write(s.fs(), s.dir))
 		}
 	}
 	declare := func(f *fleet, _ *fleetWriter) {
@@ -89,15 +96,15 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 			f.setMinimum(minack.Shared)
 		}},
 		"the mirror had the row": {kept: 1, dead: func(f *fleet, s *shardLog) {
-			write(f, s, receiptFile, mirrorReceipt{3, s.acks.current.Server.Session}.encode())
+			write(f, s, mirroring.ReceiptFile, mirroring.Receipt{Next: 3, Session: record(f, s).Server.Session}.Encode())
 		}},
 		"a copy acknowledged locally": {kept: 1, dead: func(f *fleet, s *shardLog) {
-			_, err := f.cat.UpdateState(f.Context(), s.holder().Mark())
+			_, err := f.cat.UpdateState(f.Context(), s.newEnv().Holder().Mark())
 			noError(f.T, err)
 		}},
-		"resumed by an older release": {kept: 1, dead: edit(func(r *ackRecord) { r.Term-- })},
-		"another catalog generation":  {kept: 1, dead: edit(func(r *ackRecord) { r.Generation++ })},
-		"corrupt record":              {kept: 1, dead: func(f *fleet, s *shardLog) { write(f, s, ackRecordFile, []byte("{")) }},
+		"resumed by an older release": {kept: 1, dead: edit(func(r *ackrecord.Record) { r.Term-- })},
+		"another catalog generation":  {kept: 1, dead: edit(func(r *ackrecord.Record) { r.Generation++ })},
+		"corrupt record":              {kept: 1, dead: func(f *fleet, s *shardLog) { write(f, s, ackrecord.File, []byte("{")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, 1, func(f *fleet) {
@@ -163,10 +170,10 @@ func TestInterruptedDeletionOfUnacknowledgedRowsCompletes(t *testing.T) {
 }
 
 // startMirroring returns a writer with two published rows, under a minimum and with lossless failovers.
-func (f *fleet) startMirroring() *fleetWriter {
+func (f *fleet) startMirroring(configure func(*Options)) *fleetWriter {
 	noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 	noError(f.T, catalogfailover.Set(f.Context(), f.cat, lostcommits.Lossless))
-	a := f.start("a", static)
+	a := f.start("a", configure)
 	f.setMinimum(minack.Shared) // so that the record is older than the mirror
 	noError(f.T, a.opts.mirror.Enable(f.Context()))
 	f.setMinimum(minack.Mirrored)
@@ -188,9 +195,9 @@ func TestMirroredRowsAreKeptIfTheDatabaseMayHaveLostThem(t *testing.T) {
 		for _, database := range []string{"keeps running", "fails over", "loses the row", "accepts the loss"} {
 			t.Run(receipt+"/"+database, func(t *testing.T) {
 				withFleet(t, 1, func(f *fleet) {
-					a := f.startMirroring()
+					a := f.startMirroring(static)
 					s, before := a.shard(0), f.cat.Snapshot()
-					path := filepath.Join(s.dir, receiptFile)
+					path := filepath.Join(s.dir, mirroring.ReceiptFile)
 					old, err := os.ReadFile(path)
 					noError(f.T, err)
 					noError(f.T, a.put(AckMirrored))
@@ -219,16 +226,42 @@ func TestMirroredRowsAreKeptIfTheDatabaseMayHaveLostThem(t *testing.T) {
 	}
 }
 
-type unwritableFile struct{ wal.File }
+// receiptFS fails the writes of receipts once broken is set.
+type receiptFS struct {
+	wal.FS
+	broken atomic.Bool
+}
 
-func (unwritableFile) WriteAt([]byte, int64) (int, error) { return 0, syscall.EIO }
+func (r *receiptFS) Create(path string) (wal.File, error) {
+	file, err := r.FS.Create(path)
+	if err != nil || filepath.Base(path) != mirroring.ReceiptFile {
+		return file, err
+	}
+	return breakableFile{file, &r.broken}, nil
+}
+
+type breakableFile struct {
+	wal.File
+	broken *atomic.Bool
+}
+
+func (f breakableFile) WriteAt(b []byte, at int64) (int, error) {
+	if f.broken.Load() {
+		return 0, syscall.EIO
+	}
+	return f.File.WriteAt(b, at)
+}
 
 func TestRowWithoutAReceiptWaitsForTheBucket(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		a := f.startMirroring()
-		file := &a.shard(0).acked.file
-		file.Store(new(wal.File(unwritableFile{*file.Load()})))
+		var disk receiptFS
+		a := f.startMirroring(func(o *Options) {
+			static(o)
+			disk.FS = o.fs()
+			o.Config.WAL.FS = &disk
+		})
+		disk.broken.Store(true)
 		noError(f.T, a.put(AckMirrored))
 		if next := a.shard(0).chainRow().NextSeq; next != 4 {
 			f.Errorf("row 3 was acknowledged while the bucket ended before %d", next)
@@ -248,7 +281,7 @@ func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
 			if err := s.partly(f.Context(), first, frames, queued, ErrBackpressure); !errors.Is(err, ErrPartial) {
 				f.Fatalf("minimum %q: %v, want a partial append", level, err)
 			}
-			r, err := readAckRecord(s.fs(), s.dir)
+			r, err := ackrecord.Read(s.fs(), s.dir)
 			noError(f.T, err)
 			recorded, published := r != nil && r.From <= first, s.chainRow().NextSeq > first
 			if want := level == minack.Shared; recorded != want || published != want {
@@ -279,19 +312,4 @@ func TestReshardLogsAQuarantineOnlyForRowsThatItKeeps(t *testing.T) {
 			}
 		})
 	}
-}
-
-func FuzzDecodeAckRecord(f *testing.F) {
-	f.Add([]byte(`{"version":1,"from":7,"term":2,"server":{"session":"s"}}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		r := decodeAckRecord(b)
-		if r == nil {
-			return
-		}
-		encoded, err := json.Marshal(r)
-		noError(t, err)
-		if again := decodeAckRecord(encoded); again == nil || *again != *r {
-			t.Errorf("%+v was decoded again as %+v", r, again)
-		}
-	})
 }

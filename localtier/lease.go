@@ -23,7 +23,7 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		row, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
 		if err == nil {
 			if !s.lease.Good() {
-				s.lapsed.Store(true)
+				s.rollback.noteLapse()
 				s.contact.Lapse(s.now())
 			}
 			s.lease.Extend(asked)
@@ -41,7 +41,7 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		case err == nil:
 			s.mended(renewing) // a shard without rows absorbs nothing that would
 			wait = every
-			s.retryMark(ctx)
+			s.localMark.Retry(ctx)
 		case errors.Is(err, catalog.ErrFenced):
 			s.stopAndTell(ctx, s.fenced(fmt.Sprintf("the lease could not be renewed: %v", err)))
 			return wakeup.ErrStop

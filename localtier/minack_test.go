@@ -39,7 +39,7 @@ func TestMinAckRaisesEveryAppend(t *testing.T) {
 			noError(t, err)
 			_, err = pending.Wait(ctx)
 			noError(t, err)
-			s, marked := b.writer.Status()[0], b.writer.shards[0].mark.attempted.Load()
+			s, marked := b.writer.Status()[0], b.writer.shards[0].localMark.MayExist()
 			if s.MirrorAcks-before != c.mirrored || int64(s.Unabsorbed) != c.unpublished || marked != (c.least == minack.Local) {
 				t.Errorf("%+v: %d mirrored, %d unpublished, marked as local: %t", c, s.MirrorAcks-before, s.Unabsorbed, marked)
 			}

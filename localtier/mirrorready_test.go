@@ -3,10 +3,12 @@ package localtier
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -45,7 +47,7 @@ func TestMirroredWriterIsUnreadyWithoutAKeyInAnOutage(t *testing.T) {
 	withSlowBucket(t, 2, Config{}, func(t *testing.T, b *slowBucket) {
 		table := b.enableMirror()
 		b.down.Store(true)
-		b.writer.shards[1].suspendMirror(b.writer.shards[1].lastAbsorbed() + 1)
+		b.writer.shards[1].mirror.Suspend(b.writer.shards[1].lastAbsorbed() + 1)
 		time.Sleep(2 * time.Minute)
 		noError(t, b.writer.Ready()) // shard 0 can still mirror
 
@@ -64,20 +66,21 @@ func TestMirroredWriterIsUnreadyWithoutAKeyInAnOutage(t *testing.T) {
 
 type blockedVacuum struct {
 	mirrortable.Store
-	lastError
+	err atomic.Pointer[error]
 }
 
-func (v *blockedVacuum) CheckVacuum(context.Context, int64) error { return v.get() }
+func (v *blockedVacuum) CheckVacuum(context.Context, int64) error { return *v.err.Load() }
 
 func TestBlockedVacuumPausesMirroring(t *testing.T) {
 	t.Parallel()
 	withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
 		table := &blockedVacuum{Store: b.writer.opts.mirror}
-		b.writer.limits.mirror.opts.mirror = table
+		table.err.Store(new(error))
+		b.writer.limits.mirror.Table = table
 		b.enableMirror()
 		for _, blocked := range []error{mirrortable.ErrVacuumBlocked, nil} {
-			table.set(blocked)
-			time.Sleep(2 * vacuumRecheck)
+			table.err.Store(&blocked)
+			time.Sleep(2 * mirroring.VacuumRecheck)
 			if reported := b.writer.Status()[0].LastError; reported != "" {
 				t.Errorf("the idle writer reports %q", reported)
 			}

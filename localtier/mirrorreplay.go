@@ -4,31 +4,19 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
 )
-
-// mirroredExtents returns the chain's mirrored segments.
-func (s *shardLog) mirroredExtents(ctx context.Context) ([]mirrortable.Extent, error) {
-	if s.mirrorTable.Known() == mirrortable.Unused {
-		return nil, nil
-	}
-	extents, err := s.mirrorTable.Extents(ctx, s.chain)
-	if err != nil {
-		return nil, fmt.Errorf("look for mirrored rows: %w", err)
-	}
-	return extents, nil
-}
 
 // inheritedExtents returns the mirrored segments of earlier terms, which are final once this shard has
 // acquired its term. It fails if they or the row belong to a later owner. That owner's segment can
 // still grow, and a shorter copy in the bucket could never be absorbed.
 func (s *shardLog) inheritedExtents(ctx context.Context, row catalog.ChainRow) ([]mirrortable.Extent, error) {
-	extents, err := s.mirroredExtents(ctx)
+	extents, err := mirroring.Extents(ctx, s.mirrorTable, s.chain)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +35,7 @@ func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (c
 	}
 	// If the catalog lost this term, the old owner could mirror more rows after a replayed slot or
 	// the fence has taken their place.
-	if err := s.confirm(ctx, s.withOwnTerm(row)); err != nil {
+	if err := s.rollback.confirm(ctx, s.rollback.withOwnTerm(row)); err != nil {
 		return row, err
 	}
 	keys := mirror.NewKeyring(s.classes)

@@ -18,8 +18,11 @@ import (
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/localtier/internal/ackrecord"
 	"github.com/strandline/strandline/localtier/internal/forced"
 	"github.com/strandline/strandline/localtier/internal/lease"
+	"github.com/strandline/strandline/localtier/internal/marks"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
@@ -60,20 +63,14 @@ type shardLog struct {
 
 	contested segment.ID // local acknowledgements wait until it is absorbed; see compareMirrored
 
-	unregistered int         // slots found after seen's end
-	unconfirmed  atomic.Bool // the witness must advance before the next upload
-	lapsed       atomic.Bool // the lease expired since the witness was last checked
+	unregistered int // slots found after seen's end
 
 	startedUnchecked bool // Options.unchecked
 	unchecked        bool // resumed without the bucket; the publisher's own after opening
 
 	auto *autoShard // nil unless Options.Auto
 
-	mirrorTable    mirrortable.Store
-	mirror         shardMirror
-	mirrorSession  catalog.Session // the sender's own: the session of mirror.sent
-	mirrorTimeline string          // of the database when the term began, if mirroring was on
-	acked          ackedCommits
+	mirrorTable mirrortable.Store
 
 	// The parts that own the rest of its state; see assemble.
 	partitions *partitions.Shard
@@ -81,11 +78,16 @@ type shardLog struct {
 	deletes    *forced.Deletes
 	sealer     *sealing.Sealer
 	producers  *producers.Window
+	localMark  *marks.Local
+	acks       *ackrecord.Recorder
+	mirrorMark *mirroring.Mark
+	receipts   *mirroring.Receipts
+	mirror     *mirroring.Mirror
+	rollback   *rollbackGuard
+	quarantine *quarantineJudge
+	aliases    *salvageAliases
 
-	mark      localMark
-	acks      ackRecorder
 	carried   carried
-	aliases   aliases
 	snapshots snapshotFloor
 	lease     lease.Lease
 	progress  progress
@@ -136,7 +138,7 @@ type limits struct {
 	seals   *sealing.Budget
 	fetch   chan struct{}
 	spares  spareKeepers
-	mirror  *mirrorSender
+	mirror  *mirroring.Sender
 
 	topics  *partitions.Topics
 	windows *producers.Shared
@@ -199,7 +201,7 @@ func (s *shardLog) own(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(s.opening("check for forced deletes", err), s.closeLog())
 	}
-	bucketDown := s.unchecked || s.unconfirmed.Load()
+	bucketDown := s.unchecked || s.rollback.awaitsConfirmation()
 	s.serve()
 	if err := s.deletes.ServeAdopted(ctx, adopted, bucketDown); err != nil {
 		failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
@@ -223,7 +225,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard, shared *limits) *
 	s.lease = lease.Lease{Life: o.Config.LeaseTime, Now: o.Now}
 	s.startedUnchecked = o.unchecked
 	s.progress.changed = make(chan struct{})
-	s.mark.lock, s.offered = make(chan struct{}, 1), make(chan *syncingSegment, 1)
+	s.offered = make(chan *syncingSegment, 1)
 	s.disk = freeDisk{dir: s.dir, least: o.Config.MinFreeDisk, now: o.Now}
 	s.assemble(o)
 	return s
@@ -284,7 +286,7 @@ func (s *shardLog) serve() {
 	ctx, end := context.WithCancel(s.task.Start(context.Background(), s.chain.String()))
 	s.end = end
 	s.boundSpares()
-	s.findAliases()
+	s.aliases.begin(s.wal.State().Next)
 	s.producers.Begin(s.unchecked)
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealer.Run, s.deletes.Run} {
 		s.running.Go(func() { loop(ctx) })

@@ -17,7 +17,7 @@ func (l partitionLog) Frontier() (unabsorbed segment.Pos, unseen segment.Seq) {
 	p := &l.s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return segment.Pos{Epoch: l.s.chain.Epoch, Seq: p.row.NextSeq}, max(p.row.NextSeq, l.s.mirror.sent.next)
+	return segment.Pos{Epoch: l.s.chain.Epoch, Seq: p.row.NextSeq}, max(p.row.NextSeq, l.s.mirror.NextLocked())
 }
 
 func (l partitionLog) AwaitQueued(ctx context.Context, match func(stream string) bool) error {
@@ -58,7 +58,7 @@ func (l partitionLog) PublishAll(ctx context.Context, first func()) (segment.Seq
 }
 
 func (l partitionLog) PinAbsorbed(ctx context.Context) (context.Context, error) {
-	return l.s.pinAbsorbed(ctx)
+	return l.s.rollback.pinAbsorbed(ctx)
 }
 
 func (l partitionLog) ReadLocal(ctx context.Context, stream string, from, to segment.Seq) (rows []segment.Row, _ error) {
@@ -139,7 +139,7 @@ func (l partitionLog) awaitWritten(ctx context.Context, t wal.Ticket) error {
 }
 
 func (l partitionLog) FollowsSalvaged(producer string, sequence uint64) bool {
-	return l.s.followsAlias(Producer{ID: producer, Sequence: sequence + 1})
+	return l.s.aliases.followsAlias(Producer{ID: producer, Sequence: sequence + 1})
 }
 
 func (l partitionLog) Term() (_ segment.Term, stopped bool) { return l.s.term, l.s.isStopped() }

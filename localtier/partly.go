@@ -85,7 +85,7 @@ func (s *shardLog) partly(ctx context.Context, first segment.Seq, frames [][]seg
 func (s *shardLog) secureDurablePart(ctx context.Context, last segment.Seq) error {
 	ack := raiseAck(AckLocal, Ack(s.witness.MinAck()))
 	if ack == AckLocal {
-		return s.withdrawAckRecord(ctx)
+		return s.acks.Withdraw(ctx)
 	}
 	end := wal.Offset{Segment: s.segmentOf(segment.Producer{First: last, Last: last})}
 	return s.acknowledge(ctx, end, last, ack)

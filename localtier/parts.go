@@ -2,7 +2,10 @@ package localtier
 
 import (
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/ackrecord"
 	"github.com/strandline/strandline/localtier/internal/forced"
+	"github.com/strandline/strandline/localtier/internal/marks"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
@@ -14,7 +17,7 @@ import (
 func (s *shardLog) newEnv() *shardenv.Env {
 	return &shardenv.Env{
 		Chain: s.chain, Shards: s.shards, Dir: s.dir, Address: s.address,
-		FS: s.fs(), Catalog: s.catalog, Mirror: s.mirrorTable, Bucket: s.bucket, Classes: s.classes,
+		FS: s.fs(), Catalog: s.catalog, MirrorTable: s.mirrorTable, Bucket: s.bucket, Classes: s.classes,
 		Witness: s.witness, Logger: s.log, Now: s.now,
 		WAL:   func() *wal.Log { return s.wal },
 		Owner: func() segment.UUID { return s.owner },
@@ -32,9 +35,21 @@ func (s *shardLog) assemble(o Options) {
 	s.deletes = forced.NewDeletes(env, view, s.contact)
 	s.sealer = sealing.New(env, view, sealing.Options{
 		Window: s.cfg.SharedWindow, DefaultWindow: DefaultSharedWindow, RetryPause: stallPause, Pacing: s.cfg.pacing,
-		RefLimits: s.cfg.RefLimits, Budget: shared.seals, MirrorLimited: shared.mirror.budget.limits,
+		RefLimits: s.cfg.RefLimits, Budget: shared.seals, MirrorLimited: shared.mirror.Limited,
 	})
 	s.producers = producers.NewWindow(env, view, recentProducers{s}, producers.Options{
 		Shared: shared.windows, CacheDir: o.ProducerCache, OpenTransactions: s.partitions.OpenTransactions, Backoff: s.cfg.pauseInOutage,
 	})
+	markStore := marks.NewStore(env)
+	s.localMark = marks.NewLocal(env, view, markStore)
+	s.acks = ackrecord.NewRecorder(env, view, shared.mirror, markStore)
+	s.mirrorMark = mirroring.NewMark(env, view, shared.mirror, s.sealer, markStore)
+	s.receipts = mirroring.NewReceipts(env, view, s.mirrorMark, s.acks)
+	s.mirror = mirroring.New(env, view, mirroring.Options{
+		Sender: shared.mirror, Mark: s.mirrorMark, Receipts: s.receipts, Sealer: s.sealer, SegmentAge: s.cfg.WAL.SegmentAge,
+		Progress: s.progress.forMirror, ProgressLock: &s.progress.mu,
+	})
+	s.rollback = &rollbackGuard{Env: env, shard: s, lease: &s.lease}
+	s.quarantine = &quarantineJudge{Env: env, rollback: s.rollback, receipts: s.receipts, at: s.at}
+	s.aliases = &salvageAliases{carried: &s.carried, producers: s.producers, partitions: s.partitions}
 }

@@ -80,7 +80,7 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 	// A handover need not wait for the acknowledgement: it publishes every queued frame.
 	defer func() { err = s.endAppend(ctx, q.Ack, err) }()
 	if q.Ack == ackLeader { // so that a failover reports the rows that it may have left behind
-		if err := s.markLocal(ctx); err != nil {
+		if err := s.localMark.Mark(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -117,7 +117,7 @@ func (s *shardLog) placePart(ctx context.Context, q *request, onlyPart bool) (_ 
 	if err := s.admitProducer(q); err != nil {
 		return placement{}, false, err
 	}
-	original, err := s.salvagedBatch(ctx, q)
+	original, err := s.aliases.salvagedBatch(ctx, q)
 	if err != nil {
 		return placement{}, false, err
 	}

@@ -98,7 +98,7 @@ func (s *shardLog) confirmRefusal(ctx context.Context, stream string, err error)
 // while number is held.
 func (s *shardLog) nextOf(p Producer) bool {
 	last, known, _ := s.carried.producer(p.ID)
-	return !known || p.follows(last.Sequence) || p.Sequence > last.Sequence && s.followsAlias(p)
+	return !known || p.follows(last.Sequence) || p.Sequence > last.Sequence && s.aliases.followsAlias(p)
 }
 
 // appendNext is the append; errTaken if another attempt was faster.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/localtier/internal/ackrecord"
+	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -14,13 +16,9 @@ import (
 // provisionalFor is how long a writer may try to delete a quarantined directory before it is reported.
 const provisionalFor = 10 * rejudgeEvery
 
-// pendingVerdict describes a quarantined directory that its writer expects to delete.
-type pendingVerdict struct {
-	Since int64  `json:"since"` // Unix seconds
-	Rows  uint64 `json:"rows"`  // that the directory does not record as published
+func pendingInGrace(p ackrecord.Pending, now time.Time) bool {
+	return inGrace(time.Unix(p.Since, 0), now)
 }
-
-func (p pendingVerdict) inGrace(now time.Time) bool { return inGrace(time.Unix(p.Since, 0), now) }
 
 // inGrace also ends if the clock has been set far back.
 func inGrace(since, now time.Time) bool { return now.Sub(since).Abs() < provisionalFor }
@@ -33,12 +31,12 @@ type segmentLog interface {
 }
 
 // coveringAckRecord returns a directory's record if it covers every row that may be unpublished, or nil.
-func coveringAckRecord(fsys wal.FS, dir string, writer segment.UUID, log segmentLog) *ackRecord {
-	r, err := readAckRecord(fsys, dir)
-	if err != nil || !r.describes(writer, log.State().Start.Term) || checkpointedNext(log) < r.From {
+func coveringAckRecord(fsys wal.FS, dir string, writer segment.UUID, log segmentLog) *ackrecord.Record {
+	r, err := ackrecord.Read(fsys, dir)
+	if err != nil || !r.Describes(writer, log.State().Start.Term) || checkpointedNext(log) < r.From {
 		return nil
 	}
-	if unmarked, err := isUnmarked(fsys, dir); unmarked || err != nil {
+	if unmarked, err := marks.IsUnmarked(fsys, dir); unmarked || err != nil {
 		return nil
 	}
 	return r
@@ -56,15 +54,15 @@ func (s *shardLog) markProvisional() (marked bool) {
 	if r == nil {
 		return false
 	}
-	r.Pending = pendingVerdict{Since: s.now().Unix(), Rows: uint64(s.wal.State().Next - checkpointedNext(s.wal))}
-	return r.write(s.fs(), s.dir) == nil // without it, the directory is reported at once
+	r.Pending = ackrecord.Pending{Since: s.now().Unix(), Rows: uint64(s.wal.State().Next - checkpointedNext(s.wal))}
+	return r.Write(s.fs(), s.dir) == nil // without it, the directory is reported at once
 }
 
 // readPending returns the zero value if a directory was not marked, or its record is unreadable.
-func readPending(fsys wal.FS, dir string) pendingVerdict {
-	r, err := readAckRecord(fsys, dir)
+func readPending(fsys wal.FS, dir string) ackrecord.Pending {
+	r, err := ackrecord.Read(fsys, dir)
 	if err != nil || r == nil {
-		return pendingVerdict{}
+		return ackrecord.Pending{}
 	}
 	return r.Pending
 }
@@ -74,7 +72,7 @@ func isProvisional(fsys wal.FS, dir string, v *verdict, now time.Time) bool {
 	if v != nil {
 		return len(v.Left) == 0 && inGrace(v.Since, now)
 	}
-	return readPending(fsys, dir).inGrace(now)
+	return pendingInGrace(readPending(fsys, dir), now)
 }
 
 // logSetAside warns, unless the directory will probably be deleted. Its verdict then warns if it is not.
@@ -100,14 +98,14 @@ func rejudgeLoop(ctx context.Context, o Options) {
 	})
 }
 
-// awaitsVerdict reports whether a directory with an ackRecord is of an earlier epoch, or is
+// awaitsVerdict reports whether a directory with an ackrecord.Record is of an earlier epoch, or is
 // quarantined without rows to salvage. The next call retries what cannot be read.
 func awaitsVerdict(o Options) bool {
 	fsys := o.fs()
 	names, _ := fsys.ReadDir(o.Dir)
 	for _, name := range names {
 		chain, ok := parseChain(name)
-		if ok && chain.Epoch < o.Topology.Epoch && hasAckRecord(fsys, filepath.Join(o.Dir, name)) {
+		if ok && chain.Epoch < o.Topology.Epoch && ackrecord.Exists(fsys, filepath.Join(o.Dir, name)) {
 			return true
 		}
 	}
@@ -117,6 +115,21 @@ func awaitsVerdict(o Options) bool {
 		if v != nil {
 			return len(v.Left) == 0
 		}
-		return err == nil && hasAckRecord(fsys, q.Dir)
+		return err == nil && ackrecord.Exists(fsys, q.Dir)
 	})
+}
+
+// checkpointedNext returns the first seq that the directory does not record as published.
+func checkpointedNext(log segmentLog) segment.Seq {
+	st := log.State()
+	checkpoint, _ := log.LastCheckpoint()
+	for _, seg := range log.Sealed() {
+		if seg.ID > checkpoint.Segment {
+			return seg.Base
+		}
+	}
+	if st.Segment > checkpoint.Segment {
+		return st.Start.Base
+	}
+	return st.Next
 }

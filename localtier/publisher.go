@@ -53,13 +53,13 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		}
 		s.stalls.published(err)
 		s.trackDenial(err)
-		s.mirror.uploadErr.noteBucket(err)
+		s.mirror.NoteUpload(err)
 		doubt = doubtful(err)
 		s.failing = err != nil && !errors.Is(err, errProbe)
 		switch {
 		case err == nil:
 			tries, logged = 0, time.Time{}
-			s.retryMark(ctx)
+			s.localMark.Retry(ctx)
 			continue
 		case ctx.Err() != nil || errors.Is(err, errCut):
 			return
@@ -182,7 +182,10 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 			return err
 		}
 	}
-	if err := s.reconfirm(ctx); err != nil {
+	if err := s.checkResumed(ctx); err != nil {
+		return err
+	}
+	if err := s.rollback.reconfirm(ctx); err != nil {
 		return err
 	}
 	row := s.chainRow()

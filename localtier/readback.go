@@ -73,7 +73,7 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 	if err != nil {
 		return err
 	}
-	if ctx, err = s.pinAbsorbed(ctx); err != nil {
+	if ctx, err = s.rollback.pinAbsorbed(ctx); err != nil {
 		return err
 	}
 	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}

@@ -13,12 +13,12 @@ import (
 // leftAfterRebuild returns the rows of a directory that a rebuilt chain lacks. Such a catalog
 // may know neither old slots nor who owned a term, so there is more evidence than proven
 // uses: CHECKPOINT, a term without an owner, and any later segment that is in the chain.
-func (s *shardLog) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, dir surveyed, proven func(leftOver) segment.Seq) ([]leftOver, error) {
-	terms, err := s.catalog.Terms(ctx, s.chain)
+func (j *quarantineJudge) leftAfterRebuild(ctx context.Context, row catalog.ChainRow, dir surveyed, proven func(leftOver) segment.Seq) ([]leftOver, error) {
+	terms, err := j.Catalog.Terms(ctx, j.Chain)
 	if err != nil {
 		return nil, fmt.Errorf("read the terms: %w", err)
 	}
-	lost, err := s.lostSlotRows(ctx, row)
+	lost, err := lostSlotRows(ctx, j.Catalog, row)
 	if err != nil {
 		return nil, err
 	}
@@ -82,9 +82,9 @@ func endedBefore(terms []catalog.TermRow, term segment.Term, id segment.ID) bool
 
 // lostSlotRows returns the slots that the rebuild could not read. Their First equals Next if
 // it found their rows in other objects.
-func (s *shardLog) lostSlotRows(ctx context.Context, row catalog.ChainRow) (lost []catalog.SlotRow, err error) {
+func lostSlotRows(ctx context.Context, cat catalog.SlotPager, row catalog.ChainRow) (lost []catalog.SlotRow, err error) {
 	for from := row.Trimmed; ; {
-		page, err := s.catalog.Slots(ctx, s.chain, from, slotPage)
+		page, err := cat.Slots(ctx, row.Chain, from, slotPage)
 		if err != nil {
 			return nil, fmt.Errorf("read the slots: %w", err)
 		}
@@ -101,18 +101,18 @@ func (s *shardLog) lostSlotRows(ctx context.Context, row catalog.ChainRow) (lost
 }
 
 // unpublishedRows returns the rows of a directory that its chain does not have.
-func (s *shardLog) unpublishedRows(ctx context.Context, row catalog.ChainRow, dir surveyed) ([]leftOver, error) {
-	through, err := s.proof(ctx, dir)
+func (j *quarantineJudge) unpublishedRows(ctx context.Context, row catalog.ChainRow, dir surveyed) ([]leftOver, error) {
+	through, err := j.proof(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
 	if row.Closed {
-		generation, err := catalog.Generation(ctx, statetable.Of(s.catalog))
+		generation, err := catalog.Generation(ctx, statetable.Of(j.Catalog))
 		if err != nil {
 			return nil, err
 		}
 		if generation > 0 {
-			return s.leftAfterRebuild(ctx, row, dir, through)
+			return j.leftAfterRebuild(ctx, row, dir, through)
 		}
 	}
 	return leftOvers(dir.all, through), nil

@@ -39,7 +39,7 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 	}
 	s.index = index{}
 	s.term = 0
-	s.acked.mirrored.Store(nil)
+	s.receipts.ForgetMirrored()
 	if err := s.recover(ctx); err != nil {
 		return fmt.Errorf("open a fresh directory: %w", err)
 	}
@@ -144,7 +144,7 @@ func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error 
 	if err := s.at(StepSetAside); err != nil {
 		return errors.Join(closed, err)
 	}
-	return errors.Join(closed, s.judgeAside(ctx))
+	return errors.Join(closed, s.quarantine.judgeAside(ctx))
 }
 
 // leaveHeld is what a writer does with a chain that another owns and has begun: what lies
@@ -163,7 +163,7 @@ func (s *shardLog) leaveHeld(ctx context.Context, row catalog.ChainRow, d decisi
 		}
 	}
 	// A crash before this leaves it unjudged: the next start comes by here again.
-	if err := s.judgeAside(ctx); err != nil {
+	if err := s.quarantine.judgeAside(ctx); err != nil {
 		return errors.Join(held, err)
 	}
 	quarantined, err := aside(s.fs(), filepath.Dir(s.dir))

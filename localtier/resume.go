@@ -133,13 +133,13 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	case !complete:
 		return s.letGo(ctx, row)
 	}
-	if err := s.takeMirrorMark(ctx, true); err != nil {
+	if err := s.mirrorMark.Take(ctx, true); err != nil {
 		return err
 	}
-	if err := s.confirmTerm(ctx, row); err != nil {
+	if err := s.rollback.confirmTerm(ctx, row, s.seen.Owner); err != nil {
 		return err
 	}
-	if err := s.beginAckRecord(ctx, s.wal.State().Next); err != nil {
+	if err := s.acks.Begin(ctx, s.wal.State().Next); err != nil {
 		return err
 	}
 	local := s.wal.Sealed()

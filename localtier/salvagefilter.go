@@ -44,7 +44,7 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore
 		return f, nil
 	}
 	// The rows of a slot that a rebuild could not read are still part of the chain's history, unless a later term wrote it.
-	lost, err := (&shardLog{chain: chain, catalog: cat}).lostSlotRows(ctx, row)
+	lost, err := lostSlotRows(ctx, cat, row)
 	hole := slices.IndexFunc(lost, func(r catalog.SlotRow) bool { return firstLeft < r.Next })
 	if err != nil || hole < 0 {
 		return f, err

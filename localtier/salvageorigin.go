@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/resumed"
+	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -60,9 +61,14 @@ func (q *request) ownOrigin() stranded.SalvageOrigin {
 	return o
 }
 
-// aliases is a shard's state for them.
-type aliases struct {
-	// added rises, under the number lock, with each alias. While it is 0, appends look for none.
+// salvageAliases recognises the second copy of a salvaged append. After begin, it is safe for concurrent use.
+type salvageAliases struct {
+	carried    *carried
+	producers  *producers.Window
+	partitions *partitions.Shard
+
+	// added rises with each alias. That happens under the shard's number lock, so that checkOrigin and
+	// the append are one step. While it is 0, appends look for none.
 	added     atomic.Uint64
 	termStart segment.Seq
 
@@ -72,27 +78,26 @@ type aliases struct {
 	sequences map[uint64]bool
 }
 
-// findAliases runs before the shard serves.
-func (s *shardLog) findAliases() {
-	s.aliases.termStart = s.wal.State().Next
+// begin runs before the shard serves.
+func (a *salvageAliases) begin(termStart segment.Seq) {
+	a.termStart = termStart
 	note := func(table []segment.Producer) {
 		for _, p := range table {
-			s.aliases.note(Producer{ID: p.ID, Sequence: p.Sequence}, true)
+			a.note(Producer{ID: p.ID, Sequence: p.Sequence}, true)
 		}
 	}
-	s.producers.EachAncestorTable(note)
-	s.carried.mu.Lock()
-	defer s.carried.mu.Unlock()
-	note(s.carried.listProducers())
+	a.producers.EachAncestorTable(note)
+	a.carried.mu.Lock()
+	defer a.carried.mu.Unlock()
+	note(a.carried.listProducers())
 }
 
 // followsAlias reports whether p follows a salvaged append, and its client has not resumed under another name.
-func (s *shardLog) followsAlias(p Producer) bool {
-	a := &s.aliases
+func (a *salvageAliases) followsAlias(p Producer) bool {
 	if a.added.Load() == 0 {
 		return false
 	}
-	_, renamed, _ := s.carried.producer(resumed.Name(p.ID, p.Sequence))
+	_, renamed, _ := a.carried.producer(resumed.Name(p.ID, p.Sequence))
 	if renamed {
 		return false
 	}
@@ -104,7 +109,7 @@ func (s *shardLog) followsAlias(p Producer) bool {
 }
 
 // note follows an append by any producer.
-func (a *aliases) note(p Producer, retried bool) {
+func (a *salvageAliases) note(p Producer, retried bool) {
 	if !isAlias(p.ID) {
 		return
 	}
@@ -117,74 +122,81 @@ func (a *aliases) note(p Producer, retried bool) {
 	a.added.Add(1)
 }
 
-// appendAsAlias handles a request whose rows are stored under an alias, or are to be. The zero
-// Result leaves it to its own producer.
-func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error) {
+// aliasFor returns the alias under which the rows of a request are stored, or are to be.
+func (a *salvageAliases) aliasFor(q *request) (alias Producer, ok bool) {
 	origin := q.salvage.Origin
-	seen := s.aliases.added.Load()
+	seen := a.added.Load()
 	q.aliasesSeen = seen + 1
 	mayHaveAlias := seen > 0 || origin != nil
 	if !mayHaveAlias || isAlias(q.Producer.ID) {
-		return Result{}, nil
+		return Producer{}, false
 	}
-	if last, known, _ := s.carried.producer(q.Producer.ID); known {
+	if last, known, _ := a.carried.producer(q.Producer.ID); known {
 		repeated := q.Producer.Sequence <= last.Sequence
 		// Only a client's first append in this term can be the retry of a quarantined one.
-		clientHasContinued := origin == nil && last.First >= s.aliases.termStart
+		clientHasContinued := origin == nil && last.First >= a.termStart
 		if repeated || clientHasContinued {
-			return Result{}, nil
+			return Producer{}, false
 		}
 	}
-	alias := *q
-	alias.Keyed = true
 	if origin != nil {
-		alias.Producer = aliasOf(*origin)
+		alias = aliasOf(*origin)
 	} else {
-		alias.Producer = aliasOf(q.ownOrigin())
+		alias = aliasOf(q.ownOrigin())
 	}
-	_, stored, _ := s.carried.producer(alias.Producer.ID)
-	earlier, _ := s.producers.AncestorOf(q.stream, alias.Producer.ID)
+	_, stored, _ := a.carried.producer(alias.ID)
+	earlier, _ := a.producers.AncestorOf(q.stream, alias.ID)
 	hasAlias := stored || earlier != nil
 	needsAlias := origin != nil && origin.Aliased
-	if !hasAlias && !needsAlias {
+	return alias, hasAlias || needsAlias
+}
+
+// appendAsAlias handles a request whose rows are stored under an alias, or are to be. The zero
+// Result leaves it to its own producer.
+func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error) {
+	producer, ok := s.aliases.aliasFor(q)
+	if !ok {
 		return Result{}, nil
 	}
+	alias := *q
+	alias.Producer, alias.Keyed = producer, true
 	res, err := s.appendAs(ctx, &alias)
 	if err != nil {
 		return res, err
 	}
-	if origin == nil {
+	if q.salvage.Origin == nil {
 		s.aliases.note(alias.Producer, true)
 	}
 	return res, nil
 }
 
 // salvagedBatch finds a Kafka batch that a salvage has stored. It returns zero for any other.
-func (s *shardLog) salvagedBatch(ctx context.Context, q *request) (partitions.StoredBatch, error) {
+func (a *salvageAliases) salvagedBatch(ctx context.Context, q *request) (partitions.StoredBatch, error) {
 	if !q.partition.Idempotent() {
 		return partitions.StoredBatch{}, nil
 	}
-	seen := s.aliases.added.Load()
-	if q.aliasesSeen = seen + 1; seen == 0 {
+	seen := a.added.Load()
+	q.aliasesSeen = seen + 1
+	if seen == 0 {
 		return partitions.StoredBatch{}, nil
 	}
-	return s.partitions.FindSalvaged(ctx, q.stream, aliasOf(q.ownOrigin()).ID)
+	return a.partitions.FindSalvaged(ctx, q.stream, aliasOf(q.ownOrigin()).ID)
 }
 
 // errResent makes salvage search the log again.
 var errResent = fmt.Errorf("%w: the client may have resent the rows during the salvage; nothing was appended", ErrCondition)
 
 // checkOrigin decides a race between a salvage and a retry. The number lock is held.
-func (s *shardLog) checkOrigin(q *request) error {
-	if q.aliasesSeen != 0 && q.aliasesSeen != s.aliases.added.Load()+1 {
+func (a *salvageAliases) checkOrigin(q *request) error {
+	if q.aliasesSeen != 0 && q.aliasesSeen != a.added.Load()+1 {
 		return errTaken
 	}
 	o := q.salvage.Origin
 	if o == nil || !o.Unsent {
 		return nil
 	}
-	last, known, _ := s.carried.producer(o.Producer)
-	_, renamed, _ := s.carried.producer(resumed.Name(o.Producer, o.Sequence))
+	last, known, _ := a.carried.producer(o.Producer)
+	_, renamed, _ := a.carried.producer(resumed.Name(o.Producer, o.Sequence))
 	reachedSequence := known && partitions.NotAfter(o.Producer, o.Sequence, last.Sequence)
 	if renamed || reachedSequence {
 		return errResent

@@ -38,3 +38,20 @@ func (v shardView) StreamEnds(ctx context.Context, from segment.Seq) (map[string
 func (v shardView) TrimCatalog(ctx context.Context) (catalog.Catalog, error) {
 	return catalogWith[catalog.Catalog](ctx, v.s.catalog, "TrimStream")
 }
+
+func (v shardView) Ending() bool { return v.s.progress.refusal() != nil }
+
+func (v shardView) Stop(ctx context.Context, why error) { v.s.stopAndTell(ctx, why) }
+
+func (v shardView) RereadChain(ctx context.Context) (fatal bool, _ error) {
+	err := v.s.lookAgain(ctx)
+	return isFatal(err), err
+}
+
+func (v shardView) SegmentOf(row segment.Seq) segment.ID {
+	return v.s.segmentOf(segment.Producer{First: row, Last: row})
+}
+
+func (v shardView) WaitShared(ctx context.Context, id segment.ID) error {
+	return v.s.waitShared(ctx, id)
+}

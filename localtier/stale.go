@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -12,24 +13,46 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/localtier/internal/lease"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
+// rollbackGuard makes sure that a shard notices when the catalog loses its term or its slots.
+// It is safe for concurrent use.
+type rollbackGuard struct {
+	*shardenv.Env
+	shard interface{ chainRow() catalog.ChainRow }
+	lease *lease.Lease
+
+	unconfirmed atomic.Bool // the witness must advance before the next upload
+	lapsed      atomic.Bool // the lease expired since the witness was last checked
+}
+
+// confirmLater makes the next upload advance the witness first.
+func (g *rollbackGuard) confirmLater() { g.unconfirmed.Store(true) }
+
+// awaitsConfirmation reports whether the witness has yet to advance.
+func (g *rollbackGuard) awaitsConfirmation() bool { return g.unconfirmed.Load() }
+
+// noteLapse records that the lease had expired before it was renewed.
+func (g *rollbackGuard) noteLapse() { g.lapsed.Store(true) }
+
 // confirm advances the witness and verifies that the catalog still has the row. From then on,
 // the loss of its term, fence or void slots is detected.
-func (s *shardLog) confirm(ctx context.Context, row catalog.ChainRow) error {
-	if err := s.witness.Advance(ctx); err != nil {
+func (g *rollbackGuard) confirm(ctx context.Context, row catalog.ChainRow) error {
+	if err := g.Witness.Advance(ctx); err != nil {
 		return err
 	}
-	_, err := s.stillHas(ctx, row)
+	_, err := g.stillHas(ctx, row)
 	return err
 }
 
 // stillHas fails if the chain has moved backwards since the row was read.
 // It returns the current row.
-func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
-	now, err := s.catalog.Chain(ctx, s.chain)
+func (g *rollbackGuard) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
+	now, err := g.Catalog.Chain(ctx, g.Chain)
 	if err != nil {
 		return now, fmt.Errorf("read the chain row: %w", err)
 	}
@@ -37,64 +60,61 @@ func (s *shardLog) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.
 	reissuedTerm := now.Term == row.Term && now.Owner != row.Owner
 	lostSlots := now.AbsorbedEnd < row.AbsorbedEnd
 	if lostTerm || reissuedTerm || lostSlots {
-		return now, witness.Stale("chain %s was at term %d and position %d, and is now at term %d and position %d", s.chain, row.Term, row.AbsorbedEnd, now.Term, now.AbsorbedEnd)
+		return now, witness.Stale("chain %s was at term %d and position %d, and is now at term %d and position %d", g.Chain, row.Term, row.AbsorbedEnd, now.Term, now.AbsorbedEnd)
 	}
 	return now, nil
 }
 
 // confirmTerm makes the loss of a new term detectable, before the term acknowledges anything. A writer that
 // displaced nobody may start while the bucket rejects writes; its publisher then confirms the term first.
-func (s *shardLog) confirmTerm(ctx context.Context, row catalog.ChainRow) error {
-	row = s.withOwnTerm(row)
-	err := s.confirm(ctx, row)
+func (g *rollbackGuard) confirmTerm(ctx context.Context, row catalog.ChainRow, previousOwner segment.UUID) error {
+	row = g.withOwnTerm(row)
+	err := g.confirm(ctx, row)
 	var storeErr *objstore.Error
 	bucketFailed := errors.As(err, &storeErr) && ctx.Err() == nil
 	if !bucketFailed {
 		return err
 	}
-	displacedNobody := s.seen.Owner == s.owner || s.seen.Owner == uuid.Nil
+	displacedNobody := previousOwner == g.Owner() || previousOwner == uuid.Nil
 	if !displacedNobody {
 		return err
 	}
-	if _, err := s.stillHas(ctx, row); err != nil { // a failover may have lost the term meanwhile
+	if _, err := g.stillHas(ctx, row); err != nil { // a failover may have lost the term meanwhile
 		return err
 	}
-	s.unconfirmed.Store(true)
-	s.log.Warn("cannot record the new term in the bucket; retrying before the first upload", "chain", s.chain.String(), "error", err)
+	g.confirmLater()
+	g.Logger.Warn("cannot record the new term in the bucket; retrying before the first upload", "chain", g.Chain.String(), "error", err)
 	return nil
 }
 
 // withOwnTerm sets this writer's owner and term in a row, which may have been read after they were lost.
-func (s *shardLog) withOwnTerm(row catalog.ChainRow) catalog.ChainRow {
-	row.Owner, row.Term = s.owner, s.term
+func (g *rollbackGuard) withOwnTerm(row catalog.ChainRow) catalog.ChainRow {
+	row.Owner, row.Term = g.Owner(), g.Term()
 	return row
 }
 
-// reconfirm runs the checks for lost commits that were postponed until the next upload, if any.
-func (s *shardLog) reconfirm(ctx context.Context) error {
-	if err := s.checkResumed(ctx); err != nil {
-		return err
-	}
-	if !s.unconfirmed.Swap(false) {
+// reconfirm advances the witness if that was postponed until the next upload.
+func (g *rollbackGuard) reconfirm(ctx context.Context) error {
+	if !g.unconfirmed.Swap(false) {
 		return nil
 	}
-	err := s.confirm(ctx, s.chainRow())
+	err := g.confirm(ctx, g.shard.chainRow())
 	if err != nil {
-		s.unconfirmed.Store(true)
+		g.confirmLater()
 	}
 	return err
 }
 
 // checkAfterLapse checks the witness before a shared acknowledgement, if this writer may have been frozen
 // or cut off. Another one may have owned the chain meanwhile, and a restored catalog would not show that.
-func (s *shardLog) checkAfterLapse(ctx context.Context) error {
-	leaseUnbroken := s.lease.Good() && !s.lapsed.Swap(false)
-	if leaseUnbroken && !s.witness.Overdue(s.now()) {
+func (g *rollbackGuard) checkAfterLapse(ctx context.Context) error {
+	leaseUnbroken := g.lease.Good() && !g.lapsed.Swap(false)
+	if leaseUnbroken && !g.Witness.Overdue(g.Now()) {
 		return nil
 	}
-	err := s.witness.Check(ctx)
+	err := g.Witness.Check(ctx)
 	if err != nil {
-		s.lapsed.Store(true)
+		g.lapsed.Store(true)
 	}
 	return err
 }
@@ -110,19 +130,19 @@ func (w *Writer) Registered(shard segment.Shard) (end segment.ID, replays uint64
 
 // pinAbsorbed returns a context whose catalog reads see every slot that this writer knows to be registered,
 // or fail. After a failover that lost some, it fails with catalog.ErrUnavailable until they are replayed.
-func (s *shardLog) pinAbsorbed(ctx context.Context) (context.Context, error) {
-	known := s.chainRow().AbsorbedEnd
-	session, err := s.catalog.Session(ctx)
+func (g *rollbackGuard) pinAbsorbed(ctx context.Context) (context.Context, error) {
+	known := g.shard.chainRow().AbsorbedEnd
+	session, err := g.Catalog.Session(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog's session: %w", err)
 	}
 	pinned := catalog.Within(ctx, session)
-	row, err := s.catalog.Chain(pinned, s.chain)
+	row, err := g.Catalog.Chain(pinned, g.Chain)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, fmt.Errorf("read the chain row: %w", err)
 	}
 	if row.AbsorbedEnd < known {
-		return nil, fmt.Errorf("%w: it lost recent uploads of shard %d, which the writer registers again; retry in a few seconds", catalog.ErrUnavailable, s.chain.Shard)
+		return nil, fmt.Errorf("%w: it lost recent uploads of shard %d, which the writer registers again; retry in a few seconds", catalog.ErrUnavailable, g.Chain.Shard)
 	}
 	return pinned, nil
 }
@@ -135,7 +155,7 @@ func (s *shardLog) replay(ctx context.Context, seen, row catalog.ChainRow) error
 	if err := s.witness.Check(ctx); err != nil {
 		return err
 	}
-	if err := s.reportLostSlots(ctx, s.acked.publishedNext()); err != nil {
+	if err := s.receipts.ReportLostSlots(ctx, s.receipts.PublishedNext()); err != nil {
 		return err
 	}
 	for id := row.AbsorbedEnd; id < seen.AbsorbedEnd; id++ {
@@ -172,7 +192,7 @@ const witnessEvery = 5 * time.Second
 func (w *Writer) witnessLoop(ctx context.Context) {
 	wakeup.Poll{Every: witnessEvery}.Repeat(ctx, func() {
 		err := w.opts.witness.Poll(ctx, w.opts.Now())
-		w.limits.mirror.pollErr.noteBucket(err)
+		w.limits.mirror.NotePoll(err)
 		w.limits.topics.Refresh()
 		switch {
 		case err == nil:
@@ -181,7 +201,12 @@ func (w *Writer) witnessLoop(ctx context.Context) {
 			w.pollServer(ctx)
 		case witness.IsStale(err):
 			// Concurrently, so that no shard keeps serving while another records its stop.
-			_ = w.each(func(s *shardLog) error { stopAllIfStale(ctx, []*shardLog{s}, err); return nil })
+			_ = w.each(func(s *shardLog) error {
+				if !s.isStopped() {
+					s.stopAndTell(ctx, err)
+				}
+				return nil
+			})
 		}
 	})
 }

@@ -86,7 +86,7 @@ func (s *shardLog) stop(err error) {
 	first := p.stopped == nil
 	if first {
 		p.stopped = err
-		s.releaseMirrored(wal.NoFloor)
+		s.mirror.ReleaseLocked(wal.NoFloor)
 		p.broadcast()
 	}
 	p.mu.Unlock()
@@ -113,7 +113,7 @@ func (s *shardLog) retire() {
 	if p.stopped == nil {
 		p.stopped = ErrClosed
 	}
-	s.releaseMirrored(wal.NoFloor)
+	s.mirror.ReleaseLocked(wal.NoFloor)
 	p.broadcast()
 }
 

@@ -22,10 +22,7 @@ func (s *shardLog) status() ShardStatus {
 	stopped, last := p.stopped, p.lastErr
 	out.Position, out.LastErrorAt, out.LastAbsorbed = p.row.AbsorbedEnd, p.lastErrAt, p.lastAbsorbed
 	out.Row = p.row
-	out.MirrorAcks, out.MirrorFallbacks = s.mirror.acked.Load(), s.mirror.fallbacks.Load()
-	for _, held := range s.mirror.held {
-		out.MirrorBytes += held.bytes
-	}
+	out.MirrorAcks, out.MirrorFallbacks, out.MirrorBytes = s.mirror.CountsLocked()
 	if len(p.sealed) > 0 {
 		out.UnabsorbedSince = p.sealed[0].SealedAt
 	}
@@ -39,7 +36,7 @@ func (s *shardLog) status() ShardStatus {
 		last = stopped
 	}
 	if last == nil {
-		last = cmp.Or(s.wal.Err(), s.limits.mirror.vacuumErr.get())
+		last = cmp.Or(s.wal.Err(), s.limits.mirror.VacuumError())
 	}
 	if last != nil {
 		out.LastError = last.Error()

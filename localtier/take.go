@@ -37,12 +37,12 @@ func (s *shardLog) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.reportStranded(ctx); err != nil || s.unchecked {
+	if err := s.localMark.ReportStranded(ctx); err != nil || s.unchecked {
 		return err
 	}
 	s.abortLeftovers(ctx)
 	// Behind the fence, so that what is in the chain by now is all that ever will be.
-	return s.judgeAside(ctx)
+	return s.quarantine.judgeAside(ctx)
 }
 
 func (s *shardLog) takeFrom(ctx context.Context, row catalog.ChainRow) error {
@@ -51,7 +51,7 @@ func (s *shardLog) takeFrom(ctx context.Context, row catalog.ChainRow) error {
 		return err
 	}
 	if d.way == wayResume || d.way == wayTakeBack {
-		if err := s.reportLostSinceLastRun(ctx, row); err != nil {
+		if err := s.receipts.ReportLostSinceLastRun(ctx, row, checkpointedNext(s.wal)); err != nil {
 			return err
 		}
 	}

@@ -55,10 +55,10 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	row, err := s.closeChain(ctx, preempt)
 	if err == nil {
 		s.term = row.Term + 1 // the chain may have been closed by an earlier run
-		_, err = s.retireMirrorMarks(ctx, false)
+		_, err = s.mirrorMark.RetireEarlier(ctx, false)
 	}
 	if err == nil {
-		err = s.reportStranded(ctx)
+		err = s.localMark.ReportStranded(ctx)
 	}
 	if err == nil {
 		err = s.deletes.FinishClosed(ctx)
@@ -238,7 +238,7 @@ func judgeOthers(ctx context.Context, o Options) {
 		done[q.Chain] = true
 		other := o
 		other.Topology.Epoch = q.Chain.Epoch
-		if err := newShard(other, absorb.Bucket{}, q.Chain.Shard, newLimits(other)).judgeAside(ctx); err != nil {
+		if err := newShard(other, absorb.Bucket{}, q.Chain.Shard, newLimits(other)).quarantine.judgeAside(ctx); err != nil {
 			o.Logger.Warn("cannot compare quarantined rows with the log", "chain", q.Chain.String(), "error", err)
 		}
 	}

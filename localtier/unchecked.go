@@ -67,7 +67,7 @@ func (s *shardLog) checkResumed(ctx context.Context) error {
 		return err
 	}
 	s.abortLeftovers(ctx)
-	if err := s.judgeAside(ctx); err != nil {
+	if err := s.quarantine.judgeAside(ctx); err != nil {
 		return err
 	}
 	s.unchecked = false

@@ -57,7 +57,7 @@ func (s *shardLog) judge(ctx context.Context, seg wal.SealedSegment, at segment.
 
 // void absorbs what cannot be absorbed, as the chain's present owner.
 func (s *shardLog) void(ctx context.Context, f *absorb.Finding) error {
-	s.unconfirmed.Store(true) // only the catalog records a void
+	s.rollback.confirmLater() // only the catalog records a void
 	done, err := absorb.Void(ctx, s.catalog, s.bucket, f, s.caller())
 	if err != nil {
 		return s.absorbError(err)

@@ -15,12 +15,9 @@ func (l topicLog) AwaitVisible(ctx context.Context, shard segment.Shard, seq seg
 	}
 	poll := time.NewTicker(tailLook)
 	defer poll.Stop()
-	for p, m := &s.progress, &s.mirror; ; {
+	for p := &s.progress; ; {
 		p.mu.Lock()
-		if m.changed == nil {
-			m.changed = make(chan struct{})
-		}
-		next, absorbed, mirrored := max(p.row.NextSeq, m.sent.next, 1), p.changed, m.changed
+		next, absorbed, mirrored := max(p.row.NextSeq, s.mirror.NextLocked(), 1), p.changed, s.mirror.ChangedLocked()
 		p.mu.Unlock()
 		if err := s.unreadableNow(); err != nil || next > seq {
 			return next, err

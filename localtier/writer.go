@@ -97,8 +97,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 func (w *Writer) serve(opening context.Context, shared *limits) {
 	ctx, end := context.WithCancel(w.opts.task.Start(context.Background(), "writer"))
 	w.end, w.limits = end, shared
-	shared.mirror.all = w.held
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.forcedPollLoop, shared.mirror.run} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.forcedPollLoop, w.mirrorLoop} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	// After a rebuild, the operator salvages as soon as the writer is ready. After a reshard,
@@ -245,7 +244,7 @@ func (w *Writer) Ready() error {
 // release. It is bounded by ctx; what could not be published stays in the
 // directories and is told as a *LeftError. The second Close does nothing.
 func (w *Writer) Close(ctx context.Context) error {
-	defer w.limits.mirror.proveCleanStop(ctx)
+	defer w.limits.mirror.ProveCleanStop(ctx)
 	if w.auto != nil {
 		return w.auto.close(ctx)
 	}

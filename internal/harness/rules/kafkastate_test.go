@@ -15,7 +15,7 @@ var kafkaImporters = []string{
 	"auditor/summary.go",
 	"check/explaintransaction.go",
 	"check/transactions.go",
-	"localtier/mirrormark.go",
+	"localtier/internal/mirroring/mark.go",
 	"localtier/partitions.go",
 	"localtier/produce.go",
 	"localtier/salvagetopics.go",

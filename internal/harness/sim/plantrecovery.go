@@ -27,7 +27,7 @@ func recoveryPlants() []Plant {
 		plant("a sweep deletes the only copy", ruleRebuild, sweepAfterRestore, blind("(*Sweeper).onlyCopy")),
 		plant("a chain's end is not checked in the replica", "I8", slotOnlyInReplica, blind("absorb.pastEnd")),
 		plant("a fence is voided despite its successor", ruleRollback, forgottenFence, blind("(*shardLog).continued")),
-		plant("no witness check after a lease lapse", "I8", ownerThawsAfterRestore, blind("(*shardLog).checkAfterLapse")),
+		plant("no witness check after a lease lapse", "I8", ownerThawsAfterRestore, blind("(*rollbackGuard).checkAfterLapse")),
 		plant("a slot with rows is voided", "I1", forgottenVoid, above(func(c *verbs.Forwarder) catalog.Catalog { return voidsConflicts{c} })),
 		plant("a shorter output counts as corrupt", ruleRollback, forgottenTrim, above(func(c *verbs.Forwarder) catalog.Catalog { return keepsRevision{c} })),
 		plant("a verdict is not checked after its reads", "I1", restoreDuringVerdict, above(func(c *verbs.Forwarder) catalog.Catalog { return trustsVerdict{c} })),
@@ -99,7 +99,7 @@ func (c hidesWitness) ListState(ctx context.Context, prefix, after string, limit
 // trustsVerdict passes both checks that follow the reads of a quarantine verdict.
 type trustsVerdict struct{ *verbs.Forwarder }
 
-const verdictFunction = "(*shardLog).verdictOf"
+const verdictFunction = "(*quarantineJudge).verdictOf"
 
 func (c trustsVerdict) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	if calledFrom(verdictFunction) {
@@ -109,7 +109,7 @@ func (c trustsVerdict) ListState(ctx context.Context, prefix, after string, limi
 }
 
 func (c trustsVerdict) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
-	if calledFrom(verdictFunction) && calledFrom("(*shardLog).stillHas") {
+	if calledFrom(verdictFunction) && calledFrom("(*rollbackGuard).stillHas") {
 		return catalog.ChainRow{Chain: chain, Term: ^segment.Term(0), AbsorbedEnd: ^segment.ID(0)}, nil
 	}
 	return c.Forwarder.Chain(ctx, chain)

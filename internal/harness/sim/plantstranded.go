@@ -31,7 +31,7 @@ func strandedPlants() []Plant {
 		above("salvage: the same, before a rebuild", ruleSalvage, rebuildAfterDelete, dropping(statetable.Deleted)),
 		above("salvage: a prefix that is not recorded", ruleSalvage, lateRows{byPrefix: true, unknown: true, after: replace}.play, dropping(statetable.Deleted)),
 		above("salvage: a forced delete that is not recorded", ruleSalvage, lateRows{after: replace}.play, dropping(statetable.Deleted)),
-		above("delete: a restart ignores a forced one", ruleDelete, lateRows{after: restart}.play, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, "localtier.pollForced"} }),
+		above("delete: a restart ignores a forced one", ruleDelete, lateRows{after: restart}.play, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, "forced.List"} }),
 		{Name: "delete: a writer omits its note for a forced one", Rules: []Rule{"I1"}, tune: scripted(silentOwner{after: (*silence).writeAndRestart, liveFrom: 4}.play), plant: func(cfg *Config) {
 			cfg.Hooks.Disk = func(_ string, d wal.FS) wal.FS { return omitsNote{d} }
 		}},

@@ -108,7 +108,7 @@ func TestStatusReportsWhatAForcedDeleteLeaves(t *testing.T) {
 		"uploaded late, then replaced": {silentOwner{nil, func(x *silence) {
 			x.crash(x.owner)
 			p := x.spawn("w1")
-			p.catalog = hidesState{verbs.Forward(p.catalog), ".pollForced"} // like release 0.3.0
+			p.catalog = hidesState{verbs.Forward(p.catalog), "forced.List"} // like release 0.3.0
 			x.crash(x.publish(p))
 			x.expectStatus(1, 0)
 			replace(x.script)

@@ -30,7 +30,7 @@ func (s *Sealer) RefWarning() string {
 		return ""
 	}
 	remedy := "turn mirroring on (strandline mirror enable)"
-	if s.Mirror.Known() == mirrortable.Enabled {
+	if s.MirrorTable.Known() == mirrortable.Enabled {
 		remedy = "use ack=mirrored within --mirror-rate"
 	}
 	return fmt.Sprintf("busy partitions or streams add refs to the catalog faster than they are compacted, so uploads wait for up to %v; "+

@@ -32,14 +32,14 @@ type Env struct {
 	Dir     string
 	Address string // of the writer
 
-	FS      wal.FS
-	Catalog Catalog
-	Mirror  mirrortable.Store
-	Bucket  absorb.Bucket
-	Classes objstore.Classes
-	Witness *witness.Witness
-	Logger  *slog.Logger
-	Now     func() time.Time
+	FS          wal.FS
+	Catalog     Catalog
+	MirrorTable mirrortable.Store
+	Bucket      absorb.Bucket
+	Classes     objstore.Classes
+	Witness     *witness.Witness
+	Logger      *slog.Logger
+	Now         func() time.Time
 
 	// The results of these change while the shard opens, and are fixed once it serves. They take no lock.
 	WAL   func() *wal.Log // returns nil while no directory is open

@@ -1,4 +1,4 @@
-package localtier
+package mirroring
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// mirrorBudget applies Config.MirrorRate to the bytes that the database receives. At the limit, commits
+// mirrorBudget applies SenderOptions.Rate to the bytes that the database receives. At the limit, commits
 // are delayed while that is faster than the bucket. Above it, the writer uses only the bucket until its
 // load has fallen, because alternating would cost both the uploads and the commits.
 type mirrorBudget struct {
@@ -35,22 +35,17 @@ const (
 	resumeShare = 0.8
 )
 
-func newMirrorBudget(c Config) *mirrorBudget {
+func newMirrorBudget(perSecond int64, maxDelay time.Duration) *mirrorBudget {
 	return &mirrorBudget{
-		limiter:  rate.NewLimiter(rate.Limit(c.MirrorRate), int(min(c.MirrorRate, 1<<30))),
-		maxDelay: min(c.SharedWindow, DefaultSharedWindow),
-		errLimit: fmt.Errorf("the writer exceeds --mirror-rate (%d bytes per second); raise it if the database can take more", c.MirrorRate),
+		limiter:  rate.NewLimiter(rate.Limit(perSecond), int(min(perSecond, 1<<30))),
+		maxDelay: maxDelay,
+		errLimit: fmt.Errorf("the writer exceeds --mirror-rate (%d bytes per second); raise it if the database can take more", perSecond),
 	}
 }
 
 // overloaded saves the compression of pieces that reserve would refuse.
 func (b *mirrorBudget) overloaded(now time.Time) bool {
 	return !b.measured.IsZero() && now.Sub(b.measured) < loadPeriod
-}
-
-// limits reports whether appends are being slowed down.
-func (b *mirrorBudget) limits(now time.Time) bool {
-	return now.UnixNano()-b.limitedAt.Load() < int64(loadPeriod)
 }
 
 // tight reports whether fewer bytes are worth a slower compression.
@@ -96,3 +91,11 @@ func (b *mirrorBudget) refuse(now time.Time) {
 	}
 	b.refused = now
 }
+
+// Limited reports whether the rate limit is slowing appends down.
+func (m *Sender) Limited(now time.Time) bool {
+	return now.UnixNano()-m.budget.limitedAt.Load() < int64(loadPeriod)
+}
+
+// CountAppend adds an append that asks for the mirror to the measured load.
+func (m *Sender) CountAppend(bytes int64) { m.budget.wanted.Add(bytes) }

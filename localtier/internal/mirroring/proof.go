@@ -1,4 +1,4 @@
-package localtier
+package mirroring
 
 import (
 	"context"
@@ -30,7 +30,7 @@ type keyUses struct {
 
 type keyUse struct {
 	id   mirrortable.KeyID
-	next map[*shardLog]segment.Seq // after each shard's last row under the key
+	next map[*Mirror]segment.Seq // after each shard's last row under the key
 }
 
 // add must precede the key's upload, which may take effect even if it fails.
@@ -41,11 +41,11 @@ func (k *keyUses) add(id mirrortable.KeyID) {
 	if len(k.keys) == trackedKeys {
 		k.keys = slices.Delete(k.keys, 0, 1)
 	}
-	k.keys = append(k.keys, keyUse{id, map[*shardLog]segment.Seq{}})
+	k.keys = append(k.keys, keyUse{id, map[*Mirror]segment.Seq{}})
 }
 
 // sending must precede the commit, because readers may see its pieces even if it fails.
-func (k *keyUses) sending(id mirrortable.KeyID, pieces []mirrortable.Piece, senders []*shardLog) {
+func (k *keyUses) sending(id mirrortable.KeyID, pieces []mirrortable.Piece, senders []*Mirror) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	at := slices.IndexFunc(k.keys, func(u keyUse) bool { return u.id == id })
@@ -61,7 +61,7 @@ func (k *keyUses) sending(id mirrortable.KeyID, pieces []mirrortable.Piece, send
 // forgetPublished needs k.mu.
 func (k *keyUses) forgetPublished() {
 	for _, u := range k.keys {
-		maps.DeleteFunc(u.next, func(s *shardLog, next segment.Seq) bool { return s.acked.publishedNext() >= next })
+		maps.DeleteFunc(u.next, func(s *Mirror, next segment.Seq) bool { return s.receipts.PublishedNext() >= next })
 	}
 }
 
@@ -79,9 +79,9 @@ func (k *keyUses) takePublished() (ids []mirrortable.KeyID) {
 	return ids
 }
 
-// proveCleanStop lets a rebuild without this catalog continue the offsets of partitions. Call it after
-// run has returned and the shards are closed. A failure is only logged, because it endangers no row.
-func (m *mirrorSender) proveCleanStop(ctx context.Context) {
+// ProveCleanStop lets a rebuild without this catalog continue the offsets of partitions. Call it after
+// Run has returned and the shards are closed. A failure is only logged, because it endangers no row.
+func (m *Sender) ProveCleanStop(ctx context.Context) {
 	if m.ended.Swap(true) || ctx.Err() != nil {
 		return
 	}
@@ -96,28 +96,28 @@ func (m *mirrorSender) proveCleanStop(ctx context.Context) {
 		return m.prove(ctx, abandoned)
 	})
 	if err != nil {
-		m.opts.Logger.Warn("cannot finish recording the clean stop; a rebuild without this catalog may skip Kafka offsets", "error", err)
+		m.Logger.Warn("cannot finish recording the clean stop; a rebuild without this catalog may skip Kafka offsets", "error", err)
 	}
 }
 
-func (m *mirrorSender) prove(ctx context.Context, keys []mirrortable.KeyID) error {
+func (m *Sender) prove(ctx context.Context, keys []mirrortable.KeyID) error {
 	if len(keys) == 0 {
 		return nil
 	}
 	// After a rebuild the proof comes too late, and only a sweep would find it.
-	if late, err := m.opts.witness.Superseded(ctx); late || err != nil {
+	if late, err := m.Witness.Superseded(ctx); late || err != nil {
 		return err
 	}
-	return mirror.ProvePublished(ctx, m.opts.mirror, m.opts.Classes, keys)
+	return mirror.ProvePublished(ctx, m.Table, m.Classes, keys)
 }
 
 // revokeAbandonedKeys returns the keys that other writers have left without a proof, once no row can
 // depend on them. Nothing records which shards a key served, so it returns none until all are finished.
-func (m *mirrorSender) revokeAbandonedKeys(ctx context.Context) ([]mirrortable.KeyID, error) {
-	if m.opts.mirror.Known() != mirrortable.Enabled {
+func (m *Sender) revokeAbandonedKeys(ctx context.Context) ([]mirrortable.KeyID, error) {
+	if m.Table.Known() != mirrortable.Enabled {
 		return nil, nil
 	}
-	session, err := m.opts.Catalog.Session(ctx)
+	session, err := m.Catalog.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -137,11 +137,11 @@ func (m *mirrorSender) revokeAbandonedKeys(ctx context.Context) ([]mirrortable.K
 		return nil, nil
 	}
 	// A key's writer may be alive without a shard, and take one later.
-	if err := m.opts.mirror.RevokeKeys(ctx, usable); err != nil {
+	if err := m.Table.RevokeKeys(ctx, usable); err != nil {
 		return nil, err
 	}
 	// This fails if the catalog has lost a mark, and keeps it from losing the revocation unnoticed.
-	if err := m.opts.witness.Advance(ctx); err != nil {
+	if err := m.Witness.Advance(ctx); err != nil {
 		return nil, err
 	}
 	// That writer may also have taken a shard just before the revocation.
@@ -153,8 +153,8 @@ func (m *mirrorSender) revokeAbandonedKeys(ctx context.Context) ([]mirrortable.K
 
 // mirrorFinished reports whether no term can have unpublished mirrored rows. A term's mark remains
 // until its rows are published, or a successor has journaled a gap for those in doubt.
-func (m *mirrorSender) mirrorFinished(ctx context.Context) (status mirrortable.Status, finished bool, _ error) {
-	marks, err := stranded.AllMirrorMarks(ctx, m.opts.Catalog)
+func (m *Sender) mirrorFinished(ctx context.Context) (status mirrortable.Status, finished bool, _ error) {
+	marks, err := stranded.AllMirrorMarks(ctx, m.Catalog)
 	if err != nil {
 		return status, false, err
 	}
@@ -163,10 +163,10 @@ func (m *mirrorSender) mirrorFinished(ctx context.Context) (status mirrortable.S
 			return status, false, nil
 		}
 		// A crash can leave a mark on a closed chain, where no successor retires it.
-		if row, err := m.opts.Catalog.Chain(ctx, marks[i].Chain()); err != nil || !row.Closed {
+		if row, err := m.Catalog.Chain(ctx, marks[i].Chain()); err != nil || !row.Closed {
 			return status, false, err
 		}
 	}
-	status, err = m.opts.mirror.Status(ctx)
+	status, err = m.Table.Status(ctx)
 	return status, status.Enabled && len(status.Extents) == 0, err
 }

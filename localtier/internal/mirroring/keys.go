@@ -1,12 +1,10 @@
-package localtier
+package mirroring
 
 import (
 	"context"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -22,7 +20,7 @@ const (
 // mirrorKeys holds a writer's current key. It is replaced only when it is used, so an idle writer
 // makes no request. Only the sender calls its methods.
 type mirrorKeys struct {
-	opts    Options
+	opts    SenderOptions
 	present atomic.Bool // key is set; any goroutine may read this
 	uses    keyUses
 
@@ -67,12 +65,9 @@ func (k *mirrorKeys) use(key *mirror.Key) {
 }
 
 func (k *mirrorKeys) create(ctx context.Context) (*mirror.Key, error) {
-	id := uuid.New()
-	if named := k.opts.Config.WAL.NewUUID; named != nil {
-		id = named(k.opts.Dir)
-	}
+	id := k.opts.NewKeyID()
 	k.uses.add(id)
-	return mirror.CreateKey(ctx, k.opts.mirror, k.opts.Classes, id)
+	return mirror.CreateKey(ctx, k.opts.Table, k.opts.Classes, id)
 }
 
 // discard stops using a key that the catalog has refused.

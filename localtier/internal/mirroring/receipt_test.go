@@ -1,4 +1,4 @@
-package localtier
+package mirroring
 
 import (
 	"bytes"
@@ -7,9 +7,9 @@ import (
 
 func TestDamagedReceiptIsIgnored(t *testing.T) {
 	t.Parallel()
-	want := mirrorReceipt{7, "session"}
-	b := want.encode()
-	if got := decodeReceipt(append(want.encode(), "rest"...)); got == nil || *got != want {
+	want := Receipt{7, "session"}
+	b := want.Encode()
+	if got := decodeReceipt(append(want.Encode(), "rest"...)); got == nil || *got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	for i := range b {
@@ -22,9 +22,9 @@ func TestDamagedReceiptIsIgnored(t *testing.T) {
 }
 
 func FuzzDecodeReceipt(f *testing.F) {
-	f.Add(mirrorReceipt{7, "session"}.encode())
+	f.Add(Receipt{7, "session"}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r := decodeReceipt(b); r != nil && !bytes.HasPrefix(b, r.encode()) {
+		if r := decodeReceipt(b); r != nil && !bytes.HasPrefix(b, r.Encode()) {
 			t.Errorf("%x was decoded as %+v", b, r)
 		}
 	})

@@ -1,6 +1,7 @@
-package localtier
+package mirroring
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -22,13 +23,13 @@ type mirrorSpan struct {
 
 // unmirrored returns everything that a successor lacks, including local rows and earlier
 // segments. It omits unsynced bytes, because a failed write gives their seqs to other rows.
-func (s *shardLog) unmirrored() (spans []mirrorSpan, size int64) {
-	st := s.wal.State() // first, so that every earlier segment is in progress.sealed or absorbed
-	p := &s.progress
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	sent := s.mirror.sent
-	if !s.gateOpen() || s.mirror.wanted < sent.next {
+func (m *Mirror) unmirrored() (spans []mirrorSpan, size int64) {
+	st := m.WAL().State() // first, so that every earlier segment is in Progress.Sealed or absorbed
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.progress()
+	sent := m.sent
+	if !m.gateOpen() || m.wanted < sent.next {
 		return nil, 0
 	}
 	add := func(seg mirrortable.Segment, end int64) {
@@ -36,24 +37,24 @@ func (s *shardLog) unmirrored() (spans []mirrorSpan, size int64) {
 		if seg.ID == sent.offset.Segment {
 			span.from, span.first = sent.offset.Byte, sent.next
 		}
-		if seg.ID > p.absorbed && seg.ID >= sent.offset.Segment && span.from < span.to {
+		if seg.ID > p.Absorbed && seg.ID >= sent.offset.Segment && span.from < span.to {
 			spans, size = append(spans, span), size+span.to-span.from
 		}
 	}
-	last := p.absorbed
-	for i := range p.sealed {
-		seg := &p.sealed[i]
-		add(mirrortable.Segment{Chain: s.chain, Term: seg.Term, ID: seg.ID, UUID: seg.UUID, Prev: seg.Prev, Base: seg.Base}, seg.Bytes)
+	last := p.Absorbed
+	for i := range p.Sealed {
+		seg := &p.Sealed[i]
+		add(mirrortable.Segment{Chain: m.Chain, Term: seg.Term, ID: seg.ID, UUID: seg.UUID, Prev: seg.Prev, Base: seg.Base}, seg.Bytes)
 		last = seg.ID
 	}
 	if st.Segment == last+1 && st.Durable.Segment == st.Segment {
-		add(mirrortable.Segment{Chain: s.chain, Term: st.Start.Term, ID: st.Segment, UUID: st.UUID, Prev: st.Start.Prev, Base: st.Start.Base}, st.Durable.Byte)
+		add(mirrortable.Segment{Chain: m.Chain, Term: st.Start.Term, ID: st.Segment, UUID: st.UUID, Prev: st.Start.Prev, Base: st.Start.Base}, st.Durable.Byte)
 	}
 	return spans, size
 }
 
 // cutPieces also reserves their bytes.
-func (m *mirrorSender) cutPieces(s *shardLog, spans []mirrorSpan, key *mirror.Key) ([]mirrortable.Piece, error) {
+func (m *Sender) cutPieces(s *Mirror, spans []mirrorSpan, key *mirror.Key) ([]mirrortable.Piece, error) {
 	pieces := make([]mirrortable.Piece, len(spans))
 	var raw, stored int64
 	m.sealer.Smaller = m.budget.tight(time.Now())
@@ -73,8 +74,8 @@ func (m *mirrorSender) cutPieces(s *shardLog, spans []mirrorSpan, key *mirror.Ke
 	return pieces, m.budget.reserve(time.Now(), stored)
 }
 
-func (s *shardLog) readSpan(span mirrorSpan, raw []byte) error {
-	file, err := s.wal.OpenSegment(span.ID)
+func (m *Mirror) readSpan(span mirrorSpan, raw []byte) error {
+	file, err := m.WAL().OpenSegment(span.ID)
 	if err != nil {
 		return err
 	}
@@ -83,14 +84,26 @@ func (s *shardLog) readSpan(span mirrorSpan, raw []byte) error {
 }
 
 // mirrored records a piece that the catalog has.
-func (s *shardLog) mirrored(p *mirrortable.Piece) {
-	s.changeMirror(func(m *shardMirror) {
+func (m *Mirror) mirrored(p *mirrortable.Piece) {
+	m.change(func() {
 		m.sent = mirrorEnd{wal.Offset{Segment: p.ID, UUID: p.UUID, Byte: p.To}, p.Next}
-		s.holdMirrored(p)
+		m.hold(p)
 	})
 }
 
-// suspendMirror makes appends wait for the bucket until a segment is absorbed.
-func (s *shardLog) suspendMirror(until segment.ID) {
-	s.changeMirror(func(m *shardMirror) { m.suspended = max(m.suspended, until) })
+// Suspend makes appends wait for the bucket until a segment is absorbed.
+func (m *Mirror) Suspend(until segment.ID) {
+	m.change(func() { m.suspended = max(m.suspended, until) })
+}
+
+// Extents returns a chain's mirrored segments.
+func Extents(ctx context.Context, table mirrortable.Store, chain segment.Chain) ([]mirrortable.Extent, error) {
+	if table.Known() == mirrortable.Unused {
+		return nil, nil
+	}
+	extents, err := table.Extents(ctx, chain)
+	if err != nil {
+		return nil, fmt.Errorf("look for mirrored rows: %w", err)
+	}
+	return extents, nil
 }

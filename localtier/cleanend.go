@@ -1,0 +1,29 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/internal/marks"
+	"github.com/strandline/strandline/localtier/internal/timeout"
+)
+
+// recordCleanEnd records that the term's last row is published, so the next owner reuses no position.
+// A failure is only logged: a consumer then has to pull again before it acknowledges without a token.
+func (s *shardLog) recordCleanEnd(ctx context.Context) {
+	s.progress.mu.Lock()
+	noSuccessor := s.progress.epoch != nil
+	s.progress.mu.Unlock()
+	if noSuccessor {
+		return
+	}
+	err := timeout.Do(ctx, marks.Timeout, func(ctx context.Context) error {
+		return stranded.RecordCleanTerm(ctx, statetable.Writable(s.catalog), s.chain, s.term)
+	})
+	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+		s.log.Info("cannot record that the term ended with all rows published", "chain", s.chain.String(), "error", err)
+	}
+}

@@ -1,0 +1,284 @@
+package mirroring
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
+)
+
+const (
+	// mirrorBusyPause is about the time for which an absorb locks a gate.
+	mirrorBusyPause = time.Millisecond
+	// mirrorCommitBytes bounds the memory of one commit. Further shards join the next one.
+	mirrorCommitBytes = 16 << 20
+	// mirrorWarnEvery keeps a lasting fault from flooding the log.
+	mirrorWarnEvery = time.Minute
+	// VacuumRecheck is how soon an idle writer stops reporting a transaction that has ended.
+	VacuumRecheck = 5 * time.Second
+)
+
+// SenderOptions are a Sender's dependencies and limits.
+type SenderOptions struct {
+	Catalog  shardenv.Catalog
+	Table    mirrortable.Store
+	Classes  objstore.Classes
+	Witness  *witness.Witness
+	Logger   *slog.Logger
+	Now      func() time.Time
+	NewKeyID func() mirrortable.KeyID
+	Backoff  func(tries int, failed error) time.Duration
+
+	Rate        int64         // bytes per second
+	MaxBytes    int64         // of unpublished pieces
+	MaxDelay    time.Duration // of a commit at the rate limit
+	BatchWindow time.Duration // of the shards' logs
+}
+
+// Sender copies the unpublished bytes of all of a writer's shards to the catalog. One commit
+// is in flight at a time, and whatever becomes durable meanwhile forms the next.
+type Sender struct {
+	SenderOptions
+	budget *mirrorBudget
+	held   atomic.Int64 // bytes of this writer's pieces
+	keys   mirrorKeys
+	ended  atomic.Bool // ProveCleanStop has been called
+
+	lastServer atomic.Pointer[lostcommits.Server] // see CurrentServer
+
+	vacuumErr lastError // mirrortable.ErrVacuumBlocked, while that lasts
+	pollErr   lastError // set while the witness's polls cannot reach the bucket
+
+	mu      sync.Mutex // taken after a shard's progress lock
+	waiting []*Mirror
+	wake    chan struct{} // capacity 1
+
+	// The fields below belong to Run.
+	server            lostcommits.Server // the witness was checked in its session; zero if it has to be checked
+	witnessedTimeline string             // on which this sender last advanced the witness
+	warned            time.Time
+	delayed           rate.Sometimes
+	raw               []byte
+	sealer            mirror.Sealer
+	all               func() []*Mirror // the writer's shards
+}
+
+// NewSender returns a Sender, which sends nothing until Run is called.
+func NewSender(o SenderOptions) *Sender {
+	return &Sender{
+		SenderOptions: o, keys: mirrorKeys{opts: o}, wake: make(chan struct{}, 1),
+		budget: newMirrorBudget(o.Rate, o.MaxDelay), delayed: rate.Sometimes{Interval: mirrorWarnEvery},
+	}
+}
+
+func (m *Sender) enqueue(shards ...*Mirror) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.waiting = append(m.waiting, shards...)
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// take returns the waiting shards in order.
+func (m *Sender) take() []*Mirror {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	shards := m.waiting
+	m.waiting = nil
+	slices.SortFunc(shards, func(a, b *Mirror) int { return cmp.Compare(a.Chain.Shard, b.Chain.Shard) })
+	return shards
+}
+
+// Run sends pieces until ctx ends. all lists the writer's current shards.
+func (m *Sender) Run(ctx context.Context, all func() []*Mirror) {
+	m.all = all
+	defer m.keys.wait()
+	for failures := 0; ; {
+		var recheck <-chan time.Time
+		if m.vacuumErr.get() != nil {
+			recheck = time.After(VacuumRecheck)
+		}
+		select {
+		case <-m.wake:
+		case <-recheck:
+			m.checkVacuum(ctx)
+			continue
+		case <-ctx.Done():
+			return
+		}
+		// Like the log's batch window, this makes a group independent of goroutine scheduling.
+		if window := m.BatchWindow; window > 0 && wakeup.Sleep(ctx, min(window, time.Millisecond)) != nil {
+			return
+		}
+		shards := m.take()
+		busy, err := m.send(ctx, shards)
+		outdated := errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, mirrortable.ErrKeyRetired)
+		delay := time.Duration(0)
+		switch {
+		case err == nil && busy:
+			failures, delay = 0, mirrorBusyPause
+		case err == nil:
+			failures = 0
+		case ctx.Err() != nil:
+			return
+		case failures == 0 && outdated:
+			failures, err = 1, nil // send has dealt with the cause
+		default:
+			m.warn("cannot mirror rows; appends wait for the bucket until a retry succeeds", "error", err)
+			failures, delay = failures+1, m.Backoff(failures, err)
+		}
+		for _, s := range shards {
+			s.attempted(err)
+		}
+		if delay > 0 && wakeup.Sleep(ctx, delay) != nil {
+			return
+		}
+	}
+}
+
+func (m *Sender) warn(message, key string, cause error) {
+	if now := m.Now(); now.Sub(m.warned).Abs() >= mirrorWarnEvery {
+		m.warned = now
+		m.Logger.Warn(message, key, cause)
+	}
+}
+
+// attempted queues the shard again if an append still waits for it.
+func (m *Mirror) attempted(err error) {
+	m.change(func() {
+		m.queued = m.gateOpen() && m.wanted >= max(m.sent.next, m.progress().NextSeq)
+		m.failed = err != nil && m.queued
+		if m.queued {
+			m.sender.enqueue(m)
+		}
+	})
+}
+
+// send makes one commit, and reports whether a shard has to try again shortly.
+func (m *Sender) send(ctx context.Context, shards []*Mirror) (busy bool, err error) {
+	if len(shards) == 0 {
+		return false, nil
+	}
+	if err := m.checkSession(ctx, shards); err != nil {
+		return false, err
+	}
+	key, err := m.keys.current(ctx)
+	if err != nil {
+		return false, err
+	}
+	m.checkVacuum(ctx)
+	pieces, senders := m.collect(shards, key)
+	if len(pieces) == 0 {
+		return true, nil // rows that are still wanted are in a segment that is being sealed
+	}
+	if delay := time.Until(m.budget.sendAt); delay > 0 {
+		m.delayed.Do(func() { m.Logger.Warn("delaying mirrored appends", "reason", m.budget.errLimit) })
+		if wakeup.Sleep(ctx, delay) != nil {
+			return false, context.Cause(ctx)
+		}
+	}
+	m.keys.uses.sending(key.ID, pieces, senders)
+	outcomes, err := m.Table.Append(catalog.Within(ctx, m.server.Session), pieces)
+	switch {
+	case errors.Is(err, catalog.ErrSessionEnded):
+		m.server = lostcommits.Server{}
+	case errors.Is(err, mirrortable.ErrKeyRetired):
+		m.keys.discard(key)
+	}
+	if err != nil {
+		return false, err
+	}
+	// A crash here leaves rows that a successor publishes, although nobody was told of them.
+	for i := range pieces {
+		s := senders[i]
+		switch outcomes[s.Chain] {
+		case mirrortable.Stored:
+			if s.receipts.save(ctx, Receipt{pieces[i].Next, m.server.Session}) {
+				s.mirrored(&pieces[i])
+			} else {
+				s.Suspend(pieces[i].ID)
+			}
+		case mirrortable.Closed:
+			// The publisher finds out why: the chain has a new owner, or the mirror is new or draining.
+			s.Suspend(pieces[i].ID)
+		case mirrortable.Busy:
+			busy = true
+		}
+	}
+	return busy, nil
+}
+
+// collect returns the shards' unsent pieces, and the shard of each.
+func (m *Sender) collect(shards []*Mirror, key *mirror.Key) (pieces []mirrortable.Piece, senders []*Mirror) {
+	var total int64
+	for _, s := range shards {
+		if total >= mirrorCommitBytes {
+			break
+		}
+		spans, size := s.unmirrored()
+		if len(spans) == 0 && s.WAL().Err() != nil {
+			s.Suspend(wal.NoFloor)
+		}
+		collected := len(senders) > 0 && senders[len(senders)-1].Chain == s.Chain
+		if len(spans) == 0 || collected {
+			continue
+		}
+		err := m.admit(total, size)
+		var cut []mirrortable.Piece
+		if err == nil {
+			cut, err = m.cutPieces(s, spans, key)
+		}
+		if err != nil {
+			m.warn("a shard cannot mirror its rows; appends wait for the bucket", "reason", fmt.Errorf("chain %s: %w", s.Chain, err))
+			s.Suspend(spans[len(spans)-1].ID)
+			continue
+		}
+		total += size
+		pieces, senders = append(pieces, cut...), append(senders, slices.Repeat([]*Mirror{s}, len(cut))...)
+	}
+	return pieces, senders
+}
+
+// admit protects the database from more than it can take. collected bytes precede these in the commit.
+func (m *Sender) admit(collected, size int64) error {
+	switch {
+	case m.vacuumErr.get() != nil:
+		return m.vacuumErr.get()
+	case m.budget.overloaded(time.Now()):
+		return m.budget.errLimit
+	case size > mirror.MaxPieceBytes:
+		m.budget.refuse(time.Now())
+		return fmt.Errorf("it has %d bytes to send, and the limit is %d", size, mirror.MaxPieceBytes)
+	case m.held.Load()+collected+size > m.MaxBytes:
+		return fmt.Errorf("the writer's unpublished rows would exceed --mirror-max (%d bytes)", m.MaxBytes)
+	}
+	return nil
+}
+
+func (m *Sender) checkVacuum(ctx context.Context) {
+	err := m.Table.CheckVacuum(ctx, m.MaxBytes)
+	if err == nil || errors.Is(err, mirrortable.ErrVacuumBlocked) {
+		m.vacuumErr.set(err)
+	} else if ctx.Err() == nil {
+		m.warn("cannot check whether a long transaction makes the mirror table grow", "error", err)
+	}
+}

@@ -1,0 +1,142 @@
+package mirroring
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// mirrorPatience is how long an append waits for the mirror before it also asks for an upload.
+const mirrorPatience = time.Second
+
+// mirrorEnd is how far a shard is mirrored, from its first unabsorbed byte.
+type mirrorEnd struct {
+	offset wal.Offset
+	next   segment.Seq
+}
+
+type heldSegment struct {
+	id    segment.ID
+	bytes int64
+	seal  *time.Timer // nil if the segment age seals it soon enough
+}
+
+// Wait returns once a durable row is mirrored or its segment is absorbed. While the
+// mirror cannot take the row, the segment is sealed early, as for AckShared.
+func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error {
+	if m.MirrorTable.Known() != mirrortable.Enabled {
+		m.fallbacks.Add(1)
+		return m.shard.WaitShared(ctx, id)
+	}
+	patience := time.NewTicker(mirrorPatience)
+	defer patience.Stop()
+	for fallback, sealing := false, false; ; {
+		state := m.request(id, row)
+		if state.done {
+			if !sealing {
+				m.acked.Add(1)
+			}
+			return nil
+		}
+		// waitShared knows what becomes of a row whose shard has stopped or whose disk has failed.
+		if state.stopped {
+			return m.shard.WaitShared(ctx, id)
+		}
+		if fallback && m.WAL().Err() != nil {
+			return m.shard.WaitShared(ctx, id)
+		}
+		needsUpload := fallback || state.unavailable
+		if needsUpload && !sealing {
+			sealing, fallback = true, true
+			m.fallbacks.Add(1)
+			m.sealer.Want(id)
+		}
+		select {
+		case <-state.mirrorChanged:
+		case <-state.chainChanged:
+		case <-patience.C:
+			fallback = true
+		case <-ctx.Done():
+			return fmt.Errorf("the rows are durable in %s, but not yet known to be mirrored or in the bucket: %w", m.Dir, context.Cause(ctx))
+		}
+	}
+}
+
+type mirrorState struct {
+	done, stopped, unavailable  bool
+	mirrorChanged, chainChanged <-chan struct{}
+}
+
+// request reports whether a row is safe, and otherwise asks the sender for it.
+func (m *Mirror) request(id segment.ID, row segment.Seq) mirrorState {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.progress()
+	published, mirrored := p.Absorbed >= id, m.sent.next > row
+	if published || mirrored {
+		return mirrorState{done: true}
+	}
+	m.wanted = max(m.wanted, row)
+	open := m.gateOpen()
+	unregistered := row >= p.NextSeq // the chain row advances just before p.Absorbed
+	if open && !m.queued && unregistered {
+		m.queued = true
+		m.sender.enqueue(m)
+	}
+	return mirrorState{stopped: p.Stopped, unavailable: !open || m.failed, mirrorChanged: m.ChangedLocked(), chainChanged: p.Changed}
+}
+
+// gateOpen reports whether the catalog is expected to accept pieces. The gate opens with the
+// term's first slot. The progress lock is held.
+func (m *Mirror) gateOpen() bool {
+	p := m.progress()
+	termHasSlot := p.LastTerm == m.Term()
+	suspended := p.Absorbed < m.suspended
+	return !p.Stopped && termHasSlot && !suspended
+}
+
+// change runs f with m.mu held, and wakes the appends that wait for the mirror.
+func (m *Mirror) change(f func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f()
+	if m.changed != nil {
+		close(m.changed)
+		m.changed = nil
+	}
+}
+
+// ReleaseLocked stops counting the pieces of segments through id. The progress lock is held.
+func (m *Mirror) ReleaseLocked(id segment.ID) {
+	for len(m.held) > 0 && m.held[0].id <= id {
+		m.sender.held.Add(-m.held[0].bytes)
+		if timer := m.held[0].seal; timer != nil {
+			timer.Stop()
+		}
+		m.held = m.held[1:]
+	}
+}
+
+// hold counts a stored piece against SenderOptions.MaxBytes. The progress lock is held.
+func (m *Mirror) hold(p *mirrortable.Piece) {
+	if progress := m.progress(); p.ID <= progress.Absorbed || progress.Stopped {
+		return
+	}
+	if n := len(m.held); n == 0 || m.held[n-1].id < p.ID {
+		m.held = append(m.held, heldSegment{id: p.ID, seal: m.limitAge(p.ID)})
+	}
+	m.held[len(m.held)-1].bytes += int64(len(p.Data))
+	m.sender.held.Add(int64(len(p.Data)))
+}
+
+// limitAge schedules the seal of a segment that has just got its first piece.
+func (m *Mirror) limitAge(id segment.ID) *time.Timer {
+	if m.segmentAge <= mirrortable.MaxSealDelay {
+		return nil
+	}
+	return time.AfterFunc(mirrortable.MaxSealDelay, func() { m.sealer.Want(id) })
+}
