@@ -128,7 +128,7 @@ func (s *shardLog) pressure(now time.Time, size int64) error {
 	// Far below the cap the log is not asked.
 	if s.progress.sealedBytes.Load()+openMost*s.segmentBytes() > s.cfg.MaxUnpublished-size {
 		if _, bytes := s.unpublished(); bytes+size > s.cfg.MaxUnpublished {
-			s.noteOverLimit()
+			s.stalls.noteOverLimit()
 			return full(retryPublish, "%d bytes are waiting to be published, the limit is %d", bytes, s.cfg.MaxUnpublished)
 		}
 	}

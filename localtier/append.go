@@ -88,7 +88,7 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	if err := s.aliases.checkOrigin(q); err != nil {
 		return 0, queued, err
 	}
-	if err := s.checkPaused(q); err != nil {
+	if err := s.pauses.check(q); err != nil {
 		return 0, queued, err
 	}
 	if q.tip != nil {

@@ -181,7 +181,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 			if s.stoppedBy() != nil {
 				return s.close(ctx)
 			}
-			return s.release(ctx, "")
+			return s.auto.release(ctx, "")
 		})
 		// If this fails, the other writers delete the record.
 		_ = timeout.Do(ctx, assign.Heartbeat, func(ctx context.Context) error {

@@ -10,14 +10,30 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/localtier/internal/marks"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/segment"
 )
 
 // errLostRace means that the shard changed after this writer decided to take it.
 var errLostRace = errors.New("another writer claimed the shard first")
 
-// autoShard is the extra state of an automatically assigned shard.
+// claimedShard is what an autoShard needs from its shard.
+type claimedShard interface {
+	chainRow() catalog.ChainRow
+	fenced(reason string) *FencedError
+	stop(err error)
+	flush(ctx context.Context) error
+	close(ctx context.Context) error
+}
+
+// autoShard owns the claim and the handover of an automatically assigned shard.
 type autoShard struct {
+	*shardenv.Env
+	shard     claimedShard
+	cfg       *Config
+	localMark *marks.Local
+
 	member    string
 	basis     assign.Shard     // while taking: what the decision was based on, and the last claim written
 	incumbent assign.Incumbent // while taking: who has yet to be waited for
@@ -36,36 +52,37 @@ type autoShard struct {
 
 // claimTerm records the term that is about to be acquired. The compare-and-set fails if the
 // old owner set Local since the decision, and it stops that owner from doing so afterwards.
-func (s *shardLog) claimTerm(ctx context.Context, row catalog.ChainRow) error {
-	if s.auto == nil {
-		return nil
-	}
-	basis := &s.auto.basis
+// steal reports whether the term may be acquired in spite of the old owner's lease.
+func (a *autoShard) claimTerm(ctx context.Context, row catalog.ChainRow) (steal bool, _ error) {
+	basis := &a.basis
 	now := assign.Shard{Row: row, Claim: basis.Claim}
 	termChanged := row.Term != basis.Row.Term
-	ownTerm := now.Current() && now.Claim.Member == s.auto.member // acquired by an earlier attempt
+	ownTerm := now.Current() && now.Claim.Member == a.member // acquired by an earlier attempt
 	if termChanged && !ownTerm {
-		return errLostRace
+		return false, errLostRace
 	}
-	s.steal = now.Published()
-	backlog := s.wal.State().DurableNext > row.NextSeq
+	steal = now.Published()
+	backlog := a.WAL().State().DurableNext > row.NextSeq
 	// A backlog may hold local acknowledgements, unless the claim on this directory's own term rules them out.
-	ownRowsSafe := s.steal && row.Owner == s.owner
+	ownRowsSafe := steal && row.Owner == a.Owner()
 	claim := assign.Claim{
-		Version: basis.Claim.Version, Member: s.auto.member, Owner: s.owner, Term: row.Term + 1,
-		Preempts: s.steal, Local: backlog && !ownRowsSafe,
+		Version: basis.Claim.Version, Member: a.member, Owner: a.Owner(), Term: row.Term + 1,
+		Preempts: steal, Local: backlog && !ownRowsSafe,
 	}
-	stored, err := catalog.StateOf(s.catalog).UpdateState(ctx, claim.Put(s.chain))
+	stored, err := catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
 	if errors.Is(err, catalog.ErrConflict) {
-		return errLostRace
+		return steal, errLostRace
 	}
 	if err != nil {
-		return fmt.Errorf("claim the shard: %w", err)
+		return steal, fmt.Errorf("claim the shard: %w", err)
 	}
 	claim.Version = stored[0].Version
 	*basis = assign.Shard{Row: row, Claim: claim}
-	s.auto.local.Store(claim.Local)
-	return s.outwaitIncumbent(ctx, row)
+	a.local.Store(claim.Local)
+	if !steal || row.Owner == a.Owner() {
+		return steal, nil // the previous owner's lease has ended, or this writer has its directory
+	}
+	return steal, a.outwaitIncumbent(ctx)
 }
 
 // preempt reports whether the term after row's may be acquired in spite of the lease. As in
@@ -91,46 +108,46 @@ func (s *shardLog) preempt(ctx context.Context, row catalog.ChainRow) (bool, err
 }
 
 // checkClaim returns the claim's version. It stops the shard if a later term has taken over.
-func (s *shardLog) checkClaim(ctx context.Context) (version int64, _ error) {
+func (a *autoShard) checkClaim(ctx context.Context) (version int64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
-	record, err := catalog.StateOf(s.catalog).GetState(ctx, assign.ClaimKey(s.chain))
+	record, err := catalog.StateOf(a.Catalog).GetState(ctx, assign.ClaimKey(a.Chain))
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return 0, err
 	}
-	row, err := s.catalog.Chain(ctx, s.chain)
+	row, err := a.Catalog.Chain(ctx, a.Chain)
 	if err != nil {
 		return 0, err
 	}
-	if stored := (assign.Shard{Row: row, Claim: assign.ClaimOf(record)}); stored.Supersedes(s.term) {
-		return 0, s.superseded()
+	if stored := (assign.Shard{Row: row, Claim: assign.ClaimOf(record)}); stored.Supersedes(a.Term()) {
+		return 0, a.superseded()
 	}
 	return record.Version, nil
 }
 
 // putClaim replaces the claim of this term.
-func (s *shardLog) putClaim(ctx context.Context, claim assign.Claim) (err error) {
-	if claim.Version, err = s.checkClaim(ctx); err != nil {
+func (a *autoShard) putClaim(ctx context.Context, claim assign.Claim) (err error) {
+	if claim.Version, err = a.checkClaim(ctx); err != nil {
 		return err
 	}
-	claim.Owner, claim.Term = s.owner, s.term
-	_, err = catalog.StateOf(s.catalog).UpdateState(ctx, claim.Put(s.chain))
+	claim.Owner, claim.Term = a.Owner(), a.Term()
+	_, err = catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
 	return err
 }
 
-func (s *shardLog) superseded() error {
-	err := s.fenced("another writer took the shard over")
-	s.stop(err)
+func (a *autoShard) superseded() error {
+	err := a.shard.fenced("another writer took the shard over")
+	a.shard.stop(err)
 	return err
 }
 
 // withClaim runs f with the claim locked and a time limit.
-func (s *shardLog) withClaim(ctx context.Context, f func(context.Context) error) error {
+func (a *autoShard) withClaim(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	select {
-	case s.auto.claiming <- struct{}{}:
-		defer func() { <-s.auto.claiming }()
+	case a.claiming <- struct{}{}:
+		defer func() { <-a.claiming }()
 		wakeup.Yield(ctx)
 		return f(ctx)
 	case <-ctx.Done():
@@ -139,51 +156,48 @@ func (s *shardLog) withClaim(ctx context.Context, f func(context.Context) error)
 }
 
 // allowLocal returns nil once the catalog shows that the shard may hold local rows.
-func (s *shardLog) allowLocal(ctx context.Context) error {
-	a := s.auto
+func (a *autoShard) allowLocal(ctx context.Context) error {
 	if !a.used.Load() {
 		a.used.Store(true)
 	}
 	if a.local.Load() {
-		return s.localMark.Mark(ctx)
+		return a.localMark.Mark(ctx)
 	}
-	err := s.withClaim(ctx, func(ctx context.Context) error {
+	err := a.withClaim(ctx, func(ctx context.Context) error {
 		if a.local.Load() {
 			return nil
 		}
-		err := s.putClaim(ctx, assign.Claim{Member: a.member, Local: true})
+		err := a.putClaim(ctx, assign.Claim{Member: a.member, Local: true})
 		a.local.Store(err == nil)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return s.localMark.Mark(ctx)
+	return a.localMark.Mark(ctx)
 }
 
 // localIdle reports whether all local rows are published and none came for a whole lease.
 // Clearing Local any sooner would make more local appends depend on the catalog.
-func (s *shardLog) localIdle() bool {
-	a := s.auto
+func (a *autoShard) localIdle() bool {
 	if a.used.Swap(false) {
-		a.lastLocal, a.localEnd = time.Now(), s.wal.State().DurableNext
+		a.lastLocal, a.localEnd = time.Now(), a.WAL().State().DurableNext
 	}
-	return time.Since(a.lastLocal) >= s.cfg.LeaseTime && s.chainRow().NextSeq >= a.localEnd
+	return time.Since(a.lastLocal) >= a.cfg.LeaseTime && a.shard.chainRow().NextSeq >= a.localEnd
 }
 
 // syncClaim rewrites the claim, and clears Local if the shard is still idle.
-func (s *shardLog) syncClaim(ctx context.Context, idle bool) error {
-	a := s.auto
-	return s.withClaim(ctx, func(ctx context.Context) error {
+func (a *autoShard) syncClaim(ctx context.Context, idle bool) error {
+	return a.withClaim(ctx, func(ctx context.Context) error {
 		if idle {
 			// allowLocal sets used and then reads local, so one of the two sees the other.
 			a.local.Store(false)
 			idle = !a.used.Load()
 		}
-		if err := s.putClaim(ctx, assign.Claim{Member: a.member, Local: !idle}); err != nil || !idle {
+		if err := a.putClaim(ctx, assign.Claim{Member: a.member, Local: !idle}); err != nil || !idle {
 			return err
 		}
-		return s.localMark.Unmark(ctx)
+		return a.localMark.Unmark(ctx)
 	})
 }
 
@@ -207,7 +221,7 @@ func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shar
 			continue
 		}
 		if ack == AckLocal && s.progress.refusal() == nil {
-			err = s.allowLocal(ctx)
+			err = s.auto.allowLocal(ctx)
 		}
 		if err == nil {
 			return s, nil
@@ -221,16 +235,17 @@ func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shar
 }
 
 // endAppend checks the claim again, because a stalled append may have outlasted Local.
-func (s *shardLog) endAppend(ctx context.Context, ack Ack, err error) error {
-	if s.auto == nil {
+// It accepts the nil autoShard of a static writer.
+func (a *autoShard) endAppend(ctx context.Context, ack Ack, err error) error {
+	if a == nil {
 		return err
 	}
-	defer s.auto.appends.Add(-1)
+	defer a.appends.Add(-1)
 	if err != nil {
 		return err
 	}
 	if ack == AckLocal {
-		return s.allowLocal(ctx)
+		return a.allowLocal(ctx)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (s *shardLog) diskFailed() bool {
 	if s.progress.refusal() != nil {
 		return false // its log may be closed
 	}
-	return s.wal.Err() != nil || s.writeStalled() != ""
+	return s.wal.Err() != nil || s.stalls.writeStalled() != ""
 }
 
 // waitsForBucket reports whether a slow bucket may be holding up clients that another writer could serve.
@@ -44,7 +44,7 @@ func (a *assigner) waitsForBucket() bool {
 	if a.taking.sample(taking, taking > 0) >= slowUpload {
 		return true
 	}
-	return slices.ContainsFunc(a.w.held(), (*shardLog).uploadOverdue)
+	return slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.progress.uploadOverdue() })
 }
 
 // writesSuspended reports whether the bucket has yet to pass its startup check.

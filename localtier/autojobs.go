@@ -111,20 +111,20 @@ func (a *assigner) maintain(v *assign.View) {
 		n := stored.Row.Shard
 		s := a.w.shard(n)
 		if s != nil && stored.Supersedes(s.term) {
-			_ = s.superseded() // logged, and returned to the requests in flight
+			_ = s.auto.superseded() // logged, and returned to the requests in flight
 		}
 		if s == nil || a.busy[n] != "" {
 			continue
 		}
-		idle, stopped := s.localIdle(), s.stoppedBy()
+		idle, stopped := s.auto.localIdle(), s.stoppedBy()
 		ownsTerm := stored.Row.Term == s.term && stored.Row.Owner == s.owner
 		switch {
 		case errors.Is(stopped, ErrFenced):
 			a.launch(jobKey{n, jobDrop}, func(ctx context.Context) error { return a.drop(ctx, s) })
 		case stopped != nil || !ownsTerm:
 		// Only the running owner may change the claim or the lease.
-		case s.claimOutdated(stored, idle):
-			a.launch(jobKey{n, jobClaim}, func(ctx context.Context) error { return s.syncClaim(ctx, idle) })
+		case s.auto.claimOutdated(stored, idle):
+			a.launch(jobKey{n, jobClaim}, func(ctx context.Context) error { return s.auto.syncClaim(ctx, idle) })
 		case !v.Now.Before(stored.Row.LeaseEnd):
 			// The database clock jumped. Other writers do not forward to an expired lease.
 			a.launch(jobKey{n, jobRenew}, func(ctx context.Context) error {
@@ -139,14 +139,14 @@ func (a *assigner) maintain(v *assign.View) {
 
 // claimOutdated reports whether the stored claim must be rewritten. A needless Local delays a failover,
 // and a missing one would let another writer take the shard without its local rows.
-func (s *shardLog) claimOutdated(stored *assign.Shard, idle bool) bool {
+func (a *autoShard) claimOutdated(stored *assign.Shard, idle bool) bool {
 	if !stored.Current() {
 		return true
 	}
 	if stored.Claim.Local {
 		return idle
 	}
-	return s.auto.local.Load()
+	return a.local.Load()
 }
 
 // startMoves carries out the plan.

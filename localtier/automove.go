@@ -35,7 +35,10 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard, incumbent assig
 	if err != nil {
 		return err
 	}
-	s.auto = &autoShard{member: a.id, basis: basis, incumbent: incumbent, claiming: make(chan struct{}, 1)}
+	s.auto = &autoShard{
+		Env: s.newEnv(), shard: s, cfg: &s.cfg, localMark: s.localMark,
+		member: a.id, basis: basis, incumbent: incumbent, claiming: make(chan struct{}, 1),
+	}
 	if err := s.own(ctx); err != nil {
 		return err
 	}
@@ -62,7 +65,7 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	}
 	ended := make(chan struct{})
 	s.auto.paused.Store(&ended)
-	if err := timeout.Do(ctx, pauseTimeout, s.finishAppends); err != nil {
+	if err := timeout.Do(ctx, pauseTimeout, s.auto.finishAppends); err != nil {
 		s.auto.paused.Store(nil)
 		close(ended)
 		return err
@@ -70,7 +73,7 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	a.w.removeShard(s)
 	close(ended)
 	// After a crash or an error from here on, the claim still names this writer, which resumes.
-	if err := timeout.Do(ctx, catalogTimeout, func(ctx context.Context) error { return s.release(ctx, to.ID) }); err != nil {
+	if err := timeout.Do(ctx, catalogTimeout, func(ctx context.Context) error { return s.auto.release(ctx, to.ID) }); err != nil {
 		return err
 	}
 	a.handovers.Add(1)
@@ -79,27 +82,27 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 }
 
 // finishAppends publishes until the appends in flight have returned and nothing is left.
-func (s *shardLog) finishAppends(ctx context.Context) error {
+func (a *autoShard) finishAppends(ctx context.Context) error {
 	for {
-		idle := s.auto.appends.Load() == 0
-		if err := s.flush(ctx); err != nil || idle {
+		idle := a.appends.Load() == 0
+		if err := a.shard.flush(ctx); err != nil || idle {
 			return err
 		}
-		if !pause(ctx, 5*time.Millisecond+s.cfg.jitter(time.Millisecond)) {
+		if !pause(ctx, 5*time.Millisecond+a.cfg.jitter(time.Millisecond)) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
 // release closes the shard and, only if all of it is published, passes its claim on.
-func (s *shardLog) release(ctx context.Context, successor string) error {
-	if err := s.close(ctx); err != nil {
+func (a *autoShard) release(ctx context.Context, successor string) error {
+	if err := a.shard.close(ctx); err != nil {
 		return err
 	}
-	return s.withClaim(ctx, func(ctx context.Context) error {
+	return a.withClaim(ctx, func(ctx context.Context) error {
 		// Nothing can be unpublished any more, so a late append must not rewrite the claim.
-		s.auto.local.Store(true)
-		return s.putClaim(ctx, assign.Claim{Member: successor, Released: true})
+		a.local.Store(true)
+		return a.putClaim(ctx, assign.Claim{Member: successor, Released: true})
 	})
 }
 

@@ -81,7 +81,7 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 	}
 	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
 	if preemptible && !a.awaitTrust(ctx) {
-		_, err = s.checkClaim(ctx)
+		_, err = s.auto.checkClaim(ctx)
 	}
 	if errors.Is(s.stoppedBy(), ErrFenced) {
 		return nil, nil
@@ -94,13 +94,10 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 
 // outwaitIncumbent returns once the previous owner can no longer trust its claim. Until then it would
 // serve reads that lack this writer's appends.
-func (s *shardLog) outwaitIncumbent(ctx context.Context, row catalog.ChainRow) error {
-	if !s.steal || row.Owner == s.owner {
-		return nil // its lease has ended, or this writer has its directory
-	}
-	if err := assign.Outwait(ctx, catalog.StateOf(s.catalog), s.auto.incumbent); err != nil {
+func (a *autoShard) outwaitIncumbent(ctx context.Context) error {
+	if err := assign.Outwait(ctx, catalog.StateOf(a.Catalog), a.incumbent); err != nil {
 		return err
 	}
-	s.auto.incumbent = assign.Incumbent{}
+	a.incumbent = assign.Incumbent{}
 	return nil
 }

@@ -65,7 +65,7 @@ func TestLeftoverUploadIsAborted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.recordUpload("seg/x", id); err != nil {
+	if err := s.unfinished.recordUpload("seg/x", id); err != nil {
 		t.Fatal(err)
 	}
 	abandon(t, a)

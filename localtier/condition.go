@@ -110,7 +110,7 @@ func (s *shardLog) enqueueConditional(ctx context.Context, q *request, frames []
 		return 0, queued, err
 	}
 	for {
-		q.tip = &streamTip{pausesEnded: s.pausesEnded.Load()}
+		q.tip = &streamTip{pausesEnded: s.pauses.endedCount()}
 		if err = s.readTip(ctx, q.stream, want, q.tip); err == nil {
 			first, queued, err = s.enqueue(ctx, q, frames, size)
 		}
@@ -228,7 +228,7 @@ func (s *shardLog) inHistory(ctx context.Context, stream string, tok segment.Tok
 
 // confirmTip decides a conditional append. The number lock is held.
 func (s *shardLog) confirmTip(ctx context.Context, stream string, tip *streamTip) error {
-	if tip.pausesEnded != s.pausesEnded.Load() { // the stream may have been deleted
+	if tip.pausesEnded != s.pauses.endedCount() { // the stream may have been deleted
 		return errTipMoved
 	}
 	if tip.anyEnd {

@@ -107,7 +107,7 @@ func (s *shardLog) evictCleaned(ctx context.Context) {
 	if slices.ContainsFunc(s.wal.Sealed(), deleted) && s.mayBeCleaned(ctx) {
 		for _, seg := range s.wal.Sealed() {
 			if deleted(seg) {
-				s.hideBefore(seg.Next)
+				s.progress.hideBefore(seg.Next)
 			}
 		}
 		if _, err := s.evict(ctx, &row, math.MaxUint64); err != nil {
@@ -117,10 +117,10 @@ func (s *shardLog) evictCleaned(ctx context.Context) {
 }
 
 // hideBefore sends readers to the bucket for earlier rows, even if their files cannot be removed yet.
-func (s *shardLog) hideBefore(end segment.Seq) {
-	s.progress.mu.Lock()
-	defer s.progress.mu.Unlock()
-	s.hiddenThrough = max(s.hiddenThrough+1, end) - 1
+func (p *progress) hideBefore(end segment.Seq) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hiddenThrough = max(p.hiddenThrough+1, end) - 1
 }
 
 // chainRows returns at least the rows of this writer's chains, in one query.

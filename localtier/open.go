@@ -47,8 +47,7 @@ type shardLog struct {
 	now     func() time.Time
 	cut     func(Step) error
 
-	lastSent atomic.Pointer[slotSummary]
-	trace    func(context.Context, Traced) (context.Context, func(error)) // nil: none
+	trace func(context.Context, Traced) (context.Context, func(error)) // nil: none
 
 	onRetry func(producer string, rows int) // may be nil
 	denied  atomic.Pointer[ShardError]      // set from a denied upload until the next success
@@ -86,12 +85,16 @@ type shardLog struct {
 	rollback   *rollbackGuard
 	quarantine *quarantineJudge
 	aliases    *salvageAliases
+	stalls     *stalls
+	uploads    *uploadPipeline
+	summaries  *slotSummaries
+	unfinished *uploadRecords
+	pauses     *streamPauses
 
 	carried   carried
 	snapshots snapshotFloor
 	lease     lease.Lease
 	progress  progress
-	stalls    stalls
 	index     index
 	disk      freeDisk
 
@@ -99,27 +102,20 @@ type shardLog struct {
 	stalled time.Time  // number: when a write was taken back; zero if none was
 	// number: why appends stalled last, and the failure after which they went on.
 	stalledBy, resumed error
-	shutBy             error          // number: nothing more is numbered, and why
-	pauses             []*streamPause // number
-	replays            atomic.Uint64  // see Writer.Registered
-	pausesEnded        atomic.Uint64  // changed under number
+	shutBy             error         // number: nothing more is numbered, and why
+	replays            atomic.Uint64 // see Writer.Registered
 	// cursors: held while a consumer is made, and while retention plans and commits. Taken
 	// before number.
 	cursors chan struct{}
 
-	hiddenThrough segment.Seq // progress.mu; see hideBefore
-
 	checkpoints lazyCheckpoint
 	offered     chan *syncingSegment // capacity 1
 
-	placed  *placed                     // the publisher's own
-	silent  bool                        // likewise: the bucket did not answer the last slot that was sent
-	syncing *syncingSegment             // likewise: the segment being published, if it was offered
-	early   []*earlyUpload              // likewise, in order
-	sending [maxSending]<-chan struct{} // of the latest uploads; closed once their parts are sent
-	failing bool                        // likewise: the last attempt failed, so nothing is uploaded ahead
-	limits  *limits                     // shared by the writer's shards
-	fetch   chan struct{}               // likewise, for hydration; capacity Config.Hydrating
+	placed  *placed         // the publisher's own
+	silent  bool            // likewise: the bucket did not answer the last slot that was sent
+	syncing *syncingSegment // likewise: the segment being published, if it was offered
+	limits  *limits         // shared by the writer's shards
+	fetch   chan struct{}   // likewise, for hydration; capacity Config.Hydrating
 
 	end     context.CancelFunc // stops the goroutines below
 	running sync.WaitGroup

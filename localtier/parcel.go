@@ -71,14 +71,14 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 		ctx = staged.Until(ctx, p.turn.syncing.wait) // the slot must not be visible before the log is durable
 	}
 	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
-		Meta: s.metadata(ctx, p),
+		Meta: s.summaries.metadata(ctx, p),
 		OnCreate: func(id string) error {
-			if err := s.recordUpload(p.key, id); err != nil {
+			if err := s.unfinished.recordUpload(p.key, id); err != nil {
 				return err
 			}
 			return awaitClosed(ctx, p.turn.send)
 		},
-		OnDone: s.forgetUpload,
+		OnDone: s.unfinished.forgetUpload,
 		BeforeComplete: func(ctx context.Context) error {
 			p.turn.partsSent()
 			if err := awaitClosed(ctx, p.turn.complete); err != nil {
@@ -98,7 +98,7 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 	if err != nil {
 		return objstore.Info{}, nil, err
 	}
-	s.lastSent.Store(&slotSummary{p.meta.UUID, footer.Summary()})
+	s.summaries.sent(p.meta.UUID, footer)
 	info.Key, info.Size, info.Meta = p.key, w.Size(), p.meta.Map()
 	return info, footer, nil
 }

@@ -53,7 +53,7 @@ func (l partitionLog) PublishAll(ctx context.Context, first func()) (segment.Seq
 	if err != nil {
 		return 0, err
 	}
-	s.hideBefore(end)
+	s.progress.hideBefore(end)
 	return published, nil
 }
 

@@ -78,7 +78,7 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 		return nil, err
 	}
 	// A handover need not wait for the acknowledgement: it publishes every queued frame.
-	defer func() { err = s.endAppend(ctx, q.Ack, err) }()
+	defer func() { err = s.auto.endAppend(ctx, q.Ack, err) }()
 	if q.Ack == ackLeader { // so that a failover reports the rows that it may have left behind
 		if err := s.localMark.Mark(ctx); err != nil {
 			return nil, err

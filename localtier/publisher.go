@@ -35,7 +35,7 @@ type placed struct {
 // before slot n is absorbed. Failures are tried again with back-off; segments queue
 // locally meanwhile, and backpressure bounds them.
 func (s *shardLog) publishLoop(ctx context.Context) {
-	defer s.cancelEarly()
+	defer s.uploads.cancelEarly()
 	var logged time.Time
 	doubt := true // the chain row is to be read again before anything is sent
 	for tries := 0; ; {
@@ -55,7 +55,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		s.trackDenial(err)
 		s.mirror.NoteUpload(err)
 		doubt = doubtful(err)
-		s.failing = err != nil && !errors.Is(err, errProbe)
+		s.uploads.published(err)
 		switch {
 		case err == nil:
 			tries, logged = 0, time.Time{}
@@ -67,7 +67,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 			s.stopAndTell(ctx, err)
 			return
 		case errors.Is(err, errAgain):
-			s.cancelEarly()
+			s.uploads.cancelEarly()
 			continue
 		}
 		// Retries can be a second apart on every shard, so not all of them are logged.
@@ -77,7 +77,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		} else {
 			s.record(doing, err)
 		}
-		s.cancelEarly()
+		s.uploads.cancelEarly()
 		if !pause(ctx, s.retryDelay(seg, tries, err)) {
 			return
 		}
@@ -247,7 +247,7 @@ func (s *shardLog) standing(ctx context.Context, seg wal.SealedSegment, at segme
 		return absorb.Standing{}, err
 	}
 	tctx, done := s.traced(ctx, Traced{Step: TracePlace, Segment: seg.ID, Position: at})
-	standing, err := s.upload(tctx, seg, at)
+	standing, err := s.uploads.upload(tctx, seg, at, s.syncing)
 	done(err)
 	s.silent = errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, objstore.ErrAmbiguous)
 	if err == nil {

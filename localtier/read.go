@@ -120,7 +120,7 @@ func (s *shardLog) reader(stream string, from, to segment.Seq) rowReader {
 func (s *shardLog) watermark() segment.Seq {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
-	return max(s.progress.row.WatermarkSeq, s.hiddenThrough)
+	return max(s.progress.row.WatermarkSeq, s.progress.hiddenThrough)
 }
 
 // rowReader yields rows in [from, to] from local segments: a stream's, or all but

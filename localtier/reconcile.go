@@ -49,7 +49,7 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 // moveAside renames the directory as a whole, so that it is in quarantine or in its place,
 // never in both or half. It closes the log.
 func (s *shardLog) moveAside(ctx context.Context) (to string, provisional bool, err error) {
-	s.abortLeftovers(ctx) // what cannot be aborted now, the auditor's sweep finds
+	s.unfinished.abortLeftovers(ctx) // what cannot be aborted now, the auditor's sweep finds
 	before, err := s.segmentFiles()
 	if err != nil {
 		return "", false, err

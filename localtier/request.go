@@ -61,7 +61,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 			res, err = s.appendAs(ctx, &q)
 		}
 	}
-	err = s.endAppend(ctx, o.Ack, err)
+	err = s.auto.endAppend(ctx, o.Ack, err)
 	done(err)
 	return res, err
 }

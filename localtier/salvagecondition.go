@@ -47,7 +47,7 @@ func (s *shardLog) enqueueUnlessDeleted(ctx context.Context, q *request, from se
 		return 0, queued, fmt.Errorf("%w: salvage needs a catalog with a Stream method", ErrInvalid)
 	}
 	for {
-		q.tip = &streamTip{pausesEnded: s.pausesEnded.Load(), anyEnd: true}
+		q.tip = &streamTip{pausesEnded: s.pauses.endedCount(), anyEnd: true}
 		_, deleted, err := deletedSince(ctx, cat, q.stream, from.Pos(), from.Term)
 		if err != nil {
 			return 0, queued, err

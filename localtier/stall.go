@@ -9,13 +9,26 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/stall"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
+// watchedShard is what stalls needs from its shard.
+type watchedShard interface {
+	stoppedBy() error
+	lastAbsorbed() segment.ID
+	unpublished() (segments int, bytes int64)
+}
+
 // stalls observes the three steps from an append to the bucket: write, seal and publish. The
 // first two are sampled by the calls of Status and Ready.
 type stalls struct {
+	*shardenv.Env
+	shard      watchedShard
+	failing    func() bool
+	segmentAge time.Duration
+
 	publishing stall.Watch
 	writing    unchanged[wal.Offset]
 	sealing    unchanged[segment.ID]
@@ -55,12 +68,12 @@ func (u *unchanged[T]) sample(position T, pending bool) time.Duration {
 	return time.Since(u.since)
 }
 
-// stallReason describes why the shard's rows do not reach the bucket, or returns "".
-func (s *shardLog) stallReason() string {
-	if s.stoppedBy() != nil {
+// reason describes why the shard's rows do not reach the bucket, or returns "".
+func (s *stalls) reason() string {
+	if s.shard.stoppedBy() != nil {
 		return "" // its state reports that
 	}
-	return cmp.Or(s.writeStalled(), s.stalls.publishing.Stalled(), s.sealStalled())
+	return cmp.Or(s.writeStalled(), s.publishing.Stalled(), s.sealStalled())
 }
 
 // slowUpload is longer than an upload to a working bucket normally takes.
@@ -70,15 +83,14 @@ func (l topicLog) Acknowledges(shard segment.Shard) bool {
 	needsBucket := l.w.atLeastMinimum(l.w.batchAck(true)) == AckShared
 	for _, s := range l.w.held() {
 		if s.chain.Shard == shard && s.stoppedBy() == nil {
-			return !needsBucket || !s.uploadOverdue()
+			return !needsBucket || !s.progress.uploadOverdue()
 		}
 	}
 	return false
 }
 
 // uploadOverdue reports whether a sealed segment has waited for slowUpload, and none was published meanwhile.
-func (s *shardLog) uploadOverdue() bool {
-	p := &s.progress
+func (p *progress) uploadOverdue() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.sealed) == 0 {
@@ -87,46 +99,43 @@ func (s *shardLog) uploadOverdue() bool {
 	return min(time.Since(p.sealed[0].SealedAt), time.Since(p.lastAbsorbed)) >= slowUpload
 }
 
-func (s *shardLog) writeStalled() string {
-	if d := s.stalls.writing.sample(s.wal.State().Durable, s.wal.Unflushed() > 0); d >= stall.After {
-		return fmt.Sprintf("no write to %s has finished for %v", s.dir, d.Round(time.Second))
+func (s *stalls) writeStalled() string {
+	if d := s.writing.sample(s.WAL().State().Durable, s.WAL().Unflushed() > 0); d >= stall.After {
+		return fmt.Sprintf("no write to %s has finished for %v", s.Dir, d.Round(time.Second))
 	}
 	return ""
 }
 
-func (s *shardLog) sealStalled() string {
-	st := s.wal.State()
+func (s *stalls) sealStalled() string {
+	st := s.WAL().State()
 	hasRows := st.Open && st.DurableNext > st.Start.Base
-	age := cmp.Or(s.cfg.WAL.SegmentAge, wal.DefaultSegmentAge)
-	if d := s.stalls.sealing.sample(st.Segment, hasRows) - age; d >= stall.After {
-		return fmt.Sprintf("segment %d in %s should have been sealed %v ago", st.Segment, s.dir, d.Round(time.Second))
+	age := cmp.Or(s.segmentAge, wal.DefaultSegmentAge)
+	if d := s.sealing.sample(st.Segment, hasRows) - age; d >= stall.After {
+		return fmt.Sprintf("segment %d in %s should have been sealed %v ago", st.Segment, s.Dir, d.Round(time.Second))
 	}
 	return ""
 }
 
-func (s *shardLog) appendState() refusedAppend {
-	return refusedAppend{next: s.wal.State().Next, absorbed: s.lastAbsorbed()}
+func (s *stalls) appendState() refusedAppend {
+	return refusedAppend{next: s.WAL().State().Next, absorbed: s.shard.lastAbsorbed()}
 }
 
 // noteOverLimit records that Config.MaxUnpublished has refused an append.
-func (s *shardLog) noteOverLimit() {
+func (s *stalls) noteOverLimit() {
 	now := s.appendState()
-	s.stalls.overLimit.Store(&now)
+	s.overLimit.Store(&now)
 }
 
 // backlogged reports whether the shard refuses appends until its publisher recovers. A publisher
 // that is merely slower than the clients does not count.
-func (s *shardLog) backlogged() bool {
-	if refused := s.stalls.overLimit.Load(); refused == nil || *refused != s.appendState() {
+func (s *stalls) backlogged() bool {
+	if refused := s.overLimit.Load(); refused == nil || *refused != s.appendState() {
 		return false
 	}
-	if segments, _ := s.unpublished(); segments == 0 {
+	if segments, _ := s.shard.unpublished(); segments == 0 {
 		return false // the append alone exceeded the limit
 	}
-	s.progress.mu.Lock()
-	failing := s.progress.lastErr != nil
-	s.progress.mu.Unlock()
-	return failing || s.stallReason() != ""
+	return s.failing() || s.reason() != ""
 }
 
 // stallRefusal returns an error if a disk hangs, or if no shard has room for another append.
@@ -134,10 +143,10 @@ func (w *Writer) stallRefusal() error {
 	var errs []error
 	held, backlogged := w.held(), 0
 	for _, s := range held {
-		if why := s.writeStalled(); why != "" {
+		if why := s.stalls.writeStalled(); why != "" {
 			errs = append(errs, &ShardError{Chain: s.chain, Dir: s.dir, Doing: "append", Err: errors.New(why), Next: "check the disk"})
 		}
-		if s.backlogged() {
+		if s.stalls.backlogged() {
 			backlogged++
 		}
 	}
@@ -148,4 +157,11 @@ func (w *Writer) stallRefusal() error {
 		})
 	}
 	return errors.Join(errs...)
+}
+
+// failing reports whether an operation has failed and awaits its retry.
+func (p *progress) failing() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lastErr != nil
 }

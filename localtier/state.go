@@ -32,6 +32,8 @@ type progress struct {
 	lastErrAt    time.Time
 	lastDoing    string // what failed with it
 	lastAbsorbed time.Time
+
+	hiddenThrough segment.Seq // see hideBefore
 }
 
 // broadcast wakes all who wait; mu is held. Appends look at over alone: they hear of a

@@ -29,7 +29,7 @@ func (s *shardLog) status() ShardStatus {
 	p.mu.Unlock()
 	out.Unabsorbed = uint64(max(st.DurableNext, out.Row.NextSeq) - out.Row.NextSeq)
 	out.Behind = s.behind(out.Consumers)
-	out.State, out.Stalled = s.stateOf(stopped), s.stallReason()
+	out.State, out.Stalled = s.stateOf(stopped), s.stalls.reason()
 	out.ProducerWindow, out.ProducerWarning = s.producers.Status()
 	out.Blocked, out.RefWarning = s.sealer.Blocked(), s.sealer.RefWarning()
 	if stopped != nil {

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/segment"
-	"golang.org/x/sync/errgroup"
 )
 
 // streamPause holds the appends to one stream, or to all streams with a prefix, in one shard.
@@ -41,12 +44,12 @@ func (w *Writer) PauseStreams(ctx context.Context, name string, prefix bool) (sh
 	p, paused := &streamPause{name: name, prefix: prefix, ended: make(chan struct{})}, 0
 	release := func() {
 		for _, s := range logs[:paused] {
-			s.endPause(p)
+			s.pauses.end(p)
 		}
 		close(p.ended)
 	}
 	for _, s := range logs { // in order, so that two pauses cannot wait for each other
-		if err := s.beginPause(ctx, p); err != nil {
+		if err := s.pauses.begin(ctx, p); err != nil {
 			release()
 			return nil, nil, err
 		}
@@ -63,17 +66,28 @@ func (w *Writer) PauseStreams(ctx context.Context, name string, prefix bool) (sh
 	return shards, release, nil
 }
 
-// beginPause first waits for the end of every pause that overlaps p.
-func (s *shardLog) beginPause(ctx context.Context, p *streamPause) error {
+// streamPauses has the pauses of one shard. They stay under the shard's number lock, so that an
+// append is either numbered before a pause begins or sees it.
+type streamPauses struct {
+	number *sync.Mutex
+	active []*streamPause
+	ended  atomic.Uint64
+}
+
+// endedCount changes whenever a stream may have been deleted. It needs no lock.
+func (s *streamPauses) endedCount() uint64 { return s.ended.Load() }
+
+// begin first waits for the end of every pause that overlaps p.
+func (s *streamPauses) begin(ctx context.Context, p *streamPause) error {
 	for {
 		s.number.Lock()
-		i := slices.IndexFunc(s.pauses, func(other *streamPause) bool { return other.covers(p.name) || p.covers(other.name) })
+		i := slices.IndexFunc(s.active, func(other *streamPause) bool { return other.covers(p.name) || p.covers(other.name) })
 		if i < 0 {
-			s.pauses = append(s.pauses, p)
+			s.active = append(s.active, p)
 			s.number.Unlock()
 			return nil
 		}
-		ended := s.pauses[i].ended
+		ended := s.active[i].ended
 		s.number.Unlock()
 		if err := awaitClosed(ctx, ended); err != nil {
 			return err
@@ -81,16 +95,16 @@ func (s *shardLog) beginPause(ctx context.Context, p *streamPause) error {
 	}
 }
 
-func (s *shardLog) endPause(p *streamPause) {
+func (s *streamPauses) end(p *streamPause) {
 	s.number.Lock()
 	defer s.number.Unlock()
-	s.pauses = slices.DeleteFunc(s.pauses, func(other *streamPause) bool { return other == p })
-	s.pausesEnded.Add(1)
+	s.active = slices.DeleteFunc(s.active, func(other *streamPause) bool { return other == p })
+	s.ended.Add(1)
 }
 
-// checkPaused is called with the number lock held.
-func (s *shardLog) checkPaused(q *request) error {
-	for _, p := range s.pauses {
+// check is called with the number lock held.
+func (s *streamPauses) check(q *request) error {
+	for _, p := range s.active {
 		if p.covers(q.stream) {
 			q.paused = p.ended
 			return errPaused

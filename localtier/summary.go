@@ -2,8 +2,10 @@ package localtier
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,10 +20,22 @@ type refLister interface {
 	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
 }
 
+// slotSummaries lets each slot describe the rows of its predecessor. It is safe for concurrent use.
+type slotSummaries struct {
+	*shardenv.Env
+	shard    interface{ chainRow() catalog.ChainRow }
+	lastSent atomic.Pointer[slotSummary]
+}
+
+// sent records a slot that was just uploaded.
+func (s *slotSummaries) sent(id segment.UUID, footer *segment.Footer) {
+	s.lastSent.Store(&slotSummary{id, footer.Summary()})
+}
+
 // metadata is a slot's object metadata.
-func (s *shardLog) metadata(ctx context.Context, p parcel) map[string]string {
+func (s *slotSummaries) metadata(ctx context.Context, p parcel) map[string]string {
 	meta, prev := p.meta.Map(), p.bundle.Identity().Prev
-	if p.id <= s.chainRow().Condemned {
+	if p.id <= s.shard.chainRow().Condemned {
 		return meta // no rebuild needs the predecessor, whose streams may have been purged
 	}
 	last := s.lastSent.Load()
@@ -37,16 +51,16 @@ func (s *shardLog) metadata(ctx context.Context, p parcel) map[string]string {
 
 // registeredSummary describes a slot from before a restart or takeover without a bucket request.
 // It is empty unless the catalog lists all of the slot's rows. An upload does not depend on it.
-func (s *shardLog) registeredSummary(ctx context.Context, id segment.ID, uuid segment.UUID) string {
-	cat, ok := s.catalog.(refLister)
+func (s *slotSummaries) registeredSummary(ctx context.Context, id segment.ID, uuid segment.UUID) string {
+	cat, ok := s.Catalog.(refLister)
 	if !ok || id == 0 {
 		return ""
 	}
-	slots, err := s.catalog.Slots(ctx, s.chain, id, 1)
+	slots, err := s.Catalog.Slots(ctx, s.Chain, id, 1)
 	if err != nil || len(slots) == 0 || slots[0].UUID != uuid || slots[0].First == slots[0].Next {
 		return ""
 	}
-	refs, err := cat.Liveness(ctx, segment.SlotKey(s.chain, id))
+	refs, err := cat.Liveness(ctx, segment.SlotKey(s.Chain, id))
 	if err != nil {
 		return ""
 	}

@@ -40,7 +40,7 @@ func (s *shardLog) take(ctx context.Context) error {
 	if err := s.localMark.ReportStranded(ctx); err != nil || s.unchecked {
 		return err
 	}
-	s.abortLeftovers(ctx)
+	s.unfinished.abortLeftovers(ctx)
 	// Behind the fence, so that what is in the chain by now is all that ever will be.
 	return s.quarantine.judgeAside(ctx)
 }
@@ -236,8 +236,12 @@ func movedOn(err error) bool {
 
 // acquireTerm is the compare-and-set on the term, of resume and acquire alike.
 func (s *shardLog) acquireTerm(ctx context.Context, row catalog.ChainRow, resume bool) (catalog.ChainRow, error) {
-	if err := s.claimTerm(ctx, row); err != nil {
-		return row, err
+	if s.auto != nil {
+		var err error
+		s.steal, err = s.auto.claimTerm(ctx, row)
+		if err != nil {
+			return row, err
+		}
 	}
 	asked := s.now()
 	got, err := s.catalog.AcquireChain(ctx, catalog.Acquire{

@@ -52,7 +52,7 @@ func (l topicLog) Import(ctx context.Context, stream string, in topic.Imported) 
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = s.endAppend(ctx, AckShared, err) }()
+	defer func() { err = s.auto.endAppend(ctx, AckShared, err) }()
 	wait, err := s.placeImport(ctx, stream, in)
 	if err != nil {
 		return nil, err

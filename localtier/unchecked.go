@@ -66,7 +66,7 @@ func (s *shardLog) checkResumed(ctx context.Context) error {
 	if _, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain, math.MaxInt); err != nil {
 		return err
 	}
-	s.abortLeftovers(ctx)
+	s.unfinished.abortLeftovers(ctx)
 	if err := s.quarantine.judgeAside(ctx); err != nil {
 		return err
 	}

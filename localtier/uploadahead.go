@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"slices"
 	"sync"
@@ -83,11 +84,45 @@ func (t uploadTurn) partsSent() {
 	}
 }
 
+// sealedQueue is the segments that wait for their upload.
+type sealedQueue interface {
+	// firstSealed copies at most n of them.
+	firstSealed(n int) []wal.SealedSegment
+	// nextChange returns a channel that is closed when they may have changed.
+	nextChange() <-chan struct{}
+}
+
+func (p *progress) firstSealed(n int) []wal.SealedSegment {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.sealed[:min(len(p.sealed), n)])
+}
+
+func (p *progress) nextChange() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.changed
+}
+
+// uploadPipeline overlaps the uploads of a shard's segments. It has no lock, because only the publisher calls it.
+type uploadPipeline struct {
+	queue  sealedQueue
+	budget *uploadBudget
+	build  func(ctx context.Context, seg wal.SealedSegment, at segment.ID, turn uploadTurn) (absorb.Standing, error)
+
+	early   []*earlyUpload              // in order
+	sending [maxSending]<-chan struct{} // of the latest uploads; closed once their parts are sent
+	failing bool                        // the last attempt failed, so nothing is uploaded ahead
+}
+
+// published records the result of an attempt to publish.
+func (p *uploadPipeline) published(err error) { p.failing = err != nil && !errors.Is(err, errProbe) }
+
 // nextTurn queues an upload behind the one that started maxSending uploads earlier.
-func (s *shardLog) nextTurn(complete <-chan struct{}) uploadTurn {
+func (p *uploadPipeline) nextTurn(complete <-chan struct{}) uploadTurn {
 	sent := make(chan struct{})
-	turn := uploadTurn{send: s.sending[0], complete: complete, sent: sync.OnceFunc(func() { close(sent) })}
-	s.sending[copy(s.sending[:], s.sending[1:])] = sent
+	turn := uploadTurn{send: p.sending[0], complete: complete, sent: sync.OnceFunc(func() { close(sent) })}
+	p.sending[copy(p.sending[:], p.sending[1:])] = sent
 	return turn
 }
 
@@ -118,48 +153,45 @@ type earlyUpload struct {
 	err      error
 }
 
-// upload places the first queued segment and starts on the ones after it. Only the
-// publisher calls it.
-func (s *shardLog) upload(ctx context.Context, seg wal.SealedSegment, at segment.ID) (absorb.Standing, error) {
-	if len(s.early) > 0 && s.early[0].uuid == seg.UUID && s.early[0].at == at {
-		u := s.early[0]
-		s.early = slices.Delete(s.early, 0, 1)
+// upload places the first queued segment and starts on the ones after it. syncing is nil if it is durable.
+func (p *uploadPipeline) upload(ctx context.Context, seg wal.SealedSegment, at segment.ID, syncing *syncingSegment) (absorb.Standing, error) {
+	if len(p.early) > 0 && p.early[0].uuid == seg.UUID && p.early[0].at == at {
+		u := p.early[0]
+		p.early = slices.Delete(p.early, 0, 1)
 		close(u.proceed)
-		s.uploadAheadUntil(ctx, at, u.done)
+		p.uploadAheadUntil(ctx, at, u.done)
 		if u.err == nil {
-			s.uploadAhead(ctx, at) // with the budget that u released
+			p.uploadAhead(ctx, at) // with the budget that u released
 		}
 		return u.standing, u.err
 	}
 	// Waiting for budget while early uploads hold some could deadlock.
-	s.cancelEarly()
-	pool, cost := s.limits.uploads.of(seg)
+	p.cancelEarly()
+	pool, cost := p.budget.of(seg)
 	if err := pool.Acquire(ctx, cost); err != nil {
 		return absorb.Standing{}, err
 	}
 	defer pool.Release(cost)
-	clear(s.sending[:])
-	turn := s.nextTurn(nil)
-	turn.syncing = s.syncing
-	s.uploadAhead(ctx, at)
+	clear(p.sending[:])
+	turn := p.nextTurn(nil)
+	turn.syncing = syncing
+	p.uploadAhead(ctx, at)
 	if seg.Bytes > smallSlot {
-		// The watcher owns s.early until this function returns.
+		// The watcher owns p.early until this function returns.
 		var watcher sync.WaitGroup
 		built := make(chan struct{})
-		watcher.Go(func() { s.uploadAheadUntil(ctx, at, built) })
+		watcher.Go(func() { p.uploadAheadUntil(ctx, at, built) })
 		defer watcher.Wait()
 		defer close(built)
 	}
-	return s.build(ctx, seg, at, turn)
+	return p.build(ctx, seg, at, turn)
 }
 
 // uploadAheadUntil starts segments as they are sealed, until done is closed.
-func (s *shardLog) uploadAheadUntil(ctx context.Context, at segment.ID, done <-chan struct{}) {
+func (p *uploadPipeline) uploadAheadUntil(ctx context.Context, at segment.ID, done <-chan struct{}) {
 	for {
-		s.progress.mu.Lock()
-		changed := s.progress.changed
-		s.progress.mu.Unlock()
-		s.uploadAhead(ctx, at)
+		changed := p.queue.nextChange()
+		p.uploadAhead(ctx, at)
 		select {
 		case <-changed:
 		case <-done:
@@ -170,41 +202,38 @@ func (s *shardLog) uploadAheadUntil(ctx context.Context, at segment.ID, done <-c
 
 // uploadAhead starts the large segments that follow the one at position at, using only
 // budget that no other shard is waiting for.
-func (s *shardLog) uploadAhead(ctx context.Context, at segment.ID) {
-	if s.failing {
+func (p *uploadPipeline) uploadAhead(ctx context.Context, at segment.ID) {
+	if p.failing {
 		return
 	}
-	p := &s.progress
-	p.mu.Lock()
-	queued := slices.Clone(p.sealed[:min(len(p.sealed), 1+maxAhead)])
-	p.mu.Unlock()
-	for i := 1 + len(s.early); i < len(queued); i++ {
+	queued := p.queue.firstSealed(1 + maxAhead)
+	for i := 1 + len(p.early); i < len(queued); i++ {
 		seg := queued[i]
-		pool, cost := s.limits.uploads.of(seg)
+		pool, cost := p.budget.of(seg)
 		if seg.Bytes <= smallSlot || !pool.TryAcquire(cost) {
 			return
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		u := &earlyUpload{uuid: seg.UUID, at: at + segment.ID(i), proceed: make(chan struct{}), cancel: cancel, done: make(chan struct{})}
-		s.early = append(s.early, u)
-		turn := s.nextTurn(u.proceed)
+		p.early = append(p.early, u)
+		turn := p.nextTurn(u.proceed)
 		go func() {
 			defer close(u.done)
 			defer pool.Release(cost)
 			defer cancel()
 			// A crash here leaves a recorded, incomplete upload, which the next start aborts.
-			u.standing, u.err = s.build(ctx, seg, u.at, turn)
+			u.standing, u.err = p.build(ctx, seg, u.at, turn)
 		}()
 	}
 }
 
 // cancelEarly aborts the early uploads and waits for them.
-func (s *shardLog) cancelEarly() {
-	for _, u := range s.early {
+func (p *uploadPipeline) cancelEarly() {
+	for _, u := range p.early {
 		u.cancel()
 	}
-	for _, u := range s.early {
+	for _, u := range p.early {
 		<-u.done
 	}
-	s.early = nil
+	p.early = nil
 }

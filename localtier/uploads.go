@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -22,20 +23,23 @@ type uploadRecord struct {
 	ID  string `json:"id"`
 }
 
-func (s *shardLog) uploadPath(id string) string {
-	return filepath.Join(s.dir, uploadsDir, fmt.Sprintf("%016x.json", xxhash.Sum64String(id)))
+// uploadRecords owns the files in uploadsDir. Each upload has its own, so they need no lock.
+type uploadRecords struct{ *shardenv.Env }
+
+func (s *uploadRecords) uploadPath(id string) string {
+	return filepath.Join(s.Dir, uploadsDir, fmt.Sprintf("%016x.json", xxhash.Sum64String(id)))
 }
 
 // recordUpload is called before the first part is sent.
-func (s *shardLog) recordUpload(key, id string) error {
-	if s.wal == nil {
+func (s *uploadRecords) recordUpload(key, id string) error {
+	if s.WAL() == nil {
 		return nil // CloseChain has no directory: the auditor's sweep finds what it leaves
 	}
 	b, err := json.Marshal(uploadRecord{Key: key, ID: id})
 	if err != nil {
 		return err
 	}
-	err = wal.ReplaceFile(s.fs(), s.uploadPath(id), b)
+	err = wal.ReplaceFile(s.FS, s.uploadPath(id), b)
 	if errors.Is(err, wal.ErrFull) {
 		return nil // publishing is what frees the disk; after a crash, the auditor's sweep aborts the upload
 	}
@@ -44,36 +48,36 @@ func (s *shardLog) recordUpload(key, id string) error {
 
 // forgetUpload is called when the upload exists no longer. A record that stays costs
 // one abort of nothing.
-func (s *shardLog) forgetUpload(id string) {
-	if s.wal == nil {
+func (s *uploadRecords) forgetUpload(id string) {
+	if s.WAL() == nil {
 		return
 	}
-	if err := s.fs().Remove(s.uploadPath(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("cannot delete the record of a finished upload", "chain", s.chain.String(), "error", err)
+	if err := s.FS.Remove(s.uploadPath(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.Logger.Warn("cannot delete the record of a finished upload", "chain", s.Chain.String(), "error", err)
 	}
 }
 
 // abortLeftovers aborts what an earlier process left behind. It runs before the
 // publisher starts, so that no upload of ours is under way. What cannot be aborted now
 // is tried again at the next start.
-func (s *shardLog) abortLeftovers(ctx context.Context) {
-	if len(s.bucket.Set) == 0 {
+func (s *uploadRecords) abortLeftovers(ctx context.Context) {
+	if len(s.Bucket.Set) == 0 {
 		return // an ended epoch's directory: the auditor's sweep finds its uploads
 	}
-	names, err := s.fs().ReadDir(filepath.Join(s.dir, uploadsDir))
+	names, err := s.FS.ReadDir(filepath.Join(s.Dir, uploadsDir))
 	if err != nil {
-		s.log.Warn("cannot list upload records", "chain", s.chain.String(), "error", err)
+		s.Logger.Warn("cannot list upload records", "chain", s.Chain.String(), "error", err)
 		return
 	}
 	for _, name := range names {
-		if err := s.abortLeftover(ctx, filepath.Join(s.dir, uploadsDir, name)); err != nil {
-			s.log.Warn("cannot abort an unfinished upload", "chain", s.chain.String(), "record", name, "error", err)
+		if err := s.abortLeftover(ctx, filepath.Join(s.Dir, uploadsDir, name)); err != nil {
+			s.Logger.Warn("cannot abort an unfinished upload", "chain", s.Chain.String(), "record", name, "error", err)
 		}
 	}
 }
 
-func (s *shardLog) abortLeftover(ctx context.Context, path string) error {
-	b, err := wal.ReadFile(s.fs(), path, maxUploadRecord)
+func (s *uploadRecords) abortLeftover(ctx context.Context, path string) error {
+	b, err := wal.ReadFile(s.FS, path, maxUploadRecord)
 	if err != nil {
 		return err
 	}
@@ -81,11 +85,11 @@ func (s *shardLog) abortLeftover(ctx context.Context, path string) error {
 	if err := json.Unmarshal(b, &u); err != nil {
 		return fmt.Errorf("record of an upload: %w", err)
 	}
-	if err := s.bucket.Set.First().Abort(ctx, u.Key, u.ID); err != nil {
+	if err := s.Bucket.Set.First().Abort(ctx, u.Key, u.ID); err != nil {
 		return err
 	}
-	s.log.Info("aborted an unfinished upload", "chain", s.chain.String(), "key", u.Key)
-	return s.fs().Remove(path)
+	s.Logger.Info("aborted an unfinished upload", "chain", s.Chain.String(), "key", u.Key)
+	return s.FS.Remove(path)
 }
 
 // maxUploadRecord bounds a record: a key of 1,024 bytes and an upload id.
