@@ -16,6 +16,9 @@
 //	    a shard directory that did not continue its chain, with quarantine.json, the verdict
 //	    on it, and salvage.json, how far its rows were appended again
 //
+// Each feature's state has a type of its own, which parts.go connects to the shard. Those that
+// can stand alone are packages in the internal folder, and reach the shard through shardview.go.
+//
 // The steps, in their order, and the file of each:
 //
 //	open       open.go recovers the directory; take.go looks at the chain and decides:
@@ -25,14 +28,14 @@
 //	           chain has); unchecked.go resumes while the bucket is unreachable
 //	append     writer.go routes, admit.go refuses, append.go numbers and queues (pending.go),
 //	           partly.go says what of a refused append is durable,
-//	           condition.go checks IfLast, ancestors.go has the producers of earlier epochs,
-//	           producers.go answers retries, ack.go answers; seal.go seals early for those
-//	           who wait
+//	           condition.go checks IfLast, ancestors.go finds retries from earlier epochs,
+//	           producers.go answers retries, ack.go answers; internal/sealing seals early for
+//	           those who wait
 //	topics     internal/core/partitions has Kafka's rules; partitions.go applies them to an
 //	           append, and partitionlog.go is their access to a shard; topiclog.go, produce.go
 //	           and produceparts.go route, queue and acknowledge for the Kafka listener
-//	mirror     mirrorack.go waits, mirrorsend.go commits for all shards, mirrorpieces.go reads
-//	           their files, mirrorkeys.go rotates the key; mirrorreplay.go is the new owner's part
+//	mirror     internal/mirroring sends and waits; mirror.go connects it to the writer;
+//	           mirrorreplay.go is the new owner's part
 //	publish    publisher.go is the loop; parcel.go the bundle and its create-once PUT
 //	           (uploads.go remembers those that have not ended), verdict.go what a 412
 //	           means, and the absorb; copies.go the copies that a bucket missed;
@@ -48,7 +51,7 @@
 //	aside      quarantine.go lists, quarantineremove.go gives up, quarantineroom.go weighs,
 //	           salvage.go appends again, except what salvagefilter.go finds deleted;
 //	           salvagetopics.go has its rules for Kafka topics;
-//	           localmark.go lets a new owner report rows that may be left on the old disk
+//	           internal/marks lets a new owner report rows that may be left on the old disk
 //	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
 //	           on internal/state/assign; automove.go takes and hands over; autoclaim.go records
 //	           local acknowledgements; shardset.go is the changing set of shards

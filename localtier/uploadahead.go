@@ -153,7 +153,8 @@ type earlyUpload struct {
 	err      error
 }
 
-// upload places the first queued segment and starts on the ones after it. syncing is nil if it is durable.
+// upload places the first queued segment and starts on the ones after it.
+// syncing is nil if seg is durable.
 func (p *uploadPipeline) upload(ctx context.Context, seg wal.SealedSegment, at segment.ID, syncing *syncingSegment) (absorb.Standing, error) {
 	if len(p.early) > 0 && p.early[0].uuid == seg.UUID && p.early[0].at == at {
 		u := p.early[0]

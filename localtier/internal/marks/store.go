@@ -15,8 +15,8 @@ import (
 // Timeout bounds one update of a mark, and so how long a shard's first local append waits for the catalog.
 const Timeout = time.Second
 
-// Store writes the marks of one shard. They share one lock, because stranded.OwnMarks tracks them
-// together. The same lock orders the files that describe the shard's acknowledgements with its handover.
+// Store writes the marks of one shard. Its lock also guards their state, the acknowledgement record and
+// the creation of the mirror's receipt file.
 type Store struct {
 	*shardenv.Env
 	lock chan struct{} // capacity 1

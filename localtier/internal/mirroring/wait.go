@@ -42,7 +42,7 @@ func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error
 			}
 			return nil
 		}
-		// waitShared knows what becomes of a row whose shard has stopped or whose disk has failed.
+		// WaitShared knows what becomes of a row whose shard has stopped or whose disk has failed.
 		if state.stopped {
 			return m.shard.WaitShared(ctx, id)
 		}

@@ -91,13 +91,8 @@ func (w *Window) Run(ctx context.Context) {
 	defer w.releaseAncestors()
 	if w.restoring.Load() {
 		w.restore(ctx)
-	} else {
-		select {
-		case <-w.evicted.Used():
-			wakeup.Yield(ctx)
-		case <-ctx.Done():
-			return
-		}
+	} else if !w.awaitUse(ctx) {
+		return
 	}
 	var published segment.ID
 	wakeup.Poll{Every: w.budget.Tick()}.Run(ctx, func(ctx context.Context) error {
@@ -113,6 +108,17 @@ func (w *Window) Run(ctx context.Context) {
 		w.save(ctx)
 		return nil
 	})
+}
+
+// awaitUse waits until the recent table has evicted a producer. It returns false if ctx ends first.
+func (w *Window) awaitUse(ctx context.Context) bool {
+	select {
+	case <-w.evicted.Used():
+		wakeup.Yield(ctx)
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // expire keeps every entry if it cannot read the transactions. The next tick tries again.
