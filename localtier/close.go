@@ -86,7 +86,7 @@ func (s *shardLog) shutDown(ctx context.Context) error {
 // the log.
 func (s *shardLog) leave(ctx context.Context, cause error) error {
 	s.end()
-	s.hydrating.Wait()
+	s.hydrator.wait()
 	s.running.Wait()
 	s.contact.Close()
 	s.catchUpCheckpoint(context.WithoutCancel(ctx))

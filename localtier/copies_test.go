@@ -198,7 +198,7 @@ func TestHydrateFromTheCopy(t *testing.T) {
 	p.mem.Tamper(data[3], rot)
 	p.second.Tamper(data[3], rot)
 	b := p.open("b")
-	b.shards[0].hydrating.Wait()
+	b.shards[0].hydrator.wait()
 	now := p.segmentFiles(t, "b")
 	missing := 0
 	for name, body := range old {

@@ -69,7 +69,7 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 			errs = append(errs, fmt.Errorf("shard %d: write the producer table: %w", row.Shard, err))
 		}
 		state := evictState{term: s.term, condemned: row.Condemned}
-		state.hydrated, _ = s.hydrated.read()
+		state.hydrated, _ = s.hydrator.hydrated.read()
 		if s.cfg.HydrateAll {
 			state.deletedEnd = max(deletedEnd[row.Shard], row.WatermarkSeq+1)
 			if s.mayBeCleaned(ctx) {

@@ -91,7 +91,7 @@ func TestDeletedRowsLeaveTheDisk(t *testing.T) {
 			}
 			wr = w.open(dir, func(o *Options) { o.Config.HydrateAll = c.hydrateAll })
 			s, done := wr.shards[0], map[segment.Shard]evictState{}
-			s.hydrating.Wait()
+			s.hydrator.wait()
 			s.housekeep(t.Context())
 			if err := wr.evict(t.Context(), done); err != nil || len(filesContaining(t, s, secret)) == 0 {
 				t.Fatalf("no local copy before the delete: %v", err)

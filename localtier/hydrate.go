@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -24,6 +25,37 @@ import (
 // were made of, behind serving: a crash anywhere leaves whole files, or .tmp ones that
 // the log removes when it is opened, and the next start goes on. What cannot be had stays
 // the bucket's to serve.
+
+// hydratedShard is what a hydrator needs from its shard.
+type hydratedShard interface {
+	chainRow() catalog.ChainRow
+	stoppedBy() error
+	pressed() bool
+	note(doing string, err error)
+	at(step Step) error
+}
+
+// hydrator owns the goroutine that restores a shard's slots, and its progress.
+type hydrator struct {
+	*shardenv.Env
+	shard     hydratedShard
+	cfg       *Config
+	index     *index
+	consumers func() []segment.Consumer
+	fetch     chan struct{} // shared by the writer's shards; capacity Config.Hydrating
+
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+	hydrated hydrateCount
+}
+
+// start hydrates in the background, until that is done, ctx ends or cancel is called.
+func (s *hydrator) start(ctx context.Context) {
+	ctx, s.cancel = context.WithCancel(ctx)
+	s.running.Go(func() { s.hydrate(ctx) })
+}
+
+func (s *hydrator) wait() { s.running.Wait() }
 
 // hydrateCount is what status shows.
 type hydrateCount struct {
@@ -58,18 +90,18 @@ func (c *hydrateCount) read() (done, total int) {
 
 // hydrate runs until all that is wanted is here. Failures are tried again: the shard
 // serves meanwhile.
-func (s *shardLog) hydrate(ctx context.Context) {
+func (s *hydrator) hydrate(ctx context.Context) {
 	for tries := 0; ; tries++ {
 		err := s.hydrateOnce(ctx)
 		switch {
 		case err == nil:
 			s.hydrated.end()
 			return
-		case ctx.Err() != nil, errors.Is(err, errCut), errors.Is(err, wal.ErrClosed), s.stoppedBy() != nil:
+		case ctx.Err() != nil, errors.Is(err, errCut), errors.Is(err, wal.ErrClosed), s.shard.stoppedBy() != nil:
 			return
 		}
-		s.note("hydrate", err)
-		if !pause(ctx, backoff(s.cfg, tries, err)) {
+		s.shard.note("hydrate", err)
+		if !pause(ctx, backoff(*s.cfg, tries, err)) {
 			return
 		}
 	}
@@ -77,7 +109,7 @@ func (s *shardLog) hydrate(ctx context.Context) {
 
 // hydrateOnce restores what is wanted and not here, newest first: what is local then has
 // no gap that a reader meets, and what a trim takes meanwhile is the rest.
-func (s *shardLog) hydrateOnce(ctx context.Context) error {
+func (s *hydrator) hydrateOnce(ctx context.Context) error {
 	wanted, err := s.wanted(ctx)
 	if err != nil || len(wanted) == 0 {
 		return err
@@ -88,7 +120,7 @@ func (s *shardLog) hydrateOnce(ctx context.Context) error {
 	g.SetLimit(s.cfg.Hydrating)
 	for _, slot := range wanted {
 		g.Go(func() error {
-			if end.passed(slot.ID) || gctx.Err() != nil || s.pressed() {
+			if end.passed(slot.ID) || gctx.Err() != nil || s.shard.pressed() {
 				return context.Cause(gctx)
 			}
 			return s.restoreOne(gctx, slot, &end)
@@ -116,19 +148,19 @@ func (e *hydrateEnd) reached(id segment.ID) {
 }
 
 // wanted lists the standing slots to bring back, newest first.
-func (s *shardLog) wanted(ctx context.Context) ([]catalog.SlotRow, error) {
-	row := s.chainRow()
+func (s *hydrator) wanted(ctx context.Context) ([]catalog.SlotRow, error) {
+	row := s.shard.chainRow()
 	from := s.hydrateFrom(row)
 	if first, _ := s.index.span(); from >= first {
 		return nil, nil // the ordinary restart asks nobody
 	}
 	here := make(map[segment.UUID]bool)
-	for _, seg := range s.wal.Sealed() {
+	for _, seg := range s.WAL().Sealed() {
 		here[seg.UUID] = true
 	}
 	var out []catalog.SlotRow
 	for at := max(1, row.Trimmed, row.WatermarkSegment+1); at < row.AbsorbedEnd; {
-		page, err := s.catalog.Slots(ctx, s.chain, at, slotPage)
+		page, err := s.Catalog.Slots(ctx, s.Chain, at, slotPage)
 		if err != nil {
 			return nil, fmt.Errorf("read the slots: %w", err)
 		}
@@ -147,11 +179,11 @@ func (s *shardLog) wanted(ctx context.Context) ([]catalog.SlotRow, error) {
 }
 
 // hydrateFrom is the first seq that is wanted here.
-func (s *shardLog) hydrateFrom(row catalog.ChainRow) segment.Seq {
+func (s *hydrator) hydrateFrom(row catalog.ChainRow) segment.Seq {
 	if s.cfg.HydrateAll {
 		return row.WatermarkSeq + 1
 	}
-	slowest := catalog.SlowestCursor(s.carried.consumers())
+	slowest := catalog.SlowestCursor(s.consumers())
 	if !slowest.OK {
 		return math.MaxInt64
 	}
@@ -159,7 +191,7 @@ func (s *shardLog) hydrateFrom(row catalog.ChainRow) segment.Seq {
 }
 
 // fit cuts what housekeeping would unlink again at once.
-func (s *shardLog) fit(slots []catalog.SlotRow) []catalog.SlotRow {
+func (s *hydrator) fit(slots []catalog.SlotRow) []catalog.SlotRow {
 	if s.cfg.HydrateAll {
 		return slots
 	}
@@ -173,7 +205,7 @@ func (s *shardLog) fit(slots []catalog.SlotRow) []catalog.SlotRow {
 }
 
 // restoreOne brings one slot back. A slot that is damaged is told, and left to fsck.
-func (s *shardLog) restoreOne(ctx context.Context, slot catalog.SlotRow, end *hydrateEnd) error {
+func (s *hydrator) restoreOne(ctx context.Context, slot catalog.SlotRow, end *hydrateEnd) error {
 	select {
 	case s.fetch <- struct{}{}:
 		defer func() { <-s.fetch }()
@@ -188,20 +220,20 @@ func (s *shardLog) restoreOne(ctx context.Context, slot catalog.SlotRow, end *hy
 		return nil
 	case errors.Is(err, wal.ErrOrder):
 		// Given up, or adopted, since it was planned.
-		s.log.Info("slot is no longer needed locally", "chain", s.chain.String(), "position", slot.ID, "reason", err)
+		s.Logger.Info("slot is no longer needed locally", "chain", s.Chain.String(), "position", slot.ID, "reason", err)
 		return nil
 	case objread.IsDamaged(err):
-		s.log.Error("slot cannot be restored", "chain", s.chain.String(), "position", slot.ID, "error", err)
-		return s.catalog.Audit(ctx, "damage", segment.SlotKey(s.chain, slot.ID), err.Error())
+		s.Logger.Error("slot cannot be restored", "chain", s.Chain.String(), "position", slot.ID, "error", err)
+		return s.Catalog.Audit(ctx, "damage", segment.SlotKey(s.Chain, slot.ID), err.Error())
 	}
 	return err
 }
 
 // adoptSlot restores a slot's segment file into the log's directory, from the first
 // bucket of the set whose copy can be read and is what was absorbed.
-func (s *shardLog) adoptSlot(ctx context.Context, slot catalog.SlotRow) error {
+func (s *hydrator) adoptSlot(ctx context.Context, slot catalog.SlotRow) error {
 	var id segment.ID
-	err := objread.Any(ctx, s.bucket.Set, func(store *objstore.Store) (err error) {
+	err := objread.Any(ctx, s.Bucket.Set, func(store *objstore.Store) (err error) {
 		id, err = s.adoptFrom(ctx, store, slot)
 		if errors.Is(err, errCut) || errors.Is(err, wal.ErrOrder) || errors.Is(err, wal.ErrClosed) {
 			return objread.Abort(err)
@@ -215,9 +247,9 @@ func (s *shardLog) adoptSlot(ctx context.Context, slot catalog.SlotRow) error {
 }
 
 // adoptFrom is adoptSlot from one bucket, and the id of the file that it made.
-func (s *shardLog) adoptFrom(ctx context.Context, store *objstore.Store, slot catalog.SlotRow) (segment.ID, error) {
-	one := absorb.Bucket{Set: objstore.Set{store}, Class: s.bucket.Class}
-	found, err := absorb.Read(ctx, one, s.chain, slot.ID)
+func (s *hydrator) adoptFrom(ctx context.Context, store *objstore.Store, slot catalog.SlotRow) (segment.ID, error) {
+	one := absorb.Bucket{Set: objstore.Set{store}, Class: s.Bucket.Class}
+	found, err := absorb.Read(ctx, one, s.Chain, slot.ID)
 	if err != nil {
 		return 0, err
 	}
@@ -231,21 +263,21 @@ func (s *shardLog) adoptFrom(ctx context.Context, store *objstore.Store, slot ca
 	}
 	// The file bears the id that it was opened with; a void slot since makes the position
 	// a higher one.
-	return start.ID, s.wal.Adopt(ctx, start.ID, slot.UUID, func(f wal.File) error {
+	return start.ID, s.WAL().Adopt(ctx, start.ID, slot.UUID, func(f wal.File) error {
 		if err := segment.RestoreSegment(found.Footer, chunks.Raw, f); err != nil {
 			return segment.InFile(err, found.Key, slot.ID)
 		}
-		return s.at(StepFetched)
+		return s.shard.at(StepFetched)
 	})
 }
 
 // adopted lets readers have a file that was restored.
-func (s *shardLog) adopted(id segment.ID) error {
-	for _, seg := range s.wal.Sealed() {
+func (s *hydrator) adopted(id segment.ID) error {
+	for _, seg := range s.WAL().Sealed() {
 		if seg.ID == id {
 			s.index.adopt(seg)
 		}
 	}
 	s.hydrated.one()
-	return s.at(StepHydrated)
+	return s.shard.at(StepHydrated)
 }

@@ -56,7 +56,7 @@ func (w *world) segmentFiles(t *testing.T, dir string) map[string]string {
 func (w *world) hydrated(t *testing.T, wr *Writer, want int) {
 	t.Helper()
 	s := wr.shards[0]
-	s.hydrating.Wait()
+	s.hydrator.wait()
 	if st := wr.Status()[0]; st.Hydrated != want || st.HydrateTotal != want {
 		t.Errorf("%d of %d hydrated, want %d; %s", st.Hydrated, st.HydrateTotal, want, st.LastError)
 	}
@@ -132,7 +132,7 @@ func TestK26(t *testing.T) {
 				old := w.chainOf(t, 4)
 				cut := cutLocked(step, n)
 				b := w.open("b", func(o *Options) { o.Cut = cut })
-				b.shards[0].hydrating.Wait()
+				b.shards[0].hydrator.wait()
 				w.mustAppend(b, "s", AckLocal, "served meanwhile")
 				w.crash(b, "b", "c")
 				for name, body := range w.segmentFiles(t, "c") {
@@ -141,7 +141,7 @@ func TestK26(t *testing.T) {
 					}
 				}
 				c := w.open("c")
-				c.shards[0].hydrating.Wait()
+				c.shards[0].hydrator.wait()
 				if got, err := readLocal(t, c, "s", 1, 0); err != nil || len(got) != 5 {
 					t.Errorf("%q, %v", got, err)
 				}
@@ -172,7 +172,7 @@ func TestHydrateMeetsTrim(t *testing.T) {
 		return faultstore.Fault{}
 	}))}
 	b := w.open("b")
-	b.shards[0].hydrating.Wait()
+	b.shards[0].hydrator.wait()
 	if st := b.Status()[0]; st.Hydrated < 3 || st.Hydrated != st.HydrateTotal || st.LastError != "" {
 		t.Errorf("%+v", st)
 	}

@@ -63,10 +63,10 @@ func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (c
 
 func (s *shardLog) publishMirroredSegment(ctx context.Context, keys *mirror.Keyring, row catalog.ChainRow, extents []mirrortable.Extent) (catalog.ChainRow, error) {
 	// Large segments are restored in memory, so few shards do that at once.
-	if s.fetch != nil && extents[0].To > smallSlot {
+	if extents[0].To > smallSlot {
 		select {
-		case s.fetch <- struct{}{}:
-			defer func() { <-s.fetch }()
+		case s.limits.fetch <- struct{}{}:
+			defer func() { <-s.limits.fetch }()
 		case <-ctx.Done():
 			return row, context.Cause(ctx)
 		}

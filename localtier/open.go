@@ -90,6 +90,7 @@ type shardLog struct {
 	summaries  *slotSummaries
 	unfinished *uploadRecords
 	pauses     *streamPauses
+	hydrator   *hydrator
 
 	carried   carried
 	snapshots snapshotFloor
@@ -115,17 +116,13 @@ type shardLog struct {
 	silent  bool            // likewise: the bucket did not answer the last slot that was sent
 	syncing *syncingSegment // likewise: the segment being published, if it was offered
 	limits  *limits         // shared by the writer's shards
-	fetch   chan struct{}   // likewise, for hydration; capacity Config.Hydrating
 
 	end     context.CancelFunc // stops the goroutines below
 	running sync.WaitGroup
 
-	endHydrate context.CancelFunc
-	hydrating  sync.WaitGroup
-	hydrated   hydrateCount
-	retain     sync.Mutex // one run of retention at a time
-	closed     sync.Once
-	closeBy    error // result of the first close
+	retain  sync.Mutex // one run of retention at a time
+	closed  sync.Once
+	closeBy error // result of the first close
 }
 
 // limits bound the resources of a writer, whatever the number of its shards.
@@ -157,7 +154,6 @@ func newLimits(o Options) *limits {
 // others from their living owner by then.
 func openShard(ctx context.Context, o Options, b absorb.Bucket, shard segment.Shard, shared *limits) (*shardLog, error) {
 	s := newShard(o, b, shard, shared)
-	s.fetch = shared.fetch
 	if err := s.recover(ctx); err != nil {
 		return nil, s.opening("recover the directory", s.tellDamage(ctx, err))
 	}
@@ -289,9 +285,7 @@ func (s *shardLog) serve() {
 	}
 	s.running.Go(func() { s.producers.Run(wakeup.Of(ctx).Start(ctx, "window")) })
 	// Closing ends it first, so that it holds nothing up.
-	hydrating, endHydrate := context.WithCancel(ctx)
-	s.endHydrate = endHydrate
-	s.hydrating.Go(func() { s.hydrate(hydrating) })
+	s.hydrator.start(ctx)
 	s.log.Info("shard is serving", "chain", s.chain.String(), "term", s.term, "next_seq", s.wal.State().Next, "owner", s.owner.String())
 }
 

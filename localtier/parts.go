@@ -57,4 +57,5 @@ func (s *shardLog) assemble(o Options) {
 	s.summaries = &slotSummaries{Env: env, shard: s}
 	s.unfinished = &uploadRecords{env}
 	s.pauses = &streamPauses{number: &s.number}
+	s.hydrator = &hydrator{Env: env, shard: s, cfg: &s.cfg, index: &s.index, consumers: s.carried.consumers, fetch: shared.fetch}
 }

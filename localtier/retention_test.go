@@ -83,7 +83,7 @@ func TestRetain(t *testing.T) {
 	}
 	w.mustClose(a)
 	b := w.open("b", func(o *Options) { o.Config.HydrateAll = true })
-	b.shards[0].hydrating.Wait()
+	b.shards[0].hydrator.wait()
 	if first, _, err := b.Local(t.Context(), "s"); err != nil || first != 8 {
 		t.Errorf("the new owner has rows from %d on, %v", first, err)
 	}

@@ -15,7 +15,7 @@ func (s *shardLog) status() ShardStatus {
 		UnflushedBytes: s.wal.Unflushed(), LeaseEnd: s.lease.End(),
 		Log: s.wal.Metrics(), Consumers: s.consumers(),
 	}
-	out.Hydrated, out.HydrateTotal = s.hydrated.read()
+	out.Hydrated, out.HydrateTotal = s.hydrator.hydrated.read()
 	out.Owed, out.Corrupt = s.bucket.Owed.Len(), s.corrupt.Load()
 	p := &s.progress
 	p.mu.Lock()

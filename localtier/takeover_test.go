@@ -547,7 +547,7 @@ func TestK24(t *testing.T) {
 			b, err := w.tryOpen("b", steal, func(o *Options) { o.Cut, o.Config.HydrateAll = cutLocked(step, 1), true })
 			last := segment.Seq(6)
 			if err == nil {
-				b.shards[0].hydrating.Wait()
+				b.shards[0].hydrator.wait()
 				if w.append(b, "s", AckLocal, "6") == nil {
 					last++
 				}
@@ -557,7 +557,7 @@ func TestK24(t *testing.T) {
 			}
 			for _, dir := range []string{"b", "c"} {
 				wr := w.open(dir, steal, func(o *Options) { o.Config.HydrateAll = true })
-				wr.shards[0].hydrating.Wait()
+				wr.shards[0].hydrator.wait()
 				mark := w.chain(0).WatermarkSeq
 				got, err := readLocal(t, wr, "s", mark+1, 0)
 				if err != nil || len(got) != int(last-mark) {

@@ -178,7 +178,7 @@ func abandon(t *testing.T, wr *Writer) {
 	for _, s := range wr.shards {
 		s.closed.Do(func() {
 			s.end()
-			s.hydrating.Wait()
+			s.hydrator.wait()
 			s.running.Wait()
 			_ = s.wal.Close() // it may be poisoned, as its test wanted it
 			s.retire()
@@ -193,7 +193,7 @@ func (w *world) crash(wr *Writer, from, to string) {
 	wr.stopLoops()
 	for _, s := range wr.shards {
 		s.end()
-		s.hydrating.Wait()
+		s.hydrator.wait()
 		s.running.Wait()
 	}
 	// The open log may rename its index during the copy, which then has to start over.

@@ -256,7 +256,7 @@ func (w *Writer) Close(ctx context.Context) error {
 func (w *Writer) stopLoops() {
 	w.end()
 	for _, s := range w.held() {
-		s.endHydrate()
+		s.hydrator.cancel()
 	}
 	w.running.Wait()
 }
