@@ -74,13 +74,12 @@ func (c *Client) untilFrozen(ctx context.Context, cut context.CancelFunc, base s
 	ctx, cancel := context.WithCancelCause(ctx)
 	watching, unwatch := context.WithCancel(ctx)
 	watch := time.AfterFunc(probeEvery, func() {
-		for watching.Err() == nil {
+		wakeup.Poll{Every: probeEvery, AtOnce: true}.Repeat(watching, func() {
 			if c.isFrozen(watching, base) {
 				c.forgetServer(base)
 				cancel(errFrozen)
 			}
-			_ = wakeup.Sleep(watching, probeEvery) // the loop checks the context
-		}
+		})
 	})
 	return ctx, func() { watch.Stop(); cancel(nil); cut() }, unwatch
 }

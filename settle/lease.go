@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // errLeaseLost ends a pass: another settler works on this chain, or serves this marker.
@@ -43,20 +44,14 @@ func (l *lease) renew(ctx context.Context) error {
 
 // hold renews the lease from time to time until ctx ends; losing it ends the batch.
 func (l *lease) hold(ctx context.Context, lost context.CancelCauseFunc) {
-	tick := time.NewTicker(l.length / 3)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	wakeup.Poll{Every: l.length / 3, FixedRate: true, Wait: wakeup.Wait}.Run(ctx, func(ctx context.Context) error {
 		// Another error than "lost" is not yet one: the next tick asks again.
 		if err := l.take(ctx); errors.Is(err, errLeaseLost) {
 			lost(err)
-			return
+			return wakeup.ErrStop
 		}
-	}
+		return nil
+	})
 }
 
 // lock asks the catalog. l.mu is held.

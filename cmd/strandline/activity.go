@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/reap"
 )
@@ -28,16 +29,8 @@ type activityLog struct {
 }
 
 func (l *activityLog) run(ctx context.Context) error {
-	tick := time.NewTicker(activityEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			l.sample()
-		case <-ctx.Done():
-			return nil
-		}
-	}
+	wakeup.Poll{Every: activityEvery, FixedRate: true}.Repeat(ctx, func() { l.sample() })
+	return nil
 }
 
 func (l *activityLog) sample() (*auditor.Summary, []health.Activity) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 )
@@ -26,19 +27,17 @@ func (s *service) left(ctx context.Context, top catalog.Topology, w *localtier.W
 
 // watchLeft keeps the metric true until ctx ends.
 func (s *service) watchLeft(ctx context.Context) error {
-	t := time.NewTicker(leftEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
-		now := s.now.Load()
-		if _, err := s.left(ctx, now.top, now.writer); err != nil && ctx.Err() == nil {
-			s.log.Warn("cannot check this disk for rows of other shards", "error", err)
-		}
+	poll := wakeup.Poll{
+		Every:   leftEvery,
+		Logger:  s.log,
+		Warning: "cannot check this disk for rows of other shards",
 	}
+	poll.Run(ctx, func(ctx context.Context) error {
+		now := s.now.Load()
+		_, err := s.left(ctx, now.top, now.writer)
+		return err
+	})
+	return nil
 }
 
 // leftBehind is what was found last.

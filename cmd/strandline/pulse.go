@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -41,16 +42,8 @@ func newPulse(look func(ctx context.Context) error, every time.Duration, patienc
 
 // run looks until ctx ends.
 func (p *pulse) run(ctx context.Context) error {
-	t := time.NewTicker(p.every)
-	defer t.Stop()
-	for {
-		p.once(ctx)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
+	wakeup.Poll{Every: p.every, AtOnce: true, FixedRate: true}.Repeat(ctx, func() { p.once(ctx) })
+	return nil
 }
 
 func (p *pulse) once(ctx context.Context) {

@@ -167,16 +167,13 @@ func (s *readService) firstEpoch(ctx context.Context) error {
 
 // follow goes on to the next epoch once it is there.
 func (s *readService) follow(ctx context.Context) error {
-	t := time.NewTicker(node.EpochEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
+	var failed error
+	wakeup.Poll{Every: node.EpochEvery, FixedRate: true}.Run(ctx, func(ctx context.Context) error {
 		if err := s.broker.Refresh(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrUnavailable) { // the readiness check reports an unavailable catalog
-			return err
+			failed = err
+			return wakeup.ErrStop
 		}
-	}
+		return nil
+	})
+	return failed
 }

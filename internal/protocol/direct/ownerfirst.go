@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
@@ -165,16 +166,11 @@ func roundTripUntil(t http.RoundTripper, r *http.Request, cause error, holds fun
 	ctx, cancel := context.WithCancelCause(r.Context())
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(ownerCheckEvery):
-			}
+		wakeup.Poll{Every: ownerCheckEvery}.Repeat(ctx, func() {
 			if holds(ctx) {
 				cancel(cause)
 			}
-		}
+		})
 	})
 	stop := func() { cancel(nil); watcher.Wait() }
 	resp, err := t.RoundTrip(r.WithContext(ctx))

@@ -148,7 +148,7 @@ func (r *run) copyRest(ctx context.Context, idle snapshot, verified map[string]i
 
 func (r *run) cancelStalled(ctx context.Context, cancels map[string]context.CancelCauseFunc) {
 	ticks, left := map[string]int{}, map[string]int64{}
-	for wakeup.Wait(ctx, r.Tick) == nil {
+	wakeup.Poll{Every: r.Tick}.Repeat(ctx, func() {
 		for _, p := range r.copier.Progress() {
 			if p.Retrying == nil || p.Left() != left[p.Topic] {
 				ticks[p.Topic], left[p.Topic] = 0, p.Left()
@@ -156,7 +156,7 @@ func (r *run) cancelStalled(ctx context.Context, cancels map[string]context.Canc
 				cancels[p.Topic](tryAgain(fmt.Errorf("its copy made no progress for %s: %w; run this again", stallTicks*r.Tick, p.Retrying)))
 			}
 		}
-	}
+	})
 }
 
 // checkBounds compares the target's ends with the source's, and warns of records that only the target has deleted.

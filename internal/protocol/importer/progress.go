@@ -95,7 +95,7 @@ func (r *run) reportProgress(ctx context.Context, caughtUp string) (stop func())
 	running.Go(func() {
 		var m meter
 		announced := 0 // partitions
-		for wakeup.Wait(ctx, r.Tick) == nil {
+		wakeup.Poll{Every: r.Tick}.Repeat(ctx, func() {
 			p := m.add(newSample(time.Now(), r.copier.Progress()))
 			if p.Topics > 0 {
 				r.send(Event{Kind: Progressed, Progress: &p})
@@ -105,7 +105,7 @@ func (r *run) reportProgress(ctx context.Context, caughtUp string) (stop func())
 				announced = p.Partitions
 				r.report(CaughtUp, "", caughtUp)
 			}
-		}
+		})
 	})
 	return func() {
 		cancel()

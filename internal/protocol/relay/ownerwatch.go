@@ -94,7 +94,7 @@ func (ws *watches) leave(w *ownerWatch) {
 func (ws *watches) poll(w *ownerWatch) {
 	ctx := w.failed
 	listed := time.Now()
-	for wakeup.Sleep(ctx, ownerPoll) == nil {
+	wakeup.Poll{Every: ownerPoll}.Repeat(ctx, func() {
 		now := ws.current(ctx, w.chain.Shard)
 		if now == w.ownership {
 			listed = time.Now()
@@ -105,7 +105,7 @@ func (ws *watches) poll(w *ownerWatch) {
 		if w.address != "" && ws.deployment.OwnerFailed(ctx, w.chain, w.address, time.Since(listed)) {
 			w.fail()
 		}
-	}
+	})
 }
 
 // current is lookUp, but treats a failed owner as none.
@@ -140,12 +140,11 @@ func (w *ownerWatch) beginOutage(reachable func(context.Context) bool) context.C
 	outage, end := context.WithCancel(w.moved)
 	w.outage = outage
 	w.running.Go(func() {
-		defer end()
-		for wakeup.Sleep(outage, redialEvery) == nil {
+		wakeup.Poll{Every: redialEvery}.Repeat(outage, func() {
 			if reachable(outage) {
-				return
+				end()
 			}
-		}
+		})
 	})
 	return outage
 }

@@ -33,9 +33,10 @@ func keepAlive(conn net.Conn, every time.Duration) {
 // awaitSilence returns when ctx ends, or the other host has stopped acknowledging what is sent.
 func awaitSilence(ctx context.Context, conn net.Conn) {
 	tcp := tcpOf(conn)
-	for wakeup.Sleep(ctx, silenceEvery) == nil {
+	wakeup.Poll{Every: silenceEvery}.Run(ctx, func(context.Context) error {
 		if tcp != nil && unacknowledgedFor(tcp) >= hopSilence {
-			return
+			return wakeup.ErrStop
 		}
-	}
+		return nil
+	})
 }

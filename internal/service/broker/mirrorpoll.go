@@ -98,11 +98,14 @@ func (w *mirrorWatch) close() {
 }
 
 func (m *mirrorTails) run(ctx context.Context, table mirrortable.Store) {
-	for ctx.Err() == nil {
-		if began := time.Now(); !m.poll(ctx, table) {
-			_ = wakeup.Sleep(ctx, MirrorPoll-time.Since(began)) // the loop checks ctx
+	more := false
+	pause := func(last wakeup.Outcome) time.Duration {
+		if more {
+			return 0
 		}
+		return MirrorPoll - last.Took
 	}
+	wakeup.Poll{Pause: pause, AtOnce: true}.Repeat(ctx, func() { more = m.poll(ctx, table) })
 }
 
 // poll reads all chains in one query, and reports whether there is more to read at once.

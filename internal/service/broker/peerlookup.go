@@ -240,15 +240,18 @@ func (p *peers) probe(ctx context.Context, owner string) {
 // WatchOwners keeps the owner table current until ctx ends, so that a writer that has forwarded
 // nothing yet can do so during a catalog outage. It returns nil.
 func (b *Broker) WatchOwners(ctx context.Context) error {
+	if b.peers == nil {
+		return nil
+	}
 	maxAge := staticOwnersAge
 	if b.Automatic() {
 		maxAge = ownerTTL
 	}
-	for running := b.peers != nil; running; running = wakeup.Sleep(ctx, ownerTTL) == nil {
+	wakeup.Poll{Every: ownerTTL, AtOnce: true}.Repeat(ctx, func() {
 		if table := b.peers.owners.Load(); !b.ownsAll() && (table == nil || time.Since(table.read) >= maxAge) {
 			_ = b.peers.awaitLookup(ctx, lookupTime) // after a failure, the table keeps the last owners
 		}
-	}
+	})
 	return nil
 }
 

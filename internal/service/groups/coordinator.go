@@ -289,13 +289,14 @@ func (c *Coordinator) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { c.watchShards(wakeup.Of(ctx).Start(ctx, "shards")) })
 	running.Go(func() {
-		for wakeup.Sleep(ctx, groupSweepEvery) == nil {
-			if err := c.sweepGroups(ctx); err != nil && ctx.Err() == nil {
-				c.broker.Options().Logger.WarnContext(ctx, "could not delete expired consumer groups; retrying later", "err", err)
-			}
+		poll := wakeup.Poll{
+			Every:   groupSweepEvery,
+			Logger:  c.broker.Options().Logger,
+			Warning: "could not delete expired consumer groups; retrying later",
 		}
+		poll.Run(ctx, c.sweepGroups)
 	})
-	for wakeup.Sleep(ctx, max(groupTick, c.broker.Options().MinPoll)) == nil {
+	wakeup.Poll{Every: max(groupTick, c.broker.Options().MinPoll)}.Repeat(ctx, func() {
 		// Members cannot reach an isolated writer, so their sessions must not expire there.
 		isolated := c.broker.Options().Serving.Err() != nil
 		for _, g := range c.all() {
@@ -305,7 +306,7 @@ func (c *Coordinator) Run(ctx context.Context) {
 				running.Go(func() { c.saveGroup(ctx, g) })
 			}
 		}
-	}
+	})
 	running.Wait()
 	for _, g := range c.all() {
 		c.unload(g)

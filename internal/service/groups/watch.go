@@ -23,9 +23,9 @@ const (
 func (c *Coordinator) watchShards(ctx context.Context) {
 	var resumed []broker.Log
 	var racksRead time.Time
-	for wakeup.Sleep(ctx, max(watchEvery, c.broker.Options().MinPoll)) == nil {
+	wakeup.Poll{Every: max(watchEvery, c.broker.Options().MinPoll)}.Repeat(ctx, func() {
 		if !c.topics.Enabled() { // members could not reach this writer
-			continue
+			return
 		}
 		if owned := c.ownedLogs(); c.interrupted.Swap(false) || !slices.Equal(owned, resumed) {
 			if resumed = owned; len(owned) > 0 && !c.resumeGroups(ctx) {
@@ -36,7 +36,7 @@ func (c *Coordinator) watchShards(ctx context.Context) {
 			c.refreshRacks(ctx)
 			racksRead = time.Now()
 		}
-	}
+	})
 }
 
 func (c *Coordinator) ownedLogs() (logs []broker.Log) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -74,17 +75,8 @@ type StallReporter struct {
 // Run reports until ctx ends, and returns nil.
 func (r StallReporter) Run(ctx context.Context) error {
 	key, stored := statetable.Stalls+uuid.NewString(), false
-	tick := time.NewTicker(stallCheckEvery)
-	defer tick.Stop()
-	for logged := 0; ; {
-		select {
-		case <-ctx.Done():
-			if stored {
-				_ = r.store(context.WithoutCancel(ctx), key, nil, time.Second) // otherwise it expires
-			}
-			return nil
-		case <-tick.C:
-		}
+	logged := 0
+	wakeup.Poll{Every: stallCheckEvery, FixedRate: true}.Repeat(ctx, func() {
 		stalls := r.sample()
 		if len(stalls) > logged {
 			for _, s := range stalls {
@@ -95,7 +87,11 @@ func (r StallReporter) Run(ctx context.Context) error {
 			err := r.store(ctx, key, stalls, stallCheckEvery)
 			stored = logged > 0 || err != nil
 		}
+	})
+	if stored {
+		_ = r.store(context.WithoutCancel(ctx), key, nil, time.Second) // otherwise it expires
 	}
+	return nil
 }
 
 func (r StallReporter) sample() (stalls []Stall) {

@@ -51,14 +51,17 @@ func (m *Monitor) Metrics() *Metrics { return m.latest.Load() }
 
 // Run takes samples until ctx ends, and returns nil.
 func (m *Monitor) Run(ctx context.Context) error {
-	for ctx.Err() == nil {
-		began := time.Now()
-		metrics, err := m.sample(ctx)
-		if was := m.latest.Swap(metrics); err != nil && ctx.Err() == nil && (was == nil || !was.Failed) {
-			m.broker.Options().Logger.WarnContext(ctx, "could not sample the lag of groups and cursors; retrying", "err", err)
-		}
-		_ = wakeup.Sleep(ctx, rest(time.Since(began))) // the loop checks ctx
+	poll := wakeup.Poll{
+		Pause:   func(last wakeup.Outcome) time.Duration { return rest(last.Took) },
+		AtOnce:  true,
+		Logger:  m.broker.Options().Logger,
+		Warning: "could not sample the lag of groups and cursors; retrying",
 	}
+	poll.Run(ctx, func(ctx context.Context) error {
+		metrics, err := m.sample(ctx)
+		m.latest.Store(metrics)
+		return err
+	})
 	return nil
 }
 

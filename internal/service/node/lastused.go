@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -102,18 +103,13 @@ func (n *Node) keepLastUsed(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for {
-			select {
-			case <-ctx.Done():
-				save()
-				return
-			case <-time.After(saveEvery):
-				save()
-			}
+		wakeup.Poll{Every: saveEvery}.Repeat(ctx, func() {
+			save()
 			for _, a := range n.deferred {
 				a.begin()
 			}
-		}
+		})
+		save()
 	}()
 	n.OnClose(func() error { cancel(); <-done; return nil })
 }

@@ -37,22 +37,26 @@ func (s *Service) Metrics() Metrics {
 
 // RunMetrics samples the sizes until ctx ends, and returns nil. It makes no query without topics.
 func (s *Service) RunMetrics(ctx context.Context) error {
-	sampler, failing := sizeSampler{Service: s}, false
-	for pause := topicsPoll; wakeup.Sleep(ctx, pause) == nil; {
+	sampler, pause := sizeSampler{Service: s}, topicsPoll
+	poll := wakeup.Poll{
+		Pause:   func(wakeup.Outcome) time.Duration { return pause },
+		Logger:  s.broker.Options().Logger,
+		Warning: "could not measure the sizes of topics; retrying",
+	}
+	poll.Run(ctx, func(ctx context.Context) error {
 		d, began := s.listed.Load(), time.Now()
 		if d == nil {
-			continue
+			return nil
 		}
 		s.traffic.collect(d, began) // forgets deleted topics even if nobody scrapes
 		sample, err := sampler.sample(ctx, d)
 		s.sampled.Store(sample)
-		if err != nil && !failing && ctx.Err() == nil {
-			s.broker.Options().Logger.WarnContext(ctx, "could not measure the sizes of topics; retrying", "err", err)
-		}
-		if pause, failing = sampleEvery, err != nil; !failing {
+		pause = sampleEvery
+		if err == nil {
 			pause = min(max(pause, sampleRestFactor*time.Since(began)), remeasureAfter)
 		}
-	}
+		return err
+	})
 	return nil
 }
 

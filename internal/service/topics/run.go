@@ -110,27 +110,36 @@ func (s *Service) Run(ctx context.Context) {
 	running.Go(func() { s.repeat(ctx, topicsPoll, "find the ends of partitions", s.oncePerLog(s.loadEnds)) })
 	running.Go(func() { s.repeat(ctx, topicsPoll, "delete Kafka topics", s.continueDeletions) })
 	running.Go(func() {
-		for s.noteLogEnds(ctx); wakeup.Sleep(ctx, max(broker.ReadLeaseTime/8, s.broker.Options().MinPoll)) == nil; s.noteLogEnds(ctx) {
+		s.noteLogEnds(ctx)
+		wakeup.Poll{Every: max(broker.ReadLeaseTime/8, s.broker.Options().MinPoll)}.Repeat(ctx, func() {
 			s.prefetches.expire()
-		}
+			s.noteLogEnds(ctx)
+		})
 	})
 	sizes := &sizeRetention{Service: s, measured: map[string]measurement{}}
 	running.Go(func() { s.repeat(ctx, sizePoll, "apply retention.bytes", sizes.step) })
 	s.repeat(ctx, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)
 }
 
-// repeat logs only the first of consecutive failures, and waits longer after each.
+// repeat polls with a time limit for each step, and waits longer after a failure.
 func (s *Service) repeat(ctx context.Context, every time.Duration, task string, step func(context.Context) error) {
-	for pause, failing := time.Duration(0), false; wakeup.Sleep(ctx, pause) == nil && ctx.Err() == nil; {
-		stepping, cancel := context.WithTimeout(ctx, topicsStepTime)
-		err := step(stepping)
-		if cancel(); err != nil && !failing && ctx.Err() == nil {
-			s.broker.Options().Logger.WarnContext(ctx, "a background task failed; retrying", "task", task, "err", err)
+	pause := func(last wakeup.Outcome) time.Duration {
+		if last.Err != nil {
+			return max(every, topicsPoll)
 		}
-		if pause, failing = max(every, s.broker.Options().MinPoll), err != nil; failing {
-			pause = max(every, topicsPoll)
-		}
+		return max(every, s.broker.Options().MinPoll)
 	}
+	poll := wakeup.Poll{
+		Pause:   pause,
+		AtOnce:  true,
+		Logger:  s.broker.Options().Logger.With("task", task),
+		Warning: "a background task failed; retrying",
+	}
+	poll.Run(ctx, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, topicsStepTime)
+		defer cancel()
+		return step(ctx)
+	})
 }
 
 // errNotYet makes oncePerLog try again, and is no failure.

@@ -15,11 +15,16 @@ const expireEvery = time.Hour
 
 // expireIDs has its own goroutine, because it reads every ID of this process's lanes.
 func (c *Coordinator) expireIDs(ctx context.Context) {
-	for wait := expireEvery / 6; wakeup.Sleep(ctx, wait) == nil; wait = expireEvery {
-		if err := c.expire(ctx); err != nil && ctx.Err() == nil {
-			c.broker.Options().Logger.WarnContext(ctx, "could not delete old transactional IDs; retrying in an hour", "err", err)
-		}
+	if wakeup.Sleep(ctx, expireEvery/6) != nil {
+		return
 	}
+	poll := wakeup.Poll{
+		Every:   expireEvery,
+		AtOnce:  true,
+		Logger:  c.broker.Options().Logger,
+		Warning: "could not delete old transactional IDs; retrying in an hour",
+	}
+	poll.Run(ctx, c.expire)
 }
 
 func (c *Coordinator) expire(ctx context.Context) (failures error) {

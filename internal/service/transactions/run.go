@@ -24,17 +24,18 @@ func (c *Coordinator) Run(ctx context.Context) {
 	running.Go(func() { c.writeCuts(wakeup.Of(ctx).Start(ctx, "cuts")) })
 	running.Go(func() { c.expireIDs(wakeup.Of(ctx).Start(ctx, "transactional IDs")) })
 	var resumed [txn.Lanes]broker.Log
-	failing := false
-	for wakeup.Sleep(ctx, max(sweepEvery, c.broker.Options().MinPoll)) == nil {
+	poll := wakeup.Poll{
+		Every:   max(sweepEvery, c.broker.Options().MinPoll),
+		Logger:  c.broker.Options().Logger,
+		Warning: "could not check for expired transactions; retrying",
+	}
+	poll.Run(ctx, func(ctx context.Context) error {
 		err := c.resume(ctx, &resumed)
 		if c.used.Load() || c.broker.Outcomes().Cached().Used() {
 			err = errors.Join(err, c.sweep(ctx))
 		}
-		if err != nil && !failing && ctx.Err() == nil {
-			c.broker.Options().Logger.WarnContext(ctx, "could not check for expired transactions; retrying", "err", err)
-		}
-		failing = err != nil
-	}
+		return err
+	})
 }
 
 // sweep attends to the open transactions of this process's lanes, and to any that have been abandoned.
@@ -61,21 +62,23 @@ func (c *Coordinator) sweep(ctx context.Context) error {
 
 // writeCuts has its own goroutine, so that timeouts do not wait for the bucket.
 func (c *Coordinator) writeCuts(ctx context.Context) {
-	for failing := false; wakeup.Sleep(ctx, max(journal.CutEvery/5, c.broker.Options().MinPoll)) == nil; {
+	poll := wakeup.Poll{
+		Every:   max(journal.CutEvery/5, c.broker.Options().MinPoll),
+		Logger:  c.broker.Options().Logger,
+		Warning: "could not record transactions in the bucket; retrying",
+	}
+	poll.Run(ctx, func(ctx context.Context) error {
 		if !c.used.Load() {
-			continue
+			return nil
 		}
 		end := c.topics.Waits().Begin(cutWriter)
 		err := c.broker.Parts().Cuts.Flush(ctx, journal.CutEvery)
 		end(err)
-		if err == nil {
-			err = c.shrinkCaches(ctx)
+		if err != nil {
+			return err
 		}
-		if err != nil && !failing && ctx.Err() == nil {
-			c.broker.Options().Logger.WarnContext(ctx, "could not record transactions in the bucket; retrying", "err", err)
-		}
-		failing = err != nil
-	}
+		return c.shrinkCaches(ctx)
+	})
 }
 
 // resume loads the lanes that this process has taken, if they are in use.

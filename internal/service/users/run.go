@@ -67,20 +67,20 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) watchJournal(ctx context.Context) {
 	var tail *journal.Tail
 	var since time.Time
-	for wakeup.Sleep(ctx, watchEvery) == nil {
+	wakeup.Poll{Every: watchEvery}.Repeat(ctx, func() {
 		last := s.last()
 		if time.Since(last.confirmed) < maxSilence {
-			continue
+			return
 		}
 		s.requestLoad()
 		if last.stored == nil {
-			continue
+			return
 		}
 		if !since.Equal(last.confirmed) {
 			tail, since = journal.NewTail(s.broker.Parts().Classes, last.generation, last.lastEntry), last.confirmed
 		}
 		s.checkJournal(ctx, tail, last.stored)
-	}
+	})
 }
 
 func (s *Service) checkJournal(ctx context.Context, tail *journal.Tail, enforced *acl.Stored) {

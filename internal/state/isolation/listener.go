@@ -63,20 +63,23 @@ func (p *port) Accept() (net.Conn, error) {
 
 func (p *port) awaitReopening() error {
 	warning := rate.Sometimes{Interval: time.Minute}
-	for wakeup.Sleep(p.open, reopenEvery) == nil {
+	result := net.ErrClosed
+	wakeup.Poll{Every: reopenEvery}.Run(p.open, func(context.Context) error {
 		period := p.serving()
-		if period.Err() != nil {
-			continue
+		if err := period.Err(); err != nil {
+			return err
 		}
 		err := p.reopen(period)
 		if err == nil || p.open.Err() != nil {
-			return err
+			result = err
+			return wakeup.ErrStop
 		}
 		warning.Do(func() {
 			p.log.Error("cannot listen again after losing the catalog; retrying until the port is free", "address", p.address.String(), "error", err)
 		})
-	}
-	return net.ErrClosed
+		return err
+	})
+	return result
 }
 
 func (p *port) reopen(period context.Context) error {

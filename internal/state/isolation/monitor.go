@@ -112,11 +112,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
-	for ctx.Err() == nil {
-		began := time.Now()
-		m.check(ctx)
-		_ = wakeup.Sleep(ctx, checkEvery-time.Since(began)) // the loop checks ctx
-	}
+	wakeup.Poll{Every: checkEvery, AtOnce: true, FixedRate: true}.Repeat(ctx, func() { m.check(ctx) })
 	return nil
 }
 

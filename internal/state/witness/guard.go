@@ -229,7 +229,11 @@ func (g *Guard) timed(call func() error) error {
 
 // Run scans all chains until ctx ends, so that Err stays current while idle.
 func (g *Guard) Run(ctx context.Context) {
-	for reported := false; g.refreshing.take(ctx) == nil; {
+	reported := false
+	wakeup.Poll{Every: scanEvery, AtOnce: true}.Repeat(ctx, func() {
+		if g.refreshing.take(ctx) != nil {
+			return
+		}
 		_ = g.refresh(ctx, subject{}) // the readiness probe reports an outage
 		g.refreshing.release()
 		err := g.Err()
@@ -237,10 +241,7 @@ func (g *Guard) Run(ctx context.Context) {
 			g.log.Error("the catalog is stale; reads are rejected", "error", err)
 		}
 		reported = err != nil
-		if wakeup.Wait(ctx, scanEvery) != nil {
-			return
-		}
-	}
+	})
 }
 
 // current reports whether a read may rely on the last scan. It may not after an interruption, which

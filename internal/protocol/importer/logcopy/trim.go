@@ -14,7 +14,7 @@ import (
 
 // followStarts deletes in the target what the source has deleted. All partitions share each round's requests.
 func (c *Copier) followStarts() {
-	for wakeup.Wait(c.ctx, c.tuning.trim) == nil {
+	wakeup.Poll{Every: c.tuning.trim}.Repeat(c.ctx, func() {
 		var round sync.WaitGroup
 		for _, t := range c.listTopics() {
 			for _, p := range t.listPartitions() {
@@ -24,7 +24,7 @@ func (c *Copier) followStarts() {
 			}
 		}
 		round.Wait()
-	}
+	})
 }
 
 func (st status) needsTrim() bool { return st.targetStart < st.Start && st.Start <= st.Copied }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 const (
@@ -108,27 +110,27 @@ func (r *refresh) await(ctx context.Context) bool {
 }
 
 func (c *keyCache) run(ctx context.Context) {
+	pause := func(last wakeup.Outcome) time.Duration {
+		if last.Err != nil {
+			return retryInterval
+		}
+		return refreshInterval
+	}
 	var lastWarning time.Time // zero while fetches succeed
-	for ctx.Err() == nil {
+	wakeup.Poll{Pause: pause, AtOnce: true, Wait: c.wait}.Run(ctx, func(ctx context.Context) error {
 		err := c.refresh(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			if time.Since(lastWarning) >= refreshInterval {
-				lastWarning = time.Now()
-				c.logger.Warn("cannot fetch the OIDC issuer's keys, so only cached keys verify tokens; check the issuer's URL, certificate and availability",
-					"cached_keys", len(*c.current.Load()), "error", err)
-			}
-			c.wait(ctx, retryInterval)
-			continue
-		}
-		if !lastWarning.IsZero() {
+		switch {
+		case ctx.Err() != nil:
+		case err != nil && time.Since(lastWarning) >= refreshInterval:
+			lastWarning = time.Now()
+			c.logger.Warn("cannot fetch the OIDC issuer's keys, so only cached keys verify tokens; check the issuer's URL, certificate and availability",
+				"cached_keys", len(*c.current.Load()), "error", err)
+		case err == nil && !lastWarning.IsZero():
 			lastWarning = time.Time{}
 			c.logger.Info("the OIDC issuer's keys are available again")
 		}
-		c.wait(ctx, refreshInterval)
-	}
+		return err
+	})
 }
 
 func (c *keyCache) refresh(ctx context.Context) error {
@@ -144,7 +146,7 @@ func (c *keyCache) refresh(ctx context.Context) error {
 }
 
 // wait returns after interval, or after as little as fetchPause if a login wants a refresh.
-func (c *keyCache) wait(ctx context.Context, interval time.Duration) {
+func (c *keyCache) wait(ctx context.Context, interval time.Duration) error {
 	select {
 	case <-time.After(fetchPause):
 	case <-ctx.Done():
@@ -154,4 +156,5 @@ func (c *keyCache) wait(ctx context.Context, interval time.Duration) {
 	case <-c.next.Load().wanted:
 	case <-ctx.Done():
 	}
+	return context.Cause(ctx)
 }
