@@ -49,11 +49,10 @@ func (a *Auditor) afterSessionRecord(run func(context.Context) (int, error)) fun
 // before the first record, that is unknown, so the record counts as one.
 func (a *Auditor) recordSession(ctx context.Context, announced time.Time) (noticed time.Time, err error) {
 	const attempts = 3 // other jobs and auditors store the same record
-	for range attempts {
-		if noticed, err = a.tryRecordSession(ctx, announced); !errors.Is(err, catalog.ErrConflict) {
-			break
-		}
-	}
+	err = statetable.RetryPolicy{Attempts: attempts}.Run(ctx, func() (err error) {
+		noticed, err = a.tryRecordSession(ctx, announced)
+		return err
+	})
 	if err != nil {
 		return time.Time{}, fmt.Errorf("check for a database failover: %w", err)
 	}

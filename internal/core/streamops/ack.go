@@ -22,26 +22,17 @@ type epochTerm struct {
 // RecordPull notes that a pull is about to deliver rows whose tokens have this epoch and term.
 // Ack needs that to tell which row EPOCH.SEQ means after a takeover. It writes once per term.
 func (m *Manager) RecordPull(ctx context.Context, id CursorID, epoch segment.Epoch, term segment.Term) error {
-	return retryConflicts(ctx, func() error {
-		c, err := m.storedCursor(ctx, id)
-		if errors.Is(err, ErrNoCursor) {
-			return nil // deleted during the pull
-		}
-		pulled := epochTerm{epoch, term}
-		if err != nil || c.Pulled == pulled {
-			return err
+	if err := id.Check(); err != nil {
+		return err
+	}
+	pulled := epochTerm{epoch, term}
+	return statetable.Update(ctx, m.state, id.key(), func(c *cursor, exists bool) (bool, error) {
+		if !exists || c.Pulled == pulled { // it may have been deleted during the pull
+			return false, nil
 		}
 		c.Pulled = pulled
-		return m.saveCursor(ctx, &c)
+		return true, nil
 	})
-}
-
-func (m *Manager) storedCursor(ctx context.Context, id CursorID) (cursor, error) {
-	rec, err := m.cursorRecord(ctx, id)
-	if err != nil {
-		return cursor{}, err
-	}
-	return decodeCursor(&rec)
 }
 
 // Ack advances a cursor past the row at last, and returns the cursor's next position. It never
@@ -51,19 +42,22 @@ func (m *Manager) storedCursor(ctx context.Context, id CursorID) (cursor, error)
 // last.Term may be 0. If a takeover then makes the position ambiguous, the error matches
 // *catalog.ForkedError.
 func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.Token) (next segment.Pos, err error) {
-	err = retryConflicts(ctx, func() error {
-		c, err := m.storedCursor(ctx, id)
-		if err != nil {
-			return err
+	if err := id.Check(); err != nil {
+		return next, err
+	}
+	err = statetable.Update(ctx, m.state, id.key(), func(c *cursor, exists bool) (bool, error) {
+		if !exists {
+			return false, id.notFound()
 		}
+		c.id = id
 		// The stream is read first, so that the history has every fork up to its last row.
 		s, err := m.cat.Stream(ctx, id.Stream)
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return err
+			return false, err
 		}
 		h := m.historyOf(id.Stream)
 		if err := c.rewind(ctx, h); err != nil {
-			return err
+			return false, err
 		}
 		moved, err := c.movedPast(&s, last, localEnd)
 		if last.Term != 0 {
@@ -72,12 +66,13 @@ func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.T
 			err = c.checkUnambiguous(ctx, h, last.Pos(), localEnd)
 		}
 		if next = later(c.Next, moved.Next); err != nil {
-			return err
+			return false, err
 		}
 		if next == c.Next {
-			return m.confirmCursor(ctx, id, next)
+			return false, m.confirmCursor(ctx, id, next)
 		}
-		return m.saveCursor(ctx, &moved)
+		*c = moved
+		return true, nil
 	})
 	return next, err
 }

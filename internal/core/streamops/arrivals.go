@@ -144,14 +144,10 @@ func (m *Manager) storedArrivals(ctx context.Context, c segment.Chain) (*arrival
 	}
 	a, ok := decodeArrivals(rec.Value)
 	if !ok {
-		return nil, unreadable(rec.Key)
+		return nil, statetable.Unreadable(rec.Key)
 	}
 	a.version = rec.Version
 	return a, nil
-}
-
-func unreadable(key string) error {
-	return fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, key)
 }
 
 // addNewSlots extends a to the end of its chain.
@@ -199,7 +195,7 @@ func (m *Manager) recordLongChains(ctx context.Context, chains []catalog.ChainRo
 
 // recordArrivals does nothing if the slots before end are recorded already.
 func (m *Manager) recordArrivals(ctx context.Context, c segment.Chain, end segment.ID) error {
-	err := retryConflicts(ctx, func() error {
+	err := statetable.Retry(ctx, func() error {
 		a, err := m.storedArrivals(ctx, c)
 		if err != nil || a.nextSlot >= end {
 			return err

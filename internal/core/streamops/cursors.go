@@ -47,6 +47,10 @@ func (id CursorID) key() string {
 	return cursorsPrefix + hex.EncodeToString([]byte(id.Stream)) + "/" + id.Name
 }
 
+func (id CursorID) notFound() error {
+	return fmt.Errorf("%w: %q on stream %q; see strandline cursors ls", ErrNoCursor, id.Name, id.Stream)
+}
+
 // cursor is a stored cursor.
 type cursor struct {
 	// Next is the first position not acknowledged. Zero is the start of the stream.
@@ -76,7 +80,7 @@ func (m *Manager) cursorRecord(ctx context.Context, id CursorID) (catalog.StateR
 	}
 	rec, err := m.state.GetState(ctx, id.key())
 	if errors.Is(err, catalog.ErrNotFound) {
-		err = fmt.Errorf("%w: %q on stream %q; see strandline cursors ls", ErrNoCursor, id.Name, id.Stream)
+		err = id.notFound()
 	}
 	return rec, err
 }
@@ -104,7 +108,7 @@ func decodeCursor(rec *catalog.StateRecord) (cursor, error) {
 	stream, err := hex.DecodeString(encoded)
 	c := cursor{id: CursorID{string(stream), name}, version: rec.Version}
 	if err != nil || json.Unmarshal(rec.Value, &c) != nil {
-		return c, unreadable(rec.Key)
+		return c, statetable.Unreadable(rec.Key)
 	}
 	return c, nil
 }
@@ -184,7 +188,7 @@ type Opened struct {
 //
 // For a stream without uploaded rows, exists reports whether it has others: nil if so.
 func (m *Manager) OpenCursor(ctx context.Context, id CursorID, exists func() error) (out Opened, err error) {
-	err = retryConflicts(ctx, func() error {
+	err = statetable.Retry(ctx, func() error {
 		c, err := m.loadCursor(ctx, id)
 		if out.Created = errors.Is(err, ErrNoCursor); out.Created {
 			out.From, err = m.createCursor(ctx, id, exists)

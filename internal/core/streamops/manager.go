@@ -52,16 +52,6 @@ func (m *Manager) resumeDelete(ctx context.Context, key string) error {
 	return journal.Resume(ctx, m.state, func(written string) bool { return written == key })
 }
 
-// retryConflicts repeats a read-modify-write until no other update comes between its steps.
-func retryConflicts(ctx context.Context, update func() error) error {
-	for ctx.Err() == nil {
-		if err := update(); !errors.Is(err, catalog.ErrConflict) {
-			return err
-		}
-	}
-	return context.Cause(ctx)
-}
-
 func later(a, b segment.Pos) segment.Pos {
 	if a.Less(b) {
 		return b

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/timetext"
 	"github.com/strandline/strandline/internal/state/acl"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -58,7 +59,7 @@ func (m *Manager) Rules(ctx context.Context) (catalog.PrefixRules, error) {
 // ConfirmRules ends the hold that a rebuild put on expiry, and reports whether there was one.
 // The same transaction ends the suspension of Kafka's users and ACLs.
 func (m *Manager) ConfirmRules(ctx context.Context) (held bool, err error) {
-	err = retryConflicts(ctx, func() error {
+	err = statetable.Retry(ctx, func() error {
 		change, err := m.prepareRules(ctx, func(rules catalog.PrefixRules) (catalog.PrefixRules, error) {
 			held = rules.Held()
 			delete(rules, catalog.ExpiryHold)
@@ -113,7 +114,7 @@ func (m *Manager) ChangeRule(ctx context.Context, c RuleChange) error {
 }
 
 func (m *Manager) updateRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) error {
-	return retryConflicts(ctx, func() error {
+	return statetable.Retry(ctx, func() error {
 		change, err := m.prepareRules(ctx, update)
 		if err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // An operator's requests work on any process, so that they do not depend on a running coordinator.
@@ -41,14 +42,15 @@ func (s *Session) InspectGroup(ctx context.Context, name string) (ListedGroup, m
 
 // DropGroup is DeleteGroup on any process.
 func (s *Session) DropGroup(ctx context.Context, name string) error {
-	return retryConflicts(func() error { return s.deleteGroup(ctx, name, s.openEmpty) })
+	return retryConflicts(ctx, func() error { return s.deleteGroup(ctx, name, s.openEmpty) })
 }
 
-func retryConflicts(f func() error) error {
-	for range adminAttempts {
-		if err := f(); !errors.Is(err, ErrNotCoordinator) {
-			return err
-		}
+// retryConflicts repeats f while other processes change the group's head.
+func retryConflicts(ctx context.Context, f func() error) error {
+	headChanged := func(err error) bool { return errors.Is(err, ErrNotCoordinator) }
+	err := statetable.RetryPolicy{Attempts: adminAttempts, On: headChanged}.Run(ctx, f)
+	if !headChanged(err) {
+		return err
 	}
 	return fmt.Errorf("%w: the group keeps changing; stop the clients that commit its offsets, and retry", broker.ErrBusy)
 }

@@ -75,7 +75,7 @@ func (s *Session) CommitOffsets(ctx context.Context, name string, c Commit) ([]e
 		s.positions.refuseContinued(name, c.Offsets, &t)
 	}
 	err = journal.BatchUnderLock(ctx, func(batch context.Context) error {
-		return retryRaces(func() error { return s.storeCommit(ctx, batch, g, &c, &t) })
+		return retryRaces(ctx, func() error { return s.storeCommit(ctx, batch, g, &c, &t) })
 	})
 	if err == nil && c.Generation < 0 {
 		s.positions.note(name, c.Offsets, &t)

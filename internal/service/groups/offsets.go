@@ -266,7 +266,7 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 		}
 		return s.writeJournaled(ctx, g, &t, changed, append(pending, forget...)...)
 	}
-	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error { return retryRaces(func() error { return remove(ctx) }) })
+	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error { return retryRaces(ctx, func() error { return remove(ctx) }) })
 	if len(changed) > 0 {
 		err = s.caller.RecordEvent(ctx, "group-offsets-delete", name, fmt.Sprintf("offsets in %s deleted", printable.Count(len(changed), "topic")), err)
 	}

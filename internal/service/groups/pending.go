@@ -30,12 +30,9 @@ type Transaction struct {
 // errRaced means that the end of a transaction changed a record after it was read. Nothing was stored.
 var errRaced = fmt.Errorf("%w: transactions keep changing the group's offsets; retry", catalog.ErrUnavailable)
 
-func retryRaces(f func() error) error {
-	for try := 1; ; try++ {
-		if err := f(); !errors.Is(err, errRaced) || try == txn.MaxConflicts {
-			return err
-		}
-	}
+func retryRaces(ctx context.Context, f func() error) error {
+	raced := func(err error) bool { return errors.Is(err, errRaced) }
+	return statetable.RetryPolicy{Attempts: txn.MaxConflicts, On: raced}.Run(ctx, f)
 }
 
 // AuthorizeCommit returns an error unless the caller may commit offsets of a group.

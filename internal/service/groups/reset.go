@@ -52,13 +52,13 @@ func (s *Session) ResetOffsets(ctx context.Context, name string, q Reset) (out [
 		stored, err := s.liveOffsets(ctx, name, &t)
 		return commit.changes(stored), err
 	}
-	err = retryConflicts(func() error {
+	err = retryConflicts(ctx, func() error {
 		g, err := s.openEmpty(ctx, name, q.Create)
 		if err != nil {
 			return err
 		}
 		return journal.BatchUnderLock(ctx, func(batch context.Context) error {
-			return retryRaces(func() (err error) {
+			return retryRaces(ctx, func() (err error) {
 				out, err = s.storeReset(ctx, batch, g, &commit, &t)
 				return err
 			})

@@ -194,7 +194,7 @@ func (c *Coordinator) removeGroup(ctx context.Context, g *loadedGroup, mayRemove
 		return err
 	}
 	defer c.unload(g)
-	err = retryRaces(func() error { // first, so that no transaction adds offsets afterwards
+	err = retryRaces(ctx, func() error { // first, so that no transaction adds offsets afterwards
 		changes, err := c.dropPending(ctx, g, func(topics.Partition) bool { return true })
 		if err != nil || changes == nil {
 			return err

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
 )
@@ -135,10 +136,7 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 	}
 	journalErr := journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
 		for page := range slices.Chunk(allowed, editPage) {
-			err := s.tryEdits(ctx, page)
-			for errors.Is(err, catalog.ErrConflict) {
-				err = s.retryEdits(ctx, page)
-			}
+			err := s.storeEdits(ctx, page)
 			for _, e := range page {
 				e.result.Err = cmp.Or(e.result.Err, err)
 			}
@@ -287,6 +285,15 @@ func (tx *editTransaction) commit(ctx context.Context, announcement catalog.Stat
 	}
 	_, err := tx.broker.State().UpdateState(ctx, append(append(tx.changes, announcement), tx.rules.Changes()...)...)
 	return err
+}
+
+func (s *Service) storeEdits(ctx context.Context, page []*topicEdit) error {
+	attempt := s.tryEdits
+	return statetable.Retry(ctx, func() error {
+		err := attempt(ctx, page)
+		attempt = s.retryEdits
+		return err
+	})
 }
 
 // retryEdits follows a conflict. All creations conflict with each other, so their retries take turns.

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -64,12 +65,7 @@ func (s *Session) AlterDefaults(ctx context.Context, a Alteration) error {
 	}
 	edit := defaultsEdit{Service: s.Service, Alteration: a, prefix: prefix}
 	err = journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
-		for ctx.Err() == nil {
-			if err := edit.try(ctx); !errors.Is(err, catalog.ErrConflict) {
-				return err
-			}
-		}
-		return context.Cause(ctx)
+		return statetable.Retry(ctx, func() error { return edit.try(ctx) })
 	})
 	if a.DryRun || len(edit.changed) == 0 {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -101,10 +102,7 @@ func (s *Service) unclaimedHere(d *Directory) (partitions []Partition) {
 func (s *Service) storeClaims(ctx context.Context, unused map[string][]*partition) error {
 	return journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
 		for names := range slices.Chunk(slices.Sorted(maps.Keys(unused)), editPage) {
-			err := s.tryClaims(ctx, names, unused)
-			for errors.Is(err, catalog.ErrConflict) {
-				err = s.tryClaims(ctx, names, unused)
-			}
+			err := statetable.Retry(ctx, func() error { return s.tryClaims(ctx, names, unused) })
 			if err != nil {
 				return err
 			}

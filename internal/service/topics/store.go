@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -71,7 +72,7 @@ func decodeTopic(r catalog.StateRecord, defaults topic.Defaults) (Definition, er
 		return rec, nil
 	}
 	if json.Unmarshal(r.Value, &rec) != nil || !rec.exists() || checkPartitions(rec.Partitions) != nil {
-		return Definition{}, fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, r.Key)
+		return Definition{}, statetable.Unreadable(r.Key)
 	}
 	rec.Configs = defaults.Effective(rec.Own)
 	return rec, nil
@@ -134,12 +135,7 @@ type topicUpdate struct {
 
 // updateTopic returns once the change is also in the bucket's journal.
 func (s *Service) updateTopic(ctx context.Context, name string, u topicUpdate) error {
-	for ctx.Err() == nil {
-		if err := s.tryUpdateTopic(ctx, name, u); !errors.Is(err, catalog.ErrConflict) {
-			return err
-		}
-	}
-	return context.Cause(ctx)
+	return statetable.Retry(ctx, func() error { return s.tryUpdateTopic(ctx, name, u) })
 }
 
 func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/txn"
 )
 
@@ -168,31 +169,31 @@ func (c *Coordinator) write(ctx context.Context, l *lane, requests []*request) e
 	if err != nil {
 		return err
 	}
-	cached := l.log == log
-	for try := range txn.MaxConflicts {
+	cached, attempts := l.log == log, 0
+	mustRepeat := func(err error) bool { return txn.Outdated(err) || errors.Is(err, errUnconfirmed) }
+	err = statetable.RetryPolicy{Attempts: txn.MaxConflicts, On: mustRepeat}.Run(ctx, func() (err error) {
+		attempts++
 		b := &batch{Update: txn.NewUpdate(c.broker.State(), l.head, l.clock(time.Now())), lane: l}
 		b.Lag = l.lag
 		if !cached {
-			if b.Update, err = c.load(ctx, l, log); txn.Outdated(err) {
-				continue
-			} else if err != nil {
+			if b.Update, err = c.load(ctx, l, log); err != nil {
 				return err
 			}
 		}
 		err = c.attempt(ctx, b, requests, cached)
-		if err == nil {
+		switch {
+		case err == nil:
 			c.remember(ctx, b, log)
-			return nil
-		}
-		if errors.Is(err, errUnconfirmed) {
+		case errors.Is(err, errUnconfirmed):
 			cached = false
-			continue
+		default:
+			// With offsets, a conflict is more likely with another writer's commit for the same group.
+			cached = l.log == log && b.committed != nil && attempts%4 != 0
 		}
-		if !txn.Outdated(err) {
-			return err
-		}
-		// With offsets, the conflict is more likely with another writer's commit for the same group.
-		cached = l.log == log && b.committed != nil && try%4 != 3
+		return err
+	})
+	if !mustRepeat(err) {
+		return err
 	}
 	return fmt.Errorf("%w: other processes keep changing the same transactions or offsets; retry", broker.ErrBusy)
 }

@@ -2,7 +2,6 @@ package users
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
@@ -67,12 +66,12 @@ func (s *Session) commit(ctx context.Context, apply editFunc) ([]broker.Outcome,
 		return nil, err
 	}
 	defer s.service.changing.Release(1)
-	for ctx.Err() == nil {
-		if events, err := s.tryCommit(ctx, apply); !errors.Is(err, catalog.ErrConflict) {
-			return events, err
-		}
-	}
-	return nil, context.Cause(ctx)
+	var events []broker.Outcome
+	err := statetable.Retry(ctx, func() (err error) {
+		events, err = s.tryCommit(ctx, apply)
+		return err
+	})
+	return events, err
 }
 
 func (s *Session) tryCommit(ctx context.Context, apply editFunc) ([]broker.Outcome, error) {
@@ -89,7 +88,8 @@ func (s *Session) tryCommit(ctx context.Context, apply editFunc) ([]broker.Outco
 	if err != nil {
 		return nil, err
 	}
-	if _, err = s.caller.State().UpdateState(ctx, changes...); errors.Is(err, journal.ErrUnchecked) {
+	_, err = s.caller.State().UpdateState(ctx, changes...)
+	if broker.IsAny(err, journal.ErrUnchecked, catalog.ErrConflict) { // nothing was stored
 		return nil, err
 	}
 	return events, err

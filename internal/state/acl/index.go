@@ -27,7 +27,7 @@ func decodeIndex(value []byte) (x index, _ error) {
 		return x, nil
 	}
 	if n, err := binary.Decode(value, binary.BigEndian, &x); err != nil || n != len(value) || x.Format != indexFormat {
-		return index{}, unreadable(IndexKey)
+		return index{}, statetable.Unreadable(IndexKey)
 	}
 	return x, nil
 }

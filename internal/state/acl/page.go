@@ -9,7 +9,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
 
@@ -90,13 +89,9 @@ func decodePage(index int, value []byte) (page, error) {
 		p.credentials[id] = c
 	}
 	if r.failed || !slices.IsSortedFunc(p.bindings, Binding.Compare) {
-		return page{}, unreadable(pageKey(index))
+		return page{}, statetable.Unreadable(pageKey(index))
 	}
 	return p, nil
-}
-
-func unreadable(key string) error {
-	return fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, key)
 }
 
 // pageReader returns zeros beyond the end of its input.

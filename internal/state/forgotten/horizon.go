@@ -71,7 +71,7 @@ func (h Horizon) Add(key string, value []byte) error {
 	}
 	var marks []mark
 	if json.Unmarshal(value, &marks) != nil || slices.ContainsFunc(marks, func(m mark) bool { return m.Shards == 0 }) {
-		return fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, key)
+		return statetable.Unreadable(key)
 	}
 	h[key] = marks
 	return nil

@@ -65,14 +65,11 @@ func (j *Journal) moveIdleOffsets(ctx context.Context, now *storedOffsets) error
 	}
 	idle := slices.DeleteFunc(slices.Sorted(maps.Keys(now.versions)), func(key string) bool { return now.versions[key] != was.versions[key] })
 	for keys := range slices.Chunk(idle, movesPerWrite) {
-		for range moveTries {
-			err := was.makeDormant(ctx, catalog.StateOf(j.cat), keys)
-			if err == nil {
-				break
-			}
-			if !errors.Is(err, catalog.ErrConflict) {
-				return err
-			}
+		err := statetable.RetryPolicy{Attempts: moveTries}.Run(ctx, func() error {
+			return was.makeDormant(ctx, catalog.StateOf(j.cat), keys)
+		})
+		if err != nil && !errors.Is(err, catalog.ErrConflict) {
+			return err
 		}
 	}
 	return nil

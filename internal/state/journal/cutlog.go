@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"time"
 
@@ -135,7 +134,7 @@ func (j *Journal) logCut(ctx context.Context, sum *cutSummary) error {
 	if err := j.witness.Check(ctx); err != nil {
 		return err
 	}
-	for try := 1; ; try++ {
+	return statetable.RetryPolicy{Attempts: txn.MaxConflicts}.Run(ctx, func() error {
 		log, err := readCutLog(ctx, witness.RegisteredOnly(j.cat))
 		if err != nil || cmp.Or(cmp.Compare(sum.Serial, log.Last.Serial), cmp.Compare(sum.Entry, log.Last.Entry)) < 0 {
 			return err
@@ -146,10 +145,8 @@ func (j *Journal) logCut(ctx context.Context, sum *cutSummary) error {
 			return err
 		}
 		_, err = catalog.StateOf(j.cat).UpdateState(ctx, catalog.StateChange{Key: cutLogKey, Value: value, Expect: log.version})
-		if !errors.Is(err, catalog.ErrConflict) || try == txn.MaxConflicts {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // Proven has a frontier for each lane. No rebuild or failover changes the outcome of what has ended in it.

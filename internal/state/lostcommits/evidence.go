@@ -36,9 +36,6 @@ type EventCatalog interface {
 // read it is not enough. It can be repeated.
 func Report(ctx context.Context, cat EventCatalog, detail string) error {
 	err := storeEvidence(ctx, cat, detail)
-	for errors.Is(err, catalog.ErrConflict) { // many shards report at once
-		err = storeEvidence(ctx, cat, detail)
-	}
 	if err != nil && !errors.Is(err, catalog.ErrNoState) {
 		return fmt.Errorf("record that the database lost commits: %w", err)
 	}
@@ -51,20 +48,14 @@ func storeEvidence(ctx context.Context, cat EventCatalog, detail string) error {
 		return err
 	}
 	ctx = catalog.Within(ctx, session)
-	var stored Evidence
-	version, err := load(ctx, cat, statetable.SessionLoss, &stored)
-	if err != nil {
-		return err
-	}
-	if stored.open() && stored.FoundIn == session {
-		return nil
-	}
-	now, err := cat.Now(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = statetable.Writable(cat).UpdateState(ctx, put(statetable.SessionLoss, Evidence{Time: now.UTC(), Detail: detail, FoundIn: session}, version))
-	return err
+	return statetable.Update(ctx, statetable.Writable(cat), statetable.SessionLoss, func(e *Evidence, _ bool) (bool, error) {
+		if e.open() && e.FoundIn == session { // many shards report at once
+			return false, nil
+		}
+		now, err := cat.Now(ctx)
+		*e = Evidence{Time: now.UTC(), Detail: detail, FoundIn: session}
+		return true, err
+	})
 }
 
 // ReadEvidence returns the evidence that no operator has dismissed, or nil.

@@ -34,7 +34,9 @@ func RecordDeletes(ctx context.Context, cat catalog.Catalog, deleted []catalog.S
 		case len(deleted) == 1:
 			return owners.record(ctx, s, o.Deletion)
 		default:
-			changes = append(changes, owners.put(Record{Hash: Hash(s.Name), Version: catalog.AnyVersion}, s, o.Deletion))
+			r := Record{Hash: Hash(s.Name), Version: catalog.AnyVersion}
+			owners.add(&r, s, o.Deletion)
+			changes = append(changes, r.Put())
 		}
 	}
 	if len(changes) > 0 {
@@ -54,31 +56,22 @@ func RecordUnknown(ctx context.Context, cat catalog.Catalog, name string) error 
 
 // record adds a deletion to a name's record.
 func (l *ownerLookup) record(ctx context.Context, s *catalog.Stream, d Deletion) error {
-	state := statetable.Writable(l.cat)
-	return store(ctx, state, func() (catalog.StateChange, error) {
-		r, err := recordOf(ctx, state, s.Name)
-		return l.put(r, s, d), err
-	})
+	return updateRecord(ctx, statetable.Writable(l.cat), Name(s.Name), func(r *Record, _ bool) { l.add(r, s, d) })
 }
 
-func (l *ownerLookup) put(r Record, s *catalog.Stream, d Deletion) catalog.StateChange {
-	if r.Deletion, r.Shard, r.Shards = r.Merge(d), 0, 0; s.Last == (segment.Pos{}) {
+func (l *ownerLookup) add(r *Record, s *catalog.Stream, d Deletion) {
+	r.Deletion, r.Shard, r.Shards = r.Merge(d), 0, 0
+	if s.Last == (segment.Pos{}) {
 		r.Detach(s.Name, l.epochs)
 	}
-	return r.Put()
 }
 
-// store commits a read-modify-write, and repeats it after a conflict.
-func store(ctx context.Context, state catalog.StateStore, modify func() (catalog.StateChange, error)) error {
-	for {
-		change, err := modify()
-		if err == nil {
-			_, err = state.UpdateState(ctx, change)
-		}
-		if !errors.Is(err, catalog.ErrConflict) {
-			return notRecorded(err)
-		}
-	}
+// updateRecord changes or creates the record of a name.
+func updateRecord(ctx context.Context, state catalog.StateStore, name Target, change func(r *Record, exists bool)) error {
+	return notRecorded(statetable.Update(ctx, state, string(name), func(r *Record, exists bool) (bool, error) {
+		change(r, exists)
+		return true, nil
+	}))
 }
 
 func notRecorded(err error) error {

@@ -104,10 +104,7 @@ func decodeRecord(stored *catalog.StateRecord) (Record, error) {
 }
 
 func recordOf(ctx context.Context, state catalog.StateStore, stream string) (Record, error) {
-	return recordAt(ctx, state, Hash(stream))
-}
-
-func recordAt(ctx context.Context, state catalog.StateStore, hash string) (Record, error) {
+	hash := Hash(stream)
 	stored, err := state.GetState(ctx, statetable.Deleted+hash)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return Record{Hash: hash}, nil

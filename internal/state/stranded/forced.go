@@ -109,12 +109,12 @@ func (f *Forced) Asked(stream string) string {
 // Request stores f under a new key, for the chain's present term.
 func (f *Forced) Request(ctx context.Context, state catalog.StateStore, row *catalog.ChainRow) error {
 	f.State, f.Term, f.From, f.Cut, f.LeaseEnd, f.version = Requested, row.Term, max(row.NextSeq, 1), nil, time.Time{}, 0
-	for id := time.Now().UnixNano(); ; id++ {
+	id := time.Now().UnixNano()
+	return statetable.Retry(ctx, func() error {
 		f.Key = fmt.Sprintf("%s%s/%d/%s", statetable.RebuildForced, f.Chain(), id, f.Target)
-		if err := f.Store(ctx, state); !errors.Is(err, catalog.ErrConflict) {
-			return err
-		}
-	}
+		id++
+		return f.Store(ctx, state)
+	})
 }
 
 // Store fails with catalog.ErrConflict if the record has changed since it was read.
@@ -197,14 +197,12 @@ func (f *Forced) RecordForSalvage(ctx context.Context, state catalog.StateStore)
 		b[f.Shard] = f.deletion()
 		return b.addTo(ctx, state, string(f.Target))
 	}
-	return store(ctx, state, func() (catalog.StateChange, error) {
-		r, err := recordAt(ctx, state, strings.TrimPrefix(string(f.Target), statetable.Deleted))
+	return updateRecord(ctx, state, f.Target, func(r *Record, exists bool) {
 		r.Deletion = r.Merge(f.deletion())
-		detached := r.Version == 0 || r.Shards != 0 // see Record.Shards
+		detached := !exists || r.Shards != 0 // see Record.Shards
 		if detached && r.Epoch == f.Epoch {
 			r.Shard, r.Shards = f.Shard, f.Shards
 		}
-		return r.Put(), err
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // OwnMarks changes a holder's marks. Its deletes are conditional, because one that the database applies
@@ -30,18 +31,20 @@ func (o *OwnMarks) Update(ctx context.Context, state catalog.StateStore, change 
 }
 
 func (o *OwnMarks) remove(ctx context.Context, state catalog.StateStore, change catalog.StateChange) error {
-	for change.Expect = o.versions[change.Key]; ; {
-		if change.Expect != 0 {
-			if _, err := state.UpdateState(ctx, change); !errors.Is(err, catalog.ErrConflict) {
+	change.Expect = o.versions[change.Key]
+	return statetable.Retry(ctx, func() error {
+		if change.Expect == 0 {
+			current, err := state.GetState(ctx, change.Key)
+			if errors.Is(err, catalog.ErrNotFound) {
+				return nil
+			}
+			if err != nil {
 				return err
 			}
+			change.Expect = current.Version
 		}
-		current, err := state.GetState(ctx, change.Key)
-		if errors.Is(err, catalog.ErrNotFound) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		change.Expect = current.Version
-	}
+		_, err := state.UpdateState(ctx, change)
+		change.Expect = 0 // a further attempt reads the version
+		return err
+	})
 }

@@ -120,17 +120,13 @@ func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string, exclu
 
 // addTo merges b into a stored record.
 func (b byShard) addTo(ctx context.Context, state catalog.StateStore, key string) error {
-	return store(ctx, state, func() (catalog.StateChange, error) {
-		stored, err := state.GetState(ctx, key)
-		if errors.Is(err, catalog.ErrNotFound) {
-			return b.put(key, 0), nil
+	return notRecorded(statetable.Update(ctx, state, key, func(stored *byShard, exists bool) (bool, error) {
+		if exists && len(*stored) == 0 {
+			return false, statetable.Unreadable(key)
 		}
-		if err != nil {
-			return catalog.StateChange{}, err
-		}
-		earlier, err := decodeByShard(&stored)
-		return earlier.merge(b).put(key, stored.Version), err
-	})
+		*stored = stored.merge(b)
+		return true, nil
+	}))
 }
 
 // presentTerms returns deletions that cover every term before the present one.

@@ -30,15 +30,14 @@ func RecordTimeTrim(ctx context.Context, cat catalog.Catalog, s *catalog.Stream,
 	// A row's time is within these limits, and JSON cannot encode every other.
 	epoch, state := time.Unix(0, 0).UTC(), statetable.Writable(cat)
 	before = epoch.Add(before.Sub(epoch))
-	return store(ctx, state, func() (catalog.StateChange, error) {
-		r, err := recordOf(ctx, state, s.Name)
+	return updateRecord(ctx, state, Name(s.Name), func(r *Record, _ bool) {
 		r.Trims = slices.DeleteFunc(r.Trims, func(t timeTrim) bool { return !t.Before.After(before) && t.Merge(o.Deletion) == o.Deletion })
 		if i := slices.IndexFunc(r.Trims, func(t timeTrim) bool { return t.Deletion == o.Deletion }); i < 0 {
 			r.Trims = append(r.Trims, timeTrim{o.Deletion, before, kept})
 		} else if r.Trims[i].Kept.Less(kept) {
 			r.Trims[i].Kept = kept
 		}
-		return owners.put(r, s, Deletion{}), err
+		owners.add(r, s, Deletion{})
 	})
 }
 

@@ -95,7 +95,7 @@ func (p Prefix) decodeCompacted(r catalog.StateRecord, d Defaults) (_ Compacted,
 		Deleting   bool              `json:"deleting"`
 		Configs    map[string]string `json:"configs"`
 	}
-	if err := decode(r, &t); err != nil || t.Deleting || len(r.Value) == 0 {
+	if err := statetable.Decode(r, &t); err != nil || t.Deleting || len(r.Value) == 0 {
 		return Compacted{}, false, err
 	}
 	configs := d.Effective(t.Configs)
@@ -125,7 +125,7 @@ func KeepsLastValues(ctx context.Context, state catalog.StateStore, name string)
 		Configs map[string]string `json:"configs"`
 	}
 	r := found[TopicKeys+name]
-	if err := decode(r, &t); err != nil || len(r.Value) == 0 {
+	if err := statetable.Decode(r, &t); err != nil || len(r.Value) == 0 {
 		return false, err
 	}
 	return Compacts(defaults.Effective(t.Configs)), nil
@@ -140,7 +140,7 @@ func WasCompacted(ctx context.Context, state catalog.StateStore, name string) (b
 		return false, fmt.Errorf("look up topic %q: %w", name, err)
 	}
 	var t compactionHistory
-	err = decode(r, &t)
+	err = statetable.Decode(r, &t)
 	return t.Was, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // The configs of timestamps that retention depends on.
@@ -42,7 +43,7 @@ func DatedStreams(ctx context.Context, state catalog.StateStore) (streams []stri
 			Partitions int32             `json:"partitions"`
 			Configs    map[string]string `json:"configs"`
 		}
-		if err := decode(r, &t); err != nil {
+		if err := statetable.Decode(r, &t); err != nil {
 			return nil, err
 		}
 		if !isDated(defaults.Effective(t.Configs)) {

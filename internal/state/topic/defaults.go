@@ -41,7 +41,7 @@ func (d Defaults) Effective(own map[string]string) map[string]string {
 
 func decodeDefaults(r catalog.StateRecord) (Defaults, error) {
 	d := Defaults{Version: r.Version}
-	err := decode(r, &d)
+	err := statetable.Decode(r, &d)
 	return d, err
 }
 

@@ -3,8 +3,6 @@ package topic
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -74,7 +72,7 @@ func (e End) Put(stream string, expect int64) catalog.StateChange {
 
 // LoadEnd returns a partition's saved End and the record's version. Both are zero if there is none.
 func LoadEnd(ctx context.Context, state catalog.StateStore, stream string) (e End, version int64, err error) {
-	version, err = load(ctx, state, EndKey(stream), &e)
+	version, err = statetable.Load(ctx, state, EndKey(stream), &e)
 	return e, version, err
 }
 
@@ -93,7 +91,7 @@ func SaveEnds(ctx context.Context, state catalog.StateStore, ends map[string]End
 func IgnoreRowsThrough(ctx context.Context, state catalog.StateStore, stream string, last segment.Pos) error {
 	var passed lossList
 	name, _, _ := PrefixOf(stream).Parse(stream)
-	if _, err := load(ctx, state, LossKey(name), &passed); err != nil {
+	if _, err := statetable.Load(ctx, state, LossKey(name), &passed); err != nil {
 		return err
 	}
 	passed = slices.DeleteFunc(passed, func(l storedLoss) bool { return last.Less(l.At) })
@@ -140,41 +138,8 @@ func updateEnds(ctx context.Context, state catalog.StateStore, ends map[string]E
 	for i, stream := range streams {
 		keys[i] = EndKey(stream)
 	}
-	for {
-		stored, err := statetable.GetStates(ctx, state, keys)
-		var changes []catalog.StateChange
-		for i := 0; err == nil && i < len(keys); i++ {
-			var saved End
-			err = decode(stored[keys[i]], &saved)
-			if merged, write := merge(saved, ends[streams[i]]); write {
-				changes = append(changes, merged.Put(streams[i], stored[keys[i]].Version))
-			}
-		}
-		if err != nil || len(changes) == 0 {
-			return err
-		}
-		if _, err = state.UpdateState(ctx, changes...); !errors.Is(err, catalog.ErrConflict) {
-			return err
-		}
-	}
-}
-
-func load[T any](ctx context.Context, state catalog.StateStore, key string, into *T) (version int64, _ error) {
-	r, err := state.GetState(ctx, key)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return 0, fmt.Errorf("read the state record %q: %w", key, err)
-	}
-	return r.Version, decode(r, into)
-}
-
-// decode ignores the zero record.
-func decode[T any](r catalog.StateRecord, into *T) error {
-	if r.Version != 0 && json.Unmarshal(r.Value, into) != nil {
-		return unreadable(r.Key)
-	}
-	return nil
-}
-
-func unreadable(key string) error {
-	return fmt.Errorf("%w: state record %q is unreadable; if a newer strandline wrote it, upgrade this process", catalog.ErrCorrupt, key)
+	return statetable.UpdateAll(ctx, state, keys, func(i int, saved *End, _ bool) (write bool, _ error) {
+		*saved, write = merge(*saved, ends[streams[i]])
+		return write, nil
+	})
 }

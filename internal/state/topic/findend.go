@@ -55,7 +55,7 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	}
 	var losses lossList
 	name, _, _ := f.Prefix.Parse(stream)
-	if _, err := load(ctx, state, LossKey(name), &losses); err != nil {
+	if _, err := statetable.Load(ctx, state, LossKey(name), &losses); err != nil {
 		return End{}, err
 	}
 	last := plan.Stream.Last
@@ -77,7 +77,7 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	end = known.skipLosses(stream, losses)
 	var t importRecord
 	if end.Last = last; after.rows > after.readable {
-		if _, err := load(ctx, state, TopicKeys+name, &t); err != nil {
+		if _, err := statetable.Load(ctx, state, TopicKeys+name, &t); err != nil {
 			return End{}, err
 		}
 	}
@@ -88,7 +88,8 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	}
 	// An importer must not restore deleted rows, so it gets a gap, which stops it. See End.CheckImport.
 	leavesGap := after.guessed || len(plan.Refs) == 0 || t.copying()
-	if end.Next += after.rows; after.rows > 0 && leavesGap {
+	end.Next += after.rows
+	if after.rows > 0 && leavesGap {
 		end.Skipped = Gap{From: known.Next + 1, To: end.Next}
 	}
 	return end, nil

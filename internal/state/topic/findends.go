@@ -56,7 +56,7 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 			}
 		}
 		switch last := plans[i].Stream.Last; {
-		case decode(stored[ends[i]], &saved) != nil || decode(stored[losses[i]], &lost) != nil:
+		case statetable.Decode(stored[ends[i]], &saved) != nil || statetable.Decode(stored[losses[i]], &lost) != nil:
 		case !saved.Last.Less(last):
 			report(saved)
 		default:

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // GapAdvice says what applications need after a gap in offsets.
@@ -47,7 +48,7 @@ func ListGaps(ctx context.Context, state catalog.StateStore) ([]ListedGap, error
 	for _, r := range records {
 		var losses lossList
 		if json.Unmarshal(r.Value, &losses) != nil {
-			return nil, unreadable(r.Key)
+			return nil, statetable.Unreadable(r.Key)
 		}
 		for _, l := range losses.gaps() {
 			topics[l] = append(topics[l], strings.TrimPrefix(r.Key, lossKeys))

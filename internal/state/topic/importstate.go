@@ -35,7 +35,7 @@ func IsDeletingCopy(record []byte) bool {
 // HasImport reports whether a topic is or was imported.
 func HasImport(ctx context.Context, state catalog.StateStore, name string) (bool, error) {
 	var t importRecord
-	_, err := load(ctx, state, TopicKeys+name, &t)
+	_, err := statetable.Load(ctx, state, TopicKeys+name, &t)
 	return t.Import.Phase != "", err
 }
 
@@ -74,7 +74,7 @@ func SaveStarts(ctx context.Context, state catalog.StateStore, starts []*Start) 
 	for _, s := range starts {
 		keys = append(keys, EndKey(s.Stream), s.topicKey())
 	}
-	for {
+	return statetable.Retry(ctx, func() error {
 		stored, err := statetable.GetStates(ctx, state, keys)
 		if err != nil {
 			return err
@@ -83,10 +83,9 @@ func SaveStarts(ctx context.Context, state catalog.StateStore, starts []*Start) 
 		if err != nil || len(changes) == 0 {
 			return err
 		}
-		if _, err = state.UpdateState(ctx, changes...); !errors.Is(err, catalog.ErrConflict) {
-			return err
-		}
-	}
+		_, err = state.UpdateState(ctx, changes...)
+		return err
+	})
 }
 
 func startChanges(stored map[string]catalog.StateRecord, starts []*Start) (changes []catalog.StateChange, _ error) {
@@ -95,7 +94,7 @@ func startChanges(stored map[string]catalog.StateRecord, starts []*Start) (chang
 		var t importRecord
 		var saved End
 		record, endKey := stored[s.topicKey()], EndKey(s.Stream)
-		if err := errors.Join(decode(record, &t), decode(stored[endKey], &saved)); err != nil {
+		if err := errors.Join(statetable.Decode(record, &t), statetable.Decode(stored[endKey], &saved)); err != nil {
 			return nil, err
 		}
 		switch s.Refused = nil; {

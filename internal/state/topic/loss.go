@@ -3,7 +3,6 @@ package topic
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"sort"
 	"strings"
@@ -68,7 +67,7 @@ func (l OffsetGap) affects(stream string) bool {
 func LossesOf(ctx context.Context, state catalog.StateStore, stream string) ([]OffsetGap, error) {
 	var losses lossList
 	name, _, _ := PrefixOf(stream).Parse(stream)
-	_, err := load(ctx, state, LossKey(name), &losses)
+	_, err := statetable.Load(ctx, state, LossKey(name), &losses)
 	return slices.DeleteFunc(losses.gaps(), func(l OffsetGap) bool { return !l.affects(stream) }), err
 }
 
@@ -76,12 +75,8 @@ func LossesOf(ctx context.Context, state catalog.StateStore, stream string) ([]O
 // offset of a lost row is reused. Call it before the shards accept rows again. It can be repeated.
 // A topic that is being imported gets no gap, because its offsets must remain those of the source.
 func RecordLoss(ctx context.Context, state catalog.StateStore, l OffsetGap) error {
-	for {
-		// The new owners of several shards record their losses at once.
-		if err := l.addToAll(ctx, state); !errors.Is(err, catalog.ErrConflict) {
-			return err
-		}
-	}
+	// The new owners of several shards record their losses at once.
+	return statetable.Retry(ctx, func() error { return l.addToAll(ctx, state) })
 }
 
 func (l OffsetGap) addToAll(ctx context.Context, state catalog.StateStore) error {
@@ -101,8 +96,8 @@ func (l OffsetGap) addToAll(ctx context.Context, state catalog.StateStore) error
 	for _, t := range topics {
 		key := LossKey(strings.TrimPrefix(t.Key, TopicKeys))
 		var losses lossList
-		if r, ok := stored[key]; ok && json.Unmarshal(r.Value, &losses) != nil {
-			return unreadable(key)
+		if err := statetable.Decode(stored[key], &losses); err != nil {
+			return err
 		}
 		if !slices.ContainsFunc(losses, func(old storedLoss) bool { return old.OffsetGap == l }) {
 			before := sort.Search(len(losses), func(i int) bool { return l.before(losses[i].OffsetGap) })
@@ -166,6 +161,6 @@ func Lag(ctx context.Context, state catalog.StateStore, name string, from int64,
 		return lag, nil
 	}
 	var losses lossList
-	_, err := load(ctx, state, LossKey(name), &losses)
+	_, err := statetable.Load(ctx, state, LossKey(name), &losses)
 	return max(lag-min(gaps, int64(len(losses.gaps())))*LossGap, 0), err
 }

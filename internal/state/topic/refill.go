@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/importwire"
+	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // If a partition loses its last rows during an import, its end moves back, and the importer copies
@@ -29,7 +30,7 @@ func (e End) closeRefill(ctx context.Context, state catalog.StateStore, name str
 		return e, nil
 	}
 	var t importRecord
-	if _, err := load(ctx, state, TopicKeys+name, &t); err != nil || t.Import.Phase == importwire.Copying {
+	if _, err := statetable.Load(ctx, state, TopicKeys+name, &t); err != nil || t.Import.Phase == importwire.Copying {
 		return e, err
 	}
 	if t.Import.Phase == importwire.Abandoned {

@@ -180,10 +180,11 @@ func (o *Outcomes) reach(ctx context.Context, round uint64) (*View, error) {
 	o.mu.Lock()
 	o.rounds++
 	o.mu.Unlock()
-	v, err := was.next(ctx, o.state)
-	for try := 0; Outdated(err) && try < Lanes; try++ {
+	var v *View
+	err := statetable.RetryPolicy{Attempts: Lanes + 1, On: Outdated}.Run(ctx, func() (err error) {
 		v, err = was.next(ctx, o.state)
-	}
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

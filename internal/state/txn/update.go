@@ -80,7 +80,7 @@ func ReadRule(ctx context.Context, cat Catalog, session catalog.Session) (lostco
 
 // Change reads a lane, calls edit and writes the result. It starts again after a conflict.
 func Change(ctx context.Context, cat Catalog, l Lane, edit func(context.Context, *Update) error) error {
-	for try := 1; ; try++ {
+	return statetable.RetryPolicy{Attempts: MaxConflicts, On: Outdated}.Run(ctx, func() error {
 		u, err := ReadUpdate(ctx, cat, l)
 		if err == nil {
 			err = edit(ctx, u)
@@ -88,10 +88,8 @@ func Change(ctx context.Context, cat Catalog, l Lane, edit func(context.Context,
 		if err == nil && u.NeedsWrite() {
 			err = u.Write(ctx)
 		}
-		if !Outdated(err) || try == MaxConflicts {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // Outdated reports whether an update stored nothing, and can be made again from the stored head.

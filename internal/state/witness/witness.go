@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 )
@@ -284,37 +283,13 @@ func (w *Witness) advance(ctx context.Context) error {
 		_, err := w.readRecord(ctx, o.Mark)
 		return err
 	}
-	var raced error
-	for round, pauses := 0, 0; round < maxRounds+pauses; round++ {
-		mayBeOutdated := raced != nil || o.Mark != r.Mark || o.etag == ""
-		if mayBeOutdated {
-			if o, r, err = w.readBoth(ctx); err != nil {
-				return err
-			}
-			if o.after(start.Mark) {
-				return nil // a mark that was committed during this call is already published
-			}
-		}
-		if r.Mark != o.Mark && w.rotates.Load() && pauses < pendingPauses {
-			if err := wakeup.Sleep(ctx, firstPause<<pauses); err != nil {
-				return err
-			}
-			pauses++
-			continue
-		}
-		raced = w.publishNext(ctx, &o, &r)
-		if raced == nil {
-			if o.after(start.Mark) {
-				return nil
-			}
-			continue // that mark was pending before this call, so it proves nothing
-		}
-		retryable := lostRace(raced) || errors.Is(raced, catalog.ErrConflict) || errors.Is(raced, catalog.ErrAmbiguous)
-		if !retryable {
-			return fmt.Errorf("advance the witness: %w", raced)
-		}
+	a := advancement{Witness: w, start: start.Mark, inBucket: o, inCatalog: r}
+	unfinished := func(err error) bool { return errors.Is(err, errNextRound) }
+	err = statetable.RetryPolicy{Attempts: maxRounds, On: unfinished}.Run(ctx, func() error { return a.round(ctx) })
+	if !unfinished(err) {
+		return err
 	}
-	return fmt.Errorf("%w: could not advance the witness in %d attempts (%s); try again", objstore.ErrUnavailable, maxRounds, fmt.Sprint(raced))
+	return fmt.Errorf("%w: could not advance the witness in %d attempts (%s); try again", objstore.ErrUnavailable, maxRounds, fmt.Sprint(a.raced))
 }
 
 // confirmPending precedes the publication of a mark that was only read. If the standby lacked it, a
