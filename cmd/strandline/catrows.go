@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/otlprow"
 	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -283,13 +284,13 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 		l.Token = token
 		return written(p.enc.Encode(l))
 	}
-	payload, err := p.format.Render(row.Payload)
+	payload, err := p.format.Render(row.Payload, otlprow.JSON)
 	if err != nil {
 		return firstOf(p.flush(), fmt.Errorf("row %s of %q: %w; use another --format", row.Pos(), stream, err))
 	}
 	// An OTLP row starts with a protobuf tag that equals a newline, which spares other rows the check.
 	if p.hints != nil && !p.sawOTLP && bytes.HasPrefix(payload, []byte{'\n'}) {
-		_, err := rowformat.OTLPJSON.Render(payload)
+		_, err := otlprow.JSON(payload)
 		p.sawOTLP = err == nil
 	}
 	if p.escape {

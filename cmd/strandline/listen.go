@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/protocol/console"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/otlp"
+	"github.com/strandline/strandline/internal/protocol/otlprow"
 	"github.com/strandline/strandline/internal/protocol/schemas"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
@@ -184,7 +185,8 @@ func (l *listenFlags) surround(log *slog.Logger) (*surroundings, error) {
 // handler returns the routes with their middleware.
 func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
-	d.Origins, d.Schemas = s.origins, s.schemas
+	d.Origins, d.ConvertOTLP = s.origins, otlprow.JSON
+	d.NewDecoder = func(onlyTopic string) httpapi.SchemaDecoder { return schemas.NewDecoder(s.schemas, onlyTopic) }
 	return s.access.withProfiles(httpapi.Handler(d))
 }
 

@@ -108,7 +108,7 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 		guarding.TLS, scheme = a.tls.GRPC(), "grpcs"
 	}
 	if a := s.around.access; a.tokens != nil {
-		guarding.Interceptor = a.tokens.StreamInterceptor(httpapi.ScopeAppend)
+		guarding.Interceptor = otlp.RequireScope(a.tokens, httpapi.ScopeAppend)
 	}
 	if p := s.tier.watch; p != nil {
 		guarding.Trace = p.GRPC()

@@ -7,7 +7,7 @@ import (
 	"path"
 	"strconv"
 
-	"github.com/strandline/strandline/internal/protocol/schemas"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -17,19 +17,28 @@ import (
 // decodeHeader requests decodedFields. It is a header for the same reason as endMarkerHeader.
 const decodeHeader = "Strandline-Decode"
 
+// SchemaDecoder decodes the Kafka records of one request. Its methods return nil for data without a schema ID.
+type SchemaDecoder interface {
+	Key(ctx context.Context, key []byte) *rowformat.Decoded
+	Value(ctx context.Context, value []byte) *rowformat.Decoded
+}
+
 // decodedFields are the further members of a line whose key or value has a schema ID.
 type decodedFields struct {
-	Key     *schemas.Decoded `json:"key_schema,omitempty"`
-	Payload *schemas.Decoded `json:"payload_schema,omitempty"`
+	Key     *rowformat.Decoded `json:"key_schema,omitempty"`
+	Payload *rowformat.Decoded `json:"payload_schema,omitempty"`
 }
 
 // recordDecoder decodes the Kafka records of one read. The zero value decodes nothing.
 type recordDecoder struct {
 	ctx     context.Context
-	schemas *schemas.Decoder
+	schemas SchemaDecoder
 }
 
 func (s *server) decoderFor(w http.ResponseWriter, r *http.Request, session *broker.Session) recordDecoder {
+	if s.NewDecoder == nil {
+		return recordDecoder{}
+	}
 	stream := r.PathValue("stream")
 	if wanted, err := strconv.ParseBool(headerValue(r.Header, decodeHeader)); err != nil || !wanted || stream == "" {
 		return recordDecoder{}
@@ -39,7 +48,7 @@ func (s *server) decoderFor(w http.ResponseWriter, r *http.Request, session *bro
 	if rights, err := session.Rights(access.View); err == nil && rights.Streams == nil {
 		onlyTopic = ""
 	}
-	return recordDecoder{r.Context(), schemas.NewDecoder(s.Schemas, onlyTopic)}
+	return recordDecoder{r.Context(), s.NewDecoder(onlyTopic)}
 }
 
 func (d recordDecoder) decode(key, value []byte) decodedFields {

@@ -27,7 +27,7 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broke
 	started := false
 	for row, err := range rows {
 		if err == nil {
-			out.buf, err = appendPayload(out.buf, &row.ShardRow, format)
+			out.buf, err = s.appendPayload(out.buf, &row.ShardRow, format)
 		}
 		switch {
 		case err != nil && started:
@@ -46,8 +46,8 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broke
 	_ = out.write() // the client may be gone
 }
 
-func appendPayload(buf []byte, row *coldload.ShardRow, format rowformat.Format) ([]byte, error) {
-	text, err := format.Render(row.Payload)
+func (s *server) appendPayload(buf []byte, row *coldload.ShardRow, format rowformat.Format) ([]byte, error) {
+	text, err := format.Render(row.Payload, s.ConvertOTLP)
 	if err != nil {
 		return buf, fmt.Errorf("%w: row %d.%d of %q: %w; use another format", broker.ErrInvalid, row.Epoch, row.Seq, row.Stream, err)
 	}

@@ -12,7 +12,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/internal/protocol/rowformat"
-	"github.com/strandline/strandline/internal/protocol/schemas"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -104,7 +103,7 @@ func (q *search) appendIfMatches(buf []byte, row *broker.Row, decoded decodedFie
 	q.last, q.progress.Offset = *row, max(record.Offset, 0)
 	q.progress.Rows++
 	found, failure := q.inRecord(&record), ""
-	for _, d := range []*schemas.Decoded{decoded.Payload, decoded.Key} {
+	for _, d := range []*rowformat.Decoded{decoded.Payload, decoded.Key} {
 		if d != nil {
 			found, failure = found || q.in([]byte(d.Text)), cmp.Or(failure, d.Error)
 		}

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/strandline/strandline/internal/protocol/schemas"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/state/isolation"
@@ -31,8 +31,10 @@ type Deps struct {
 	Isolation *isolation.Monitor
 	// Origins are the origins whose pages may call the API; see CheckOrigin.
 	Origins []string
-	// Schemas decodes Kafka records for the console. It may be nil.
-	Schemas *schemas.Registry
+	// NewDecoder decodes Kafka records for the console; see schemas.NewDecoder. ConvertOTLP serves
+	// format=otlp-json. The Go client requests neither, so the embedded library leaves them nil.
+	NewDecoder  func(onlyTopic string) SchemaDecoder
+	ConvertOTLP rowformat.OTLPConverter
 
 	// Guard wraps a route of that scope with authentication; nil: none (loopback only). A
 	// request's id stands in the answer's X-Request-Id before it is called.

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/protocol/otlprow"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
@@ -71,7 +72,7 @@ func (s setup) deps() Deps {
 	b.Serve(s.Writer, catalog.Topology{Epoch: s.Epoch, Shards: s.Shards})
 	return Deps{
 		Broker: b, Remote: s.Remote, Bodies: s.Bodies, EffectiveAck: func(ack localtier.Ack) localtier.Ack { return cmp.Or(ack, s.Ack) }, LogsAck: s.LogsAck, Holds: s.Holds,
-		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm,
+		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm, ConvertOTLP: otlprow.JSON,
 	}
 }
 

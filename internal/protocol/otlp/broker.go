@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 )
@@ -25,17 +24,9 @@ func AppendTo(b *broker.Broker, ack localtier.Ack) func(context.Context, Batch) 
 		for i := range a.Rows {
 			a.Rows[i].Time = cmp.Or(a.Rows[i].Time, localtier.NoTime)
 		}
-		token, _ := ctx.Value(tokenKey{}).(string)
-		_, err := b.As(broker.Caller{Token: token, Forwarding: broker.ForwardAsWriter}).Append(ctx, a)
+		_, err := b.As(broker.Caller{Token: batch.Token, Forwarding: broker.ForwardAsWriter}).Append(ctx, a)
 		return ownerVerdict(err)
 	}
-}
-
-type tokenKey struct{}
-
-// withToken keeps the sender's token, from the values of its Authorization header.
-func withToken(ctx context.Context, authorization []string) context.Context {
-	return context.WithValue(ctx, tokenKey{}, access.Presented(authorization))
 }
 
 // ownerVerdict classifies another writer's refusal. Only an error that is certainly the rows' own

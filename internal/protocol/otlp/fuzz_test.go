@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
+
+	"github.com/strandline/strandline/internal/protocol/otlprow"
 )
 
 // FuzzHTTP: any body in any form and encoding is refused, or taken whole: as many rows as it
@@ -66,13 +68,13 @@ func FuzzSurvey(f *testing.F) {
 	f.Add(deepRequest(90))
 	f.Add(manyRecords(20))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		c, err := survey(body)
+		c, err := otlprow.Survey(body)
 		in := plogotlp.NewExportRequest()
 		if in.UnmarshalProto(body) != nil || err != nil {
 			return
 		}
-		if n := in.Logs().LogRecordCount(); n != c.records || c.elements < c.records {
-			t.Fatalf("%d records counted as %d of %d", n, c.records, c.elements)
+		if n := in.Logs().LogRecordCount(); n != c.Records || c.Elements < c.Records {
+			t.Fatalf("%d records counted as %d of %d", n, c.Records, c.Elements)
 		}
 	})
 }

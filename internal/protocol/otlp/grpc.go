@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/strandline/strandline/internal/service/access"
 )
 
 // Limits of the gRPC server; those of calls are in admit.go.
@@ -149,7 +151,8 @@ func (r *Receiver) export(ctx context.Context, in *raw) (*raw, error) {
 		r.end(ctx, 0, rejected{}, in.refused)
 		return nil, verdictOf(in.refused).status().Err()
 	}
-	no, err := r.take(withToken(ctx, metadata.ValueFromIncomingContext(ctx, "authorization")), in.body, in.mine)
+	token := access.Presented(metadata.ValueFromIncomingContext(ctx, "authorization"))
+	no, err := r.take(ctx, token, in.body, in.mine)
 	if err != nil {
 		return nil, verdictOf(err).status().Err()
 	}

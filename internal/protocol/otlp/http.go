@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/strandline/strandline/internal/service/access"
 )
 
 // The two forms of OTLP/HTTP; an answer has its request's.
@@ -61,7 +63,7 @@ func (r *Receiver) serve(w http.ResponseWriter, req *http.Request, form string, 
 		r.end(req.Context(), 0, rejected{}, err)
 		return rejected{}, err
 	}
-	return r.take(withToken(req.Context(), req.Header.Values("Authorization")), body, mine)
+	return r.take(req.Context(), access.Presented(req.Header.Values("Authorization")), body, mine)
 }
 
 // fail answers with google.rpc.Status in the request's form.

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/strandline/strandline/internal/protocol/otlprow"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -220,7 +221,7 @@ func TestSurveyJSON(t *testing.T) {
 	if n, err := surveyJSON([]byte(`{"a":"` + strings.Repeat(`[{\"`, 1000) + `","b":[{},{}]}`)); err != nil || n != 4 {
 		t.Errorf("%d objects and lists, %v", n, err)
 	}
-	for depth, deep := range map[int]bool{3 * maxDepth: false, 3*maxDepth + 1: true} {
+	for depth, deep := range map[int]bool{3 * otlprow.MaxDepth: false, 3*otlprow.MaxDepth + 1: true} {
 		if _, err := surveyJSON(bytes.Repeat([]byte("["), depth)); (err != nil) != deep {
 			t.Errorf("%d levels: %v", depth, err)
 		}

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/protocol/otlprow"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/segment"
 )
@@ -97,14 +98,14 @@ func (r *Receiver) BodyLimit() int64 { return r.limits.body }
 
 // take is a whole request in protobuf: on return every record is durable, or counted as
 // rejected, or there is an error and the sender has to keep all of them.
-func (r *Receiver) take(ctx context.Context, body []byte, mine *share) (rejected, error) {
+func (r *Receiver) take(ctx context.Context, token string, body []byte, mine *share) (rejected, error) {
 	in, err := decode(body, mine)
 	if err != nil {
 		r.end(ctx, 0, rejected{}, err)
 		return rejected{}, err
 	}
 	n := in.Logs().LogRecordCount()
-	no, err := r.takeRows(ctx, in, mine)
+	no, err := r.takeRows(ctx, token, in, mine)
 	r.end(ctx, n, no, err)
 	return no, err
 }
@@ -117,7 +118,7 @@ func (r *Receiver) end(ctx context.Context, n int, no rejected, err error) {
 	}
 }
 
-func (r *Receiver) takeRows(ctx context.Context, in plogotlp.ExportRequest, mine *share) (rejected, error) {
+func (r *Receiver) takeRows(ctx context.Context, token string, in plogotlp.ExportRequest, mine *share) (rejected, error) {
 	size := rowsBytes(in.Logs(), int(mine.rows))
 	if int64(size) > mine.rows {
 		return rejected{}, tooLarge("the records, each with its resource and scope, are more than %d bytes; send fewer at once", mine.rows)
@@ -133,7 +134,7 @@ func (r *Receiver) takeRows(ctx context.Context, in plogotlp.ExportRequest, mine
 	defer cancel()
 	// A crash from here on: what is durable stays, the sender was told nothing and sends
 	// the request again.
-	no, err := r.write(ctx, s.groups)
+	no, err := r.write(ctx, token, s.groups)
 	if no.records > 0 {
 		s.rejected.add(no.records, "%s", no.why)
 	}
@@ -143,14 +144,14 @@ func (r *Receiver) takeRows(ctx context.Context, in plogotlp.ExportRequest, mine
 // decode reads a request that fits the memory.
 func decode(body []byte, mine *share) (plogotlp.ExportRequest, error) {
 	in := plogotlp.NewExportRequest()
-	c, err := survey(body)
+	c, err := otlprow.Survey(body)
 	if err != nil {
 		return in, malformed("%v", err)
 	}
-	if c.records > MaxRecords {
-		return in, tooLarge("%d records; the limit is %d per request, so split them across several", c.records, MaxRecords)
+	if c.Records > MaxRecords {
+		return in, tooLarge("%d records; the limit is %d per request, so split them across several", c.Records, MaxRecords)
 	}
-	if err := mine.grow(int64(len(body)) + elementBytes*int64(c.elements)); err != nil {
+	if err := mine.grow(int64(len(body)) + elementBytes*int64(c.Elements)); err != nil {
 		return in, err
 	}
 	if err := in.UnmarshalProto(body); err != nil {

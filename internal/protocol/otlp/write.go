@@ -22,6 +22,8 @@ type Batch struct {
 	// be answered as the first was, and not appended twice. Empty: append it in any case.
 	Identity string
 	Rows     []segment.Row
+	// Token is the one that the sender presented, or empty.
+	Token string
 }
 
 // parallel is how many appends of one request are under way at once: the log writes what
@@ -30,7 +32,7 @@ const parallel = 32
 
 // write appends every group. It waits for all of them, so that one stream's failure leaves
 // no other half known; the error is of those that may be tried again.
-func (r *Receiver) write(ctx context.Context, groups []*group) (rejected, error) {
+func (r *Receiver) write(ctx context.Context, token string, groups []*group) (rejected, error) {
 	var g errgroup.Group
 	g.SetLimit(parallel)
 	var mu sync.Mutex
@@ -43,7 +45,7 @@ func (r *Receiver) write(ctx context.Context, groups []*group) (rejected, error)
 	}
 	for _, gr := range groups {
 		g.Go(func() error {
-			no, err := r.writeGroup(ctx, request, gr)
+			no, err := r.writeGroup(ctx, token, request, gr)
 			mu.Lock()
 			defer mu.Unlock()
 			if errors.Is(err, access.ErrLimited) {
@@ -79,9 +81,9 @@ const maxErrors = 8
 // writeGroup appends a stream's parts in their order. A crash between two leaves the first
 // ones written; the sender was told nothing, sends all of it again, and the identities of
 // those find them.
-func (r *Receiver) writeGroup(ctx context.Context, request string, g *group) (no rejected, err error) {
+func (r *Receiver) writeGroup(ctx context.Context, token, request string, g *group) (no rejected, err error) {
 	for i, p := range g.parts {
-		b := Batch{Stream: g.stream, Rows: p.rows}
+		b := Batch{Stream: g.stream, Rows: p.rows, Token: token}
 		if !p.timeless && !r.KeepRepeats {
 			b.Identity = identity(request+g.stream, i, p)
 		}

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-
-	"github.com/strandline/strandline/internal/protocol/otlp"
 )
 
 // Format is a value of --format or ?format=.
@@ -37,12 +35,18 @@ func ParseOutput(name string) (Format, error) {
 	return Format(name), nil
 }
 
+// OTLPConverter is otlprow.JSON. It is a parameter so that the embedded library does not link it.
+type OTLPConverter func(payload []byte) ([]byte, error)
+
 // Render returns a payload as the format prints it, without a separator. Envelopes need the
-// whole row, and are left to the caller.
-func (f Format) Render(payload []byte) ([]byte, error) {
+// whole row, and are left to the caller. If convertOTLP is nil, OTLPJSON fails.
+func (f Format) Render(payload []byte, convertOTLP OTLPConverter) ([]byte, error) {
 	switch f {
 	case OTLPJSON:
-		return otlp.RowJSON(payload)
+		if convertOTLP == nil {
+			return nil, errors.New("this process cannot convert OTLP log records")
+		}
+		return convertOTLP(payload)
 	case JSON:
 		return compact(payload)
 	default:

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"time"
+
+	"github.com/strandline/strandline/internal/protocol/rowformat"
 )
 
 const (
@@ -30,15 +32,6 @@ var (
 	errMisses     = errors.New("too many schema lookups have failed")
 )
 
-// Decoded describes a framed key or value. It has either Text or Error.
-type Decoded struct {
-	ID   int32  `json:"id"`
-	Type string `json:"type,omitempty"`
-	// Text is JSON. It is sent as a string, so that no parser rounds its numbers.
-	Text  string `json:"text,omitempty"`
-	Error string `json:"error,omitempty"`
-}
-
 // Decoder decodes the records of one request. It is not safe for concurrent use.
 type Decoder struct {
 	registry *Registry
@@ -58,16 +51,16 @@ func NewDecoder(registry *Registry, topic string) *Decoder {
 }
 
 // Key returns nil if the key is not framed.
-func (d *Decoder) Key(ctx context.Context, key []byte) *Decoded {
+func (d *Decoder) Key(ctx context.Context, key []byte) *rowformat.Decoded {
 	return d.decode(ctx, key, &d.keyMisses)
 }
 
 // Value returns nil if the value is not framed.
-func (d *Decoder) Value(ctx context.Context, value []byte) *Decoded {
+func (d *Decoder) Value(ctx context.Context, value []byte) *rowformat.Decoded {
 	return d.decode(ctx, value, &d.valueMisses)
 }
 
-func (d *Decoder) decode(ctx context.Context, data []byte, misses *int) *Decoded {
+func (d *Decoder) decode(ctx context.Context, data []byte, misses *int) *rowformat.Decoded {
 	if len(data) < frameBytes || data[0] != 0 {
 		return nil
 	}
@@ -77,13 +70,13 @@ func (d *Decoder) decode(ctx context.Context, data []byte, misses *int) *Decoded
 	}
 	s, err := d.schema(ctx, id, misses)
 	if err != nil {
-		return &Decoded{ID: id, Error: err.Error()}
+		return &rowformat.Decoded{ID: id, Error: err.Error()}
 	}
 	text, err := limited(ctx, d.registry.decoding, errMismatch, func() ([]byte, error) { return s.decode(data[frameBytes:]) })
 	if err != nil {
-		return &Decoded{ID: id, Type: s.format, Error: err.Error()}
+		return &rowformat.Decoded{ID: id, Type: s.format, Error: err.Error()}
 	}
-	return &Decoded{ID: id, Type: s.format, Text: string(text)}
+	return &rowformat.Decoded{ID: id, Type: s.format, Text: string(text)}
 }
 
 func (d *Decoder) schema(ctx context.Context, id int32, misses *int) (*schema, error) {

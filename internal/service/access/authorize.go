@@ -26,16 +26,21 @@ func (t *Tokens) NoteRefusal(tokenName, scope, requestID string) {
 // Authorize returns the rights of a token that has a scope.
 func (t *Tokens) Authorize(token, scope string) (Rights, error) {
 	var e *Entry
-	v, kind := missing, ErrUnauthenticated
+	v := missing
 	if token != "" {
 		v, e = t.decideToken(scope, token)
 	}
-	switch v {
-	case granted:
-		return Rights{e.Name, e.forScope(scope)}, nil
-	case lacking:
+	if v != granted {
+		return Rights{}, refusalError(v, scope)
+	}
+	return Rights{e.Name, e.forScope(scope)}, nil
+}
+
+func refusalError(v verdict, scope string) error {
+	kind := ErrUnauthenticated
+	if v == lacking {
 		kind = ErrForbidden
 	}
 	p, _ := problemOf(v, scope)
-	return Rights{}, fmt.Errorf("%w: %s", kind, p.Detail)
+	return fmt.Errorf("%w: %s", kind, p.Detail)
 }

@@ -51,7 +51,6 @@ func (t *Tokens) guard(routeScope string, allowLimited bool, next http.Handler) 
 			writeRefusal(w, v, scope)
 			return
 		}
-		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, e.Name))
 		if r.Method != http.MethodGet {
 			next.ServeHTTP(w, r)
 			return
@@ -69,15 +68,6 @@ func (t *Tokens) guard(routeScope string, allowLimited bool, next http.Handler) 
 		}()
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
-}
-
-// callerKey is where the name of a request's token stands.
-type callerKey struct{}
-
-// Caller is the name of the token that a request came with; empty: it needed none.
-func Caller(ctx context.Context) string {
-	name, _ := ctx.Value(callerKey{}).(string)
-	return name
 }
 
 // session is one answer under way.

@@ -50,9 +50,9 @@ func TestGuard(t *testing.T) {
 	writer, two := entryOf(t, "the-writer", "append")
 	r := open(t, one.Line(), two.Line())
 	served := 0
-	s := r.serve(t, Read, func(w http.ResponseWriter, req *http.Request) {
+	s := r.serve(t, Read, func(w http.ResponseWriter, _ *http.Request) {
 		served++
-		_, _ = io.WriteString(w, Caller(req.Context()))
+		_, _ = io.WriteString(w, "rows")
 	})
 	stranger := NewToken()
 	for name, c := range map[string]struct {
@@ -84,8 +84,8 @@ func TestGuard(t *testing.T) {
 		t.Errorf("%d refused requests were served", served)
 	}
 	resp := ask(t, s, http.MethodPost, reader)
-	if name, _ := io.ReadAll(resp.Body); resp.StatusCode != 200 || string(name) != "the-reader" || served != 1 {
-		t.Errorf("the right token: %d, %q", resp.StatusCode, name)
+	if body, _ := io.ReadAll(resp.Body); resp.StatusCode != 200 || string(body) != "rows" || served != 1 {
+		t.Errorf("the right token: %d, %q", resp.StatusCode, body)
 	}
 	log := r.log.String()
 	for _, secret := range []string{reader, writer, stranger, one.Hash.String(), "in-the-query", "secret-stream"} {
@@ -140,7 +140,7 @@ func TestRevokedFollowEnds(t *testing.T) {
 		_, _ = io.WriteString(w, "first\n")
 		_ = http.NewResponseController(w).Flush()
 		<-req.Context().Done()
-		if Caller(req.Context()) == "one" {
+		if Presented(req.Header.Values("Authorization")) == reader {
 			ended <- context.Cause(req.Context())
 		}
 		_, _ = io.WriteString(w, "last\n")
