@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline"
-	"github.com/strandline/strandline/internal/base/linehook"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -44,11 +42,12 @@ func TestPartitionKeepsNativeTransactionIDs(t *testing.T) {
 			t.Errorf("got the offsets %s, want %s", got, want)
 		}
 	}
-	asCommand := linehook.With(ctx, httpapi.ExplicitTxn)
+	asCommand, err := strandline.CommandClient(db)
+	noError(t, err)
 	for _, o := range []strandline.ReadOptions{{}, {Follow: true, Limit: 2}} {
 		check("[-1 -1]", db.Rows(ctx, partition, o))
 		check("[-1 -1]", db.Client().Rows(ctx, partition, o))
-		check("[0 1]", db.Client().Rows(asCommand, partition, o))
-		check("[-1 -1]", db.Client().Rows(asCommand, "plain", o))
+		check("[0 1]", asCommand.Rows(ctx, partition, o))
+		check("[-1 -1]", asCommand.Rows(ctx, "plain", o))
 	}
 }

@@ -12,8 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-
-	"github.com/strandline/strandline/internal/base/linehook"
 )
 
 // maxAnswer bounds an answer that is a document: 10,000 consumers, many times over.
@@ -46,7 +44,7 @@ type answer struct {
 	body   []byte        // of a document, whole
 	lines  io.ReadCloser // of a call that streams
 	cut    context.CancelFunc
-	txnOf  linehook.Txn // may be nil
+	txnOf  func(line []byte) ([]byte, error) // Config.PartitionTxn
 
 	uncertain bool // an earlier attempt may have been carried out
 }
@@ -108,7 +106,7 @@ func (c *Client) exchange(ctx context.Context, q *call, base string) (*answer, e
 	}
 	a := &answer{server: base, status: resp.StatusCode, header: resp.Header}
 	if q.streams && resp.StatusCode == http.StatusOK {
-		a.lines, a.cut, a.txnOf = resp.Body, cut, linehook.Of(ctx)
+		a.lines, a.cut, a.txnOf = resp.Body, cut, c.cfg.PartitionTxn
 		return a, nil
 	}
 	defer cut()

@@ -86,6 +86,10 @@ type Config struct {
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that may
 	// be incomplete, are warnings. Default: none.
 	Logger *slog.Logger
+	// PartitionTxn, if set, supplies the Txn of each row that is read from a Kafka partition. It gets
+	// the row's NDJSON line, which has the offset, key and headers that Row lacks, and must not keep it.
+	// Its error fails the read.
+	PartitionTxn func(line []byte) ([]byte, error)
 }
 
 // Client talks to the servers of one deployment. It is safe for concurrent use, has no

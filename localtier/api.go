@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/wal"
@@ -76,6 +77,9 @@ type Options struct {
 	// ProducerCache is a directory for copies of the producer tables of earlier epochs, which a
 	// start without the bucket needs. If it is empty, none are kept.
 	ProducerCache string
+	// Network is how an automatic writer in a server probes the others. A program that embeds a
+	// writer and forwards nothing leaves it zero, and every writer then counts as reachable.
+	Network assign.Network
 
 	unchecked bool              // the witness was unreachable at Open; see unchecked.go
 	task      wakeup.Task       // from the context of Open

@@ -79,7 +79,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	w.auto = &assigner{
 		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
-		trust: trust{heard: lease.Lease{Life: assign.Trust, Now: time.Now}}, prober: assign.NewProber(ctx),
+		trust: trust{heard: lease.Lease{Life: assign.Trust, Now: time.Now}}, prober: assign.NewProber(o.Network),
 	}
 	if o.unchecked {
 		w.auto.bucketErr = witness.ErrUnchecked // until the first probe

@@ -1,7 +1,6 @@
 package localtier
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,12 +32,12 @@ const fleetLease = time.Minute
 // fleet runs automatic writers in virtual time.
 type fleet struct {
 	*testing.T
-	root    string
-	cat     *memory.Catalog
-	mem     *memstore.Driver
-	top     catalog.Topology
-	ahead   atomic.Int64    // of the catalog's clock
-	opening context.Context // if set, the context of Open
+	root   string
+	cat    *memory.Catalog
+	mem    *memstore.Driver
+	top    catalog.Topology
+	ahead  atomic.Int64   // of the catalog's clock
+	probes assign.Network // of the next writer that starts
 
 	mu      sync.Mutex
 	members []*fleetWriter
@@ -93,7 +92,8 @@ func (f *fleet) start(name string, change ...func(*Options)) *fleetWriter {
 	}
 	w.classes = o.Classes
 	var err error
-	w.Writer, err = Open(cmp.Or(f.opening, f.Context()), o)
+	o.Network = f.probes
+	w.Writer, err = Open(f.Context(), o)
 	noError(f.T, err)
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -37,7 +37,7 @@ func withNetwork(t *testing.T, name string, shards uint32, test func(*network)) 
 func (n *network) join(name string, change ...func(*Options)) *fleetWriter {
 	n.arrival = assign.NewArrival(name)
 	monitor := isolation.NewMonitor(nil, slog.New(slog.DiscardHandler))
-	n.opening = assign.WithNetwork(n.Context(), assign.Network{Run: name, Arrival: n.arrival, Isolation: monitor, Identify: func(ctx context.Context, address string) (string, error) {
+	n.probes = assign.Network{Run: name, Arrival: n.arrival, Isolation: monitor, Identify: func(ctx context.Context, address string) (string, error) {
 		for _, from := range []string{name, "*"} {
 			if run, ok := n.routes.Load(from + " " + address); ok && run == "" {
 				<-ctx.Done()
@@ -49,7 +49,7 @@ func (n *network) join(name string, change ...func(*Options)) *fleetWriter {
 			}
 		}
 		return address, nil
-	}, Partitions: func(uint32) []int { return *cmp.Or(n.weights.Load(), new([]int)) }})
+	}, Partitions: func(uint32) []int { return *cmp.Or(n.weights.Load(), new([]int)) }}
 	return n.start(name, change...)
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/absorb"
-	"github.com/strandline/strandline/internal/base/staged"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -67,8 +66,9 @@ func (s *shardLog) place(ctx context.Context, p parcel) (absorb.Standing, error)
 
 // send streams the bundle into a create-once write.
 func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.Footer, error) {
+	var awaitSync func(context.Context) error
 	if p.turn.syncing != nil {
-		ctx = staged.Until(ctx, p.turn.syncing.wait) // the slot must not be visible before the log is durable
+		awaitSync = p.turn.syncing.wait // the slot must not be visible before the log is durable
 	}
 	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
 		Meta: s.summaries.metadata(ctx, p),
@@ -78,7 +78,8 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 			}
 			return awaitClosed(ctx, p.turn.send)
 		},
-		OnDone: s.unfinished.forgetUpload,
+		OnDone:        s.unfinished.forgetUpload,
+		BeforeVisible: awaitSync,
 		BeforeComplete: func(ctx context.Context) error {
 			p.turn.partsSent()
 			if err := awaitClosed(ctx, p.turn.complete); err != nil {

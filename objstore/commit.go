@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/strandline/strandline/internal/base/staged"
 )
 
 // Commit publishes the object create-once: one plain PUT if all bytes fit a part
@@ -31,7 +29,7 @@ func (w *Writer) Commit() (Info, error) {
 	if w.err = w.parts.Wait(); w.err != nil {
 		return Info{}, w.giveUp(w.err)
 	}
-	if err := staged.Wait(w.ctx); err != nil {
+	if err := w.beforeVisible(); err != nil {
 		return Info{}, w.giveUp(err)
 	}
 	if err := w.before(); err != nil {
@@ -54,30 +52,32 @@ func (w *Writer) Commit() (Info, error) {
 
 func (w *Writer) commitPlain() (Info, error) {
 	w.closed = true
-	if err := w.awaitStagedPut(); err != nil {
+	opts := PutOptions{IfNoneMatch: true, Meta: withNonce(w.opts.Meta, w.nonce)}
+	if d, ok := w.s.driver.(stagingDriver); ok && d.StagesPutsOf(w.s.driver) {
+		opts.BeforeVisible = w.opts.BeforeVisible
+	} else if err := w.beforeVisible(); err != nil {
 		return Info{}, err
 	}
 	if err := w.before(); err != nil {
 		return Info{}, err
 	}
 	return w.s.publish(w.ctx, publication{op: OpPut, key: w.key, nonce: w.nonce, before: w.before, call: func(ctx context.Context) (Info, error) {
-		return w.s.put(ctx, w.key, w.cur, PutOptions{IfNoneMatch: true, Meta: withNonce(w.opts.Meta, w.nonce)})
+		return w.s.put(ctx, w.key, w.cur, opts)
 	}})
 }
 
-// stagingDriver is a Driver whose Put calls staged.Wait between storing the bytes and publishing them.
+// stagingDriver is a Driver whose Put calls PutOptions.BeforeVisible between storing the bytes and publishing them.
 type stagingDriver interface {
 	// StagesPutsOf is true only for the receiver itself. A wrapper that embeds it inherits the
-	// method, but may replace the context or also write elsewhere.
+	// method, but may replace the options or also write elsewhere.
 	StagesPutsOf(Driver) bool
 }
 
-// awaitStagedPut waits for the caller's condition before the PUT, unless the driver waits during it.
-func (w *Writer) awaitStagedPut() error {
-	if d, ok := w.s.driver.(stagingDriver); ok && d.StagesPutsOf(w.s.driver) {
+func (w *Writer) beforeVisible() error {
+	if w.opts.BeforeVisible == nil {
 		return nil
 	}
-	return staged.Wait(w.ctx)
+	return w.opts.BeforeVisible(w.ctx)
 }
 
 func (w *Writer) complete() (Info, error) {

@@ -24,6 +24,9 @@ type PutOptions struct {
 	IfNoneMatch bool   // create-once
 	IfMatch     string // replace exactly this ETag
 	Meta        map[string]string
+	// BeforeVisible passes UploadOptions.BeforeVisible to a driver that stages its puts, as fsstore
+	// does. Only a Writer sets it, and other drivers ignore it.
+	BeforeVisible func(ctx context.Context) error
 }
 
 // Range selects bytes. Length < 0: to the end. Offset < 0: the last -Offset

@@ -31,6 +31,10 @@ type UploadOptions struct {
 	BeforeComplete func(ctx context.Context) error
 	// Concurrency, if positive, lowers Config.Concurrency for this upload.
 	Concurrency int
+	// BeforeVisible is called at least once before the object becomes visible; its error fails the
+	// write. It may block. A directory calls it after the object's file is written and synced, and
+	// other stores before the request that publishes.
+	BeforeVisible func(ctx context.Context) error
 }
 
 // Writer creates one object of a length not known ahead: what is written and the

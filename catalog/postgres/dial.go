@@ -46,11 +46,17 @@ func newDialer(connectTimeout, statementTimeout time.Duration) *dialer {
 	return d
 }
 
-type migratingKey struct{}
-
-// migrating gives the connections that are opened with the returned context migrationTimeout.
-func migrating(ctx context.Context) context.Context {
-	return context.WithValue(ctx, migratingKey{}, true)
+// forMigrations returns a copy of config whose connections wait up to migrationTimeout for a response.
+func forMigrations(config *pgx.ConnConfig) *pgx.ConnConfig {
+	patient := config.Copy()
+	patient.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := config.DialFunc(ctx, network, address)
+		if timed, ok := conn.(*timedConn); ok {
+			timed.migrating = true
+		}
+		return conn, err
+	}
+	return patient
 }
 
 func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
@@ -63,7 +69,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, err
 	}
 	// The driver bounds a login by connectTimeout itself, but not a cancel request.
-	return &timedConn{Conn: raw, dialer: d, migrating: ctx.Value(migratingKey{}) != nil, next: d.connectTimeout + time.Second}, nil
+	return &timedConn{Conn: raw, dialer: d, next: d.connectTimeout + time.Second}, nil
 }
 
 // timedConn closes itself when a read or write has made no progress for too long. It does not

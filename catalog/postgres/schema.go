@@ -52,14 +52,16 @@ const (
 func migrate(ctx context.Context, config *pgx.ConnConfig, schema string, from fs.FS) (err error) {
 	config = config.Copy()
 	config.OnNotice = nil // "already exists, skipping"
-	db := stdlib.OpenDB(*config, stdlib.OptionAfterConnect(func(ctx context.Context, c *pgx.Conn) error {
+	setUp := stdlib.OptionAfterConnect(func(ctx context.Context, c *pgx.Conn) error {
 		_, err := c.Exec(ctx, setKeepalives+"; SET search_path = "+pgx.Identifier{schema}.Sanitize())
 		return err
-	}))
-	defer func() { err = errors.Join(err, db.Close()) }()
+	})
+	db, patient := stdlib.OpenDB(*config, setUp), stdlib.OpenDB(*forMigrations(config), setUp)
+	patient.SetMaxIdleConns(0) // a retry must not wait for an hour on a connection to the old server
+	defer func() { err = errors.Join(err, db.Close(), patient.Close()) }()
 	var away backoff
 	for {
-		err := migrateOn(ctx, db, schema, from)
+		err := migrateOn(ctx, db, patient, schema, from)
 		if err == nil || catalog.KindOf(err) != nil || !gone(err) && !conflicted(err) {
 			return mapError("open", err)
 		}
@@ -70,7 +72,8 @@ func migrate(ctx context.Context, config *pgx.ConnConfig, schema string, from fs
 	}
 }
 
-func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error {
+// migrateOn checks the version through db, and connects through patient only to run migrations.
+func migrateOn(ctx context.Context, db, patient *sql.DB, schema string, from fs.FS) error {
 	// A user that may not create schemas uses one that was made for it.
 	var stands bool
 	if err := db.QueryRowContext(ctx, "SELECT count(*) > 0 FROM information_schema.schemata WHERE schema_name = $1", schema).Scan(&stands); err != nil {
@@ -94,8 +97,12 @@ func migrateOn(ctx context.Context, db *sql.DB, schema string, from fs.FS) error
 	case have >= want:
 		return nil // no lock is taken at an ordinary start
 	}
-	db.SetMaxIdleConns(0) // the idle connection has the ordinary timeout
-	_, err = p.Up(migrating(ctx))
+	db.SetMaxIdleConns(0) // frees its connection for the migration
+	p, err = provider(patient, from)
+	if err != nil {
+		return err
+	}
+	_, err = p.Up(ctx)
 	return err
 }
 

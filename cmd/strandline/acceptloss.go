@@ -51,7 +51,7 @@ func (a *app) acceptLossCommand() *cobra.Command {
 			if f.yes && !f.dryRun {
 				m = node.ModeWrite
 			}
-			t, err := b.open(cmd.Context(), m)
+			t, err := b.open(cmd.Context(), a, m)
 			if err != nil {
 				return err
 			}

@@ -127,7 +127,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	if r.flags.config.DryRun {
 		mode = node.ModeRead
 	}
-	t, err := r.backend.openWith(ctx, mode, open)
+	t, err := r.backend.openWith(ctx, a, mode, open)
 	if err != nil {
 		return err
 	}

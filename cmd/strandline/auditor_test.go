@@ -59,7 +59,7 @@ func TestAlarmsStandInStatus(t *testing.T) {
 	up := startUp(t, dir, "--shards", "1")
 	up.end(t)
 	b := backendFlags{dir: dir}
-	tr, err := b.open(t.Context(), node.ModeWrite)
+	tr, err := b.open(t.Context(), &app{}, node.ModeWrite)
 	if err != nil {
 		t.Fatal(err)
 	}

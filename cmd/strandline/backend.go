@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
 )
 
@@ -28,7 +27,7 @@ type backendFlags struct {
 	// sqliteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
 	sqliteCacheBytes int64
 	// prove is asked about the stores before anything is written to them; nil: not asked.
-	prove func(ctx context.Context, classes objstore.Classes) error
+	prove node.CheckFunc
 	cache throughCache
 	// patient is for a service that writes: of a class with several buckets all but the
 	// first may be away.
@@ -69,35 +68,24 @@ func (b *backendFlags) config() (node.Config, error) {
 	}, err
 }
 
-func (b *backendFlags) open(ctx context.Context, m node.Mode) (*tier, error) {
-	return b.openWith(ctx, m, node.Open)
+func (b *backendFlags) open(ctx context.Context, a *app, m node.Mode) (*tier, error) {
+	return b.openWith(ctx, a, m, node.Open)
 }
 
-func (b *backendFlags) openWith(ctx context.Context, m node.Mode, open func(context.Context, node.Config, node.Mode) (*node.Node, error)) (*tier, error) {
+func (b *backendFlags) openWith(ctx context.Context, a *app, m node.Mode, open func(context.Context, node.Config, node.Mode) (*node.Node, error)) (*tier, error) {
 	cfg, err := b.config()
 	if err != nil {
 		return nil, err
 	}
 	if cfg.Logger == nil {
-		cfg.Logger, _ = ctx.Value(warningsKey{}).(*slog.Logger)
+		cfg.Logger, _ = a.loggerFrom(slog.LevelWarn) // commands that log reject an invalid level
 	}
 	n, err := open(ctx, cfg, m)
 	if err != nil {
 		return nil, err
 	}
-	hintFromCatalog(ctx, n.Direct)
+	a.hint.fromCatalog(ctx, n.Direct)
 	return &tier{Node: n}, nil
-}
-
-type warningsKey struct{}
-
-// withWarnings makes commands without a logger of their own report the warnings of openWith.
-func (a *app) withWarnings(ctx context.Context) context.Context {
-	log, err := a.loggerFrom(slog.LevelWarn)
-	if err != nil {
-		return ctx // commands that log reject the invalid level
-	}
-	return context.WithValue(ctx, warningsKey{}, log)
 }
 
 // throughCache says where the object cache is (03 §11).
@@ -135,7 +123,7 @@ func (a *app) openCold(ctx context.Context, b *backendFlags) (_ *tier, err error
 	if b.cache.log, err = a.loggerFrom(slog.LevelWarn); err != nil {
 		return nil, err
 	}
-	return b.open(ctx, node.ModeCold)
+	return b.open(ctx, a, node.ModeCold)
 }
 
 // proving is the doctor's short form at the start of whoever writes or deletes.

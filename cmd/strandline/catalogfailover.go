@@ -66,7 +66,7 @@ func (a *app) catalogFailoverCommand() *cobra.Command {
 		if len(args) > 0 || dismiss {
 			mode = node.ModeWrite
 		}
-		t, err := backend.open(ctx, mode)
+		t, err := backend.open(ctx, a, mode)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -51,6 +52,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 		OnRetry: func(op string, err error) {
 			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
+		PartitionTxn:      httpapi.ExplicitTxn,
 		OnIncomplete:      func(string) { a.warnIncomplete(errServedCold) },
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
 	}, nil

@@ -23,7 +23,7 @@ func (a *app) quarantineDismiss() *cobra.Command {
 			"With the ID of a departed writer's volume, it only removes that volume from status.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			t, err := b.open(cmd.Context(), node.ModeWrite)
+			t, err := b.open(cmd.Context(), a, node.ModeWrite)
 			if err != nil {
 				return err
 			}

@@ -39,7 +39,7 @@ func (a *app) eventsCommand() *cobra.Command {
 					return a.printEvents(page)
 				})
 			}
-			t, err := tg.backend.open(cmd.Context(), node.ModeRead)
+			t, err := tg.backend.open(cmd.Context(), a, node.ModeRead)
 			if err != nil {
 				return err
 			}

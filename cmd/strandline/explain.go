@@ -50,7 +50,7 @@ func (a *app) explain(ctx context.Context, tg target, q broker.Question) (e *che
 		e = &check.Explanation{}
 		return e, a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error { return c.Explain(ctx, client.Question(q), e) })
 	}
-	t, err := tg.backend.open(ctx, node.ModeRead)
+	t, err := tg.backend.open(ctx, a, node.ModeRead)
 	if err != nil {
 		return nil, err
 	}

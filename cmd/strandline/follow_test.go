@@ -287,7 +287,7 @@ func TestSince(t *testing.T) {
 	cli(t, "", "cat", "none", "--since", "1h", "--dir", dir).want(t, exitFailed, "no such stream")
 	var b backendFlags
 	b.dir = dir
-	tier, err := b.open(t.Context(), node.ModeRead)
+	tier, err := b.open(t.Context(), &app{}, node.ModeRead)
 	if err != nil {
 		t.Fatal(err)
 	}

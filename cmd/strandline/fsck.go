@@ -59,7 +59,7 @@ func (a *app) fsckCommand() *cobra.Command {
 }
 
 func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config) (err error) {
-	t, err := b.open(ctx, node.ModeRead)
+	t, err := b.open(ctx, a, node.ModeRead)
 	if err != nil {
 		return err
 	}

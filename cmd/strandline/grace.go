@@ -42,7 +42,7 @@ func (a *app) grace(ctx context.Context, f *graceFlags) (err error) {
 	if f.given("read-grace") || f.given("orphan-grace") {
 		m = node.ModeWrite
 	}
-	t, err := f.backend.open(ctx, m)
+	t, err := f.backend.open(ctx, a, m)
 	if err != nil {
 		return err
 	}

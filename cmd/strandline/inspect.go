@@ -104,7 +104,7 @@ func (a *app) inspectFile(path string, list int) (err error) {
 // inspectKey describes an object of the bucket; the small records are printed as
 // they stand, once they prove valid.
 func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string, list int, rows bool) (err error) {
-	t, err := b.openWith(ctx, node.ModeRead, node.OpenWithoutCatalog)
+	t, err := b.openWith(ctx, a, node.ModeRead, node.OpenWithoutCatalog)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func (a *app) printObjectRows(ctx context.Context, b *backendFlags, store *objst
 	}
 	p := newRowPrinter(a, true)
 	outcomes := sync.OnceValue(func() *txn.View {
-		view, err := readOutcomes(ctx, b)
+		view, err := a.readOutcomes(ctx, b)
 		if err != nil {
 			fmt.Fprintf(a.err, "strandline: the outcomes of Kafka transactions are unknown: %v\n", err)
 		}
@@ -47,8 +47,8 @@ func (a *app) printObjectRows(ctx context.Context, b *backendFlags, store *objst
 	return firstOf(p.flush(), failed)
 }
 
-func readOutcomes(ctx context.Context, b *backendFlags) (_ *txn.View, err error) {
-	t, err := b.open(ctx, node.ModeRead)
+func (a *app) readOutcomes(ctx context.Context, b *backendFlags) (_ *txn.View, err error) {
+	t, err := b.open(ctx, a, node.ModeRead)
 	if err != nil {
 		return nil, err
 	}

@@ -139,7 +139,7 @@ const auditStep = time.Minute
 func (l *lifeCycle) startAuditor() {
 	ctx := l.t.Context()
 	backend := backendFlags{catalog: "sqlite://" + l.catalogPath, stores: []string{l.storeURL}}
-	opened, err := backend.open(ctx, node.ModeWrite)
+	opened, err := backend.open(ctx, &app{}, node.ModeWrite)
 	l.must(err)
 	l.t.Cleanup(func() { l.must(opened.Close()) })
 	l.bucket = opened.Classes[string(segment.ClassStandard)].First()

@@ -45,7 +45,7 @@ func (a *app) minAckCommand() *cobra.Command {
 		if len(args) > 0 {
 			mode = node.ModeWrite
 		}
-		t, err := backend.open(ctx, mode)
+		t, err := backend.open(ctx, a, mode)
 		if err != nil {
 			return err
 		}

@@ -49,12 +49,12 @@ func (a *app) mirrorCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	var f mirrorFlags
-	enable := f.command("enable", node.ModeWrite, a.enableMirror)
+	enable := f.command(a, "enable", node.ModeWrite, a.enableMirror)
 	enable.Short = "Enable the mirror, and make mirrored the default acknowledgement"
 	enable.Long = "Needs a PostgreSQL catalog, and a role that may create tables in its schema. Processes of older versions stop working until " +
 		"the mirror is disabled, so upgrade all of them first. Running writers without --ack switch to mirrored before the command returns."
 	enable.Flags().StringVar(&f.minAck, "min-ack", "", "also set the minimum acknowledgement, as strandline min-ack does")
-	disable := f.command("disable", node.ModeWrite, a.disableMirror)
+	disable := f.command(a, "disable", node.ModeWrite, a.disableMirror)
 	disable.Short = "Upload the mirrored rows, delete their keys and disable the mirror"
 	disable.Long = "Asks each shard's owner to upload its mirrored rows, and waits until they are published. A shard whose writer is down needs a new owner first. " +
 		"Afterwards, writers without --ack acknowledge locally, or wait for the bucket if a minimum acknowledgement is set. " +
@@ -64,7 +64,7 @@ func (a *app) mirrorCommand() *cobra.Command {
 	for _, change := range []*cobra.Command{enable, disable} {
 		change.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	}
-	status := f.command("status", node.ModeRead, a.showMirror)
+	status := f.command(a, "status", node.ModeRead, a.showMirror)
 	status.Short = "Show whether the mirror is enabled, and which rows it holds"
 	cmd.AddCommand(enable, disable, status)
 	return cmd
@@ -78,12 +78,12 @@ type mirrorRun struct {
 	unsupported bool
 }
 
-func (f *mirrorFlags) command(name string, mode node.Mode, run func(context.Context, *mirrorRun) error) *cobra.Command {
+func (f *mirrorFlags) command(a *app, name string, mode node.Mode, run func(context.Context, *mirrorRun) error) *cobra.Command {
 	var backend backendFlags
 	cmd := &cobra.Command{Use: name, Args: cobra.NoArgs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		ctx, r := cmd.Context(), &mirrorRun{flags: f}
-		if r.tier, err = backend.open(ctx, mode); err != nil {
+		if r.tier, err = backend.open(ctx, a, mode); err != nil {
 			return err
 		}
 		defer func() { err = closing(err, r.tier) }()

@@ -92,7 +92,7 @@ func (a *app) readerUntil(ctx context.Context, r *readerFlags, log *slog.Logger)
 		return err
 	}
 	r.backend.cache.log = log
-	t, err := r.backend.openWith(ctx, node.ModeCold, node.OpenWhenCreated)
+	t, err := r.backend.openWith(ctx, a, node.ModeCold, node.OpenWhenCreated)
 	if err != nil {
 		return ignoreCancel(ctx, err)
 	}

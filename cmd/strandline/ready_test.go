@@ -78,7 +78,7 @@ func TestPoisonedWriterIsNotReady(t *testing.T) {
 	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: drainTime}, backend: backendFlags{dir: t.TempDir()}}
 	o.otlp.attribute, o.otlp.stream = "service.name", "logs"
 	o.writer.WAL.FS = fs
-	tr, err := o.backend.open(ctx, node.ModeCreate)
+	tr, err := o.backend.open(ctx, &app{}, node.ModeCreate)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ func (a *app) retentionConfirm() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		t, err := b.open(cmd.Context(), node.ModeWrite)
+		t, err := b.open(cmd.Context(), a, node.ModeWrite)
 		if err != nil {
 			return err
 		}

@@ -10,9 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/base/linehook"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/settings"
 )
 
@@ -48,7 +46,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	root.SetIn(s.in)
 	root.SetOut(s.out)
 	root.SetErr(s.err)
-	err := a.explainDefaultServer(interrupted(ctx, root.ExecuteContext(linehook.With(ctx, httpapi.ExplicitTxn))))
+	err := a.explainDefaultServer(interrupted(ctx, root.ExecuteContext(ctx)))
 	if err == nil {
 		return exitOK
 	}
@@ -69,7 +67,6 @@ func (a *app) root() *cobra.Command {
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			err := a.prepare(cmd, args)
 			a.hint = a.newTopicHint(cmd, args)
-			cmd.SetContext(context.WithValue(a.withWarnings(cmd.Context()), topicHintKey{}, a.hint))
 			return err
 		},
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},

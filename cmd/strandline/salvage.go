@@ -50,7 +50,7 @@ func (a *app) salvageCommand() *cobra.Command {
 			if (len(args) == 1) == f.all {
 				return usage("use either DIRECTORY or --all; usage: %s", cmd.UseLine())
 			}
-			t, err := f.backend.open(cmd.Context(), node.ModeWrite)
+			t, err := f.backend.open(cmd.Context(), a, node.ModeWrite)
 			if errors.Is(err, check.ErrNoDeployment) { // its own advice is to create one
 				return fmt.Errorf("nothing was salvaged from %s: %w; pass the --dir, and any --catalog and --store, of the strandline up or writer that has the rows",
 					cmp.Or(f.backend.dir, node.DefaultDir()), check.ErrNoDeployment)

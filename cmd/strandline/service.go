@@ -267,9 +267,9 @@ func (s *service) openWriter(ctx context.Context, top catalog.Topology, address 
 	o.Auto, o.Shards, o.Address, o.Steal = s.auto, shards, s.advertised(address), s.flags.steal
 	o.Config, o.Trace, o.OnRetry = memlimit.Current().Writer(s.flags.writerConfig(), top.Shards), s.tier.watch.Appends(), s.onRetry
 	if s.auto {
-		ctx = assign.WithNetwork(ctx, assign.Network{
+		o.Network = assign.Network{
 			Run: s.runID, Identify: s.remote.Identify, Arrival: s.arrival, Isolation: s.isolation, Partitions: s.stack.Topics.PartitionsPerShard,
-		})
+		}
 	}
 	return localtier.Open(ctx, o)
 }

@@ -29,7 +29,7 @@ func (a *app) statusCommand() *cobra.Command {
 			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			read := catalogStatus
+			read := a.catalogStatus
 			if tg.at.server != "" {
 				read = a.serverStatus
 			}

@@ -52,11 +52,11 @@ func (p writerProbe) Ready(ctx context.Context, address string) error {
 }
 
 // catalogStatus reads the status without a server, and queries the writers itself.
-func catalogStatus(ctx context.Context, tg target, q broker.StatusQuery) (_ *health.Report, err error) {
+func (a *app) catalogStatus(ctx context.Context, tg target, q broker.StatusQuery) (_ *health.Report, err error) {
 	if _, err := tg.at.caller.open(); err != nil { // a usage error comes first
 		return nil, err
 	}
-	t, err := tg.backend.open(ctx, node.ModeRead)
+	t, err := tg.backend.open(ctx, a, node.ModeRead)
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func (a *app) withRoute(ctx context.Context, tg target, mode node.Mode, atServer
 	if tg.at.server != "" {
 		return asked(atServer.on(a.newClientWith(tg.at.server, &tg.at.caller, cmp.Or(tg.patience, commandPatience))))
 	}
-	t, err := tg.backend.open(ctx, mode)
+	t, err := tg.backend.open(ctx, a, mode)
 	if err != nil {
 		return err
 	}

@@ -35,8 +35,6 @@ type topicHint struct {
 	answered, shown atomic.Bool
 }
 
-type topicHintKey struct{}
-
 // newTopicHint returns nil unless the command names streams, by a name that a topic can have.
 func (a *app) newTopicHint(cmd *cobra.Command, args []string) *topicHint {
 	h := &topicHint{app: a, cmd: cmd, args: args}
@@ -62,9 +60,8 @@ func (a *app) newTopicHint(cmd *cobra.Command, args []string) *topicHint {
 	return h
 }
 
-// hintFromCatalog is for a command that has opened the deployment itself.
-func hintFromCatalog(ctx context.Context, cat catalog.Catalog) {
-	h, _ := ctx.Value(topicHintKey{}).(*topicHint)
+// fromCatalog is for a command that has opened the deployment itself. h may be nil.
+func (h *topicHint) fromCatalog(ctx context.Context, cat catalog.Catalog) {
 	if h == nil || h.answered.Swap(true) {
 		return
 	}

@@ -47,7 +47,7 @@ func (a *app) topologyShow() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List the epochs with their state, shards and retention", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			t, err := b.open(cmd.Context(), node.ModeRead)
+			t, err := b.open(cmd.Context(), a, node.ModeRead)
 			if err != nil {
 				return err
 			}

@@ -247,7 +247,7 @@ func reshardTo(t *testing.T, flags []string, shards uint32, at func(string) erro
 	f := &topologyFlags{shards: shards, drain: time.Minute, given: func(name string) bool { return name == "shards" }}
 	f.backend.catalog = flags[1]
 	f.backend.stores = []string{flags[3]}
-	tr, err := f.backend.open(t.Context(), node.ModeCreate)
+	tr, err := f.backend.open(t.Context(), &app{}, node.ModeCreate)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 			return err
 		}
 	}
-	t, err := f.open(ctx)
+	t, err := f.open(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -70,14 +70,14 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 }
 
 // open creates the catalog where a first epoch is to begin.
-func (f *topologyFlags) open(ctx context.Context) (*tier, error) {
+func (f *topologyFlags) open(ctx context.Context, a *app) (*tier, error) {
 	if f.dryRun {
-		return f.backend.open(ctx, node.ModeRead)
+		return f.backend.open(ctx, a, node.ModeRead)
 	}
 	if f.changesEpoch() {
-		return f.backend.open(ctx, node.ModeCreate)
+		return f.backend.open(ctx, a, node.ModeCreate)
 	}
-	return f.backend.open(ctx, node.ModeWrite)
+	return f.backend.open(ctx, a, node.ModeWrite)
 }
 
 // change is what the flags request.

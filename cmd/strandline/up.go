@@ -79,7 +79,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	u.owner.backend.fullFsync = u.owner.writer.WAL.FullFsync
 	u.proving.on(&u.owner.backend, log, false)
 	u.owner.backend.cache.log, u.owner.backend.patient = log, true
-	t, err := u.owner.backend.open(ctx, node.ModeCreate)
+	t, err := u.owner.backend.open(ctx, a, node.ModeCreate)
 	if err != nil {
 		return err
 	}

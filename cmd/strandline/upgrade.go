@@ -42,7 +42,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 	backend.register(cmd.Flags())
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		t, err := backend.open(cmd.Context(), node.ModeWrite)
+		t, err := backend.open(cmd.Context(), a, node.ModeWrite)
 		if err != nil {
 			return err
 		}

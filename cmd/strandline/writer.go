@@ -148,7 +148,7 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	w.owner.backend.fullFsync = w.owner.writer.WAL.FullFsync
 	w.proving.on(&w.owner.backend, log, false)
 	w.owner.backend.cache.log, w.owner.backend.patient = log, true
-	t, err := w.owner.backend.open(ctx, node.ModeCreate)
+	t, err := w.owner.backend.open(ctx, a, node.ModeCreate)
 	if err != nil {
 		return err
 	}

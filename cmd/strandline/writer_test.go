@@ -161,7 +161,7 @@ func TestRFC0008_10_ListenerOpensAfterRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: drainTime}, backend: backendFlags{dir: dir}}
-	tr, err := o.backend.open(ctx, node.ModeCreate)
+	tr, err := o.backend.open(ctx, &app{}, node.ModeCreate)
 	if err != nil {
 		t.Fatal(err)
 	}

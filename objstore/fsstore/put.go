@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/internal/base/staged"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -36,8 +35,10 @@ func (d *Driver) Put(ctx context.Context, key string, body io.ReadSeeker, size i
 		return objstore.Info{}, fsError(string(op), key, err)
 	}
 	defer closeTemp(tmp)
-	if err := staged.Wait(ctx); err != nil {
-		return objstore.Info{}, &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrUnavailable, Err: errors.Join(err, os.Remove(tmp.Name()))}
+	if opts.BeforeVisible != nil {
+		if err := opts.BeforeVisible(ctx); err != nil {
+			return objstore.Info{}, &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrUnavailable, Err: errors.Join(err, os.Remove(tmp.Name()))}
+		}
 	}
 	if err := d.publish(ctx, op, key, tmp.Name(), opts); err != nil {
 		return objstore.Info{}, err

@@ -21,11 +21,11 @@ func (p *process) runID() string {
 	return fmt.Sprint(p.name, "/", p.life)
 }
 
-// probing returns the context for opening the process's writer.
-func (p *process) probing(ctx context.Context) context.Context {
+// probing returns how the process's writer probes the others.
+func (p *process) probing() assign.Network {
 	s := p.sim
 	if !s.cfg.probes {
-		return ctx
+		return assign.Network{}
 	}
 	s.mu.Lock()
 	s.probed[p.name] = p
@@ -34,7 +34,7 @@ func (p *process) probing(ctx context.Context) context.Context {
 	if s.cfg.brokers && !s.cfg.topics {
 		identify = (&httpapi.Remote{Transport: transport{p}}).Identify
 	}
-	return assign.WithNetwork(ctx, assign.Network{Run: p.runID(), Identify: func(ctx context.Context, address string) (string, error) {
+	return assign.Network{Run: p.runID(), Identify: func(ctx context.Context, address string) (string, error) {
 		run, err := identify(ctx, address)
 		p.noteProbe(address, run)
 		if err == nil {
@@ -43,7 +43,7 @@ func (p *process) probing(ctx context.Context) context.Context {
 			p.hit("probe failed")
 		}
 		return run, err
-	}})
+	}}
 }
 
 // identify answers a probe from the state of the process at an address.

@@ -339,7 +339,8 @@ func (p *process) openWriter(ctx context.Context, t catalog.Topology) (*localtie
 	p.served++
 	o.Auto = p.automatic()
 	o.Steal = !o.Auto && p.rand("steal", p.served).IntN(8) == 0
-	w, err := localtier.Open(p.probing(ctx), o)
+	o.Network = p.probing()
+	w, err := localtier.Open(ctx, o)
 	p.hit("open " + p.outcome(err))
 	if err != nil {
 		p.sim.check.openFailed(p, err)

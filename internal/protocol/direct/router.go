@@ -35,7 +35,9 @@ func (r *Router) local() http.RoundTripper {
 
 // Local returns a client that uses only the catalog and bucket.
 func (r *Router) Local() (*client.Client, error) {
-	return client.New(client.Config{URL: localURL, HTTP: &http.Client{Transport: r.local()}, Patience: r.Patience})
+	return client.New(client.Config{
+		URL: localURL, HTTP: &http.Client{Transport: r.local()}, Patience: r.Patience, PartitionTxn: httpapi.ExplicitTxn,
+	})
 }
 
 // Admin runs f at an owner. If that is unreachable or refuses the token, served is false and err is the cause.

@@ -109,23 +109,34 @@ type forwarding struct {
 	appends bool
 	w       http.ResponseWriter
 	r       *http.Request
-	body    []byte          // as it was sent
-	session *broker.Session // of the last local attempt
-	moved   error           // why that attempt wrote no response
+	body    []byte // as it was sent
 }
 
-type forwardingKey struct{}
+// localAttempt is the response writer of one attempt to serve a forwarding here. The route uses
+// its session, and writes no response if the shard has moved.
+type localAttempt struct {
+	http.ResponseWriter
+	session *broker.Session
+	appends bool
+	moved   error // why the route wrote no response
+}
+
+// Unwrap is for http.ResponseController.
+func (a *localAttempt) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // retriedElsewhere reports whether an error is left to the forwarding instead of being sent.
-func retriedElsewhere(r *http.Request, err error) bool {
-	f, ok := r.Context().Value(forwardingKey{}).(*forwarding)
-	if ok && !f.appends && errors.Is(err, localtier.ErrClosed) {
-		err = localtier.ErrClosed
-	}
-	if !ok || !broker.Moved(err) {
+func retriedElsewhere(w http.ResponseWriter, err error) bool {
+	attempt, ok := w.(*localAttempt)
+	if !ok {
 		return false
 	}
-	f.moved = err
+	if !attempt.appends && errors.Is(err, localtier.ErrClosed) {
+		err = localtier.ErrClosed
+	}
+	if !broker.Moved(err) {
+		return false
+	}
+	attempt.moved = err
 	return true
 }
 
@@ -172,18 +183,18 @@ func mayBeReleasedClient(h http.Header) bool {
 
 // serve runs the route here. With an error, it has written no response.
 func (f *forwarding) serve(session *broker.Session) error {
-	r := f.r.WithContext(context.WithValue(f.r.Context(), forwardingKey{}, f))
+	r := *f.r // each attempt has its own Body
 	if f.body != nil {
 		r.Body = io.NopCloser(bytes.NewReader(f.body))
 	}
-	f.session, f.moved = session, nil
-	f.local.ServeHTTP(f.w, r)
-	if f.moved != nil {
+	attempt := &localAttempt{ResponseWriter: f.w, session: session, appends: f.appends}
+	f.local.ServeHTTP(attempt, &r)
+	if attempt.moved != nil {
 		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, completeHeader, endMarkerHeader, openTransactionHeader, http.TrailerPrefix + openTransactionHeader} {
 			f.w.Header().Del(name)
 		}
 	}
-	return f.moved
+	return attempt.moved
 }
 
 // relay sends the request to the owner. With an error, it has written no response.

@@ -237,7 +237,7 @@ func firstLeft(err error) segment.Pos {
 }
 
 func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
-	if retriedElsewhere(r, err) {
+	if retriedElsewhere(w, err) {
 		return
 	}
 	p := problemOf(err)

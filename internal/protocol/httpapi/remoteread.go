@@ -184,7 +184,7 @@ func decodeLine(text []byte) (row broker.Row, _ error) {
 	return row, nil
 }
 
-// ExplicitTxn is a linehook.Txn with which LineOf restores a row's attributes.
+// ExplicitTxn is a client.Config.PartitionTxn with which LineOf restores a row's attributes.
 func ExplicitTxn(line []byte) ([]byte, error) {
 	row, err := decodeLine(line)
 	return row.Txn, err

@@ -9,8 +9,8 @@ import (
 
 // session returns the broker session of a request.
 func (s *server) session(w http.ResponseWriter, r *http.Request) *broker.Session {
-	if f, ok := r.Context().Value(forwardingKey{}).(*forwarding); ok {
-		return f.session
+	if attempt, ok := w.(*localAttempt); ok {
+		return attempt.session
 	}
 	return s.Broker.As(callerOf(w, r))
 }

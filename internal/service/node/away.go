@@ -354,7 +354,7 @@ func (c *Config) held(ctx context.Context, n *Node, class string, d objstore.Dri
 		return objstore.Capabilities{}, err
 	}
 	if c.Check != nil {
-		err = c.Check(ctx, classes)
+		err = c.Check(ctx, classes, c.onVersioned)
 	}
 	return store.Capabilities(), err
 }

@@ -25,13 +25,20 @@ var ErrUnfit = errors.New("the bucket failed required checks")
 // on each of the next two attempts.
 const checkLimit = 16 * time.Second
 
+// CheckFunc tests buckets before anything is written to them. If tolerate is set, a versioned
+// bucket is reported to it instead of being refused.
+type CheckFunc func(ctx context.Context, classes objstore.Classes, tolerate OnVersioned) error
+
+// OnVersioned reports a bucket that keeps deleted data as old versions.
+type OnVersioned func(ctx context.Context, store, detail string)
+
 // BucketCheck returns a Config.Check that tests all buckets concurrently. It returns ErrUnfit for a
 // bucket that fails, and another error if conditional writes could not be verified. Other findings
 // are logged. opts.ReadOnly only reads the buckets' settings.
-func BucketCheck(opts doctor.Options, log *slog.Logger) func(context.Context, objstore.Classes) error {
+func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 	opts.Prefix = segment.DoctorPrefix
 	var attempts sync.Map // by bucket name
-	return func(ctx context.Context, classes objstore.Classes) error {
+	return func(ctx context.Context, classes objstore.Classes, tolerate OnVersioned) error {
 		var wg sync.WaitGroup
 		var mu sync.Mutex
 		var errs []error // of all buckets: each is to be told
@@ -41,7 +48,7 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) func(context.Context, ob
 					count, _ := attempts.LoadOrStore(store.Name(), new(atomic.Int64))
 					opts := opts
 					opts.Limit = checkLimit << min(count.(*atomic.Int64).Add(1)-1, 2)
-					err := prove(ctx, class, store, opts, log)
+					err := prove(ctx, class, store, opts, tolerate, log)
 					mu.Lock()
 					defer mu.Unlock()
 					errs = append(errs, err)
@@ -53,8 +60,7 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) func(context.Context, ob
 	}
 }
 
-func prove(ctx context.Context, class string, store *objstore.Store, opts doctor.Options, log *slog.Logger) error {
-	tolerate, _ := ctx.Value(onVersionedKey{}).(onVersioned)
+func prove(ctx context.Context, class string, store *objstore.Store, opts doctor.Options, tolerate OnVersioned, log *slog.Logger) error {
 	if opts.AcceptVersioned {
 		tolerate = nil
 	}

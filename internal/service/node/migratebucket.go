@@ -62,7 +62,7 @@ func MigrateBucket(ctx context.Context, c Config, target string) (m Migration, e
 	if err != nil {
 		return m, err
 	}
-	if err := c.Check(ctx, objstore.Classes{string(segment.ClassStandard): {to}}); err != nil {
+	if err := c.Check(ctx, objstore.Classes{string(segment.ClassStandard): {to}}, c.onVersioned); err != nil {
 		return m, err
 	}
 	_, current := os.Stat(dir)

@@ -35,7 +35,7 @@ type Config struct {
 	// SQLiteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
 	SQLiteCacheBytes int64
 	// Check runs before anything is written to the buckets. It may be nil. See BucketCheck.
-	Check func(ctx context.Context, classes objstore.Classes) error
+	Check CheckFunc
 	// Cache is used if it lists instances.
 	Cache objcache.Config
 	// Patient lets a service that writes start while replica buckets are unreachable. With ModeCreate
@@ -45,6 +45,8 @@ type Config struct {
 	// Stream, with ModeCold, is about to be read once. Open then sends the requests of its checks together.
 	// A process that keeps reading must not set it; see prefetch.go.
 	Stream string
+
+	onVersioned OnVersioned // see tolerateVersioning
 }
 
 // Mode is how a tier is opened.

@@ -52,20 +52,15 @@ func (a *away) Settings(ctx context.Context) (objstore.Settings, error) {
 	return settingsOf(ctx, a.Driver)
 }
 
-// onVersionedKey holds the function that a BucketCheck calls instead of refusing a versioned bucket.
-type onVersionedKey struct{}
-
-type onVersioned func(ctx context.Context, store, detail string)
-
 // tolerateVersioning makes Check report versioning instead of refusing it, if the directory has
 // been a writer's before. It may hold acknowledged rows, which only this writer can publish.
 func (c *Config) tolerateVersioning(n *Node) {
 	if used, _ := os.ReadDir(filepath.Join(c.Dir, WriterDir)); len(used) == 0 {
 		return
 	}
-	check, cat := c.Check, n.Catalog
+	cat := n.Catalog
 	var reported sync.Map // a check is repeated while it is inconclusive
-	report := onVersioned(func(ctx context.Context, store, detail string) {
+	c.onVersioned = func(ctx context.Context, store, detail string) {
 		if _, again := reported.LoadOrStore(store, true); again {
 			return
 		}
@@ -73,8 +68,5 @@ func (c *Config) tolerateVersioning(n *Node) {
 		if err := cat.Audit(ctx, "versioning", store, store+": "+detail); err != nil {
 			n.log().Warn("could not record the versioning alarm", "error", err)
 		}
-	})
-	c.Check = func(ctx context.Context, classes objstore.Classes) error {
-		return check(context.WithValue(ctx, onVersionedKey{}, report), classes)
 	}
 }

@@ -39,14 +39,6 @@ type Network struct {
 	Partitions func(shards uint32) []int
 }
 
-type networkKey struct{}
-
-// WithNetwork returns the context for opening an automatic writer that probes the others. Without
-// it, as in a program that embeds a writer and forwards nothing, every member counts as reachable.
-func WithNetwork(ctx context.Context, n Network) context.Context {
-	return context.WithValue(ctx, networkKey{}, n)
-}
-
 // Prober tracks which members one writer can reach. It is safe for concurrent use.
 type Prober struct {
 	Network
@@ -66,9 +58,8 @@ type target struct {
 	failingSince time.Time // zero unless it was listening
 }
 
-// NewProber returns the prober for the Network in ctx.
-func NewProber(ctx context.Context) *Prober {
-	n, _ := ctx.Value(networkKey{}).(Network)
+// NewProber returns a prober. With the zero Network, every member counts as reachable.
+func NewProber(n Network) *Prober {
 	return &Prober{Network: n, targets: map[string]*target{}}
 }
 
