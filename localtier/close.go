@@ -111,6 +111,7 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 		err = cause
 	}
 	err = errors.Join(err, s.wal.Close())
+	s.index.budget.grant(s.index.shard, 0) // returns what the index has borrowed
 	s.retire()
 	s.receipts.Close()
 	return err

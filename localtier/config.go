@@ -93,6 +93,9 @@ type Config struct {
 	Publishing int
 	// Hydrating is how many slots all shards restore at once.
 	Hydrating int
+	// IndexBytes bounds the cached indexes of all shards' local segments. Each shard also keeps those
+	// of its newest segment and of the one last read. With 0, the only bound is 128 MiB per shard.
+	IndexBytes int64
 	// QuarantineMax is how much may lie in quarantine before Ready fails.
 	QuarantineMax int64
 	// HydrateAll brings back every slot that stands above the watermark, and keeps it;
@@ -177,6 +180,7 @@ func (c Config) Validate() error {
 	bad(c.MaxStreams < 1, "streams per segment %d: must be 1 or more", c.MaxStreams)
 	bad(c.Publishing < 1, "publishing %d: must be 1 or more", c.Publishing)
 	bad(c.Hydrating < 1, "hydrating %d: must be 1 or more", c.Hydrating)
+	bad(c.IndexBytes < 0, "index bytes %d: must be 0 or more", c.IndexBytes)
 	bad(c.QuarantineMax < 0, "quarantine cap %d: must be 0 or more", c.QuarantineMax)
 	bad(c.RetentionEvery < 10*time.Millisecond, "retention every %v: must be 10ms or more", c.RetentionEvery)
 	bad(c.TopologyEvery < 10*time.Millisecond, "topology every %v: must be 10ms or more", c.TopologyEvery)

@@ -25,6 +25,9 @@ type index struct {
 	holds   holds         // its own lock, taken after mu
 	pending pendingFrames // queued in the log, in order; likewise
 
+	budget *indexBudget // shared by the writer's shards; may be nil
+	shard  segment.Shard
+
 	settled atomic.Uint64 // end, for those who need not know more
 
 	mu      sync.Mutex
@@ -272,7 +275,8 @@ func (x *index) byID(id segment.ID) *segmentIndex {
 // makeRoom drops tables until they are few enough; mu is held. The newest segment's and
 // keep's stay.
 func (x *index) makeRoom(keep *segmentIndex) {
-	for x.held > x.maxHeld {
+	limit := x.budget.grant(x.shard, min(x.held, x.maxHeld))
+	for x.held > limit {
 		var oldest *segmentIndex
 		for _, seg := range x.segs[:max(0, len(x.segs)-1)] {
 			if seg != keep && seg.table != nil && (oldest == nil || seg.used < oldest.used) {

@@ -135,6 +135,7 @@ type limits struct {
 
 	topics  *partitions.Topics
 	windows *producers.Shared
+	indexes *indexBudget
 	retries *semaphore.Weighted // see retryBytes
 }
 
@@ -145,6 +146,7 @@ func newLimits(o Options) *limits {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
 	l.windows = producers.NewShared(c.ProducerWindow, 2*c.Hydrating)
+	l.indexes = newIndexBudget(c.IndexBytes, o.Topology.Shards)
 	l.topics, l.retries = partitions.NewTopics(o.witness), semaphore.NewWeighted(retryBytes)
 	return l
 }

@@ -29,6 +29,7 @@ func (s *shardLog) newEnv() *shardenv.Env {
 func (s *shardLog) assemble(o Options) {
 	env, view, shared := s.newEnv(), shardView{s}, s.limits
 	s.partitions = s.newPartitions()
+	s.index.budget, s.index.shard = s.limits.indexes, s.chain.Shard
 	s.contact = forced.NewContact(env, forced.ContactOptions{
 		Lease: &s.lease, AckAfterLease: s.cfg.AckAfterLease, Previous: func() catalog.ChainRow { return s.seen },
 	})

@@ -24,9 +24,6 @@ const (
 	seqReadsAtOnce = 8
 	// maxRuns keeps a busy stream's chunk small in the cache. Its shortest gaps count as rows.
 	maxRuns = 256
-	// maxCachedRuns and maxCachedChunks bound each cache to about 16 MiB.
-	maxCachedRuns   = 1 << 20
-	maxCachedChunks = 1 << 16
 )
 
 // seqRun is consecutive rows of one stream.
@@ -50,6 +47,7 @@ type listCache[K comparable, V any] struct {
 	mu    sync.Mutex
 	lists map[K][]V
 	size  int
+	limit int // of size
 }
 
 func (c *listCache[K, V]) get(key K) []V {
@@ -58,11 +56,11 @@ func (c *listCache[K, V]) get(key K) []V {
 	return c.lists[key]
 }
 
-func (c *listCache[K, V]) put(key K, list []V, limit int) {
+func (c *listCache[K, V]) put(key K, list []V) {
 	const entryCost = 4
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lists == nil || c.size > limit {
+	if c.lists == nil || c.size > c.limit {
 		c.lists, c.size = map[K][]V{}, 0
 	}
 	c.lists[key] = list
@@ -175,7 +173,7 @@ func (m *Manager) readChunks(ctx context.Context, spans []*innerSpan) error {
 				s.chunks = append(s.chunks, c)
 			}
 		}
-		m.chunks.put(s.refID(), s.chunks, maxCachedChunks)
+		m.chunks.put(s.refID(), s.chunks)
 	}
 	return nil
 }
@@ -210,7 +208,7 @@ func (m *Manager) decodeRuns(spans []*innerSpan, body []byte) (damage error) {
 				damage = segment.ErrCorrupt
 				continue
 			}
-			m.runs.put(s.chunkID(), s.runs, maxCachedRuns)
+			m.runs.put(s.chunkID(), s.runs)
 		}
 	}
 	return damage

@@ -174,7 +174,7 @@ func (s *datedScan) readFirstToKeep(ctx context.Context, plan catalog.Plan, from
 	within.Watcher = &records.Watcher{Gaps: true}
 	for row, err := range reader.RowsWithin(ctx, plan.Stream.Name, from, within) {
 		if err == nil {
-			s.keptTimes.put(rowID{plan.Refs[0].StreamID, row.Pos()}, []int64{row.Time}, maxCachedRuns)
+			s.keptTimes.put(rowID{plan.Refs[0].StreamID, row.Pos()}, []int64{row.Time})
 		}
 		return row.Seq, err
 	}

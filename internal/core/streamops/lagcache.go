@@ -11,8 +11,8 @@ import (
 const (
 	// memoAge is how long an unused entry is kept at least, or fullMemoAge if others need its place.
 	memoAge, fullMemoAge = 15 * time.Minute, 2 * time.Minute
-	// maxMemoWeight is about 25 MiB of runs, and maxRefRuns is one ref's share.
-	maxMemoWeight, maxRefRuns = 1 << 18, 1 << 16
+	// maxRefRuns bounds the runs of one ref.
+	maxRefRuns = 1 << 16
 	// fewRuns are always worth caching.
 	fewRuns = 1000
 )
@@ -64,6 +64,7 @@ type memo[K comparable, V any] struct {
 	mu      sync.Mutex
 	entries map[K]*memoEntry[V]
 	weight  int
+	limit   int // of weight
 	swept   time.Time
 }
 
@@ -76,7 +77,7 @@ type memoEntry[V any] struct {
 func (m *memo[K, V]) get(key K) (value V, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if age := time.Since(m.swept); age > memoAge || age > fullMemoAge && m.weight >= maxMemoWeight {
+	if age := time.Since(m.swept); age > memoAge || age > fullMemoAge && m.weight >= m.limit {
 		for k, e := range m.entries {
 			if !e.used {
 				m.weight -= e.weight
@@ -98,7 +99,7 @@ func (m *memo[K, V]) put(key K, value V, weight int) {
 	defer m.mu.Unlock()
 	if old, ok := m.entries[key]; ok {
 		m.weight -= old.weight
-	} else if m.weight >= maxMemoWeight {
+	} else if m.weight >= m.limit {
 		return
 	} else if m.entries == nil {
 		m.entries = map[K]*memoEntry[V]{}

@@ -201,7 +201,7 @@ func (x *Measurement) runsOf(ctx context.Context, s *span, consumer Place, downl
 		key.first, key.offset = later(s.first, consumer.Next), consumer.Offset
 	}
 	runs, tried := cache.runs.get(key)
-	if runs != nil || !download || x.effort == ReadStalled && (tried || cache.runs.size() >= maxMemoWeight || cache.seenFor(ref.Stream, consumer) < stalledAfter) {
+	if runs != nil || !download || x.effort == ReadStalled && (tried || cache.runs.size() >= cache.runs.limit || cache.seenFor(ref.Stream, consumer) < stalledAfter) {
 		return runs
 	}
 	if time.Since(x.began) > lagReadTime || x.reads.Add(1) > lagReads || x.bytes.Add(ref.Stored)-ref.Stored > lagBytes {
@@ -217,7 +217,8 @@ func (x *Measurement) runsOf(ctx context.Context, s *span, consumer Place, downl
 	if err != nil || len(runs) == maxRefRuns { // the estimate remains: one object must not hide the other consumers
 		runs = nil
 	}
-	if len(runs) > fewRuns && cache.runs.size() > maxMemoWeight/2 { // the rest is for consumers near the end
+	crowded := max(cache.runs.size(), len(runs)) > cache.runs.limit/2 // the rest is for consumers near the end
+	if len(runs) > fewRuns && crowded {
 		cache.runs.put(key, nil, 1)
 	} else if !mayPass(ctx, err) {
 		cache.runs.put(key, runs, len(runs)+1)

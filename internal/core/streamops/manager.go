@@ -35,7 +35,9 @@ type Manager struct {
 
 // New returns a Manager. Rules and expiry work with a nil reader.
 func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader) *Manager {
-	return &Manager{cat: cat, state: catalog.StateOf(cat), classes: classes, reader: reader}
+	m := &Manager{cat: cat, state: catalog.StateOf(cat), classes: classes, reader: reader}
+	m.SizeCaches(CacheSizes{ExpiryBytes: DefaultExpiryCacheBytes, LagBytes: DefaultLagCacheBytes})
+	return m
 }
 
 // putDurably returns once a change is also in the bucket. Other state updates cost no bucket

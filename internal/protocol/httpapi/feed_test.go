@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -142,12 +143,12 @@ func cachedBytes(s *server) int {
 
 func TestStalledFollowerDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const rows = broker.PageCacheBytes / (6 << 10) // each byte is escaped, so they overflow the cache
+		const rows = memlimit.DefaultFollowerPages / (6 << 10) // each byte is escaped, so they overflow the cache
 		var g growing
 		g.last.Store(rows)
 		s, follow := g.serve(t)
 		stalled, began := follow("s", 100), time.Now()
-		if n := rowsIn(follow("s", rows)); n != rows || time.Since(began) != 0 || g.reads.Load() != 1 || cachedBytes(s) > broker.PageCacheBytes {
+		if n := rowsIn(follow("s", rows)); n != rows || time.Since(began) != 0 || g.reads.Load() != 1 || cachedBytes(s) > memlimit.DefaultFollowerPages {
 			t.Errorf("%d rows after waiting %v, from %d reads, %d bytes cached", n, time.Since(began), g.reads.Load(), cachedBytes(s))
 		}
 		if n := rowsIn(stalled); n != 100 || g.reads.Load() != 2 {

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
+
+	"github.com/strandline/strandline/internal/service/memlimit"
 )
 
 const (
@@ -21,8 +23,7 @@ const (
 	schemaTTL  = 10 * time.Minute // an ID changes its meaning only if the registry is reset
 	failureTTL = 10 * time.Second
 
-	cachedSchemaBytes = 32 << 20
-	cachedFailures    = 4096
+	cachedFailures = 4096
 )
 
 var errBusy = errors.New("the server is busy with other schemas")
@@ -48,7 +49,7 @@ func Open(address string) (*Registry, error) {
 	}
 	return &Registry{
 		client:    c,
-		schemas:   cache{capacity: cachedSchemaBytes},
+		schemas:   cache{capacity: memlimit.Current().Schemas()},
 		failures:  cache{capacity: cachedFailures},
 		rate:      rate.NewLimiter(lookupsPerSecond, 2*lookupsPerSecond),
 		fetching:  make(chan struct{}, maxLookups),

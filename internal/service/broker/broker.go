@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/isolation"
@@ -57,6 +58,8 @@ type Options struct {
 	Hold time.Duration
 	// Reads configures reads from the bucket.
 	Reads coldload.Config
+	// Heap sizes the caches. The default is the limit of the process.
+	Heap memlimit.Heap
 	// FollowPoll is how often followers of the bucket poll the catalog. The default is a second.
 	FollowPoll time.Duration
 	// MinPoll lengthens the shorter polls of topics and groups. The simulator sets it.
@@ -71,6 +74,8 @@ type Options struct {
 	// Stopping is closed when the process begins to stop. Followers then end with ErrStopping.
 	Stopping <-chan struct{}
 }
+
+func (o Options) heap() memlimit.Heap { return cmp.Or(o.Heap, memlimit.Current()) }
 
 // Broker serves one process. It is safe for concurrent use.
 type Broker struct {
@@ -119,6 +124,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 			return nil, err
 		}
 		parts.Reader, parts.Streams = reader, streamops.New(n.Catalog, n.Reads, reader)
+		parts.Streams.SizeCaches(o.heap().StreamCaches())
 	}
 	if role == RoleWriter || role == RoleCommand {
 		parts.Trimmer = n.Catalog
@@ -152,6 +158,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
+	heap := o.heap()
+	b.feeds.maxBytes, b.sharedRefs.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap.SharedRefs(), heap
 	b.outcomes = txn.NewOutcomes(p.Catalog)
 	b.outcomes.Poll = o.MinPoll
 	if o.Remote != nil {

@@ -22,18 +22,18 @@ const (
 	pageOverhead    = 512
 	pageRowOverhead = 48
 	pageTagBytes    = 16
-	// PageCacheBytes and pageAge bound how far followers can drift apart and still share a read.
-	PageCacheBytes = 64 << 20
-	pageAge        = time.Minute
+	// pageAge and feeds.maxBytes bound how far followers can drift apart and still share a read.
+	pageAge = time.Minute
 )
 
 // feeds is the page cache of a broker.
 type feeds struct {
-	mu      sync.Mutex // also guards the mutable fields of each feed, page and load
-	catalog Catalog
-	byKey   map[string]*feed
-	order   list.List // of loaded pages, oldest first
-	bytes   int
+	mu       sync.Mutex // also guards the mutable fields of each feed, page and load
+	catalog  Catalog
+	byKey    map[string]*feed
+	order    list.List // of loaded pages, oldest first
+	bytes    int
+	maxBytes int
 
 	// Reads of new rows have their own lane, so that they never queue behind a backlog.
 	catchUps, tipLoads lane
@@ -202,7 +202,7 @@ func (c *feeds) insert(p *page) {
 	c.bytes += p.size()
 	for c.order.Len() > 1 {
 		oldest := c.order.Front().Value.(*page)
-		if c.bytes <= PageCacheBytes && p.loadedAt.Sub(oldest.loadedAt) < pageAge {
+		if c.bytes <= c.maxBytes && p.loadedAt.Sub(oldest.loadedAt) < pageAge {
 			return
 		}
 		c.remove(oldest)

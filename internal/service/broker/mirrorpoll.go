@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/segment"
@@ -23,6 +24,7 @@ type mirrorTails struct {
 	source  *mirror.Source
 	catalog Catalog
 	polls   *atomic.Int64 // shared with tips, whose polls it orders against its own
+	heap    memlimit.Heap
 
 	mu      sync.Mutex
 	byChain map[segment.Chain]*polledChain
@@ -118,7 +120,7 @@ func (m *mirrorTails) poll(ctx context.Context, table mirrortable.Store) (more b
 	defer cancel()
 	began := time.Now()
 	page, err := table.Read(call, q)
-	got := tailUpdate{began: began, poll: m.polls.Add(1), maxBytes: max(maxTailBytes/len(chains), minTailBytes)}
+	got := tailUpdate{began: began, poll: m.polls.Add(1), maxBytes: m.heap.MirrorTail(len(chains))}
 	pieces := page.Pieces
 	for _, c := range chains {
 		tail := c.tail // only this goroutine changes it

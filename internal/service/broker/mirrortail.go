@@ -13,14 +13,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-const (
-	// The polled chains share maxTailBytes of decoded rows, but each may keep minTailBytes.
-	maxTailBytes = 64 << 20
-	minTailBytes = 256 << 10
-	// tailConfirm is how long rows are kept without news before their term is checked. A poll does
-	// not show that an operator has marked them lost.
-	tailConfirm = 5 * time.Second
-)
+// tailConfirm is how long rows are kept without news before their term is checked. A poll does
+// not show that an operator has marked them lost.
+const tailConfirm = 5 * time.Second
 
 // mirrorTail is a chain's mirrored rows as of one poll. Copies share the batches, which never change.
 type mirrorTail struct {

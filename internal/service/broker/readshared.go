@@ -13,14 +13,13 @@ import (
 
 // Many cursors of one stream tend to need the same few rows at about the same time. Those of a
 // small ref are downloaded once.
-const (
-	maxSharedRef   = 256 << 10
-	maxSharedBytes = 16 << 20
-)
+const maxSharedRef = 256 << 10
 
 // sharedRefs caches the rows of small refs. An entry is used only after a fresh plan has named it,
 // so it never returns a deleted row.
 type sharedRefs struct {
+	maxBytes int64
+
 	mu    sync.Mutex
 	byKey map[sharedKey]*sharedRef
 	bytes int64
@@ -78,7 +77,8 @@ func (c *sharedRefs) entry(key sharedKey, bytes int64) (_ *sharedRef, fill bool)
 	if e := c.byKey[key]; e != nil {
 		return e, false
 	}
-	if c.bytes += bytes; c.bytes > maxSharedBytes || time.Since(c.since) > pageAge {
+	c.bytes += bytes
+	if c.bytes > c.maxBytes || time.Since(c.since) > pageAge {
 		c.byKey, c.bytes, c.since = map[sharedKey]*sharedRef{}, bytes, time.Now()
 	}
 	c.byKey[key] = &sharedRef{ready: make(chan struct{})}

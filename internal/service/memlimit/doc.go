@@ -1,4 +1,5 @@
-// Package memlimit sizes a process's buffers from its memory limit. The command sets Go's soft
-// limit from the container's, and every buffer gets a share of that, up to its default size.
-// The shares add up to more than the whole, because they rarely fill at the same time.
+// Package memlimit sizes a process's buffers and caches from its memory limit. The command sets Go's soft
+// limit from the container's, and each of them gets a share of that, up to its default size.
+// The buffers' shares add up to more than the whole, because they rarely fill at the same time.
+// The caches' shares fit together; a new cache gets its share in caches.go.
 package memlimit

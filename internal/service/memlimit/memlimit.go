@@ -59,10 +59,10 @@ func (h Heap) tasks(per Heap, most int) int {
 	return int(min(max(h/per, 1), Heap(most)))
 }
 
-// Reader bounds read-ahead and the chunks kept for paged reads.
+// Reader bounds read-ahead, cached footers and the chunks kept for paged reads.
 func (h Heap) Reader() coldload.Config {
 	total := h.Share(4, coldload.DefaultTotalBytes)
-	return coldload.Config{TotalBytes: total, MemoryBytes: h.Share(8, coldload.DefaultMemoryBytes)}
+	return coldload.Config{TotalBytes: total, MemoryBytes: h.Share(8, coldload.DefaultMemoryBytes), Footers: h.footers()}
 }
 
 // Store bounds the parts that one upload has in flight.
@@ -70,12 +70,13 @@ func (h Heap) Store() objstore.Config {
 	return objstore.Config{Concurrency: h.tasks(384<<20, objstore.DefaultConcurrency)}
 }
 
-// Writer bounds uploads, downloads, the producer window and the write buffers that shards keep.
+// Writer bounds uploads, downloads, the producer window, and the indexes and write buffers that shards keep.
 func (h Heap) Writer(c localtier.Config, shards uint32) localtier.Config {
 	if h != 0 {
 		c.Publishing = cmp.Or(c.Publishing, h.tasks(512<<20, localtier.DefaultPublishing))
 		c.Hydrating = cmp.Or(c.Hydrating, h.tasks(512<<20, localtier.DefaultHydrating))
 		c.WAL.SpareBufferBytes = max(int64(h)/16/int64(max(shards, 1)), 1)
+		c.IndexBytes = cmp.Or(c.IndexBytes, h.localIndex())
 		// An entry takes about 55 bytes, and 30 more during a checkpoint.
 		c.ProducerWindow.Kafka = cmp.Or(c.ProducerWindow.Kafka, h.tasks(384, producerwindow.DefaultKafka))
 		c.ProducerWindow.Native = cmp.Or(c.ProducerWindow.Native, h.tasks(768, producerwindow.DefaultNative))

@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -57,6 +58,12 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	}
 	return auditor.New(auditor.Deps{
 		ID: id, Catalog: n.monitored(cat), Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
-		Expirer: streamops.New(base, n.Classes, nil),
+		Expirer: n.newExpirer(base),
 	}, cfg.Duties)
+}
+
+func (n *Node) newExpirer(cat catalog.Catalog) *streamops.Manager {
+	m := streamops.New(cat, n.Classes, nil)
+	m.SizeCaches(n.heap.StreamCaches())
+	return m
 }

@@ -1,0 +1,33 @@
+package localtier
+
+import (
+	"testing"
+
+	"github.com/strandline/strandline/segment"
+)
+
+func TestIndexesShareTheirBudget(t *testing.T) {
+	budget := newIndexBudget(800*indexedFrameBytes, 4)
+	for _, step := range []struct {
+		name         string
+		shard        segment.Shard
+		frames, want int
+	}{
+		{"the first busy shard borrows", 0, 1000, 500},
+		{"the second keeps its equal share", 1, 1000, 100},
+		{"the first shrinks", 0, 200, 200},
+		{"the second borrows the rest", 1, 1000, 400},
+	} {
+		x := &index{maxHeld: maxHeldFrames, budget: budget, shard: step.shard}
+		for x.held < step.frames {
+			table := newFrameTable()
+			table.n = 50
+			x.segs = append(x.segs, &segmentIndex{table: table})
+			x.held += table.n
+		}
+		x.makeRoom(nil)
+		if x.held != step.want {
+			t.Errorf("%s: %d frames are indexed, want %d", step.name, x.held, step.want)
+		}
+	}
+}
