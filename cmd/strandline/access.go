@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/protocol/tlsfiles"
 	"github.com/strandline/strandline/internal/service/access"
 )
@@ -77,7 +78,7 @@ type openAccess struct {
 func (f *accessFlags) open(log *slog.Logger) (_ *openAccess, err error) {
 	o := &openAccess{profiles: f.profiles}
 	if f.tokens != "" {
-		if o.tokens, err = access.Open(f.tokens, log); err != nil {
+		if o.tokens, err = access.Open(f.tokens, log, filewatch.Start); err != nil {
 			return nil, usage("--token-file: %w", err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
@@ -56,7 +57,7 @@ func newTeams(t *testing.T) *teams {
 func (p *peer) useTokens(t *testing.T, lines []string) {
 	file := filepath.Join(t.TempDir(), "tokens")
 	p.site.must(os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600))
-	tokens, err := access.Open(file, slog.New(slog.DiscardHandler))
+	tokens, err := access.Open(file, slog.New(slog.DiscardHandler), filewatch.Start)
 	p.site.must(err)
 	t.Cleanup(func() { p.site.must(tokens.Close()) })
 	p.tokens, p.served = tokens, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 	"github.com/strandline/strandline/internal/protocol/tlsfiles"
 	"github.com/strandline/strandline/internal/service/access"
@@ -33,7 +34,7 @@ func openTokens(t testing.TB, entries ...access.Entry) (_ *access.Tokens, replac
 		must(0, os.Rename(path+".new", path))
 	}
 	replace(entries...)
-	tokens := must(access.Open(path, slog.New(slog.DiscardHandler)))
+	tokens := must(access.Open(path, slog.New(slog.DiscardHandler), filewatch.Start))
 	t.Cleanup(func() { _ = tokens.Close() })
 	return tokens, replace
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/harness/logtest"
 	"github.com/strandline/strandline/internal/service/access"
 )
@@ -44,7 +45,7 @@ func openTokens(t *testing.T, log *slog.Logger, byScope map[string]string) *acce
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	tokens, err := access.Open(file, log)
+	tokens, err := access.Open(file, log, filewatch.Start)
 	if err != nil {
 		t.Fatal(err)
 	}

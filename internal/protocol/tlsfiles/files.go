@@ -11,7 +11,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/base/textfile"
 )
 
@@ -35,7 +34,7 @@ func readAll(names ...string) (texts [4][]byte, s sums, err error) {
 }
 
 func readFile(name string) (text []byte, err error) {
-	f, err := filewatch.Open(name)
+	f, err := textfile.Open(name)
 	if err != nil {
 		return nil, err
 	}

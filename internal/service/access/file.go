@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/base/textfile"
 )
 
@@ -71,7 +70,7 @@ func NewEntry(name, scopeList, token string) (Entry, error) {
 
 // readFile reads a token file. It has to be a file that not everybody may write.
 func readFile(path string) (text []byte, err error) {
-	f, err := filewatch.Open(path)
+	f, err := textfile.Open(path)
 	if err != nil {
 		return nil, err
 	}

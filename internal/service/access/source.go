@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/base/textfile"
 )
 
@@ -65,7 +64,7 @@ func (s *Source) Token(context.Context) (string, error) {
 const byteOrderMark = "\ufeff"
 
 func readToken(path string) (string, error) {
-	f, err := filewatch.Open(path)
+	f, err := textfile.Open(path)
 	if err != nil {
 		return "", err
 	}

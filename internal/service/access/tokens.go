@@ -5,21 +5,20 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
-
-	"github.com/strandline/strandline/internal/base/filewatch"
 )
 
 // Tokens are those of a file, as it is now. They are safe for concurrent use. Close them.
 type Tokens struct {
 	path  string
 	log   *slog.Logger
-	watch *filewatch.Watcher
+	watch io.Closer
 	set   atomic.Pointer[[]Entry]
 	stats stats
 
@@ -47,13 +46,14 @@ const (
 	refusalsAtOnce  = 10
 )
 
-// Open reads the file and follows its changes.
-func Open(path string, log *slog.Logger) (*Tokens, error) {
+// Open reads the file and follows its changes. watch is filewatch.Start, which the embedded
+// library would otherwise link although it has no token file.
+func Open[W io.Closer](path string, log *slog.Logger, watch func(files []string, changed func()) (W, error)) (*Tokens, error) {
 	t, err := load(path, log)
 	if err != nil {
 		return nil, err
 	}
-	t.watch, err = filewatch.Start([]string{path}, t.reload)
+	t.watch, err = watch([]string{path}, t.reload)
 	if err != nil {
 		return nil, err
 	}

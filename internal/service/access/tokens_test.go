@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/harness/logtest"
 )
 
@@ -26,7 +27,7 @@ func open(t *testing.T, lines ...string) *rig {
 	t.Helper()
 	r := &rig{file: filepath.Join(t.TempDir(), "tokens"), log: logtest.New()}
 	r.write(t, lines...)
-	tokens, err := Open(r.file, slog.New(slog.NewTextHandler(r.log, nil)))
+	tokens, err := Open(r.file, slog.New(slog.NewTextHandler(r.log, nil)), filewatch.Start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,13 +192,13 @@ func TestComplainsAgain(t *testing.T) {
 
 func TestOpenBroken(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
-	if _, err := Open(path, slog.New(slog.DiscardHandler)); err == nil {
+	if _, err := Open(path, slog.New(slog.DiscardHandler), filewatch.Start); err == nil {
 		t.Error("a file that is not there is opened")
 	}
 	if err := os.WriteFile(path, []byte("x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "line 1") {
+	if _, err := Open(path, slog.New(slog.DiscardHandler), filewatch.Start); err == nil || !strings.Contains(err.Error(), "line 1") {
 		t.Errorf("a broken file is opened: %v", err)
 	}
 }
