@@ -92,6 +92,7 @@ type Auditor struct {
 	cleanedAt time.Time // of the last check of compacted topics; mu
 
 	sessionRecorded atomic.Bool
+	sessions        map[catalog.Duty]*dutySession // filled by wire
 
 	outageSuspected chan struct{} // wakes watchOutages
 }
@@ -197,8 +198,9 @@ func (a *Auditor) wire() []duty {
 		{catalog.DutyOrphan, true, a.runOrphan},
 		{catalog.DutySweep, true, a.runSweep},
 	}
+	a.sessions = map[catalog.Duty]*dutySession{}
 	for i := range all {
-		all[i].run = a.afterSessionRecord(all[i].run)
+		all[i].run = a.inSession(all[i].name, a.afterSessionRecord(all[i].run))
 	}
 	if len(a.cfg.Duties) == 0 {
 		return all

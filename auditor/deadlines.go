@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
@@ -35,6 +36,9 @@ func (a *Auditor) runGC(ctx context.Context) (int, error) {
 		wanted := a.scanWanted.Swap(false)
 		errs = append(errs, a.applyShorterGrace(ctx), a.reviewRecords(ctx), a.forgetIfDue(ctx, wanted), a.scanIfDue(ctx, wanted))
 		a.stalls.result(task{catalog.DutyGC, reviewTask}, errors.Join(errs...))
+		if wanted && dbsession.Ended(errors.Join(errs...)) {
+			a.scanSoon()
+		}
 		if isOutage(errors.Join(errs...)) {
 			a.reviewSoon()
 		}
@@ -101,9 +105,6 @@ func (a *Auditor) enforceDeadline(ctx context.Context, m catalog.Marker, grace t
 			return progress, err
 		case a.rest(record.Deadline.Add(slotPatience)) > 0:
 			return false, a.leave(ctx, m, a.cfg.Backoff)
-		}
-		if err := a.retireSlotLeftovers(ctx, key.Chain); err != nil {
-			return false, err
 		}
 		a.postpone(ctx, m, retries.Overdue(err))
 		return false, nil

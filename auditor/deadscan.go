@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/probe"
@@ -62,6 +63,9 @@ func (a *Auditor) periodically(ctx context.Context, name string, every time.Dura
 		every = min(every, scanRetry)
 	}
 	_, holdErr := hold(every)
+	if dbsession.Ended(holdErr) {
+		a.scanSoon() // otherwise the next attempt would wait for this one's lease
+	}
 	return cmp.Or(err, holdErr)
 }
 
@@ -74,6 +78,7 @@ func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
 		return err
 	}
 	_, failed := a.recordSlots(ctx, spans, false)
+	failed = cmp.Or(failed, a.retireSlotLeftovers(ctx, renew))
 	if trimmed {
 		failed = cmp.Or(failed, a.measureSlots(ctx))
 	}

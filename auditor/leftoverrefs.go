@@ -2,16 +2,16 @@ package auditor
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/segment"
 )
 
-// A teardown or reclaim retires refs in one commit and resolves its marker in another. A
-// database failover between the two can lose only the first. The dead refs that this leaves
-// would keep their objects in the bucket forever.
+// Up to release 0.5.0, a failover could lose the commit in which a teardown or reclaim retired refs,
+// and keep the one that resolved its marker. Catalogs may still have such dead refs, which would keep
+// their objects in the bucket forever. The dead-bytes scan retires them.
 
 // retireLeftovers retires those of refs that are dead and that no pending job will retire.
 // The job that resolved its marker has already recorded the deletion in the bucket.
@@ -47,44 +47,21 @@ func (a *Auditor) retirementPending(ctx context.Context, r *catalog.Ref) (bool, 
 	return a.hasMarker(ctx, catalog.DutyReclaim, catalog.ChainID(r.Chain))
 }
 
-// retireSlotLeftovers checks the slot that blocks the deletion of a chain's later slots.
-func (a *Auditor) retireSlotLeftovers(ctx context.Context, chain segment.Chain) error {
-	row, err := a.Catalog.Chain(ctx, chain)
-	if err != nil {
-		return err
-	}
-	return a.retireLeftoversIn(ctx, segment.SlotKey(chain, row.Rewritten))
-}
-
-// retireOverdueLeftovers checks the slots of a chain whose settle has waited too long for a teardown.
-func (a *Auditor) retireOverdueLeftovers(ctx context.Context, chain segment.Chain) error {
-	prefix := catalog.ChainID(chain)
-	markers, err := a.Catalog.MarkersOf(ctx, catalog.DutySettle, prefix, scanPage)
-	if err != nil {
-		return err
-	}
-	for _, m := range markers {
-		if !strings.HasPrefix(m.ID, prefix) {
-			break
-		}
-		if !strings.HasPrefix(m.LastError, retries.OverduePrefix) {
-			continue
-		}
-		_, id, err := catalog.ParseSettleID(m.ID)
+// retireSlotLeftovers is retireLeftovers for the refs of all slots.
+func (a *Auditor) retireSlotLeftovers(ctx context.Context, renew func() error) error {
+	after := &catalog.Ref{Key: segment.SegPrefix}
+	for {
+		page, err := a.Catalog.RefsByKey(ctx, after, scanPage)
 		if err != nil {
 			return err
 		}
-		if err := a.retireLeftoversIn(ctx, segment.SlotKey(chain, id)); err != nil {
+		page = slices.DeleteFunc(page, func(r catalog.LiveRef) bool { return !strings.HasPrefix(r.Key, segment.SegPrefix) })
+		if err := a.retireLeftovers(ctx, page); err != nil || len(page) < scanPage {
 			return err
 		}
+		if err := renew(); err != nil {
+			return err
+		}
+		after = &page[len(page)-1].Ref
 	}
-	return nil
-}
-
-func (a *Auditor) retireLeftoversIn(ctx context.Context, key string) error {
-	refs, err := a.Catalog.Liveness(ctx, key)
-	if err != nil {
-		return err
-	}
-	return a.retireLeftovers(ctx, refs)
 }

@@ -106,6 +106,7 @@ func (a *Auditor) takeUpTo(ctx context.Context, d catalog.Duty, limit int) ([]ca
 	if err != nil {
 		return nil, fmt.Errorf("take due %s markers: %w", d, err)
 	}
+	a.noteTaken(d, taken)
 	markers := taken[:0]
 	for _, m := range taken {
 		if a.meet(m.MarkerRef) {
@@ -144,6 +145,9 @@ func (a *Auditor) forget() {
 
 // putBack postpones a failed marker and counts it.
 func (a *Auditor) putBack(ctx context.Context, m catalog.Marker, cause error) {
+	if a.restartsAfter(m.Duty, cause) {
+		return
+	}
 	a.fail(m.Duty, m.ID, cause)
 	if ctx.Err() != nil {
 		return // it was cut short by a stop, and comes up again
@@ -204,6 +208,9 @@ func (a *Auditor) settleFate(ctx context.Context, m catalog.Marker, err error) b
 
 // fail remembers an error until the same thing succeeds.
 func (a *Auditor) fail(d catalog.Duty, id string, err error) {
+	if id != "" && a.restartsAfter(d, err) {
+		return
+	}
 	a.ledger.fail(string(d), err)
 	a.stalls.result(task{d, id}, err)
 	if id != "" && isUnavailable(err) {

@@ -99,11 +99,6 @@ func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending 
 			return worked + r.Resolved + r.Outputs, fmt.Errorf("settle %s: %s failed, first stream %q: %w", chain, printable.Count(len(r.Failures), "member"), f.Stream, f.Err)
 		}
 		worked += r.Resolved + r.Outputs
-		if onlyDeadRefs := r.Outputs == 0 && r.Resolved < r.Slots; onlyDeadRefs {
-			if err := a.retireOverdueLeftovers(ctx, chain); err != nil {
-				return worked, fmt.Errorf("settle %s: retire dead refs: %w", chain, err)
-			}
-		}
 		if pending -= r.Resolved; pending < 0 {
 			break
 		}
@@ -124,6 +119,9 @@ func (a *Auditor) pauseChain(ctx context.Context, chain segment.Chain, err error
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		delete(a.chains, chain)
+		return
+	}
+	if a.restartsAfter(catalog.DutySettle, err) {
 		return
 	}
 	a.fail(catalog.DutySettle, catalog.ChainID(chain), err)

@@ -52,7 +52,7 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 		return err
 	}
 	defer d.closing.RUnlock()
-	fn = inSession(ctx, verb, fn)
+	fn = d.inSession(ctx, verb, fn)
 	var lost, away backoff
 	reconnected, rechecked := false, false
 	for {

@@ -20,8 +20,13 @@ func (t *tx) session() (s catalog.Session, err error) {
 // inSession holds a verb to the session that its caller bound it to, on the connection that
 // its transaction runs on, and before the first statement: what is run again after a
 // fail-over is so not made where commits are missing.
-func inSession(ctx context.Context, verb string, fn func(*tx) error) func(*tx) error {
+func (d *DB) inSession(ctx context.Context, verb string, fn func(*tx) error) func(*tx) error {
 	return func(t *tx) error {
+		// A direct connection cannot outlive its server, so this saves a round trip.
+		atConnect := func() catalog.Session { return serverOf(t.c).session }
+		if !d.pooled && catalog.CheckSession(ctx, verb, atConnect) == nil {
+			return fn(t)
+		}
 		var queryErr error
 		err := catalog.CheckSession(ctx, verb, func() (s catalog.Session) {
 			s, queryErr = t.session()

@@ -31,9 +31,8 @@ const abortsItem = "aborted transactions"
 type abortMemory struct {
 	next      time.Time       // when to check the round again
 	rewritten map[string]bool // by stream
-	// rewritten holds for this step and database session.
-	since   time.Time
-	session catalog.Session
+	// rewritten holds for this step.
+	since time.Time
 }
 
 // abortRound is one check of the round.
@@ -76,7 +75,7 @@ func (c *pass) removeAborts(ctx context.Context) error {
 	next, err := r.step(ctx)
 	if err == nil && next != r.Step {
 		if r.timing.Now, err = r.trustedNow(ctx); err == nil {
-			err = r.Enter(catalog.Within(ctx, c.session), c.state, next, r.timing.Now)
+			err = r.Enter(ctx, c.state, next, r.timing.Now)
 		}
 		if err == nil {
 			c.again()
@@ -99,18 +98,13 @@ func (c *pass) removeAborts(ctx context.Context) error {
 }
 
 // read loads the chains after the round, so that any owner that they lack has seen its fence.
-func (r *abortRound) read(ctx context.Context) error {
-	session, err := r.Catalog.Session(ctx)
-	if err != nil {
-		return err
-	}
+func (r *abortRound) read(ctx context.Context) (err error) {
 	if r.Round, err = cleaned.LoadRound(ctx, r.state); err != nil {
 		return err
 	}
 	if err := r.load(ctx); err != nil {
 		return err
 	}
-	r.session = session
 	r.timing.Now, err = r.trustedNow(ctx)
 	return err
 }

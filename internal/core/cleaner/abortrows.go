@@ -54,8 +54,8 @@ func (r *abortRound) eachBatch(ctx context.Context, skip map[string]bool, visit 
 // rewriteAborted reports whether no ref serves an aborted row any more.
 func (r *abortRound) rewriteAborted(ctx context.Context) (done bool, _ error) {
 	m := &r.memory.aborts
-	if !m.since.Equal(r.Since) || m.session != r.session {
-		m.rewritten, m.since, m.session = map[string]bool{}, r.Since, r.session
+	if !m.since.Equal(r.Since) {
+		m.rewritten, m.since = map[string]bool{}, r.Since
 	}
 	done = true
 	var failure error

@@ -95,7 +95,6 @@ func (c *pass) excludeOlder(ctx context.Context) error {
 	if _, err := c.state.GetState(ctx, cleaned.ExcludedKey); !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
-	ctx = catalog.Within(ctx, c.session)
 	journaled := journal.New(c.Catalog, c.Classes).Catalog()
 	err := journal.Batch(ctx, func(ctx context.Context) error { return formatlevel.RaiseTo04(ctx, journaled) })
 	if errors.Is(err, forgotten.ErrOlderProcess) {

@@ -60,11 +60,19 @@ type Cleaner struct {
 
 // New returns a Cleaner. It does no I/O.
 func New(d Deps, cfg Config) *Cleaner {
-	return &Cleaner{Deps: d, cfg: cfg, memory: memory{
+	c := &Cleaner{Deps: d, cfg: cfg}
+	c.Reset()
+	return c
+}
+
+// Reset discards what earlier passes have learned. The host binds each pass to a database session,
+// and calls Reset before the first pass in a new one.
+func (c *Cleaner) Reset() {
+	c.memory = memory{
 		partitions: map[string]*partitionMemory{},
 		drained:    map[segment.Chain]time.Time{},
-		outcomes:   txn.NewOutcomes(d.Catalog),
-	}}
+		outcomes:   txn.NewOutcomes(c.Catalog),
+	}
 }
 
 // Result is what a pass did, even if it then failed.

@@ -169,7 +169,7 @@ func (s *shardPass) save(ctx context.Context, partitions []*candidate) error {
 		if len(changes) == 0 || s.cfg.DryRun {
 			continue
 		}
-		records, err := s.state.UpdateState(catalog.Within(ctx, s.session), changes...)
+		records, err := s.state.UpdateState(ctx, changes...)
 		if err != nil {
 			return fmt.Errorf("save the progress of cleaning: %w", err)
 		}

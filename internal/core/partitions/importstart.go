@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // An imported partition whose first records were deleted starts at a saved End, which uses no seqs.
@@ -64,7 +65,7 @@ func (s *Shard) SaveStart(ctx context.Context, a *Append) (wait func(context.Con
 	defer q.mu.Unlock()
 	if q.waiting = append(q.waiting, p); !q.running {
 		q.running = true
-		go q.run(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), "start "+p.Stream), s.opts.State)
+		go q.run(wakeup.Of(ctx).Start(dbsession.Detach(ctx), "start "+p.Stream), s.opts.State)
 	}
 	return func(ctx context.Context) error {
 		select {

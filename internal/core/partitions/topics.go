@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // Topics is what a writer knows about topics. Its shards share it.
@@ -69,7 +70,7 @@ func (t *topicPrefix) lookUp(ctx context.Context, state catalog.StateStore, poss
 		return context.Cause(ctx)
 	}
 	if t.lookedUp.Load()&bit == 0 {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
+		ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), queryTimeout)
 		defer cancel()
 		if _, err := t.Load(ctx, state); err != nil {
 			bit = math.MaxUint64

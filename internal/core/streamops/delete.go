@@ -12,12 +12,12 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,6 +27,8 @@ type DeleteOptions struct {
 	Only func(stream string) bool
 	// Purge also schedules a purge, and includes streams that are already deleted.
 	Purge bool
+	// Progress is needed by a caller that binds the database session itself. It passes the same one to each attempt.
+	Progress *PrefixProgress
 }
 
 // Deletion is the result of DeletePrefix.
@@ -55,56 +57,6 @@ func CheckDeletePrefix(prefix string) error {
 		return fmt.Errorf("%w: the prefix is empty, which would delete every stream; give at least one character", ErrInvalid)
 	}
 	return segment.CheckStream(prefix)
-}
-
-// DeletePrefix deletes the uploaded and stranded rows of all streams whose name starts with prefix.
-// It is not atomic: after an error, the result counts the streams that were deleted.
-func (m *Manager) DeletePrefix(ctx context.Context, prefix string, o DeleteOptions) (Deletion, error) {
-	done := Deletion{Sample: []string{}}
-	if err := CheckDeletePrefix(prefix); err != nil {
-		return done, err
-	}
-	var batch []catalog.StreamCut
-	var counted []string // the streams of the batch that the result includes
-	first := true
-	flush := func() error {
-		err := journal.Batch(ctx, func(ctx context.Context) error {
-			if first {
-				if err := stranded.RecordPrefix(ctx, m.cat, prefix, exclude03); err != nil {
-					return err
-				}
-			}
-			return m.deleteBatch(ctx, batch, o)
-		})
-		if err != nil {
-			return err
-		}
-		done.Sample = append(done.Sample, counted[:min(len(counted), sampleSize-len(done.Sample))]...)
-		done.Streams += len(counted)
-		batch, counted, first = nil, nil, false
-		return nil
-	}
-	err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
-		switch {
-		case o.Only != nil && !o.Only(s.Name):
-		case s.Deleted && !o.Purge: // the earlier delete may lack its journal entry, or be lost in a failover
-			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true, Through: s.Last})
-		default:
-			batch = append(batch, catalog.StreamCut{Name: s.Name, Delete: true})
-			counted = append(counted, s.Name)
-		}
-		if len(batch) < batchSize {
-			return true, nil
-		}
-		return true, flush()
-	})
-	if err == nil {
-		err = flush()
-	}
-	if err != nil {
-		err = fmt.Errorf("deleting prefix %q stopped after %s; repeat it to continue: %w", prefix, printable.Count(done.Streams, "stream"), err)
-	}
-	return done, err
 }
 
 // exclude03 keeps release 0.3.0 from salvaging rows under a deleted prefix.
@@ -136,6 +88,10 @@ func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o D
 // RepeatTrim journals how far a stream is trimmed or expired. A request that finds its rows deleted calls
 // it, because an earlier attempt may have failed between its commit and its journal entry.
 func (m *Manager) RepeatTrim(ctx context.Context, stream string) error {
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error { return m.repeatTrim(ctx, stream) })
+}
+
+func (m *Manager) repeatTrim(ctx context.Context, stream string) error {
 	err := journal.Batch(ctx, func(ctx context.Context) error {
 		plan, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 		if err == nil {
@@ -185,6 +141,14 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	if err := segment.CheckStream(stream); err != nil {
 		return s, false, err
 	}
+	err = dbsession.Run(ctx, m.cat, func(ctx context.Context) (err error) {
+		s, unchanged, err = m.tryTrimBefore(ctx, stream, t, toEnd)
+		return err
+	})
+	return s, unchanged, err
+}
+
+func (m *Manager) tryTrimBefore(ctx context.Context, stream string, t time.Time, toEnd bool) (s catalog.Stream, unchanged bool, err error) {
 	s, err = m.cat.Stream(ctx, stream)
 	if err == nil && !toEnd && s.Last.Less(s.LiveFrom) {
 		err = catalog.ErrBeyondTip
@@ -198,7 +162,7 @@ func (m *Manager) trimBefore(ctx context.Context, stream string, t time.Time, to
 	}
 	if s.Last.Less(s.LiveFrom) {
 		if _, err = m.trimStranded(ctx, &s, t, End); err == nil {
-			err = m.RepeatTrim(ctx, stream)
+			err = m.repeatTrim(ctx, stream)
 		}
 		return s, err == nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -69,6 +70,15 @@ var errRulesChanged = errors.New("the retention rules changed")
 // Expire trims the rows that have outlived their rule, and returns the number of trims. It calls
 // allow before each batch of trims, and stops with its error.
 func (m *Manager) Expire(ctx context.Context, allow func(context.Context) error) (trims int, err error) {
+	err = dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
+		n, err := m.expireAllChains(ctx, allow)
+		trims += n
+		return err
+	})
+	return trims, err
+}
+
+func (m *Manager) expireAllChains(ctx context.Context, allow func(context.Context) error) (trims int, err error) {
 	chains, err := m.cat.Chains(ctx)
 	if err != nil {
 		return 0, err

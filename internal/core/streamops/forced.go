@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,6 +28,18 @@ type forcedChain struct {
 // Force precedes the delete of a target's published rows in chains whose owners cannot be reached.
 // Within stranded.ForcedWait, each owner has either published its rows or is bound to delete them.
 func (m *Manager) Force(ctx context.Context, target stranded.Target, purge bool, chains ...segment.Chain) error {
+	forced := false
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
+		if forced { // it is in the journal, and a second request would cover later rows
+			return nil
+		}
+		err := m.force(ctx, target, purge, chains)
+		forced = err == nil
+		return err
+	})
+}
+
+func (m *Manager) force(ctx context.Context, target stranded.Target, purge bool, chains []segment.Chain) error {
 	epochs, err := m.cat.Topologies(ctx)
 	var waiting []*forcedChain
 	for _, c := range chains {

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -25,10 +26,12 @@ func (m *Manager) DeleteThrough(ctx context.Context, streams []catalog.Stream) e
 			cuts = append(cuts, catalog.StreamCut{Name: s.Name, Below: s.Last.Next()})
 		}
 	}
-	if _, err := catalog.TrimStreams(ctx, m.cat, cuts); err != nil {
-		return err
-	}
-	return stranded.RecordDeletes(ctx, m.cat, streams)
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
+		if _, err := catalog.TrimStreams(ctx, m.cat, cuts); err != nil {
+			return err
+		}
+		return stranded.RecordDeletes(ctx, m.cat, streams)
+	})
 }
 
 // keepUntimed lowers a trim by time to the first Kafka record that has no timestamp and arrived after t.
@@ -68,6 +71,10 @@ func (m *Manager) keepUntimed(ctx context.Context, s *catalog.Stream, below segm
 // ExpireCuts applies a retention limit that the caller evaluates. Like Expire, it deletes nothing while
 // expiry is on hold.
 func (m *Manager) ExpireCuts(ctx context.Context, cuts []catalog.StreamCut) error {
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error { return m.expireCuts(ctx, cuts) })
+}
+
+func (m *Manager) expireCuts(ctx context.Context, cuts []catalog.StreamCut) error {
 	rules, _, err := catalog.ReadPrefixRules(ctx, m.state)
 	if err != nil || rules.Held() {
 		return err
@@ -111,6 +118,8 @@ func (m *Manager) DeleteStranded(ctx context.Context, streams []catalog.Stream) 
 
 // Trim applies up to catalog.MaxPage cuts in one transaction.
 func (m *Manager) Trim(ctx context.Context, cuts []catalog.StreamCut) error {
-	_, err := catalog.TrimStreams(ctx, m.cat, cuts)
-	return err
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
+		_, err := catalog.TrimStreams(ctx, m.cat, cuts)
+		return err
+	})
 }

@@ -55,10 +55,10 @@ type forgettingCatalog struct {
 	forgotten.Store
 }
 
-// TrimStreams makes each trim a step of its own, unless they must check consumers or are of partitions.
+// TrimStreams makes each trim a step of its own, unless they must check consumers, must spare later rows or are of partitions.
 func (c forgettingCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
 	needsBatch := func(cut catalog.StreamCut) bool {
-		return cut.AckedIn != segment.Chain{} || topic.DefaultPrefix.Has(cut.Name)
+		return cut.AckedIn != segment.Chain{} || cut.Through != segment.Pos{} || topic.DefaultPrefix.Has(cut.Name)
 	}
 	if slices.ContainsFunc(cuts, needsBatch) {
 		return catalog.TrimStreams(ctx, c.mirrored, cuts)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -59,7 +60,11 @@ func (s *Sim) operatorTrim() {
 			return nil
 		}
 		succeeded := s.check.beginCut(stream, at)
-		trimmed, err := p.catalog.TrimStream(ctx, stream, at)
+		var trimmed catalog.Stream
+		err := dbsession.Run(ctx, p.catalog, func(ctx context.Context) (err error) {
+			trimmed, err = p.catalog.TrimStream(ctx, stream, at)
+			return err
+		})
 		if err == nil {
 			succeeded()
 			s.check.trimAcknowledged(trimmed)
@@ -98,14 +103,18 @@ func (s *Sim) removeStream(stream string, purge bool) {
 			}
 			return err
 		}
-		deleted, err := p.catalog.DeleteStream(ctx, stream)
-		if err == nil {
+		err := dbsession.Run(ctx, p.catalog, func(ctx context.Context) error {
+			deleted, err := p.catalog.DeleteStream(ctx, stream)
+			if err != nil {
+				return err
+			}
 			succeeded()
 			s.check.trimAcknowledged(deleted)
-		}
-		if err == nil && purge {
+			if !purge {
+				return nil
+			}
 			return p.catalog.Arm(ctx, catalog.DutyPurge, catalog.StreamID(deleted.ID), "", 0)
-		}
+		})
 		if errors.Is(err, catalog.ErrNotFound) {
 			return nil
 		}

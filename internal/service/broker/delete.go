@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -63,26 +64,28 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	if err := checkBareTrim(ctx, s.catalog, stream, below); err != nil {
 		return out, err
 	}
-	trim := func() (err error) {
+	var change attemptedChange
+	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
 		out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
-		return s.record(ctx, event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"}, err)
-	}
-	out.Skipped, err = s.trim(ctx, stream, o, trim, trim)
+		return change.note(err)
+	})
+	s.recordAttempts(ctx, event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"}, change)
 	return out, asNoStream(stream, err)
 }
 
 // trim first tries within the published rows. That needs no owner, because it changes the result
 // of no append.
-func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, withinPublished, ofAllRows func() error) ([]segment.Shard, error) {
+func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, apply func(ctx context.Context, hasAllRows bool) error) ([]segment.Shard, error) {
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return nil, err
 	}
 	if o.IfLast == "" {
-		if err := withinPublished(); !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
+		err := dbsession.Run(ctx, s.catalog, func(ctx context.Context) error { return apply(ctx, false) })
+		if !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
 			return nil, err
 		}
 	}
-	return s.WithAllRows(ctx, stream, o, ofAllRows)
+	return s.WithAllRows(ctx, stream, o, func(ctx context.Context) error { return apply(ctx, true) })
 }
 
 // TrimBefore permanently deletes a stream's rows up to the first whose timestamp is t or later.
@@ -94,15 +97,22 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	if s.streams == nil {
 		return out, ErrCannotDelete
 	}
-	by := func(trim func(context.Context, string, time.Time) (catalog.Stream, bool, error)) func() error {
-		return func() (err error) {
-			if out.Stream, out.Unchanged, err = trim(ctx, stream, t); out.Unchanged {
-				return err
-			}
-			return s.record(ctx, event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"}, err)
+	var change attemptedChange
+	mayHaveTrimmed := false
+	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, hasAllRows bool) (err error) {
+		trim := s.streams.TrimWithin
+		if hasAllRows {
+			trim = s.streams.TrimBefore
 		}
-	}
-	out.Skipped, err = s.trim(ctx, stream, o, by(s.streams.TrimWithin), by(s.streams.TrimBefore))
+		out.Stream, out.Unchanged, err = trim(ctx, stream, t)
+		out.Unchanged = out.Unchanged && !mayHaveTrimmed
+		if out.Unchanged {
+			return err
+		}
+		mayHaveTrimmed = mayHaveTrimmed || err == nil || IsAny(err, catalog.ErrSessionEnded, catalog.ErrAmbiguous)
+		return change.note(err)
+	})
+	s.recordAttempts(ctx, event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"}, change)
 	return out, s.mentionStranded(ctx, stream, asNoStream(stream, err))
 }
 
@@ -115,42 +125,10 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}
-	deletePublished := func() error {
-		err := journal.Batch(ctx, func(ctx context.Context) (err error) {
-			if out.Stream, err = s.trimmer.DeleteStream(ctx, stream); err != nil || !o.Purge {
-				return err
-			}
-			if err := s.trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(out.ID), "", 0); err != nil {
-				return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", out.Name, err)
-			}
-			return nil
-		})
-		if out.Deleted { // even if its purge or journal entry failed
-			return cmp.Or(s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil), err)
-		}
-		return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, asNoStream(stream, err))
-	}
-	deleteAll := func() error {
-		if !o.Force && o.IfLast == "" && !s.StreamLog(stream).Exists() {
-			h, err := s.streamHolder(ctx, stream, nil, true)
-			if err == nil {
-				err = s.bindCrashed(ctx, stranded.Name(stream), o.Purge, h)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return deletePublished()
-	}
-	out.Skipped, err = s.withAllRows(ctx, stream, o, deleteAll, func(c segment.Chain) error {
-		if s.streams == nil {
-			return ErrCannotDelete
-		}
-		if err := s.streams.Force(ctx, stranded.Name(stream), o.Purge, c); err != nil {
-			return s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, err)
-		}
-		return deletePublished()
-	})
+	d := &streamDeletion{session: s, name: stream, opts: o}
+	out.Skipped, err = s.withAllRows(ctx, stream, o, d.deleteAll, d.deleteForced)
+	out.Stream = d.result
+	s.recordAttempts(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, d.change)
 	if o.Force && errors.Is(err, catalog.ErrNotFound) && (out.Skipped != nil || s.deleteRecorded(ctx, stream)) {
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil)
 	}
@@ -158,6 +136,63 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		err = OfferForce(err)
 	}
 	return out, s.mentionStranded(ctx, stream, err)
+}
+
+// streamDeletion is one call of Delete, across its attempts.
+type streamDeletion struct {
+	session *Session
+	name    string
+	opts    DeleteOptions
+
+	forced bool // the owner's part is in the journal; a second request would cover later rows
+	result catalog.Stream
+	change attemptedChange
+}
+
+func (d *streamDeletion) deleteAll(ctx context.Context) error {
+	s := d.session
+	if !d.opts.Force && d.opts.IfLast == "" && !s.StreamLog(d.name).Exists() {
+		h, err := s.streamHolder(ctx, d.name, nil, true)
+		if err != nil {
+			return err
+		}
+		if err := s.bindCrashed(ctx, stranded.Name(d.name), d.opts.Purge, h); err != nil {
+			return err
+		}
+	}
+	return d.deletePublished(ctx)
+}
+
+func (d *streamDeletion) deleteForced(ctx context.Context, c segment.Chain) error {
+	if d.session.streams == nil {
+		return ErrCannotDelete
+	}
+	if !d.forced {
+		if err := d.session.streams.Force(ctx, stranded.Name(d.name), d.opts.Purge, c); err != nil {
+			return d.change.note(err)
+		}
+		d.forced = true
+	}
+	return d.deletePublished(ctx)
+}
+
+func (d *streamDeletion) deletePublished(ctx context.Context) error {
+	trimmer := d.session.trimmer
+	err := journal.Batch(ctx, func(ctx context.Context) (err error) {
+		d.result, err = trimmer.DeleteStream(ctx, d.name)
+		if err != nil || !d.opts.Purge {
+			return err
+		}
+		if err := trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(d.result.ID), "", 0); err != nil {
+			return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", d.name, err)
+		}
+		return nil
+	})
+	if d.result.Deleted { // even if its purge or journal entry failed
+		d.change = attemptedChange{attempted: true}
+		return err
+	}
+	return d.change.note(asNoStream(d.name, err))
 }
 
 // StillApplies ends the ErrNoStream of a delete or trim that was recorded nevertheless.

@@ -14,15 +14,15 @@ import (
 //
 // It also waits for rows that were never acknowledged. A writer that did not stop cleanly would
 // publish them when it returns, with the offsets of a topic that has been deleted.
-func (s *Session) WithAllRowsOf(ctx context.Context, prefix string, streams []string, change func(covered []string) error) (obstacle, _ error) {
-	err := s.whilePaused(ctx, prefix, true, func(paused pausedShards) (err error) {
+func (s *Session) WithAllRowsOf(ctx context.Context, prefix string, streams []string, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
+	err := s.whilePaused(ctx, prefix, true, func(ctx context.Context, paused pausedShards) (err error) {
 		obstacle, err = s.changeCovered(ctx, prefix, streams, paused, change)
 		return err
 	})
 	return obstacle, err
 }
 
-func (s *Session) changeCovered(ctx context.Context, prefix string, streams []string, paused pausedShards, change func(covered []string) error) (obstacle, _ error) {
+func (s *Session) changeCovered(ctx context.Context, prefix string, streams []string, paused pausedShards, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
 	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefix}, unacknowledged: true}
 	before, err := d.holders(ctx, paused)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *Session) changeCovered(ctx context.Context, prefix string, streams []st
 	if len(covered) == 0 {
 		return obstacle, nil
 	}
-	if err := change(covered); err != nil {
+	if err := change(ctx, covered); err != nil {
 		return nil, err
 	}
 	// A writer that took a shard meanwhile may have acknowledged rows before the commit.

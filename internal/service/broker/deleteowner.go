@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -213,14 +214,15 @@ func (s *Session) pause(ctx context.Context, name string, prefix bool) (_ paused
 	return nil, func() {}, nil
 }
 
-// whilePaused runs a delete between pause and resume, and without a failover.
-func (s *Session) whilePaused(ctx context.Context, name string, prefix bool, deletion func(pausedShards) error) error {
+// whilePaused runs a delete between pause and resume, in one database session. Appends stay paused
+// if it has to start again.
+func (s *Session) whilePaused(ctx context.Context, name string, prefix bool, deletion func(context.Context, pausedShards) error) error {
 	paused, resume, err := s.pause(ctx, name, prefix)
 	if err != nil {
 		return err
 	}
 	defer resume()
-	return s.WithoutFailover(ctx, func() error { return deletion(paused) })
+	return dbsession.Run(ctx, s.catalog, func(ctx context.Context) error { return deletion(ctx, paused) })
 }
 
 // reachHolder is streamHolder for a request that needs all of a stream's rows. It returns an error
@@ -243,32 +245,46 @@ func (s *Session) reachHolder(ctx context.Context, stream string, paused pausedS
 
 // WithAllRows runs change while the catalog has every acknowledged row of a stream and none is
 // appended. It returns the stream's shard if o.Force made it run without that guarantee.
-func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error) (skipped []segment.Shard, _ error) {
-	return s.withAllRows(ctx, stream, o, change, func(segment.Chain) error { return change() })
+func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOptions, change func(context.Context) error) (skipped []segment.Shard, _ error) {
+	return s.withAllRows(ctx, stream, o, change, func(ctx context.Context, _ segment.Chain) error { return change(ctx) })
 }
 
 // withAllRows runs forced in place of change if it needs o.Force.
-func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOptions, change func() error, forced func(segment.Chain) error) (skipped []segment.Shard, _ error) {
-	err := s.whilePaused(ctx, stream, false, func(paused pausedShards) error {
+func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOptions, change func(context.Context) error, forced func(context.Context, segment.Chain) error) (skipped []segment.Shard, _ error) {
+	var begun *deleteScope
+	err := s.whilePaused(ctx, stream, false, func(ctx context.Context, paused pausedShards) error {
 		h, unreachable, err := s.reachHolder(ctx, stream, paused, o.Force)
 		if err == nil && h.state == heldByNobody && o.Force && o.IfLast == "" {
 			h, err = s.streamHolder(ctx, stream, nil, true)
 			unreachable = h.state != heldByNobody
 		}
+		mayForce := o.Force && o.IfLast == ""
 		switch {
+		case begun != nil && Moved(err):
+			return changedDuringRestart(stream)
 		case err != nil:
 			return err
-		case !unreachable:
-		case !o.Force || o.IfLast != "":
+		case unreachable && !mayForce:
 			return h.refusal()
-		default:
-			skipped = []segment.Shard{h.chain.Shard}
-			return forced(h.chain)
 		}
-		if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
+		scope, err := s.readScope(ctx, stream, h)
+		if err != nil {
 			return err
 		}
-		if err := change(); err != nil {
+		if begun == nil { // later, the condition could fail because of this very delete
+			if err := s.checkLast(ctx, stream, o.IfLast); err != nil {
+				return err
+			}
+			begun = &scope
+		}
+		if scope != *begun {
+			return changedDuringRestart(stream)
+		}
+		if unreachable {
+			skipped = []segment.Shard{h.chain.Shard}
+			return forced(ctx, h.chain)
+		}
+		if err := change(ctx); err != nil {
 			return err
 		}
 		return s.checkSameHolder(ctx, stream, paused, h, o)

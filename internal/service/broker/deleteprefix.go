@@ -108,6 +108,7 @@ type prefixDeletion struct {
 
 	q           PrefixDelete
 	out         PrefixDeleted
+	progress    streamops.PrefixProgress // of deleteRest
 	unreachable []holder
 	crashed     []holder // those that the last call of holders left out; see bindCrashed
 }
@@ -196,7 +197,7 @@ func (d *prefixDeletion) holders(ctx context.Context, paused pausedShards) (hold
 }
 
 func (d *prefixDeletion) attempt(ctx context.Context) error {
-	d.out.Skipped, d.unreachable = nil, nil
+	d.out.Skipped, d.unreachable, d.progress = nil, nil, streamops.PrefixProgress{}
 	var elsewhere []segment.Chain // covered by their owners, or skipped
 	var delegated []segment.Chain // of those, the ones that their owners covered
 	if !d.q.OwnedOnly {
@@ -209,7 +210,9 @@ func (d *prefixDeletion) attempt(ctx context.Context) error {
 			return err
 		}
 	}
-	return d.whilePaused(ctx, d.q.Prefix, true, func(paused pausedShards) error { return d.deleteRest(ctx, paused, delegated, elsewhere) })
+	return d.whilePaused(ctx, d.q.Prefix, true, func(ctx context.Context, paused pausedShards) error {
+		return d.deleteRest(ctx, paused, delegated, elsewhere)
+	})
 }
 
 // deleteRest deletes the streams that no peer has deleted.
@@ -270,7 +273,7 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 		return err
 	}
 	d.started = true
-	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected})
+	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected, Progress: &d.progress})
 	d.out.Add(done)
 	e := event{eventDeletePrefix, d.q.Prefix, printable.Count(done.Streams, "stream") + " " + deletedVerb(d.q.Purge)}
 	switch {

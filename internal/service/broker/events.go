@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/objstore"
 )
@@ -69,7 +70,7 @@ func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
 	if s.events == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTime)
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), recordTime)
 	defer cancel()
 	if err := streambatch.AuditAll(ctx, s.events, events); err != nil {
 		for _, e := range events {

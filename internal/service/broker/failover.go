@@ -6,40 +6,64 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
-// WithoutFailover runs a delete that depends on what it reads from the catalog, and fails if the
-// database session ends meanwhile. Checks before and after the delete cannot replace that: a failover
-// can lose a slot or a trim after the first, and another process can commit it again before the second.
-func (b *Broker) WithoutFailover(ctx context.Context, deletion func() error) error {
-	before, err := b.catalog.Session(ctx)
-	if err != nil {
-		return err
-	}
-	result := deletion()
-	if result != nil && !errors.Is(result, catalog.ErrNotFound) { // a caller takes that for a completed delete
-		return result
-	}
-	after, err := b.catalog.Session(ctx)
-	if err == nil && after != before {
-		err = fmt.Errorf("%w: the database restarted or failed over", catalog.ErrUnavailable)
-	}
-	if err != nil {
-		return fmt.Errorf("the result may be incomplete; repeat the request: %w", err)
-	}
-	return result
-}
-
-// WithUploadedRows runs a delete or a read while the catalog has every row that this writer has uploaded to
-// the log's shard. Unlike Session.WithAllRows, it neither holds appends nor uploads pending rows.
-func (l Log) WithUploadedRows(ctx context.Context, run func() error) error {
-	return l.epoch.WithoutFailover(ctx, func() error {
+// WithUploadedRows runs a read while the catalog has every row that this writer has uploaded to the
+// log's shard, and again if the database's session ends meanwhile. Unlike Session.WithAllRows, it
+// neither holds appends nor uploads pending rows.
+func (l Log) WithUploadedRows(ctx context.Context, read func()) error {
+	return dbsession.Run(ctx, l.epoch.catalog, func(ctx context.Context) error {
 		if err := l.CheckUploads(ctx); err != nil {
 			return err
 		}
-		return run()
+		read()
+		return nil
 	})
+}
+
+// deleteScope is the rows of a stream that a delete or a trim has begun to remove. An attempt in a
+// later database session must find the same scope, or it could delete rows that were appended since.
+type deleteScope struct {
+	holder holder
+	last   segment.Pos // zero if the stream is paused here, so that it cannot grow
+}
+
+func (s *Session) readScope(ctx context.Context, stream string, h holder) (deleteScope, error) {
+	if h.state == heldHere {
+		return deleteScope{holder: h}, nil
+	}
+	stored, err := s.catalog.Stream(ctx, stream)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return deleteScope{}, err
+	}
+	return deleteScope{holder: h, last: stored.Last}, nil
+}
+
+func changedDuringRestart(stream string) error {
+	return fmt.Errorf("%w: the database restarted or failed over during the delete, and stream %q has changed since; check its rows, and repeat the request if needed",
+		catalog.ErrAmbiguous, stream)
+}
+
+// attemptedChange collects the attempts of one request, so that it records one event.
+type attemptedChange struct {
+	attempted bool
+	err       error // nil once any attempt has succeeded
+}
+
+// note returns err.
+func (c *attemptedChange) note(err error) error {
+	if !c.attempted || c.err != nil {
+		c.attempted, c.err = true, err
+	}
+	return err
+}
+
+func (s *Session) recordAttempts(ctx context.Context, e event, c attemptedChange) {
+	if c.attempted {
+		s.RecordEvents(ctx, []Outcome{{e.kind, e.subject, e.detail, c.err}})
+	}
 }
 
 // CheckUploads fails retriably if the catalog has lost rows that this writer uploaded to the log's shard.

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -104,7 +105,7 @@ func (p *peers) startLookup(ctx context.Context, limit time.Duration) (_ *lookup
 	l := &lookup{began: time.Now(), done: make(chan struct{})}
 	p.lookup = l
 	go func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+		ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), limit)
 		defer cancel()
 		l.err = p.refreshOwners(ctx)
 		p.mu.Lock()
@@ -216,7 +217,7 @@ func (p *peers) lastProbe(ctx context.Context, owner string) (silent bool, first
 		age := time.Since(peer.probedAt)
 		if age >= ownerTTL && peer.probing == nil {
 			peer.probing = make(chan struct{})
-			go p.probe(context.WithoutCancel(ctx), owner)
+			go p.probe(dbsession.Detach(ctx), owner)
 		}
 		if silent = peer.silent; age >= HoldTime {
 			first = peer.probing

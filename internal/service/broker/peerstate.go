@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -85,7 +86,7 @@ func (p *peers) noteChange(ctx context.Context, owner string) {
 	if peer.recorded || time.Now().Before(peer.retryAt) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), recordTimeout)
 	defer cancel()
 	key := forwardedKey(owner, p.broker.addressIn(p.owners.Load().addresses))
 	// Local appends must survive a catalog outage, so a failure is left to a later change.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -116,7 +117,7 @@ func (t *tips) get(ctx context.Context, key string, after int64, query func(cont
 	t.mu.Unlock()
 	defer close(p.done)
 	// Other followers wait for the result, so the query outlives this caller.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tipTime)
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), tipTime)
 	defer cancel()
 	if len(streams) > 1 {
 		p.err = t.findStreams(ctx, streams, p.tips)

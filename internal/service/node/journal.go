@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // journalEvery bounds how far a rebuild sets back stream cursors while an auditor runs.
@@ -34,7 +35,7 @@ func (n *Node) NewCuts() *journal.Cuts {
 
 // MaintainJournal brings the bucket's recovery journal up to date.
 func (n *Node) MaintainJournal(ctx context.Context) error {
-	if err := journal.New(n.monitored(n.Catalog), n.Classes).Maintain(ctx); err != nil {
+	if err := dbsession.Run(ctx, n.Catalog, journal.New(n.monitored(n.Catalog), n.Classes).Maintain); err != nil {
 		return fmt.Errorf("update the recovery journal: %w", err)
 	}
 	return nil

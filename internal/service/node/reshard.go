@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -114,8 +115,12 @@ func sameEpoch(a, b catalog.Topology) bool {
 	return a.Shards == b.Shards && a.Class == b.Class && a.Settle == b.Settle && slices.Equal(a.Buckets, b.Buckets)
 }
 
-// Apply carries out a plan.
-func (r *Reshard) Apply(ctx context.Context, p Plan) (err error) {
+// Apply carries out a plan. It resumes by itself after a restart or failover of the database.
+func (r *Reshard) Apply(ctx context.Context, p Plan) error {
+	return dbsession.Run(ctx, r.Node.Catalog, func(ctx context.Context) error { return r.applyPlan(ctx, p) })
+}
+
+func (r *Reshard) applyPlan(ctx context.Context, p Plan) (err error) {
 	switch {
 	case p.First:
 		_, err = r.Node.createFirstEpoch(ctx, r.Node.Classes, *p.Next)
@@ -156,8 +161,9 @@ func (r *Reshard) retain(ctx context.Context, epoch segment.Epoch, policy catalo
 	return err
 }
 
-// change closes tops and opens next.
-func (r *Reshard) change(ctx context.Context, tops []catalog.Topology, next catalog.Topology) error {
+// change closes the planned epochs and opens next. It reads their states again, because the plan
+// may be from an earlier database session.
+func (r *Reshard) change(ctx context.Context, planned []catalog.Topology, next catalog.Topology) error {
 	// Crash before or after this: epoch e+1 is not there, or stands as opening. Nobody writes
 	// to it, and the old one goes on until it is closing.
 	if _, err := check.EnsureEpoch(ctx, r.Node.Catalog, r.Node.Classes, next); err != nil {
@@ -169,16 +175,23 @@ func (r *Reshard) change(ctx context.Context, tops []catalog.Topology, next cata
 	if err := r.step("opening"); err != nil {
 		return err
 	}
+	tops, err := r.Node.Catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	if stored := catalog.EpochIn(tops, next.Epoch); stored != nil && stored.State != catalog.TopologyOpening {
+		return r.confirmOpen(ctx, next.Epoch)
+	}
 	for _, old := range tops {
-		if err := r.close(ctx, old); err != nil {
+		if old.State != catalog.TopologyClosing && catalog.EpochIn(planned, old.Epoch) == nil {
+			continue
+		}
+		if err := r.closeEpoch(ctx, old); err != nil {
 			return fmt.Errorf("close epoch %d: %w; run the same command again to resume", old.Epoch, err)
 		}
 	}
 	// Crash here: every lower epoch is closed, and the next run only opens.
-	err := r.open(ctx, next.Epoch)
-	if errors.Is(err, catalog.ErrSessionEnded) {
-		err = r.open(ctx, next.Epoch)
-	}
+	_, err = r.Node.Catalog.SetTopologyState(ctx, next.Epoch, catalog.TopologyOpening, catalog.TopologyOpen)
 	if err != nil {
 		return fmt.Errorf("open epoch %d: %w; run the same command again to resume", next.Epoch, err)
 	}
@@ -186,33 +199,8 @@ func (r *Reshard) change(ctx context.Context, tops []catalog.Topology, next cata
 	return nil
 }
 
-// open opens an epoch. The catalog checks only that the earlier chains are closed, and a failover may
-// have undone the closing of their epoch. So that is checked here, in the same database session.
-func (r *Reshard) open(ctx context.Context, epoch segment.Epoch) error {
-	cat := r.Node.Catalog
-	session, err := cat.Session(ctx)
-	if err != nil {
-		return err
-	}
-	ctx = catalog.Within(ctx, session)
-	tops, err := cat.Topologies(ctx)
-	if err != nil {
-		return err
-	}
-	for _, old := range tops {
-		if old.Epoch >= epoch || old.State != catalog.TopologyClosing {
-			continue
-		}
-		if _, err := cat.SetTopologyState(ctx, old.Epoch, catalog.TopologyClosing, catalog.TopologyClosed); err != nil {
-			return err
-		}
-	}
-	_, err = cat.SetTopologyState(ctx, epoch, catalog.TopologyOpening, catalog.TopologyOpen)
-	return err
-}
-
-// close ends an epoch: no more rows, then every chain fenced for good.
-func (r *Reshard) close(ctx context.Context, top catalog.Topology) error {
+// closeEpoch ends an epoch: no more rows, then every chain fenced for good.
+func (r *Reshard) closeEpoch(ctx context.Context, top catalog.Topology) error {
 	if top.State == catalog.TopologyOpen {
 		var err error
 		if top, err = r.Node.Catalog.SetTopologyState(ctx, top.Epoch, catalog.TopologyOpen, catalog.TopologyClosing); err != nil {
@@ -270,7 +258,9 @@ func (r *Reshard) closeChains(ctx context.Context, top catalog.Topology, take ta
 	closeChain := func(shard segment.Shard) error {
 		o := o
 		o.Auto = slices.Contains(take.abandoned, shard)
-		row, err := localtier.CloseChain(ctx, o, shard)
+		// The fence is a slot in the bucket, which no failover undoes, and the catalog opens no epoch
+		// without it. An interrupted call would keep its lease, and appends would wait for that.
+		row, err := localtier.CloseChain(dbsession.Unbind(ctx), o, shard)
 		if err != nil {
 			return err
 		}

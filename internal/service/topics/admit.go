@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // recheckPause limits the queries that refused clients can cause.
@@ -91,7 +92,7 @@ func (s *Service) directoryAfter(ctx context.Context, arrived time.Time) (*Direc
 			return nil, err
 		}
 	}
-	shared, cancel := context.WithTimeout(context.WithoutCancel(ctx), catalogPatience)
+	shared, cancel := context.WithTimeout(dbsession.Detach(ctx), catalogPatience)
 	defer cancel()
 	r.began = time.Now()
 	r.directory, r.err = s.Directory(shared)

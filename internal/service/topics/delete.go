@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // A topic is deleted in three steps, each of which any process can repeat:
@@ -70,7 +71,7 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: d.Name, id: listed[d.Name].ID}, &results[i]})
 		}
 	}
-	s.markAll(marking, allowed)
+	s.markInSession(marking, allowed)
 	var outcomes []broker.Outcome
 	for _, d := range allowed {
 		outcomes = append(outcomes, broker.Outcome{Kind: "topic-delete", Subject: d.name, Detail: "deleted", Err: *d.result})
@@ -84,6 +85,23 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 type requestedDeletion struct {
 	topicDeletion
 	result *error
+}
+
+// markInSession is markAll in one database session. A later attempt leaves out the names that had no
+// topic, and knows the others by their IDs, so it spares any topic that was created meanwhile.
+func (s *Service) markInSession(ctx context.Context, all []*requestedDeletion) {
+	if len(all) == 0 {
+		return
+	}
+	left := slices.Clone(all)
+	err := dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
+		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool { return errors.Is(*d.result, ErrNoTopic) })
+		s.markAll(ctx, left)
+		return nil
+	})
+	for _, d := range left {
+		*d.result = cmp.Or(*d.result, err)
+	}
 }
 
 // markAll normally writes one journal entry. That fails if another process finishes one of the

@@ -27,7 +27,7 @@ func (d *topicDeletion) deletePending(ctx context.Context, limit int) (page []st
 	for _, i := range rec.Pending {
 		pending = append(pending, d.prefix.Stream(d.name, i))
 	}
-	obstacle, err := d.caller.WithAllRowsOf(ctx, d.prefix.Streams(d.name), pending, func(covered []string) error {
+	obstacle, err := d.caller.WithAllRowsOf(ctx, d.prefix.Streams(d.name), pending, func(ctx context.Context, covered []string) error {
 		page = covered[:min(len(covered), limit)]
 		return d.deletePartitions(ctx, page)
 	})

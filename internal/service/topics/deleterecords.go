@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -37,16 +38,21 @@ type partitionDelete struct {
 	open    *partition
 	topicID string
 	view    partitionView
+	// latest is the end offset when appends were first paused. A restarted request keeps later records.
+	latest *int64
 	// keep is the first position to keep. It is zero if the records are deleted already.
 	keep segment.Pos
 }
 
 // offset returns the first offset to keep.
 func (d *partitionDelete) offset() int64 {
-	if d.Before == Latest {
-		return d.view.end.Next
+	switch {
+	case d.Before != Latest:
+		return d.Before
+	case d.latest != nil:
+		return *d.latest
 	}
-	return d.Before
+	return d.view.end.Next
 }
 
 // final returns what earlier requests have deleted permanently.
@@ -121,7 +127,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletion) {
 	all := s.openDeletes(ctx, requests)
 	all.each(ctx, readView)
-	s.includeUnpublished(ctx, all.where((*partitionDelete).needsAllRows))
+	s.inSession(ctx, all.where((*partitionDelete).needsAllRows), s.includeUnpublished)
 	for _, d := range all {
 		if d.Err == nil && d.view.end.Next == 0 { // a topic's deletion restarts the offsets before it deletes the rows
 			d.Err = s.checkSameTopic(ctx, d.open)
@@ -130,9 +136,7 @@ func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletio
 			d.Err = cmp.Or(d.Err, d.view.outOfRange(d.offset()))
 		}
 	}
-	if due := all.where((*partitionDelete).deletesMore); len(due) > 0 {
-		due.fail(s.broker.WithoutFailover(ctx, func() error { return s.trimPartitions(ctx, due) }))
-	}
+	s.inSession(ctx, all.where((*partitionDelete).deletesMore), s.trimPartitions)
 	all.each(ctx, func(ctx context.Context, d *partitionDelete) (err error) {
 		d.open.forgetLosses()
 		if d.Start, err = s.start(ctx, d.open, &d.view); err == nil {
@@ -140,6 +144,19 @@ func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletio
 		}
 		return err
 	})
+}
+
+// inSession runs a step in one database session. The step must journal what it changes.
+func (s *Session) inSession(ctx context.Context, all partitionDeletes, step func(context.Context, partitionDeletes) error) {
+	if len(all) == 0 {
+		return
+	}
+	all.fail(dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
+		for _, d := range all {
+			d.Err, d.keep = nil, segment.Pos{}
+		}
+		return step(ctx, all)
+	}))
 }
 
 // openDeletes returns the requests that this caller may make on this writer.

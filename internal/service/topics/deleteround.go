@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // topicsPerRound bounds the topics that share journal entries. Each needs a few dozen queries, and a
@@ -46,13 +47,28 @@ func advanceTogether(ctx context.Context, group []*topicDeletion) (all []*deleti
 		}
 		all = append(all, &deletionProgress{topicDeletion: d, err: err})
 	}
+	admitted := slices.DeleteFunc(slices.Clone(all), func(d *deletionProgress) bool { return d.err != nil })
+	err := dbsession.Run(ctx, group[0].broker.Catalog(), func(ctx context.Context) error {
+		deleteMarked(ctx, admitted)
+		return nil
+	})
+	for _, d := range admitted {
+		d.err = cmp.Or(d.err, err)
+	}
+	return all
+}
+
+// deleteMarked starts from the progress that is saved in the catalog.
+func deleteMarked(ctx context.Context, all []*deletionProgress) {
+	for _, d := range all {
+		*d = deletionProgress{topicDeletion: d.topicDeletion}
+	}
 	for left := slices.Clone(all); len(left) > 0; {
 		deleteRound(ctx, left)
 		left = slices.DeleteFunc(left, func(d *deletionProgress) bool { return d.emptied || d.err != nil })
 	}
 	journalTogether(ctx, all, func(ctx context.Context, d *deletionProgress) error { return d.finish(ctx) })
 	acceptFinished(ctx, all)
-	return all
 }
 
 // deleteRound deletes up to deletePage partitions, and saves that progress. The deletes are journaled

@@ -14,17 +14,17 @@ import (
 
 // includeUnpublished extends the views to every acknowledged record. For Latest, it also deletes the
 // records that await salvage. Topics are paused concurrently, so that they share uploads.
-func (s *Session) includeUnpublished(ctx context.Context, all partitionDeletes) {
+func (s *Session) includeUnpublished(ctx context.Context, all partitionDeletes) error {
 	byTopic := map[string]partitionDeletes{}
 	for _, d := range all {
 		byTopic[d.Topic] = append(byTopic[d.Topic], d)
 	}
-	all.fail(journal.Batch(ctx, func(batch context.Context) error {
+	return journal.Batch(ctx, func(batch context.Context) error {
 		inParallel(ctx, slices.Sorted(maps.Keys(byTopic)), func(ctx context.Context, name string) {
 			byTopic[name].fail(s.includeUnpublishedOf(ctx, batch, byTopic[name]))
 		})
 		return nil
-	}))
+	})
 }
 
 // includeUnpublishedOf handles one topic. Views are read outside the batch, because loading a
@@ -37,13 +37,16 @@ func (s *Session) includeUnpublishedOf(ctx, batch context.Context, all partition
 		paused = streams[0]
 	}
 	covered := map[string]bool{}
-	obstacle, err := s.caller.WithAllRowsOf(ctx, paused, streams, func(names []string) error {
+	obstacle, err := s.caller.WithAllRowsOf(ctx, paused, streams, func(ctx context.Context, names []string) error {
 		for _, name := range names {
 			covered[name] = true
 		}
 		own := all.where(func(d *partitionDelete) bool { return covered[d.open.stream] })
 		for _, d := range own {
 			d.Err = readView(ctx, d)
+			if d.Err == nil && d.latest == nil {
+				d.latest = new(d.view.end.Next)
+			}
 		}
 		return s.deleteStranded(batch, own.where(func(d *partitionDelete) bool { return d.Before == Latest }))
 	})

@@ -148,7 +148,12 @@ func (r *partitionRead) readAcrossGaps(ctx context.Context) error {
 	err := r.readVisible(ctx)
 	if r.Count == 0 && isOffsetRange(err) {
 		// Rows that a failover took out of the catalog look deleted, until the writer registers them again.
-		if failed := r.open.log.WithUploadedRows(ctx, func() error { err = r.readVisible(ctx); return nil }); failed != nil {
+		reread := func() {
+			if r.Count == 0 {
+				err = r.readVisible(ctx)
+			}
+		}
+		if failed := r.open.log.WithUploadedRows(ctx, reread); failed != nil {
 			return failed
 		}
 	}

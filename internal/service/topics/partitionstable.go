@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -113,7 +114,7 @@ func (s *Service) searchBegins(ctx context.Context, p *partition) *endSearch {
 			// Even lost rows are no reason to stop a consumer here: the search is needless once the transaction ends.
 			search.err = fmt.Errorf("%w: cannot find where an open transaction begins in stream %q; retry, or abort it: %s", broker.ErrBusy, p.stream, err.Error())
 		}
-	}(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), "begins "+p.stream))
+	}(wakeup.Of(ctx).Start(dbsession.Detach(ctx), "begins "+p.stream))
 	p.earlier.search = search
 	return search
 }

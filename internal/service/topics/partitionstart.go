@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -65,7 +66,7 @@ func (f *fetch) refreshStarts(ctx context.Context) {
 		defer cancel()
 		defer context.AfterFunc(s.running, cancel)()
 		_ = s.refreshAll(ctx, due) // fetches keep the last offset; ListOffset reports the error
-	}(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), "starts"), f.Service)
+	}(wakeup.Of(ctx).Start(dbsession.Detach(ctx), "starts"), f.Service)
 	if unknown {
 		awaitDone(ctx, done, readPatience)
 	}

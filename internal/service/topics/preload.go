@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // loadPatience is how long a request waits for Preload. It then serves the partitions that are ready.
@@ -112,7 +113,7 @@ func (s *Service) loadTogether(ctx context.Context, partitions []*partition, pat
 		go func(ctx context.Context) {
 			defer close(done[i])
 			_ = s.load(ctx, log, streams[log]) // each partition's next use reports its error
-		}(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), "load "+log.Chain().String()))
+		}(wakeup.Of(ctx).Start(dbsession.Detach(ctx), "load "+log.Chain().String()))
 	}
 	for _, loaded := range done {
 		if left := time.Until(deadline); left > 0 {

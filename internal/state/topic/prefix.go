@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -68,7 +69,7 @@ func (c *PrefixCache) Expose(ctx context.Context, state catalog.StateStore, stre
 		return
 	}
 	if at := c.checked.Load(); c.Get() == "" && (at == nil || time.Since(*at) >= recheckAfter) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+		ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), checkTimeout)
 		defer cancel()
 		_, _ = c.Load(ctx, state)
 		c.checked.Store(new(time.Now()))
