@@ -89,7 +89,7 @@ func (t *tx) observe() {
 // It uses the transaction's connection, because a commit on a promoted standby would prove nothing.
 func (d *DB) confirm(ctx context.Context, t *tx, outcome error) error {
 	server := serverOf(t.c)
-	if !server.synchronous || !t.begun {
+	if !server.synchronous || !t.begun || t.unconfirmed {
 		return outcome
 	}
 	if outcome == nil && t.wrote {

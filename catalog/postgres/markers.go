@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
 	"github.com/strandline/strandline/catalog/internal/rearm"
-	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -99,7 +98,8 @@ func (d *DB) TakeDue(ctx context.Context, k catalog.Take) (out []catalog.Marker,
 		return nil, err
 	}
 	// Taking a marker is a commit, and nothing follows from finding none.
-	err = d.write(standby.Unconfirmed(ctx), "TakeDue", func(t *tx) error {
+	err = d.write(ctx, "TakeDue", func(t *tx) error {
+		t.unconfirmed = true
 		if err := t.know(); err != nil {
 			return err
 		}
@@ -200,7 +200,8 @@ func (t *tx) postpone(m catalog.MarkerRef, in time.Duration, cause string) {
 // lease's end on.
 func (d *DB) NextDue(ctx context.Context, duties []catalog.Duty) (due time.Time, ok bool, err error) {
 	// The result only schedules TakeDue.
-	err = d.read(standby.Unconfirmed(ctx), "NextDue", func(t *tx) error {
+	err = d.read(ctx, "NextDue", func(t *tx) error {
+		t.unconfirmed = true
 		if err := t.know(); err != nil {
 			return err
 		}

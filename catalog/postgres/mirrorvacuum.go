@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/standby"
 )
 
 const (
@@ -79,7 +78,8 @@ func (m mirrorStore) CheckVacuum(ctx context.Context, limit int64) error {
 	defer cancel()
 	var oldest int64
 	var holder string
-	err := m.d.read(standby.Unconfirmed(ctx), "CheckVacuum", func(t *tx) error {
+	err := m.d.read(ctx, "CheckVacuum", func(t *tx) error {
+		t.unconfirmed = true
 		t.askOne("SELECT next, next FROM txid_snapshot_xmax(txid_current_snapshot()) next", nil, nil, &now.xid, &oldest)
 		t.askOne(oldestSnapshot, nil, nil, &oldest, &holder)
 		return nil

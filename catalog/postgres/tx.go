@@ -45,6 +45,8 @@ type tx struct {
 	seen   standby.Observation
 	digest *resultDigest
 	wrote  bool
+	// unconfirmed lets the result include commits that the standby may lack.
+	unconfirmed bool
 }
 
 // The two kinds of transactions (see doc.go).

@@ -1,6 +1,7 @@
-// Package unwrap finds the built-in catalog behind a program's wrapper.
+// Package unwrap finds a catalog's driver, or another of its layers, behind wrappers.
 //
-// The released catalog interfaces cannot grow, so a wrapper that embeds one hides every method
-// that was added later. Safety checks need those methods. They call the wrapper's Now method with
-// a context in which the built-in catalog leaves a reference to itself.
+// The product's own wrappers have an Unwrap method. A program's wrapper cannot be made to have one,
+// because the released catalog interfaces cannot grow, and it hides every method that was added later.
+// Safety checks need those methods. So As calls such a wrapper's Now method with a context in which
+// the layers below leave references to themselves.
 package unwrap

@@ -10,36 +10,53 @@ type Clock interface {
 	Now(ctx context.Context) (time.Time, error)
 }
 
+// Wrapper is a catalog that passes its calls on to another.
+type Wrapper interface {
+	Unwrap() Clock
+}
+
+// requestKey is a context value because nothing else passes through a wrapper of a released interface.
 type requestKey struct{}
 
-// As returns c as a T or, failing that, the built-in catalog that c wraps. It reports false for
-// another implementation, and for a wrapper that does not pass its context on.
+// As returns the outermost layer of c that is a T. It makes no call if only Wrappers are in between.
+// It reports false for another implementation, and for a wrapper that does not pass its context on.
+// A safety check must then keep the data.
 func As[T, C any](ctx context.Context, c C) (t T, ok bool, err error) {
-	if t, ok = any(c).(T); ok {
-		return t, true, nil
+	switch layer := any(c).(type) {
+	case T:
+		return layer, true, nil
+	case Wrapper:
+		return As[T](ctx, layer.Unwrap())
+	case Clock:
+		return request[T](ctx, layer)
 	}
-	clock, ok := any(c).(Clock)
-	if !ok {
-		return t, false, nil
+	return t, false, nil
+}
+
+func request[T any](ctx context.Context, c Clock) (t T, ok bool, err error) {
+	found := make(chan T, 1) // a wrapper may call its catalog from another goroutine
+	accept := func(layer Clock) {
+		if match, ok := layer.(T); ok {
+			select {
+			case found <- match:
+			default:
+			}
+		}
 	}
-	found := make(chan Clock, 1)
-	if _, err := clock.Now(context.WithValue(ctx, requestKey{}, found)); err != nil {
+	if _, err := c.Now(context.WithValue(ctx, requestKey{}, accept)); err != nil {
 		return t, false, err
 	}
 	select {
-	case inner := <-found:
-		t, ok = inner.(T)
-		return t, ok, nil
+	case t = <-found:
+		return t, true, nil
 	default:
 		return t, false, nil
 	}
 }
 
-// Offer answers As. A built-in catalog calls it in its Now method.
+// Offer answers As. A layer that must be found behind any wrapper calls it in its Now method.
 func Offer(ctx context.Context, c Clock) {
-	found, _ := ctx.Value(requestKey{}).(chan Clock)
-	select {
-	case found <- c:
-	default:
+	if accept, ok := ctx.Value(requestKey{}).(func(Clock)); ok {
+		accept(c)
 	}
 }

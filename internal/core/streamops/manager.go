@@ -43,7 +43,7 @@ func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader)
 // putDurably returns once a change is also in the bucket. Other state updates cost no bucket
 // request: the auditor copies them later, so a rebuild can restore an older value.
 func (m *Manager) putDurably(ctx context.Context, changes ...catalog.StateChange) error {
-	return journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
+	return journal.BatchResumable(ctx, func(ctx context.Context) error {
 		_, err := m.state.UpdateState(ctx, changes...)
 		return err
 	})

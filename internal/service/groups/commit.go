@@ -155,7 +155,7 @@ func (c *Coordinator) writeJournaled(batch context.Context, g *loadedGroup, t *o
 	if g.journaled = false; err != nil {
 		return err
 	}
-	return c.writeOffsets(journal.Resumable(batch), g, changed, more...)
+	return c.writeOffsets(batch, g, changed, more...)
 }
 
 // resumeJournal completes the failed requests that this one may repeat. That includes the creation

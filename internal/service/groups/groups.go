@@ -373,11 +373,11 @@ func (s *Session) deleteGroup(ctx context.Context, name string, open func(contex
 	if err != nil {
 		return err
 	}
-	err = journal.Batch(ctx, func(ctx context.Context) error {
+	err = journal.BatchResumable(ctx, func(ctx context.Context) error {
 		if err := resume(ctx); err != nil {
 			return err
 		}
-		return s.removeGroup(journal.Resumable(ctx), g, func(m *membership.Group) bool { return m.State() == membership.Empty })
+		return s.removeGroup(ctx, g, func(m *membership.Group) bool { return m.State() == membership.Empty })
 	})
 	return s.caller.RecordEvent(ctx, "group-delete", name, "group and offsets deleted", err)
 }

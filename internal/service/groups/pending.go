@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -79,7 +78,7 @@ func (c *Coordinator) storePending(ctx, batch context.Context, g *loadedGroup, c
 		return err
 	}
 	if g.head.Order == 0 { // a rebuild restores the offsets of a cut only for a group that it knows
-		ctx, g.journaled = journal.Resumable(batch), false
+		ctx, g.journaled = batch, false
 	}
 	err := c.writeCommit(ctx, g, order, change)
 	if errors.Is(err, errRaced) {

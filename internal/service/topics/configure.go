@@ -134,7 +134,7 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 			allowed = append(allowed, e)
 		}
 	}
-	journalErr := journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
+	journalErr := journal.BatchResumable(ctx, func(ctx context.Context) error {
 		for page := range slices.Chunk(allowed, editPage) {
 			err := s.storeEdits(ctx, page)
 			for _, e := range page {

@@ -64,7 +64,7 @@ func (s *Session) AlterDefaults(ctx context.Context, a Alteration) error {
 		return fmt.Errorf("%w: release 0.4.0 can still use this deployment, and would ignore the defaults of topics; run strandline upgrade first", broker.ErrInvalid)
 	}
 	edit := defaultsEdit{Service: s.Service, Alteration: a, prefix: prefix}
-	err = journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
+	err = journal.BatchResumable(ctx, func(ctx context.Context) error {
 		return statetable.Retry(ctx, func() error { return edit.try(ctx) })
 	})
 	if a.DryRun || len(edit.changed) == 0 {

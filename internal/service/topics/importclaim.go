@@ -100,7 +100,7 @@ func (s *Service) unclaimedHere(d *Directory) (partitions []Partition) {
 // storeClaims takes the partitions by topic. The claims are journaled, because a rebuild without them
 // would take the imported records for a producer's.
 func (s *Service) storeClaims(ctx context.Context, unused map[string][]*partition) error {
-	return journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
+	return journal.BatchResumable(ctx, func(ctx context.Context) error {
 		for names := range slices.Chunk(slices.Sorted(maps.Keys(unused)), editPage) {
 			err := statetable.Retry(ctx, func() error { return s.tryClaims(ctx, names, unused) })
 			if err != nil {

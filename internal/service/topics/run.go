@@ -67,7 +67,7 @@ func (s *Service) Enable(ctx context.Context, o Options) error {
 	if err := checkPartitions(cmp.Or(o.Partitions, 1)); err != nil {
 		return err
 	}
-	err := journal.Batch(journal.Resumable(ctx), func(ctx context.Context) error {
+	err := journal.BatchResumable(ctx, func(ctx context.Context) error {
 		prefix, err := topic.RecordPrefix(ctx, s.broker.Catalog(), topic.Prefix(o.Prefix))
 		if s.broker.PrefixCache().Set(prefix); err != nil {
 			return err

@@ -131,6 +131,8 @@ type topicUpdate struct {
 	apply  func(*Definition) error
 	rule   *streamops.RuleChange
 	dryRun bool
+	// resumable selects journal.BatchResumable.
+	resumable bool
 }
 
 // updateTopic returns once the change is also in the bucket's journal.
@@ -168,7 +170,11 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 		return nil
 	}
 	defer s.close(func(p Partition, _ *partition) bool { return p.Topic == name })
-	return journal.Batch(ctx, func(ctx context.Context) error {
+	batch := journal.Batch
+	if u.resumable {
+		batch = journal.BatchResumable
+	}
+	return batch(ctx, func(ctx context.Context) error {
 		_, err := s.broker.State().UpdateState(ctx, changes...)
 		return err
 	})

@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -171,7 +170,8 @@ func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicU
 		}
 		return apply(rec)
 	}
-	err := s.updateTopic(journal.Resumable(ctx), name, u)
+	u.resumable = true
+	err := s.updateTopic(ctx, name, u)
 	if errors.Is(err, ErrPartitions) && !u.dryRun { // a failed attempt may have added them
 		err = cmp.Or(s.resumeJournal(ctx, name), err)
 	}

@@ -105,7 +105,7 @@ func (c *Coordinator) enable(ctx context.Context, l txn.Lane) error {
 		if c.enabled.Load() {
 			return nil
 		}
-		if err := journal.Batch(ctx, c.markUsed); err != nil {
+		if err := journal.BatchResumable(ctx, c.markUsed); err != nil {
 			return fmt.Errorf("enable transactions: %w", err)
 		}
 		c.enabled.Store(true)
@@ -122,7 +122,6 @@ func (c *Coordinator) markUsed(ctx context.Context) error {
 	} else if !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
-	ctx = journal.Resumable(ctx)
 	if err := c.broker.Parts().Streams.Exclude03(ctx); err != nil {
 		return err
 	}

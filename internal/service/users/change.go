@@ -29,7 +29,7 @@ func (s *Session) change(ctx context.Context, apply editFunc) error {
 	}
 	var events []broker.Outcome
 	committed := false
-	err = journal.BatchUnderLock(journal.Resumable(catalog.Within(ctx, session)), func(ctx context.Context) (err error) {
+	err = journal.BatchUnderLock(catalog.Within(ctx, session), func(ctx context.Context) (err error) {
 		if events, err = s.commit(ctx, apply); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -32,8 +33,12 @@ type batch struct {
 	founds   bool                   // the first epoch was created
 	locking  bool                   // see BatchUnderLock
 	toCheck  *Journal
+
+	resumable atomic.Bool // see BatchResumable
 }
 
+// batchKey is a context value because a batch collects calls of catalog.Catalog and catalog.StateStore,
+// which are released and cannot gain a parameter.
 type batchKey struct{}
 
 // Batch runs fn and then writes one entry for all changes that fn made with its context on a
@@ -52,10 +57,10 @@ func BatchRepeatable(ctx context.Context, fn func(context.Context) error) error 
 // ErrUnchecked is how a change in BatchUnderLock fails before it has had any effect.
 var ErrUnchecked = errors.New("the catalog has not been compared with the bucket yet")
 
-// BatchUnderLock is Batch for a function that takes a lock, and must not wait for the bucket with it.
+// BatchUnderLock is BatchResumable for a function that takes a lock, and must not wait for the bucket with it.
 // Its first change fails with ErrUnchecked, which fn returns. It then runs again, after the bucket was read.
 func BatchUnderLock(ctx context.Context, fn func(context.Context) error) error {
-	return Batch(ctx, func(ctx context.Context) error {
+	return BatchResumable(ctx, func(ctx context.Context) error {
 		b := batchOf(ctx)
 		b.locking = true
 		err := fn(ctx)

@@ -89,7 +89,7 @@ func (c *journaled) UpdateState(ctx context.Context, changes ...catalog.StateCha
 		return commit()
 	}
 	own := len(changes)
-	if ctx.Value(resumableKey{}) != nil {
+	if batchOf(ctx).resumable.Load() {
 		changes = slices.Concat(changes, pendingRecords(changes))
 	}
 	records, err := change(ctx, c.j, commit, func(b *batch, records []catalog.StateRecord) {
@@ -179,20 +179,13 @@ func (b *batch) noteChain(row catalog.ChainRow) {
 	}
 }
 
-type watermarkKey struct{}
-
 // RecordWatermark journals how far retention has expired a chain, if cat wraps a Journal.Catalog.
 // Retention itself does not wait for that, so a rebuild can undo its latest steps.
 func RecordWatermark(ctx context.Context, cat catalog.Catalog, chain segment.Chain) error {
-	return Batch(ctx, func(ctx context.Context) error {
-		_, err := cat.Chain(context.WithValue(ctx, watermarkKey{}, true), chain)
+	j, err := find(ctx, cat)
+	if j == nil {
 		return err
-	})
-}
-
-func (c *journaled) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
-	if ctx.Value(watermarkKey{}) == nil {
-		return c.j.cat.Chain(ctx, chain)
 	}
-	return change(ctx, c.j, func() (catalog.ChainRow, error) { return c.j.cat.Chain(ctx, chain) }, (*batch).noteChain)
+	_, err = change(ctx, j, func() (catalog.ChainRow, error) { return j.cat.Chain(ctx, chain) }, (*batch).noteChain)
+	return err
 }

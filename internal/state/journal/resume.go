@@ -22,21 +22,20 @@ const (
 	keySeparator  = "\x00"
 	keysPerRecord = catalog.MaxStateValue / (catalog.MaxStateKey + len(keySeparator))
 
-	// MaxResumable is how many records one transaction may change under Resumable.
+	// MaxResumable is how many records one transaction may change in BatchResumable.
 	MaxResumable = catalog.MaxPage - catalog.MaxPage/keysPerRecord - 1
 )
 
-type (
-	resumableKey struct{}
-	resumingKey  struct{}
-)
-
-// Resumable returns a context whose state changes, if their batch fails, are found by Resume.
-func Resumable(ctx context.Context) context.Context {
-	return context.WithValue(ctx, resumableKey{}, true)
+// BatchResumable is Batch for state changes that Resume must find if the entry fails. Inside another
+// batch, it makes the rest of that one resumable too.
+func BatchResumable(ctx context.Context, fn func(context.Context) error) error {
+	return Batch(ctx, func(ctx context.Context) error {
+		batchOf(ctx).resumable.Store(true)
+		return fn(ctx)
+	})
 }
 
-// Resume adds to the context's batch every Resumable transaction that may have no entry and that
+// Resume adds to the context's batch every resumable transaction that may have no entry and that
 // wrote a matching key. If there is none, it makes one query and no bucket request.
 func Resume(ctx context.Context, state catalog.StateStore, matches func(key string) bool) error {
 	return Batch(ctx, func(ctx context.Context) error {
@@ -59,9 +58,15 @@ func (b *batch) resume(ctx context.Context, state catalog.StateStore, pending *c
 	b.mu.Lock()
 	keys = slices.DeleteFunc(keys, func(key string) bool { _, noted := b.state[key]; return noted })
 	b.mu.Unlock()
-	ctx = context.WithValue(ctx, resumingKey{}, true)
+	j, err := find(ctx, state)
+	if err != nil {
+		return err
+	}
+	if j == nil {
+		return fmt.Errorf("%w: an earlier change is not in the recovery journal, and this process cannot write it; retry after an auditor has run", catalog.ErrUnavailable)
+	}
 	for _, key := range keys {
-		if _, err := state.GetState(ctx, key); err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		if err := j.noteState(ctx, key); err != nil {
 			return err
 		}
 	}
@@ -71,21 +76,17 @@ func (b *batch) resume(ctx context.Context, state catalog.StateStore, pending *c
 	return nil
 }
 
-// GetState is how Resume reaches the journal through other wrappers. It then notes the record, or
-// its absence, as if the batch had written it.
-func (c *journaled) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	if ctx.Value(resumingKey{}) == nil {
-		return c.Forwarder.GetState(ctx, key)
-	}
-	ctx = context.WithValue(ctx, resumingKey{}, nil)
+// noteState adds a record, or its absence, to the context's batch as if that had written it.
+func (j *Journal) noteState(ctx context.Context, key string) error {
 	read := func() (catalog.StateRecord, error) {
-		r, err := c.Forwarder.GetState(ctx, key)
+		r, err := catalog.StateOf(j.cat).GetState(ctx, key)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return catalog.StateRecord{}, nil
 		}
 		return r, err
 	}
-	return change(ctx, c.j, read, func(b *batch, r catalog.StateRecord) { b.state[key] = r.Version })
+	_, err := change(ctx, j, read, func(b *batch, r catalog.StateRecord) { b.state[key] = r.Version })
+	return err
 }
 
 // pendingRecords names each record after its keys, so that repeated failures add no records.

@@ -37,7 +37,7 @@ type Prober interface {
 }
 
 // Probe returns the status of a catalog or of the one that it wraps. Pass the unwrapped catalog if
-// possible: looking through a wrapper takes an ordinary read, which a missing standby can delay or fail.
+// possible: looking through a program's wrapper takes an ordinary read, which a missing standby can delay or fail.
 func Probe[C any](ctx context.Context, cat C) (Status, error) {
 	prober, ok, err := unwrap.As[Prober](ctx, cat)
 	if !ok {

@@ -59,6 +59,8 @@ type subject struct {
 	chain  segment.Chain
 }
 
+// readingKey is a context value because a read reaches the guard through coldload.Catalog, which is
+// released. A wrapper would hide an added method, and so turn the check off.
 type readingKey struct{}
 
 // Reading tells a Guard that lookups of streams, chains and terms made with the returned context

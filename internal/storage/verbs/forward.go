@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/unwrap"
 )
 
 // Forwarder has every method of a catalog, including the optional ones that embedding
@@ -14,3 +15,6 @@ type Forwarder = around
 func Forward(c catalog.Catalog) *Forwarder {
 	return &around{catalog: c, call: func(ctx context.Context, _ Verb, do func(context.Context) error) error { return do(ctx) }}
 }
+
+// Unwrap implements unwrap.Wrapper.
+func (x *around) Unwrap() unwrap.Clock { return x.catalog }

@@ -1,0 +1,30 @@
+package journal
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/verbs"
+)
+
+func TestJournalIsFoundBehindWrappers(t *testing.T) {
+	j := New(memory.New(memory.Options{}), nil)
+	for _, cat := range []catalog.Catalog{j.Catalog(), verbs.Forward(j.Catalog()), struct{ catalog.Catalog }{j.Catalog()}} {
+		if got, err := find(t.Context(), cat); got != j || err != nil {
+			t.Errorf("behind %T: got %p, %v; want the journal", cat, got, err)
+		}
+	}
+}
+
+func TestResumeFailsWithoutAJournal(t *testing.T) {
+	db := memory.New(memory.Options{})
+	if _, err := db.UpdateState(t.Context(), pendingRecords([]catalog.StateChange{{Key: topic.TopicKeys + "orders"}})...); err != nil {
+		t.Fatal(err)
+	}
+	if err := Resume(t.Context(), db, func(string) bool { return true }); !errors.Is(err, catalog.ErrUnavailable) {
+		t.Errorf("got %v, want %v", err, catalog.ErrUnavailable)
+	}
+}
