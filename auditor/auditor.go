@@ -184,23 +184,20 @@ type duty struct {
 
 // wire lists the duties in the order of the data's way.
 func (a *Auditor) wire() []duty {
-	all := []duty{
-		{catalog.DutyAbsorbCheck, false, a.runAbsorb},
-		{catalog.DutySettle, false, a.runSettle},
-		{catalog.DutyPackMerge, false, a.runRewrites(catalog.DutyPackMerge)},
-		{catalog.DutyTailFill, false, a.runRewrites(catalog.DutyTailFill)},
-		{cleaner.Duty, false, a.runClean},
-		{catalog.DutyGC, false, a.runGC},
-		{catalog.DutyTeardown, false, a.runTeardown},
-		{catalog.DutyReclaim, false, a.runReclaim},
-		{catalog.DutyTrimCheck, true, a.runTrim},
-		{catalog.DutyReapCheck, true, a.runReap},
-		{catalog.DutyOrphan, true, a.runOrphan},
-		{catalog.DutySweep, true, a.runSweep},
-	}
 	a.sessions = map[catalog.Duty]*dutySession{}
-	for i := range all {
-		all[i].run = a.inSession(all[i].name, a.afterSessionRecord(all[i].run))
+	all := []duty{
+		a.newDuty(catalog.DutyAbsorbCheck, false, a.runAbsorb),
+		a.newDuty(catalog.DutySettle, false, a.runSettle),
+		a.newDuty(catalog.DutyPackMerge, false, a.runRewrites(catalog.DutyPackMerge)),
+		a.newDuty(catalog.DutyTailFill, false, a.runRewrites(catalog.DutyTailFill)),
+		a.newDuty(cleaner.Duty, false, a.runClean),
+		a.newDuty(catalog.DutyGC, false, a.runGC),
+		a.newDuty(catalog.DutyTeardown, false, a.runTeardown),
+		a.newDuty(catalog.DutyReclaim, false, a.runReclaim),
+		a.newDuty(catalog.DutyTrimCheck, true, a.runTrim),
+		a.newDuty(catalog.DutyReapCheck, true, a.runReap),
+		a.newDuty(catalog.DutyOrphan, true, a.runOrphan),
+		a.newDuty(catalog.DutySweep, true, a.runSweep),
 	}
 	if len(a.cfg.Duties) == 0 {
 		return all

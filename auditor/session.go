@@ -55,6 +55,10 @@ func (s *dutySession) drainTaken() []catalog.Marker {
 	return taken
 }
 
+func (a *Auditor) newDuty(name catalog.Duty, deletes bool, run func(context.Context) (int, error)) duty {
+	return duty{name: name, deletes: deletes, run: a.inSession(name, a.afterSessionRecord(run))}
+}
+
 // inSession binds each pass of a duty to the database's session.
 func (a *Auditor) inSession(d catalog.Duty, run func(context.Context) (int, error)) func(context.Context) (int, error) {
 	s := &dutySession{db: a.Catalog}
