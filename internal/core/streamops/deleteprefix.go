@@ -12,12 +12,13 @@ import (
 )
 
 // PrefixProgress lets a prefix delete continue in a new database session. Finished batches are in the
-// journal, so only the interrupted one is repeated, and no stream loses rows that it has gained since.
+// journal, so only the latest one is repeated, which fails if the catalog has lost any of them. No
+// stream loses rows that it has gained since it was listed.
 type PrefixProgress struct {
-	recorded    bool             // the prefix is recorded for salvage
-	after       string           // the last stream of the finished batches
-	interrupted []catalog.Stream // as they were listed
-	listed      bool             // no stream follows those
+	recorded bool             // the prefix is recorded for salvage
+	after    string           // the last stream of the finished batches
+	latest   []catalog.Stream // the latest batch, as it was listed
+	listed   bool             // no stream follows those
 }
 
 // DeletePrefix deletes the uploaded and stranded rows of all streams whose name starts with prefix.
@@ -47,8 +48,8 @@ type prefixDelete struct {
 
 func (d *prefixDelete) deleteRemaining(ctx context.Context) error {
 	p := d.opts.Progress
-	if p.listed || len(p.interrupted) > 0 {
-		if err := d.deleteListed(ctx, p.interrupted); err != nil || p.listed {
+	if p.listed || len(p.latest) > 0 {
+		if err := d.deleteListed(ctx, p.latest); err != nil || p.listed {
 			return err
 		}
 	}
@@ -74,14 +75,16 @@ func (d *prefixDelete) deleteRemaining(ctx context.Context) error {
 // deleteListed includes the streams that are already deleted, because that delete may lack its journal entry.
 func (d *prefixDelete) deleteListed(ctx context.Context, batch []catalog.Stream) error {
 	p := d.opts.Progress
-	repeated := len(p.interrupted) > 0
-	p.interrupted = batch
+	repeated := len(batch) > 0 && len(p.latest) > 0 && batch[0].Name == p.latest[0].Name
+	if len(batch) > 0 {
+		p.latest = batch
+	}
 	cuts := make([]catalog.StreamCut, len(batch))
 	var counted []string
 	for i, s := range batch {
 		cuts[i] = catalog.StreamCut{Name: s.Name, Delete: true}
 		counts := !s.Deleted || d.opts.Purge
-		if counts {
+		if counts && s.Name > p.after {
 			counted = append(counted, s.Name)
 		}
 		if repeated || !counts {
@@ -99,7 +102,7 @@ func (d *prefixDelete) deleteListed(ctx context.Context, batch []catalog.Stream)
 	if err != nil {
 		return err
 	}
-	p.recorded, p.interrupted = true, nil
+	p.recorded = true
 	if len(batch) > 0 {
 		p.after = batch[len(batch)-1].Name
 	}
