@@ -20,9 +20,6 @@ var contextValues = map[string]string{
 
 	"internal/base/unwrap requestKey{}":       "crosses wrappers of the released catalog.Catalog, to find the driver",
 	"internal/state/journal batchKey{}":       "crosses the released catalog.Catalog, to collect changes for one journal record",
-	"internal/state/journal resumableKey{}":   "crosses the released catalog.Catalog, to mark changes that a retry completes",
-	"internal/state/journal resumingKey{}":    "crosses the released catalog.Catalog, to complete such changes",
-	"internal/state/journal watermarkKey{}":   "crosses the released catalog.Catalog, to record a watermark",
 	"internal/state/standby unconfirmedKey{}": "crosses the released catalog.Catalog, to read without the standby",
 	"internal/state/witness readingKey{}":     "crosses the released catalog.Catalog, to name the chain that is read",
 	"internal/state/witness registeredKey{}":  "crosses the released catalog.Catalog, to read only registered slots",

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -95,8 +96,21 @@ func (d *Deletes) complete(ctx context.Context, f *stranded.Forced) error {
 	if err != nil {
 		return err
 	}
+	removed := false
+	return dbsession.Run(ctx, cat, func(ctx context.Context) error {
+		if removed {
+			return nil
+		}
+		err := d.trimAndRemove(ctx, cat, f)
+		removed = err == nil
+		return err
+	})
+}
+
+// trimAndRemove fails with catalog.ErrConflict if a failover has changed the record. The next poll reads it again.
+func (d *Deletes) trimAndRemove(ctx context.Context, cat catalog.Catalog, f *stranded.Forced) error {
 	state := statetable.Writable(d.Catalog)
-	err = journal.Batch(ctx, func(ctx context.Context) error {
+	err := journal.Batch(ctx, func(ctx context.Context) error {
 		if err := f.Store(ctx, state); err != nil { // journals the cut
 			return err
 		}
