@@ -37,7 +37,7 @@ func (s *shardLog) setAside(ctx context.Context, why error) error {
 	if err := s.at(StepSetAside); err != nil {
 		return err
 	}
-	s.index = index{}
+	s.index = index{budget: s.index.budget, shard: s.index.shard}
 	s.term = 0
 	s.receipts.ForgetMirrored()
 	if err := s.recover(ctx); err != nil {
