@@ -188,18 +188,14 @@ func checkClientsThroughBucket(t *testing.T) {
 				j.Records[i].Value = hex.AppendEncode(j.Records[i].Value, incompressible())
 			}
 		}
-		const requests = "strandline_kafka_relay_requests_total"
 		before := s.metrics(t)
-		// A connection's first request goes directly if it precedes the owner's invitation to send pointers.
-		for range 5 {
-			must(t, c.produce(deadline(t), j))
-			startConsumer(t, c, j).expect(t, j.Records)
-			after := s.metrics(t)
-			if after.sum(requests, "get") > before.sum(requests, "get") && after.sum(requests, "put") > before.sum(requests, "put") {
-				return
+		must(t, c.produce(deadline(t), j))
+		startConsumer(t, c, j).expect(t, j.Records)
+		for _, op := range []string{"get", "put"} {
+			const requests = "strandline_kafka_relay_requests_total"
+			if s.metrics(t).sum(requests, op) == before.sum(requests, op) {
+				t.Errorf("the owner made no %s request for a relay object", op)
 			}
-			j.Topic += "-again"
 		}
-		t.Error("the records did not go through the bucket in both directions")
 	})
 }

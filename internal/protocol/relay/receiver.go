@@ -63,7 +63,7 @@ func (ls *Links) newHop(conn net.Conn, p Peer, atEntry bool) (*sender, *receiver
 // allow invites the other writer to send pointers.
 func (r *receiver) allow() {
 	if r.reverse.peer.Pointers && !r.allowed.Swap(true) {
-		r.reverse.sendReceipt()
+		r.reverse.invite()
 	}
 }
 

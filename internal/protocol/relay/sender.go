@@ -33,6 +33,7 @@ type sender struct {
 	// These are for the next receipt, which is about the other direction.
 	delivered, gets atomic.Int64
 	receiptDue      atomic.Bool
+	invitationDue   atomic.Bool // the next message must not overtake it
 
 	mu            sync.Mutex
 	queue         []*message // messages stay here until they are written
@@ -146,7 +147,7 @@ func (s *sender) writeMessages(messages []*message) error {
 		pointers = nil
 	}
 	defer s.links.memory.release(held)
-	s.writing.take()
+	s.takeTurn()
 	defer s.writing.release()
 	_ = s.conn.SetWriteDeadline(time.Now().Add(TransferTime(length)))
 	return s.write(slices.DeleteFunc(append(parts, pointers), func(b []byte) bool { return len(b) == 0 }))
@@ -168,7 +169,7 @@ func (s *sender) direct(write func() error) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	s.writing.take()
+	s.takeTurn()
 	defer s.writing.release()
 	err := write()
 	if err != nil {
@@ -230,11 +231,33 @@ func (s *sender) sendReceipt() {
 	go func() {
 		s.writing.take()
 		defer s.writing.release()
-		s.receiptDue.Store(false)
-		r := receipt{int(s.delivered.Swap(0)), int(s.gets.Swap(0)), s.links.downloader.declineFor()}
-		_ = s.conn.SetWriteDeadline(time.Now().Add(TransferTime(0)))
-		_ = s.write(net.Buffers{r.frame()}) // the next message fails too
+		s.writeDueReceipt()
 	}()
+}
+
+// invite sends the first receipt, ahead of any later message. Otherwise it could arrive after the
+// response to a login, and the client's first records would cross zones.
+func (s *sender) invite() {
+	s.sendReceipt()
+	s.invitationDue.Store(true)
+}
+
+// takeTurn takes s.writing for messages.
+func (s *sender) takeTurn() {
+	s.writing.take()
+	if s.invitationDue.Swap(false) {
+		s.writeDueReceipt()
+	}
+}
+
+// writeDueReceipt needs s.writing.
+func (s *sender) writeDueReceipt() {
+	if !s.receiptDue.Swap(false) {
+		return
+	}
+	r := receipt{int(s.delivered.Swap(0)), int(s.gets.Swap(0)), s.links.downloader.declineFor()}
+	_ = s.conn.SetWriteDeadline(time.Now().Add(TransferTime(0)))
+	_ = s.write(net.Buffers{r.frame()}) // the next message fails too
 }
 
 // turn is a lock that is held during I/O. Waiting for a sync.Mutex would stop a test's virtual time.
