@@ -124,9 +124,9 @@ func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.
 		case time.Now().Before(k.pinnedUntil) && (claim.Released || row.Address != c.p.name):
 			k.violated(ruleEarlyMove, "%s moved chain %s away from %s %s too early", c.p.name, chain, row.Address, time.Until(k.pinnedUntil))
 		case !shard.Current() || claim.Term <= old.Term || row.Address == c.p.name:
-		case c.updatesOwnTerm(row, claim):
 		case old.Released:
 			c.p.hit("handover")
+		case !c.silent(old.Member) && k.excused(exemptLostHandover, c.updatesOwnTerm(row, claim)):
 		case !c.silent(old.Member):
 			k.violated(ruleRobbed, "%s claimed chain %s from %s without having seen it silent", c.p.name, chain, row.Address)
 		case old.Local:
@@ -188,8 +188,13 @@ func (k *checker) noteLostClaims(before []termOf) {
 func (k *checker) stranded(recs []*record) {
 	for _, r := range recs {
 		term := termOf{r.chain, r.term}
+		onOneDisk := r.acked == localtier.AckLocal && !r.inHistory
+		if !onOneDisk || !slices.Contains(k.preempted, term) {
+			continue
+		}
 		// A row that was mirrored or published before a rollback needed no claim.
-		if r.acked == localtier.AckLocal && !r.inHistory && !r.dropped && !r.was && slices.Contains(k.preempted, term) && !k.excused(exemptLostClaim, slices.Contains(k.lostClaims, term)) {
+		neededNoClaim := k.excused(exemptMirrorLost, r.dropped) || k.excused(exemptAwaitsReplay, r.was)
+		if !neededNoClaim && !k.excused(exemptLostClaim, slices.Contains(k.lostClaims, term)) {
 			k.violated(ruleStranded, "%q is acknowledged and only on the disk of %s, but term %d of chain %s was preempted", short(r.payload), r.machine.name, r.term, r.chain)
 		}
 	}

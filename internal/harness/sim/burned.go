@@ -19,9 +19,21 @@ func (s *Sim) isBurned(key string) bool {
 // knows any more that it had some, or a writer who was overtaken sends its own so late that
 // the bucket lost the slot meanwhile, or is having it deleted (K1).
 func (s *Sim) mayComeAgain(key string) bool {
-	if s.isBurned(key) || s.back.condemned(key) || s.beingDeleted(key) || s.check.arrivesAfterPurge(key) {
-		return true
-	}
+	return s.isAbandoned(key) || s.back.condemned(key) || s.lostAnyCopy(key)
+}
+
+// mayOverwrite is mayComeAgain for a key that did get other bytes. It counts the exemptions.
+func (k *checker) mayOverwrite(key string) bool {
+	s := k.sim
+	return s.isAbandoned(key) || k.excused(exemptLoose, s.back.condemned(key)) || k.excused(exemptLostKeyReused, s.lostAnyCopy(key))
+}
+
+// isAbandoned reports whether the current catalog will never use an object at the key.
+func (s *Sim) isAbandoned(key string) bool {
+	return s.isBurned(key) || s.beingDeleted(key) || s.check.arrivesAfterPurge(key)
+}
+
+func (s *Sim) lostAnyCopy(key string) bool {
 	return slices.ContainsFunc(s.buckets, func(b *bucket) bool { return b.taken[key] })
 }
 

@@ -197,7 +197,7 @@ func (k *checker) written(p *process, key string) {
 		if old.etag == etag {
 			return
 		}
-		if !k.sim.mayComeAgain(key) {
+		if !k.mayOverwrite(key) {
 			k.violated("format", "object %s was overwritten", key)
 			return
 		}

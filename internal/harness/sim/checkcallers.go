@@ -90,7 +90,7 @@ func (k *checker) consecutive(rule Rule, c *httpClient, lines []line, fromStart 
 			case i > 0 && row.at.Less(next):
 				k.violated(rule, "%s received %s of %q twice or out of order", who, row.at, stream)
 			case !t.has(row):
-				if lines[i].Token != "" && !k.excused(exemptDroppedRead, k.superseded(stream, lines[i].Token)) {
+				if !k.excused(exemptDroppedRead, lines[i].Token == "" || k.superseded(stream, lines[i].Token)) {
 					k.violated(rule, "%s received %s of %q, which the history lacks although no takeover followed", who, lines[i].Token, stream)
 				}
 			case i > 0 && !t.has(lines[i-1].row()):
@@ -150,7 +150,7 @@ func (k *checker) cursorPulled(c *httpClient, first *line, published int) {
 	turn := c.turn
 	k.atEnd(c.stream, func(t *timeline, live segment.Pos) {
 		if first != nil {
-			if !t.has(first.row()) {
+			if k.excused(exemptDroppedRead, !t.has(first.row())) {
 				return
 			}
 			published = t.find(first.row().at)

@@ -67,7 +67,7 @@ func (k *checker) countsCutGaps(v memory.View, r *catalog.Ref) bool {
 		return false
 	}
 	t := k.model.stream(r.Stream)
-	return k.sim.rebuilt || !k.isLive(v, r.Stream, t.chain[0], segment.Pos{Epoch: t.at[0].Epoch, Seq: k.model.firstSeqOf(t, 0)})
+	return k.excused(exemptRebuiltGaps, k.sim.rebuilt) || !k.isLive(v, r.Stream, t.chain[0], segment.Pos{Epoch: t.at[0].Epoch, Seq: k.model.firstSeqOf(t, 0)})
 }
 
 // startOfGap returns the first entry of a cleaned entry's gap, or else e. A trim at an offset inside
@@ -91,13 +91,14 @@ func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 	if !mayHaveGaps || !r.PrevLast.Less(r.FirstPos()) || r.PrevLast.Epoch != r.Epoch {
 		return 0, false
 	}
-	if trimmed := r.PrevLast.Less(from); !trimmed && !k.dividedByRebuild(r) {
+	if trimmed := r.PrevLast.Less(from); !trimmed && !k.excused(exemptRebuiltGaps, k.dividedByRebuild(r)) {
 		return 0, false
 	}
 	for i := t.find(later(from, r.PrevLast.Next())); i < t.find(r.FirstPos()); i++ {
 		o := k.objects[r.Key] // a rebuild can choose one that no ref has named before
 		inGap := k.sim.rebuilt && o != nil && o.cleaned[streamPos{r.Stream, t.at[i]}]
-		if rows++; !inGap && !k.wasCleaned(r.Stream, t.at[i]) {
+		rows++
+		if !k.wasCleaned(r.Stream, t.at[i]) && !k.excused(exemptRebuiltGaps, inGap) {
 			return 0, false
 		}
 	}
@@ -182,7 +183,8 @@ func (k *checker) isReplaced(e *entry) bool {
 		if n.key != e.key || !e.pos.Less(n.pos) || !n.decision.visible() {
 			return false
 		}
-		return n.destroyed || n.pos.Seq < k.rows[n.shard].NextSeq && k.model.stream(n.stream).has(got{n.pos, n.sum})
+		absorbed := n.pos.Seq < k.rows[n.shard].NextSeq && k.model.stream(n.stream).has(got{n.pos, n.sum})
+		return absorbed || k.excused(exemptDestroyed, n.destroyed)
 	})
 }
 
@@ -254,11 +256,11 @@ func (k *checker) replacedErased(v memory.View) {
 			continue
 		}
 		history := slices.DeleteFunc(k.historyOf(streamOf(part)), func(e *entry) bool {
-			return e.isHole() || !e.decision.visible() || !k.isLive(v, e.stream, e.shard, e.pos) || refFrom(v, e.stream, e.pos).Kind == catalog.RefLost
+			return e.isHole() || !e.decision.visible() || !k.isLive(v, e.stream, e.shard, e.pos) || k.excused(exemptLostUncleaned, refFrom(v, e.stream, e.pos).Kind == catalog.RefLost)
 		})
 		last := lastOfKeys(history)
 		for i, e := range history {
-			if last[e.key] == e && (!e.tombstone || i == len(history)-1 || hasLoss(v, e.stream)) {
+			if last[e.key] == e && (!e.tombstone || i == len(history)-1 || k.excused(exemptLostUncleaned, hasLoss(v, e.stream))) {
 				continue
 			}
 			if key := k.storedIn(e); key != "" {

@@ -190,7 +190,7 @@ func (k *checker) importKept(log *sourceLog, end, committed int64) {
 	})
 	// A rebuild moves a group past deleted records, so that it is not reset.
 	advanced := k.sim.rebuilt && log.committed < committed && committed <= end && skipped == nil
-	if committed != log.committed && !advanced {
+	if committed != log.committed && !k.excused(exemptGroupAdvanced, advanced) {
 		k.violated(ruleImport, "the imported group has offset %d in %q, and %d in the source", committed, streamOf(log.part), log.committed)
 	}
 }

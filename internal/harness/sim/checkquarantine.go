@@ -66,9 +66,16 @@ func (k *checker) discardsJustified() {
 	}
 }
 
-// quarantineJustified checks a directory that is still quarantined after every writer has restarted.
-func (k *checker) quarantineJustified(q localtier.Quarantine) {
-	if k.sim.cfg.strict {
-		k.violated(ruleUnattended, "no row was lost, and %s holds %d quarantined rows (judged: %t)", q.Dir, q.Rows, q.Judged)
+// checkNothingQuarantined runs in the recommended configuration, after every writer has restarted.
+func (s *Sim) checkNothingQuarantined() error {
+	for _, name := range sortedKeys(s.machines) {
+		all, err := localtier.ListQuarantineOn(context.Background(), s.machines[name].disk, "/"+name)
+		if err != nil {
+			return err
+		}
+		for _, q := range all {
+			s.check.violated(ruleUnattended, "no row was lost, and %s holds %d quarantined rows (judged: %t)", q.Dir, q.Rows, q.Judged)
+		}
 	}
+	return nil
 }

@@ -13,12 +13,15 @@ import (
 // stand; a request that was held up comes to a lower position, never to a higher one.
 func (k *checker) published(slot segment.Key) {
 	row, ok := k.rows[slot.Chain]
+	if !ok || slot.ID <= row.AbsorbedEnd {
+		return
+	}
 	for _, former := range k.sim.back.former { // its owner may know more than the catalog
 		if newest := former.View().Chain(slot.Chain); newest != nil {
 			row.AbsorbedEnd = max(row.AbsorbedEnd, newest.AbsorbedEnd)
 		}
 	}
-	if ok && slot.ID > row.AbsorbedEnd {
+	if !k.excused(exemptSlotAhead, slot.ID <= row.AbsorbedEnd) {
 		k.violated(rulePublish, "chain %s: slot %d was published while %d is not absorbed", slot.Chain, slot.ID, row.AbsorbedEnd)
 	}
 }
@@ -82,7 +85,7 @@ func (k *checker) displaced(c segment.Chain, r slotRow) {
 		return // checked when the row was first registered
 	}
 	for _, rec := range k.model.chain(c).waiting[r.seq] {
-		if rec.payload == r.payload || rec.life != rec.machine.life {
+		if rec.payload == r.payload || k.excused(exemptLostDisk, rec.life != rec.machine.life) {
 			continue
 		}
 		others := false

@@ -228,7 +228,7 @@ func (k *checker) doubtsListed(report *rebuild.Report) {
 			}
 			k.sim.cover.hitLocked(k.sim, "transaction undone by a rebuild")
 			stored := slices.ContainsFunc(t.records, func(r *record) bool {
-				return r.inHistory && k.isReadable(v, r.entry) && !k.isLost(r.stream, r.entry.pos)
+				return r.inHistory && k.isReadable(v, r.entry) && !k.excused(exemptDestroyed, k.isLost(r.stream, r.entry.pos))
 			})
 			if stored && !slices.ContainsFunc(report.InDoubt, func(d rebuild.InDoubt) bool { return d.Number == t.decision.number }) {
 				k.violated(ruleDurable, "the rebuild has undone %s, and does not list it", t.name)

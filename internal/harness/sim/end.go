@@ -144,7 +144,6 @@ func (s *Sim) salvage() error {
 		}
 		for _, q := range all {
 			s.cover.hitLocked(s, fmt.Sprintf("quarantine judged %t", q.Judged))
-			s.check.quarantineJustified(q)
 			if q.Damage != "" {
 				return fmt.Errorf("%s: quarantine %s: %s", name, q.Dir, q.Damage)
 			}
@@ -232,7 +231,10 @@ func (s *Sim) runDry() error {
 			due, owed = s.databaseNow().Add(s.cfg.OrphanGrace+time.Hour), true
 		}
 		if !owed {
-			if quiet++; quiet > pauses || err != nil && quiet > 1 {
+			quiet++
+			waitedAllPauses := quiet > pauses
+			failsAfterPause := err != nil && quiet > 1
+			if waitedAllPauses || failsAfterPause {
 				return err
 			}
 			time.Sleep(pause)
@@ -281,7 +283,7 @@ func (s *Sim) fsck() error {
 		s.check.violated("I2", "fsck: damage: %+v", d)
 	}
 	for _, r := range rep.Rotten {
-		if s.wasTaken(r.Bucket, r.Key) {
+		if s.check.excused(exemptLostCopy, s.wasTaken(r.Bucket, r.Key)) {
 			s.cover.hitLocked(s, "a lost copy told by fsck")
 			continue
 		}

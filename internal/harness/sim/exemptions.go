@@ -44,10 +44,18 @@ const (
 	exemptUndoneCommit
 	exemptRebuildWait
 	exemptFailoverPause
+	exemptLostHandover
+	exemptSlotAhead
+	exemptRebuiltGaps
+	exemptGroupAdvanced
 
 	exemptDestroyed
 	exemptProducersLost
 	exemptLostRead
+	exemptLostCopy
+	exemptLostKeyReused
+	exemptLostUncleaned
+	exemptRebuildIncomplete
 
 	exemptClock
 )
@@ -78,10 +86,18 @@ var exemptions = [...]Exemption{
 	exemptUndoneCommit:    {causeLostCommits, "undone-commit", "A mirrored commit is undone, unless the bucket has a cut with it and all rows of that cut"},
 	exemptRebuildWait:     {causeLostCommits, "rebuild-wait", "When a rebuild's wait ends, frozen auditors are stopped and delayed deletes have arrived"},
 	exemptFailoverPause:   {causeLostCommits, "failover-pause", "A failover that loses commits takes half a second, in runs with topics"},
+	exemptLostHandover:    {causeLostCommits, "lost-handover", "A writer updates its claim to a shard whose handover was lost, although the previous owner is alive"},
+	exemptSlotAhead:       {causeLostCommits, "slot-ahead", "A writer publishes a slot after one whose registration was lost"},
+	exemptRebuiltGaps:     {causeLostCommits, "rebuilt-gaps", "After a rebuild, the rows of a gap are counted as its object has them, not as they were written"},
+	exemptGroupAdvanced:   {causeLostCommits, "group-advanced", "A rebuild moves an imported group past deleted records"},
 
-	exemptDestroyed:     {causeLostObjects, "destroyed", "A row or its term is lost with both its object and the catalog"},
-	exemptProducersLost: {causeLostObjects, "producers-lost", "A retry is stored again or refused, because an object with its producer's state or records is lost"},
-	exemptLostRead:      {causeLostObjects, "lost-read", "A read fails at a lost object"},
+	exemptDestroyed:         {causeLostObjects, "destroyed", "A row or its term is lost with both its object and the catalog"},
+	exemptProducersLost:     {causeLostObjects, "producers-lost", "A retry is stored again or refused, because an object with its producer's state or records is lost"},
+	exemptLostRead:          {causeLostObjects, "lost-read", "A read fails at a lost object"},
+	exemptLostCopy:          {causeLostObjects, "lost-copy", "The final fsck reports a copy that one bucket has lost"},
+	exemptLostKeyReused:     {causeLostObjects, "lost-key-reused", "A late upload fills the key of a lost object"},
+	exemptLostUncleaned:     {causeLostObjects, "lost-uncleaned", "A compacted partition with lost records keeps its tombstones, and the lost records are not checked"},
+	exemptRebuildIncomplete: {causeLostObjects, "rebuild-incomplete", "A rebuild reports missing rows, holds expiry, or cannot publish the mirrored rows after a lost slot"},
 
 	exemptClock: {causeClock, "clock", "Timeouts and compaction lags are not checked once the catalog's clock has jumped"},
 }

@@ -36,7 +36,7 @@ func (p *process) acceptMirrorLoss() error {
 		return nil
 	}
 	for _, m := range k.mirror.unpublished {
-		if !k.followsLostSlot(m) {
+		if !k.excused(exemptRebuildIncomplete, k.followsLostSlot(m)) {
 			return nil
 		}
 	}

@@ -98,7 +98,7 @@ func (k *checker) relate(c segment.Chain, do func(*record)) {
 
 // again: a row whose absorb was lost is absorbed again as it was; nothing else takes its place.
 func (k *checker) again(c segment.Chain, r slotRow) {
-	if was, ok := k.sim.back.lost[c][r.seq]; ok && was != r.pastRow && !k.isLost(was.stream, segment.Pos{Epoch: c.Epoch, Seq: r.seq}) {
+	if was, ok := k.sim.back.lost[c][r.seq]; ok && was != r.pastRow && !k.excused(exemptDestroyed, k.isLost(was.stream, segment.Pos{Epoch: c.Epoch, Seq: r.seq})) {
 		k.violated("I8", "chain %s seq %d: a row of %q stood there before the catalog was rolled back, and now another one of %q does", c, r.seq, was.stream, r.stream)
 	}
 }

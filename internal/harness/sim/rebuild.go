@@ -167,10 +167,10 @@ func (s *Sim) adoptRebuilt() {
 	}
 	done := s.recovery
 	s.recovery, s.back.behind, s.rebuilt = recovery{}, false, true
-	if done.report.Incomplete() && len(s.check.lost) == 0 {
+	if done.report.Incomplete() && !s.check.excused(exemptRebuildIncomplete, len(s.check.lost) > 0) {
 		s.check.violated(ruleRebuild, "no object was lost, but the rebuild reports %+v", done.report.Missing)
 	}
-	if done.report.ExpiryHeld && len(s.check.lost) == 0 {
+	if done.report.ExpiryHeld && !s.check.excused(exemptRebuildIncomplete, len(s.check.lost) > 0) {
 		s.check.violated(ruleRebuild, "no record was lost, but the rebuild holds expiry: %+v", done.report.Damaged)
 	}
 	if done.report.Epoch == 0 {

@@ -207,10 +207,10 @@ func (s *Sim) startTopics() {
 // salvageDespiteLosses follows the error's advice if a partition's next offset is in a lost object.
 func (s *Sim) salvageDespiteLosses() error {
 	if s.cfg.strict {
-		return nil // nothing may depend on an operator
+		return s.checkNothingQuarantined() // nothing may depend on an operator
 	}
 	err := s.salvage()
-	if s.cfg.topics && errors.Is(err, objstore.ErrNotFound) {
+	if s.cfg.topics && errors.Is(err, objstore.ErrNotFound) && s.check.excusedByLostObject() {
 		if err = s.acceptLosses(); err == nil {
 			err = s.salvage()
 		}
