@@ -123,7 +123,7 @@ type dataSet struct {
 	Consumers []recordedCall
 	Features  *recordedFeatures // nil for the first release
 	Topics    *recordedTopics   // replaces the fields above in the data set of writeTopics
-	Ledger    *recordedLedger   // likewise for writeLedger
+	Ledger    *recordedLedger   // likewise for writeLedger; writeMigration sets this and Published
 
 	dir, engine, catalog string
 }

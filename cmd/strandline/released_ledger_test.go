@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -46,6 +47,10 @@ type recordedLedger struct {
 	Killed    time.Time
 }
 
+func (l *recordedLedger) add(r *kgo.Record, fate recordFate) {
+	l.Records = append(l.Records, ledgerRecord{Topic: r.Topic, Offset: r.Offset, Time: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value, Fate: fate})
+}
+
 type ledgerRecord struct {
 	Topic        string
 	Offset, Time int64
@@ -57,11 +62,12 @@ type ledgerRecord struct {
 type recordFate string
 
 const (
-	fateLive    recordFate = "live"
-	fateCleaned recordFate = "cleaned"
-	fateAborted recordFate = "aborted"
-	fateOpen    recordFate = "open"
-	fateBlocked recordFate = "blocked" // by the open transaction
+	fateLive     recordFate = "live"
+	fateCleaned  recordFate = "cleaned"
+	fateAborted  recordFate = "aborted"
+	fateOpen     recordFate = "open"
+	fateBlocked  recordFate = "blocked"  // by the open transaction
+	fateUncopied recordFate = "uncopied" // only the source of an import has it
 )
 
 func firstPartition(name string) string { return "topics/" + name + "/0" }
@@ -120,6 +126,7 @@ func (d *dataSet) restartLedger(t *testing.T) {
 // takeOverLedger starts after the open transaction has timed out, and the other IDs have expired.
 func (d *dataSet) takeOverLedger(t *testing.T) {
 	d.ageTransactions(t, 365*24*time.Hour)
+	d.shiftTransactionTimes(t, `"deadline":"`, -txn.MaxTimeout) // from 0.5.0, an outage does not count towards a timeout
 	d.serveLedger(t, t.TempDir(), "--steal").wantOpenAborted()
 }
 
@@ -176,10 +183,14 @@ func (d *dataSet) formatLevel(t *testing.T) (level formatlevel.Level) {
 
 // ageTransactions moves the times in the records of transactions, as if the release had been killed
 // so long ago. A timeout is at most an hour, so no stored transaction could otherwise still be open.
-// It edits the text, because decoding and encoding would replace the release's format with today's.
 func (d *dataSet) ageTransactions(t *testing.T, age time.Duration) {
-	shift := time.Since(d.Ledger.Killed) - age
-	times := regexp.MustCompile(`2\d{3}-\d\d-\d\dT[^"]+`)
+	d.shiftTransactionTimes(t, "", time.Since(d.Ledger.Killed)-age)
+}
+
+// shiftTransactionTimes moves the times that follow a prefix.
+// It edits the text, because decoding and encoding would replace the release's format with today's.
+func (d *dataSet) shiftTransactionTimes(t *testing.T, prefix string, shift time.Duration) {
+	times := regexp.MustCompile(regexp.QuoteMeta(prefix) + `2\d{3}-\d\d-\d\dT[^"]+`)
 	d.withNode(t, func(n *node.Node) {
 		state := catalog.StateOf(n.Catalog)
 		records, err := catalog.AllState(t.Context(), state, statetable.Transactions)
@@ -188,8 +199,8 @@ func (d *dataSet) ageTransactions(t *testing.T, age time.Duration) {
 		for _, r := range records {
 			value := times.ReplaceAllFunc(r.Value, func(text []byte) []byte {
 				var at time.Time
-				stopOnError(t, at.UnmarshalText(text))
-				return at.Add(shift).AppendFormat(nil, time.RFC3339Nano)
+				stopOnError(t, at.UnmarshalText(text[len(prefix):]))
+				return at.Add(shift).AppendFormat([]byte(prefix), time.RFC3339Nano)
 			})
 			changes = append(changes, catalog.StateChange{Key: r.Key, Value: value, Expect: r.Version})
 		}
@@ -226,6 +237,18 @@ func (d *dataSet) checkLedgerContents(t *testing.T) {
 // codecsIn returns the codecs of the chunks under some prefixes. docs/internals/formats.md lists them.
 func (d *dataSet) codecsIn(t *testing.T, prefixes ...string) map[segment.Codec]bool {
 	codecs := map[segment.Codec]bool{}
+	for _, object := range d.objectsIn(t, prefixes...) {
+		footer, _, err := segment.OpenTail(object, int64(len(object)))
+		stopOnError(t, err)
+		for _, c := range footer.Chunks {
+			codecs[c.Codec] = true
+		}
+	}
+	return codecs
+}
+
+// objectsIn returns the objects under each prefix, in the order of their keys.
+func (d *dataSet) objectsIn(t *testing.T, prefixes ...string) (objects [][]byte) {
 	d.withNode(t, func(n *node.Node) {
 		store := n.Classes[string(segment.ClassStandard)].First()
 		for _, prefix := range prefixes {
@@ -233,13 +256,9 @@ func (d *dataSet) codecsIn(t *testing.T, prefixes ...string) map[segment.Codec]b
 				stopOnError(t, err)
 				object, _, err := store.ReadAll(t.Context(), info.Key, info.Size)
 				stopOnError(t, err)
-				footer, _, err := segment.OpenTail(object, info.Size)
-				stopOnError(t, err)
-				for _, c := range footer.Chunks {
-					codecs[c.Codec] = true
-				}
+				objects = append(objects, object)
 			}
 		}
 	})
-	return codecs
+	return objects
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ledgerServer is this version's writer on the data set of writeLedger.
+// ledgerServer is this version's writer on the data set of writeLedger or writeMigration.
 type ledgerServer struct {
 	*running
 	t        *testing.T
@@ -24,11 +24,16 @@ type ledgerServer struct {
 	seeds    []string
 }
 
+func (d *dataSet) startLedgerServer(t *testing.T, disk string, flags ...string) ledgerServer {
+	t.Helper()
+	address := freeAddress(t)
+	return ledgerServer{start(t, slices.Concat(d.writerArgs(disk), flags, []string{"--kafka", address})...), t, d.Ledger, []string{address}}
+}
+
 // serveLedger starts a writer, and checks everything that does not depend on the open transaction.
 func (d *dataSet) serveLedger(t *testing.T, disk string, flags ...string) ledgerServer {
 	t.Helper()
-	address := freeAddress(t)
-	w := ledgerServer{start(t, slices.Concat(d.writerArgs(disk), flags, []string{"--kafka", address})...), t, d.Ledger, []string{address}}
+	w := d.startLedgerServer(t, disk, flags...)
 	waitForShards(t, w.url, 2)
 	for _, r := range w.wantFetched(packedTopic, kgo.ReadUncommitted(), fateLive) {
 		if r.Attrs.CompressionType() == 0 {

@@ -38,7 +38,7 @@ func writeLedger(t *testing.T, path, engine string) {
 	}
 	w.cleanPrices()
 	w.writeStage("compacted", kgo.ZstdCompression())
-	w.settle()
+	w.settle("--duty", "settle") // cleaning would remove the aborted rows
 
 	// No auditor runs from here on, so the aborted rows stay.
 	w.commitPages()
@@ -60,7 +60,7 @@ func writeLedger(t *testing.T, path, engine string) {
 func (w ledgerWriter) produce(c ordersClient, fate recordFate, batch ...*kgo.Record) {
 	stopOnError(w.t, c.ProduceSync(w.t.Context(), batch...).FirstErr())
 	for _, r := range batch {
-		w.Ledger.Records = append(w.Ledger.Records, ledgerRecord{Topic: r.Topic, Offset: r.Offset, Time: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value, Fate: fate})
+		w.Ledger.add(r, fate)
 	}
 }
 

@@ -30,8 +30,8 @@ type recordedTopics struct {
 	Generation int32
 	Calls      []recordedCall // the topic's retention rule, a deleted topic and a forgotten stream
 
-	marksSessions bool  // the release records the database session of mirrored rows
-	gap           int64 // the offsets that must be skipped after the stored records
+	marksOtherServer bool  // the release recorded the database server of mirrored rows, and this run has another
+	gap              int64 // the offsets that must be skipped after the stored records
 }
 
 const (
@@ -55,7 +55,8 @@ func TestReleasedTopics(t *testing.T) {
 			t.Run(release+"/"+engine, func(t *testing.T) {
 				t.Parallel()
 				path := archivePath(release, engine+"-topics")
-				if *releasedBinary != "" && release == all[len(all)-1] {
+				writtenNow := *releasedBinary != "" && release == all[len(all)-1]
+				if writtenNow {
 					writeTopics(t, path, engine)
 				}
 				for name, check := range map[string]func(*dataSet, *testing.T){
@@ -65,7 +66,7 @@ func TestReleasedTopics(t *testing.T) {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()
 						d := openArchive(t, path, engine)
-						d.Topics.marksSessions = release != firstWithTopics
+						d.Topics.marksOtherServer = release != firstWithTopics && !writtenNow
 						check(d, t)
 					})
 				}
@@ -95,7 +96,7 @@ func (d *dataSet) restartTopics(t *testing.T) {
 // loseDisk expects a gap after the stored records. The catalog is a dump in another server, and
 // without the old disk, nothing shows that it has all mirrored rows.
 func (d *dataSet) loseDisk() {
-	if d.mirrors() && d.Topics.marksSessions {
+	if d.mirrors() && d.Topics.marksOtherServer {
 		d.Topics.gap = topic.LossGap
 	}
 }

@@ -20,34 +20,45 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// lastOfOlderLevel is the newest release that strandline upgrade excludes.
+const lastOfOlderLevel = "3d20cae4"
+
 // TestRollingUpgrade replaces two writers of the newest release, while an idempotent producer
 // and a group stay connected. Each version takes a shard from the other, forwards requests to it,
 // and compacts and reads its rows. On PostgreSQL, appends are mirrored.
+// It does the same from lastOfOlderLevel, and then raises the format level.
 func TestRollingUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a released binary")
 	}
 	t.Parallel()
 	all := releases(t)
-	released := strings.TrimSpace(string(runProgram(t, filepath.Join(moduleRoot, "tools", "released"), "binary", all[len(all)-1])))
 	current := buildBinary(t)
-	for _, engine := range []string{"sqlite", "postgres"} {
-		t.Run(engine, func(t *testing.T) {
-			t.Parallel()
-			u := startUpgrade(t, engine, released)
-			u.check("released-writers", current)
-			u.replace(0, syscall.SIGTERM, current)
-			if engine == "postgres" { // SQLite does not show the release of a process
-				cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "nothing was changed", "0.4.0")
-			}
-			u.check("one-upgraded", released)
-			u.replace(1, syscall.SIGTERM, released)
-			u.check("shard-handed-back", current)
-			u.replace(1, syscall.SIGKILL, current)
-			u.check("both-upgraded", released)
-			u.finish(released, current)
-			u.exclude(released)
-		})
+	for _, release := range slices.Compact([]string{lastOfOlderLevel, all[len(all)-1]}) {
+		released := strings.TrimSpace(string(runProgram(t, filepath.Join(moduleRoot, "tools", "released"), "binary", release)))
+		for _, engine := range []string{"sqlite", "postgres"} {
+			t.Run(release+"/"+engine, func(t *testing.T) {
+				t.Parallel()
+				raisesLevel := release == lastOfOlderLevel
+				u := startUpgrade(t, engine, released)
+				u.check("released-writers", current)
+				u.replace(0, syscall.SIGTERM, current)
+				if raisesLevel && engine == "postgres" { // SQLite does not show the release of a process
+					cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "nothing was changed", "0.4.0")
+				}
+				u.check("one-upgraded", released)
+				u.replace(1, syscall.SIGTERM, released)
+				u.check("shard-handed-back", current)
+				u.replace(1, syscall.SIGKILL, current)
+				u.check("both-upgraded", released)
+				u.finish(released, current)
+				if raisesLevel {
+					u.exclude(released)
+				} else {
+					u.downgrade(released)
+				}
+			})
+		}
 	}
 }
 
@@ -209,4 +220,16 @@ func (u *upgrade) exclude(released string) {
 	wantRefused("status")
 	u.useEmptyCatalog(u.t)
 	wantRefused("rebuild", "--dry-run")
+}
+
+// downgrade requires that a release of the same format level can still open the catalog and rebuild it,
+// even after strandline upgrade.
+func (u *upgrade) downgrade(released string) {
+	cli(u.t, "", u.args("upgrade", "--yes")...).want(u.t, exitOK)
+	runProgram(u.t, released, u.args("status")...)
+	u.useEmptyCatalog(u.t)
+	runProgram(u.t, released, u.args("rebuild", "--yes", "--assume-stopped")...)
+	for shard := range segment.Shard(2) {
+		cli(u.t, "", u.args("cat", streamOf(2, shard))...).wantOut(u.t, u.rows)
+	}
 }

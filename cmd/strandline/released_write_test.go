@@ -160,9 +160,9 @@ func (w *dataSetWriter) ok(c recordedCall) recordedCall {
 	return c
 }
 
-func (w *dataSetWriter) settle() {
+func (w *dataSetWriter) settle(flags ...string) {
 	w.ok(recordedCall{Method: "POST", Path: "/v1/flush"})
-	runProgram(w.t, *releasedBinary, with(w.settleArgs(), keepDeletedRows...)...)
+	runProgram(w.t, *releasedBinary, slices.Concat(w.settleArgs(), keepDeletedRows, flags)...)
 }
 
 func (w *dataSetWriter) appendRows(stage string) {
