@@ -28,6 +28,7 @@ func (s *strandlinePlatform) failOver(delay time.Duration) {
 	s.event("  the primary is killed")
 	s.must(old.Kill())
 	s.sleep(delay)
+	s.add(databaseRestarts, 1)
 	s.replacePrimary()
 	s.event("  the standby is promoted")
 	s.primaryLink = 1 - s.primaryLink
@@ -44,7 +45,12 @@ func (s *strandlinePlatform) newStandby() {
 // restartDatabase starts servers, after a clean stop if they run, and waits until commits are possible.
 func (s *strandlinePlatform) restartDatabase(servers ...*pgserver.Server) {
 	for _, server := range servers {
-		s.insist("PostgreSQL has restarted", server.Restart)
+		s.insist("PostgreSQL has restarted", func(ctx context.Context) error {
+			if server == s.site.primary {
+				s.add(databaseRestarts, 1)
+			}
+			return server.Restart(ctx)
+		})
 	}
 	s.insist("the standby is synchronous", s.site.standby.AwaitSynchronous)
 }

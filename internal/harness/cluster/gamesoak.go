@@ -95,7 +95,7 @@ func (g *gameDay) soak(d time.Duration, events []gameEvent) {
 	g.event("the final check begins")
 	g.stopLoad()
 	g.clients.Wait()
-	usage.judge()
+	usage.judge("catalog", g.brokers[0].name, g.ours.auditor.name)
 	g.clients.Go(g.ours.fsck)
 	g.soakRound(nil)
 	g.app.reread()

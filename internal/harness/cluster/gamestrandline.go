@@ -22,6 +22,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+// probeStreams starts the names of the streams that timeUntilWritable appends to.
+const probeStreams = "probe"
+
 // strandlinePlatform is three automatic writers in three zones, an auditor, PostgreSQL with a
 // synchronous standby, and a bucket with S3's latency.
 type strandlinePlatform struct {
@@ -40,8 +43,11 @@ func (g *gameDay) startStrandline() {
 	s := &strandlinePlatform{gameDay: g, logRead: map[string]int64{}, lastTerms: map[segment.Chain]catalog.TermRow{}}
 	s.schema = pgserver.Schema{DSN: g.site.directCatalog(), Name: "strandline"}
 	g.platform, g.ours = s, s
-	if g.soaking { // with the default graces, the catalog keeps each abort for longer than a soak lasts
-		_, err := s.operator(time.Minute, "grace", "--read-grace", "1m", "--orphan-grace", "5m")
+	if g.soaking {
+		_, err := s.operator(time.Minute, "grace", "--read-grace", soakReadGrace.String(), "--orphan-grace", soakOrphanGrace.String())
+		g.must(err)
+		// A probe's row would otherwise keep its ref and its pack for the rest of the run.
+		_, err = s.operator(time.Minute, "retention", "set", probeStreams, "--age", gameRetention.String())
 		g.must(err)
 	}
 	g.site.proxy.SetProfile(faultproxy.S3Profile())
@@ -144,6 +150,8 @@ func (s *strandlinePlatform) operator(limit time.Duration, args ...string) (stri
 
 // setShards repeats the command if another event interrupts it.
 func (s *strandlinePlatform) setShards(n int) {
+	s.add(epochsAdded, 1)
+	s.add(chainsAdded, n)
 	var err error
 	done := s.within(3*patience, 2*time.Second, func() bool {
 		_, err = s.operator(2*patience, "topology", "set", "--shards", fmt.Sprint(n))
@@ -163,7 +171,7 @@ func (s *strandlinePlatform) timeUntilWritable(dead *host) time.Duration {
 	for shard := range segment.Shard(gameShards) {
 		probes.Go(func() {
 			client := &http.Client{Transport: s.http.Transport, Timeout: callTimeout}
-			url := survivor.url + streamPath(s.nameOn(shard, "probe"))
+			url := survivor.url + streamPath(s.nameOn(shard, probeStreams))
 			s.within(time.Minute, 100*time.Millisecond, func() bool { return postRow(client, url) == nil })
 		})
 	}

@@ -5,7 +5,6 @@ package cluster
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -14,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/child"
 )
 
@@ -56,7 +54,7 @@ func (g *gameDay) sampleUsage() *usage {
 					g.event("SAMPLE %s: unavailable: %.200v", h.name, err)
 				}
 			}
-			u.sampleCatalog()
+			u.sampleCatalog(n%samplesPerProfile == 0)
 		}
 	})
 	return u
@@ -104,46 +102,16 @@ func (u *usage) sampleHost(h *host, saveProfiles bool) error {
 	return nil
 }
 
-func (u *usage) sampleCatalog() {
-	ctx, cancel := context.WithTimeout(u.ctx, callTimeout)
-	defer cancel()
-	rows, sizesKiB, err := u.ours.schema.Size(ctx)
-	if err != nil {
-		u.event("SAMPLE catalog: unavailable: %.200q", err)
-		return
-	}
-	u.event("SAMPLE catalog: %d KiB, %d rows, most in %s", sumOf(sizesKiB), sumOf(rows), listAtLeast(10, rows))
-	u.event("SAMPLE tables, in KiB: %s", listAtLeast(100, sizesKiB))
-	u.note(resource{"catalog", "KiB", 25, 2 << 10}, sumOf(sizesKiB))
-	u.note(resource{"catalog", "rows", 25, 200}, sumOf(rows))
-	u.sampleState(ctx)
-}
-
-// sampleState shows which kinds of records fill the state table.
-func (u *usage) sampleState(ctx context.Context) {
-	records, err := catalog.AllState(ctx, catalog.StateOf(u.catalog), "")
-	if err != nil {
-		u.event("SAMPLE state: unavailable: %.200q", err)
-		return
-	}
-	families := map[string]int64{}
-	for _, r := range records {
-		family, _, _ := strings.Cut(r.Key, "/")
-		families[family]++
-	}
-	u.event("SAMPLE state, in rows: %s", listAtLeast(10, families))
-}
-
-func sumOf(values map[string]int64) (sum int64) {
+func sumOf[K ~string](values map[K]int64) (sum int64) {
 	for _, n := range values {
 		sum += n
 	}
 	return sum
 }
 
-func listAtLeast(least int64, values map[string]int64) string {
+func listAtLeast[K ~string](least int64, values map[K]int64) string {
 	large := maps.Clone(values)
-	maps.DeleteFunc(large, func(_ string, n int64) bool { return n < least })
+	maps.DeleteFunc(large, func(_ K, n int64) bool { return n < least })
 	return strings.TrimPrefix(fmt.Sprint(large), "map")
 }
 
@@ -154,8 +122,8 @@ func (r resource) trend(samples []int64) (earlier, later int64, level bool) {
 	return earlier, later, later-earlier <= max(earlier*r.percent/100, r.noise)
 }
 
-// judge must be called after the sampling has stopped.
-func (u *usage) judge() {
+// judge must be called after the sampling has stopped. Each of the owners must have enough samples.
+func (u *usage) judge(owners ...string) {
 	if needed := u.scaled(warmUp + 2*leastSamples*sampleInterval); time.Since(u.began) < needed {
 		u.event("LEVEL: not judged, because that needs a run of %v", needed)
 		return
@@ -173,7 +141,7 @@ func (u *usage) judge() {
 			u.complain("leak: %s grew from %d to %d %s", r.owner, earlier, later, r.unit)
 		}
 	}
-	for _, owner := range []string{"catalog", u.brokers[0].name, u.ours.auditor.name} {
+	for _, owner := range owners {
 		if !judged[owner] {
 			u.complain("%s has too few samples to show a leak", owner)
 		}

@@ -4,7 +4,11 @@ package pgserver
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -46,24 +50,47 @@ func (s Schema) Intercept(ctx context.Context, rows Rows, application string, f 
 	})
 }
 
-// Size returns the number of rows in each table, and its KiB including indexes.
-func (s Schema) Size(ctx context.Context) (rows, sizesKiB map[string]int64, err error) {
-	const list = `SELECT array_agg(relname::text), array_agg(pg_total_relation_size(oid)) FROM pg_class WHERE relkind = 'r' AND relnamespace = $1::text::regnamespace`
-	rows, sizesKiB = map[string]int64{}, map[string]int64{}
+// SizesKiB returns the size of each table, including its indexes.
+func (s Schema) SizesKiB(ctx context.Context) (sizes map[string]int64, err error) {
 	err = s.session(ctx, func(conn *pgx.Conn) error {
-		var tables []string
-		var bytes []int64
-		if err := conn.QueryRow(ctx, list, s.Name).Scan(&tables, &bytes); err != nil {
+		return conn.QueryRow(ctx, "SELECT json_object_agg(relname, pg_total_relation_size(oid) >> 10)"+fromTables, s.Name).Scan(&sizes)
+	})
+	return sizes, err
+}
+
+const fromTables = " FROM pg_class WHERE relkind = 'r' AND relnamespace = $1::text::regnamespace"
+
+// Snapshot is all tables of a schema at one moment.
+type Snapshot struct {
+	At     time.Time
+	Counts map[string]int
+	// JSON maps each table's name to its rows, which have only the requested columns.
+	JSON []byte
+}
+
+// Snapshot takes the names of the columns to read, by table.
+func (s Schema) Snapshot(ctx context.Context, columns map[string][]string) (Snapshot, error) {
+	snapshot := Snapshot{Counts: map[string]int{}}
+	err := s.session(ctx, func(conn *pgx.Conn) (err error) {
+		if _, err := conn.Exec(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY"); err != nil {
 			return err
 		}
-		for i, table := range tables {
-			var n int64
-			if err := conn.QueryRow(ctx, "SELECT count(*) FROM "+pgx.Identifier{s.Name, table}.Sanitize()).Scan(&n); err != nil {
-				return err
-			}
-			rows[table], sizesKiB[table] = n, bytes[i]>>10
+		var tables []string
+		if err := conn.QueryRow(ctx, "SELECT now(), array_agg(relname::text)"+fromTables, s.Name).Scan(&snapshot.At, &tables); err != nil {
+			return err
 		}
-		return nil
+		contents := map[string]json.RawMessage{}
+		for _, table := range tables {
+			query := fmt.Sprintf("SELECT count(*), json_agg(r) FROM (SELECT %s FROM %s) r", strings.Join(columns[table], ", "), pgx.Identifier{s.Name, table}.Sanitize())
+			var count int
+			var rows []byte
+			if err := conn.QueryRow(ctx, query).Scan(&count, &rows); err != nil {
+				return fmt.Errorf("read table %s: %w", table, err)
+			}
+			snapshot.Counts[table], contents[table] = count, rows
+		}
+		snapshot.JSON, err = json.Marshal(contents)
+		return err
 	})
-	return rows, sizesKiB, err
+	return snapshot, err
 }
