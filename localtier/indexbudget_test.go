@@ -31,3 +31,29 @@ func TestIndexesShareTheirBudget(t *testing.T) {
 		}
 	}
 }
+
+func TestIndexKeepsItsBudgetAfterQuarantine(t *testing.T) {
+	const shards, stream = 2, "s"
+	w := newWorld(t, shards)
+	a := w.open("a")
+	w.mustAppend(a, stream, AckShared, "one")
+	abandon(t, a)
+	b := w.open("b", steal)
+	w.mustAppend(b, stream, AckShared, "two")
+	w.mustClose(b)
+
+	reopened := w.open("a", func(o *Options) { o.Config.IndexBytes = 1 << 20 })
+	defer w.mustClose(reopened)
+	written := segment.ShardOf(stream, shards)
+	if reopened.shards[written].owner == a.shards[written].owner {
+		t.Fatal("the directory was not replaced")
+	}
+	for n, s := range reopened.shards {
+		if s.index.budget == nil || s.index.budget != reopened.limits.indexes {
+			t.Errorf("the index of shard %d does not use the writer's budget", n)
+		}
+		if s.index.shard != n {
+			t.Errorf("the index of shard %d borrows as shard %d", n, s.index.shard)
+		}
+	}
+}
