@@ -94,7 +94,7 @@ func (s *shardLog) enqueueImport(ctx context.Context, a *partitions.Append, size
 		err = s.pressure(s.now(), size)
 	}
 	if err == nil {
-		err = s.contact.Check(s.now())
+		err = s.checkContact(s.now())
 	}
 	if err != nil {
 		return 0, queued, err
