@@ -78,13 +78,14 @@ func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
 		return err
 	}
 	_, failed := a.recordSlots(ctx, spans, false)
-	failed = cmp.Or(failed, a.retireSlotLeftovers(ctx, renew))
+	jobs := pendingJobs{}
+	failed = cmp.Or(failed, a.retireSlotLeftovers(ctx, jobs, renew))
 	if trimmed {
 		failed = cmp.Or(failed, a.measureSlots(ctx))
 	}
 	for _, prefix := range []string{segment.ObjPrefix, segment.PackPrefix} {
 		err := a.eachRefPage(ctx, prefix, func(page []catalog.LiveRef) error {
-			failed = cmp.Or(failed, a.retireLeftovers(ctx, page))
+			failed = cmp.Or(failed, a.retireLeftovers(ctx, page, jobs))
 			page = slices.DeleteFunc(onePerObject(page), func(r catalog.LiveRef) bool { return len(spans[r.Chain]) == 0 || !mayHoldDead(&r) })
 			failed = cmp.Or(failed, forEach(ctx, a.cfg.Concurrency, page, func(r catalog.LiveRef) error { return a.scanObject(ctx, &r.Ref) }))
 			return renew()

@@ -2,6 +2,7 @@ package auditor
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,16 +14,21 @@ import (
 // and keep the one that resolved its marker. Catalogs may still have such dead refs, which would keep
 // their objects in the bucket forever. The dead-bytes scan retires them.
 
+// pendingJobs records which markers a scan has found, so that it needs no query for each dead ref.
+type pendingJobs map[catalog.MarkerRef]bool
+
 // retireLeftovers retires those of refs that are dead and that no pending job will retire.
 // The job that resolved its marker has already recorded the deletion in the bucket.
-func (a *Auditor) retireLeftovers(ctx context.Context, refs []catalog.LiveRef) error {
+func (a *Auditor) retireLeftovers(ctx context.Context, refs []catalog.LiveRef, jobs pendingJobs) error {
+	// A marker's absence counts only if it was read after the refs.
+	maps.DeleteFunc(jobs, func(_ catalog.MarkerRef, pending bool) bool { return !pending })
 	var leftovers []catalog.Ref
 	for i := range refs {
 		r := &refs[i]
 		if !r.Dead(r.LiveFrom) {
 			continue
 		}
-		pending, err := a.retirementPending(ctx, &r.Ref)
+		pending, err := a.retirementPending(ctx, &r.Ref, jobs)
 		if err != nil {
 			return err
 		}
@@ -40,15 +46,23 @@ func (a *Auditor) retireLeftovers(ctx context.Context, refs []catalog.LiveRef) e
 	return err
 }
 
-func (a *Auditor) retirementPending(ctx context.Context, r *catalog.Ref) (bool, error) {
-	if pending, err := a.hasMarker(ctx, catalog.DutyTeardown, catalog.StreamID(r.StreamID)); err != nil || pending {
-		return pending, err
+func (a *Auditor) retirementPending(ctx context.Context, r *catalog.Ref, jobs pendingJobs) (_ bool, err error) {
+	for _, job := range []catalog.MarkerRef{
+		{Duty: catalog.DutyReclaim, ID: catalog.ChainID(r.Chain)},
+		{Duty: catalog.DutyTeardown, ID: catalog.StreamID(r.StreamID)},
+	} {
+		if _, known := jobs[job]; !known {
+			jobs[job], err = a.hasMarker(ctx, job.Duty, job.ID)
+		}
+		if err != nil || jobs[job] {
+			return jobs[job], err
+		}
 	}
-	return a.hasMarker(ctx, catalog.DutyReclaim, catalog.ChainID(r.Chain))
+	return false, nil
 }
 
 // retireSlotLeftovers is retireLeftovers for the refs of all slots.
-func (a *Auditor) retireSlotLeftovers(ctx context.Context, renew func() error) error {
+func (a *Auditor) retireSlotLeftovers(ctx context.Context, jobs pendingJobs, renew func() error) error {
 	after := &catalog.Ref{Key: segment.SegPrefix}
 	for {
 		page, err := a.Catalog.RefsByKey(ctx, after, scanPage)
@@ -56,7 +70,7 @@ func (a *Auditor) retireSlotLeftovers(ctx context.Context, renew func() error) e
 			return err
 		}
 		page = slices.DeleteFunc(page, func(r catalog.LiveRef) bool { return !strings.HasPrefix(r.Key, segment.SegPrefix) })
-		if err := a.retireLeftovers(ctx, page); err != nil || len(page) < scanPage {
+		if err := a.retireLeftovers(ctx, page, jobs); err != nil || len(page) < scanPage {
 			return err
 		}
 		if err := renew(); err != nil {
