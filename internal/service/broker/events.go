@@ -48,6 +48,11 @@ func (s *Session) record(ctx context.Context, e event, changeErr error) error {
 	return changeErr
 }
 
+// mayHaveApplied reports whether a change can have taken effect despite its error.
+func mayHaveApplied(err error) bool {
+	return IsAny(err, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded)
+}
+
 // RecordEvents stores the events of the changes that succeeded or may have. It also runs after the
 // caller has disconnected. Events that the catalog refuses are logged.
 func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
@@ -60,7 +65,7 @@ func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
 	var events []catalog.AuditRow
 	for _, c := range changes {
 		e := catalog.AuditRow{Kind: c.Kind, Subject: c.Subject, Detail: c.Detail + caller}
-		if IsAny(c.Err, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded) {
+		if mayHaveApplied(c.Err) {
 			e.Detail += "; the request failed, and may not have been applied"
 		} else if c.Err != nil {
 			continue

@@ -52,9 +52,11 @@ type attemptedChange struct {
 	err       error // nil once any attempt has succeeded
 }
 
-// note returns err.
+// note returns err. A failure does not erase an earlier attempt that took effect or may have.
 func (c *attemptedChange) note(err error) error {
-	if !c.attempted || c.err != nil {
+	succeeded := c.attempted && c.err == nil
+	needsEvent := succeeded || mayHaveApplied(c.err)
+	if err == nil || !needsEvent {
 		c.attempted, c.err = true, err
 	}
 	return err

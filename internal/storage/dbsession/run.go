@@ -22,11 +22,30 @@ type Source interface {
 // An attempt may find any number of the previous attempt's commits. It must read the catalog
 // again, and must not delete more than the first attempt would have.
 //
+// If one attempt's outcome is unknown and the database is then unavailable, the error stays
+// catalog.ErrAmbiguous, because callers take catalog.ErrUnavailable to mean that nothing happened.
+//
 // If ctx is already bound, work is part of the caller's attempt, and only the caller restarts.
 func Run(ctx context.Context, db Source, work func(ctx context.Context) error) error {
 	if IsBound(ctx) {
 		return work(ctx)
 	}
+	var ambiguous error
+	err := repeat(ctx, db, func(ctx context.Context) error {
+		err := work(ctx)
+		if errors.Is(err, catalog.ErrAmbiguous) {
+			ambiguous = err
+		}
+		return err
+	})
+	hidesOutcome := errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, catalog.ErrAmbiguous)
+	if ambiguous != nil && hidesOutcome {
+		return fmt.Errorf("%w; repeating it failed: %s", ambiguous, err.Error())
+	}
+	return err
+}
+
+func repeat(ctx context.Context, db Source, work func(context.Context) error) error {
 	var err error
 	for range maxAttempts {
 		err = attempt(ctx, db, work)

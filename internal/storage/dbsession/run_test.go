@@ -74,3 +74,23 @@ func TestDetachedTaskSurvivesARestart(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOutageDoesNotHideAnUnknownOutcome(t *testing.T) {
+	for _, c := range []struct{ second, want error }{
+		{catalog.ErrUnavailable, catalog.ErrAmbiguous},
+		{catalog.ErrNotFound, catalog.ErrNotFound},
+		{nil, nil},
+	} {
+		db := &server{}
+		err := Run(t.Context(), db, func(context.Context) error {
+			if db.restarts > 0 {
+				return c.second
+			}
+			db.restarts++
+			return catalog.ErrAmbiguous
+		})
+		if !errors.Is(err, c.want) || errors.Is(err, catalog.ErrUnavailable) {
+			t.Errorf("the second attempt returned %v: got %v, want only %v", c.second, err, c.want)
+		}
+	}
+}
