@@ -14,7 +14,7 @@ func TestDeletePrefixWorksInBatches(t *testing.T) {
 	}
 	for i, want := range []int{2501, 0} {
 		w.calls.Store(0)
-		got, err := w.DeletePrefix(w.ctx, "t/", DeleteOptions{})
+		got, err := w.DeletePrefix(w.inSession(), "t/", DeleteOptions{})
 		if err != nil || got.Streams != want || len(got.Sample) != min(want, sampleSize) || w.calls.Load() > 7+2 { // two read the terms for the prefix's record
 			t.Errorf("run %d: %+v, %v, in %d catalog operations", i, got, err, w.calls.Load())
 		}

@@ -62,9 +62,17 @@ func (w *world) expireAfter(d time.Duration) int64 {
 	w.T.Helper()
 	w.Clock.Advance(d)
 	w.calls.Store(0)
-	_, err := w.Expire(w.ctx, context.Cause)
+	_, err := w.Expire(w.inSession(), context.Cause)
 	w.ok(err)
 	return w.calls.Load()
+}
+
+// inSession binds a context to the database session, as the auditor and the broker do before they call the Manager.
+func (w *world) inSession() context.Context {
+	w.T.Helper()
+	session, err := w.Catalog.Session(w.ctx)
+	w.ok(err)
+	return catalog.Within(w.ctx, session)
 }
 
 func (w *world) seqsFrom(stream string, from segment.Pos) (seqs []segment.Seq) {
