@@ -31,11 +31,10 @@ RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
 DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
 # make race-short leaves these to make race: harnesses, self-tests, formats and offline checks, the
-# command and the auditor's jobs, whose code other packages run, and large inputs and sweeps.
+# command, whose code other packages run, and large inputs and sweeps.
 # make test runs them all.
-RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment|settle|reap|orphan|probe)$$
-LARGE_TESTS = DownloadedBytes FullCarried FullProducerTableKeepsSlotsSmall ListPages MirroredCostsThePutsOfLocalPlusKeys \
-	PowerCutSeeds GroupWritePagesInAnyOrder SweepBucket SweepBucketCrash SweepCatalog
+RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment)$$
+LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean

@@ -45,6 +45,9 @@ func fillCarried(t testing.TB, wr *Writer) {
 // TestFullCarried: the most that a segment repeats fits its frame, index.json, the
 // slot's footer and the chain's head; one more consumer is refused, and it all survives.
 func TestFullCarried(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses large inputs")
+	}
 	t.Parallel()
 	w := newWorld(t, 1)
 	disk := powercut.New()

@@ -34,6 +34,9 @@ func noise(n int) []byte {
 // TestSweepBucket: the i-th call to the bucket fails, for every i, in every form,
 // once or again and again until healed.
 func TestSweepBucket(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fails every call in every form")
+	}
 	t.Parallel()
 	forms := []faultstore.Form{faultstore.FormNotApplied, faultstore.FormAnswerLost}
 	for _, sticky := range []bool{false, true} {
@@ -49,6 +52,9 @@ func TestSweepBucket(t *testing.T) {
 // TestSweepBucketCrash: the process loses the bucket for good at the i-th call, and a
 // new process goes on.
 func TestSweepBucketCrash(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fails every call in every form")
+	}
 	t.Parallel()
 	forms := []faultstore.Form{faultstore.FormCrash, faultstore.FormCrashAfter}
 	faultstore.Sweep(t, faultstore.SweepOptions{Forms: forms}, func(t *testing.T, f *faultstore.Injector) {
@@ -96,6 +102,9 @@ func TestSweepTakeover(t *testing.T) {
 
 // TestSweepCatalog: the same for the catalog's verbs.
 func TestSweepCatalog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fails every call in every form")
+	}
 	t.Parallel()
 	for _, applied := range []bool{false, true} {
 		for i := 1; ; i++ {

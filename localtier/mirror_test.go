@@ -35,6 +35,9 @@ func (b *slowBucket) mirrorCounts() (acks, fallbacks, bytes int64) {
 }
 
 func TestMirroredCostsThePutsOfLocalPlusKeys(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses large inputs")
+	}
 	t.Parallel()
 	const appends, every = 3600, time.Second
 	puts := map[Ack]int64{}

@@ -178,6 +178,9 @@ func sameTable(t *testing.T, when string, c *carried, want segment.Start) {
 }
 
 func TestFullProducerTableKeepsSlotsSmall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses large inputs")
+	}
 	const slots = 300 // includes a snapshot
 	w := newWorld(t, 1)
 	a := w.open("a")

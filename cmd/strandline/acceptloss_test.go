@@ -204,6 +204,9 @@ func TestAcceptLoss(t *testing.T) {
 // TestAcceptLossVoid: a slot that was absorbed as void keeps its chain from being trimmed,
 // until a person says that what is in it may go.
 func TestAcceptLossVoid(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	dir, slots := threeSlots(t)
 	db := openCatalog(t, dir)

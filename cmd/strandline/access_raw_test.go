@@ -121,6 +121,9 @@ func TestSmuggling(t *testing.T) {
 
 // TestOversize: what is too long is refused before it is in memory.
 func TestOversize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses large inputs")
+	}
 	t.Parallel()
 	up := startUp(t, t.TempDir(), "--shards", "1")
 	long := strings.Repeat("a", 1<<20)

@@ -10,6 +10,9 @@ import (
 
 // Compaction holds hundreds of megabytes, which Go's default pace would double.
 func TestAuditorWithoutAMemoryLimitPacesItsCollector(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	binary := buildBinary(t)
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "off")

@@ -8,6 +8,9 @@ import (
 
 // Cold reads go on while a bucket of the set is away; what judges does not.
 func TestReadsWithABucketAway(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	dir := t.TempDir()
 	catalog := "sqlite://" + filepath.Join(dir, "catalog.db")

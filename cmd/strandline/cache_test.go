@@ -104,6 +104,9 @@ func TestObjectCacheRefusals(t *testing.T) {
 
 // A copy of a deployment, started with the original's instances, deletes nothing there.
 func TestObjectCacheOfACopy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	dir, copied := t.TempDir(), t.TempDir()
 	up := startUp(t, dir, "--shards", "1", "--auditor-read-grace", "1s", "--auditor-orphan-grace", "5s", "--settle-age", "1h")

@@ -50,6 +50,9 @@ func TestEveryKnobIsDescribed(t *testing.T) {
 
 // TestRangesAreKept: what the table says of a range is what the commands refuse and take.
 func TestRangesAreKept(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Setenv(settings.FileVariable, "")
 	// What has to be given beside a value that is at the end of its range.
 	beside := map[string][]string{

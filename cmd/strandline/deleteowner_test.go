@@ -78,6 +78,9 @@ func wantDeletesRefused(t *testing.T, dir, cause string) {
 }
 
 func TestDeletesFailWithoutTheOwner(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	t.Run("address reused", func(t *testing.T) {
 		t.Parallel()

@@ -62,6 +62,9 @@ func TestNoLeaseYet(t *testing.T) {
 
 // TestAppendWithoutAnAnswer: what was sent and not answered may have been appended.
 func TestAppendWithoutAnAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -12,6 +12,9 @@ import (
 )
 
 func TestGroupsCommand(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	const name = "../\x1b[2J"
 	dir := t.TempDir()

@@ -52,6 +52,9 @@ func (s *sharedSender) run(ctx context.Context, base string) {
 // is killed under load and its disk deleted; the other machine's writer takes its
 // shards. Every row that was acknowledged as shared is there, where it was.
 func TestManyWriters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	binary := buildBinary(t)
 	tier := shared(t)

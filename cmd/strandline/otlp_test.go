@@ -236,6 +236,9 @@ func TestCollector(t *testing.T) {
 // other: each stream's rows are at its owner, once. While an owner is away, the sender is
 // told to come again, though other streams' rows are durable.
 func TestOTLPForwards(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	tier := shared(t)
 	a := startWriter(t, tier, filepath.Join(t.TempDir(), "a"), "--shards", "0-1", "--otlp-deduplicate")

@@ -32,6 +32,9 @@ func findPayload(dir, text string) error {
 }
 
 func TestPurgeLeavesNoCopy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	const secret = "Zq7-private-Xw9"
 	for name, direct := range map[string]bool{"direct": true, "through a server": false} {

@@ -95,6 +95,9 @@ func TestReader(t *testing.T) {
 
 // TestReaderGoesOnToTheNextEpoch: the shard of a stream is the new epoch's.
 func TestReaderGoesOnToTheNextEpoch(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	tier := shared(t)
 	w := startWriter(t, tier, t.TempDir())
@@ -245,6 +248,9 @@ func (s *saying) Write(p []byte) (int, error) {
 // TestAppendToNobodysShard: an append waits a while for somebody to take the shard, and says so
 // before it does: which shard, that nobody has it, and what to do.
 func TestAppendToNobodysShard(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	tier := shared(t)
 	w := startWriter(t, tier, t.TempDir(), "--shards", "0-2")

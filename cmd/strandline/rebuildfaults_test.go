@@ -196,6 +196,9 @@ func TestRebuildChecksPostgresPrivilegesFirst(t *testing.T) {
 }
 
 func TestRebuildReplacesTruncatedRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	for _, keys := range []string{"meta/witness", "meta/strandline", "rw/00000001.00000000", "meta/witness meta/strandline topology/00000001"} {
 		t.Run(keys, func(t *testing.T) {
@@ -292,6 +295,9 @@ func TestRebuildListsAcceptedLosses(t *testing.T) {
 }
 
 func TestFollowersNoticeAStaleCatalog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	s := newRebuildSite(t, "", "bucket")
 	reader := start(t, s.args("reader")...)

@@ -38,6 +38,9 @@ func TestReleasedData(t *testing.T) {
 		}
 		for _, engine := range []string{"sqlite", "postgres"} {
 			t.Run(release+"/"+engine, func(t *testing.T) {
+				if testing.Short() && i < len(all)-1 {
+					t.Skip("the quick tests cover the newest release")
+				}
 				t.Parallel()
 				if *releasedBinary != "" && i == len(all)-1 {
 					writeDataSet(t, release, engine)

@@ -55,6 +55,9 @@ func (h *epochHistory) want(stream, rows string) {
 }
 
 func TestRetentionExpiresOldestEpochFirst(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	h := newEpochHistory(t)
 	// The shard counts would allow the two streams to share a shard, but they never do.
@@ -70,6 +73,9 @@ func TestRetentionExpiresOldestEpochFirst(t *testing.T) {
 }
 
 func TestConsumerOfOlderEpochBlocksRetention(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	h := newEpochHistory(t)
 	s := streamOf(2, 0)

@@ -13,6 +13,9 @@ import (
 )
 
 func TestReshardBeyondTheEntryPorts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	dir, keys, token := t.TempDir(), newKeyring(t, "viewer view"), filepath.Join(t.TempDir(), "token")
 	stopOnError(t, os.WriteFile(token, []byte(keys.tokens["viewer"]), 0o600))

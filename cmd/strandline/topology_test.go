@@ -162,6 +162,9 @@ func appendUntil(t *testing.T, url, stream, rows string) {
 // TestShardsThatNobodyTakes: a new epoch with shards that no running writer has is told of by who
 // makes it and by status, with what to start; one whose shards are all taken is not.
 func TestShardsThatNobodyTakes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	tier := shared(t)
 	w := startWriter(t, tier, t.TempDir(), "--shards", "0-3")
@@ -263,6 +266,9 @@ func reshardTo(t *testing.T, flags []string, shards uint32, at func(string) erro
 // TestReshardTakesOver: an owner that does not let go in time loses its chains, and what
 // it had not published is set aside, to be salvaged.
 func TestReshardTakesOver(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	tier := shared(t)
 	disk := t.TempDir()

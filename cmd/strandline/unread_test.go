@@ -39,6 +39,9 @@ func TestUnreadBefore(t *testing.T) {
 // TestPullNotesTheEpochBefore: until the old chain is read, who pulls from the new one is
 // told that rows come before; the command that is named reads them.
 func TestPullNotesTheEpochBefore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	tier := shared(t)
 	w := startWriter(t, tier, t.TempDir())

@@ -106,6 +106,9 @@ func TestVolumeWithStrandedRowsIsKept(t *testing.T) {
 }
 
 func TestVolumeAcrossAReshardAndARebuild(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	tier, disk, crashed := shared(t), t.TempDir(), t.TempDir()
 	run := func(args ...string) { cli(t, "", with(args, tier...)...).want(t, exitOK) }

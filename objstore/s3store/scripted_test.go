@@ -10,7 +10,12 @@ import (
 	"github.com/strandline/strandline/objstore/internal/s3test"
 )
 
-func TestScripted(t *testing.T) { s3test.Scripted(t, openTarget) }
+func TestScripted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
+	s3test.Scripted(t, openTarget)
+}
 
 func TestK40ClockSkew(t *testing.T) { s3test.K40(t, openTarget) }
 

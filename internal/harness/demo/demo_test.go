@@ -10,6 +10,9 @@ import (
 // TestDemo is `make demo` on the whole corpus and a directory as bucket. Without EXHAUSTIVE=1 it
 // takes a twentieth of the corpus.
 func TestDemo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real processes and timeouts")
+	}
 	t.Parallel()
 	dir := t.TempDir()
 	runDemo(t, dir, fileBackend(dir), func(i int, _ *pkg) bool { return effort.Exhaustive() || i%20 == 0 })

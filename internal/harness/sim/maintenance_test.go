@@ -12,6 +12,9 @@ import (
 // The database loses acknowledged commits although failovers are declared lossless. The writers
 // survive, so they must report the loss, and every rule must hold.
 func TestFalseLosslessDeclaration(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many simulations")
+	}
 	t.Parallel()
 	reported := 0
 	for seed := range uint64(4) {

@@ -14,6 +14,9 @@ import (
 )
 
 func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many simulations")
+	}
 	t.Parallel()
 	rebuild := func(s *script) { s.dropAndRebuild() }
 	reshard := func(s *script) {

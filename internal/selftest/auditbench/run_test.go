@@ -233,6 +233,9 @@ func (i *interrupting) CreateUpload(ctx context.Context, key string, meta map[st
 
 // TestCancel: a run that is interrupted in a call leaves nothing.
 func TestCancel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a benchmark")
+	}
 	for part, after := range map[string]int64{"settle": 2, "moves": 6, "streams": 9, "reap": 20, "debt": 10} {
 		t.Run(part, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(context.Background())
