@@ -94,13 +94,23 @@ func (s *Service) markInSession(ctx context.Context, all []*requestedDeletion) {
 		return
 	}
 	left := slices.Clone(all)
+	mayBeMarked := map[*requestedDeletion]bool{}
 	err := dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
 		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool { return errors.Is(*d.result, ErrNoTopic) })
 		s.markAll(ctx, left)
+		for _, d := range left {
+			if *d.result == nil || errors.Is(*d.result, catalog.ErrAmbiguous) {
+				mayBeMarked[d] = true
+			}
+		}
 		return nil
 	})
 	for _, d := range left {
-		*d.result = cmp.Or(*d.result, err)
+		failure := cmp.Or(*d.result, err)
+		if mayBeMarked[d] && errors.Is(failure, catalog.ErrUnavailable) { // that would mean that nothing happened
+			failure = fmt.Errorf("%w: the deletion of topic %q may have begun: %s", catalog.ErrAmbiguous, d.name, failure.Error())
+		}
+		*d.result = failure
 	}
 }
 

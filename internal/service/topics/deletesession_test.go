@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/dbsession"
+	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -128,6 +131,30 @@ func TestRestartedDeleteKeepsLaterRows(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOutageAfterATopicIsMarkedLeavesTheOutcomeUnknown(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		var deleting, marked atomic.Bool
+		x.Cat = verbs.Around(x.Cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			bound := dbsession.IsBound(ctx)
+			if deleting.Load() && bound && v.Mutates {
+				marked.Store(true)
+			}
+			if deleting.Load() && marked.Load() && !bound && v.Name == "Session" {
+				return catalog.ErrUnavailable
+			}
+			return do(ctx)
+		})
+		w := x.start()
+		w.create("orders", 1)
+		deleting.Store(true)
+		err := w.DeleteTopic(t.Context(), "orders")
+		deleting.Store(false)
+		if !errors.Is(err, catalog.ErrAmbiguous) || errors.Is(err, catalog.ErrUnavailable) {
+			t.Errorf("got %v, want an unknown outcome", err)
+		}
+	})
 }
 
 func TestReshardSurvivesAFailoverAtEachCall(t *testing.T) {
