@@ -85,6 +85,9 @@ func TestWriterUsage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			args := with(tier, c.args...)
+			if name != "all faults" {
+				args = with(args, "--http", "127.0.0.1:0") // another server may have the default port
+			}
 			if name != "no directory" {
 				args = with(args, "--dir", dir)
 			}
