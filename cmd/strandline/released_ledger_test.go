@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -107,6 +108,7 @@ func TestReleasedLedger(t *testing.T) {
 // restartLedger finds the transaction still open, and commits it.
 func (d *dataSet) restartLedger(t *testing.T) {
 	d.checkLedgerContents(t)
+	d.recordThisServer(t)
 	d.ageTransactions(t, 0)
 	w := d.serveLedger(t, filepath.Join(d.dir, "writer"), "--shards", "auto")
 	cli(t, "", d.args("transactions", "list")...).want(t, exitOK, openTransaction)
@@ -188,21 +190,39 @@ func (d *dataSet) ageTransactions(t *testing.T, age time.Duration) {
 }
 
 // shiftTransactionTimes moves the times that follow a prefix.
-// It edits the text, because decoding and encoding would replace the release's format with today's.
 func (d *dataSet) shiftTransactionTimes(t *testing.T, prefix string, shift time.Duration) {
-	times := regexp.MustCompile(regexp.QuoteMeta(prefix) + `2\d{3}-\d\d-\d\dT[^"]+`)
+	d.editTransactions(t, regexp.QuoteMeta(prefix)+`2\d{3}-\d\d-\d\dT[^"]+`, func(text []byte) []byte {
+		var at time.Time
+		stopOnError(t, at.UnmarshalText(text[len(prefix):]))
+		return at.Add(shift).AppendFormat([]byte(prefix), time.RFC3339Nano)
+	})
+}
+
+// recordThisServer makes the release's database server an earlier run of this one. A dump in a server
+// with another system identifier counts as a restore, which fences the producers of open transactions.
+func (d *dataSet) recordThisServer(t *testing.T) {
+	var server lostcommits.Server
+	d.withNode(t, func(n *node.Node) {
+		var err error
+		server, err = lostcommits.Current(t.Context(), n.Catalog)
+		stopOnError(t, err)
+	})
+	d.editTransactions(t, `"timeline":"\d+/[^"]*"`, func([]byte) []byte {
+		return fmt.Appendf(nil, `"timeline":%q`, server.Timeline)
+	})
+}
+
+// editTransactions replaces the matches of a pattern in the records of transactions.
+// It edits the text, because decoding and encoding would replace the release's format with today's.
+func (d *dataSet) editTransactions(t *testing.T, pattern string, replace func([]byte) []byte) {
+	matches := regexp.MustCompile(pattern)
 	d.withNode(t, func(n *node.Node) {
 		state := catalog.StateOf(n.Catalog)
 		records, err := catalog.AllState(t.Context(), state, statetable.Transactions)
 		stopOnError(t, err)
 		var changes []catalog.StateChange
 		for _, r := range records {
-			value := times.ReplaceAllFunc(r.Value, func(text []byte) []byte {
-				var at time.Time
-				stopOnError(t, at.UnmarshalText(text[len(prefix):]))
-				return at.Add(shift).AppendFormat([]byte(prefix), time.RFC3339Nano)
-			})
-			changes = append(changes, catalog.StateChange{Key: r.Key, Value: value, Expect: r.Version})
+			changes = append(changes, catalog.StateChange{Key: r.Key, Value: matches.ReplaceAllFunc(r.Value, replace), Expect: r.Version})
 		}
 		_, err = state.UpdateState(t.Context(), changes...)
 		stopOnError(t, err)
