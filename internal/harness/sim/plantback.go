@@ -39,6 +39,8 @@ func rollbackPlants() []Plant {
 		}}
 	}
 	skips := func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} }
+	// A pass that is bound to its session would stop before the second read.
+	trustsAcrossSessions := func(c *verbs.Forwarder) catalog.Catalog { return trusting(noSessions{c}) }
 	deletes := []Rule{"I2", ruleCondemn}
 	return []Plant{
 		above("a term that the witness does not record", "wao", rules, skips).in(restarts(60)),
@@ -46,7 +48,7 @@ func rollbackPlants() []Plant {
 		above("a trim that the witness does not record", "o", rules, skips).in(scripted(restoreAfterTrim)),
 		above("a witness published before its commit", "w", rules, func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, nil} }),
 		above("a term not read again after the witness", "w", rules, func(c *verbs.Forwarder) catalog.Catalog { return &trustsCommits{Forwarder: c} }).in(restarts(0)),
-		above("a condemn not read again after the witness", "a", deletes, func(c *verbs.Forwarder) catalog.Catalog { return &trustsCommits{Forwarder: c} }).in(failover("CondemnKey", 0)),
+		above("a condemn not read again after the witness", "a", deletes, trustsAcrossSessions).in(failover("CondemnKey", 0)),
 		above("a stale catalog without an alarm", "ae", rules, func(c *verbs.Forwarder) catalog.Catalog { return keepsQuiet{c} }).in(scripted(restoreAfterDeletes)),
 		blind("a reader that ignores the witness", witness.Key).in(scripted(restoreAfterTrim)),
 		blind("a reader that ignores unregistered slots", segment.SegPrefix).in(scripted(forgottenFence)),

@@ -26,7 +26,7 @@ func journalPlants() []Plant {
 		plant("an entry does not name the one before", losesEntries, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesLinks{c} })),
 		plant("a checkpoint omits purges", dropDuringPurge, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesPurges{c} })),
 		plant("expired slots are deleted unrecorded", dropAfterExpiry, Hooks{
-			Requests: func(_ string, d objstore.Driver) objstore.Driver { return blindIn{d, "journal.slotFooter"} },
+			Requests: func(_ string, d objstore.Driver) objstore.Driver { return blindIn{d, "journal.condemnedFooter"} },
 		}),
 	}
 }
