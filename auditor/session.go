@@ -28,7 +28,8 @@ func (s *dutySession) Session(ctx context.Context) (catalog.Session, error) {
 	s.mu.Lock()
 	trusted := s.trusted
 	s.mu.Unlock()
-	if trusted || ctx.Err() != nil { // a pass that is being stopped does not start again
+	needsRead := !trusted && ctx.Err() == nil // a pass that is being stopped does not start again
+	if !needsRead {
 		return s.current, nil
 	}
 	session, err := s.db.Session(ctx)
