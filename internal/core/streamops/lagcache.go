@@ -77,7 +77,9 @@ type memoEntry[V any] struct {
 func (m *memo[K, V]) get(key K) (value V, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if age := time.Since(m.swept); age > memoAge || age > fullMemoAge && m.weight >= m.limit {
+	age := time.Since(m.swept)
+	needsRoom := age > fullMemoAge && m.weight >= m.limit
+	if age > memoAge || needsRoom {
 		for k, e := range m.entries {
 			if !e.used {
 				m.weight -= e.weight

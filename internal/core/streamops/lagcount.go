@@ -201,8 +201,14 @@ func (x *Measurement) runsOf(ctx context.Context, s *span, consumer Place, downl
 		key.first, key.offset = later(s.first, consumer.Next), consumer.Offset
 	}
 	runs, tried := cache.runs.get(key)
-	if runs != nil || !download || x.effort == ReadStalled && (tried || cache.runs.size() >= cache.runs.limit || cache.seenFor(ref.Stream, consumer) < stalledAfter) {
+	if runs != nil || !download {
 		return runs
+	}
+	if x.effort == ReadStalled {
+		cacheFull := cache.runs.size() >= cache.runs.limit
+		if tried || cacheFull || cache.seenFor(ref.Stream, consumer) < stalledAfter {
+			return nil
+		}
 	}
 	if time.Since(x.began) > lagReadTime || x.reads.Add(1) > lagReads || x.bytes.Add(ref.Stored)-ref.Stored > lagBytes {
 		return nil

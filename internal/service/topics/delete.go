@@ -68,7 +68,7 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 			err = s.caller.CheckChange()
 		}
 		if results[i] = err; err == nil {
-			allowed = append(allowed, &requestedDeletion{topicDeletion{Session: s, prefix: prefix, name: d.Name, id: listed[d.Name].ID}, &results[i]})
+			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{Session: s, prefix: prefix, name: d.Name, id: listed[d.Name].ID}, result: &results[i]})
 		}
 	}
 	s.markInSession(marking, allowed)
@@ -84,7 +84,8 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 // requestedDeletion is one topic of a call of DeleteTopics.
 type requestedDeletion struct {
 	topicDeletion
-	result *error
+	result  *error
+	outcome dbsession.Outcome
 }
 
 // markInSession is markAll in one database session. A later attempt leaves out the names that had no
@@ -94,23 +95,16 @@ func (s *Service) markInSession(ctx context.Context, all []*requestedDeletion) {
 		return
 	}
 	left := slices.Clone(all)
-	mayBeMarked := map[*requestedDeletion]bool{}
 	err := dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
 		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool { return errors.Is(*d.result, ErrNoTopic) })
 		s.markAll(ctx, left)
 		for _, d := range left {
-			if *d.result == nil || errors.Is(*d.result, catalog.ErrAmbiguous) {
-				mayBeMarked[d] = true
-			}
+			d.outcome.Note(*d.result)
 		}
 		return nil
 	})
 	for _, d := range left {
-		failure := cmp.Or(*d.result, err)
-		if mayBeMarked[d] && errors.Is(failure, catalog.ErrUnavailable) { // that would mean that nothing happened
-			failure = fmt.Errorf("%w: the deletion of topic %q may have begun: %s", catalog.ErrAmbiguous, d.name, failure.Error())
-		}
-		*d.result = failure
+		*d.result = d.outcome.Final(cmp.Or(*d.result, err))
 	}
 }
 

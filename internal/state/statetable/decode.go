@@ -21,7 +21,7 @@ func Load[T any](ctx context.Context, state catalog.StateStore, key string, into
 	return r.Version, Decode(r, into)
 }
 
-// Decode decodes a JSON record. It ignores one of version 0, which stands for a missing record.
+// Decode decodes a JSON record. It ignores one of version 0, which means that the record is missing.
 func Decode[T any](r catalog.StateRecord, into *T) error {
 	if r.Version != 0 && json.Unmarshal(r.Value, into) != nil {
 		return Unreadable(r.Key)

@@ -30,19 +30,15 @@ func Run(ctx context.Context, db Source, work func(ctx context.Context) error) e
 	if IsBound(ctx) {
 		return work(ctx)
 	}
-	var ambiguous error
+	var outcome Outcome
 	err := repeat(ctx, db, func(ctx context.Context) error {
 		err := work(ctx)
 		if errors.Is(err, catalog.ErrAmbiguous) {
-			ambiguous = err
+			outcome.Note(err)
 		}
 		return err
 	})
-	hidesOutcome := errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, catalog.ErrAmbiguous)
-	if ambiguous != nil && hidesOutcome {
-		return fmt.Errorf("%w; repeating it failed: %s", ambiguous, err.Error())
-	}
-	return err
+	return outcome.Final(err)
 }
 
 func repeat(ctx context.Context, db Source, work func(context.Context) error) error {

@@ -20,7 +20,8 @@ type Lease struct {
 func (l *Lease) Extend(asked time.Time) {
 	for {
 		have := l.renewed.Load()
-		if have != nil && !asked.After(*have) || l.renewed.CompareAndSwap(have, &asked) {
+		alreadyLater := have != nil && !asked.After(*have)
+		if alreadyLater || l.renewed.CompareAndSwap(have, &asked) {
 			return
 		}
 	}

@@ -71,7 +71,7 @@ func (s *Sealer) BatchQueued(wait Wait, client string) {
 	switch {
 	case uploads && s.Window() <= ShortWindow:
 		s.Want(s.WAL().State().Segment) // so that the seal can share the batch's fsync
-	case client == "" || !uploads && !s.opts.MirrorLimited(now):
+	case client == "", !uploads && !s.opts.MirrorLimited(now):
 		s.blocked.usesMirror(wait == ForMirror)
 	case s.blocked.lasts(client, !uploads, now):
 		s.opts.Budget.blockedWarning.Do(func() {

@@ -81,7 +81,8 @@ func (s *Sealer) Want(id segment.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// With a short window, the first request may have found the segment empty; see BatchQueued.
-	if s.wanted > id || s.wanted == id && s.opts.Window > ShortWindow {
+	repeated := s.wanted == id && s.opts.Window > ShortWindow
+	if s.wanted > id || repeated {
 		return
 	}
 	s.wanted = id
