@@ -85,6 +85,7 @@ type Options struct {
 	task      wakeup.Task       // from the context of Open
 	witness   *witness.Witness  // set by complete; shared by all shards
 	mirror    mirrortable.Store // likewise
+	latency   *writerLatency    // likewise
 }
 
 // Step names a crash point of this package.

@@ -193,7 +193,9 @@ func (a *assigner) close(ctx context.Context) (err error) {
 }
 
 func (a *assigner) update(ctx context.Context, changes ...catalog.StateChange) error {
+	call := a.w.opts.latency.calls.Begin(0)
 	_, err := catalog.StateOf(a.w.opts.Catalog).UpdateState(ctx, changes...)
+	call.End(catalogResponded(err))
 	return err
 }
 

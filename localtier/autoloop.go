@@ -233,6 +233,8 @@ func (a *assigner) heartbeat(ctx context.Context) error {
 	if bytes.Equal(put.Value, a.beat) && time.Since(a.beatAt) < a.self.Interval()-fastRound {
 		return nil
 	}
+	a.self.Latency = a.w.opts.latency.report() // only now, so that a new measurement causes no heartbeat
+	put = a.self.Put()
 	a.beat = nil
 	sent := time.Now()
 	if err := a.update(ctx, put); err != nil {

@@ -109,7 +109,9 @@ func (w *Writer) Over() <-chan struct{} { return w.over }
 func (w *Writer) watchLoop(ctx context.Context) {
 	poll := wakeup.Poll{Every: w.opts.Config.TopologyEvery, Logger: w.opts.Logger, Warning: "cannot read the topology; retrying"}
 	poll.Run(ctx, func(ctx context.Context) error {
+		call := w.opts.latency.calls.Begin(0)
 		t, err := w.topology(ctx)
+		call.End(catalogResponded(err))
 		if err != nil || t.State == catalog.TopologyOpen {
 			return err
 		}

@@ -160,6 +160,7 @@ func (o Options) complete() (Options, error) {
 		return o, fmt.Errorf("%w: epoch %d is %s: open the writer on an open epoch", ErrInvalid, o.Topology.Epoch, o.Topology.State)
 	}
 	o.witness = witness.New(statetable.Of(o.Catalog), o.Classes)
+	o.latency = newWriterLatency(o)
 	if o.Auto && (o.Shards != nil || o.Steal) {
 		return o, fmt.Errorf("%w: Options.Auto cannot be combined with Shards or Steal", ErrInvalid)
 	}

@@ -15,7 +15,9 @@ func (s *Store) Head(ctx context.Context, key string) (Info, error) {
 	}
 	var info Info
 	err := s.retry(ctx, OpHead, key, func(ctx context.Context) (err error) {
+		call := s.latency.Reads.Begin(0)
 		info, err = s.driver.Head(ctx, key)
+		call.End(responded(err))
 		return err
 	})
 	info.Key = key
@@ -167,7 +169,7 @@ func (f *fill) run(ctx context.Context, first Range) error {
 
 // once makes one attempt: open, learn or check the object's identity, read.
 func (f *fill) once(ctx context.Context, r Range) (err error) {
-	body, info, err := f.s.driver.Get(ctx, f.key, r, f.etag)
+	body, info, err := f.s.timedGet(ctx, f.key, r, f.etag)
 	if err != nil {
 		return err
 	}

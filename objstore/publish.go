@@ -155,7 +155,7 @@ func (s *Store) standing(ctx context.Context, key string) (Info, error) {
 		return info, err
 	}
 	err = s.retry(ctx, OpGet, key, func(ctx context.Context) error {
-		body, got, err := s.driver.Get(ctx, key, Range{Offset: 0, Length: 1}, "")
+		body, got, err := s.timedGet(ctx, key, Range{Offset: 0, Length: 1}, "")
 		if err != nil {
 			return err
 		}

@@ -44,7 +44,9 @@ func (s *Store) PutIfMatch(ctx context.Context, key string, body []byte, etag st
 }
 
 func (s *Store) put(ctx context.Context, key string, body []byte, opts PutOptions) (Info, error) {
+	call := s.latency.Writes.Begin(len(body))
 	info, err := s.driver.Put(ctx, key, bytes.NewReader(body), int64(len(body)), opts)
+	call.End(responded(err))
 	if err == nil {
 		s.stats.bytesOut.Add(int64(len(body)))
 	}

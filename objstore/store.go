@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/latency"
 )
 
 // Store is what the rest of Strandline uses: a Driver with key checks, one retry
@@ -38,13 +40,14 @@ import (
 //	brake.go   what all calls wait for when the store is overloaded
 //	stats.go   counters by operation; account.go: the same by kind of error and by time
 type Store struct {
-	driver Driver
-	cfg    Config
-	stats  stats
-	spare  sync.Pool                    // of *[]byte: spent buffers of a part, for all Writers
-	caps   atomic.Pointer[Capabilities] // nil: the driver's own word
-	brake  brake
-	late   error // why a call's overall deadline ended it
+	driver  Driver
+	cfg     Config
+	stats   stats
+	spare   sync.Pool                    // of *[]byte: spent buffers of a part, for all Writers
+	caps    atomic.Pointer[Capabilities] // nil: the driver's own word
+	brake   brake
+	latency latency.Meters
+	late    error // why a call's overall deadline ended it
 
 	unordered   atomic.Bool               // a listing was out of order
 	copyRefused atomic.Pointer[time.Time] // when the store last refused a range copy

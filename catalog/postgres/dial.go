@@ -13,6 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/strandline/strandline/internal/base/latency"
 )
 
 // A failover can leave connections open but silent. The kernel notices a host that has stopped
@@ -37,6 +39,7 @@ type dialer struct {
 	connectTimeout time.Duration
 	response, ping atomic.Int64       // durations; tests shorten them
 	db             atomic.Pointer[DB] // its pools are reset when a connection times out
+	latency        latency.Meters
 }
 
 func newDialer(connectTimeout, statementTimeout time.Duration) *dialer {
@@ -64,7 +67,9 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		Timeout: d.connectTimeout, Control: setUserTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unackedTimeout * 2 / 5, Interval: unackedTimeout / 5, Count: 3},
 	}
+	call := d.latency.Reads.Begin(0)
 	raw, err := tcp.DialContext(ctx, network, address)
+	call.End(false) // a nearby proxy may have accepted the connection
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +87,7 @@ type timedConn struct {
 	// committing forbids cancel requests. Every pooled connection has it; see refuseCommitCancels.
 	committing *atomic.Bool
 	link       *link // nil unless the watchdog covers the connection
+	trip       roundTrip
 
 	mu      sync.Mutex
 	timer   *time.Timer
@@ -93,6 +99,7 @@ func (c *timedConn) Read(p []byte) (int, error) {
 	c.track(1, false)
 	c.link.begin(0)
 	n, err := c.Conn.Read(p)
+	c.trip.end(n > 0)
 	c.link.end(n)
 	c.track(-1, n > 0)
 	return n, c.explain("read", err)
@@ -101,10 +108,19 @@ func (c *timedConn) Read(p []byte) (int, error) {
 func (c *timedConn) Write(p []byte) (int, error) {
 	c.track(1, false)
 	c.link.begin(len(p))
+	c.trip.send(c.meter(), len(p))
 	n, err := c.Conn.Write(p)
+	if err != nil {
+		c.trip.end(false)
+	}
 	c.link.end(0)
 	c.track(-1, false)
 	return n, c.explain("write", err)
+}
+
+func (c *timedConn) Close() error {
+	defer c.trip.end(false)
+	return c.Conn.Close()
 }
 
 func (c *timedConn) track(calls int, received bool) {

@@ -33,6 +33,17 @@ func As[T, C any](ctx context.Context, c C) (t T, ok bool, err error) {
 	return t, false, nil
 }
 
+// Find is As for what is optional. It never makes a call, so it only sees through Wrappers.
+func Find[T, C any](c C) (t T, ok bool) {
+	switch layer := any(c).(type) {
+	case T:
+		return layer, true
+	case Wrapper:
+		return Find[T](layer.Unwrap())
+	}
+	return t, false
+}
+
 func request[T any](ctx context.Context, c Clock) (t T, ok bool, err error) {
 	found := make(chan T, 1) // a wrapper may call its catalog from another goroutine
 	accept := func(layer Clock) {

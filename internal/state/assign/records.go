@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -54,6 +55,8 @@ type Member struct {
 	Probation []string `json:"probation,omitempty"`
 	// Weights is the digest of the member's View.Weights.
 	Weights string `json:"weights,omitempty"`
+	// Latency is what the member had measured when it sent the heartbeat.
+	Latency latency.Report `json:"latency,omitzero"`
 
 	// Prober.Update sets these for a Quick member that has missed a heartbeat, and that also fails probes.
 	late, down bool

@@ -1,0 +1,33 @@
+package localtier
+
+import (
+	"errors"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/objstore"
+)
+
+// writerLatency knows how long the catalog and the bucket take to respond to this writer.
+type writerLatency struct {
+	buckets  objstore.Set
+	database latency.Source // nil unless the catalog measures its own round trips
+	calls    latency.Meter  // small, periodic catalog calls, which stand in for round trips otherwise
+}
+
+func newWriterLatency(o Options) *writerLatency {
+	database, _ := unwrap.Find[latency.Source](o.Catalog)
+	return &writerLatency{buckets: o.Classes[string(o.Topology.Class)], database: database}
+}
+
+// report makes no request.
+func (l *writerLatency) report() latency.Report {
+	r := latency.Report{Catalog: l.calls.Recent(), Bucket: l.buckets.First().Latency()}
+	if l.database != nil {
+		r.Catalog = l.database.Latency()
+	}
+	return r
+}
+
+func catalogResponded(err error) bool { return err == nil || errors.Is(err, catalog.ErrConflict) }
