@@ -71,6 +71,7 @@ func examples() map[string][]string {
 			"strandline topics import --from kafka.properties --to strandline.properties --dry-run",
 			"strandline topics import --from kafka.properties --to strandline.properties",
 			"strandline topics import --from kafka.properties --to strandline.properties --finish orders",
+			"strandline topics import --from kafka.properties --to strandline.properties --verify",
 			"strandline topics import --to strandline.properties --abandon clicks",
 		},
 

@@ -18,6 +18,7 @@ const importHeap memlimit.Heap = 180 << 20
 type importFlags struct {
 	from, to                      string
 	finish, abandon, dryRun, acls bool
+	verify                        bool
 }
 
 func (a *app) topicsImport() *cobra.Command {
@@ -37,6 +38,7 @@ func (a *app) topicsImport() *cobra.Command {
 	fs.StringVar(&f.from, "from", "", "Kafka client properties file for the source cluster")
 	fs.StringVar(&f.to, "to", "", "Kafka client properties file for Strandline")
 	fs.BoolVar(&f.finish, "finish", false, "copy the rest, verify it, copy the groups' offsets, and open the topics for writing; refuses topics that are in use in the source")
+	fs.BoolVar(&f.verify, "verify", false, "compare imported topics with the source in full, and list the offsets that differ, without changing anything")
 	fs.BoolVar(&f.abandon, "abandon", false, "permanently end the import of the named topics, keep what was copied, and open them for writing")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "show what would be copied and anything unsupported, without changing anything")
 	fs.BoolVar(&f.acls, "acls", false, "also copy the current ACLs, and list the users that need passwords")
@@ -54,6 +56,8 @@ func (f importFlags) options(topics []string) (o importer.Options, err error) {
 	switch {
 	case f.abandon && (f.finish || f.acls || f.dryRun):
 		return o, usage("--abandon cannot be combined with --finish, --acls or --dry-run")
+	case f.verify && (f.finish || f.abandon || f.acls || f.dryRun):
+		return o, usage("--verify cannot be combined with --finish, --abandon, --acls or --dry-run")
 	case f.abandon && len(topics) == 0:
 		return o, usage("--abandon needs the names of the topics; see strandline topics list")
 	}
@@ -86,6 +90,8 @@ func (a *app) runImport(ctx context.Context, f importFlags, o importer.Options) 
 	switch {
 	case f.abandon:
 		return importer.Abandon(ctx, o)
+	case f.verify:
+		return importer.Verify(ctx, o)
 	case f.dryRun:
 		return a.previewImport(ctx, o, f.finish)
 	case f.finish:

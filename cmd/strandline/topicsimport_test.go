@@ -49,6 +49,9 @@ func TestTopicsImport(t *testing.T) {
 	}
 	run("--finish --acls --json billing-0").want(t, exitOK, `{"event":"finished","topic":"billing-0"`, "Copied 1 ACL;", "OAuth: billing")
 	run("--dry-run --acls").want(t, exitOK, "2 ACLs", "already finished")
+	run("--verify --finish").want(t, exitUsage, "--verify")
+	run("--verify --json").want(t, exitOK, `{"event":"compared","topic":"billing-0"`, `"equal_records":1`)
+	run("--verify clicks").want(t, exitFailed, "no import")
 
 	from = source.properties(t, "limited", "dummy")
 	run("--finish clicks billing-0").want(t, exitFailed, "Describe on the cluster", "TOPIC_AUTHORIZATION_FAILED")

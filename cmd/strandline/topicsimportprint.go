@@ -110,6 +110,9 @@ func importProgressText(p *importer.Progress) string {
 	case p.CaughtUp:
 		return fmt.Sprintf("Up to date: %s, %s", copied, behind)
 	}
+	if p.UncheckedOffsets > 0 {
+		behind += ", " + countOf(p.UncheckedOffsets, "offset") + " to verify"
+	}
 	left := "time left unknown"
 	if p.SecondsLeft != nil {
 		left = fmt.Sprintf("about %s left", time.Duration(*p.SecondsLeft)*time.Second)

@@ -14,7 +14,7 @@ import (
 var javaProbe = []string{"sh", "-c", "command -v mvn && command -v javac"}
 
 var compileJava = sync.OnceValues(func() (apachekafka.Java, error) {
-	return apachekafka.Compile(filepath.Dir(binary), "drivers/Clicks.java", "drivers/Driver.java", "drivers/Tools.java", "drivers/ZonePartitioner.java")
+	return apachekafka.Compile(filepath.Dir(binary), "drivers/Clicks.java", "drivers/Driver.java", "drivers/MemoryTier.java", "drivers/Tools.java", "drivers/ZonePartitioner.java")
 })
 
 func requireJava(t *testing.T) apachekafka.Java {

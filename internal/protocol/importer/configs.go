@@ -38,7 +38,7 @@ type configs map[string]config
 
 func (c configs) add(name string, value *string, source kmsg.ConfigSource) {
 	own := source == kmsg.ConfigSourceDynamicTopicConfig
-	needed := own || name == importwire.Config || slices.Contains(effectiveConfigs, name)
+	needed := own || name == importwire.Config || name == importwire.CheckpointConfig || slices.Contains(effectiveConfigs, name)
 	if needed && value != nil {
 		c[name] = config{*value, own, source == kmsg.ConfigSourceDefaultConfig}
 	}

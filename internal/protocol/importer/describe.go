@@ -110,15 +110,19 @@ func (c *cluster) configs(ctx context.Context, names []string, only ...string) r
 // importState tells whether a topic exists, and how far its import is.
 type importState struct {
 	importwire.State
-	exists bool
+	exists     bool
+	checkpoint importwire.Checkpoint
 }
 
 func (c *cluster) states(ctx context.Context, names []string) results[importState] {
 	out := results[importState]{}
-	for name, r := range c.configs(ctx, names, importwire.Config) {
+	for name, r := range c.configs(ctx, names, importwire.Config, importwire.CheckpointConfig) {
 		state := importState{exists: r.value != nil}
 		if value := r.value[importwire.Config].value; value != "" {
 			state.State, r.err = importwire.ParseState(value)
+		}
+		if checkpoint, err := importwire.ParseCheckpoint(r.value[importwire.CheckpointConfig].value); err == nil {
+			state.checkpoint = checkpoint // without one, everything is checked
 		}
 		out.set(name, state, r.err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
@@ -30,7 +31,7 @@ func tryAgain(err error) error { return kindError{err, ErrTryAgain} }
 
 // Temporary reports whether the same command may succeed later.
 func Temporary(err error) bool {
-	return errors.Is(err, ErrTryAgain) || errors.Is(err, context.DeadlineExceeded) || kafkaclient.Temporary(err)
+	return errors.Is(err, ErrTryAgain) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, logcopy.ErrNoEvidence) || kafkaclient.Temporary(err)
 }
 
 // EventKind is part of the command's JSON output.
@@ -44,6 +45,8 @@ const (
 	CaughtUp   EventKind = "caught-up"
 	Checking   EventKind = "checking"
 	Finished   EventKind = "finished"
+	Differs    EventKind = "difference"
+	Compared   EventKind = "compared"
 	Abandoned  EventKind = "abandoned"
 	Dropped    EventKind = "dropped"
 	CopiedACLs EventKind = "acls"
@@ -58,6 +61,8 @@ type Event struct {
 	Topic    string    `json:"topic,omitempty"`
 	Message  string    `json:"message,omitempty"`
 	Progress *Progress `json:"progress,omitempty"`
+	// Comparison is set for Compared.
+	Comparison *Comparison `json:"comparison,omitempty"`
 }
 
 // maxWarnings bounds the memory for recognising repeated warnings.

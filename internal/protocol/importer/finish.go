@@ -91,7 +91,13 @@ func (r *run) switchOver(ctx context.Context) error {
 			return found, err
 		},
 		func() (problems, error) { return nil, r.copyACLs(ctx) },
-		func() (problems, error) { return r.copyRest(ctx, idle, verified), nil },
+		func() (problems, error) {
+			found := r.copyRest(ctx, idle, verified)
+			if r.comparedMuch() {
+				r.saveCheckpoints(ctx)
+			}
+			return found, nil
+		},
 		func() (problems, error) { return r.reconcile(ctx) }, // the copy may have taken long
 		func() (problems, error) { return r.checkBounds(ctx, idle), nil },
 		func() (problems, error) {
@@ -147,11 +153,13 @@ func (r *run) copyRest(ctx context.Context, idle snapshot, verified map[string]i
 }
 
 func (r *run) cancelStalled(ctx context.Context, cancels map[string]context.CancelCauseFunc) {
-	ticks, left := map[string]int{}, map[string]int64{}
+	type position struct{ left, checkFetches int64 }
+	ticks, last := map[string]int{}, map[string]position{}
 	wakeup.Poll{Every: r.Tick}.Repeat(ctx, func() {
 		for _, p := range r.copier.Progress() {
-			if p.Retrying == nil || p.Left() != left[p.Topic] {
-				ticks[p.Topic], left[p.Topic] = 0, p.Left()
+			now := position{p.Left(), p.CheckFetches}
+			if p.Retrying == nil || now != last[p.Topic] {
+				ticks[p.Topic], last[p.Topic] = 0, now
 			} else if ticks[p.Topic]++; ticks[p.Topic] == stallTicks {
 				cancels[p.Topic](tryAgain(fmt.Errorf("its copy made no progress for %s: %w; run this again", stallTicks*r.Tick, p.Retrying)))
 			}
@@ -200,6 +208,10 @@ func openings(topics topicSet) map[string]edit {
 }
 
 func (r *run) openTopics(ctx context.Context, idle snapshot, verified map[string]int64) {
+	coverage := map[string]logcopy.Coverage{}
+	for _, p := range r.copier.Progress() {
+		coverage[p.Topic] = p.Coverage
+	}
 	opened := r.target.apply(ctx, openings(r.copying), store)
 	for _, name := range sortedKeys(opened) {
 		if err := opened[name].err; err != nil {
@@ -207,9 +219,27 @@ func (r *run) openTopics(ctx context.Context, idle snapshot, verified map[string
 			continue
 		}
 		r.finished[name] = r.copying[name]
-		r.drop(name, Finished, fmt.Sprintf("finished and open for writing; verified %s, and copied the offsets of %s",
-			printable.Count(verified[name], "record"), printable.Count(len(groupsOf(name, idle.commits)), "group")))
+		r.drop(name, Finished, fmt.Sprintf("finished and open for writing; verified %s, and copied the offsets of %s. %s",
+			printable.Count(verified[name], "record"), printable.Count(len(groupsOf(name, idle.commits)), "group"), coverageText(coverage[name])))
 	}
+}
+
+func coverageText(c logcopy.Coverage) string {
+	if c.CheckedEarlier == 0 {
+		return fmt.Sprintf("Compared the whole topic (%s) with the source.", printable.Count(c.Compared, "offset"))
+	}
+	return fmt.Sprintf("Compared the last %s with the source; any holes in the %s were checked during the copy.",
+		printable.Count(c.Compared, "offset"), printable.Count(c.CheckedEarlier, "earlier offset"))
+}
+
+// comparedMuch reports whether a checkpoint is worth its delay, in case a later step fails.
+func (r *run) comparedMuch() bool {
+	const much = 1_000_000 // offsets
+	var compared int64
+	for _, p := range r.copier.Progress() {
+		compared += p.Coverage.Compared
+	}
+	return compared >= much
 }
 
 // groupsOf returns the groups that have offsets in a topic.

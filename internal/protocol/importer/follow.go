@@ -50,6 +50,7 @@ func (r *run) follow(ctx context.Context) (err error) {
 	if r.copier, err = logcopy.Open(r.Source.Options(), r.Target.Options()); err != nil {
 		return err
 	}
+	defer r.saveCheckpoints(ctx)
 	if err := r.refresh(ctx); err != nil {
 		return err
 	}
@@ -66,6 +67,9 @@ func (r *run) follow(ctx context.Context) (err error) {
 			r.report(Warning, "", "retrying: "+err.Error())
 		}
 		took = time.Since(began)
+		if r.checkpointsAreDue() {
+			r.saveCheckpoints(ctx)
+		}
 	}
 	return nil
 }
@@ -169,7 +173,8 @@ func (r *run) startCopying(t *topicPair) {
 	}
 	r.copying[t.name] = t
 	r.copier.Add(logcopy.Topic{
-		Name: t.name, Partitions: t.source.partitions, SourceID: t.source.id, State: t.state.State, Purged: t.purged(),
+		Checkpoint: t.state.checkpoint,
+		Name:       t.name, Partitions: t.source.partitions, SourceID: t.source.id, State: t.state.State, Purged: t.purged(),
 		Compacted: t.source.configs.compacts(), Expires: t.source.configs.expires(), DeleteRetention: t.source.configs.deleteRetention(),
 	})
 }

@@ -67,16 +67,20 @@ func (t target) checkTail(ctx context.Context, source *cluster, id kafkaclient.P
 	return nil
 }
 
-func (c *cluster) lastRecord(ctx context.Context, id kafkaclient.PartitionID, start, end int64) (*kgo.Record, error) {
-	for back, from := int64(1), end; from > start && back <= tailOffsets; back *= 2 {
+func (c *cluster) lastRecord(ctx context.Context, id kafkaclient.PartitionID, start, end int64) (last *kgo.Record, _ error) {
+	for back, from := int64(1), end; last == nil && from > start && back <= tailOffsets; back *= 2 {
+		searched := from
 		from = max(end-back, start)
-		records, _, err := c.Fetch(ctx, id, from)
-		if err != nil {
-			return nil, err
-		}
-		if len(records) > 0 {
-			return records[len(records)-1], nil
+		for offset := from; offset < searched; { // a response can end early
+			records, next, err := c.Fetch(ctx, id, offset)
+			if err != nil {
+				return nil, err
+			}
+			if len(records) > 0 {
+				last = records[len(records)-1]
+			}
+			offset = next
 		}
 	}
-	return nil, nil
+	return last, nil
 }

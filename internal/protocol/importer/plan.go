@@ -110,12 +110,11 @@ func (r *run) plan(ctx context.Context, names []string) plan {
 	return p
 }
 
-// describe drops the topics whose import has ended. It reads the target first, so that partitions
-// that another importer adds meanwhile do not look like a surplus.
-func (r *run) describe(ctx context.Context, names []string) plan {
+// readPairs reads the target first, so that partitions that another importer adds meanwhile do not look like a surplus.
+func (r *run) readPairs(ctx context.Context, names []string) results[*topicPair] {
 	states, targetLayouts, targetConfigs := r.target.states(ctx, names), r.target.layouts(ctx, names), r.target.configs(ctx, names)
 	sourceLayouts, sourceConfigs := r.source.layouts(ctx, names), r.source.configs(ctx, names)
-	p := plan{topicSet{}, problems{}}
+	pairs := results[*topicPair]{}
 	for _, name := range names {
 		t := &topicPair{
 			name: name, state: states[name].value, sourceID: r.source.sourceOf(sourceLayouts[name].value),
@@ -123,6 +122,17 @@ func (r *run) describe(ctx context.Context, names []string) plan {
 			target: side{targetLayouts[name].value, targetConfigs[name].value},
 		}
 		err := cmp.Or(sourceLayouts[name].err, sourceConfigs[name].err, states[name].err, targetLayouts[name].err, targetConfigs[name].err)
+		pairs.set(name, t, err)
+	}
+	return pairs
+}
+
+// describe drops the topics whose import has ended.
+func (r *run) describe(ctx context.Context, names []string) plan {
+	pairs := r.readPairs(ctx, names)
+	p := plan{topicSet{}, problems{}}
+	for _, name := range names {
+		t, err := pairs[name].value, pairs[name].err
 		if err == nil && r.dropIfEnded(cmp.Or(r.copying[name], t), t.state) {
 			continue
 		}

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +28,8 @@ type Progress struct {
 	RemainingOffsets int64 `json:"remaining_offsets"`
 	// UnknownPartitions are not yet counted in the offsets.
 	UnknownPartitions int `json:"unknown_partitions,omitempty"`
+	// UncheckedOffsets are copied, but their holes have yet to be checked against the source.
+	UncheckedOffsets int64 `json:"unchecked_offsets,omitempty"`
 	// SecondsLeft is nil unless the backlog is shrinking.
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`
 	CaughtUp    bool   `json:"caught_up"`
@@ -36,9 +39,9 @@ type Progress struct {
 
 type sample struct {
 	Progress
-	at      time.Time
-	ends    int64 // the sum of the source's ends
-	stopped bool  // a topic has a permanent error
+	at        time.Time
+	positions []logcopy.Position // of the known partitions
+	stopped   bool               // a topic has a permanent error
 }
 
 func newSample(at time.Time, topics []logcopy.Progress) sample {
@@ -56,7 +59,8 @@ func newSample(at time.Time, topics []logcopy.Progress) sample {
 				s.UnknownPartitions++
 				continue
 			}
-			s.ends += p.End
+			s.positions = append(s.positions, p)
+			s.UncheckedOffsets += p.Unchecked
 			s.TotalOffsets += max(p.End-p.Start, 0)
 		}
 	}
@@ -72,6 +76,9 @@ func (m *meter) add(s sample) Progress {
 	}
 	m.samples = append(m.samples[max(len(m.samples)-rateSamples, 0):], s)
 	first, recent := m.samples[0], m.samples[max(len(m.samples)-1-caughtUpSamples, 0)]
+	if old := len(m.samples) - 2 - caughtUpSamples; old >= 0 {
+		m.samples[old].positions = nil // only recent ones are needed
+	}
 	seconds := s.at.Sub(first.at).Seconds()
 	if seconds > 0 {
 		s.BytesPerSecond = int64(float64(max(s.CopiedBytes-first.CopiedBytes, 0)) / seconds)
@@ -83,8 +90,21 @@ func (m *meter) add(s sample) Progress {
 		s.SecondsLeft = new(int64(min(math.Ceil(seconds*float64(s.RemainingOffsets)/float64(gained)), math.MaxInt32)))
 	}
 	healthy := s.Retrying == "" && !s.stopped
-	s.CaughtUp = healthy && s.RemainingOffsets <= s.ends-recent.ends
+	s.CaughtUp = healthy && s.UncheckedOffsets == 0 && s.hasReached(recent)
 	return s.Progress
+}
+
+// hasReached compares each partition with its earlier end, so that a busy one cannot hide a starved one.
+func (s sample) hasReached(earlier sample) bool {
+	return slices.EqualFunc(s.positions, earlier.positions, func(now, then logcopy.Position) bool { return now.Copied >= min(then.End, now.End) })
+}
+
+func (r *run) warnOfWaiting(topics []logcopy.Progress) {
+	for _, t := range topics {
+		for _, reason := range t.Waiting {
+			r.report(Warning, t.Topic, "waiting for "+reason.Error())
+		}
+	}
 }
 
 // reportProgress reports at every tick until it is stopped. It sends caughtUp, if that is not empty,
@@ -96,12 +116,18 @@ func (r *run) reportProgress(ctx context.Context, caughtUp string) (stop func())
 		var m meter
 		announced := 0 // partitions
 		wakeup.Poll{Every: r.Tick}.Repeat(ctx, func() {
-			p := m.add(newSample(time.Now(), r.copier.Progress()))
+			topics := r.copier.Progress()
+			r.warnOfWaiting(topics)
+			p := m.add(newSample(time.Now(), topics))
+			announced = min(announced, p.Partitions)
+			announce := p.CaughtUp && p.Partitions > announced && caughtUp != ""
+			if announce { // Finish may follow at once
+				r.saveCheckpoints(ctx)
+			}
 			if p.Topics > 0 {
 				r.send(Event{Kind: Progressed, Progress: &p})
 			}
-			announced = min(announced, p.Partitions)
-			if p.CaughtUp && p.Partitions > announced && caughtUp != "" {
+			if announce {
 				announced = p.Partitions
 				r.report(CaughtUp, "", caughtUp)
 			}

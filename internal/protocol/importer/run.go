@@ -30,13 +30,15 @@ type Options struct {
 	Tick time.Duration
 }
 
-// run is the state of one command. Only its reporter and copier are shared between goroutines.
+// run is the state of one command. Only its reporter, copier and checkpoints are shared between goroutines.
 type run struct {
 	Options
 	reporter
 	source *cluster
 	target target
 	copier *logcopy.Copier // nil unless records are copied
+
+	checkpoints checkpoints
 
 	defaults    configs          // the target's, or nil if they are unknown
 	unsupported map[setting]bool // the target's verdicts so far
@@ -52,11 +54,11 @@ func newRun(o Options) *run {
 	return &run{
 		Options: o, reporter: reporter{handle: o.Report}, unsupported: map[setting]bool{},
 		copying: topicSet{}, finished: topicSet{}, dropped: map[string]bool{}, failed: problems{},
+		checkpoints: checkpoints{saved: map[string]string{}, savedAt: time.Now()},
 	}
 }
 
-// open connects to both clusters and checks the arguments. It writes nothing.
-func (r *run) open(ctx context.Context) (err error) {
+func (r *run) connect(ctx context.Context) (err error) {
 	if r.source, err = connect(ctx, "the source", r.Source); err != nil {
 		return err
 	}
@@ -65,6 +67,14 @@ func (r *run) open(ctx context.Context) (err error) {
 	}
 	if r.source.id == r.target.id {
 		return usageError(fmt.Errorf("--from and --to name the same cluster (%s); check bootstrap.servers in both files", r.source.id))
+	}
+	return nil
+}
+
+// open connects to both clusters and checks the arguments. It writes nothing.
+func (r *run) open(ctx context.Context) error {
+	if err := r.connect(ctx); err != nil {
+		return err
 	}
 	if err := r.checkTarget(ctx); err != nil {
 		return err

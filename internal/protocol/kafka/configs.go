@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/acl"
@@ -55,7 +54,7 @@ func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsReq
 			if !req.IncludeSynonyms {
 				config.ConfigSynonyms = nil
 			}
-			listed := len(r.ConfigNames) == 0 && config.Name != importwire.Config // topic managers would report it as drift
+			listed := len(r.ConfigNames) == 0 && !isImportConfig(config.Name) // topic managers would report it as drift
 			if listed || slices.Contains(r.ConfigNames, config.Name) {
 				wanted, contents = append(wanted, config), contents+len(*config.Value)*(1+len(config.ConfigSynonyms))
 			}
@@ -78,10 +77,7 @@ func (c *call) configsOf(ctx context.Context, kind kmsg.ConfigResourceType, name
 		for _, config := range t.Configs {
 			out = append(out, topicConfig(config))
 		}
-		if t.Import.Phase != "" {
-			out = append(out, importConfig(t.Import))
-		}
-		return out, err
+		return append(out, importConfigs(t)...), err
 	}
 	if kind == kmsg.ConfigResourceTypeGroupConfig && c.session.IsPrincipal() {
 		return nil, c.checkGroupConfigs(name)

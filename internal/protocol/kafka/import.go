@@ -83,9 +83,23 @@ func importSource(tags *kmsg.Tags) (source string, found bool) {
 	return source, found
 }
 
+func isImportConfig(name string) bool {
+	return name == importwire.Config || name == importwire.CheckpointConfig
+}
+
+func importConfigs(t topics.Topic) (out []describedConfig) {
+	if t.Import.Phase != "" {
+		out = append(out, importConfig(importwire.Config, t.Import))
+	}
+	if len(t.ImportChecked) > 0 {
+		out = append(out, importConfig(importwire.CheckpointConfig, importwire.Checkpoint{TopicID: t.ID, Offsets: t.ImportChecked}))
+	}
+	return out
+}
+
 // importConfig is read-only, so that tools which copy configs leave it out.
-func importConfig(state importwire.State) describedConfig {
-	out := topicConfig(topics.TopicConfig{Name: importwire.Config, Value: state.String(), Type: topics.String})
+func importConfig(name string, value fmt.Stringer) describedConfig {
+	out := topicConfig(topics.TopicConfig{Name: name, Value: value.String(), Type: topics.String})
 	out.ReadOnly = true
 	return out
 }

@@ -68,6 +68,8 @@ type topicEdit struct {
 	wantedImport   importwire.State // zero leaves it unchanged
 	importObstacle error            // why an import cannot start
 	importChanged  bool             // by any attempt
+
+	checkpoint importwire.Checkpoint // zero leaves it unchanged
 }
 
 // CreateTopic creates a topic, which every writer can use at once. Rows that were appended to its

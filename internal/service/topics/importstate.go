@@ -58,15 +58,18 @@ func (s *Session) takeImport(ctx context.Context, e *topicEdit) (err error) {
 		return fmt.Errorf("%w: %w", ErrTopicConfig, err)
 	}
 	e.Changes = slices.Concat(e.Changes[:i], e.Changes[i+1:])
-	return nil
+	return e.takeCheckpoint()
 }
 
 func (e *topicEdit) startsImport(rec Definition) bool {
 	return e.wantedImport.Phase == importwire.Copying && rec.Import.Phase == ""
 }
 
-// applyImport changes the phase of rec, if the edit asks for that.
+// applyImport changes the phase or the checkpoint of rec, if the edit asks for that.
 func (e *topicEdit) applyImport(rec *Definition) error {
+	if err := e.applyCheckpoint(rec); err != nil {
+		return err
+	}
 	wanted := e.wantedImport
 	repeated := wanted.Phase == rec.Import.Phase && wanted.Source == rec.Import.Source
 	if wanted.Phase == "" || repeated {
@@ -85,6 +88,7 @@ func (e *topicEdit) applyImport(rec *Definition) error {
 		return err
 	}
 	rec.Import.Phase, rec.Unclaimed, e.importChanged = wanted.Phase, nil, true
+	rec.ImportChecked = nil
 	return nil
 }
 

@@ -40,6 +40,9 @@ type Definition struct {
 	Import importwire.State `json:"import,omitzero"`
 	// Unclaimed are the partitions, in order, that accept no imported record yet; see claimPartitions.
 	Unclaimed []int32 `json:"unclaimed,omitempty"`
+	// ImportChecked has the offsets of an importwire.Checkpoint. They are dropped when release 0.5.0 changes
+	// the topic, which only makes an importer compare more.
+	ImportChecked []int64 `json:"import_checked,omitempty"`
 
 	version  int64
 	defaults topic.Defaults // also in the result of a lookup that found no topic

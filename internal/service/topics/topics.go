@@ -44,6 +44,8 @@ type Topic struct {
 	Configs    []TopicConfig
 	Deleting   bool // only in the result of Topics
 	Import     importwire.State
+	// ImportChecked is as in Definition.
+	ImportChecked []int64
 }
 
 // Partition names a partition.

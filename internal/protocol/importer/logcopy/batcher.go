@@ -42,6 +42,7 @@ func (c *call[Q, R]) fail(err error) {
 type batcher[Q, R any] struct {
 	running *sync.WaitGroup
 	linger  time.Duration
+	width   int // the most partitions in a request
 	// send makes one request, and returns the calls that must lead the next.
 	send func(*request[Q, R]) []*call[Q, R]
 
@@ -50,7 +51,7 @@ type batcher[Q, R any] struct {
 }
 
 func newBatcher[Q, R any](running *sync.WaitGroup, linger time.Duration, send func(*request[Q, R]) []*call[Q, R]) *batcher[Q, R] {
-	return &batcher[Q, R]{running: running, linger: linger, send: send, queues: map[int32][]*call[Q, R]{}}
+	return &batcher[Q, R]{running: running, linger: linger, width: maxWidth, send: send, queues: map[int32][]*call[Q, R]{}}
 }
 
 // do waits for the result. ctx cancels only a call that has not been sent.
@@ -77,7 +78,7 @@ func (b *batcher[Q, R]) enqueue(c *call[Q, R]) {
 
 func (b *batcher[Q, R]) serve(broker int32) {
 	var again []*call[Q, R]
-	for width := maxWidth; ; {
+	for width := b.width; ; {
 		if len(again) == 0 {
 			time.Sleep(b.linger)
 		}
@@ -86,9 +87,9 @@ func (b *batcher[Q, R]) serve(broker int32) {
 			return
 		}
 		sent := len(r.open)
-		again, width = b.send(r), min(2*width, maxWidth)
+		again, width = b.send(r), min(2*width, b.width)
 		if len(again) > 0 { // a broker also works for the partitions that do not fit its response
-			width = min(max(2*(sent-len(again)), minWidth), maxWidth)
+			width = min(max(2*(sent-len(again)), minWidth), b.width)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package logcopy
 import (
 	"context"
 	"sync/atomic"
+	"time"
 )
 
 // budget counts bytes of records in memory. Unlike a semaphore it can be overdrawn, because a
@@ -53,6 +54,12 @@ func (s slots) acquire(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+func (s slots) acquireWithin(ctx context.Context, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return s.acquire(ctx) == nil
 }
 
 func (s slots) release() { <-s }

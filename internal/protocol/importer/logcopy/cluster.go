@@ -33,6 +33,10 @@ type cluster struct {
 	offsets *batcher[int64, int64]
 	// Separate queues keep a long backlog from delaying new records and comparisons.
 	backlog, tail, checks *batcher[fetchQuery, chunk]
+	// alone serves starved partitions in turn, one per request. It has its own connections, because a
+	// broker handles the requests of a connection one at a time.
+	alone       *batcher[fetchQuery, chunk]
+	aloneClient *kgo.Client
 }
 
 func openCluster(ctx context.Context, name string, opts []kgo.Opt, running *sync.WaitGroup, memory *budget) (*cluster, error) {
@@ -42,14 +46,27 @@ func openCluster(ctx context.Context, name string, opts []kgo.Opt, running *sync
 	if err != nil {
 		return nil, fmt.Errorf("configure the client of the %s: %w", name, err)
 	}
-	c := &cluster{name: name, ctx: ctx, client: client}
+	aloneClient, err := kgo.NewClient(slices.Concat(opts, own)...)
+	if err != nil {
+		client.Close()
+		return nil, fmt.Errorf("configure the client of the %s: %w", name, err)
+	}
+	c := &cluster{name: name, ctx: ctx, client: client, aloneClient: aloneClient}
 	c.routes = newBatcher(running, 10*time.Millisecond, c.sendMetadata)
 	c.offsets = newBatcher(running, 2*time.Millisecond, c.sendListOffsets)
-	f := &fetcher{cluster: c, memory: memory}
+	f := &fetcher{ctx: ctx, client: client, memory: memory}
 	c.backlog = newBatcher(running, time.Millisecond, f.send)
 	c.tail = newBatcher(running, 5*time.Millisecond, f.send)
 	c.checks = newBatcher(running, time.Millisecond, f.send)
+	single := &fetcher{ctx: ctx, client: aloneClient, memory: memory}
+	c.alone = newBatcher(running, 0, single.send)
+	c.alone.width = 1
 	return c, nil
+}
+
+func (c *cluster) close() {
+	c.client.Close()
+	c.aloneClient.Close()
 }
 
 func (c *cluster) sendMetadata(r *request[struct{}, route]) []*call[struct{}, route] {
@@ -116,8 +133,8 @@ func (c *cluster) sendListOffsets(r *request[int64, int64]) []*call[int64, int64
 }
 
 // exchange sends a request that wraps one of kmsg's.
-func exchange[R kmsg.Response](c *cluster, broker int32, req kmsg.Request) (R, error) {
-	resp, err := c.client.Broker(int(broker)).Request(c.ctx, req)
+func exchange[R kmsg.Response](ctx context.Context, client *kgo.Client, broker int32, req kmsg.Request) (R, error) {
+	resp, err := client.Broker(int(broker)).Request(ctx, req)
 	typed, ok := resp.(R)
 	if err == nil && !ok {
 		err = errOmitted

@@ -25,12 +25,15 @@ type Topic struct {
 	// in repartition topics. Records that are deleted before they are copied then do not stop the topic.
 	Purged          bool
 	DeleteRetention time.Duration // the source's delete.retention.ms
+	// Checkpoint is as read from the target. Holes before it are not checked again.
+	Checkpoint importwire.Checkpoint
 }
 
 type tuning struct {
 	poll     time.Duration // between fetches at the end of a partition; four times as long when it is idle
 	retry    time.Duration // the first backoff
 	recheck  time.Duration // between checks of an idle partition's end in the target
+	holes    time.Duration // between checks of new holes
 	trim     time.Duration // between rounds of DeleteRecords
 	patience time.Duration // see mayBeStale
 	memory   int64         // for records; divided by the time of an acknowledgement, it limits the throughput
@@ -40,7 +43,7 @@ type tuning struct {
 func defaultTuning() tuning {
 	return tuning{
 		poll: 250 * time.Millisecond, retry: 50 * time.Millisecond, recheck: 10 * time.Second, trim: time.Minute,
-		patience: 10 * time.Second, memory: 48 << 20, keys: 400_000,
+		holes: 30 * time.Second, patience: 10 * time.Second, memory: 48 << 20, keys: 400_000,
 	}
 }
 
@@ -53,7 +56,7 @@ type Copier struct {
 	source  *cluster
 	target  *writer
 	// These bound the memory of comparisons, and are acquired in this order.
-	keyChecks, comparisons, largeKeySets, decoders slots
+	holeChecks, keyChecks, comparisons, largeKeySets, decoders slots
 
 	mu     sync.Mutex
 	topics map[string]*topicCopy
@@ -65,7 +68,7 @@ func Open(source, target []kgo.Opt) (*Copier, error) { return open(source, targe
 func open(source, target []kgo.Opt, tuning tuning) (_ *Copier, err error) {
 	c := &Copier{
 		tuning: tuning, topics: map[string]*topicCopy{},
-		keyChecks: make(slots, 16), comparisons: make(slots, 64), largeKeySets: make(slots, 2), decoders: make(slots, 2),
+		holeChecks: make(slots, 32), keyChecks: make(slots, 16), comparisons: make(slots, 64), largeKeySets: make(slots, 2), decoders: make(slots, 2),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	memory := newBudget(tuning.memory)
@@ -76,7 +79,7 @@ func open(source, target []kgo.Opt, tuning tuning) (_ *Copier, err error) {
 	to, err := openCluster(c.ctx, "target", target, &c.running, memory)
 	if err != nil {
 		c.cancel()
-		c.source.client.Close()
+		c.source.close()
 		return nil, err
 	}
 	c.target = newWriter(to, &c.running, memory)
@@ -89,8 +92,8 @@ func (c *Copier) Close() {
 	c.mu.Lock()
 	c.cancel()
 	c.mu.Unlock()
-	c.source.client.Close()
-	c.target.client.Close()
+	c.source.close()
+	c.target.close()
 	c.running.Wait()
 }
 

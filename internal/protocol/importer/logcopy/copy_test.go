@@ -25,8 +25,13 @@ func TestShapesOfPartitions(t *testing.T) {
 		"in-a-batch":  func(l *fakeLog) { l.put("a", "1", "b", "2", "c", "3"); l.start = 1 },
 		"aborted":     func(l *fakeLog) { l.putAs(1, 0, "a", "1"); l.abort(1) },
 		"large-batch": func(l *fakeLog) { l.put(slices.Repeat([]string{"a", "1"}, maxDigests+5)...) },
-		"clean-all":   func(l *fakeLog) { l.put("a", "1", "a", ""); l.clean(true) },
-		"clean-tail":  func(l *fakeLog) { l.put("a", "1", "b", "2", "c", "3"); l.put("b", ""); l.clean(true) },
+		"clean-all":   func(l *fakeLog) { l.put("a", "1", "a", ""); l.clean(true); l.keepLastOffset() },
+		"clean-tail": func(l *fakeLog) {
+			l.put("a", "1", "b", "2", "c", "3")
+			l.put("b", "")
+			l.clean(true)
+			l.keepLastOffset()
+		},
 	}
 	for release, versions := range map[string]map[kmsg.Key]int16{"2": kafka2, "4": kafka4} {
 		t.Run(release, func(t *testing.T) {
@@ -174,7 +179,9 @@ func TestFinishReadsOnlyTheSeamAndTheRest(t *testing.T) {
 	spec := f.createTopic("t", 1, true)
 	spec.DeleteRetention = 0
 	f.edit(spec, fill)
-	f.catchUp(f.start(spec), spec).Close()
+	first := f.catchUp(f.start(spec), spec)
+	first.Close()
+	spec.Checkpoint = first.Progress()[0].Checkpoint
 	f.edit(spec, func(l *fakeLog) { l.putAs(1, 0, "a", "1"); l.commit(1); f.source.lowest = noOffset })
 	c := f.start(spec)
 	if _, err := c.Finish(t.Context(), "t", []int64{100}); !errors.Is(err, ErrSourceGrew) {

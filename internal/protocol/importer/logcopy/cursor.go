@@ -47,6 +47,7 @@ type cursor struct {
 	bytes       int   // of the next fetch
 	digests     []digest
 	consumed    int
+	onFetch     func()
 }
 
 func (c *cursor) peek(ctx context.Context) (digest, error) {
@@ -54,9 +55,10 @@ func (c *cursor) peek(ctx context.Context) (digest, error) {
 		if c.next = max(c.next, c.log.start); c.next >= c.limit {
 			return digest{offset: noOffset}, nil
 		}
-		if err := c.fill(ctx); err != nil {
+		if err := c.log.retry(ctx, func() error { return c.fill(ctx) }); err != nil {
 			return digest{}, err
 		}
+		c.onFetch()
 	}
 	return c.digests[c.consumed], nil
 }

@@ -16,6 +16,8 @@ var (
 	ErrMismatch      = errors.New("the copy differs from the source")
 	// ErrSourceGrew does not stop the topic.
 	ErrSourceGrew = errors.New("the source is still being written to")
+	// ErrNoEvidence means that a broker returns neither records nor evidence that there are none. It does not stop the topic.
+	ErrNoEvidence = errors.New("returns no records")
 )
 
 var (

@@ -1,9 +1,11 @@
 package logcopy
 
 import (
+	"context"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -17,12 +19,16 @@ const (
 	// storageWaitMillis lets a broker read from object storage. Fetches at the end of a log do not
 	// wait, because they would hold memory and block their connection.
 	storageWaitMillis = 2000
+	// maxThrottled responses in a row count as an empty one, so that the wait is reported.
+	maxThrottled = 4
 )
 
 type fetchQuery struct {
 	offset int64
 	bytes  int  // 0 means a fair share of the response
 	wait   bool // records are known to exist
+
+	throttled int // responses so far
 }
 
 type (
@@ -31,7 +37,8 @@ type (
 )
 
 type fetcher struct {
-	*cluster
+	ctx     context.Context
+	client  *kgo.Client
 	memory  *budget
 	largest atomic.Int64 // about the size of the largest recent response
 }
@@ -71,7 +78,7 @@ func (f *fetcher) send(r *fetchCalls) []*fetchCall {
 		return r.failRest(err)
 	}
 	defer f.memory.release(reserved)
-	resp, err := exchange[*kmsg.FetchResponse](f.cluster, r.broker, newFetchRequest(r))
+	resp, err := exchange[*kmsg.FetchResponse](f.ctx, f.client, r.broker, newFetchRequest(r))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -89,13 +96,19 @@ func (f *fetcher) deliver(r *fetchCalls, resp *kmsg.FetchResponse) (again []*fet
 			parts[r.claim(t.Topic, t.TopicID, t.Partitions[i].Partition)] = &t.Partitions[i]
 		}
 	}
-	throttled, size := resp.ThrottleMillis > 0, 0 // kgo delays the next request
+	size := 0
 	for _, calls := range r.topics {
 		for _, call := range calls {
 			part := parts[call]
+			throttled := resp.ThrottleMillis > 0 && call.query.throttled < maxThrottled // kgo delays the next request
+			if throttled {
+				call.query.throttled++
+			}
 			switch {
 			case part == nil && throttled:
 				again = append(again, call)
+			case part == nil && resp.ThrottleMillis > 0 && call.query.wait:
+				call.done(chunk{from: call.query.offset, next: call.query.offset, memory: f.memory}, nil)
 			case part == nil:
 				call.fail(errOmitted)
 			case !f.complete(call, part, resp.Version, throttled || size > 0):

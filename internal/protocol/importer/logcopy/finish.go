@@ -18,8 +18,8 @@ type outcome struct {
 
 // Finish waits until each partition of an added topic is in the target's bucket up to its end, which
 // is the source's high watermark, and has no record before the source's log start. It compares the
-// seam and all that this Copier wrote, and returns the number of equal records. It retries outages
-// until ctx ends. The topic is copied until Remove.
+// seam, all that this Copier wrote and all that may have an unchecked hole, and returns the number of
+// equal records. It retries outages until ctx ends. The topic is copied until Remove.
 func (c *Copier) Finish(ctx context.Context, name string, ends []int64) (verified int64, _ error) {
 	c.mu.Lock()
 	t := c.topics[name]
@@ -63,7 +63,9 @@ func (c *Copier) Finish(ctx context.Context, name string, ends []int64) (verifie
 func (s *session) approach(ctx context.Context, g *goal, highWatermark int64) (err error) {
 	var result outcome
 	switch end := max(highWatermark, s.next); {
-	case end != g.end:
+	case end < g.end:
+		return fmt.Errorf("the source's high watermark %d is before its earlier end %d", end, g.end)
+	case end > g.end:
 		result.err = fmt.Errorf("partition %d: %w: its end moved from offset %d to %d; stop its producers and run the command again", s.key.index, ErrSourceGrew, g.end, end)
 	case s.next == g.end:
 		if result.verified, err = s.finish(ctx); err != nil {
@@ -90,13 +92,23 @@ func (s *session) finish(ctx context.Context) (verified int64, err error) {
 	if err := s.alignStart(ctx); err != nil {
 		return 0, err
 	}
-	if wroteNothing := s.verifyFrom == noOffset; wroteNothing {
-		return s.seamRecords, nil
+	verified = s.seamRecords
+	from := min(s.verifyFrom, s.status().uncheckedFrom, s.seamFrom)
+	if seamIsAll := s.verifyFrom == noOffset && from == s.seamFrom; !seamIsAll {
+		if verified, err = s.copier.compare(ctx, s.logs().patient(), from, s.next); err != nil {
+			return 0, classify(err, ErrMismatch)
+		}
+		if err := s.checkTargetEnd(ctx); err != nil {
+			return 0, err
+		}
 	}
-	if verified, err = s.compare(ctx, s.verifyFrom); err != nil {
-		return 0, classify(err, ErrMismatch)
-	}
-	return verified, s.checkTargetEnd(ctx)
+	start := max(s.source.start, s.target.start)
+	from = max(from, start)
+	s.update(func(st *status) {
+		st.markChecked(s.next, s.next)
+		st.coverage = Coverage{Compared: s.next - from, CheckedEarlier: from - start}
+	})
+	return verified, nil
 }
 
 func (s *session) alignStart(ctx context.Context) (err error) {

@@ -45,6 +45,7 @@ func newFixture(t testing.TB) *fixture {
 	f := &fixture{TB: t, source: startSource(t, 3), tuning: defaultTuning()}
 	const tick = 5 * time.Millisecond
 	f.tuning.poll, f.tuning.retry, f.tuning.recheck, f.tuning.trim, f.tuning.patience = tick, tick, 10*tick, 10*tick, 10*tick
+	f.tuning.holes = 10 * tick
 	f.startTarget()
 	f.target = must(kafkaclient.NewCluster("target", kafkaclient.Connection{Servers: []string{f.targetAddress}}, hung))
 	t.Cleanup(f.target.Client.Close)

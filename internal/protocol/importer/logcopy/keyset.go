@@ -1,9 +1,11 @@
 package logcopy
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
+	"slices"
 )
 
 // smallKeySet is the number of keys that need no slot.
@@ -40,15 +42,19 @@ func (k *keySet) add(ctx context.Context, key uint64, r loneRecord) error {
 
 func (k *keySet) remove(key uint64) { delete(k.offsets, key) }
 
-// first returns the lowest offset of one side's records, ignoring those before start.
-func (k *keySet) first(where side, start int64) (offset int64, found bool) {
-	offset = noOffset
-	for _, r := range k.offsets {
-		if r.where == where && r.offset >= start {
-			offset = min(offset, r.offset)
+// take removes one side's records, and returns those from start on in the order of their offsets.
+func (k *keySet) take(where side, start int64) (taken []loneRecord) {
+	for key, r := range k.offsets {
+		if r.where != where {
+			continue
+		}
+		k.remove(key)
+		if r.offset >= start {
+			taken = append(taken, r)
 		}
 	}
-	return offset, offset != noOffset
+	slices.SortFunc(taken, func(a, b loneRecord) int { return cmp.Compare(a.offset, b.offset) })
+	return taken
 }
 
 // nextRange prepares another pass, or reports that all hashes are covered.

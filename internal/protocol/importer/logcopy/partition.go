@@ -28,6 +28,9 @@ type partition struct {
 	caughtUp   moment
 	suspicion  moment // the first of consecutive permanent errors
 
+	holesChecked time.Time // the period in which no hole was left unchecked
+	holeDiffers  bool      // the last check of holes found a difference
+
 	mu     sync.Mutex
 	shared status
 }
@@ -45,6 +48,12 @@ type status struct {
 	targetStart       int64
 	failures          int // sessions that ended since the last success
 	retrying, trimErr error
+	waiting           error // why the source's last read made no progress
+
+	uncheckedFrom  int64 // where unchecked holes may begin, or noOffset
+	historyChecked bool  // all holes up to the source's end were checked at some time
+	checkFetches   int64 // of the longest comparison, so that one that keeps restarting shows no progress
+	coverage       Coverage
 }
 
 func (st *status) succeed() { st.failures, st.retrying = 0, nil }

@@ -89,7 +89,7 @@ func (w *writer) sendProduce(r *produceCalls) []*produceCall {
 	}
 	w.running.Go(func() {
 		defer req.encoded.notify()
-		resp, err := exchange[*kmsg.ProduceResponse](w.cluster, r.broker, req)
+		resp, err := exchange[*kmsg.ProduceResponse](w.ctx, w.client, r.broker, req)
 		if err != nil {
 			r.failRest(err)
 			return

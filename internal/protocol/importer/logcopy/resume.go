@@ -21,22 +21,15 @@ func (s *session) connect(ctx context.Context) (err error) {
 	if s.source, err = s.findLeader(ctx, s.copier.source, spec.SourceID, ErrSourceChanged); err != nil {
 		return err
 	}
-	s.source.silentTail = spec.Compacted
+	s.source.compacted = spec.Compacted
+	s.source.setWaiting = func(reason error) { s.update(func(st *status) { st.waiting = reason }) }
 	return nil
 }
 
 // findLeader returns an error of the kind gone if the topic with that ID no longer exists.
 func (s *session) findLeader(ctx context.Context, c *cluster, id [16]byte, gone error) (*leader, error) {
-	found, err := c.routes.do(ctx, route{partitionKey: s.key}, struct{}{})
-	switch {
-	case errors.Is(err, errNoTopic):
-		return nil, fmt.Errorf("%w: %w", gone, err)
-	case err != nil:
-		return nil, fmt.Errorf("find the leader in the %s: %w", c.name, err)
-	case id != noID && found.id != noID && found.id != id:
-		return nil, fmt.Errorf("%w: the topic was recreated with another ID", gone)
-	}
-	return &leader{cluster: c, route: found, pause: 2 * s.copier.tuning.retry}, nil
+	l := s.copier.newLeader(c, route{partitionKey: s.key, id: id}, gone)
+	return l, l.locate(ctx)
 }
 
 // resume finds the target's end, and checks that the source continues from there.
@@ -64,7 +57,9 @@ func (s *session) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	saved := s.topic.config().Checkpoint.Offset(s.targetID, s.key.index)
 	s.update(func(st *status) {
+		s.resumeChecks(st, saved)
 		st.Position = Position{Known: true, Start: s.source.start, Copied: s.next, End: s.source.end}
 		st.target, st.targetStart = s.target.route, s.target.start
 	})

@@ -30,7 +30,7 @@ func (c *chunk) release() { c.memory.release(cap(c.data)) }
 // stalled reports whether the chunk covers no offset although the partition has more.
 func (c *chunk) stalled() bool { return c.next == c.from && c.from < c.stable }
 
-// skipTo records that the log has nothing from c.next up to an offset.
+// skipTo records that the log has nothing from c.next up to an offset at which it has returned a batch.
 func (c *chunk) skipTo(offset int64) {
 	if offset > c.next {
 		c.next, c.cleanedEnd = offset, offset

@@ -55,6 +55,11 @@ func (p *partition) runSession(ctx context.Context) error {
 }
 
 func (s *session) follow(ctx context.Context) error {
+	if s.holeDiffers { // only a difference that repeats without progress stops the topic
+		if err := s.checkHoles(ctx); err != nil {
+			return err
+		}
+	}
 	for quiet := 0; ; quiet++ {
 		goal, began := s.goal.Load(), time.Now()
 		c, err := s.copyChunk(ctx)
@@ -73,6 +78,9 @@ func (s *session) follow(ctx context.Context) error {
 			continue
 		}
 		s.caughtUp = moment{s.next, began}
+		if err := s.checkHolesIfDue(ctx); err != nil {
+			return err
+		}
 		if err := s.rest(ctx, quiet >= idlePolls); err != nil {
 			return err
 		}
@@ -85,7 +93,6 @@ func (s *session) copyChunk(ctx context.Context) (chunk, error) {
 	if s.next < s.source.end {
 		queue = s.source.backlog
 	}
-	s.source.silentTail = s.topic.config().Compacted
 	c, err := s.source.read(ctx, queue, fetchQuery{offset: s.next})
 	if err != nil {
 		return chunk{}, err
@@ -109,6 +116,9 @@ func (s *session) send(ctx context.Context, c *chunk) {
 		return
 	}
 	s.next, s.verifyFrom = to, min(s.verifyFrom, s.seamFrom)
+	if hasHoles := records < to-from || c.cleanedEnd > 0; hasHoles {
+		s.update(func(st *status) { st.markUnchecked(from) })
+	}
 	s.inFlight.Add(1)
 	s.copier.target.enqueue(ctx, s.target.route, span{s.span(from, to), c.data}, func(err error) {
 		defer s.inFlight.Done()
@@ -119,6 +129,7 @@ func (s *session) send(ctx context.Context, c *chunk) {
 				st.succeed()
 			case s.writeErr == nil || from < s.writeErrAt:
 				s.writeErr, s.writeErrAt = err, from
+				st.markUnchecked(from) // another importer may have written it
 				s.cancel()
 			}
 		})

@@ -134,6 +134,13 @@ func (l *fakeLog) clean(removeTombstones bool) {
 	})
 }
 
+// keepLastOffset restores an empty last batch, which Kafka 4's cleaner keeps.
+func (l *fakeLog) keepLastOffset() {
+	b := &storedBatch{from: l.end - 1, to: l.end, producer: -1}
+	b.encode()
+	l.batches = append(l.batches, b)
+}
+
 func (l *fakeLog) truncate(end int64) {
 	l.batches = slices.DeleteFunc(l.batches, func(b *storedBatch) bool { return b.to > end })
 	l.end, l.epoch = end, l.epoch+1
