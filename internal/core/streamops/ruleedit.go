@@ -41,6 +41,15 @@ func newRuleEdit(rules catalog.PrefixRules) *RuleEdit {
 	return e
 }
 
+// CheckRulesFit returns ErrRuleLimit unless a deployment can store all these rules.
+func CheckRulesFit(rules catalog.PrefixRules) error {
+	e := newRuleEdit(rules)
+	if e.bytes > maxRuleBytes || len(e.ages) > maxAges {
+		return fmt.Errorf("%w: %d bytes with %d different ages, and the limits are %d and %d", ErrRuleLimit, e.bytes, len(e.ages), maxRuleBytes, maxAges)
+	}
+	return nil
+}
+
 // EditRules reads the rules.
 func (m *Manager) EditRules(ctx context.Context) (*RuleEdit, error) {
 	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)

@@ -343,6 +343,9 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 	matched, age := tx.rules.Rules.Match(e.streams)
 	if e.DryRun {
 		undo()
+		if startsImport {
+			tx.count.planned += added
+		}
 	} else {
 		tx.changes, tx.names[e.Name] = append(tx.changes, rec.changes(e.Name, rec.version)...), true
 		tx.count.added += added

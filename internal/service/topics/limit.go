@@ -33,6 +33,7 @@ func partitionLimit(heap memlimit.Heap) int {
 type partitionCount struct {
 	limit        int // 0 until it is read
 	total, added int
+	planned      int  // by the dry runs of imports, whose topics must fit together
 	listed       bool // total is from a listing
 	version      int64
 	err          error
@@ -68,7 +69,7 @@ func (c *partitionCount) check(ctx context.Context, s *Service, name string, n i
 	if c.limit == 0 {
 		c.err = c.read(ctx, s)
 	}
-	fits := func() bool { return c.total+c.added+n <= c.limit }
+	fits := func() bool { return c.total+c.added+c.planned+n <= c.limit }
 	if c.err == nil && !fits() && !c.listed { // after a rebuild, the stored total can include lost topics
 		c.err = c.list(ctx, s)
 	}
@@ -79,7 +80,7 @@ func (c *partitionCount) check(ctx context.Context, s *Service, name string, n i
 	if c.limit < MaxTotalPartitions {
 		advice = "delete topics, or raise --memory-limit on every Kafka writer by 8 KiB per partition"
 	}
-	return fmt.Errorf("%w: it has %d of %d partitions, and topic %q needs %d more; %s", ErrPartitionLimit, c.total+c.added, c.limit, name, n, advice)
+	return fmt.Errorf("%w: it has %d of %d partitions, and topic %q needs %d more; %s", ErrPartitionLimit, c.total+c.added+c.planned, c.limit, name, n, advice)
 }
 
 // announce replaces announceChange in the transaction.
