@@ -49,10 +49,10 @@ func newCandidate(f *leftFrame, sequence uint64) candidate {
 func (c *candidate) sumOf(b *segment.Batch) uint64 {
 	rows := slices.Clone(b.Rows)
 	for i := range rows {
+		rows[i] = withoutOffset(b.Stream, rows[i])
 		if c.stamped[i] {
 			rows[i].Time = 0
 		}
-		rows[i] = withoutOffset(b.Stream, rows[i])
 	}
 	return segment.SumRows(b.Stream, rows)
 }

@@ -105,14 +105,14 @@ func expiredByTime(stream string, row segment.Row, before time.Time) bool {
 	return !untimed && time.Unix(0, row.Time).Before(before)
 }
 
-// withoutOffset clears what a partition's leader adds to a record, because that differs in a retry.
+// withoutOffset clears what a partition's leader adds to a record, and a distant timestamp, because they differ in a retry.
 // It returns any other row unchanged.
 func withoutOffset(stream string, row segment.Row) segment.Row {
 	r, numbered := topic.FromRow(row)
 	if !numbered || topic.PrefixOf(stream) == "" {
 		return row
 	}
-	r.Offset, r.Time, r.AppendTime = 0, row.Time, false
+	r.Offset, r.Distant, r.AppendTime = 0, 0, false
 	return r.Row()
 }
 

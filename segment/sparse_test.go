@@ -93,6 +93,7 @@ func TestChunksThatDoNotBecomeSparse(t *testing.T) {
 	}{
 		"release 0.4.0 may read it": {0, nil},
 		"times in nanoseconds":      {900, func(r *records.Record) { r.Time += r.Offset }},
+		"distant timestamps":        {900, func(r *records.Record) { r.SetTimestamp(r.Time) }},
 		"small batches":             {900, func(r *records.Record) { r.Transaction = uint64(r.Offset / 5) }},
 	} {
 		raw, rows := zstdFrames(t, 1000, test.sentBytes, test.change)

@@ -18,6 +18,7 @@ var cases = []script{
 	onTopic("fetch sessions by name", fetchSessions(7, 13)),
 	onTopic("fetch sessions by ID", fetchSessions(18, 12)),
 	onTopic("cleanup policies", changePolicies),
+	onTopic("timestamps in other units", timestampsInOtherUnits),
 	onTopic("reassignments", reassignments),
 	{"pages of partitions", pagesOfPartitions},
 	onTopic("acks=0", func(s *session) {

@@ -12,6 +12,8 @@ type Record struct {
 	Key     []byte
 	Value   []byte
 	Headers []Header
+	// Distant is 0, or a Kafka timestamp that Time cannot hold. See SetTimestamp.
+	Distant int64
 	// Txn is the transaction ID of a native append. Kafka clients do not see it.
 	Txn []byte
 	// AppendTime means that the writer sets Time, as for Kafka's LogAppendTime.
@@ -63,6 +65,9 @@ func (r *Record) AttributeBytes() int {
 	for _, h := range r.Headers {
 		n += textBytes(len(h.Key)) + textBytes(len(h.Value)+1)
 	}
+	if r.Distant != 0 {
+		n += distantBytes
+	}
 	return n
 }
 
@@ -104,7 +109,7 @@ func (r *Record) AppendAttributes(dst, link []byte) []byte {
 		}
 	}
 	dst[start+FlagsAt] = flags
-	return append(dst, r.Txn...)
+	return appendDistant(append(dst, r.Txn...), r.Distant)
 }
 
 // Marked reports whether txn starts as attributes do.

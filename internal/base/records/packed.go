@@ -41,7 +41,7 @@ func (p *Packed) Each(plain []byte, visit func(*Record)) error {
 			return errRecords
 		}
 		if rec.Offset = p.Offset + r.index - 1; p.AppendTime {
-			rec.Time = p.MaxTime
+			rec.Time, rec.Distant = p.MaxTime, 0
 		}
 		visit(rec)
 	}

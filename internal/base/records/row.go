@@ -31,7 +31,8 @@ func (r *Record) SetRow(time int64, attributes, payload []byte) bool {
 	if flags&HasHeaders != 0 {
 		r.Headers = d.headers()
 	}
-	if r.Txn = d.rest; len(r.Txn) == 0 {
+	r.Txn, r.Distant = CutDistant(time, d.rest)
+	if len(r.Txn) == 0 {
 		r.Txn = nil
 	}
 	return !d.failed && r.Offset >= 0 && (r.Value != nil || len(payload) == 0)

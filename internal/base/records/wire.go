@@ -2,20 +2,8 @@ package records
 
 import (
 	"encoding/binary"
-	"math"
 	"math/bits"
-	"time"
 )
-
-const (
-	// MaxMillis is the last timestamp that fits a row's nanoseconds, in the year 2262.
-	MaxMillis = math.MaxInt64 / int64(time.Millisecond)
-	// InvalidTime stands for a timestamp that no row can hold.
-	InvalidTime = math.MaxInt64
-)
-
-// Millis rounds a row's time down.
-func Millis(nanos int64) int64 { return nanos/1e6 + (nanos%1e6)>>63 }
 
 // Reader parses the uncompressed records of a batch without copying them.
 type Reader struct {
@@ -42,11 +30,7 @@ func (r *Reader) Next(rec *Record) (headers int) {
 	}
 	attributes := r.data[r.at]
 	r.at, r.end = r.at+1, r.at+int(size)
-	if millis := r.baseTime + r.varint(); millis > MaxMillis || millis < -MaxMillis {
-		rec.Time = InvalidTime
-	} else {
-		rec.Time = millis * int64(time.Millisecond)
-	}
+	rec.SetTimestamp(r.baseTime + r.varint())
 	skipped := r.varint() - r.index
 	if skipped < 0 || skipped > r.cleaned || attributes != 0 {
 		r.Irregular, skipped = true, 0

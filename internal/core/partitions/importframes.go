@@ -83,8 +83,8 @@ func (c *importCutter) addBatch(b *topic.Batch) {
 		n := rowsInFrame(rows[first:first+consecutive(b.Records[first:])], false)
 		f := ImportFrame{From: from, To: from + int64(n), Rows: rows[first : first+n : first+n]}
 		f.SentBytes = shareOf(f.Rows)
-		if b.Packed != nil && n == len(rows) {
-			f.Packed = b.Packed
+		if n == len(rows) {
+			f.Packed = packedForm(b)
 		}
 		c.addHole(from, rows[first].Time)
 		c.addRows(f)

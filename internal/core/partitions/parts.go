@@ -23,6 +23,9 @@ func CutBatch(stream, namespace string, b topic.Batch, buffer *topic.RowBuffer) 
 	}
 	for i := range b.Records {
 		b.Records[i].Transaction = b.Transaction
+		if b.Records[i].AppendTime {
+			b.Records[i].Distant = 0 // Shard.Number replaces the time
+		}
 	}
 	rows := buffer.Rows(b.Records, link)
 	var parts []*Append
@@ -45,7 +48,7 @@ func CutBatch(stream, namespace string, b topic.Batch, buffer *topic.RowBuffer) 
 		parts, first = append(parts, part), first+n
 	}
 	if len(parts) == 1 {
-		parts[0].Packed, parts[0].sentBytes = b.Packed, b.SentBytes
+		parts[0].Packed, parts[0].sentBytes = packedForm(&b), b.SentBytes
 		return parts[0]
 	}
 	shareOf := (&segment.Batch{Rows: rows, SentBytes: b.SentBytes}).SentShares()
@@ -53,6 +56,17 @@ func CutBatch(stream, namespace string, b topic.Batch, buffer *topic.RowBuffer) 
 		part.Rest, part.sentBytes = parts[i+1:], shareOf(part.Rows)
 	}
 	return parts[0]
+}
+
+// packedForm returns nil for a batch with a distant timestamp. Earlier releases would expand it to other
+// rows, and report the frame as corrupt.
+func packedForm(b *topic.Batch) *segment.Packed {
+	for i := 0; b.Packed != nil && i < len(b.Records); i++ {
+		if b.Records[i].Distant != 0 {
+			return nil
+		}
+	}
+	return b.Packed
 }
 
 // rowsInFrame returns how many rows the next part has. Its sizes must never change, because another

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
@@ -166,16 +167,8 @@ func (m *Manager) tryTrimBefore(ctx context.Context, stream string, t time.Time,
 		}
 		return s, err == nil, err
 	}
-	below := s.Last.Next()
-	// A gap with a row to keep is kept whole, so the first offset passes no row that is too young.
-	withGaps := &records.Watcher{Gaps: true}
-	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t, Limit: 1, Watcher: withGaps}) {
-		if err != nil {
-			return s, false, fmt.Errorf("find the first row to keep: %w", err)
-		}
-		below = row.Pos()
-	}
-	if below, err = m.keepUntimed(ctx, &s, below, t); err != nil {
+	below, err := m.firstToKeepSince(ctx, &s, t)
+	if err != nil {
 		return s, false, fmt.Errorf("find the first row to keep: %w", err)
 	}
 	if !toEnd && s.Last.Less(below) {
@@ -184,7 +177,7 @@ func (m *Manager) tryTrimBefore(ctx context.Context, stream string, t time.Time,
 	// LiveFrom can advance without passing a row of this stream, so only the first row shows whether
 	// any is deleted. If it is unreadable, it counts as deleted: that must not prevent the trim.
 	unchanged = true
-	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1, Watcher: withGaps}) {
+	for row, err := range m.reader.RowsWithin(ctx, stream, segment.Pos{}, coldload.Bounds{To: s.Last, Limit: 1, Watcher: &records.Watcher{Gaps: true}}) {
 		unchanged = err == nil && !row.Pos().Less(below)
 	}
 	if below, err = m.trimStranded(ctx, &s, t, below); err != nil || below == (segment.Pos{}) {
@@ -192,6 +185,20 @@ func (m *Manager) tryTrimBefore(ctx context.Context, stream string, t time.Time,
 	}
 	s, err = m.cat.TrimStream(ctx, stream, below)
 	return s, unchanged, err
+}
+
+// firstToKeepSince returns the position below which a trim by time deletes.
+func (m *Manager) firstToKeepSince(ctx context.Context, s *catalog.Stream, t time.Time) (segment.Pos, error) {
+	young, err := firstDatedRow(ctx, m.reader, s.Name, segment.Pos{}, coldload.Bounds{To: s.Last, Since: t})
+	if err != nil {
+		return segment.Pos{}, err
+	}
+	untimed := undatedSearch{below: cmp.Or(young.at, s.Last.Next()), since: topic.NoTimestamp, until: topic.NoTimestamp + 1}
+	below, err := m.firstArrivedAfter(ctx, s, untimed, t)
+	if err != nil {
+		return segment.Pos{}, err
+	}
+	return m.keepDistant(ctx, s, below, t)
 }
 
 // trimStranded records a trim by time if rows may await salvage. It then lowers the trim's position

@@ -157,11 +157,13 @@ func (s *datedScan) firstToKeep(ctx context.Context, plan catalog.Plan, first se
 	from, firstTime := segment.Pos{Epoch: ref.Epoch, Seq: first}, ref.MinTime
 	if known := s.keptTimes.get(rowID{ref.StreamID, from}); known != nil {
 		firstTime = known[0]
+	} else if records.MayBeStandIn(firstTime) {
+		firstTime = 0 // only the row shows whether its time counts
 	}
 	if time.Unix(0, firstTime).After(overdue) {
 		return first, nil
 	}
-	return s.readFirstToKeep(ctx, plan, from, coldload.Bounds{To: segment.Pos{Epoch: ref.Epoch, Seq: young - 1}, Since: due, Limit: 1})
+	return s.readFirstToKeep(ctx, plan, from, coldload.Bounds{To: segment.Pos{Epoch: ref.Epoch, Seq: young - 1}, Since: due})
 }
 
 // readFirstToKeep returns the first row within some bounds, or the seq after them.
@@ -170,13 +172,13 @@ func (s *datedScan) readFirstToKeep(ctx context.Context, plan catalog.Plan, from
 	if err != nil {
 		return 0, err
 	}
-	// As in a trim by time, a gap with a row to keep is kept whole.
-	within.Watcher = &records.Watcher{Gaps: true}
-	for row, err := range reader.RowsWithin(ctx, plan.Stream.Name, from, within) {
-		if err == nil {
-			s.keptTimes.put(rowID{plan.Refs[0].StreamID, row.Pos()}, []int64{row.Time})
-		}
-		return row.Seq, err
+	row, err := firstDatedRow(ctx, reader, plan.Stream.Name, from, within)
+	if err != nil {
+		return 0, err
 	}
-	return within.To.Seq + 1, nil
+	if !row.found() {
+		return within.To.Seq + 1, nil
+	}
+	s.keptTimes.put(rowID{plan.Refs[0].StreamID, row.at}, []int64{row.time})
+	return row.at.Seq, nil
 }

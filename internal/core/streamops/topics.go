@@ -34,13 +34,25 @@ func (m *Manager) DeleteThrough(ctx context.Context, streams []catalog.Stream) e
 	})
 }
 
-// keepUntimed lowers a trim by time to the first Kafka record that has no timestamp and arrived after t.
-func (m *Manager) keepUntimed(ctx context.Context, s *catalog.Stream, below segment.Pos, t time.Time) (segment.Pos, error) {
-	untimed := coldload.Bounds{To: s.Last, Since: time.Unix(0, topic.NoTimestamp), Until: time.Unix(0, topic.NoTimestamp+1), Limit: 1}
-	if below.Less(s.Last) {
-		untimed.To = below
+// undatedSearch selects the Kafka records in [from, below) with a row time in [since, until). Those
+// times do not tell their age.
+type undatedSearch struct {
+	from, below  segment.Pos
+	since, until int64
+}
+
+func (q undatedSearch) last(s *catalog.Stream) segment.Pos {
+	if q.below.Less(s.Last) {
+		return q.below
 	}
-	for from := (segment.Pos{}); topic.PrefixOf(s.Name) != "" && from.Less(below); {
+	return s.Last
+}
+
+// firstArrivedAfter returns the first selected record that arrived after t, or q.below if there is none.
+func (m *Manager) firstArrivedAfter(ctx context.Context, s *catalog.Stream, q undatedSearch, t time.Time) (segment.Pos, error) {
+	below := q.below
+	untimed := coldload.Bounds{To: q.last(s), Since: time.Unix(0, q.since), Until: time.Unix(0, q.until), Limit: 1}
+	for from := q.from; topic.PrefixOf(s.Name) != "" && from.Less(below); {
 		at := below
 		for row, err := range m.reader.RowsWithin(ctx, s.Name, from, untimed) {
 			if err != nil {

@@ -205,7 +205,7 @@ func (k *checker) equalsSource(got *topic.Record) {
 	}
 	want := r.imported.content
 	sameHeaders := slices.EqualFunc(got.Headers, want.Headers, func(a, b topic.Header) bool { return a.Key == b.Key && bytes.Equal(a.Value, b.Value) })
-	sameTime := got.Time == want.Time && got.AppendTime == want.AppendTime
+	sameTime := got.Time == want.Time && got.Distant == want.Distant && got.AppendTime == want.AppendTime
 	sameData := bytes.Equal(got.Key, want.Key) && bytes.Equal(got.Value, want.Value)
 	if got.Offset != want.Offset || !sameHeaders || !sameTime || !sameData {
 		k.violated(ruleImport, "a fetch of %q returned %+v, and the source has %+v", r.stream, *got, *want)

@@ -150,6 +150,9 @@ func (b sourceBuilder) addRecord(log *sourceLog, in *batch) *topic.Record {
 		Offset: item.from, Time: at.UnixNano(), Key: []byte(log.id), Value: []byte(r.payload),
 		Headers: []topic.Header{{Key: "source", Value: []byte(log.id)}},
 	}
+	if item.from%7 == 3 { // a producer has sent nanoseconds
+		item.content.SetTimestamp(at.UnixNano())
+	}
 	if b.sim.cfg.cleans() {
 		b.sim.addKey(b.rng, r, item.content)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"
@@ -126,6 +127,8 @@ type Write struct {
 	Size   int
 	// Ahead is added to the rows' timestamps.
 	Ahead time.Duration
+	// Timestamp, unless it is 0, makes the rows Kafka records with that timestamp.
+	Timestamp int64
 }
 
 // Slot seals, publishes and absorbs a segment of these appends and returns its key.
@@ -195,6 +198,11 @@ func (x *Tier) rows(w Write) []segment.Row {
 			p = strconv.AppendUint(p, h, 16)
 		}
 		rows[i] = segment.Row{Seq: x.next, Time: x.Clock.Now().Add(w.Ahead).UnixNano() + int64(i), Payload: p[:max(w.Size, 1)]}
+		if w.Timestamp != 0 {
+			r := records.Record{Offset: int64(len(x.Rows[w.Stream]) + i), Value: rows[i].Payload}
+			r.SetTimestamp(w.Timestamp)
+			rows[i].Time, rows[i].Txn = r.Time, r.AppendAttributes(nil, nil)
+		}
 		x.next++
 	}
 	return rows

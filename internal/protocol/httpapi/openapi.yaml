@@ -1362,6 +1362,7 @@ components:
         key_base64: {type: string}
         headers: {$ref: "#/components/schemas/RecordHeaders"}
         payload_null: {type: boolean, description: The Kafka value is null and the payload is empty.}
+        kafka_timestamp: {type: string, description: A Kafka timestamp outside the years 1678 to 2262 as a decimal number. It overrides ts.}
     RecordHeaders:
       description: A Kafka record's headers, in order. An absent value is null.
       type: array
@@ -1388,6 +1389,7 @@ components:
         key_base64: {type: string}
         headers: {$ref: "#/components/schemas/RecordHeaders"}
         payload_null: {type: boolean, description: The Kafka value is null and the payload is empty.}
+        kafka_timestamp: {type: string, description: A Kafka timestamp outside the years 1678 to 2262 as a decimal number. It overrides ts.}
         txn: {type: string}
         txn_base64: {type: string}
         payload: {type: string}

@@ -159,6 +159,7 @@ func FuzzBatch(f *testing.F) {
 	small := sampleRecords()
 	small[0].Value = small[0].Value[:50]
 	f.Add(batchOf(nil, small...))
+	f.Add(batchOf(nil, stampedRecords(oddTimestamps)...))
 	for _, compress := range compressors() {
 		f.Add(batchOf(compress, small...))
 	}
@@ -175,10 +176,10 @@ func FuzzBatch(f *testing.F) {
 			return
 		}
 		for i := range decoded {
-			decoded[i].Offset, decoded[i].Time = int64(i), min(decoded[i].Time, records.MaxMillis*1e6)
+			decoded[i].Offset = int64(i)
 		}
-		again, err := decodeBatch(&d, encodeBatch(decoded))
-		if err != nil || !slices.EqualFunc(decoded, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Time == b.Time }) {
+		again, err := decodeBatches(encodeBatch(decoded))
+		if err != nil || !slices.EqualFunc(decoded, again, func(a, b topic.Record) bool { return a.SameContent(&b) && a.Timestamp() == b.Timestamp() }) {
 			t.Fatalf("the records changed in a round trip: %v", err)
 		}
 	})

@@ -83,6 +83,7 @@ func TestProducedTimestamps(t *testing.T) {
 			b.ProducerID, b.ProducerEpoch, b.FirstSequence, b.FirstTimestamp = 1, 0, sequence, at
 		}, kmsg.Record{})))
 	}
+	c.replaceConfigs("message.timestamp.after.max.ms", "3600000")
 	if p := send(0, testMillis*1e6); p.ErrorCode != codeInvalidTimestamp || len(p.ErrorRecords) != 1 {
 		t.Errorf("nanoseconds: %+v", p)
 	}

@@ -29,7 +29,7 @@ func firstLackingCodec(version int16, clientID string) records.Codec {
 }
 
 // fetchedBatch builds the batches of one partition from records with ascending offsets. Records need
-// a batch for each codec and each log append time.
+// a batch for each codec, each log append time and each era.
 type fetchedBatch struct {
 	server *Server       // may be nil if no record has a codec
 	lacks  records.Codec // see topics.FetchRequest
@@ -44,6 +44,7 @@ type fetchedBatch struct {
 	lastDelta                       int64
 	attributes                      uint16
 	codec                           records.Codec // to compress it with
+	era                             int
 }
 
 // addMarker ends the batches with a transaction's commit marker, which moves a consumer past an offset without a
@@ -60,10 +61,10 @@ func (b *fetchedBatch) add(r *topic.Record) {
 		b.addPacked(r.Packed)
 		return
 	}
-	at := records.Millis(r.Time)
+	at := r.Timestamp()
 	if !b.canMerge(r, at) {
 		b.begin(r.Offset, at, r.AppendTime)
-		b.codec = r.Codec
+		b.codec, b.era = r.Codec, r.Era()
 	}
 	b.lastDelta = r.Offset - b.firstOffset
 	b.data = records.AppendWire(b.data, (*records.Record)(r), at-b.firstTime, b.lastDelta)
@@ -76,7 +77,7 @@ func (b *fetchedBatch) canMerge(r *topic.Record, at int64) bool {
 		return false
 	}
 	deltaFits := r.Offset-b.firstOffset <= math.MaxInt32
-	if !deltaFits || r.Codec != b.codec {
+	if !deltaFits || r.Codec != b.codec || r.Era() != b.era {
 		return false
 	}
 	hasAppendTime := b.attributes&appendTimeBit != 0

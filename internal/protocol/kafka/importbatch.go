@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"math"
-	"time"
 
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -60,10 +59,8 @@ func (b *sourceBatch) decodeWithin(m *batchMemory, from, to int64) (topic.Batch,
 			continue
 		}
 		if b.appendTime {
-			r.Time, r.AppendTime = rowTime(b.maxTime), true
-		}
-		if r.Time == topic.InvalidTime {
-			return topic.Batch{}, refuse(codeInvalidTimestamp, "the timestamp at offset %d is outside the years 1678 to 2262; delete that record in the source, or leave the topic out", r.Offset)
+			r.SetTimestamp(b.maxTime)
+			r.AppendTime = true
 		}
 		kept = append(kept, *r)
 	}
@@ -80,11 +77,4 @@ func nextOffsetDelta(r *reader) int64 {
 	record.take(1)  // attributes
 	record.varint() // timestamp
 	return record.varint()
-}
-
-func rowTime(millis int64) int64 {
-	if millis > records.MaxMillis || millis < -records.MaxMillis {
-		return topic.InvalidTime
-	}
-	return millis * int64(time.Millisecond)
 }

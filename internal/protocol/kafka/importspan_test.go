@@ -126,7 +126,6 @@ func TestSpanRefusals(t *testing.T) {
 		"beyond the batch": {storedBatch(func(b *kmsg.RecordBatch) { b.LastOffsetDelta = 0 }, 0, 1), codeInvalidRecord},
 		"overflow":         {storedBatch(nil, math.MaxInt64, 0, 1), codeInvalidRecord},
 		"control":          {storedBatch(func(b *kmsg.RecordBatch) { b.Attributes = controlBit }, 0, 0), codeInvalidRecord},
-		"microseconds":     {storedBatch(func(b *kmsg.RecordBatch) { b.FirstTimestamp = 1000 * testMillis }, 0, 0), codeInvalidTimestamp},
 	} {
 		err := decodeSpan(t, decodingServer(), importwire.Span{To: 10}, c.data, func(topic.Batch) { t.Errorf("%s: got records", name) })
 		wantGroupCode(t, name, produceCode(err), c.code)
@@ -137,6 +136,7 @@ func FuzzSpan(f *testing.F) {
 	for _, compress := range compressors() {
 		f.Add(storedBatch(compress, 3, 0, 1), batchOf(func(b *kmsg.RecordBatch) { b.FirstOffset = 7 }, kmsg.Record{}, kmsg.Record{}), uint8(3), uint8(9))
 	}
+	f.Add(batchOf(nil, stampedRecords(oddTimestamps)...), []byte{}, uint8(0), uint8(99))
 	s := decodingServer()
 	f.Fuzz(func(t *testing.T, first, second []byte, from, length uint8) {
 		var data []byte

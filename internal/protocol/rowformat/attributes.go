@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -22,6 +23,8 @@ type Attributes struct {
 	KeyB64      []byte  `json:"key_base64,omitempty"`
 	Headers     Headers `json:"headers,omitempty"`
 	PayloadNull bool    `json:"payload_null,omitempty"`
+	// KafkaTimestamp is set only if the row's time cannot hold it. It is text, because JavaScript would round it.
+	KafkaTimestamp string `json:"kafka_timestamp,omitempty"`
 }
 
 // Headers are a record's headers, in order.
@@ -62,6 +65,9 @@ func AttributesOf(row segment.Row) (a Attributes, txn []byte) {
 		return a, row.Txn
 	}
 	a = Attributes{Offset: new(r.Offset), PayloadNull: r.Value == nil}
+	if r.Distant != 0 {
+		a.KafkaTimestamp = strconv.FormatInt(r.Distant, 10)
+	}
 	a.Key, a.KeyB64 = textOrBase64(r.Key)
 	for _, h := range r.Headers {
 		var out Header
@@ -81,10 +87,10 @@ func textOrBase64(b []byte) (*string, []byte) {
 
 // Given reports whether there is anything to store.
 func (a *Attributes) Given() bool {
-	return a.Key != nil || a.KeyB64 != nil || len(a.Headers) > 0 || a.PayloadNull
+	return a.Key != nil || a.KeyB64 != nil || len(a.Headers) > 0 || a.PayloadNull || a.KafkaTimestamp != ""
 }
 
-// Apply makes a row's Txn explicit, with these attributes.
+// Apply makes a row's Txn explicit, with these attributes. A KafkaTimestamp also sets its time.
 func (a *Attributes) Apply(row *segment.Row) (err error) {
 	r := topic.Native(*row)
 	if r.Offset = 0; a.Offset != nil {
@@ -94,6 +100,14 @@ func (a *Attributes) Apply(row *segment.Row) (err error) {
 		if r.Value = nil; len(row.Payload) > 0 {
 			return errors.New(`with "payload_null", the payload must be empty`)
 		}
+	}
+	if a.KafkaTimestamp != "" {
+		millis, err := strconv.ParseInt(a.KafkaTimestamp, 10, 64)
+		r.SetTimestamp(millis)
+		if err != nil || r.Distant == 0 {
+			return errors.New(`"kafka_timestamp" must be a 64-bit number of milliseconds outside the years 1678 to 2262; use "ts" for other times`)
+		}
+		row.Time = r.Time
 	}
 	r.Key, err = oneOf("key", a.Key, a.KeyB64)
 	for _, h := range a.Headers {

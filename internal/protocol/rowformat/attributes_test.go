@@ -18,6 +18,10 @@ func TestEnvelopeAttributes(t *testing.T) {
 		`{"payload":"v","key":null,"headers":null}`:                `{}`,
 		`{"stream":"s","epoch":1,"seq":1,"offset":4,"payload":""}`: `{}`,
 
+		`{"payload":"v","ts":5,"kafka_timestamp":"9223372036854775807"}`: `{"offset":0,"kafka_timestamp":"9223372036854775807"}`,
+		`{"payload":"v","kafka_timestamp":"9223372036854775808"}`:        "",
+		`{"payload":"v","kafka_timestamp":"5"}`:                          "",
+
 		`{"payload":"v","offset":4}`:                      "",
 		`{"payload":"v","payload_null":true}`:             "",
 		`{"payload":"v","key":"a","key_base64":"YQ=="}`:   "",

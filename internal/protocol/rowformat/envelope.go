@@ -88,7 +88,7 @@ func (d *Decoder) decodeLine(line []byte, row *segment.Row) error {
 			return err
 		}
 	}
-	if in.Time == nil || string(in.Time) == "null" {
+	if in.Time == nil || string(in.Time) == "null" || in.KafkaTimestamp != "" {
 		return nil
 	}
 	text, err := valueText(in.Time, "ts")

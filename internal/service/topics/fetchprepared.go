@@ -30,7 +30,7 @@ type preparedBatch struct {
 	part    fetchPart
 	batches []records.Packed // consecutive in buffer
 	buffer  *[preparedBytes]byte
-	mixed   bool // some records have a codec or a log append time
+	mixed   bool // some records have a codec, a log append time or a distant timestamp
 
 	transactions []txn.Number // of the records
 }
@@ -88,7 +88,7 @@ func (b *preparedBatch) add(_ int, r *topic.Record) {
 	out.Data = records.AppendWire(out.Data, (*records.Record)(r), at-out.BaseTime, r.Offset-out.Offset)
 	out.Cleaned = int(r.Offset-out.Offset) - out.Count // the holes of an imported partition
 	out.Count, out.Size, out.MaxTime = out.Count+1, len(out.Data), max(out.MaxTime, r.Time)
-	b.mixed = b.mixed || r.Packed != nil || r.Codec != records.Uncompressed || r.AppendTime
+	b.mixed = b.mixed || r.Packed != nil || r.Codec != records.Uncompressed || r.AppendTime || r.Distant != 0
 	if n, all := txn.Number(r.Transaction), b.transactions; n != 0 && (len(all) == 0 || all[len(all)-1] != n) {
 		b.transactions = append(all, n)
 	}

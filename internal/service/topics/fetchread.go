@@ -48,13 +48,14 @@ type batchKind struct {
 	appendTime int64 // 0 if they have none
 	codec      records.Codec
 	packed     bool
+	era        int
 }
 
 // sizeOf returns what the next row adds to the response.
 func (p *progress) sizeOf(row *segment.Row, rec *topic.Record) int {
 	previous := p.batch
-	if p.batch = (batchKind{codec: rec.Codec}); rec.AppendTime {
-		p.batch.appendTime = row.Time
+	if p.batch = (batchKind{codec: rec.Codec, era: rec.Era()}); rec.AppendTime {
+		p.batch.appendTime = cmp.Or(rec.Distant, row.Time)
 	}
 	if p.Count > 0 && p.batch != previous { // it starts a batch
 		return fetchedBytes(row) + batchAllowance

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -172,12 +173,34 @@ func (s *Service) lookUp(ctx context.Context, p *partition, timestamp int64, sea
 // timedOffset is a record's offset and time. Both are -1 for none.
 type timedOffset struct{ offset, millis int64 }
 
+// rowsSince selects every record with at least a timestamp. Distant timestamps share row times, so it
+// can also select some earlier ones.
+func rowsSince(millis int64) coldload.Bounds {
+	return coldload.Bounds{Since: time.Unix(0, records.LeastRowTime(millis))}
+}
+
 func (v *partitionView) firstSince(ctx context.Context, millis int64) (timedOffset, error) {
-	at, rowTime, found, err := v.firstRow(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(millis)})
+	none := timedOffset{-1, -1}
+	at, timestamp, found, err := v.firstRow(ctx, segment.Pos{}, rowsSince(millis))
 	if err != nil || !found {
-		return timedOffset{-1, -1}, err
+		return none, err
 	}
-	return timedOffset{at.offset, records.Millis(rowTime)}, nil
+	if timestamp >= millis {
+		return timedOffset{at.offset, timestamp}, nil
+	}
+	for row, err := range v.Rows(ctx, segment.Pos{}, rowsSince(millis)) {
+		if broker.IsAbsent(err) {
+			break
+		}
+		if err != nil {
+			return none, err
+		}
+		rec, numbered := topic.FromRow(row.Row)
+		if numbered && rec.Timestamp() >= millis {
+			return timedOffset{rec.Offset, rec.Timestamp()}, nil
+		}
+	}
+	return none, nil
 }
 
 // largestTime starts from the largest time in the catalog, so it downloads few chunks.
@@ -187,17 +210,18 @@ func (s *Service) largestTime(ctx context.Context, v *partitionView) (timedOffse
 	if err == nil {
 		best, err = v.firstSince(ctx, since)
 	}
-	if err != nil {
+	if err != nil || best.millis == math.MaxInt64 {
 		return best, err
 	}
 	largest := best.millis
-	for row, err := range v.Rows(ctx, segment.Pos{}, coldload.Bounds{Since: time.UnixMilli(largest + 1)}) {
+	for row, err := range v.Rows(ctx, segment.Pos{}, rowsSince(largest+1)) {
 		if broker.IsAbsent(err) {
 			break
 		} else if err != nil {
 			return timedOffset{-1, -1}, err
 		}
-		largest = max(largest, records.Millis(row.Time))
+		rec, _ := topic.FromRow(row.Row)
+		largest = max(largest, rec.Timestamp())
 	}
 	if largest == best.millis {
 		return best, nil
@@ -209,7 +233,7 @@ func (s *Service) largestTime(ctx context.Context, v *partitionView) (timedOffse
 func (s *Service) largestPublishedTime(ctx context.Context, v *partitionView) (millis int64, _ error) {
 	err := s.eachRef(ctx, []catalog.Stream{{Name: v.stream, Last: v.end.Last}}, func(r *catalog.Ref, first segment.Seq) {
 		if first == r.First && !v.end.Last.Less(r.LastPos()) {
-			millis = max(millis, records.Millis(r.MaxTime))
+			millis = max(millis, records.EstimateTimestamp(r.MaxTime))
 		}
 	})
 	return millis, err

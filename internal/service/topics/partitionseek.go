@@ -38,9 +38,9 @@ func (v *partitionView) CountBack(ctx context.Context, from segment.Pos, n int64
 	return v.StreamView.CountBack(ctx, from, n, &records.Watcher{Gaps: true})
 }
 
-// firstRow returns the first row from a position on, and its time. If there is none, found is false.
+// firstRow returns the first row from a position on, and its Kafka timestamp. If there is none, found is false.
 // Without a time bound, that can be a cleaned row.
-func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldload.Bounds) (at bookmark, rowTime int64, found bool, _ error) {
+func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldload.Bounds) (at bookmark, timestamp int64, found bool, _ error) {
 	watcher := &records.Watcher{Gaps: b.Since.IsZero()}
 	b.Limit, b.Watcher = 1, watcher
 	for row, err := range v.Rows(ctx, from, b) {
@@ -51,17 +51,17 @@ func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldlo
 			return at, 0, false, err
 		}
 		rec, _ := topic.FromRow(row.Row)
-		at, rowTime, found = bookmark{offset: rec.Offset, pos: posOf(&row), rowBytes: fetchedBytes(&row.Row)}, row.Time, true
+		at, timestamp, found = bookmark{offset: rec.Offset, pos: posOf(&row), rowBytes: fetchedBytes(&row.Row)}, rec.Timestamp(), true
 		if watcher.Gap {
 			at.offset, at.rowBytes = watcher.Offset, 0
 		}
 	}
 	if !found || at.offset >= 0 {
-		return at, rowTime, found, nil
+		return at, timestamp, found, nil
 	}
 	_, rows, err := v.CountBack(ctx, at.pos, math.MaxInt64) // the row has no attributes
 	at.offset = (v.end.Next - rows) % topic.LossGap
-	return at, rowTime, true, err
+	return at, timestamp, true, err
 }
 
 // first returns the first live row, or the end if there is none.

@@ -26,7 +26,7 @@ func (e *RecordError) Unwrap() []error { return e.Causes }
 
 func (e *RecordError) Error() string {
 	if i := slices.Index(e.Causes, ErrTimestamp); i >= 0 {
-		return fmt.Sprintf("the timestamp of record %d is out of range; use Unix milliseconds before the year 2262, within %s and %s of topic %q",
+		return fmt.Sprintf("the timestamp of record %d is out of range; use Unix milliseconds within %s and %s of topic %q",
 			e.Records[i], timeBeforeConfig, timeAfterConfig, e.Topic)
 	}
 	return fmt.Sprintf("record %d has no key, but topic %q is compacted; give every record a key", e.Records[0], e.Topic)
@@ -41,11 +41,12 @@ func (o overrides) checkRecords(name string, records []topic.Record, now time.Ti
 	for i := 0; i < len(records) && len(refused) < maxRefusedRecords; i++ {
 		r := &records[i]
 		r.AppendTime = appendTime
-		switch ahead := r.Time/int64(time.Millisecond) - now.UnixMilli(); {
+		ahead := r.Timestamp() - now.UnixMilli() // it overflows as in Kafka
+		switch {
 		case needsKey && r.Key == nil:
 			refused, causes = append(refused, int32(i)), append(causes, topic.ErrNoKey)
 		case appendTime || r.Time == topic.NoTimestamp:
-		case r.Time == topic.InvalidTime || ahead > after || -ahead > before:
+		case ahead > after || -ahead > before:
 			refused, causes = append(refused, int32(i)), append(causes, ErrTimestamp)
 		}
 	}

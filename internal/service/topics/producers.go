@@ -30,13 +30,13 @@ type ProducerState struct {
 
 // noteProducer follows a batch that was queued. The producer table cannot serve instead, because it stores hashes.
 func (p *partition) noteProducer(from topic.Producer, b *topic.Batch, assigned int64) {
-	latest := assigned
+	latest := records.Millis(assigned)
 	for i := 0; i < len(b.Records) && assigned == topic.NoTimestamp; i++ {
-		latest = max(latest, b.Records[i].Time)
+		latest = max(latest, b.Records[i].Timestamp())
 	}
 	now := ProducerState{
 		ID: from.ID, Epoch: from.Epoch, LastSequence: (from.Sequence + int32(len(b.Records)-1)) & math.MaxInt32,
-		LastTime: records.Millis(latest), TransactionStart: -1, transaction: b.Transaction,
+		LastTime: latest, TransactionStart: -1, transaction: b.Transaction,
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -2,6 +2,7 @@ package topic
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -12,16 +13,21 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// The special times of a record.
-const (
-	// NoTimestamp is Kafka's -1. It is stored like any other time.
-	NoTimestamp = -int64(time.Millisecond)
-	// InvalidTime stands for a produced timestamp that no row can hold.
-	InvalidTime = records.InvalidTime
-)
+// NoTimestamp is Kafka's -1. It is stored like any other time.
+const NoTimestamp = -int64(time.Millisecond)
 
 // Record is a row of a partition.
 type Record records.Record
+
+// Timestamp returns the record's Kafka timestamp.
+func (r *Record) Timestamp() int64 { return (*records.Record)(r).Timestamp() }
+
+// SetTimestamp accepts any Kafka timestamp.
+func (r *Record) SetTimestamp(millis int64) { (*records.Record)(r).SetTimestamp(millis) }
+
+// Era is 0 for an ordinary timestamp, and the sign of a distant one. A fetched batch has only one era,
+// because the differences between its timestamps would otherwise overflow in clients.
+func (r *Record) Era() int { return cmp.Compare(r.Distant, 0) }
 
 // Header is one of a record's headers.
 type Header = records.Header
@@ -154,6 +160,7 @@ func SumContents(rows []segment.Row) uint64 {
 		if flags&records.HasLink != 0 {
 			rest = rest[LinkBytes:]
 		}
+		rest, _ = records.CutDistant(rows[i].Time, rest)
 		buf = le.AppendUint32(le.AppendUint32(append(buf, flags&^(records.HasLink|records.HasAppendTime)), uint32(len(rest))), uint32(len(value)))
 		if len(buf)+len(rest)+len(value) < cap(buf)/2 {
 			buf = append(append(buf, rest...), value...)

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"math"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -120,4 +122,44 @@ func TestPrefixOf(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", stream, got, want)
 		}
 	}
+}
+
+// These bytes are stored. They have no new flag, which release 0.5.0 would refuse.
+func TestDistantTimestampEndsTheAttributes(t *testing.T) {
+	t.Parallel()
+	r := Record{Key: []byte("k"), Value: []byte("v")}
+	r.SetTimestamp(1 << 60)
+	row := r.Row()
+	want := unhex(t, "ff4b5201 01 0000000000000000 016b ff4b5401 0000000000000010")
+	if !bytes.Equal(row.Txn, want) || row.Time != 9_223_286_400e9+1<<39 {
+		t.Errorf("got %x at %d", row.Txn, row.Time)
+	}
+	row.Time = 7
+	if native, _ := FromRow(row); native.Distant != 0 || len(native.Txn) != 12 {
+		t.Errorf("a native transaction ID became %+v", native)
+	}
+}
+
+func FuzzTimestamps(f *testing.F) {
+	edges := []int64{math.MinInt64, -records.MaxMillis - 1, -records.MaxMillis, -1, 0, records.FirstStandIn/1e6 + 1, records.MaxMillis, records.MaxMillis + 1, 1.7e15, 1.7e18, math.MaxInt64}
+	for i, millis := range edges {
+		f.Add(millis, edges[max(i-1, 0)], []byte("k"))
+	}
+	f.Fuzz(func(t *testing.T, millis, other int64, key []byte) {
+		r := Record{Key: key, Txn: []byte("native")}
+		retry := r
+		r.SetTimestamp(millis)
+		retry.SetTimestamp(other)
+		stored, _ := FromRow(r.Row())
+		explicit, _ := FromExplicit(segment.Row{Time: r.Time, Txn: r.Explicit()})
+		if stored.Timestamp() != millis || explicit.Timestamp() != millis || !stored.SameContent(&retry) {
+			t.Errorf("timestamp %d became %+v and %+v", millis, stored, explicit)
+		}
+		if SumContents([]segment.Row{r.Row()}) != SumContents([]segment.Row{retry.Row()}) {
+			t.Error("a retry with another timestamp has another digest")
+		}
+		if other <= millis && records.LeastRowTime(other) > r.Time {
+			t.Errorf("a search from %d misses %d", other, millis)
+		}
+	})
 }

@@ -4,11 +4,12 @@ import "github.com/strandline/strandline/internal/base/records"
 
 // Pack compresses n records, whose times must be whole milliseconds.
 func Pack(codec records.Codec, n int, record func(i int) records.Record) *records.Packed {
-	p := &records.Packed{Codec: codec, BaseTime: records.Millis(record(0).Time)}
+	first := record(0)
+	p := &records.Packed{Codec: codec, BaseTime: first.Timestamp()}
 	var plain []byte
 	for i := range n {
 		r := record(i)
-		plain = records.AppendWire(plain, &r, records.Millis(r.Time)-p.BaseTime, int64(i))
+		plain = records.AppendWire(plain, &r, r.Timestamp()-p.BaseTime, int64(i))
 	}
 	data, err := new(records.Compressor).Compress(nil, codec, plain)
 	if err != nil {

@@ -32,15 +32,15 @@ export function entry(page, row, { topic, partition }) {
   const value = row.payload_null ? absent("null (tombstone)", "warn") : describe(row);
   const key = (Boolean(topic) || offset !== undefined) && part(row, "key"), headerCount = row.headers?.length ?? 0;
   const headers = (row.headers ?? []).slice(0, MAX_HEADERS).map((header) => [part(header, "key"), part(header, "value")]);
-  const untimed = key && time === -1;
+  const untimed = key && time === -1, distant = row.kafka_timestamp;
   const summary = h("summary", {},
     topic ? [h("span", { class: "partition muted" }, `${partition}`), h("span", { class: "offset" }, `${offset ?? "–"}`)] : h("span", { class: "position" }, pos),
-    h("time", { class: "muted" }, untimed ? "no timestamp" : timestamp(ts)), key && h("span", { class: "record-key" }, brief(key)),
+    h("time", { class: "muted" }, untimed ? "no timestamp" : distant ?? timestamp(ts)), key && h("span", { class: "record-key" }, brief(key)),
     h("span", { class: "line" }, brief(value)), headerCount > 0 && h("span", { class: "header-count muted" }, count(headerCount, "header")));
   const element = h("details", { class: "row" }, summary);
   const facts = () => {
     const [name, partition] = stream.split("/").slice(-2);
-    return note(untimed ? "No timestamp" : ts, offset !== undefined && [" · ", link(`Partition ${partition}, offset ${offset}`, "topic", { name, partition, offset })],
+    return note(untimed ? "No timestamp" : distant ? `Timestamp ${distant} (probably not in milliseconds)` : ts, offset !== undefined && [" · ", link(`Partition ${partition}, offset ${offset}`, "topic", { name, partition, offset })],
       topic && ` · position ${pos}`, txn && [" · txn ", h("bdi", {}, txn)], !page.limited && [" · ", link("Explain", "explain", { stream, pos })]);
   };
   const details = () => (key ? recordDetails(key, value, headers, headerCount - headers.length) : h("div", { class: "payload" }, value.expand()));
