@@ -125,6 +125,8 @@ func (a *assigner) start() {
 	jobs, abort := context.WithCancel(a.w.opts.task.Start(context.Background(), "assigner"))
 	loop, stop := context.WithCancel(jobs)
 	a.jobCtx, a.abort, a.stop = jobs, abort, stop
+	a.limits.heartbeats.Resume(loadBeat(a.w.opts))
+	a.jobs.Go(func() { a.saveBeats(a.w.opts.task.Start(loop, "heartbeat file")) })
 	go func() {
 		defer close(a.stopped)
 		a.run(loop)
@@ -185,7 +187,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 		})
 		// If this fails, the other writers delete the record.
 		_ = timeout.Do(ctx, assign.Heartbeat, func(ctx context.Context) error {
-			return a.update(ctx, catalog.StateChange{Key: assign.MemberPrefix + a.id, Expect: catalog.AnyVersion, Delete: true})
+			return a.limits.heartbeats.Send(ctx, catalog.StateChange{Key: assign.MemberPrefix + a.id, Delete: true})
 		})
 		err = errors.Join(err, a.lock.Close())
 	})

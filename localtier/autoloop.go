@@ -237,7 +237,7 @@ func (a *assigner) heartbeat(ctx context.Context) error {
 	put = a.self.Put()
 	a.beat = nil
 	sent := time.Now()
-	if err := a.update(ctx, put); err != nil {
+	if err := a.limits.heartbeats.Send(ctx, put); err != nil {
 		return fmt.Errorf("send the writer's heartbeat: %w", err)
 	}
 	a.beat, a.beatAt = put.Value, sent

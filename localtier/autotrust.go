@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier/internal/lease"
+	"github.com/strandline/strandline/localtier/internal/timeout"
 )
 
 // trust says whether a writer may rely on its claims without asking the catalog.
@@ -81,7 +82,9 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 	}
 	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
 	if preemptible && !a.awaitTrust(ctx) {
-		_, err = s.auto.checkClaim(ctx)
+		if _, err = s.auto.checkClaim(ctx); err == nil {
+			err = timeout.Do(ctx, catalogTimeout, a.limits.heartbeats.CompareIfOverdue)
+		}
 	}
 	if errors.Is(s.stoppedBy(), ErrFenced) {
 		return nil, nil

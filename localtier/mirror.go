@@ -16,11 +16,11 @@ import (
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 )
 
-func newMirrorSender(o Options) *mirroring.Sender {
+func newMirrorSender(o Options, heartbeats *lostcommits.Heartbeats) *mirroring.Sender {
 	cfg := o.Config
 	cfg.MaxBackoff = cfg.outageBackoff
 	sender := mirroring.NewSender(mirroring.SenderOptions{
-		Catalog: o.Catalog, Table: o.mirror, Classes: o.Classes, Witness: o.witness, Logger: o.Logger, Now: o.Now,
+		Catalog: o.Catalog, Table: o.mirror, Classes: o.Classes, Witness: o.witness, Heartbeats: heartbeats, Logger: o.Logger, Now: o.Now,
 		Rate: cfg.MirrorRate, MaxBytes: cfg.MirrorMax, MaxDelay: min(cfg.SharedWindow, DefaultSharedWindow), BatchWindow: cfg.WAL.BatchWindow,
 		Backoff: func(tries int, failed error) time.Duration { return backoff(cfg, tries, failed) },
 		NewKeyID: func() mirrortable.KeyID {

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
@@ -133,6 +135,8 @@ type limits struct {
 	spares  spareKeepers
 	mirror  *mirroring.Sender
 
+	heartbeats *lostcommits.Heartbeats // only an automatic writer sends any
+
 	topics  *partitions.Topics
 	windows *producers.Shared
 	indexes *indexBudget
@@ -141,7 +145,9 @@ type limits struct {
 
 func newLimits(o Options) *limits {
 	c := o.Config
-	l := &limits{uploads: newUploadBudget(c.Publishing), seals: sealing.NewBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating), mirror: newMirrorSender(o)}
+	l := &limits{uploads: newUploadBudget(c.Publishing), seals: sealing.NewBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating)}
+	l.heartbeats = lostcommits.NewHeartbeats(o.Catalog, cmp.Or(o.Address, o.Dir), o.Logger)
+	l.mirror = newMirrorSender(o, l.heartbeats)
 	if c.SharedWindow <= sealing.ShortWindow {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}

@@ -165,11 +165,15 @@ type ignoresOutage struct {
 }
 
 func (c *ignoresOutage) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	stored, err := c.StateStore.UpdateState(ctx, changes...)
-	if isHeartbeat(changes[0]) {
-		c.self, err = changes[0].Key, nil
+	if !isHeartbeat(changes[0]) {
+		return c.StateStore.UpdateState(ctx, changes...)
 	}
-	return stored, err
+	c.self, changes[0].Expect = changes[0].Key, catalog.AnyVersion
+	stored, err := c.StateStore.UpdateState(ctx, changes...)
+	if err != nil {
+		stored = []catalog.StateRecord{{Key: c.self}}
+	}
+	return stored, nil
 }
 
 func (c *ignoresOutage) Chains(ctx context.Context) ([]catalog.ChainRow, error) {

@@ -12,7 +12,7 @@
 //
 // The rule does not cover commits that were visible but never acknowledged. A lossless failover can
 // undo those, so code that acts on a read still binds itself to the session. A restored disk snapshot
-// looks like a restart, and only the witness or a writer's evidence reveals it.
+// looks like a restart, and only the witness or a writer's evidence, such as its Heartbeats, reveals it.
 //
 // Package catalogfailover changes the declaration.
 package lostcommits

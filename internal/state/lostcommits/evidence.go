@@ -13,6 +13,9 @@ import (
 // EventKind is the kind of the events that Report and Dismiss record.
 const EventKind = "lost-commits"
 
+// LogMessage is what a process logs when it finds a loss.
+const LogMessage = "the database lost commits that it had acknowledged; check its replication, and see strandline status"
+
 // Evidence records that the database lacked commits that it had acknowledged. Only the latest loss is
 // kept, and a rebuild drops it.
 type Evidence struct {

@@ -31,6 +31,9 @@ type MirrorMark struct {
 // ReadIn is the session in which InDoubt was decided.
 func (m MirrorMark) ReadIn() catalog.Session { return m.readIn }
 
+// PresumedComplete reports whether the session has changed, and the change is taken to have lost nothing.
+func (m MirrorMark) PresumedComplete() bool { return !m.InDoubt && m.Session != m.readIn }
+
 // Put is the change that stores the mark.
 func (m MirrorMark) Put() catalog.StateChange {
 	value, _ := json.Marshal(m) // no field can fail to encode

@@ -130,6 +130,6 @@ func (rs *Receipts) ReportLostInQuarantine(ctx context.Context, dir string, firs
 func (rs *Receipts) reportLoss(ctx context.Context, kind string, first, next segment.Seq) error {
 	from, to := segment.Pos{Epoch: rs.Chain.Epoch, Seq: first}, segment.Pos{Epoch: rs.Chain.Epoch, Seq: next - 1}
 	detail := fmt.Sprintf("writer %s found that the catalog lacked the %s rows %s to %s of shard %d", rs.Holder().Name(), kind, from, to, rs.Chain.Shard)
-	rs.Logger.Error("the database lost commits that it had acknowledged; check its replication, and see strandline status", "chain", rs.Chain.String(), "detail", detail)
+	rs.Logger.Error(lostcommits.LogMessage, "chain", rs.Chain.String(), "detail", detail)
 	return lostcommits.Report(ctx, rs.Catalog, detail)
 }

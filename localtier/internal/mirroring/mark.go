@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
@@ -14,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
@@ -52,7 +54,19 @@ func (m *Mark) earlierMarks(ctx context.Context) ([]stranded.MirrorMark, error) 
 	if m.MirrorTable.Known() != mirrortable.Enabled {
 		return nil, nil
 	}
-	return stranded.MirrorMarks(ctx, m.Catalog, m.Chain, m.Term())
+	found, err := stranded.MirrorMarks(ctx, m.Catalog, m.Chain, m.Term())
+	if err != nil || !slices.ContainsFunc(found, stranded.MirrorMark.PresumedComplete) {
+		return found, err
+	}
+	// The session may have changed since this writer's last heartbeat, which can disprove the presumption.
+	err = dbsession.Run(ctx, m.Catalog, func(ctx context.Context) (err error) {
+		if err := m.sender.Heartbeats.Compare(ctx); err != nil {
+			return err
+		}
+		found, err = stranded.MirrorMarks(ctx, m.Catalog, m.Chain, m.Term())
+		return err
+	})
+	return found, err
 }
 
 // SkipDoubtfulOffsets records an offset gap for each earlier owner whose mark is in doubt.

@@ -37,14 +37,15 @@ const (
 
 // SenderOptions are a Sender's dependencies and limits.
 type SenderOptions struct {
-	Catalog  shardenv.Catalog
-	Table    mirrortable.Store
-	Classes  objstore.Classes
-	Witness  *witness.Witness
-	Logger   *slog.Logger
-	Now      func() time.Time
-	NewKeyID func() mirrortable.KeyID
-	Backoff  func(tries int, failed error) time.Duration
+	Catalog    shardenv.Catalog
+	Table      mirrortable.Store
+	Classes    objstore.Classes
+	Witness    *witness.Witness
+	Heartbeats *lostcommits.Heartbeats
+	Logger     *slog.Logger
+	Now        func() time.Time
+	NewKeyID   func() mirrortable.KeyID
+	Backoff    func(tries int, failed error) time.Duration
 
 	Rate        int64         // bytes per second
 	MaxBytes    int64         // of unpublished pieces

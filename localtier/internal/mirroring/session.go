@@ -80,12 +80,17 @@ func (m *Sender) enterSession(ctx context.Context, shards []*Mirror) error {
 }
 
 // verifiedServer returns the database server, and fails unless the witness passes within its session.
+// It also reports lost heartbeats.
 func (m *Sender) verifiedServer(ctx context.Context) (lostcommits.Server, error) {
 	server, err := m.CurrentServer(ctx)
 	if err != nil {
 		return server, err
 	}
-	return server, m.Witness.Check(catalog.Within(ctx, server.Session))
+	ctx = catalog.Within(ctx, server.Session)
+	if err := m.Witness.Check(ctx); err != nil {
+		return server, err
+	}
+	return server, m.Heartbeats.Compare(ctx)
 }
 
 // witnessMarks stores the marks of shards that were taken while mirroring was off, and advances the
