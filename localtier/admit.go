@@ -25,6 +25,9 @@ func (s *shardLog) refusal() error {
 	if err := s.progress.refusal(); err != nil {
 		return err
 	}
+	if err := s.witness.Stale(); err != nil {
+		return err
+	}
 	if err := s.wal.Err(); err != nil {
 		return s.poisoned(err)
 	}
@@ -74,6 +77,9 @@ func (s *shardLog) leaseRefusalAt(now time.Time) error {
 // which it appends to `to`.
 func (s *shardLog) admit(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
 	if err := s.progress.refusal(); err != nil {
+		return nil, 0, err
+	}
+	if err := s.witness.Stale(); err != nil {
 		return nil, 0, err
 	}
 	frames, size, err := s.admitRows(to, q)

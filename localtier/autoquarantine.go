@@ -42,8 +42,8 @@ func awaitingSalvage(fsys wal.FS, dir string, now time.Time) (rows uint64, _ err
 		if p, err := readProgress(fsys, q.Dir); err == nil && p.Done && p.Verdict == v.ID {
 			continue
 		}
-		for _, l := range v.Left {
-			rows += l.salvageable()
+		if !v.isHeld(now) {
+			rows += v.rows()
 		}
 	}
 	return rows, err

@@ -2,7 +2,6 @@ package localtier
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -137,26 +136,33 @@ func (j *quarantineJudge) verdictOf(ctx context.Context, q Quarantine) (*verdict
 			return nil, err
 		}
 	}
-	unacknowledged, err := j.neverAcknowledged(ctx, q, row, dir, left)
+	found, err := j.findUnacknowledged(ctx, q, row, dir, left)
 	if err != nil {
 		return nil, fmt.Errorf("check whether the rows were acknowledged: %w", err)
 	}
-	return j.storeVerdict(ctx, q, left, unacknowledged || j.onlyImported(q, dir, left))
+	proven := found != nil && found.proven
+	if !proven && j.onlyImported(q, dir, left) {
+		found = &unacknowledged{proven: true}
+	}
+	return j.storeVerdict(ctx, q, left, found)
 }
 
-// storeVerdict reports and writes the verdict. It omits unacknowledged rows, so they are deleted like published ones.
-func (j *quarantineJudge) storeVerdict(ctx context.Context, q Quarantine, left []leftOver, unacknowledged bool) (_ *verdict, err error) {
+// storeVerdict reports and writes the verdict. It omits rows that are proven unacknowledged, so they are deleted like published ones.
+func (j *quarantineJudge) storeVerdict(ctx context.Context, q Quarantine, left []leftOver, found *unacknowledged) (_ *verdict, err error) {
 	v := &verdict{Version: verdictVersion, ID: uuid.New(), Since: j.Now().UTC(), Left: left}
-	if unacknowledged {
+	switch {
+	case found == nil:
+		err = j.auditAside(ctx, q, v)
+	case found.proven:
 		v.Left = []leftOver{}
 		err = j.auditUnacknowledged(ctx, q, left)
-	} else {
-		err = j.auditAside(ctx, q, v)
+	default:
+		err = j.beginHold(ctx, q, v, found.since)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if len(v.Left) == 0 {
+	if len(v.Left) == 0 || v.Hold != nil {
 		err = stranded.Resolve(ctx, statetable.Writable(j.Catalog), j.Chain, q.Writer)
 	} else {
 		err = j.reportUnmarked(ctx, q, left)
@@ -164,14 +170,10 @@ func (j *quarantineJudge) storeVerdict(ctx context.Context, q Quarantine, left [
 	if err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(v)
-	if err != nil {
-		return nil, err
-	}
 	// A crash before this: the same again, with a second audit record. After it: the
 	// verdict stands, and what it does not list is unlinked at the next start.
-	if err := wal.ReplaceFile(j.FS, filepath.Join(q.Dir, verdictFile), b); err != nil {
-		return nil, fmt.Errorf("write the verdict: %w", err)
+	if err := v.write(j.FS, q.Dir); err != nil {
+		return nil, err
 	}
 	return v, j.at(StepJudged)
 }
@@ -272,10 +274,7 @@ func (j *quarantineJudge) slotsOf(ctx context.Context, all []leftOver) (map[segm
 
 // auditAside records what is left where everybody looks.
 func (j *quarantineJudge) auditAside(ctx context.Context, q Quarantine, v *verdict) error {
-	var rows uint64
-	for _, l := range v.Left {
-		rows += l.salvageable()
-	}
+	rows := v.rows()
 	detail := fmt.Sprintf("the directory of writer %s was superseded; all its rows are in the log, so it was deleted", q.Writer)
 	if rows > 0 {
 		j.Logger.Warn("keeping quarantined rows, because they may have been acknowledged; see strandline quarantine ls", "rows", rows, "dir", q.Dir)

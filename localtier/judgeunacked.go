@@ -15,42 +15,53 @@ import (
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 )
 
-// neverAcknowledged reports whether it is certain that no client got an acknowledgement for the rows
-// that the log lacks. Apart from onlyImported, it is the only rule by which a writer deletes such rows.
+// unacknowledged says that no client appears to have got an acknowledgement for the rows that the log lacks.
+type unacknowledged struct {
+	// proven rows are deleted at once. The others are held.
+	proven bool
+	since  lostcommits.Server
+}
+
+// findUnacknowledged returns nil if the rows may have been acknowledged. Apart from onlyImported, it is
+// the only rule by which a writer deletes rows that the log lacks.
 //
 // A takeover publishes every row of the mirror and the bucket. So the others were not acknowledged if
-// each acknowledgement waited for one of the two, and neither has lost anything since.
-func (j *quarantineJudge) neverAcknowledged(ctx context.Context, q Quarantine, row catalog.ChainRow, dir surveyed, left []leftOver) (bool, error) {
+// each acknowledgement waited for one of the two, and neither has lost anything since. The proof is the
+// synced ackrecord.Record and an unchanged database session. The unsynced receipt can only keep rows.
+func (j *quarantineJudge) findUnacknowledged(ctx context.Context, q Quarantine, row catalog.ChainRow, dir surveyed, left []leftOver) (*unacknowledged, error) {
 	if len(left) == 0 || row.Rebuilt() {
-		return false, nil
+		return nil, nil
 	}
 	r, err := ackrecord.Read(j.FS, q.Dir)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	first, newest := left[0], dir.all[len(dir.all)-1]
 	if !r.Describes(dir.writer, newest.Term) || first.Base < r.From {
-		return false, nil
+		return nil, nil
 	}
 	if first.ID <= dir.checkpoint { // the bucket once had the row
-		return false, nil
+		return nil, nil
 	}
 	// These two cover an older release, or a copy of the directory, that acknowledged a retry locally.
 	if unmarked, err := marks.IsUnmarked(j.FS, q.Dir); unmarked || err != nil {
-		return false, err
+		return nil, err
 	}
 	state := statetable.Of(j.Catalog)
 	if suspected, err := stranded.Suspected(ctx, state, j.Chain, q.Writer); suspected || err != nil {
-		return false, err
+		return nil, err
 	}
 	if generation, err := catalog.Generation(ctx, state); generation != r.Generation || err != nil {
-		return false, err
+		return nil, err
 	}
-	if lost, err := lostcommits.Possible(ctx, j.Catalog, r.Server); lost || err != nil {
-		return false, err
+	if lost, err := j.lostFromMirror(ctx, q, first); lost || err != nil {
+		return nil, err
 	}
-	lost, err := j.lostFromMirror(ctx, q, first)
-	return !lost && err == nil, err
+	rule, err := lostcommits.Read(ctx, j.Catalog) // last, so that it covers the reads above
+	if err != nil || rule.Possible(r.Server) {
+		return nil, err
+	}
+	return &unacknowledged{proven: rule.Disproved(r.Server), since: r.Server}, nil
 }
 
 // lostFromMirror looks for the losses that lostcommits does not know of: one that only this directory's

@@ -78,9 +78,10 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 		running func(*fleet, *fleetWriter)
 		dead    func(*fleet, *shardLog)
 		kept    uint64
+		held    bool
 	}{
 		"crash":                {},
-		"lossless promotion":   {running: declare, dead: promote},
+		"lossless promotion":   {running: declare, dead: promote, kept: 1, held: true},
 		"undeclared promotion": {dead: promote, kept: 1},
 		"undeclared promotion long ago": {running: func(f *fleet, _ *fleetWriter) {
 			f.promoteDatabase()
@@ -120,7 +121,11 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 					c.dead(f, s)
 				}
 				f.start("b", stealing).kill()
-				f.expectRows(1, c.kept, f.start("a", stealing))
+				a = f.start("a", stealing)
+				f.expectRows(1, c.kept, a)
+				if c.kept > 0 {
+					f.expectReported(a, !c.held)
+				}
 			})
 		})
 	}
@@ -207,11 +212,9 @@ func TestMirroredRowsAreKeptIfTheDatabaseMayHaveLostThem(t *testing.T) {
 					switch database {
 					case "fails over":
 						f.promoteDatabase()
+						kept = 1
 					case "loses the row":
 						f.cat.Restore(before)
-						if receipt != "intact" {
-							noError(f.T, lostcommits.Report(f.Context(), f.cat, "another writer has noticed"))
-						}
 						published, kept = 2, 2
 					case "accepts the loss":
 						loss := mirror.Unrecoverable{Spans: []mirror.LostSpan{{Epoch: 1, First: 3, Last: 3}}}

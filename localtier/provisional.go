@@ -70,7 +70,7 @@ func readPending(fsys wal.FS, dir string) ackrecord.Pending {
 // isProvisional computes Quarantine.Provisional. The verdict may be nil.
 func isProvisional(fsys wal.FS, dir string, v *verdict, now time.Time) bool {
 	if v != nil {
-		return len(v.Left) == 0 && inGrace(v.Since, now)
+		return v.isHeld(now) || len(v.Left) == 0 && inGrace(v.Since, now)
 	}
 	return pendingInGrace(readPending(fsys, dir), now)
 }
@@ -88,12 +88,18 @@ func (s *shardLog) logSetAside(to string, provisional bool, why error) {
 // rejudgeEvery is how often a writer retries a verdict that an outage or a full disk prevented.
 const rejudgeEvery = 30 * time.Second
 
-// rejudgeLoop ensures that unacknowledged rows do not wait for a restart.
+// rejudgeLoop ensures that unacknowledged rows do not wait for a restart, and reviews held rows.
 func rejudgeLoop(ctx context.Context, o Options) {
 	o.Shards = nil // so that judgeOthers skips none
+	reviewHeld(ctx, o)
+	reviewed := time.Now()
 	wakeup.Poll{Every: rejudgeEvery}.Repeat(ctx, func() {
 		if o.witness.MinAck() != "" && awaitsVerdict(o) {
 			reconcileEnded(ctx, o)
+		}
+		if time.Since(reviewed) >= reviewEvery {
+			reviewed = time.Now()
+			reviewHeld(ctx, o)
 		}
 	})
 }

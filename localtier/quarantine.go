@@ -21,7 +21,7 @@ import (
 
 // quarantineDir holds, beside the shard directories, those that did not continue
 // their chain: <chain>.<writer uuid>.<n>. Nothing in it that may hold a row which the
-// chain does not have is ever deleted by us, unless that row was neverAcknowledged or an importer copies it again.
+// chain does not have is ever deleted by us, unless findUnacknowledged covers that row or an importer copies it again.
 const quarantineDir = "quarantine"
 
 // verdictFile says what of a quarantined directory the chain does not have. It is the
@@ -51,8 +51,11 @@ type Quarantine struct {
 	Damage string
 	// Provisional means that its writer is expected to delete it without help: it has nothing to
 	// salvage, or it was written under a minimum acknowledgement and is not judged yet. That lasts
-	// at most five minutes.
+	// at most five minutes, or until Expires.
 	Provisional bool
+	// Expires is when its writer deletes it, or zero for never. It is set if the rows were not
+	// acknowledged unless the database has lost commits unnoticed.
+	Expires time.Time
 }
 
 // verdict is the content of verdictFile.
@@ -61,6 +64,27 @@ type verdict struct {
 	ID      segment.UUID `json:"id"` // of this verdict: salvage.json is about it
 	Since   time.Time    `json:"since"`
 	Left    []leftOver   `json:"left"`
+	Hold    *verdictHold `json:"hold,omitempty"`
+	Erased  erasedRows   `json:"erased,omitempty"`
+}
+
+// rows counts what salvage would read.
+func (v *verdict) rows() (n uint64) {
+	for _, l := range v.Left {
+		n += l.salvageable()
+	}
+	return n
+}
+
+func (v *verdict) write(fsys wal.FS, dir string) error {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	if err := wal.ReplaceFile(fsys, filepath.Join(dir, verdictFile), b); err != nil {
+		return fmt.Errorf("write the verdict: %w", err)
+	}
+	return nil
 }
 
 const verdictVersion = 1
@@ -175,6 +199,9 @@ func describe(ctx context.Context, fsys wal.FS, q *Quarantine) error {
 	var left []leftOver
 	if v != nil {
 		q.Judged, q.Since, left = true, v.Since, v.Left
+		if v.Hold != nil {
+			q.Expires = v.Hold.Until
+		}
 		p, err := readProgress(fsys, q.Dir)
 		if err != nil {
 			return err

@@ -12,13 +12,16 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// asideBytes is how much lies in quarantine, whatever it is.
-func asideBytes(fsys wal.FS, dir string) (total int64, err error) {
+// asideBytes is how much lies in quarantine, except for held rows.
+func asideBytes(fsys wal.FS, dir string, now time.Time) (total int64, err error) {
 	entries, err := aside(fsys, dir)
 	if err != nil {
 		return 0, err
 	}
 	for _, q := range entries {
+		if v, err := readVerdict(fsys, q.Dir); err == nil && v.isHeld(now) {
+			continue
+		}
 		names, err := fsys.ReadDir(q.Dir)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -63,12 +66,13 @@ func (w *Writer) quarantineRefusal() error {
 }
 
 // Quarantined is how many bytes lie in quarantine, as of some seconds ago at most.
+// It omits the directories that expire by themselves.
 func (w *Writer) Quarantined() (int64, error) {
 	a := &w.aside
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if now := w.opts.Now(); a.asked.IsZero() || now.Sub(a.asked) >= asideEvery {
-		n, err := asideBytes(w.opts.fs(), w.opts.Dir)
+		n, err := asideBytes(w.opts.fs(), w.opts.Dir, now)
 		if err != nil {
 			return 0, fmt.Errorf("measure the quarantine: %w", err)
 		}

@@ -167,7 +167,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if v == nil {
 		return SalvageResult{}, fmt.Errorf("salvage %s: %w: start a writer on %s to determine which rows are missing from the log", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
 	}
-	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left, topics: salvageTopics{cat: o.Catalog}, targets: map[string]*compactedTarget{}, stillDeleted: map[string]bool{}}
+	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left, erased: v.Erased, topics: salvageTopics{cat: o.Catalog}, targets: map[string]*compactedTarget{}, stillDeleted: map[string]bool{}}
 	if job.progress, err = readProgress(o.FS, q.Dir); err != nil {
 		return SalvageResult{}, err
 	}
@@ -211,6 +211,7 @@ type salvageJob struct {
 	SalvageOptions
 	dir    string
 	left   []leftOver
+	erased erasedRows
 	filter *salvageFilter // nil without a catalog
 	finder *resentFinder  // likewise
 
@@ -358,6 +359,9 @@ func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 
 // sendLive sends the rows of a frame that are neither deleted nor resent.
 func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, err error) {
+	if j.erased.has(&f.Batch) {
+		return len(f.Rows), nil
+	}
 	var stream catalog.Stream
 	guarded := j.filter != nil && !j.IncludeDeleted
 	if guarded {
@@ -394,6 +398,10 @@ func (j *salvageJob) sendSkipped(ctx context.Context, f *leftFrame) error {
 	span := j.skipped[f.Stream]
 	first, last := max(f.First, span.First), min(f.Last(), span.Last)
 	if first > last {
+		return nil
+	}
+	if j.erased.has(&f.Batch) {
+		j.stillDeleted[f.Stream] = true
 		return nil
 	}
 	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {

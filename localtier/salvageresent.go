@@ -134,7 +134,7 @@ func (r *resentFinder) originOf(f *leftFrame) (o stranded.SalvageOrigin, ok bool
 }
 
 func (r *resentFinder) collect(_ context.Context, f *leftFrame) error {
-	if f.Producer == "" {
+	if f.Producer == "" || r.job.erased.has(&f.Batch) {
 		return nil
 	}
 	if r.pending[f.Stream] == nil {

@@ -83,6 +83,7 @@ func (s *shardLog) begin(row catalog.ChainRow, absorbed segment.ID, local []wal.
 
 // stop ends the shard's service for good: the first reason stays.
 func (s *shardLog) stop(err error) {
+	s.witness.Declare(err)
 	p := &s.progress
 	p.mu.Lock()
 	first := p.stopped == nil

@@ -17,7 +17,6 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -159,8 +158,8 @@ func (o Options) complete() (Options, error) {
 	if o.Topology.State != catalog.TopologyOpen {
 		return o, fmt.Errorf("%w: epoch %d is %s: open the writer on an open epoch", ErrInvalid, o.Topology.Epoch, o.Topology.State)
 	}
-	o.witness = witness.New(statetable.Of(o.Catalog), o.Classes)
 	o.latency = newWriterLatency(o)
+	o.witness = witness.Joined(o.Catalog, o.Classes)
 	if o.Auto && (o.Shards != nil || o.Steal) {
 		return o, fmt.Errorf("%w: Options.Auto cannot be combined with Shards or Steal", ErrInvalid)
 	}
@@ -245,6 +244,7 @@ func (w *Writer) Ready() error {
 // release. It is bounded by ctx; what could not be published stays in the
 // directories and is told as a *LeftError. The second Close does nothing.
 func (w *Writer) Close(ctx context.Context) error {
+	defer w.opts.witness.Withdraw()
 	defer w.limits.mirror.ProveCleanStop(ctx)
 	if w.auto != nil {
 		return w.auto.close(ctx)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +15,8 @@ import (
 
 // whatQuarantineIs is said in every help text that needs it.
 const whatQuarantineIs = "When a shard is taken over or its epoch is closed, the old writer may have acknowledged rows that it never uploaded. It " +
-	"moves them to DIR/writer/quarantine. They are not part of the log and are never deleted automatically."
+	"moves them to DIR/writer/quarantine. They are not part of the log and are never deleted automatically, " +
+	"except that rows which were probably not acknowledged expire after a week."
 
 func (a *app) quarantineCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
@@ -49,8 +51,11 @@ func (a *app) printQuarantine(list []localtier.Quarantine) error {
 		return a.printJSON(out)
 	}
 	rows := [][]string{{"DIRECTORY", "EPOCH", "SHARD", "ROWS", "BYTES", "STATE"}}
-	for _, q := range out {
+	for i, q := range out {
 		state := quarantineState(q.State)
+		if !q.Expires.IsZero() && !list[i].Salvaged {
+			state = "probably not acknowledged; held until " + q.Expires.Format(time.RFC3339)
+		}
 		if q.Damage != "" {
 			state += ": " + q.Damage
 		}

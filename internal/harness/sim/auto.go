@@ -104,6 +104,9 @@ func (c *assignmentChecker) ListState(ctx context.Context, prefix, after string,
 }
 
 func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	if len(changes) == 1 && isHeartbeat(changes[0]) {
+		return c.applyHeartbeat(ctx, changes[0])
+	}
 	if len(changes) != 1 || changes[0].Delete || !strings.HasPrefix(changes[0].Key, assign.ClaimPrefix) {
 		return c.Forwarder.UpdateState(ctx, changes...)
 	}

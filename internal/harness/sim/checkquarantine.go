@@ -9,7 +9,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-const rowsDiscarded = "unacknowledged rows deleted"
+const (
+	rowsDiscarded = "unacknowledged rows deleted"
+	rowsHeld      = "rows held for a week"
+)
 
 // discard is a range of rows that a writer deleted as never acknowledged.
 type discard struct {
@@ -67,6 +70,7 @@ func (k *checker) discardsJustified() {
 }
 
 // checkNothingQuarantined runs in the recommended configuration, after every writer has restarted.
+// It allows only rows that expire by themselves and are not reported.
 func (s *Sim) checkNothingQuarantined() error {
 	for _, name := range sortedKeys(s.machines) {
 		all, err := localtier.ListQuarantineOn(context.Background(), s.machines[name].disk, "/"+name)
@@ -74,6 +78,10 @@ func (s *Sim) checkNothingQuarantined() error {
 			return err
 		}
 		for _, q := range all {
+			if held := !q.Expires.IsZero() && q.Provisional; held {
+				s.cover.hitLocked(s, rowsHeld)
+				continue
+			}
 			s.check.violated(ruleUnattended, "no row was lost, and %s holds %d quarantined rows (judged: %t)", q.Dir, q.Rows, q.Judged)
 		}
 	}

@@ -35,6 +35,29 @@ func TestFalseLosslessDeclaration(t *testing.T) {
 	}
 }
 
+// The owner of the lost rows dies too, so the other writers' heartbeats are the first evidence.
+func TestFalseLosslessDeclarationWithADeadOwner(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs many simulations")
+	}
+	t.Parallel()
+	noticed := 0
+	for seed := range uint64(8) {
+		cfg := Default(seed + 1)
+		losesZone(&cfg)
+		synctest.Test(t, func(t *testing.T) {
+			r := Run(cfg)
+			if err := r.Err(); err != nil {
+				t.Error(err)
+			}
+			noticed += r.Coverage[heartbeatLost]
+		})
+	}
+	if noticed == 0 {
+		t.Error("no run lost a heartbeat")
+	}
+}
+
 func TestExemptionsAreDocumented(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/internals/simulator-exemptions.md")

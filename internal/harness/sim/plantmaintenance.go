@@ -7,9 +7,19 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/verbs"
 )
+
+// losesZone kills one of three writers with a database that loses commits, although it is declared lossless.
+func losesZone(cfg *Config) {
+	onlyTransactions(cfg)
+	failsOver(cfg)
+	cfg.lossless, cfg.auto, cfg.Writers, cfg.load.minAck = true, true, 3, minack.Mirrored
+	cfg.SegmentAge, cfg.load.diesWithCatalog = time.Minute, true
+	cfg.failoverAt, cfg.failoverSteps = "AppendMirror", 200 // enough for a heartbeat of every writer
+}
 
 // maintenancePlants are bugs that routine database maintenance reveals.
 func maintenancePlants() []Plant {
@@ -44,6 +54,11 @@ func maintenancePlants() []Plant {
 		}, func(cfg *Config) {
 			cfg.maintenance.restarts, cfg.maintenance.outage, cfg.txns.producers, cfg.txns.think = 2, 30*time.Second, 4, 10*time.Second
 		}),
+		{Name: "maintenance: lost heartbeats are not reported", Rules: []Rule{ruleUnreported}, tune: losesZone, plant: func(cfg *Config) {
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog {
+				return dropsState{verbs.Forward(c), statetable.SessionLoss}
+			}
+		}},
 		plant("reads are not confirmed", ruleStable, func(cfg *Config) { cfg.Hooks.UnconfirmedReads = true }, func(cfg *Config) {
 			cfg.maintenance.disconnects, cfg.txns.readers = 3, 2
 		}),

@@ -62,6 +62,8 @@ type process struct {
 	catalog catalog.Catalog
 	classes objstore.Classes
 	done    sync.WaitGroup
+
+	heartbeat atomic.Pointer[catalog.StateRecord] // the last that was acknowledged
 }
 
 // newBareProcess returns a process without a catalog or buckets.
@@ -83,7 +85,7 @@ func (s *Sim) newProcess(name string) (*process, error) {
 		}
 		set = append(set, store)
 	}
-	p.catalog = s.cfg.Hooks.above(p.name, newCatalog(p, s.cfg.Hooks.catalog(p.name, p.checkAssignment(s.db))))
+	p.catalog = s.cfg.Hooks.above(p.name, p.watchHeartbeats(newCatalog(p, s.cfg.Hooks.catalog(p.name, p.checkAssignment(s.db)))))
 	p.classes = objstore.Classes{string(segment.ClassStandard): set}
 	if !s.cfg.Hooks.NoJournal {
 		p.catalog = journal.New(p.guarded(p.catalog), p.classes).Catalog()

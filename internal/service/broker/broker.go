@@ -189,6 +189,14 @@ func (b *Broker) Stale() error {
 	return b.witness.Stale()
 }
 
+// CheckCatalog compares the catalog with the bucket's witness. If it is stale, that becomes the process's verdict.
+func (b *Broker) CheckCatalog(ctx context.Context) error {
+	if b.witness == nil {
+		return witness.New(b.State(), b.Parts().Classes).Check(ctx)
+	}
+	return b.witness.Check(ctx)
+}
+
 // Outcomes returns the process's cache of how Kafka transactions ended.
 func (b *Broker) Outcomes() *txn.Outcomes { return b.outcomes }
 

@@ -27,13 +27,15 @@ type Quarantine struct {
 	Damage   string        `json:"damage,omitempty"`
 	// Provisional means that the writer is expected to delete the directory without help.
 	Provisional bool `json:"provisional,omitempty"`
+	// Expires is when the writer deletes rows that were probably not acknowledged.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // QuarantineOf returns the form for output.
 func QuarantineOf(q *localtier.Quarantine) Quarantine {
 	out := Quarantine{
 		Dir: q.Dir, Epoch: q.Chain.Epoch, Shard: q.Chain.Shard, Writer: q.Writer,
-		Segments: q.Segments, Rows: q.Rows, Bytes: q.Bytes, State: "waits", Damage: q.Damage, Provisional: q.Provisional,
+		Segments: q.Segments, Rows: q.Rows, Bytes: q.Bytes, State: "waits", Damage: q.Damage, Provisional: q.Provisional, Expires: q.Expires,
 	}
 	switch {
 	case q.Damage != "":

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
@@ -124,8 +123,7 @@ func acceptFinished(ctx context.Context, all []*deletionProgress) {
 		return
 	}
 	// A catalog that has lost the mark looks the same.
-	b := over[0].broker
-	err := witness.New(b.State(), b.Parts().Classes).Check(ctx)
+	err := over[0].broker.CheckCatalog(ctx)
 	for _, d := range over {
 		d.err = err
 	}

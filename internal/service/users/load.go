@@ -80,7 +80,7 @@ func (s *Service) readCatalog(ctx context.Context, last loaded) (loaded, error) 
 	if next.generation, err = catalog.Generation(ctx, state); err != nil {
 		return loaded{}, err
 	}
-	return next, witness.New(state, s.broker.Parts().Classes).Check(ctx)
+	return next, s.broker.CheckCatalog(ctx)
 }
 
 func (s *Service) publish(next loaded) {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
@@ -38,11 +39,14 @@ func inspect(ctx context.Context, cat catalog.Catalog, dir string) (Verdict, str
 		return Keep, fmt.Sprintf("It holds %s that may not be in the bucket. Start a writer on it.", printable.Count(unpublished, "row"))
 	}
 	quarantine, listErr := localtier.ListQuarantine(ctx, dir)
+	var heldUntil string
 	for _, q := range quarantine {
 		switch {
 		case q.Damage != "":
 			return Keep, "It holds a damaged quarantine directory. Run with its --dir: strandline quarantine ls"
-		case q.Provisional:
+		case !q.Expires.IsZero() && !q.Salvaged:
+			heldUntil = max(heldUntil, q.Expires.Format(time.RFC3339))
+		case q.Provisional && !q.Salvaged:
 			err = errors.Join(err, fmt.Errorf("%s awaits cleanup; start and stop a writer on the volume", q.Dir))
 		case !q.Salvaged:
 			return Keep, holdsQuarantined
@@ -52,6 +56,9 @@ func inspect(ctx context.Context, cat catalog.Catalog, dir string) (Verdict, str
 	}
 	if err = errors.Join(err, listErr); err != nil {
 		return Unknown, "Its writer could not check it: " + err.Error()
+	}
+	if heldUntil != "" {
+		return Unknown, "It holds rows that were probably not acknowledged, until " + heldUntil + ". To check it after that, start and stop a writer on it."
 	}
 	return Safe, "Its writer stopped with every row in the bucket."
 }

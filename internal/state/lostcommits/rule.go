@@ -50,28 +50,12 @@ func Current(ctx context.Context, cat Catalog) (Server, error) {
 	return r.Server, err
 }
 
-// Possible is Rule.Possible for the current session. It costs one query while the session is unchanged.
-func Possible(ctx context.Context, cat Catalog, earlier Server) (bool, error) {
-	session, err := cat.Session(ctx)
-	if err != nil {
-		return true, err
-	}
-	if session == earlier.Session {
-		return false, nil
-	}
-	r, err := Read(ctx, cat)
-	if err != nil {
-		return true, err
-	}
-	return r.Possible(earlier), nil
-}
-
 // Possible reports whether the database may lack commits that an earlier server, or any since, acknowledged.
 func (r Rule) Possible(earlier Server) bool {
 	if earlier.Session == r.Server.Session {
 		return false
 	}
-	if r.lossFoundSince(earlier) {
+	if r.LossFoundSince(earlier) {
 		return true
 	}
 	switch changeBetween(earlier, r.Server) {
@@ -84,8 +68,16 @@ func (r Rule) Possible(earlier Server) bool {
 	}
 }
 
-// lossFoundSince ignores a dismissal, which ends the alert but brings back no commit.
-func (r Rule) lossFoundSince(earlier Server) bool {
+// Disproved reports whether it is certain that no commit was lost since an earlier server. Unlike
+// Possible, it relies on no declaration, and does not trust a restart, which may be a restored snapshot.
+func (r Rule) Disproved(earlier Server) bool {
+	sameRun := earlier.Session != "" && earlier.Session == r.Server.Session
+	return sameRun && r.evidence.FoundIn == earlier.LossFoundIn
+}
+
+// LossFoundSince reports whether a process has found a loss after an earlier server's session.
+// It ignores a dismissal, which ends the alert but brings back no commit.
+func (r Rule) LossFoundSince(earlier Server) bool {
 	found := r.evidence.FoundIn
 	return found != "" && found != earlier.Session && found != earlier.LossFoundIn
 }

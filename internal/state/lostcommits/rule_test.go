@@ -97,7 +97,8 @@ func TestPossible(t *testing.T) {
 		if err := json.Unmarshal(d.stored, &earlier); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := lostcommits.Possible(t.Context(), d, earlier); err != nil || got != want {
+		rule, err := lostcommits.Read(t.Context(), d)
+		if got := rule.Possible(earlier); err != nil || got != want {
 			t.Errorf("%s: got %v, %v; want %v", history, got, err, want)
 		}
 	}

@@ -79,6 +79,9 @@ const (
 	SessionLoss = Session + "-loss"
 )
 
+// SessionHeld is updated whenever a replaced writer's disk may begin to hold rows for a week.
+const SessionHeld = Session + "-held"
+
 // SessionDiscarded starts the keys of the terms whose mirrored rows accept-loss has deleted.
 const SessionDiscarded = Session + "-discarded/"
 

@@ -113,7 +113,11 @@ func (m MirrorMark) Retire(ctx context.Context, cat Catalog) error {
 	if m.InDoubt {
 		return report(ctx, cat, Failover{Holder: m.Holder, Mirrored: true}, unmark)
 	}
-	_, err := statetable.Writable(cat).UpdateState(ctx, unmark)
+	changes := []catalog.StateChange{unmark}
+	if m.PresumedComplete() {
+		changes = append(changes, NoteHeld()) // deletes from before the disk's return must reach its rows too
+	}
+	_, err := statetable.Writable(cat).UpdateState(ctx, changes...)
 	if errors.Is(err, catalog.ErrConflict) {
 		return nil // it is gone, or a later owner retires its replacement
 	}

@@ -19,6 +19,14 @@ const afterRebuild = 7 * 24 * time.Hour
 // afterDismissal is how long a dismissed disk has to return after all.
 const afterDismissal = 30 * 24 * time.Hour
 
+// HoldFor is how long a writer keeps quarantined rows that it presumes to be unacknowledged.
+const HoldFor = 7 * 24 * time.Hour
+
+// NoteHeld is the change that makes a disk outstanding for HoldFor, without reporting a failover.
+func NoteHeld() catalog.StateChange {
+	return catalog.StateChange{Key: statetable.SessionHeld, Value: []byte("{}"), Expect: catalog.AnyVersion}
+}
+
 // Dismiss is Resolve for a disk that an operator believes to be lost.
 func (f Failover) Dismiss(ctx context.Context, state catalog.StateStore) error {
 	if _, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildDismissed, Value: []byte(f.Writer.String()), Expect: catalog.AnyVersion}); err != nil {
@@ -76,8 +84,12 @@ func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, er
 		return o, err
 	}
 	dismissed, err := updatedAfter(ctx, state, statetable.RebuildDismissed, now.Add(-afterDismissal))
+	if err != nil {
+		return o, err
+	}
+	held, err := updatedAfter(ctx, state, statetable.SessionHeld, now.Add(-HoldFor))
 	o.replaced = rebuilt || len(failovers) > 0
-	o.exists = o.exists || o.replaced || dismissed
+	o.exists = o.exists || o.replaced || dismissed || held
 	return o, err
 }
 

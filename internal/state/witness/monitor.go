@@ -46,17 +46,22 @@ type Monitor struct {
 	reporting sync.Mutex
 	reported  map[segment.Chain]segment.Head // see Report
 
-	verdict           sync.Mutex
-	stale, incomplete error
-	pending           map[segment.Chain]*pendingSlot
+	stale    errorCell // the next conclusive scan replaces it
+	declared errorCell // see Declare
+
+	verdict    sync.Mutex
+	incomplete error
+	pending    map[segment.Chain]*pendingSlot
 }
 
 // NewMonitor returns a monitor that has checked nothing yet.
 func NewMonitor(cat Catalog, classes objstore.Classes) *Monitor {
-	return &Monitor{
+	m := &Monitor{
 		Witness: New(cat, classes), cat: cat, classes: classes, scanning: make(turn, 1),
 		verified: map[segment.Chain]segment.Head{}, pending: map[segment.Chain]*pendingSlot{},
 	}
+	m.process = m
+	return m
 }
 
 // Verify checks a whole catalog once, and also fails if slots are waiting to be replayed.
@@ -68,18 +73,11 @@ func Verify(ctx context.Context, cat Catalog, classes objstore.Classes) error {
 	return m.Err()
 }
 
-// Stale returns the last scan's error if it found that the catalog must be rebuilt.
-func (m *Monitor) Stale() error {
-	m.verdict.Lock()
-	defer m.verdict.Unlock()
-	return m.stale
-}
-
 // Err is Stale for readers, who must also fail while slots are waiting to be replayed.
 func (m *Monitor) Err() error {
 	m.verdict.Lock()
 	defer m.verdict.Unlock()
-	return cmp.Or(m.stale, m.incomplete)
+	return cmp.Or(m.Stale(), m.incomplete)
 }
 
 // Scan polls the witness and all chains. A scan that cannot complete keeps the previous verdict.
@@ -100,7 +98,8 @@ func (m *Monitor) scan(ctx context.Context, now time.Time, wanted func(segment.C
 	defer m.verdict.Unlock()
 	conclusive := err == nil || IsStale(err)
 	if conclusive {
-		m.stale, m.incomplete = err, nil
+		m.stale.set(err)
+		m.incomplete = nil
 	}
 	for _, t := range tails {
 		m.incomplete = cmp.Or(m.incomplete, t.Incomplete())

@@ -24,6 +24,8 @@ type Witness struct {
 	store *objstore.Store
 	turn  turn // held while advancing
 
+	process *Monitor // has the process's verdict; may be nil
+
 	hasState   atomic.Bool   // a state store has responded
 	rotates    atomic.Bool   // see Rotate
 	generation atomic.Uint32 // of the catalog's mark, when it was last read
@@ -104,11 +106,11 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 	case len(page.Records) > 0 && page.Records[0].Key == StateKey:
 		r.version = page.Records[0].Version
 		if r.Mark, err = Decode(page.Records[0].Value); err != nil {
-			return r, Stale("its witness record is corrupt")
+			return r, w.shareVerdict(Stale("its witness record is corrupt"))
 		}
 		w.generation.Store(r.Generation)
 	}
-	return r, compare(published, r.Mark)
+	return r, w.shareVerdict(compare(published, r.Mark))
 }
 
 // CompactedKey gets a new value whenever a topic becomes compacted. A rebuild drops it.
