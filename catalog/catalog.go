@@ -66,5 +66,5 @@ type Deployment interface {
 }
 
 // AuditKept is how many audit rows stay; at a few hundred bytes each they stay small
-// beside the refs.
+// beside the refs. A bounded number of older takeovers, losses and alarms is kept too.
 const AuditKept = 100_000

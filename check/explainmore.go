@@ -106,7 +106,7 @@ func (x *Explainer) uploads(ctx context.Context, f *KeyFacts) error {
 
 // The audit table is bounded; so are the pages that are read of it, and the rows kept.
 const (
-	auditPages = 100
+	auditPages = 300
 	auditKept  = 10
 )
 

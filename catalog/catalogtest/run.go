@@ -107,6 +107,7 @@ func Run(t *testing.T, open Open) {
 		{"Plan", testPlan},
 		{"PlanStreams", testPlanStreams},
 		{"AuditAll", testAuditAll},
+		{"EventRetention", testEventRetention},
 		{"PlanEpochs", testPlanEpochs},
 		{"PlanMiddle", testPlanMiddle},
 		{"PlanOlderKeeps", testPlanOlderKeeps},

@@ -149,5 +149,5 @@ func (c *Catalog) Audit(ctx context.Context, kind, subject, detail string) error
 func (t *tx) record(kind, subject, detail string) {
 	t.lastAudit++
 	t.audit.set(t.lastAudit, catalog.AuditRow{Seq: t.lastAudit, Time: t.now, Kind: kind, Subject: subject, Detail: detail})
-	t.audit.del(t.lastAudit - catalog.AuditKept)
+	t.expireEvents()
 }

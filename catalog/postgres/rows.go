@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -127,5 +128,10 @@ func (m *maybeStream) check() error {
 // come to be seen in the other order.
 func (t *tx) audit(kind, subject, detail string) {
 	t.exec("INSERT INTO audit (at, kind, subject, detail) VALUES ($1, $2, $3, $4)", column.Nanos(t.now), plain(kind), plain(subject), plain(detail))
-	t.exec("DELETE FROM audit WHERE seq <= (SELECT max(seq) FROM audit) - $1::int8", catalog.AuditKept)
+	t.expireEvents(1)
+}
+
+// expireEvents uses an array, so that concurrent transactions lock rows in the index's order.
+func (t *tx) expireEvents(added int) {
+	t.exec("DELETE FROM audit WHERE seq = ANY (ARRAY("+streambatch.ExpiredEventsQuery("$1::int8")+"))", added)
 }

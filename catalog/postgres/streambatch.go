@@ -83,13 +83,13 @@ func (d *DB) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
 		return nil
 	}
 	var kinds, subjects, details []string
-	for _, e := range events[:len(events)-1] {
+	for _, e := range events {
 		kinds, subjects, details = append(kinds, plain(e.Kind)), append(subjects, plain(e.Subject)), append(details, plain(e.Detail))
 	}
 	return d.write(ctx, "AuditAll", func(t *tx) error {
-		last, err := events[len(events)-1], t.know()
+		err := t.know()
 		t.exec("INSERT INTO audit (at, kind, subject, detail) SELECT $1::int8, * FROM unnest($2::text[], $3::text[], $4::text[])", column.Nanos(t.now), kinds, subjects, details)
-		t.audit(last.Kind, last.Subject, last.Detail) // it also deletes the oldest events
+		t.expireEvents(len(events))
 		return err
 	})
 }

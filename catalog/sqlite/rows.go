@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -108,10 +109,16 @@ func (t *tx) streamBy(where string, arg any) (s catalog.Stream, live segment.Pos
 }
 
 func (t *tx) audit(kind, subject, detail string) error {
-	if err := t.exec("INSERT INTO audit (time, kind, subject, detail) VALUES (?, ?, ?, ?)", column.Nanos(t.now), kind, subject, detail); err != nil {
-		return err
+	return t.auditAll([]catalog.AuditRow{{Kind: kind, Subject: subject, Detail: detail}})
+}
+
+func (t *tx) auditAll(events []catalog.AuditRow) error {
+	for _, e := range events {
+		if err := t.exec("INSERT INTO audit (time, kind, subject, detail) VALUES (?, ?, ?, ?)", column.Nanos(t.now), e.Kind, e.Subject, e.Detail); err != nil {
+			return err
+		}
 	}
-	return t.exec("DELETE FROM audit WHERE seq <= (SELECT MAX(seq) FROM audit) - ?", catalog.AuditKept)
+	return t.exec("DELETE FROM audit WHERE seq IN ("+streambatch.ExpiredEventsQuery("?1")+")", len(events))
 }
 
 // grace is how long whoever deletes has to wait, read in this transaction.

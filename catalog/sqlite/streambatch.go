@@ -62,12 +62,5 @@ func (d *DB) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) 
 
 // AuditAll is Audit for many events in one transaction.
 func (d *DB) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
-	return d.write(ctx, "AuditAll", func(t *tx) error {
-		for _, e := range events {
-			if err := t.audit(e.Kind, e.Subject, e.Detail); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return d.write(ctx, "AuditAll", func(t *tx) error { return t.auditAll(events) })
 }

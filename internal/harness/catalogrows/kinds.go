@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // Kind is a table's name, optionally followed by a space and a part of the table.
@@ -25,7 +25,7 @@ var history = map[Kind]bound{
 	lateChecks:          burnDelay{},
 	"state txn/aborts/": cleaningRounds{},
 	"state txn/hidden/": cleaningRounds{},
-	"audit":             atMost(catalog.AuditKept),
+	"audit":             atMost(streambatch.MaxEvents()),
 	"state volumes/":    atMost(256),
 	trimmedSlots:        mergedSlots{},
 	"term":              per{1, acquisition},

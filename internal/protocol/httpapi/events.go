@@ -52,11 +52,17 @@ func Events(ctx context.Context, cat catalog.Inspector, before int64, limit int)
 		high = min(high, before-1)
 	}
 	// The table is read forwards and its IDs can have gaps, so step back one window at a time.
+	// Old incidents can be millions of IDs apart, so the steps grow while their events fit into a window.
 	window := max(limit, DefaultPage)
-	for ; high >= oldest[0].Seq; high -= int64(window) {
-		rows, err := cat.AuditRows(ctx, max(0, high-int64(window)), window)
+	for step := int64(window); high >= oldest[0].Seq; {
+		low := max(0, high-step)
+		rows, err := cat.AuditRows(ctx, low, window)
 		if err != nil {
 			return page, err
+		}
+		if len(rows) == window && rows[window-1].Seq < high {
+			step /= 2
+			continue
 		}
 		for _, r := range slices.Backward(rows) {
 			if r.Seq > high {
@@ -68,6 +74,8 @@ func Events(ctx context.Context, cat catalog.Inspector, before int64, limit int)
 			}
 			page.Events = append(page.Events, Event{r.Seq, r.Time.UTC(), r.Kind, r.Subject, r.Detail})
 		}
+		high = low
+		step *= 2
 	}
 	return page, nil
 }

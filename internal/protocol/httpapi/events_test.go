@@ -23,7 +23,11 @@ func (a auditTable) AuditRows(_ context.Context, after int64, limit int) (out []
 }
 
 func TestEventsPageAcrossGaps(t *testing.T) {
-	for _, ids := range [][]int64{nil, {1}, {1, 2, 3, 4}, {500, 501, 600, 601, 602, 2000, 2100}} {
+	oldIncidents := []int64{7, 1 << 30}
+	for i := range int64(250) {
+		oldIncidents = append(oldIncidents, 1<<40+i)
+	}
+	for _, ids := range [][]int64{append(oldIncidents, 1<<50), nil, {1}, {1, 2, 3, 4}, {500, 501, 600, 601, 602, 2000, 2100}} {
 		for _, limit := range []int{1, 2, MaxPage} {
 			var got []int64
 			for before := int64(0); ; {

@@ -1,0 +1,53 @@
+package catalogtest
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/streambatch"
+)
+
+func testEventRetention(t *testing.T, open Open) {
+	if testing.Short() {
+		t.Skip("fills the event log")
+	}
+	w := NewWorld(t, open)
+	record := func(kind string, n int) {
+		for events := range slices.Chunk(slices.Repeat([]catalog.AuditRow{{Kind: kind}}, n), 5000) {
+			w.OK(auditAll(w, events))
+		}
+	}
+	record("takeover", 2)
+	record("user-set", 3)
+	record(catalog.AuditLoss, 1)
+	record("damage", streambatch.IncidentsKept+5)
+	record("routine", catalog.AuditKept+2000)
+	record("routine", 100)
+	w.OK(w.C.Audit(w.Ctx, "routine", "", ""))
+
+	kept := map[string]int{}
+	for after := int64(0); ; {
+		page, err := w.C.AuditRows(w.Ctx, after, 0)
+		w.OK(err)
+		if len(page) == 0 {
+			break
+		}
+		for _, e := range page {
+			kept[e.Kind]++
+			after = e.Seq
+		}
+	}
+	for kind, want := range map[string]int{"takeover": 2, "user-set": 0, catalog.AuditLoss: 1, "damage": streambatch.IncidentsKept, "routine": catalog.AuditKept} {
+		Equal(t, "events of the kind "+kind, kept[kind], want)
+	}
+}
+
+// auditAll keeps a batch together for the catalogs of a Twin, which would store one event at a time.
+func auditAll(w *World, events []catalog.AuditRow) error {
+	store := func(c catalog.Catalog) error { return streambatch.AuditAll(w.Ctx, c, events) }
+	if twin, ok := w.C.(*Twin); ok {
+		return do(twin, "AuditAll", store)
+	}
+	return store(w.C)
+}

@@ -1,0 +1,51 @@
+package streambatch
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+)
+
+// Every catalog keeps the newest catalog.AuditKept events. Of the older ones it keeps the newest
+// IncidentsKept of each kind of incident, so that only its own kind can displace an incident.
+const (
+	IncidentsKept = 10_000
+	// A write checks only the events that have just become old, and checkMargin more for concurrent
+	// writes. Once in fullCheckEvery events it checks all old ones, which is what expires incidents.
+	checkMargin    = 32
+	fullCheckEvery = 1000
+)
+
+// IncidentKinds lists the events that record a takeover, a loss, or what can explain one.
+func IncidentKinds() []string {
+	return []string{
+		"takeover", "fenced", "stranded", "quarantine", "dismissed", "delete-incomplete",
+		catalog.AuditLoss, "lost", "lost-commits", "rolled-back", "rebuild",
+		"void", "gone", "damage", "corruption", "bucket", "clock",
+	}
+}
+
+// MaxEvents is the most events that a catalog holds.
+func MaxEvents() int { return catalog.AuditKept + len(IncidentKinds())*IncidentsKept + fullCheckEvery }
+
+// OldEventsToCheck returns how many old events a write checks, newest first, after it has added some up to the ID last.
+func OldEventsToCheck(last int64, added int) int {
+	if last%fullCheckEvery < int64(added) {
+		return math.MaxInt32
+	}
+	return added + checkMargin
+}
+
+// ExpiredEventsQuery selects the IDs to delete after a write, in SQLite and PostgreSQL. added is the
+// placeholder for the number of new events. The limit is that of OldEventsToCheck.
+func ExpiredEventsQuery(added string) string {
+	return fmt.Sprintf(`SELECT seq FROM (
+	SELECT seq, kind, row_number() OVER (PARTITION BY kind ORDER BY seq DESC) AS nth FROM (
+		SELECT seq, kind FROM audit WHERE seq <= (SELECT max(seq) FROM audit) - %[2]d ORDER BY seq DESC
+		LIMIT CASE WHEN (SELECT max(seq) FROM audit) %% %[3]d < %[1]s THEN %[4]d ELSE %[1]s + %[5]d END
+	) AS checked
+) AS ranked WHERE nth > %[6]d OR kind NOT IN ('%[7]s')`,
+		added, catalog.AuditKept, fullCheckEvery, math.MaxInt32, checkMargin, IncidentsKept, strings.Join(IncidentKinds(), "', '"))
+}
