@@ -39,9 +39,12 @@ type conn struct {
 	// link is also the socket, if this writer serves a connection to a shard's port. Otherwise it is nil.
 	link *relay.Link
 
-	// reading ends when no more requests will be read. Handlers that are only waiting end with it.
+	// reading ends when no more requests will be read.
 	reading     context.Context
 	stopReading context.CancelCauseFunc
+	// waiting ends with reading, or when a drain begins. Handlers that are only waiting end with it.
+	waiting     context.Context
+	stopWaiting context.CancelFunc
 	// open ends when no more responses will be written.
 	open  context.Context
 	abort context.CancelFunc
@@ -52,6 +55,7 @@ type conn struct {
 	burst       burst
 	pipeline    pipeline
 	rehoming    rehoming
+	drain       drain
 	noted       sync.Once
 	anonymous   *time.Timer // closes the connection, unless the client authenticates first
 
@@ -101,6 +105,7 @@ func (s *Server) serveConn(stopping, aborting context.Context, socket net.Conn, 
 	c.host = acl.CanonicalHost(c.host) // with a zone, it would evade the ACLs that deny it
 	c.sasl.authenticated = s.opts.Tokens == nil
 	c.reading, c.stopReading = context.WithCancelCause(stopping)
+	c.waiting, c.stopWaiting = context.WithCancel(c.reading)
 	c.open, c.abort = context.WithCancel(aborting)
 	defer c.offsets.wait()
 	defer c.abort()
@@ -139,7 +144,8 @@ func (c *conn) serveRequests(requests io.Reader, chain []*x509.Certificate) {
 	if c.sasl.authenticated {
 		c.endAnonymity()
 	}
-	c.in = bufio.NewReader(requests)
+	c.drain.input = newReadAhead(requests)
+	c.in = bufio.NewReader(c.drain.input)
 	interrupted := make(chan struct{})
 	context.AfterFunc(c.reading, func() {
 		_ = c.socket.SetReadDeadline(time.Now()) // the read reports a closed socket
@@ -152,6 +158,7 @@ func (c *conn) serveRequests(requests io.Reader, chain []*x509.Certificate) {
 	close(c.tail)
 	responder.Wait()
 	<-interrupted
+	c.drain.finish()
 	relay.Linger(c.stream)
 }
 
@@ -227,7 +234,9 @@ func (c *conn) closeNow(cause error) {
 
 // write sends one response, which starts with its size.
 func (c *conn) write(key kmsg.Key, parts net.Buffers, limit time.Duration) {
-	if c.open.Err() != nil {
+	c.drain.writing.Lock()
+	defer c.drain.writing.Unlock()
+	if c.open.Err() != nil || c.drain.outputEnded {
 		return
 	}
 	_ = c.socket.SetWriteDeadline(time.Now().Add(limit))

@@ -20,7 +20,7 @@ func (c *conn) admit(id login.Identity) (err error) {
 	c.sasl.stopWatching, c.sasl.expires, err = c.server.logins.Admit(id, c.remote, func() {
 		c.sasl.revoked.Store(true)
 		c.closeAfterResponses(errRevoked)
-	})
+	}, c.beginDrain)
 	if err != nil {
 		return err
 	}

@@ -155,6 +155,9 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	if err != nil {
 		return h.malformed(err)
 	}
+	if !c.drain.admitProduce(req.acks) {
+		return nil
+	}
 	now := time.Now()
 	req.arrived = now
 	deadline := now.Add(req.timeout)

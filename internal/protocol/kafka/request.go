@@ -69,6 +69,9 @@ func (c *conn) readRequest() (done <-chan struct{}, _ error) {
 	case err != nil:
 		held.release()
 		return nil, err
+	case key != kmsg.Produce && !c.drain.admit(key):
+		held.release()
+		return nil, nil
 	case c.sasl.expectsBareToken():
 		held.shrink(decodedBytes(size, 0))
 		return c.queue(func() { defer held.release(); c.authenticateBare(body) }), nil
@@ -235,7 +238,7 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 func (c *conn) contextOf(req kmsg.Request) (context.Context, context.CancelFunc) {
 	switch req := req.(type) {
 	case *kmsg.FetchRequest, *kmsg.JoinGroupRequest, *kmsg.SyncGroupRequest:
-		return context.WithCancel(c.reading)
+		return context.WithCancel(c.waiting)
 	case *kmsg.ListOffsetsRequest:
 		if req.Version >= 10 { // kmsg invents a timeout for the others
 			return context.WithTimeout(c.open, requestTimeout(req.TimeoutMillis))
@@ -304,8 +307,13 @@ func (c *conn) respond(h header, resp kmsg.Response, of *call) {
 	if of == nil {
 		of = new(call)
 	}
-	if c.sasl.revoked.Load() && !survivesRevocation(h.key) {
+	switch {
+	case survivesRevocation(h.key):
+		defer c.drain.noteResponse()
+	case c.sasl.revoked.Load():
 		c.closeNow(errRevoked)
+		return
+	case c.drain.hasBegun():
 		return
 	}
 	frame := binary.BigEndian.AppendUint32(slices.Grow(of.frame, 128)[:4], uint32(h.correlationID))

@@ -28,6 +28,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Tokens makes clients authenticate. The broker must authorise with the same tokens.
 	Tokens login.Tokens
+	// KeepSessions leaves a user's connections open when its password is replaced.
+	KeepSessions bool
 	// Issuer enables OAUTHBEARER. It needs Tokens.
 	Issuer login.Issuer
 	TLS    *tls.Config
@@ -82,6 +84,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	s.portWarning.Interval = time.Minute
 	s.rehomeNotice.Interval = time.Minute
 	s.logins = login.New(services.Broker.Directory(), o.Tokens, o.Issuer)
+	s.logins.KeepSessions = o.KeepSessions
 	s.codecs.Limit = usualBatchBytes
 	for _, a := range table() {
 		s.apis[a.key] = a

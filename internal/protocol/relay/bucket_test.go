@@ -294,3 +294,16 @@ func TestUnfinishedAnonymousRequestsDoNotStopRelaying(t *testing.T) {
 		z.want(1, 1, 0)
 	})
 }
+
+func TestRequestsInAWindowOutlastTheOwnersOutput(t *testing.T) {
+	t.Parallel()
+	inZones(t, func(t *testing.T, z *zones) {
+		z.makeBusy(0)
+		c := z.start(flow{to: 1, sizes: repeated(4, paysAlone), every: testWindow / 10})
+		time.Sleep(testWindow / 4)
+		if err := EndOutput(c.owner); err != nil {
+			t.Error(err)
+		}
+		z.want(1, 1, 0)
+	})
+}

@@ -33,16 +33,20 @@ func (ls *Links) Carry(ctx, stopping context.Context, client, owner net.Conn, p 
 	defer c.abort()
 	defer context.AfterFunc(ctx, c.abort)()
 	defer context.AfterFunc(stopping, c.stopReading)()
-	requests := make(chan error, 1)
+	var requestErr error
+	passed := make(chan struct{})
 	go func() {
-		err := c.passRequests(stopping)
+		defer close(passed)
+		requestErr = c.passRequests(stopping)
 		_ = c.endRequests() // reading the responses reports a broken hop
-		requests <- err
 	}()
 	err := c.passResponses()
+	if errors.Is(err, io.EOF) {
+		c.awaitLastRequests(passed)
+	}
 	c.stopReading()
 	closeSocket(owner)
-	requestErr := <-requests
+	<-passed
 	Linger(c.client)
 	switch {
 	case ctx.Err() != nil:
@@ -53,6 +57,16 @@ func (ls *Links) Carry(ctx, stopping context.Context, client, owner net.Conn, p 
 		return nil
 	}
 	return err
+}
+
+// awaitLastRequests passes on the end of the owner's output. The owner may still store the records
+// that the client has sent with acks=0.
+func (c *carrier) awaitLastRequests(passed <-chan struct{}) {
+	_ = closeWrite(c.client) // a client that is gone may have left requests too
+	select {
+	case <-passed:
+	case <-time.After(DrainTime(c.sender != nil)):
+	}
 }
 
 func (c *carrier) abort() {

@@ -23,3 +23,20 @@ func Linger(conn net.Conn) {
 	_ = socket.SetReadDeadline(time.Now().Add(lingerTime))
 	_, _ = io.Copy(io.Discard, socket)
 }
+
+// DrainTime is how long a client's last requests may take to reach an owner that is ending its session.
+// Together with the poll for changed passwords, it must stay below the 5 seconds promised for a revocation.
+func DrainTime(throughBucket bool) time.Duration {
+	if throughBucket {
+		return 2*time.Second + uploadTimeout
+	}
+	return 2 * time.Second
+}
+
+// EndOutput tells the client that no more responses follow. Its requests can still be read.
+func EndOutput(conn net.Conn) error {
+	if link, ok := conn.(*Link); ok && link.UsesBucket() {
+		return link.sender.closeWrite()
+	}
+	return closeWrite(conn)
+}

@@ -10,20 +10,22 @@ import (
 type watch struct {
 	credential CredentialVersion
 	revoked    func()
+	replaced   func() // nil once it was called
 }
 
 // Admit begins the session of the client at a HOST:PORT. Until stop is called, it calls revoked once
-// if the identity's token or credential stops being valid. revoked must not block or call the
-// service. expires is zero for a session without an end.
+// if the identity's token or credential stops being valid. If the session must end only because its
+// password was replaced, it calls replaced instead, and revoked may still follow. Neither may block or
+// call the service. expires is zero for a session without an end.
 //
 // The expiry of an OAuth token is not reported. Clients renew a session only when they have a request
 // to send, so the caller keeps the connection and checks Identity.Expired before each request.
-func (s *Service) Admit(id Identity, from string, revoked func()) (stop func(), expires time.Time, err error) {
+func (s *Service) Admit(id Identity, from string, revoked, replaced func()) (stop func(), expires time.Time, err error) {
 	switch {
 	case id.Principal == "" && s.tokens != nil:
 		return s.tokens.Connect(id.Token, from, revoked)
 	case id.Credential != CredentialVersion{}:
-		stop, err = s.addWatch(&watch{id.Credential, revoked})
+		stop, err = s.addWatch(&watch{id.Credential, revoked, replaced})
 		return stop, time.Time{}, err
 	}
 	return func() {}, id.Expires, nil
@@ -67,9 +69,15 @@ func (s *Service) revokeReplaced() {
 	}
 	s.passwords.forgetReplaced(snapshot)
 	for w := range s.watches {
-		if !w.credential.isIn(snapshot) {
+		fate := w.credential.fateIn(snapshot)
+		staysOpen := fate == unchanged || fate == replaced && s.KeepSessions
+		switch {
+		case fate == deleted:
 			delete(s.watches, w)
 			w.revoked()
+		case !staysOpen && w.replaced != nil:
+			w.replaced()
+			w.replaced = nil
 		}
 	}
 }

@@ -13,12 +13,36 @@ import (
 type CredentialVersion struct {
 	ID     acl.CredentialID
 	Digest [sha256.Size]byte
+	// Lineage and ImpliedLineage are those of the acl.Credential. A replacement has one of them.
+	Lineage, ImpliedLineage uint64
 }
 
-func (v CredentialVersion) isIn(snapshot *acl.Snapshot) bool {
-	stored, ok := snapshot.Credentials[v.ID]
-	return ok && sha256.Sum256(stored.StoredKey) == v.Digest
+// fate is what has happened to a version of a credential.
+type fate int
+
+const (
+	unchanged fate = iota
+	replaced
+	replacedOrRecreated // by release 0.5.0, which does not record the difference
+	deleted             // and possibly created again
+)
+
+func (v CredentialVersion) fateIn(snapshot *acl.Snapshot) fate {
+	stored, exists := snapshot.Credentials[v.ID]
+	hasLineage := stored.Lineage != 0
+	recreated := hasLineage && stored.Lineage != v.Lineage && stored.Lineage != v.ImpliedLineage
+	switch {
+	case !exists || recreated:
+		return deleted
+	case sha256.Sum256(stored.StoredKey) == v.Digest:
+		return unchanged
+	case hasLineage:
+		return replaced
+	}
+	return replacedOrRecreated
 }
+
+func (v CredentialVersion) isIn(snapshot *acl.Snapshot) bool { return v.fateIn(snapshot) == unchanged }
 
 // credential is what a login is checked against: a stored credential or a decoy.
 type credential struct {
@@ -38,7 +62,7 @@ func (e *Exchange) lookUp(snapshot *acl.Snapshot, id acl.CredentialID) credentia
 }
 
 func (c credential) version() CredentialVersion {
-	return CredentialVersion{ID: c.id, Digest: sha256.Sum256(c.StoredKey)}
+	return CredentialVersion{ID: c.id, Digest: sha256.Sum256(c.StoredKey), Lineage: c.Lineage, ImpliedLineage: c.ImpliedLineage()}
 }
 
 func (c credential) identity(m Mechanism) *Identity {

@@ -58,6 +58,9 @@ func (id Identity) Expired() bool { return !id.Expires.IsZero() && !time.Now().B
 
 // Service authenticates the clients of one writer. It is safe for concurrent use.
 type Service struct {
+	// KeepSessions leaves sessions open when their password is replaced. Set it before Run.
+	KeepSessions bool
+
 	directory *acl.Directory
 	tokens    Tokens
 	issuer    Issuer

@@ -179,7 +179,7 @@ func TestRevocation(t *testing.T) {
 		go s.Run(t.Context())
 		for user := range users {
 			id := must(attempt{user: user, password: "old"}.run(t.Context(), s, Plain))
-			stop, _, err := s.Admit(*id, testFrom, func() { revoked[user]++ })
+			stop, _, err := s.Admit(*id, testFrom, func() { revoked[user]++ }, func() { revoked[user+", gracefully"]++ })
 			must(0, err)
 			if user == "left" {
 				stop()
@@ -198,10 +198,10 @@ func TestRevocation(t *testing.T) {
 			t.Error("the cached password still works")
 		}
 		synctest.Wait()
-		if !maps.Equal(revoked, map[string]int{"changed": 1, "deleted": 1}) || len(s.passwords.verified) != 1 {
+		if !maps.Equal(revoked, map[string]int{"changed, gracefully": 1, "deleted": 1}) || len(s.passwords.verified) != 1 {
 			t.Errorf("revoked %v, and %d passwords are cached", revoked, len(s.passwords.verified))
 		}
-		if _, _, err := s.Admit(*late, testFrom, nil); !errors.Is(err, ErrUnavailable) {
+		if _, _, err := s.Admit(*late, testFrom, nil, nil); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("a login that overlapped the change: %v", err)
 		}
 	})

@@ -10,13 +10,14 @@ import (
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/witness"
 )
 
-// editFunc applies a request, and returns its events. It runs again after a conflict.
+// editFunc applies a request, and returns an event for each change that it made. It runs again after a conflict.
 type editFunc func(*acl.Edit) ([]broker.Outcome, error)
 
 // change returns once an edit is in the catalog and the journal, and in effect in this process.
-// It also writes if the edit changes nothing, because an earlier attempt may have left its change in the catalog only.
+// An edit that changes nothing writes nothing, unless an earlier attempt has left its change in the catalog only.
 func (s *Session) change(ctx context.Context, apply editFunc) error {
 	if err := s.checkWritable(ctx); err != nil {
 		return err
@@ -37,6 +38,10 @@ func (s *Session) change(ctx context.Context, apply editFunc) error {
 		// This revision builds on all earlier ones, so its entry includes those that may have none.
 		return journal.Resume(ctx, s.caller.State(), statetable.IsKafkaAccess)
 	})
+	if err == nil && len(events) == 0 {
+		// A catalog that has lost commits may only seem to have the requested state.
+		err = witness.New(s.caller.State(), s.service.broker.Parts().Classes).Check(ctx)
+	}
 	if err == nil {
 		_, err = s.service.load(ctx)
 	}
@@ -81,7 +86,7 @@ func (s *Session) tryCommit(ctx context.Context, apply editFunc) ([]broker.Outco
 	}
 	edit := acl.Edit{Base: stored}
 	events, err := apply(&edit)
-	if err != nil {
+	if err != nil || len(events) == 0 {
 		return nil, err
 	}
 	changes, err := edit.Changes()

@@ -42,7 +42,7 @@ func (s *Session) AlterCredentials(ctx context.Context, changes []CredentialChan
 		results = checkChanges(e.Base, changes)
 		for i := range changes {
 			if c := &changes[i]; results[c.User] == nil {
-				events = append(events, c.apply(e))
+				events = append(events, c.apply(e)...)
 			}
 		}
 		return events, nil
@@ -87,13 +87,16 @@ func (c *CredentialChange) check(stored *acl.Stored) error {
 	return nil
 }
 
-func (c *CredentialChange) apply(e *acl.Edit) broker.Outcome {
+// apply returns no event if the credential is stored already.
+func (c *CredentialChange) apply(e *acl.Edit) []broker.Outcome {
 	if c.Delete {
 		e.RemoveCredential(c.CredentialID)
-		return credentialEvent(eventUserDelete, "deleted", c.CredentialID)
+		return []broker.Outcome{credentialEvent(eventUserDelete, "deleted", c.CredentialID)}
 	}
-	e.SetCredential(c.CredentialID, c.derive())
-	return credentialEvent(eventUserSet, "set", c.CredentialID)
+	if !e.SetCredential(c.CredentialID, c.derive()) {
+		return nil
+	}
+	return []broker.Outcome{credentialEvent(eventUserSet, "set", c.CredentialID)}
 }
 
 // derive computes the keys of RFC 5802. The salted password is not kept, because it suffices to log in.

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -53,8 +54,21 @@ func (e *Edit) Remove(b Binding) bool {
 	return found
 }
 
-// SetCredential adds or replaces a credential.
-func (e *Edit) SetCredential(id CredentialID, c Credential) { e.page(id.page()).credentials[id] = c }
+// SetCredential adds or replaces a credential, and reports whether it differs from the stored one.
+func (e *Edit) SetCredential(id CredentialID, c Credential) bool {
+	current := cmp.Or(e.changed[id.page()], &e.Base.pages[id.page()])
+	old, exists := current.credentials[id]
+	switch {
+	case !exists:
+		c.Lineage = e.Base.Revision() + 1
+	case old.hasKeysOf(c):
+		return false
+	default:
+		c.Lineage = cmp.Or(old.Lineage, old.ImpliedLineage())
+	}
+	e.page(id.page()).credentials[id] = c
+	return true
+}
 
 // RemoveCredential deletes a credential, if it exists.
 func (e *Edit) RemoveCredential(id CredentialID) { delete(e.page(id.page()).credentials, id) }

@@ -19,6 +19,7 @@ const (
 	pagesPerKind = 64
 	pageCount    = 2 * pagesPerKind
 	pageFormat   = 1
+	lineageBytes = 8
 )
 
 // page is one state record. The first pagesPerKind have bindings, and the others have credentials.
@@ -55,10 +56,18 @@ func (p *page) encode() []byte {
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(p.credentials), CredentialID.Compare) {
 		c := p.credentials[id]
-		out = binary.BigEndian.AppendUint32(append(out, byte(id.Mechanism)), uint32(c.Iterations))
-		out = appendFields(out, []byte(id.User), c.Salt, c.StoredKey, c.ServerKey)
+		if c.Lineage != 0 {
+			// Release 0.5.0 refuses new fields, but ignores all except the last entry of an ID.
+			out = appendCredential(out, id, Credential{Salt: binary.BigEndian.AppendUint64(nil, c.Lineage)})
+		}
+		out = appendCredential(out, id, c)
 	}
 	return out
+}
+
+func appendCredential(out []byte, id CredentialID, c Credential) []byte {
+	out = binary.BigEndian.AppendUint32(append(out, byte(id.Mechanism)), uint32(c.Iterations))
+	return appendFields(out, []byte(id.User), c.Salt, c.StoredKey, c.ServerKey)
 }
 
 func appendBinding(out []byte, b Binding) []byte {
@@ -86,6 +95,9 @@ func decodePage(index int, value []byte) (page, error) {
 			continue
 		}
 		id, c := r.credential()
+		if lineage := p.credentials[id].Salt; len(lineage) == lineageBytes {
+			c.Lineage = binary.BigEndian.Uint64(lineage)
+		}
 		p.credentials[id] = c
 	}
 	if r.failed || !slices.IsSortedFunc(p.bindings, Binding.Compare) {

@@ -86,13 +86,16 @@ func TestLoadNeedsEveryPage(t *testing.T) {
 const (
 	goldenBindings    = "\x01\x02\x03\x03\x03\x00\x01t\x00\x06User:a\x00\x01*"
 	goldenCredentials = "\x01\x02\x00\x00\x10\x00\x00\x01u\x00\x01s\x00\x01k\x00\x01v"
+	goldenLineage     = "\x01\x02\x00\x00\x00\x00\x00\x01u\x00\x08\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00" +
+		"\x02\x00\x00\x10\x00\x00\x01u\x00\x01s\x00\x01k\x00\x01v"
 )
 
 func TestStoredFormat(t *testing.T) {
 	b, id := readOf("t", Literal), CredentialID{"u", SHA512}
 	for want, p := range map[string]page{
 		goldenBindings:    {bindings: []Binding{b}},
-		goldenCredentials: {credentials: map[CredentialID]Credential{id: {4096, []byte("s"), []byte("k"), []byte("v")}}},
+		goldenCredentials: {credentials: map[CredentialID]Credential{id: {4096, []byte("s"), []byte("k"), []byte("v"), 0}}},
+		goldenLineage:     {credentials: map[CredentialID]Credential{id: {4096, []byte("s"), []byte("k"), []byte("v"), 7}}},
 	} {
 		if got := p.encode(); string(got) != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -107,6 +110,7 @@ func TestStoredFormat(t *testing.T) {
 func FuzzStoredRecords(f *testing.F) {
 	f.Add([]byte(goldenBindings))
 	f.Add([]byte(goldenCredentials))
+	f.Add([]byte(goldenLineage))
 	f.Add(index{}.next().encode())
 	f.Fuzz(func(t *testing.T, value []byte) {
 		if x, err := decodeIndex(value); err == nil && len(value) > 0 && !bytes.Equal(x.encode()[2:], value[2:]) {
