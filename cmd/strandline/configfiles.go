@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 	"github.com/strandline/strandline/internal/protocol/tlsfiles"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/login/oauth"
 	"github.com/strandline/strandline/internal/service/node"
 )
 
@@ -37,6 +38,9 @@ func fileChecks() []fileCheck {
 		{flags: []string{"client-cert", "client-key"}, load: pair},
 		one("tls-client-ca", tlsfiles.CheckAuthorities),
 		one("kafka-client-ca", tlsfiles.CheckAuthorities),
+		one("kafka-oidc-keys", func(v string) error { return oauth.Config{Keys: v}.CheckFiles() }),
+		one("kafka-oidc-keys-token-from", func(v string) error { return oauth.Config{TokenFile: v}.CheckFiles() }),
+		one("kafka-oidc-ca", func(v string) error { return oauth.Config{CAFile: v}.CheckFiles() }),
 		one("ca", tlsfiles.CheckAuthorities),
 		{flags: []string{"store"}, load: node.CheckStoreFiles},
 		one("schema-registry", checkRegistryCA),

@@ -114,6 +114,7 @@ func (s *service) newKafkaServer(httpAddress string) (_ *kafka.Server, err error
 	o := kafka.Options{Logger: s.log, Memory: s.bodies.Pool(), Heap: memlimit.Current(), Relay: s.relay}
 	if tokens := s.around.access.tokens; tokens != nil {
 		o.Tokens = tokens
+		o.KeepSessions = s.flags.kafka.login.keepSessions
 	}
 	if files := s.around.access.tls; files != nil {
 		o.TLS = files.Kafka()

@@ -20,6 +20,7 @@ const defaultOIDCClaim = "sub"
 // kafkaLoginFlags let Kafka clients authenticate with certificates and OAuth. SCRAM needs no flag.
 type kafkaLoginFlags struct {
 	principalRules string
+	keepSessions   bool
 	oidc           oauth.Config
 }
 
@@ -30,6 +31,11 @@ func (k *kafkaLoginFlags) register(f *pflag.FlagSet, files *tlsfiles.Config) {
 	f.StringVar(&k.oidc.Issuer, "kafka-oidc-issuer", "", "let Kafka clients log in with OAUTHBEARER tokens from the OpenID Connect issuer at this URL")
 	f.StringSliceVar(&k.oidc.Audience, "kafka-oidc-audience", nil, "accepted audiences of OAUTHBEARER tokens, separated by commas; required with --kafka-oidc-issuer")
 	f.StringVar(&k.oidc.Claim, "kafka-oidc-claim", defaultOIDCClaim, "claim of an OAUTHBEARER token that names the user")
+	f.StringSliceVar(&k.oidc.AudienceClaims, "kafka-oidc-audience-claim", nil, "claims of an OAUTHBEARER token that may hold the audience, separated by commas (default: aud)")
+	f.StringVar(&k.oidc.Keys, "kafka-oidc-keys", "", "URL or file of the issuer's JSON Web Key Set; reloaded every minute (default: found by discovery)")
+	f.StringVar(&k.oidc.TokenFile, "kafka-oidc-keys-token-from", "", "file with a bearer token for the URL in --kafka-oidc-keys; read for each request")
+	f.StringVar(&k.oidc.CAFile, "kafka-oidc-ca", "", "PEM file with the CAs of the issuer and of its keys' URL; read for each request (default: the system's CAs)")
+	f.BoolVar(&k.keepSessions, "kafka-keep-sessions", false, "leave a Kafka user's connections open when its password is replaced; deleting the credential still closes them")
 }
 
 // validate reports every fault at once. It does not contact the issuer.
@@ -54,6 +60,11 @@ func (k *kafkaLoginFlags) validate(listening bool, access *accessFlags) error {
 	needs(issuer, listener, tokens, audience)
 	needs(audience, issuer)
 	needs(flag{"--kafka-oidc-claim", k.oidc.Claim != "" && k.oidc.Claim != defaultOIDCClaim}, issuer)
+	needs(flag{"--kafka-oidc-audience-claim", len(k.oidc.AudienceClaims) > 0}, issuer)
+	needs(flag{"--kafka-oidc-keys", k.oidc.Keys != ""}, issuer)
+	needs(flag{"--kafka-oidc-keys-token-from", k.oidc.TokenFile != ""}, issuer)
+	needs(flag{"--kafka-oidc-ca", k.oidc.CAFile != ""}, issuer)
+	needs(flag{"--kafka-keep-sessions", k.keepSessions}, listener, tokens)
 	if issuer.set && audience.set {
 		_, err := k.newVerifier(nil)
 		errs = append(errs, err)
@@ -73,11 +84,7 @@ func (k *kafkaLoginFlags) parseRules() (certname.Rules, error) {
 func (k *kafkaLoginFlags) newVerifier(log *slog.Logger) (*oauth.Verifier, error) {
 	cfg := k.oidc
 	cfg.Logger = log
-	verifier, err := oauth.New(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("--kafka-oidc-issuer, --kafka-oidc-audience: %w", err)
-	}
-	return verifier, nil
+	return oauth.New(cfg)
 }
 
 func (s *service) enableCertificateLogins(o *kafka.Options) error {
@@ -101,6 +108,9 @@ func (s *service) enableCertificateLogins(o *kafka.Options) error {
 func (s *service) enableOAuthLogins(o *kafka.Options) error {
 	if s.flags.kafka.login.oidc.Issuer == "" {
 		return nil
+	}
+	if err := s.flags.kafka.login.oidc.CheckFiles(); err != nil {
+		return err
 	}
 	verifier, err := s.flags.kafka.login.newVerifier(s.log)
 	if err != nil {

@@ -17,8 +17,9 @@ const (
 mirror: {enable: always}
 kafka:
   enabled: true
+  keepSessions: true
   clientCertificates: {caSecret: clients-ca, principalRules: '` + principalRules + `'}
-  oidc: {issuer: 'https://localhost/realms/a', audience: [one, two], claim: azp, caSecret: issuer-ca}
+  oidc: {issuer: 'https://localhost/realms/a', audience: [one, two], claim: azp, audienceClaim: client_id, keysURL: 'https://localhost/keys', caSecret: issuer-ca}
 `
 )
 
@@ -46,10 +47,13 @@ func TestLoginValuesReachTheWriter(t *testing.T) {
 		t.Fatal(err, f)
 	}
 	for name, want := range map[string]string{
-		"kafka-principal-rules": principalRules,
-		"kafka-oidc-issuer":     "https://localhost/realms/a",
-		"kafka-oidc-audience":   "one two",
-		"kafka-oidc-claim":      "azp",
+		"kafka-principal-rules":     principalRules,
+		"kafka-oidc-issuer":         "https://localhost/realms/a",
+		"kafka-oidc-audience":       "one two",
+		"kafka-oidc-claim":          "azp",
+		"kafka-oidc-audience-claim": "client_id",
+		"kafka-oidc-keys":           "https://localhost/keys",
+		"kafka-keep-sessions":       "true",
 	} {
 		if got := settings[name].value; got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
@@ -79,6 +83,21 @@ func TestLoginSecretsExposeOnlyCertificatesToWriters(t *testing.T) {
 		want := &corev1.SecretVolumeSource{SecretName: name, Items: []corev1.KeyToPath{{Key: "ca.crt", Path: "ca.crt"}}}
 		if !reflect.DeepEqual(secrets[volume], want) {
 			t.Errorf("the volume %s is %v, want %v", volume, secrets[volume], want)
+		}
+	}
+}
+
+func TestIssuerKeysAreMounted(t *testing.T) {
+	t.Parallel()
+	for source, wanted := range map[string][]string{
+		"keysSecret: keys":      {"--kafka-oidc-keys=/etc/strandline/oidc-keys/jwks.json", `secretName: "keys"`},
+		"keysFromCluster: true": {"--kafka-oidc-keys-token-from=/etc/strandline/oidc-keys/token", "serviceAccountToken", "kube-root-ca.crt"},
+	} {
+		writer := render(t, "kafka: {enabled: true, oidc: {issuer: name, audience: [a], "+source+"}}")["writer.yaml"]
+		for _, want := range append(wanted, "mountPath: /etc/strandline/oidc-keys") {
+			if !strings.Contains(writer, want) {
+				t.Errorf("with %s, the writer lacks %s", source, want)
+			}
 		}
 	}
 }

@@ -48,14 +48,20 @@ mirror:
 kafka:
   enabled: false # serve the Kafka protocol on port 9092 of each writer
   autoCreateTopics: true # create a topic when a client first uses it
+  keepSessions: false # leave connections open when a password is set again, as Kafka does. Recommended with Strimzi's User Operator
   # Tokens, SCRAM users and ACLs need no values. These two sections add other ways to log in.
   clientCertificates:
     caSecret: "" # an existing secret whose key ca.crt has the CAs of the clients' certificates
     principalRules: "" # as Kafka's ssl.principal.mapping.rules; "" uses the whole subject
   oidc:
-    issuer: "" # the https URL of the issuer of OAUTHBEARER tokens
+    issuer: "" # the iss claim of OAUTHBEARER tokens; an https URL if the keys come from discovery
     audience: [] # required with issuer: the accepted values of the aud claim
     claim: "" # the claim that names the user; "" for sub
+    audienceClaim: "" # the claims that may hold the audience, separated by commas; "" for aud
+    # One of these three replaces discovery.
+    keysURL: "" # the https URL of the issuer's JSON Web Key Set
+    keysSecret: "" # an existing secret whose key jwks.json has that set
+    keysFromCluster: false # fetch the keys of this cluster's service accounts. It mounts a service account token in the writers
     caSecret: "" # an existing secret whose key ca.crt has the issuer's private CA. The writers add it to their system CAs
   # One address for all writers, with TLS and authentication: the Service strandline-entry, which prefers the client's zone.
   # See docs/guides/zones.md.

@@ -20,6 +20,7 @@ A pod template. The argument has:
 {{- $entry := and $writer (include "strandline.entry" .root) | default "{}" | fromJson }}
 {{- $clientCA := and $writer ($values.kafka.clientCertificates).caSecret }}
 {{- $issuerCA := and $writer ($values.kafka.oidc).caSecret }}
+{{- $issuerKeys := and $writer (include "strandline.oidcKeysVolume" .root) }}
 {{- $registryCA := ($values.schemaRegistry).caSecret }}
 {{- $job := .job }}
 {{- /* The auditor's volume keeps its released name, because adoption by Helm merges the lists by name. */}}
@@ -154,6 +155,9 @@ spec:
         {{- if $issuerCA }}
         - {name: oidc-ca, mountPath: /etc/strandline/oidc-ca, readOnly: true}
         {{- end }}
+        {{- if $issuerKeys }}
+        - {name: oidc-keys, mountPath: /etc/strandline/oidc-keys, readOnly: true}
+        {{- end }}
         {{- if $registryCA }}
         - {name: registry-ca, mountPath: /etc/strandline/registry-ca, readOnly: true}
         {{- end }}
@@ -180,6 +184,9 @@ spec:
     {{- end }}
     {{- with $registryCA }}
     - {name: registry-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
+    {{- end }}
+    {{- with $issuerKeys }}
+    - {{ . }}
     {{- end }}
     {{- with $issuerCA }}
     - {name: oidc-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}

@@ -64,7 +64,8 @@ password, or after a percent-encoded query key. The settings file is then a Secr
 {{- end }}
 {{- range list "store" "catalog" "http" "token-file" "tls-cert" "tls-key" "token-from" "ca" "dir" "shards" "advertise" "otlp-grpc" "kafka" "kafka-advertise" "kafka-external" "kafka-external-advertise"
   "kafka-entry" "kafka-entry-advertise" "kafka-entry-shards" "kafka-relay-window"
-  "kafka-client-ca" "kafka-principal-rules" "kafka-oidc-issuer" "kafka-oidc-audience" "kafka-oidc-claim" }}
+  "kafka-client-ca" "kafka-principal-rules" "kafka-oidc-issuer" "kafka-oidc-audience" "kafka-oidc-claim"
+  "kafka-oidc-audience-claim" "kafka-oidc-keys" "kafka-oidc-keys-token-from" "kafka-oidc-ca" "kafka-keep-sessions" }}
 {{- if hasKey ($section | default dict) . }}
 {{- fail (printf "remove %s from settings: the chart sets it, from the other values" .) }}
 {{- end }}

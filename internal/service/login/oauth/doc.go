@@ -5,6 +5,8 @@
 // principal. The not-before time may be up to five minutes in the future, to
 // allow for clock skew. The expiry has no such allowance.
 //
+// Keys come from discovery, or from a configured URL or file.
+//
 // Keys are cached. They are refreshed every minute, and when no cached key
 // verifies a token, but at most once per second. A failed refresh keeps the
 // cached keys, so an issuer's outage affects only tokens signed with new keys.

@@ -24,7 +24,7 @@ func TestIssuerURLs(t *testing.T) {
 		"https://a:b@login.example":      false,
 		"https://login.example?a":        false,
 	} {
-		if _, err := newIssuer(address); (err == nil) != valid {
+		if _, err := newIssuer(Config{Issuer: address}); (err == nil) != valid {
 			t.Errorf("%s: got %v", address, err)
 		}
 	}
@@ -40,13 +40,10 @@ func fetchFrom(t *testing.T, keys http.Handler) (keySet, error) {
 	})
 	server := httptest.NewTLSServer(mux)
 	defer server.Close()
-	source, err := newIssuer(server.URL)
+	source, err := newIssuer(Config{Issuer: server.URL, CAFile: authorityOf(t, server)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	guard := source.client.Transport.(guardedTransport)
-	guard.next = server.Client().Transport
-	source.client.Transport = guard
 	return source.fetchKeys(t.Context())
 }
 

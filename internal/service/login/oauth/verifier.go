@@ -14,23 +14,32 @@ import (
 )
 
 // ErrUnavailable means that a token could not be checked. The client should retry.
-var ErrUnavailable = errors.New("the OIDC issuer's signing keys are unavailable; retry, and check that the writer can reach the issuer")
+var ErrUnavailable = errors.New("the OIDC issuer's signing keys are unavailable; retry, and check that the writer can reach --kafka-oidc-issuer or --kafka-oidc-keys")
 
 // These replace the libraries' errors, which quote parts of the token.
 var (
 	errMalformed       = errors.New("the token is not a JWT signed with RSA, ECDSA or Ed25519; request a signed JWT from the issuer")
 	errSignature       = errors.New("the token is not signed with a current key of the issuer; request a new token")
 	errExpired         = errors.New("the token has expired or has no expiry; request a new token")
-	errClaims          = errors.New("the token names another issuer, is not valid yet or has malformed claims; check its iss and nbf claims")
-	errAudience        = errors.New("the token is for another audience; request one for this deployment")
+	errClaims          = errors.New("the token names another issuer, is not valid yet or has malformed claims; compare its iss claim with --kafka-oidc-issuer, and check its nbf claim")
+	errAudience        = errors.New("the token is for another audience; request one for this deployment, or add its audience to --kafka-oidc-audience")
+	errNoAudience      = errors.New("the token names no audience; if another claim holds it, such as client_id, set --kafka-oidc-audience-claim")
 	errName            = errors.New("the token does not name a principal")
 	errAuthorizationID = errors.New("the authorization ID differs from the token's principal; leave it empty")
 )
 
 // Config describes the tokens that a Verifier accepts.
 type Config struct {
-	// Issuer is the exact value of the iss claim. It needs https, except on loopback.
+	// Issuer is the exact value of the iss claim. Without Keys, it is also the URL for discovery.
 	Issuer string
+	// Keys is the URL or the file of a JSON Web Key Set. Every URL needs https, except on loopback.
+	Keys string
+	// CAFile replaces the system's CAs for discovery and for the keys' URL.
+	CAFile string
+	// TokenFile has a bearer token for the URL in Keys.
+	TokenFile string
+	// AudienceClaims lists the claims that may hold the audience. The default is "aud".
+	AudienceClaims []string
 	// Audience lists the accepted audiences. A token needs one of them.
 	Audience []string
 	// Claim holds the principal's name. The default is "sub".
@@ -49,21 +58,27 @@ type Verifier struct {
 // New validates cfg without contacting the issuer, so that a writer can start
 // during the issuer's outage. The caller must also call Run.
 func New(cfg Config) (*Verifier, error) {
-	source, err := newIssuer(cfg.Issuer)
+	source, err := newKeySource(cfg)
 	if err != nil {
 		return nil, err
 	}
 	if len(cfg.Audience) == 0 || slices.Contains(cfg.Audience, "") {
-		return nil, errors.New("the OIDC audience is empty; set it to the aud claim of this deployment's tokens")
+		return nil, errors.New("--kafka-oidc-audience is empty; set it to the aud claim of this deployment's tokens")
+	}
+	if slices.Contains(cfg.AudienceClaims, "") {
+		return nil, errors.New("--kafka-oidc-audience-claim has an empty name; use claims such as aud or client_id")
+	}
+	if len(cfg.AudienceClaims) == 0 {
+		cfg.AudienceClaims = []string{"aud"}
 	}
 	cfg.Claim = cmp.Or(cfg.Claim, "sub")
 	logger := cmp.Or(cfg.Logger, slog.Default()).With("issuer", cfg.Issuer)
-	// go-oidc accepts only one audience, so verifyToken checks the list.
+	// go-oidc accepts only one audience, so checkAudience checks the list.
 	checks := oidc.Config{SkipClientIDCheck: true}
 	for _, algorithm := range algorithms() {
 		checks.SupportedSigningAlgs = append(checks.SupportedSigningAlgs, string(algorithm))
 	}
-	return &Verifier{cfg: cfg, keys: newKeyCache(source.fetchKeys, logger), checks: checks}, nil
+	return &Verifier{cfg: cfg, keys: newKeyCache(source, logger), checks: checks}, nil
 }
 
 // Run fetches and refreshes the issuer's keys until ctx ends. Call it once.
@@ -81,7 +96,14 @@ func (v *Verifier) Verify(ctx context.Context, saslMessage []byte) (name string,
 	if err != nil {
 		return "", time.Time{}, err
 	}
-	name, err = v.principalName(token)
+	var claims claimSet
+	if err := token.Claims(&claims); err != nil {
+		return "", time.Time{}, errClaims
+	}
+	if err := v.checkAudience(claims); err != nil {
+		return "", time.Time{}, err
+	}
+	name, err = v.principalName(claims)
 	if err != nil {
 		return "", time.Time{}, err
 	}
@@ -105,22 +127,41 @@ func (v *Verifier) verifyToken(ctx context.Context, raw string) (*oidc.IDToken, 
 	if err != nil {
 		return nil, errClaims
 	}
-	for _, audience := range v.cfg.Audience {
-		if slices.Contains(token.Audience, audience) {
-			return token, nil
-		}
-	}
-	return nil, errAudience
+	return token, nil
 }
 
-func (v *Verifier) principalName(token *oidc.IDToken) (string, error) {
-	var claims map[string]json.RawMessage
-	if err := token.Claims(&claims); err != nil {
-		return "", errClaims
+type claimSet map[string]json.RawMessage
+
+// strings returns nothing unless the claim is a string or a list of strings.
+func (c claimSet) strings(name string) []string {
+	var list []string
+	if json.Unmarshal(c[name], &list) == nil {
+		return list
 	}
+	var one string
+	if json.Unmarshal(c[name], &one) == nil {
+		return []string{one}
+	}
+	return nil
+}
+
+func (v *Verifier) checkAudience(claims claimSet) error {
+	refusal := errNoAudience
+	for _, claim := range v.cfg.AudienceClaims {
+		for _, audience := range claims.strings(claim) {
+			if slices.Contains(v.cfg.Audience, audience) {
+				return nil
+			}
+			refusal = errAudience
+		}
+	}
+	return refusal
+}
+
+func (v *Verifier) principalName(claims claimSet) (string, error) {
 	var name string
 	if err := json.Unmarshal(claims[v.cfg.Claim], &name); err != nil || name == "" {
-		return "", fmt.Errorf("%w; have the issuer set the claim %q to a non-empty string", errName, v.cfg.Claim)
+		return "", fmt.Errorf("%w; have the issuer set the claim %q to a non-empty string, or choose another with --kafka-oidc-claim", errName, v.cfg.Claim)
 	}
 	return name, nil
 }

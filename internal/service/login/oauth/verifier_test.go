@@ -58,7 +58,7 @@ func TestClaims(t *testing.T) {
 		"not yet valid":  {func(c *jwt.Claims) { c.NotBefore = in(10 * time.Minute) }, errClaims},
 		"other issuer":   {func(c *jwt.Claims) { c.Issuer += "/SECRET" }, errClaims},
 		"other audience": {func(c *jwt.Claims) { c.Audience = jwt.Audience{"SECRET"} }, errAudience},
-		"no audience":    {func(c *jwt.Claims) { c.Audience = nil }, errAudience},
+		"no audience":    {func(c *jwt.Claims) { c.Audience = nil }, errNoAudience},
 		"expired":        {func(c *jwt.Claims) { c.Expiry = in(-time.Second) }, errExpired},
 		"no expiry":      {func(c *jwt.Claims) { c.Expiry = nil }, errExpired},
 		"no subject":     {func(c *jwt.Claims) { c.Subject = "" }, errName},

@@ -1,0 +1,88 @@
+package oauth
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+)
+
+// keySource returns the issuer's current keys.
+type keySource func(context.Context) (keySet, error)
+
+// newKeySource reads no file and makes no request.
+func newKeySource(cfg Config) (keySource, error) {
+	if path, ok := cfg.keyFile(); ok {
+		if cfg.CAFile != "" || cfg.TokenFile != "" {
+			return nil, errors.New("--kafka-oidc-keys names a file; remove --kafka-oidc-ca and --kafka-oidc-keys-token-from, or use a URL")
+		}
+		return func(context.Context) (keySet, error) { return readKeys(path) }, nil
+	}
+	if cfg.TokenFile != "" && cfg.Keys == "" { // a discovery document must not choose who gets the token
+		return nil, errors.New("--kafka-oidc-keys-token-from needs a URL in --kafka-oidc-keys")
+	}
+	source, err := newIssuer(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return source.fetchKeys, nil
+}
+
+// keyFile also accepts the file: URLs that Kafka uses.
+func (cfg Config) keyFile() (path string, ok bool) {
+	if rest, isURL := strings.CutPrefix(cfg.Keys, "file:"); isURL {
+		return strings.TrimPrefix(rest, "//"), true
+	}
+	return cfg.Keys, cfg.Keys != "" && !strings.Contains(cfg.Keys, "://")
+}
+
+// CheckFiles reports the configured files that are missing or invalid.
+func (cfg Config) CheckFiles() error {
+	var keysErr, caErr, tokenErr error
+	if path, ok := cfg.keyFile(); ok {
+		_, keysErr = readKeys(path)
+	}
+	if cfg.CAFile != "" {
+		_, caErr = readAuthorities(cfg.CAFile)
+	}
+	if cfg.TokenFile != "" {
+		_, tokenErr = readToken(cfg.TokenFile)
+	}
+	return errors.Join(keysErr, caErr, tokenErr)
+}
+
+func readKeys(path string) (keySet, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("--kafka-oidc-keys: %w", err)
+	}
+	defer func() { _ = file.Close() }()
+	keys, err := decodeKeys(io.LimitReader(file, maxResponseBytes))
+	if err != nil {
+		return nil, fmt.Errorf("--kafka-oidc-keys: read %s: %w; use a JSON Web Key Set", path, err)
+	}
+	return keys, nil
+}
+
+func readAuthorities(path string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("--kafka-oidc-ca: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("--kafka-oidc-ca: %s has no certificate; use a PEM file", path)
+	}
+	return roots, nil
+}
+
+func readToken(path string) (string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("--kafka-oidc-keys-token-from: %w", err)
+	}
+	return strings.TrimSpace(string(text)), nil
+}
