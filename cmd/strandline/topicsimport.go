@@ -16,6 +16,7 @@ import (
 const importHeap memlimit.Heap = 180 << 20
 
 type importFlags struct {
+	set, reset                    []string
 	from, to                      string
 	finish, abandon, dryRun, acls bool
 	verify                        bool
@@ -40,8 +41,10 @@ func (a *app) topicsImport() *cobra.Command {
 	fs.BoolVar(&f.finish, "finish", false, "copy the rest, verify it, copy the groups' offsets, and open the topics for writing; refuses topics that are in use in the source")
 	fs.BoolVar(&f.verify, "verify", false, "compare imported topics with the source in full, and list the offsets that differ, without changing anything")
 	fs.BoolVar(&f.abandon, "abandon", false, "permanently end the import of the named topics, keep what was copied, and open them for writing")
-	fs.BoolVar(&f.dryRun, "dry-run", false, "show what would be copied and anything unsupported, without changing anything")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "show what would be copied and what would stop the copy, without changing anything")
 	fs.BoolVar(&f.acls, "acls", false, "also copy the current ACLs, and list the users that need passwords")
+	fs.StringArrayVar(&f.set, "set", nil, "override a config of the source, as NAME=VALUE or TOPIC:NAME=VALUE; can be repeated, and every run needs it")
+	fs.StringArrayVar(&f.reset, "reset", nil, "use Strandline's default for a config, as NAME or TOPIC:NAME; can be repeated, and every run needs it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		o, err := f.options(args)
 		if err != nil {
@@ -60,8 +63,14 @@ func (f importFlags) options(topics []string) (o importer.Options, err error) {
 		return o, usage("--verify cannot be combined with --finish, --abandon, --acls or --dry-run")
 	case f.abandon && len(topics) == 0:
 		return o, usage("--abandon needs the names of the topics; see strandline topics list")
+	case (f.abandon || f.verify) && len(f.set)+len(f.reset) > 0:
+		return o, usage("--abandon and --verify change no config; leave out --set and --reset")
 	}
 	o = importer.Options{Topics: topics, ACLs: f.acls}
+	o.Overrides, err = importer.ParseOverrides(f.set, f.reset)
+	if err != nil {
+		return o, usage("%w", err)
+	}
 	if !f.abandon {
 		if o.Source, err = loadClientProperties("--from", f.from); err != nil {
 			return o, err

@@ -17,9 +17,10 @@ const aclsPerRequest = 1000
 
 // aclPlan is what --acls adds to the target.
 type aclPlan struct {
-	missing []binding
-	present int
-	users   []string // without a password in the target
+	missing  []binding
+	present  int
+	inTarget int      // including those that the source lacks
+	users    []string // without a password in the target
 }
 
 // copyACLs only adds. It needs an imported topic, which shows that the target is not the real source.
@@ -77,6 +78,7 @@ func (r *run) planACLs(ctx context.Context, topics []string) (p aclPlan, _ error
 	}
 	p.missing = without(wanted, inTarget)
 	p.present = len(wanted) - len(p.missing)
+	p.inTarget = len(inTarget)
 	p.users, err = r.usersWithoutPassword(ctx, wanted)
 	return p, err
 }

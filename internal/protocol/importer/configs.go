@@ -13,11 +13,16 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
+const (
+	maxMessageConfig = "max.message.bytes"
+	timeBeforeConfig = "message.timestamp.before.max.ms"
+)
+
 // The configs that have an effect in Strandline: always, with the policy delete, and with the policy compact.
 var (
 	generalConfigs = []string{
-		topic.PolicyConfig, "max.message.bytes", "compression.type",
-		topic.TimeTypeConfig, topic.TimeAfterConfig, "message.timestamp.before.max.ms", topic.TimeDifferenceConfig,
+		topic.PolicyConfig, maxMessageConfig, "compression.type",
+		topic.TimeTypeConfig, topic.TimeAfterConfig, timeBeforeConfig, topic.TimeDifferenceConfig,
 	}
 	retentionConfigs  = []string{topic.RetentionConfig, "retention.bytes"}
 	compactionConfigs = []string{topic.DeleteRetentionConfig, topic.MinLagConfig, topic.MaxLagConfig, topic.DirtyRatioConfig}
@@ -40,13 +45,15 @@ func (c configs) add(name string, value *string, source kmsg.ConfigSource) {
 	own := source == kmsg.ConfigSourceDynamicTopicConfig
 	needed := own || name == importwire.Config || name == importwire.CheckpointConfig || slices.Contains(effectiveConfigs, name)
 	if needed && value != nil {
-		c[name] = config{*value, own, source == kmsg.ConfigSourceDefaultConfig}
+		found := config{*value, own, source == kmsg.ConfigSourceDefaultConfig}
+		found.value = kafkaValue(name, found)
+		c[name] = found
 	}
 }
 
 func (c configs) value(name string) string {
 	if _, listed := c[name]; !listed && name == topic.TimeDifferenceConfig { // only Kafka 3 lists its default
-		return strconv.FormatInt(math.MaxInt64, 10)
+		return unlimited
 	}
 	return c[name].value
 }
@@ -94,20 +101,20 @@ func configChanges(source, target, defaults configs) (changes []setting) {
 		want, listed := source[name]
 		set, reset := setting{name: name, value: want.value}, setting{name: name, reset: true}
 		// A retention rule for some prefix can give this topic another default than the cluster's.
-		isDefault := defaults != nil && defaults.value(name) == want.value && name != topic.RetentionConfig
+		isDefault := defaults != nil && sameValue(defaults.value(name), want.value) && name != topic.RetentionConfig
 		// Without a rule, the target reports -1 but may still apply its shards' retention.
 		needsRule := name == topic.RetentionConfig && want.value == "-1" && !want.builtIn && target[name].builtIn
 		switch {
 		case slices.Contains(clusterBoundConfigs, name):
 		case want.own:
-			if target[name] != want {
+			if !target[name].own || !sameValue(target[name].value, want.value) {
 				changes = append(changes, set)
 			}
 		case !listed || !source.hasEffect(name):
 			if target[name].own {
 				changes = append(changes, reset)
 			}
-		case target.value(name) == want.value && !needsRule:
+		case sameValue(target.value(name), want.value) && !needsRule:
 		case target[name].own && isDefault:
 			changes = append(changes, reset)
 		default:

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -27,6 +28,13 @@ func (e edit) allSettings() []setting {
 	return append(slices.Clone(e.settings), setting{name: importwire.Config, value: e.state.String()})
 }
 
+// probeName and probeEdit describe a topic that is only ever validated.
+func probeName(n int) string { return fmt.Sprint("strandline-import-check-", n) }
+
+func probeEdit(partitions int32, settings ...setting) edit {
+	return edit{create: layout{partitions: partitions}, state: importwire.State{Phase: importwire.Copying, Source: "check"}, settings: settings}
+}
+
 type editMode bool
 
 const (
@@ -47,6 +55,10 @@ func (t target) apply(ctx context.Context, edits map[string]edit, mode editMode)
 	out := t.creation(edits, mode).run(ctx, t.cluster, created)
 	maps.Copy(out, t.alteration(edits, mode).run(ctx, t.cluster, altered))
 	return out
+}
+
+func (t target) validateOne(ctx context.Context, name string, e edit) error {
+	return t.apply(ctx, map[string]edit{name: e}, validateOnly)[name].err
 }
 
 func (t target) creation(edits map[string]edit, mode editMode) batch[configs] {

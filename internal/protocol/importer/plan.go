@@ -5,11 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -39,6 +35,7 @@ type topicPair struct {
 	source, target side
 	sourceID       string
 	state          importState
+	wanted         configs // the source's, with the user's overrides
 	changes        []setting
 }
 
@@ -87,6 +84,7 @@ func (p plan) edits() map[string]edit {
 
 // plan compares topics in both clusters, and has the target validate the changes. It writes nothing.
 func (r *run) plan(ctx context.Context, names []string) plan {
+	clear(r.described)
 	p := r.describe(ctx, names)
 	r.excludeUsed(ctx, p)
 	absent := map[string]edit{}
@@ -100,7 +98,7 @@ func (r *run) plan(ctx context.Context, names []string) plan {
 		p.exclude(name, inherited.err)
 	}
 	for _, t := range p.topics {
-		t.changes = configChanges(t.source.configs, t.target.configs, r.defaults)
+		t.changes = configChanges(t.wanted, t.target.configs, r.defaults)
 		r.omitUnsupported(t)
 	}
 	r.validate(ctx, p)
@@ -135,6 +133,11 @@ func (r *run) describe(ctx context.Context, names []string) plan {
 		t, err := pairs[name].value, pairs[name].err
 		if err == nil && r.dropIfEnded(cmp.Or(r.copying[name], t), t.state) {
 			continue
+		}
+		t.source.configs.correctRetentionOrigin(r.source.id)
+		r.applyOverrides(t)
+		if t.source.exists() {
+			r.described[name] = t
 		}
 		p.topics[name] = t
 		p.exclude(name, cmp.Or(err, r.checkPair(t)))
@@ -176,52 +179,9 @@ func (r *run) checkPair(t *topicPair) error {
 	case t.state.exists && t.target.partitions > t.source.partitions:
 		return fmt.Errorf("it has %d partitions in the target, but only %d in the source, so keys would move; %s", t.target.partitions, t.source.partitions, foreignTopicAdvice)
 	case !hasPolicy:
-		return errors.New("the source does not report its cleanup.policy; grant DescribeConfigs on the topic")
+		return errors.New("the source does not report its cleanup.policy; grant DescribeConfigs on the topic, or state its policy with --set cleanup.policy=POLICY")
 	}
 	return nil
-}
-
-// validate leaves out the configs that the target refuses, unless they decide how the topic behaves.
-func (r *run) validate(ctx context.Context, p plan) {
-	verdicts := r.target.apply(ctx, p.edits(), validateOnly)
-	again := map[string]edit{}
-	for _, name := range sortedKeys(verdicts) {
-		if t := p.topics[name]; errors.Is(verdicts[name].err, kerr.InvalidConfig) {
-			r.findUnsupported(ctx, t)
-			r.omitUnsupported(t)
-			again[name] = t.edit(t.changes...)
-		}
-	}
-	maps.Copy(verdicts, r.target.apply(ctx, again, validateOnly))
-	for name, verdict := range verdicts {
-		p.exclude(name, verdict.err)
-	}
-}
-
-// findUnsupported costs one request per distinct setting, however many topics have it.
-func (r *run) findUnsupported(ctx context.Context, t *topicPair) {
-	for _, s := range t.changes {
-		if _, known := r.unsupported[s]; known || t.source.configs.hasEffect(s.name) {
-			continue
-		}
-		err := r.target.apply(ctx, map[string]edit{t.name: t.edit(s)}, validateOnly)[t.name].err
-		const quoted = 64 // the target shortens names in its errors
-		refused := errors.Is(err, kerr.InvalidConfig) && strings.Contains(err.Error(), s.name[:min(len(s.name), quoted)])
-		if err != nil && !refused {
-			return // the topic itself is refused
-		}
-		r.unsupported[s] = refused
-	}
-}
-
-func (r *run) omitUnsupported(t *topicPair) {
-	t.changes = slices.DeleteFunc(t.changes, func(s setting) bool {
-		omit := r.unsupported[s] && !t.source.configs.hasEffect(s.name)
-		if omit {
-			r.report(Warning, t.name, fmt.Sprintf("the target does not support %s, so that config is not copied", s))
-		}
-		return omit
-	})
 }
 
 // warnOfOverrides names the source's defaults that become configs of topics.
@@ -229,7 +189,7 @@ func (r *run) warnOfOverrides(p plan) {
 	inherited := map[string]bool{}
 	for _, t := range p.topics {
 		for _, s := range t.changes {
-			if !s.reset && !t.source.configs[s.name].own {
+			if !s.reset && !t.wanted[s.name].own {
 				inherited[s.String()] = true
 			}
 		}

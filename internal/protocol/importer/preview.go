@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -30,7 +31,8 @@ type TopicPreview struct {
 	Configs []string `json:"configs,omitempty"` // the changes in the target
 }
 
-// DryRun writes nothing. With finishing, it also checks that the source is idle.
+// DryRun reports every obstacle that it can find without reading or writing records.
+// With finishing, it also checks that the source is idle.
 // If only some topics have problems, it returns a preview of the others together with the error.
 func DryRun(ctx context.Context, o Options, finishing bool) (*Preview, error) {
 	r := newRun(o)
@@ -42,45 +44,64 @@ func DryRun(ctx context.Context, o Options, finishing bool) (*Preview, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := r.plan(ctx, names)
-	r.warnOfOverrides(p)
-	if finishing {
-		_, found, err := r.observe(ctx, p.topics, thorough)
-		if err != nil {
-			return nil, err
-		}
-		for name, err := range found {
-			p.exclude(name, err)
-		}
-	}
-	preview := &Preview{Topics: r.previewTopics(ctx, p)}
-	if err := r.failAll(ctx, p.problems); err != nil {
-		return nil, err
-	}
-	if r.ACLs {
-		acls, err := r.planACLs(ctx, append(sortedKeys(p.topics), sortedKeys(r.finished)...))
-		if err != nil {
-			return preview, err
-		}
-		preview.ACLs, preview.Users = describeACLs(acls.missing), acls.users
-	}
-	return preview, r.outcome("would fail")
+	d := dryRun{run: r, planned: r.plan(ctx, names), finishing: finishing, obstacles: map[string][]error{}}
+	return d.preview(ctx)
 }
 
-func (r *run) previewTopics(ctx context.Context, p plan) []TopicPreview {
-	starts, ends := r.source.offsets(ctx, p.topics, logStart), r.source.offsets(ctx, p.topics, highWatermark)
-	sizes, commits := r.previewSizes(ctx), r.previewCommits(ctx, p.topics)
+func (d *dryRun) preview(ctx context.Context) (*Preview, error) {
+	d.warnOfOverrides(d.planned)
+	d.warnOfLargeRecords()
+	d.addAll(d.planned.problems)
+	d.checkDropped(ctx)
+	d.checkBrokers(ctx)
+	d.checkTopicRights(ctx)
+	d.checkPartitionTotal(ctx)
+	d.checkRetentionRules(ctx)
+	offsets, commits := d.checkOffsets(ctx), d.checkGroups(ctx)
+	if d.finishing {
+		d.checkFinish(ctx)
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	for _, name := range sortedKeys(d.obstacles) {
+		if name != wholeImport {
+			d.failed[name] = d.reportObstacles(name)
+			d.planned.exclude(name, d.failed[name])
+		}
+	}
+	preview := &Preview{Topics: d.previewTopics(ctx, d.planned, offsets, commits)}
+	if d.ACLs {
+		d.previewACLs(ctx, preview)
+	}
+	return preview, d.verdict()
+}
+
+func (d *dryRun) previewACLs(ctx context.Context, preview *Preview) {
+	acls, err := d.planACLs(ctx, append(sortedKeys(d.planned.topics), sortedKeys(d.finished)...))
+	if err != nil {
+		d.add(wholeImport, err)
+		return
+	}
+	d.checkACLs(ctx, acls)
+	preview.ACLs, preview.Users = describeACLs(acls.missing), acls.users
+}
+
+// verdict is temporary only if every obstacle is.
+func (d *dryRun) verdict() error {
+	general, ofTopics := d.reportObstacles(wholeImport), d.outcome("would fail")
+	if general == nil || ofTopics != nil && !Temporary(ofTopics) {
+		return ofTopics
+	}
+	return kindError{errors.New("the import would fail; see the errors above"), general}
+}
+
+func (r *run) previewTopics(ctx context.Context, p plan, offsets map[string]int64, commits map[string]groupCommits) []TopicPreview {
+	sizes := r.previewSizes(ctx)
 	all := []TopicPreview{}
 	for _, name := range sortedKeys(p.topics) {
-		if err := cmp.Or(starts[name].err, ends[name].err); err != nil {
-			p.exclude(name, err)
-			continue
-		}
 		t := p.topics[name]
-		v := TopicPreview{Name: name, Action: t.action(), Partitions: t.source.partitions}
-		for i, end := range ends[name].value {
-			v.Offsets += end - starts[name].value[i]
-		}
+		v := TopicPreview{Name: name, Action: t.action(), Partitions: t.source.partitions, Offsets: offsets[name]}
 		if size, known := sizes[name]; known {
 			v.Bytes = &size
 		}
@@ -106,18 +127,6 @@ func (t *topicPair) action() string {
 		return "fill"
 	}
 	return "resume"
-}
-
-func (r *run) previewCommits(ctx context.Context, topics topicSet) (commits map[string]groupCommits) {
-	groups, err := r.source.groups(ctx)
-	if err == nil {
-		commits, err = r.sourceCommits(ctx, groups, topics, quick)
-	}
-	if err != nil {
-		r.report(Warning, "", "--finish would refuse: "+err.Error())
-		return nil
-	}
-	return commits
 }
 
 // previewSizes adds up each partition's largest replica.

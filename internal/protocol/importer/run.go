@@ -24,6 +24,7 @@ type Options struct {
 	Source, Target kafkaclient.Connection
 	Topics         []string // none means all but Kafka's own
 	ACLs           bool
+	Overrides      Overrides
 	// Report gets one event at a time.
 	Report func(Event)
 	// Tick is the time between progress reports, and the unit of the other intervals. The default is a second.
@@ -40,8 +41,9 @@ type run struct {
 
 	checkpoints checkpoints
 
-	defaults    configs          // the target's, or nil if they are unknown
-	unsupported map[setting]bool // the target's verdicts so far
+	defaults    configs           // the target's, or nil if they are unknown
+	unsupported map[setting]error // the target's verdicts so far
+	described   topicSet          // the topics that the last plan found in the source, even if they have a problem
 
 	copying  topicSet        // the copier's topics
 	finished topicSet        // by this run or another
@@ -52,7 +54,7 @@ type run struct {
 func newRun(o Options) *run {
 	o.Tick, o.Topics = cmp.Or(o.Tick, time.Second), slices.Compact(slices.Sorted(slices.Values(o.Topics)))
 	return &run{
-		Options: o, reporter: reporter{handle: o.Report}, unsupported: map[setting]bool{},
+		Options: o, reporter: reporter{handle: o.Report}, unsupported: map[setting]error{}, described: topicSet{},
 		copying: topicSet{}, finished: topicSet{}, dropped: map[string]bool{}, failed: problems{},
 		checkpoints: checkpoints{saved: map[string]string{}, savedAt: time.Now()},
 	}
@@ -83,6 +85,9 @@ func (r *run) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.Overrides.checkTopics(visible); err != nil {
+		return err
+	}
 	for name, state := range r.source.states(ctx, visible) {
 		if state.value.copiesFrom(r.target.cluster) {
 			return usageError(fmt.Errorf("topic %s is being imported in the opposite direction; swap --from and --to", name))
@@ -108,10 +113,10 @@ func (r *run) close() {
 // checkTarget validates two topics without creating them: Strandline accepts only the one with a valid state.
 // If the user has no right to these names, the target decides later for each topic.
 func (r *run) checkTarget(ctx context.Context) error {
-	const valid, invalid = "strandline-import-check-1", "strandline-import-check-2"
+	valid, invalid := probeName(1), probeName(2)
 	const advice = "--to must name Strandline 0.5.0 or later, so check that --from and --to are not swapped"
 	got := r.target.apply(ctx, map[string]edit{
-		valid:   {create: layout{partitions: 1}, state: importwire.State{Phase: importwire.Copying, Source: "check"}},
+		valid:   probeEdit(1),
 		invalid: {create: layout{partitions: 1}, state: importwire.State{Phase: "invalid"}},
 	}, validateOnly)
 	switch err := got[valid].err; {

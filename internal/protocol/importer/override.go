@@ -1,0 +1,104 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/internal/base/importwire"
+	"github.com/strandline/strandline/internal/state/topic"
+)
+
+// Overrides replace or drop configs of the source. The zero value has none.
+type Overrides struct {
+	byTopic map[string][]setting // "" is every topic
+}
+
+// ParseOverrides takes the values of --set, as [TOPIC:]NAME=VALUE, and of --reset, as [TOPIC:]NAME.
+func ParseOverrides(set, reset []string) (Overrides, error) {
+	o := Overrides{map[string][]setting{}}
+	for _, text := range set {
+		if err := o.add(text, false); err != nil {
+			return o, fmt.Errorf("--set %q: %w", text, err)
+		}
+	}
+	for _, text := range reset {
+		if err := o.add(text, true); err != nil {
+			return o, fmt.Errorf("--reset %q: %w", text, err)
+		}
+	}
+	return o, nil
+}
+
+func (o Overrides) add(text string, reset bool) error {
+	key, value, hasValue := strings.Cut(text, "=")
+	scope, name, scoped := strings.Cut(key, ":")
+	if !scoped {
+		scope, name = "", key
+	}
+	form := "NAME=VALUE"
+	if reset {
+		form = "NAME"
+	}
+	switch {
+	case name == "" || scoped && scope == "" || hasValue == reset:
+		return fmt.Errorf("use %s for all topics, or TOPIC:%[1]s for one", form)
+	case slices.Contains(clusterBoundConfigs, name) || name == importwire.CheckpointConfig:
+		return fmt.Errorf("%s is never copied; leave it out", name)
+	case slices.ContainsFunc(o.byTopic[scope], func(s setting) bool { return s.name == name }):
+		return fmt.Errorf("%s is given twice; keep one", key)
+	}
+	o.byTopic[scope] = append(o.byTopic[scope], setting{name, value, reset})
+	return nil
+}
+
+// of returns a topic's overrides. Later ones take precedence.
+func (o Overrides) of(name string) []setting { return slices.Concat(o.byTopic[""], o.byTopic[name]) }
+
+// apply returns the configs that a topic should have in the target. The target's defaults may be unknown.
+func (o Overrides) apply(name string, source, defaults configs) configs {
+	wanted := configs{}
+	maps.Copy(wanted, source)
+	for _, s := range o.of(name) {
+		switch {
+		case !s.reset:
+			wanted[s.name] = config{value: s.value, own: true}
+		case s.name == topic.PolicyConfig: // it decides which other configs have an effect
+			wanted[s.name] = cmp.Or(defaults[s.name], config{value: "delete"})
+		default:
+			delete(wanted, s.name)
+		}
+	}
+	return wanted
+}
+
+// checkTopics refuses a misspelled topic, whose override would silently have no effect.
+func (o Overrides) checkTopics(inSource []string) error {
+	for _, name := range sortedKeys(o.byTopic) {
+		if name != "" && !slices.Contains(inSource, name) {
+			return usageError(fmt.Errorf("--set or --reset names the topic %s, which the source does not list; check the name", name))
+		}
+	}
+	return nil
+}
+
+// applyOverrides sets t.wanted. The copy still follows the source's own configs, because they decide
+// what the source removes. Only a policy that the source does not report is taken from an override.
+func (r *run) applyOverrides(t *topicPair) {
+	source := t.source.configs
+	t.wanted = r.Overrides.apply(t.name, source, r.defaults)
+	if source == nil {
+		return
+	}
+	_, reported := source[topic.PolicyConfig]
+	if policy := t.wanted[topic.PolicyConfig]; !reported && policy.own {
+		source[topic.PolicyConfig] = policy
+	}
+	compactsMore := t.wanted.compacts() && !source.compacts()
+	expiresMore := t.wanted.expires() && !source.expires()
+	if compactsMore || expiresMore {
+		r.report(Warning, t.name, "with the overridden cleanup.policy, the target can delete records that the source keeps, and the verification can fail; change the policy after --finish if you can")
+	}
+}
