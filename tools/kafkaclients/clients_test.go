@@ -57,6 +57,8 @@ type job struct {
 	ClientID, Rack string // only for Java, and for franz-go's producer
 
 	Configs map[string]string
+
+	clientSettings map[string]string // only for Java and kcat
 }
 
 // ending is how a producer ends its transaction.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"path/filepath"
 	"sync"
@@ -94,6 +95,7 @@ func (j job) javaSettings() map[string]string {
 	if j.ReadCommitted {
 		s["isolation.level"] = "read_committed"
 	}
+	maps.Copy(s, j.clientSettings)
 	return s
 }
 

@@ -28,6 +28,9 @@ func (kcat) command(j job, args ...string) []string {
 	set("sasl.mechanism", string(e.Mechanism))
 	set("sasl.username", e.User)
 	set("sasl.password", e.Password)
+	for name, value := range j.clientSettings {
+		set(name, value)
+	}
 	return append(command, args...)
 }
 
