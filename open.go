@@ -179,7 +179,7 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 		defer volumes.BeginAuditor(ctx, n, aud.ID)(context.WithoutCancel(ctx))
 		return aud.Run(ctx)
 	})
-	db.run("stall reporter", health.StallReporter{State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)
+	db.run("stall reporter", health.StallReporter{Node: n, State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)
 	return nil
 }
 

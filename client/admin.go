@@ -27,6 +27,9 @@ type StatusOptions struct {
 	// Writers makes a writer query the others, so that shards and problems cover all of them.
 	// A server that is too old for this returns ErrInvalid.
 	Writers bool
+	// Probe makes the server time one or two requests to the bucket, so that a slow bucket shows
+	// even if it is idle. Release 0.5.0 and older return ErrInvalid.
+	Probe bool
 }
 
 // StatusWith is Status with options.
@@ -34,6 +37,9 @@ func (c *Client) StatusWith(ctx context.Context, o StatusOptions, out any) error
 	q := url.Values{"objects": {strconv.FormatBool(o.Objects)}}
 	if o.Writers {
 		q.Set("writers", "true")
+	}
+	if o.Probe {
+		q.Set("probe", "true")
 	}
 	return c.get(ctx, "status", "/v1/status", q, out)
 }

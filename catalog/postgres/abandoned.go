@@ -20,7 +20,7 @@ const (
 )
 
 // endSessions ends all abandoned writes if one of them blocks a session. It only considers sessions
-// of this role that have the first lock of markCurrent, so never an operator's or a migration's.
+// of this login that have the first lock of markCurrent, so never an operator's or a migration's.
 // The locks of markSlow and markExempt extend or lift the limits.
 //
 // A commit that waits for the standby is not waiting for its client. If one begins between the check
@@ -44,7 +44,10 @@ func (w *watchdog) endAbandoned(ctx context.Context, c *pgx.Conn) error {
 		idle = queuedAbandonedAfter
 	}
 	var ended int
-	if err := c.QueryRow(ctx, endSessions, abandonedAfter.Milliseconds(), idle.Milliseconds(), slowFactor).Scan(&ended); err != nil {
+	err := queryActivity(ctx, c, asLoginRole, func(b *pgx.Batch) {
+		b.Queue(endSessions, abandonedAfter.Milliseconds(), idle.Milliseconds(), slowFactor).QueryRow(func(row pgx.Row) error { return row.Scan(&ended) })
+	})
+	if err != nil {
 		return err
 	}
 	if ended > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/state/standby"
 )
 
@@ -87,6 +88,7 @@ func (w *commitWatch) admit(ctx context.Context, c *pgx.Conn) error {
 	}
 	if status.Waiting > 0 {
 		w.stalledAt.Store(new(time.Now()))
+		socketOf(c).dialer.latency.Note(latency.NoStandby)
 		return errNoStandby
 	}
 	w.abandoned.Store(false)

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,8 @@ func poolConfig(opt *Options) (*connConfig, error) {
 		return nil, err
 	}
 	dialer := newDialer(c.ConnectTimeout, opt.StatementTimeout)
-	c.DialFunc = dialer.dial
+	dialer.latency = cmp.Or(opt.Watch, dialer.latency)
+	c.DialFunc, c.OnPgError = dialer.dial, noteShortages(dialer.latency, c.OnPgError)
 	c.ValidateConnect = hostValidator(&c.Config, opt.ReadOnly)
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "strandline"

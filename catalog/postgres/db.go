@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/state/standby"
 )
 
@@ -42,6 +43,8 @@ type Options struct {
 	LockTimeout      time.Duration
 	// Logger receives warnings about the configuration. It may be nil.
 	Logger *slog.Logger
+	// Watch is for Strandline's own packages. If set, it receives the latency and the shortages of the server.
+	Watch *latency.Database
 	// Clock is for tests; nil is the database's.
 	Clock func() time.Time
 	// WindowRefs is for tests: if positive, it replaces catalog.DefaultWindowRefs and

@@ -39,11 +39,11 @@ type dialer struct {
 	connectTimeout time.Duration
 	response, ping atomic.Int64       // durations; tests shorten them
 	db             atomic.Pointer[DB] // its pools are reset when a connection times out
-	latency        latency.Meters
+	latency        *latency.Database
 }
 
 func newDialer(connectTimeout, statementTimeout time.Duration) *dialer {
-	d := &dialer{connectTimeout: connectTimeout}
+	d := &dialer{connectTimeout: connectTimeout, latency: &latency.Database{}}
 	d.response.Store(int64(statementTimeout + responseMargin))
 	d.ping.Store(int64(pingTimeout))
 	return d

@@ -126,10 +126,16 @@ FROM unnest($1::int4[]) ours(pid) LEFT JOIN pg_stat_activity a ON a.pid = ours.p
 // abortSilent closes the connections on which both ends are waiting. That takes two checks, because
 // a response may be in flight. It reports whether any backend waits for a lock.
 func (p *probe) abortSilent(ctx context.Context, byPID map[int32]linkWait) (anyBlocked bool, err error) {
-	rows, err := p.conn.Query(ctx, askWaits, slices.Collect(maps.Keys(byPID)))
-	if err != nil {
-		return false, err
-	}
+	err = queryActivity(ctx, p.conn, asObserver, func(b *pgx.Batch) {
+		b.Queue(askWaits, slices.Collect(maps.Keys(byPID))).Query(func(rows pgx.Rows) (err error) {
+			anyBlocked, err = p.judgeWaits(rows, byPID)
+			return err
+		})
+	})
+	return anyBlocked, err
+}
+
+func (p *probe) judgeWaits(rows pgx.Rows, byPID map[int32]linkWait) (anyBlocked bool, err error) {
 	previous := p.silent
 	p.silent = map[linkWait]bool{}
 	var pid int32

@@ -57,7 +57,11 @@ func (d *DB) readStandbyPooled(ctx context.Context) (standby.Status, error) {
 func readStandby(ctx context.Context, c *pgx.Conn) (standby.Status, error) {
 	var s standby.Status
 	var longestMillis int64
-	err := c.QueryRow(ctx, askStandby, stalledAfter.Milliseconds()).Scan(&s.Names, &s.NoneConnected, &s.Waiting, &longestMillis)
+	err := queryActivity(ctx, c, asObserver, func(b *pgx.Batch) {
+		b.Queue(askStandby, stalledAfter.Milliseconds()).QueryRow(func(row pgx.Row) error {
+			return row.Scan(&s.Names, &s.NoneConnected, &s.Waiting, &longestMillis)
+		})
+	})
 	if errors.Is(err, pgx.ErrNoRows) || codeOf(err) == codeNoRight {
 		return standby.Status{}, nil
 	}

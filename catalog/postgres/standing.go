@@ -26,6 +26,9 @@ func standing(schema string, have int64, readOnly bool) error {
 	return nil
 }
 
+// syncsLog is also true on Neon, which turns fsync off because its storage service makes the log durable.
+const syncsLog = "current_setting('fsync')::bool OR coalesce(current_setting('neon.timeline_id', true), '') <> ''"
+
 // serverInfo is what Open learns before it changes anything.
 type serverInfo struct {
 	pooled, fsync bool
@@ -88,7 +91,7 @@ func (s *serverInfo) read(ctx context.Context, config *connConfig, defaultSchema
 	}
 	var exists bool
 	table := pgx.Identifier{s.schema, "goose_db_version"}.Sanitize()
-	if err := c.QueryRow(ctx, "SELECT to_regclass($1) IS NOT NULL, current_setting('fsync')::bool", table).Scan(&exists, &s.fsync); err != nil || !exists {
+	if err := c.QueryRow(ctx, "SELECT to_regclass($1) IS NOT NULL, "+syncsLog, table).Scan(&exists, &s.fsync); err != nil || !exists {
 		return err
 	}
 	if err := c.QueryRow(ctx, "SELECT coalesce(max(version_id), 0) FROM "+table+" WHERE "+applied).Scan(&s.version); err != nil || s.version > 0 {

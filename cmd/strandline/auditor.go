@@ -161,7 +161,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		if r.listen.http != "" {
 			run = (&auditService{app: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
 		}
-		defer reportStalls(ctx, health.StallReporter{State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud})()
+		defer reportStalls(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud})()
 		return firstOf(ignoreCancel(ctx, run(ctx)), a.printSummary(t, aud.Summary()))
 	}
 	return a.auditOnce(ctx, r, t, aud)

@@ -106,7 +106,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 		return errors.Join(err, s.now.Load().writer.Close(ctx))
 	}
 	parts = append(parts, others...)
-	stalls := health.StallReporter{State: catalog.StateOf(s.tier.Catalog), Logger: s.log, Shards: s.process().Shards, Auditor: s.audited}
+	stalls := health.StallReporter{Node: s.tier.Node, State: catalog.StateOf(s.tier.Catalog), Logger: s.log, Shards: s.process().Shards, Auditor: s.audited}
 	err = serveHTTP(ctx, &httpService{
 		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
 		handler: s.handler(),

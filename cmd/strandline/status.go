@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/standby"
@@ -26,6 +26,7 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: "Prints a verdict, the unmet conditions of the durability promise and any gaps in Kafka offsets. Then it prints the Kafka addresses and topics, retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
 			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
 			"that for you. It does not verify stored data: use fsck for that.\n\n" +
+			"Responds within 15 s, apart from counting the objects of a large bucket. If the database or the bucket is too slow for that, it names the cause and marks the status as incomplete.\n\n" +
 			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -33,14 +34,19 @@ func (a *app) statusCommand() *cobra.Command {
 			if tg.at.server != "" {
 				read = a.serverStatus
 			}
-			report, err := read(standby.Unconfirmed(cmd.Context()), tg, broker.StatusQuery{Objects: (a.json || verbose) && !noObjects, Writers: true})
-			switch {
-			case err != nil:
+			report, err := read(standby.Unconfirmed(cmd.Context()), tg, (a.json || verbose) && !noObjects)
+			if err != nil {
 				return err
-			case !a.json:
-				return a.printStatus(report, verbose)
 			}
-			return a.printJSON(report)
+			if a.json {
+				err = a.printJSON(report)
+			} else {
+				err = a.printStatus(report, verbose)
+			}
+			if err == nil && report.Incomplete != nil && !report.Incomplete.CatalogResponds {
+				return fmt.Errorf("%w: the status could not be read; check that the database is running and reachable", catalog.ErrUnavailable)
+			}
+			return err
 		},
 	}
 	tg = newTarget(cmd.Flags())
@@ -52,6 +58,9 @@ func (a *app) statusCommand() *cobra.Command {
 func (a *app) printStatus(report *health.Report, verbose bool) error {
 	st := report.Status
 	fmt.Fprint(a.out, printable.Text(report.Verdict()))
+	if st.Incomplete != nil {
+		return cmp.Or(a.section(latencyLines(st)), a.section(memberLines(st)))
+	}
 	a.printDeletions(st)
 	if st.Lag != nil {
 		fmt.Fprintln(a.out, sampledLagText(st))
@@ -84,7 +93,7 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 	}
 	fmt.Fprintf(a.out, "\ndeployment %s, read grace %s, orphan grace %s, %s\n", st.Deployment, st.ReadGrace, st.OrphanGrace, auditors)
 	a.printKafka(st)
-	tables := [][][]string{shardLines(st), consumerLines(st), quarantineLines(st)}
+	tables := [][][]string{shardLines(st), latencyLines(st), consumerLines(st), quarantineLines(st)}
 	if verbose {
 		fmt.Fprintf(a.out, "%s, %s deleted\n", countOf(st.Streams, "stream"), countText(st.DeletedStreams))
 		tables = append(tables, chainLines(st), writerLines(st), objectLines(st), dutyLines(st))

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -51,19 +50,6 @@ func (p writerProbe) Ready(ctx context.Context, address string) error {
 	return err
 }
 
-// catalogStatus reads the status without a server, and queries the writers itself.
-func (a *app) catalogStatus(ctx context.Context, tg target, q broker.StatusQuery) (_ *health.Report, err error) {
-	if _, err := tg.at.caller.open(); err != nil { // a usage error comes first
-		return nil, err
-	}
-	t, err := tg.backend.open(ctx, a, node.ModeRead)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = closing(err, t) }()
-	return t.statusAs(ctx, &tg.at.caller, q)
-}
-
 func (t *tier) statusAs(ctx context.Context, flags *callerFlags, q broker.StatusQuery) (*health.Report, error) {
 	me, err := flags.open()
 	if err != nil {
@@ -81,21 +67,6 @@ func (t *tier) statusAs(ctx context.Context, flags *callerFlags, q broker.Status
 		return nil, err
 	}
 	return b.As(caller).Status(ctx, q)
-}
-
-// serverStatus asks a server, which queries the writers.
-func (a *app) serverStatus(ctx context.Context, tg target, q broker.StatusQuery) (*health.Report, error) {
-	report := &health.Report{Status: &health.Status{}}
-	return report, a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
-		o := client.StatusOptions{Objects: q.Objects, Writers: true}
-		err := c.StatusWith(ctx, o, report)
-		if errors.Is(err, client.ErrInvalid) { // an older server
-			fmt.Fprintln(a.err, "strandline: warning: this server is too old to query the other writers, so their problems are not shown")
-			o.Writers = false
-			err = c.StatusWith(ctx, o, report)
-		}
-		return err
-	})
 }
 
 func consumerLines(st *health.Status) [][]string {

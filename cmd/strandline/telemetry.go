@@ -68,7 +68,7 @@ func (f *telemetryFlags) start(ctx context.Context, command string, t *tier, log
 func (t *tier) watched() telemetry.Sources {
 	src := telemetry.Sources{Stores: func() []*objstore.Store { return t.Stores() }, Pool: t.pool, Mirror: t.mirror}
 	if t.Catalog != nil {
-		src.Stale = t.Stale
+		src.Stale, src.Latency = t.Stale, t.Latency
 	}
 	return src
 }

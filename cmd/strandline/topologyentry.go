@@ -31,6 +31,10 @@ func (a *app) warnOfEntryPorts(ctx context.Context, t *tier, plan node.Plan, cal
 		unchecked("the writers", err.Error())
 		return false
 	}
+	if report.Incomplete != nil {
+		unchecked("the writers", report.Incomplete.Reason)
+		return false
+	}
 	if unknown := sorted(report.UnknownEntries); len(unknown) > 0 {
 		unchecked(strings.Join(unknown, ", "), report.UnknownEntries[unknown[0]])
 	}

@@ -398,6 +398,15 @@ groups:
         annotations:
           summary: 'p99 catalog latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecatalogslow
+      - alert: StrandlineDependencySlow
+        expr: >-
+          strandline_dependency_latency_seconds{dependency="catalog"} >= 0.2 or strandline_dependency_latency_seconds{dependency="bucket"} >= 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The {{ $labels.dependency }} takes {{ $value | humanizeDuration }} to respond to {{ $labels.instance }}.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinedependencyslow
       - alert: StrandlineStoreAway
         expr: >-
           sum by (instance, store) (rate(strandline_store_requests_total{outcome=~"unavailable|ambiguous|denied"}[2m])) > 0 unless sum by (instance, store) (rate(strandline_store_requests_total{outcome="ok"}[2m])) > 0

@@ -30,6 +30,7 @@ type Meter struct {
 	mu          sync.Mutex
 	samples     []*sample // oldest first
 	inFlight    int
+	respondedAt time.Time
 	silentSince time.Time // calls have been in flight without any response since then
 }
 
@@ -98,7 +99,7 @@ func (c Call) End(responded bool) {
 		s.abandoned = max(s.abandoned, took)
 		return
 	}
-	m.silentSince = now
+	m.respondedAt, m.silentSince = now, now
 	if !s.responded || took < s.fastest {
 		s.responded, s.fastest = true, took
 	}

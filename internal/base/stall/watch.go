@@ -75,6 +75,13 @@ func Progress(ctx context.Context) {
 	}
 }
 
+// Quiet returns the time since the latest progress.
+func (w *Watch) Quiet() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.last)
+}
+
 // Stalled describes the stall, or returns "" if there is none.
 func (w *Watch) Stalled() string {
 	borrowed := w.progressAhead()

@@ -11,6 +11,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // gateState is what a Gate does with what comes.
@@ -29,6 +30,7 @@ type Gate struct {
 	listener net.Listener
 	wait     sync.WaitGroup
 	carried  atomic.Int64
+	delay    atomic.Int64 // a duration
 
 	mu       sync.Mutex // all below
 	upstream func() string
@@ -67,6 +69,12 @@ func (g *Gate) Address() string { return g.listener.Addr().String() }
 
 // Bytes returns how much was passed on, in both directions.
 func (g *Gate) Bytes() int64 { return g.carried.Load() }
+
+// Delay adds d to each round trip, until restore is called. It does not limit the throughput.
+func (g *Gate) Delay(d time.Duration) (restore func()) {
+	g.delay.Add(int64(d))
+	return func() { g.delay.Add(-int64(d)) }
+}
 
 // Silence delivers nothing any more, either way, and takes new connections without an answer.
 func (g *Gate) Silence() { g.become(gateSilent) }
@@ -179,8 +187,9 @@ func (g *Gate) serve(client *net.TCPConn) {
 		return
 	}
 	defer g.leave(server)
-	g.wait.Go(func() { g.carry(client, server, false) })
-	g.carry(server, client, true)
+	var inRequest atomic.Bool // the client has sent the latest bytes
+	g.wait.Go(func() { g.carry(client, server, false, &inRequest) })
+	g.carry(server, client, true, &inRequest)
 }
 
 // enter makes a connection one of those that Refuse and Close end.
@@ -203,10 +212,14 @@ func (g *Gate) leave(c *net.TCPConn) {
 }
 
 // carry copies one direction until either end closes.
-func (g *Gate) carry(to, from *net.TCPConn, fromClient bool) {
+func (g *Gate) carry(to, from *net.TCPConn, fromClient bool, inRequest *atomic.Bool) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
+		continuesRequest := inRequest.Swap(fromClient)
+		if fromClient && n > 0 && !continuesRequest {
+			time.Sleep(time.Duration(g.delay.Load()))
+		}
 		if g.drops(from, fromClient && n > 0) {
 			if err != nil {
 				return

@@ -91,7 +91,7 @@ func TestForcedDeleteTrimsAnUploadAsItIsRegistered(t *testing.T) {
 
 func (x *silence) expectStatus(pending, alarms int) {
 	p := x.spawn("op4")
-	st, err := health.Read(p.ctx, p.node(), new(health.AlarmLog), false)
+	st, err := health.Read(p.ctx, p.node(), new(health.AlarmLog))
 	if x.must(err); err == nil {
 		x.expect(len(st.ForcedDeletes) == pending && len(st.Alarms) == alarms, ruleDelete, "pending in %v, alarms %v", st.ForcedDeletes, st.Alarms)
 	}

@@ -35,5 +35,6 @@ func (s *server) alive(w http.ResponseWriter, _ *http.Request) {
 	if s.Isolation.HasCatalog() {
 		w.Header().Set(catalogHeader, "true")
 	}
+	setDependencies(w.Header(), s.Broker.Dependencies())
 	reply(w, http.StatusOK, map[string]string{"status": "alive"})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/protocol/kafka"
 	"github.com/strandline/strandline/internal/protocol/otlp"
@@ -195,6 +196,9 @@ func everything(t *testing.T, now time.Time) Sources {
 		OTLP:   func() otlp.Counts { return otlp.Counts{Taken: 1, Later: 2, Records: 3} },
 		Pool:   func() catalog.Pool { return catalog.Pool{Open: 3, InUse: 1, Max: 4, Waits: 2, Waited: time.Second} },
 		Stores: func() []*objstore.Store { return []*objstore.Store{store, through} },
+		Latency: func() latency.Report {
+			return latency.Report{Catalog: time.Millisecond, Bucket: time.Second}
+		},
 		Cache: func() instance.Stats {
 			return instance.Stats{Bytes: 1, Max: 2, Hits: 3, Unkept: 5, WriteErrors: 2}
 		},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/protocol/kafka"
 	"github.com/strandline/strandline/internal/protocol/otlp"
 	"github.com/strandline/strandline/internal/protocol/relay"
@@ -54,6 +55,8 @@ type Sources struct {
 	Transactions func(ctx context.Context) (*txn.Heads, error)
 	// Mirror is asked for its status as often, and only if Chains is set and mirroring is enabled.
 	Mirror mirrortable.Store
+	// Latency is the recent latency to the catalog and the bucket.
+	Latency func() latency.Report
 	// Pool of the catalog's connections.
 	Pool func() catalog.Pool
 	// Stores are all that this process asks. Several around one bucket are one store.

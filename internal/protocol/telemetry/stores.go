@@ -43,6 +43,11 @@ func (src *Sources) observeStores(s sink) {
 		s.put("strandline_store_held_total", float64(a.Held), name)
 		s.put("strandline_store_brake_seconds", a.Braked.Seconds(), name)
 	}
+	if src.Latency != nil {
+		recent := src.Latency()
+		s.put("strandline_dependency_latency_seconds", recent.Catalog.Seconds(), "catalog")
+		s.put("strandline_dependency_latency_seconds", recent.Bucket.Seconds(), "bucket")
+	}
 	if src.Pool == nil {
 		return
 	}

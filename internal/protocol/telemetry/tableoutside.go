@@ -10,6 +10,7 @@ func outsideTable() []Group {
 			{Name: "strandline_catalog_connections", Kind: Gauge, Unit: None, Labels: []string{"state"}, Help: "Catalog connections by state (open, in-use, max)."},
 			{Name: "strandline_catalog_connection_waits_total", Kind: Counter, Unit: None, Help: "Operations that waited for a PostgreSQL connection."},
 			{Name: "strandline_catalog_connection_wait_seconds_total", Kind: Counter, Unit: Seconds, Help: "Time spent waiting for a PostgreSQL connection."},
+			{Name: "strandline_dependency_latency_seconds", Kind: Gauge, Unit: Seconds, Labels: []string{"dependency"}, Help: "Recent time per PostgreSQL round trip (catalog) or bucket request (bucket), without queueing and transfers. It grows while all calls hang, and is 0 after 30 s without a call."},
 		}},
 		{Title: "Object cache client", From: []string{Up, Writer, Auditor, Reader}, Metrics: clientTable()},
 		{Title: "Object cache instance", From: []string{Cache}, Metrics: instanceTable()},

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -34,18 +35,52 @@ type nodeInspector struct {
 
 func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Status, error) {
 	ctx = standby.Unconfirmed(ctx)
-	st, err := health.Read(ctx, n.Node, n.alarms, q.Objects)
+	reading, cancel := context.WithDeadline(ctx, readDeadline(ctx))
+	defer cancel()
+	var probe sync.WaitGroup
+	var bucketTook time.Duration
+	if q.Probe {
+		probe.Go(func() { bucketTook = health.ProbeBucket(reading, n.Node) })
+	}
+	st, err := n.read(reading)
+	probe.Wait()
 	if err != nil {
 		return nil, err
 	}
-	if st.Kafka, err = n.topics.Read(ctx, catalog.StateOf(n.Catalog)); err != nil {
-		return nil, err
-	}
-	announced, err := topic.ReadAnnouncements(ctx, catalog.StateOf(n.Catalog))
-	if addListeners(st, announced); err == nil && q.Writers {
+	st.BucketProbe = bucketTook
+	if q.Writers && st.Incomplete == nil {
 		err = st.ReadQuarantine(ctx, n.Dir)
 	}
+	if err == nil && q.Objects {
+		err = st.CountObjects(ctx, n.Node)
+	}
 	return st, err
+}
+
+// readDeadline leaves part of a caller's own time limit for the queries of the writers.
+func readDeadline(ctx context.Context) time.Time {
+	limit := health.ReadTime
+	if end, ok := ctx.Deadline(); ok {
+		left := time.Until(end)
+		limit = min(limit, left-min(health.QueryTime, left/3))
+	}
+	return time.Now().Add(limit)
+}
+
+func (n nodeInspector) read(ctx context.Context) (*health.Status, error) {
+	st, err := health.Read(ctx, n.Node, n.alarms)
+	if err != nil || st.Incomplete != nil {
+		return st, err
+	}
+	if st.Kafka, err = n.topics.Read(ctx, catalog.StateOf(n.Catalog)); err != nil {
+		return st, st.Interrupt(ctx, n.Node, err)
+	}
+	announced, err := topic.ReadAnnouncements(ctx, catalog.StateOf(n.Catalog))
+	if err != nil {
+		return st, st.Interrupt(ctx, n.Node, err)
+	}
+	addListeners(st, announced)
+	return st, nil
 }
 
 // WriterProbe queries another writer. Each method times out within a few seconds.
@@ -54,6 +89,8 @@ type WriterProbe interface {
 	Shards(ctx context.Context, address string, c Caller) ([]health.Shard, error)
 	// Ready finds problems that a shard's state does not show, such as a full disk.
 	Ready(ctx context.Context, address string) error
+	// Liveness sends no token, because the address may no longer be a writer's.
+	Liveness(ctx context.Context, address string) (health.Liveness, error)
 	// Entry returns the zero value for a writer that is too old to have a Kafka entry.
 	Entry(ctx context.Context, address string, c Caller) (health.KafkaEntry, error)
 }
@@ -64,6 +101,8 @@ type StatusQuery struct {
 	Objects bool
 	// Writers queries the other writers, if there is an Options.Writers, and reads this disk's quarantine.
 	Writers bool
+	// Probe times a request to the bucket, which an idle process has no other measurement of.
+	Probe bool
 }
 
 // Inspects reports whether the broker serves Status and Explain.
@@ -79,13 +118,29 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 	if err != nil {
 		return nil, err
 	}
-	if st.Shards = own; q.Writers && s.opts.Writers != nil {
+	st.Shards = own
+	ctx, cancel := context.WithTimeout(ctx, health.QueryTime)
+	defer cancel()
+	measured := s.Dependencies()
+	if address := s.opts.Process.Address; address != nil {
+		measured.Address = address()
+	}
+	var checks sync.WaitGroup
+	var notReady error
+	var alive map[string]health.Liveness
+	checks.Go(func() { notReady = s.Ready(ctx) })
+	if q.Writers && s.opts.Writers != nil {
+		addresses := st.WriterAddresses()
+		checks.Go(func() { alive = checkLiveness(ctx, s.opts.Writers, addresses) })
 		s.queryWriters(ctx, st)
 	}
-	if err := s.addEntries(ctx, st, q); err != nil {
+	err = s.addEntries(ctx, st, q)
+	checks.Wait()
+	if err != nil {
 		return nil, err
 	}
-	return s.opts.Process.Report(standby.Unconfirmed(ctx), st, s.Ready(ctx))
+	st.AddLiveness(measured, alive)
+	return s.opts.Process.Report(standby.Unconfirmed(ctx), st, notReady)
 }
 
 // OwnShards returns the state of this process's shards. It makes no request.

@@ -66,6 +66,7 @@ func (st *Status) databaseProblems() (out []Problem) {
 			"Fix this first: " + standby.Advice + ". Then check the status again.",
 		})
 	}
+	out = append(out, st.dependencyProblems()...)
 	if e := st.LostCommits; e != nil {
 		what := "The database lost commits that it had acknowledged"
 		if st.CatalogFailover == lostcommits.Lossless {

@@ -86,6 +86,10 @@ func EpochsOf(ctx context.Context, n *node.Node) ([]Epoch, error) {
 	if err != nil {
 		return nil, err
 	}
+	return epochsOf(tops, chains), nil
+}
+
+func epochsOf(tops []catalog.Topology, chains []catalog.ChainRow) []Epoch {
 	closed := map[segment.Epoch]int{}
 	for i := range chains {
 		if chains[i].Closed {
@@ -99,5 +103,5 @@ func EpochsOf(ctx context.Context, n *node.Node) ([]Epoch, error) {
 			Buckets: top.Buckets, Settle: top.Settle, Retention: RetentionOf(top.Retention),
 		}
 	}
-	return out, nil
+	return out
 }

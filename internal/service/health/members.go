@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/assign"
@@ -21,7 +22,7 @@ const (
 	memberDraining memberState = "draining"
 	memberDegraded memberState = "degraded"
 	memberSilent   memberState = "silent"
-	memberUnknown  memberState = "unknown" // see CommitsStalled
+	memberUnknown  memberState = "unknown" // it may be running, but its heartbeats do not arrive
 )
 
 // Member is a writer started with --shards auto.
@@ -46,7 +47,9 @@ type Member struct {
 	// Probation means that it has failed repeatedly, and gets only shards that no other writer can take.
 	Probation bool `json:"probation,omitempty"`
 
-	run string
+	run     string
+	latency latency.Report
+	cutOff  bool // it is running, and nothing explains its missing heartbeats
 }
 
 func (st *Status) readWriters(ctx context.Context, cat catalog.Catalog, tops []catalog.Topology) error {
@@ -71,6 +74,7 @@ func (st *Status) readWriters(ctx context.Context, cat catalog.Catalog, tops []c
 func membersOf(view *assign.View) (out []Member) {
 	for _, m := range view.Members {
 		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
+		o.latency = m.Latency
 		o.ID, o.run, o.Quarantined, o.Probation = m.ID, m.Run, m.Quarantined, view.OnProbation(m.Address)
 		if m.Age <= 2*assign.Heartbeat { // otherwise it has probably stopped
 			o.UnreachableFrom, o.Unreachable = view.Unreachable(m.ID)
@@ -137,7 +141,17 @@ func (st *Status) memberProblems() (out []Problem) {
 			}
 			silence := st.Time.Sub(m.Heartbeat).Round(time.Second)
 			out = append(out, Problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", ShardList(m.Shards), m.Address, silence), next})
+		case memberUnknown:
+			if m.cutOff {
+				out = append(out, Problem{
+					fmt.Sprintf("The writer at %s is running, but has sent no heartbeat for %v.", m.Address, st.Time.Sub(m.Heartbeat).Round(time.Second)),
+					"Check its log and its connection to the catalog.",
+				})
+			}
 		case memberDegraded:
+			if st.slowAt(theBucket, m.Address) {
+				continue // dependencyProblems names the cause
+			}
 			out = append(out, Problem{fmt.Sprintf("The writer at %s cannot take shards.", m.Address), "Check its log, its free disk space and its access to the bucket."})
 		}
 	}

@@ -124,7 +124,7 @@ func (st *Status) mirrorProblems() (out []Problem) {
 	if len(overdue) > 0 {
 		out = append(out, Problem{
 			fmt.Sprintf("Mirrored rows of %s have waited up to %v for upload. Until then the bucket lacks them, and purges may wait.", ShardList(overdue), oldest.Round(time.Second)),
-			"Start a writer for them if there is none; any disk will do. Otherwise check its log, then run: strandline doctor",
+			st.unlessDependency("Start a writer for them if there is none; any disk will do. Otherwise check its log, then run: strandline doctor"),
 		})
 	}
 	if n := st.Mirror.HeldKeys; n > 0 {

@@ -18,7 +18,7 @@ type Report struct {
 	*Status
 	// Problems is empty if the deployment is healthy.
 	Problems []Problem `json:"problems"`
-	// Promise is nil in the response of an older server.
+	// Promise is nil in the response of an older server, and if the status is incomplete.
 	Promise *Promise `json:"promise,omitempty"`
 	// Server is the process that made the report, if it has an address.
 	Server *Server `json:"server,omitempty"`
@@ -54,7 +54,17 @@ type Process struct {
 
 // Report completes a status and judges it. notReady is the process's readiness error, or nil.
 func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Report, err error) {
-	out := &Report{Status: st, Promise: st.promise()}
+	st.adoptWritersStall()
+	if p.Left != nil && st.Incomplete == nil {
+		st.Left, err = p.Left(ctx)
+	}
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		st.Incomplete, err = &Incomplete{Reason: errOutOfTime.Error(), CatalogResponds: true}, nil
+	}
+	out := &Report{Status: st}
+	if st.Incomplete == nil {
+		out.Promise = st.promise()
+	}
 	if p.Audit != nil {
 		out.Audit, out.Activity = p.Audit()
 	}
@@ -62,6 +72,7 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 	if st.CommitsStalled() {
 		st.dropStallEffects()
 	}
+	st.clearRunningWriters()
 	out.Problems = append([]Problem{}, st.problems()...)
 	shared := len(out.Problems)
 	out.Problems = append(out.Problems, st.quarantineProblems()...)
@@ -74,10 +85,8 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 			add("Compaction is paused: "+st.RewritingHeld, "Free disk space, then run: strandline status")
 		}
 	}
-	if p.Left != nil {
-		if st.Left, err = p.Left(ctx); len(st.Left) > 0 {
-			add("This disk has unpublished rows of "+printable.Count(len(st.Left), "shard")+" that this writer does not serve.", "Follow the instructions in this writer's log.")
-		}
+	if len(st.Left) > 0 {
+		add("This disk has unpublished rows of "+printable.Count(len(st.Left), "shard")+" that this writer does not serve.", "Follow the instructions in this writer's log.")
 	}
 	if out.Audit != nil && len(out.Audit.Holds) > 0 {
 		add("Deletion is paused: "+cmp.Or(out.Audit.Held, strings.Join(out.Audit.Holds, ", ")), "Check the auditor's log, then run: strandline doctor")
@@ -86,6 +95,16 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 		out.Server = &Server{p.Address(), out.Problems[shared:]}
 	}
 	return out, err
+}
+
+// AddObjects is CountObjects for a status that has been judged already.
+func (st *Report) AddObjects(ctx context.Context, n *node.Node) error {
+	if st.Incomplete != nil {
+		return nil
+	}
+	err := st.CountObjects(ctx, n)
+	st.Problems = append(st.Problems, st.incompleteProblems()...)
+	return err
 }
 
 // TokenError means that a writer refused a query for lack of a valid token.

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -63,20 +64,25 @@ func dutyStalls(sum *auditor.Summary) (out []Stall) {
 }
 
 // StallReporter keeps a record of a process's stalls in the catalog, for the status of other
-// processes. It makes no request while there is none.
+// processes. It makes no request while there is none. It also logs slow dependencies.
 type StallReporter struct {
 	State  catalog.StateStore
 	Logger *slog.Logger
 	// Shards and Auditor are nil if the process has none.
 	Shards  func() []localtier.ShardStatus
 	Auditor *auditor.Auditor
+	// Node is nil if its latency is not to be logged.
+	Node *node.Node
 }
 
 // Run reports until ctx ends, and returns nil.
 func (r StallReporter) Run(ctx context.Context) error {
 	key, stored := statetable.Stalls+uuid.NewString(), false
-	logged := 0
+	logged, slow := 0, slownessLog{}
 	wakeup.Poll{Every: stallCheckEvery, FixedRate: true}.Repeat(ctx, func() {
+		if r.Node != nil {
+			slow.update(r.Logger, DependenciesOf(r.Node))
+		}
 		stalls := r.sample()
 		if len(stalls) > logged {
 			for _, s := range stalls {

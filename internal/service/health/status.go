@@ -1,21 +1,16 @@
 package health
 
 import (
-	"context"
-	"errors"
-	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/minack"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -58,6 +53,12 @@ type Status struct {
 	LostCommits *lostcommits.Evidence `json:"lost_commits,omitempty"`
 	// Standby is nil unless the catalog is a PostgreSQL primary.
 	Standby *Standby `json:"standby,omitempty"`
+	// Dependencies are the measurements of the writers and of this process, sorted by address.
+	Dependencies []Dependencies `json:"dependencies,omitempty"`
+	// BucketProbe is the result of ProbeBucket, if it was called.
+	BucketProbe time.Duration `json:"-"`
+	// Incomplete is nil if everything was read.
+	Incomplete *Incomplete `json:"incomplete,omitempty"`
 	// OffsetGaps is nil unless Kafka offsets skip.
 	OffsetGaps *OffsetGaps `json:"offset_gaps,omitempty"`
 	// Mirror is nil unless mirroring is on, or a rebuild has kept its keys.
@@ -98,9 +99,11 @@ type Status struct {
 	// KafkaBrokers holds the addresses of the writers that have a listener, by its broker ID.
 	KafkaBrokers map[int32][]string `json:"-"`
 
-	needToken    []string        // addresses in Silent
-	staticShards []segment.Shard // leased to writers that are not automatic
-	canFailOver  bool            // the catalog is PostgreSQL
+	alive        map[string]Liveness // by address
+	reached      bool                // a read of the catalog has succeeded
+	needToken    []string            // addresses in Silent
+	staticShards []segment.Shard     // leased to writers that are not automatic
+	canFailOver  bool                // the catalog is PostgreSQL
 	level        formatlevel.Level
 }
 
@@ -132,141 +135,25 @@ type Markers struct {
 	LastError string     `json:"last_error,omitempty"`
 }
 
-// Read reads the catalog. With objects it also lists every bucket to count them.
-func Read(ctx context.Context, n *node.Node, alarms *AlarmLog, objects bool) (*Status, error) {
-	// The probe comes first, because it also works while hanging commits block the other reads.
-	standby, err := readStandby(ctx, n)
-	if err != nil {
-		return nil, err
+func (st *Status) addCounts(counts *catalog.Status) {
+	st.Deployment = counts.Settings.Deployment
+	st.ReadGrace = counts.Settings.ReadGrace.Deleting(counts.Now, catalog.DefaultReadGrace).String()
+	st.OrphanGrace = counts.Settings.OrphanGrace.Deleting(counts.Now, catalog.DefaultOrphanGrace).String()
+	st.Streams, st.DeletedStreams, st.Auditors = counts.Streams, counts.Deleted, counts.Auditors
+	for kind, n := range counts.Refs {
+		st.Refs[string(kind)] = n
 	}
-	out, err := read(ctx, n, standby, alarms, objects)
-	if err != nil {
-		return nil, standby.explain(err)
+	for state, n := range counts.Intents {
+		st.Intents[string(state)] = n
 	}
-	return out, nil
-}
-
-func read(ctx context.Context, n *node.Node, standby *Standby, alarms *AlarmLog, objects bool) (*Status, error) {
-	st, err := n.Catalog.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out := countsOf(&st)
-	out.Standby = standby
-	rows, err := n.Catalog.Chains(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for i := range rows {
-		out.Chains = append(out.Chains, chainOf(&rows[i]))
-	}
-	if out.Epochs, err = EpochsOf(ctx, n); err != nil {
-		return nil, err
-	}
-	tops, err := n.Catalog.Topologies(ctx)
-	if err != nil {
-		return nil, err
-	}
-	dead, err := catalog.DeadObjects(ctx, n.Catalog, "")
-	if err != nil {
-		return nil, err
-	}
-	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(n.Catalog))
-	if err != nil {
-		return nil, err
-	}
-	out.ExpiryHeld = rules.Held()
-	delete(rules, catalog.ExpiryHold)
-	out.RetentionRules = len(rules)
-	if n.Witness != nil && !out.CommitsStalled() {
-		slots, err := n.Witness.Unregistered(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range slots {
-			out.Unregistered = append(out.Unregistered, s.Key)
-		}
-	}
-	if out.NoStateTable, err = statetable.Missing(ctx, n.Catalog); err != nil {
-		return nil, err
-	}
-	if out.Mirror, err = readMirror(ctx, n, rows); err != nil {
-		return nil, err
-	}
-	if out.MinAck, err = minack.Read(ctx, n.Catalog); err != nil {
-		return nil, err
-	}
-	if err := out.readDatabase(ctx, n); err != nil {
-		return nil, err
-	}
-	if out.OffsetGaps, err = readOffsetGaps(ctx, catalog.StateOf(n.Catalog)); err != nil {
-		return nil, err
-	}
-	if out.Cleaning, err = cleaned.Sum(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
-		return nil, err
-	}
-	if samples, _, err := streamops.ReadLagHistory(ctx, catalog.StateOf(n.Catalog)); err != nil {
-		return nil, err
-	} else if last := len(samples) - 1; last >= 0 {
-		out.Lag = &streamops.LagSample{Time: samples[last].Time, Total: samples[last].Total}
-	}
-	out.Dead = catalog.SumDead(dead, st.Now)
-	out.Untaken = UntakenOf(tops, rows, st.Now)
-	if err := out.readWriters(ctx, n.Catalog, tops); err != nil {
-		return nil, err
-	}
-	if out.Stranded, err = stranded.List(ctx, catalog.StateOf(n.Catalog)); err != nil {
-		return nil, err
-	}
-	forced, err := stranded.ListForced(ctx, catalog.StateOf(n.Catalog))
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
-		return nil, err
-	}
-	for _, f := range forced {
-		if f.State == stranded.Committed && !slices.Contains(out.ForcedDeletes, f.Shard) {
-			out.ForcedDeletes = append(out.ForcedDeletes, f.Shard)
-		}
-	}
-	records, err := volumes.List(ctx, catalog.StateOf(n.Catalog))
-	if err != nil {
-		return nil, err
-	}
-	out.addVolumes(records)
-	if out.Stalls, err = readStalls(ctx, catalog.StateOf(n.Catalog), st.Now); err != nil {
-		return nil, err
-	}
-	if out.Alarms, err = alarms.recent(ctx, n.Catalog, out.Time); err != nil {
-		return nil, err
-	}
-	if objects {
-		out.Objects, err = check.Census(ctx, n.Classes)
-	}
-	return out, err
-}
-
-func countsOf(st *catalog.Status) *Status {
-	out := &Status{
-		Time: st.Now.UTC(), Deployment: st.Settings.Deployment,
-		ReadGrace:   st.Settings.ReadGrace.Deleting(st.Now, catalog.DefaultReadGrace).String(),
-		OrphanGrace: st.Settings.OrphanGrace.Deleting(st.Now, catalog.DefaultOrphanGrace).String(),
-		Chains:      []Chain{}, Streams: st.Streams, DeletedStreams: st.Deleted, Auditors: st.Auditors, Shards: []Shard{},
-		Refs: map[string]int64{}, Markers: map[string]Markers{}, Intents: map[string]int64{},
-	}
-	for kind, n := range st.Refs {
-		out.Refs[string(kind)] = n
-	}
-	for state, n := range st.Intents {
-		out.Intents[string(state)] = n
-	}
-	for duty, m := range st.Markers {
+	for duty, m := range counts.Markers {
 		mo := Markers{Standing: m.Standing, Due: m.Due, Attempts: m.Attempts, LastError: m.LastError}
 		if !m.Oldest.IsZero() {
 			oldest := m.Oldest.UTC()
 			mo.Oldest = &oldest
 		}
-		out.Markers[string(duty)] = mo
+		st.Markers[string(duty)] = mo
 	}
-	return out
 }
 
 func chainOf(r *catalog.ChainRow) Chain {

@@ -35,7 +35,7 @@ type Problem struct {
 }
 
 func (st *Status) problems() []Problem {
-	return slices.Concat(st.databaseProblems(), st.strandedProblems(), st.forcedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.entryProblems(), st.auditorProblems())
+	return slices.Concat(st.databaseProblems(), st.incompleteProblems(), st.strandedProblems(), st.forcedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.entryProblems(), st.auditorProblems())
 }
 
 // Verdict is the first paragraph of status.
@@ -125,7 +125,7 @@ func (st *Status) forcedProblems() []Problem {
 	}
 	return []Problem{{
 		fmt.Sprintf("A delete is pending in shards %v. Rows that were not uploaded before it may be readable until a writer completes it.", st.ForcedDeletes),
-		"Start or replace the writers of those shards, and upgrade any that run release 0.3.0 or older. Then run strandline status again.",
+		st.unlessDependency("Start or replace the writers of those shards, and upgrade any that run release 0.3.0 or older. Then run strandline status again."),
 	}}
 }
 
@@ -167,14 +167,14 @@ func (st *Status) recoveryProblems() (out []Problem) {
 	for _, key := range st.Unregistered {
 		out = append(out, Problem{
 			fmt.Sprintf("The uploaded segment %s is not in the catalog, so reads of its rows fail.", key),
-			"Start its shard's writer, or run an auditor once the lease has ended.",
+			st.unlessDependency("Start its shard's writer, or run an auditor once the lease has ended."),
 		})
 	}
 	return out
 }
 
 func (st *Status) ownerProblems() (out []Problem) {
-	if st.openShards() == 0 {
+	if st.openShards() == 0 && st.Incomplete == nil {
 		out = append(out, Problem{"No epoch is open, so appends are rejected.", "Unless it is still running, repeat: strandline topology set --shards N"})
 	}
 	if u := st.Untaken; u != nil {
@@ -256,7 +256,7 @@ func (st *Status) auditorProblems() (out []Problem) {
 	if st.CommitsStalled() {
 		return nil
 	}
-	if st.Auditors == 0 {
+	if st.Auditors == 0 && st.Incomplete == nil && !st.databaseImpaired() {
 		out = append(out, Problem{"No auditor is running, so nothing is compacted or removed from the bucket.", "Run: strandline auditor (strandline up includes one)"})
 	}
 	olderProcess := forgotten.ErrOlderProcess.Error() // a marker keeps only the text of its error

@@ -42,6 +42,8 @@ type Node struct {
 	Poll time.Duration
 
 	heap        memlimit.Heap // set by Open
+	opening     *Opening      // likewise
+	partial     bool
 	closers     []func() error
 	unverified  []*unverified // see BucketsVerified
 	prefetching []*prefetcher // see Config.Stream

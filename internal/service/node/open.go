@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -45,6 +46,8 @@ type Config struct {
 	// Stream, with ModeCold, is about to be read once. Open then sends the requests of its checks together.
 	// A process that keeps reading must not set it; see prefetch.go.
 	Stream string
+	// Opening, if set, follows the progress of Open.
+	Opening *Opening
 
 	onVersioned OnVersioned // see tolerateVersioning
 }
@@ -65,7 +68,8 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := c.Complete(); err != nil {
 		return nil, err
 	}
-	n := &Node{heap: memlimit.Current(), Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger}
+	c.Opening = cmp.Or(c.Opening, &Opening{})
+	n := &Node{opening: c.Opening, heap: memlimit.Current(), Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger}
 	defer func() {
 		if errors.Is(err, check.ErrNoDeployment) {
 			err = c.explainMissing(ctx, err)
@@ -89,6 +93,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		return nil, err
 	}
 	n.OnClose(n.Catalog.Close)
+	c.Opening.publish(n)
 	stores, err := storeMode(ctx, n, m)
 	if err != nil {
 		return nil, err
@@ -102,9 +107,13 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	}
 	for _, spec := range specs {
 		open := c.opener(n, spec, stores)
-		if err := openClass(ctx, n, spec, open); err != nil {
+		call := c.Opening.drivers.Begin(0)
+		err := openClass(ctx, n, spec, open)
+		call.End(err == nil)
+		if err != nil {
 			return nil, err
 		}
+		c.Opening.publish(n)
 	}
 	if err := c.waiting("the bucket identity and capability checks", func() error { return c.stamped(ctx, n, m) }); err != nil {
 		return n, c.nameSchemas(ctx, err)

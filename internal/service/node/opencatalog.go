@@ -123,9 +123,13 @@ func (c *Config) openPostgres(ctx context.Context, m Mode) (catalog.Catalog, err
 	if maxConns == DefaultMaxConns && !c.MaxConnsSet {
 		maxConns = 0
 	}
-	db, err := postgres.Open(ctx, postgres.Options{
+	opt := postgres.Options{
 		DSN: c.Catalog, Schema: c.CatalogSchema, Logger: c.Logger, MaxConns: maxConns, ReadOnly: m.readsOnly(), MustExist: m != ModeCreate,
-	})
+	}
+	if c.Opening != nil {
+		opt.Watch = &c.Opening.database
+	}
+	db, err := postgres.Open(ctx, opt)
 	if errors.Is(err, catalog.ErrInvalid) {
 		return nil, Usagef("%s %s: %w", advice.Catalog, ShownCatalog(c.Catalog), err)
 	}

@@ -133,7 +133,7 @@ function writerState(status, chain) {
   const { local } = chain;
   if (!local && deadWriters(status).some((v) => v.address === chain.address)) return ["dead", "bad"];
   if (member?.state === "silent") return ["no heartbeat", "bad"];
-  if (!local && status.standby?.missing) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["unknown", "warn"];
+  if (!local && (status.standby?.missing || member?.state === "unknown")) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["unknown", "warn"];
   if (!local && !(Date.parse(chain.lease_end) > Date.parse(status.time))) return ["no writer", "bad"];
   if (!local) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["lease valid, not queried", ""];
   if (local.state !== "serving") return [local.state, "bad"];
@@ -153,6 +153,12 @@ function writers(status) {
   const dead = deadWriters(status).filter((v) => !status.current.some((c) => c.address === v.address)).map((v) => [code(v.address), badge("dead", "bad"), "–", "–", "–"]);
   return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle, ...dead], "No writer has started."),
     deadWriters(status).length > 0 && note("A dead writer is listed until it restarts, or until you run ", code("strandline quarantine dismiss VOLUME"), "."), departed(status));
+}
+
+function latencies({ dependencies = [] }) {
+  const millis = (seconds) => (seconds ? `${number(seconds * 1000, seconds < 0.01 ? 1 : 0)} ms` : "–");
+  const rows = dependencies.map((d) => [code(d.address ?? "this process"), millis(d.catalog_seconds), millis(d.bucket_seconds)]);
+  return rows.length > 0 && card("Latency", table(["Measured by", ">Catalog round trip", ">Bucket request"], rows));
 }
 
 // Adds a scrape to its process's samples. Counters are only ever compared within one run of one process.
@@ -195,12 +201,16 @@ export function overview(page, role) {
   const [figuresBox, promiseBox, writersBox] = [h("div", { class: "region" }), h("div"), h("div")];
   let previous;
   const verdict = page.poll(async () => {
-    const status = await page.api.status();
+    const status = await page.api.status({ mayBeIncomplete: true });
+    if (status.incomplete) {
+      for (const box of [figuresBox, promiseBox, writersBox]) patch(box, []);
+      return [health(status, servers), latencies(status)];
+    }
     ingest.add(ingestBetween(previous, status));
     previous = status;
     patch(figuresBox, figures(status, ingest, pending));
     patch(promiseBox, [kafkaSummary(status, role), durability(status), offsetGaps(status)]);
-    patch(writersBox, writers(status));
+    patch(writersBox, [writers(status), latencies(status)]);
     return [health(status, servers), firstRow(status)];
   });
   const live = page.poll(async () => {
