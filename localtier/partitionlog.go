@@ -33,7 +33,7 @@ func (l partitionLog) Unpublished(ctx context.Context) (map[string]segment.Seq, 
 }
 
 func (l partitionLog) Publish(ctx context.Context, stream string) error {
-	return l.s.publishPaused(ctx, &streamPause{name: stream})
+	return l.s.publishPaused(ctx, &streamPause{names: []string{stream}})
 }
 
 func (l partitionLog) PublishAll(ctx context.Context, first func()) (segment.Seq, error) {

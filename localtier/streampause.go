@@ -13,15 +13,23 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// streamPause holds the appends to one stream, or to all streams with a prefix, in one shard.
+// streamPause holds the appends to one stream, or to all streams with some prefixes, in one shard.
 type streamPause struct {
-	name   string
+	names  []string // sorted; none is a prefix of another
 	prefix bool
 	ended  chan struct{}
 }
 
 func (p *streamPause) covers(stream string) bool {
-	return stream == p.name || p.prefix && strings.HasPrefix(stream, p.name)
+	i, found := slices.BinarySearch(p.names, stream)
+	if found || !p.prefix {
+		return found
+	}
+	return i > 0 && strings.HasPrefix(stream, p.names[i-1])
+}
+
+func (p *streamPause) overlaps(other *streamPause) bool {
+	return slices.ContainsFunc(p.names, other.covers) || slices.ContainsFunc(other.names, p.covers)
 }
 
 // errPaused makes an append wait for request.paused and try again.
@@ -33,15 +41,30 @@ var errPaused = errors.New("the stream's appends are paused")
 // shards that it returns. It uploads only shards with pending rows of those streams, within the
 // budget for shared acknowledgements.
 func (w *Writer) PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error) {
-	logs := w.held()
-	if !prefix {
-		s, err := w.route(ctx, name)
-		if err != nil {
-			return nil, nil, err
-		}
-		logs = []*shardLog{s}
+	if prefix {
+		return w.pausePrefixes(ctx, []string{name})
 	}
-	p, paused := &streamPause{name: name, prefix: prefix, ended: make(chan struct{})}, 0
+	s, err := w.route(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	p := &streamPause{names: []string{name}, ended: make(chan struct{})}
+	return p.apply(ctx, []*shardLog{s})
+}
+
+func (w *Writer) pausePrefixes(ctx context.Context, prefixes []string) (shards []segment.Shard, resume func(), err error) {
+	p := &streamPause{prefix: true, ended: make(chan struct{})}
+	for _, name := range slices.Sorted(slices.Values(prefixes)) {
+		if !p.covers(name) {
+			p.names = append(p.names, name)
+		}
+	}
+	return p.apply(ctx, w.held())
+}
+
+// apply begins the pause in some shards, and publishes the rows that it covers.
+func (p *streamPause) apply(ctx context.Context, logs []*shardLog) (shards []segment.Shard, resume func(), err error) {
+	paused := 0
 	release := func() {
 		for _, s := range logs[:paused] {
 			s.pauses.end(p)
@@ -81,7 +104,7 @@ func (s *streamPauses) endedCount() uint64 { return s.ended.Load() }
 func (s *streamPauses) begin(ctx context.Context, p *streamPause) error {
 	for {
 		s.number.Lock()
-		i := slices.IndexFunc(s.active, func(other *streamPause) bool { return other.covers(p.name) || p.covers(other.name) })
+		i := slices.IndexFunc(s.active, p.overlaps)
 		if i < 0 {
 			s.active = append(s.active, p)
 			s.number.Unlock()
@@ -138,7 +161,7 @@ func (s *shardLog) publishPaused(ctx context.Context, p *streamPause) error {
 // lastUnpublished returns the segment of the last unpublished row that p covers, or 0.
 func (s *shardLog) lastUnpublished(ctx context.Context, p *streamPause) (segment.ID, error) {
 	if !p.prefix {
-		_, id, err := s.lastLocal(ctx, p.name, s.chainRow().NextSeq)
+		_, id, err := s.lastLocal(ctx, p.names[0], s.chainRow().NextSeq)
 		return id, err
 	}
 	ends, _, err := s.streamEnds(ctx, 0)

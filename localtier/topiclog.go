@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
 )
 
 // Topics gives the Kafka listener access to the writer. Other programs append to and read a
@@ -118,4 +119,8 @@ func (l topicLog) Reload(stream string) {
 	for _, s := range l.w.held() {
 		s.partitions.Unload(stream)
 	}
+}
+
+func (l topicLog) Pause(ctx context.Context, prefixes []string) ([]segment.Shard, func(), error) {
+	return l.w.pausePrefixes(ctx, prefixes)
 }

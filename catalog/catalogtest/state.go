@@ -25,6 +25,7 @@ func testState(t *testing.T, open Open) {
 	stateListing(t, w, s)
 	stateBatches(t, w, s)
 	stateRace(t, w, s)
+	stateByName(t, w, s)
 	for _, bad := range [][]catalog.StateChange{
 		{{}},
 		{{Key: strings.Repeat("k", catalog.MaxStateKey+1)}},
@@ -119,5 +120,19 @@ func stateBatches(t *testing.T, w *World, s catalog.StateStore) {
 		if r := got[want.Key]; r.Version != want.Version || string(r.Value) != string(want.Value) {
 			t.Errorf("got %+v, want %+v", r, want)
 		}
+	}
+}
+
+func stateByName(t *testing.T, w *World, s catalog.StateStore) {
+	want := []string{"n/o//t", "n/o/1/t", "n/o/1/t#2", "n/o/2/10"}
+	others := []string{"n/o/1/T", "n/o/1/tt", "n/o/1/u#10", "n/o/2/010", "n/o/t/u", "n/p/1/t"}
+	for _, key := range slices.Concat(others, want) {
+		_, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: key})
+		w.OK(err)
+	}
+	found, err := statetable.NamedStates(w.Ctx, s, "n/o/", []string{"t", "10", "missing"})
+	w.OK(err)
+	if !slices.EqualFunc(found, want, func(r catalog.StateRecord, key string) bool { return r.Key == key }) {
+		t.Errorf("got %+v, want the keys %q", found, want)
 	}
 }

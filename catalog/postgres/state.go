@@ -48,6 +48,17 @@ func (d *DB) GetStates(ctx context.Context, keys []string) (map[string]catalog.S
 	return found, err
 }
 
+// NamedStates returns, by key, the records whose key continues after the prefix with OWNER/NAME or
+// OWNER/NAME#PAGE, for any owner and one of the names. It makes one query.
+func (d *DB) NamedStates(ctx context.Context, prefix string, names []string) ([]catalog.StateRecord, error) {
+	const where = `key BETWEEN $1::bytea AND $2::bytea
+ AND split_part(split_part(encode(substr(key, $3::int8::int4), 'escape'), '/', 2), '#', 1)
+ IN (SELECT encode(name, 'escape') FROM unnest($4::bytea[]) name) ORDER BY key`
+	first, last := staterules.Range(prefix, "")
+	page, _, err := d.queryState(ctx, "NamedStates", standby.Listing, where, []byte(first), []byte(last), int64(len(prefix)+1), bytesOf(names))
+	return page.Records, err
+}
+
 func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (_ catalog.StatePage, exists bool, err error) {
 	keys := standby.Listing
 	if first == last {

@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"encoding/json"
 	"math/bits"
 	"slices"
 	"strings"
@@ -64,6 +65,27 @@ func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (ca
 	first, last := staterules.Range(prefix, after)
 	page, _, err := d.stateRange(ctx, "ListState", first, last, limit)
 	return page, err
+}
+
+// NamedStates returns, by key, the records whose key continues after the prefix with OWNER/NAME or
+// OWNER/NAME#PAGE, for any owner and one of the names. It makes one query.
+func (d *DB) NamedStates(ctx context.Context, prefix string, names []string) (found []catalog.StateRecord, err error) {
+	const query = "SELECT " + column.States + ` FROM (SELECT *, CAST(substr(key, ?) AS TEXT) || '#' AS rest FROM state WHERE key BETWEEN ? AND ?)
+ WHERE substr(rest, instr(rest, '/') + 1, instr(rest, '#') - instr(rest, '/') - 1) IN (SELECT atom FROM json_each(?)) ORDER BY key`
+	first, last := staterules.Range(prefix, "")
+	list, _ := json.Marshal(names) // strings cannot fail to encode
+	err = d.read(ctx, "NamedStates", func(t *tx) error {
+		found = nil
+		if exists, err := t.one("SELECT value FROM counter WHERE name = 'state'", nil, new(int64)); !exists {
+			return err
+		}
+		return t.query(query, func(scan column.Scan) error {
+			r, err := column.State(scan)
+			found = append(found, r)
+			return err
+		}, len(prefix)+1, []byte(first), []byte(last), string(list))
+	})
+	return found, err
 }
 
 // stateRange also reports whether the table exists.

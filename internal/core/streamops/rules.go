@@ -123,11 +123,6 @@ func (m *Manager) updateRules(ctx context.Context, update func(catalog.PrefixRul
 	})
 }
 
-// PrepareRule returns ChangeRule's conditional update, for a caller that commits it with others.
-func (m *Manager) PrepareRule(ctx context.Context, c RuleChange) (catalog.StateChange, error) {
-	return m.prepareRules(ctx, c.applyTo)
-}
-
 func (m *Manager) prepareRules(ctx context.Context, update func(catalog.PrefixRules) (catalog.PrefixRules, error)) (catalog.StateChange, error) {
 	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
 	if err == nil {

@@ -18,7 +18,7 @@ var diagnosticPatterns = []string{"/healthz", "/readyz", "/metrics", "/v1/status
 
 // HasCatalog reports whether another writer responds and reaches the catalog. An older release never does.
 func (p *Remote) HasCatalog(ctx context.Context, address string) bool {
-	_, header, err := p.headHealth(ctx, address)
+	_, header, err := p.headHealth(ctx, address, nil)
 	return err == nil && header.Get(catalogHeader) == "true"
 }
 

@@ -28,7 +28,10 @@ func (s *server) ready(w http.ResponseWriter, r *http.Request) {
 
 // alive is cheap: a busy process is not a dead one, and one whose catalog is away is not
 // mended by a restart.
-func (s *server) alive(w http.ResponseWriter, _ *http.Request) {
+func (s *server) alive(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get(topicsChangedHeader) != "" {
+		s.Stack.Topics.PollSoon()
+	}
 	if s.Run != "" {
 		w.Header().Set(runHeader, s.Run)
 	}

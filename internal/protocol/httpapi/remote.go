@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -32,6 +33,10 @@ const (
 
 // runHeader carries Deps.Run in the response to /healthz.
 const runHeader = "Strandline-Run"
+
+// topicsChangedHeader in a request for /healthz makes a writer poll the topics. That route needs no
+// token, which a Kafka principal would lack, and older releases ignore the header.
+const topicsChangedHeader = "Strandline-Topics-Changed"
 
 const (
 	// peerCallTime exceeds the owner's own limit for a request, so that its error arrives first.
@@ -130,11 +135,12 @@ func (p *Remote) Flush(ctx context.Context, owner string, c broker.Caller) ([]se
 var errBadAddress = errors.New("invalid writer address")
 
 // headHealth requests another writer's /healthz.
-func (p *Remote) headHealth(ctx context.Context, address string) (status int, _ http.Header, _ error) {
+func (p *Remote) headHealth(ctx context.Context, address string, header http.Header) (status int, _ http.Header, _ error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, strings.TrimSuffix(address, "/")+"/healthz", http.NoBody)
 	if err != nil {
 		return 0, nil, fmt.Errorf("%w: %w", errBadAddress, err)
 	}
+	maps.Copy(req.Header, header)
 	resp, err := p.Transport.RoundTrip(req)
 	if err != nil {
 		return 0, nil, err
@@ -145,16 +151,21 @@ func (p *Remote) headHealth(ctx context.Context, address string) (status int, _ 
 
 // Responds implements broker.Remote. Any status counts.
 func (p *Remote) Responds(ctx context.Context, owner string) bool {
-	_, _, err := p.headHealth(ctx, owner)
+	_, _, err := p.headHealth(ctx, owner, nil)
 	if errors.Is(err, errBadAddress) {
 		return true // the request itself reports the invalid address
 	}
 	return err == nil || refusedByTLS(err)
 }
 
+// TopicsChanged implements broker.Remote.
+func (p *Remote) TopicsChanged(ctx context.Context, owner string) {
+	_, _, _ = p.headHealth(ctx, owner, http.Header{topicsChangedHeader: {"true"}}) // the owner also polls
+}
+
 // Identify is the function of that name in assign.Network.
 func (p *Remote) Identify(ctx context.Context, address string) (run string, _ error) {
-	status, header, err := p.headHealth(ctx, address)
+	status, header, err := p.headHealth(ctx, address, nil)
 	var op *net.OpError
 	switch {
 	case errors.As(err, &x509.UnknownAuthorityError{}), errors.As(err, &op) && op.Op == "remote error":

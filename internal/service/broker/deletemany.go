@@ -9,21 +9,21 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// WithAllRowsOf is WithAllRows for many streams with one prefix, at the cost of one. change gets
+// WithAllRowsOf is WithAllRows for many streams with some prefixes, at the cost of one. change gets
 // those that this process can cover, and the obstacle says why it cannot cover the others.
 //
 // It also waits for rows that were never acknowledged. A writer that did not stop cleanly would
 // publish them when it returns, with the offsets of a topic that has been deleted.
-func (s *Session) WithAllRowsOf(ctx context.Context, prefix string, streams []string, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
-	err := s.whilePaused(ctx, prefix, true, func(ctx context.Context, paused pausedShards) (err error) {
-		obstacle, err = s.changeCovered(ctx, prefix, streams, paused, change)
+func (s *Session) WithAllRowsOf(ctx context.Context, prefixes, streams []string, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
+	err := s.whilePaused(ctx, prefixes, true, func(ctx context.Context, paused pausedShards) (err error) {
+		obstacle, err = s.changeCovered(ctx, prefixes, streams, paused, change)
 		return err
 	})
 	return obstacle, err
 }
 
-func (s *Session) changeCovered(ctx context.Context, prefix string, streams []string, paused pausedShards, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
-	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefix}, unacknowledged: true}
+func (s *Session) changeCovered(ctx context.Context, prefixes, streams []string, paused pausedShards, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
+	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefixes[0]}, morePrefixes: prefixes[1:], unacknowledged: true}
 	before, err := d.holders(ctx, paused)
 	if err != nil {
 		return nil, err

@@ -196,9 +196,9 @@ func (s *Session) streamHolder(ctx context.Context, stream string, paused paused
 }
 
 // pause is Writer.PauseStreams, but pauses nothing if this process has no such shard or is releasing it.
-func (s *Session) pause(ctx context.Context, name string, prefix bool) (_ pausedShards, resume func(), _ error) {
-	if s.writer != nil && (prefix || s.Owns(s.ChainOf(name))) {
-		shards, resume, err := s.writer.PauseStreams(ctx, name, prefix)
+func (s *Session) pause(ctx context.Context, names []string, prefix bool) (_ pausedShards, resume func(), _ error) {
+	if s.writer != nil && (prefix || s.Owns(s.ChainOf(names[0]))) {
+		shards, resume, err := s.pauseWriter(ctx, names, prefix)
 		if err == nil {
 			paused := pausedShards{}
 			for _, shard := range shards {
@@ -214,10 +214,18 @@ func (s *Session) pause(ctx context.Context, name string, prefix bool) (_ paused
 	return nil, func() {}, nil
 }
 
+// pauseWriter takes one stream, one prefix, or the prefixes of several topics.
+func (s *Session) pauseWriter(ctx context.Context, names []string, prefix bool) (_ []segment.Shard, resume func(), _ error) {
+	if len(names) == 1 {
+		return s.writer.PauseStreams(ctx, names[0], prefix)
+	}
+	return s.writer.Topics().Pause(ctx, names)
+}
+
 // whilePaused runs a delete between pause and resume, in one database session. Appends stay paused
 // if it has to start again.
-func (s *Session) whilePaused(ctx context.Context, name string, prefix bool, deletion func(context.Context, pausedShards) error) error {
-	paused, resume, err := s.pause(ctx, name, prefix)
+func (s *Session) whilePaused(ctx context.Context, names []string, prefix bool, deletion func(context.Context, pausedShards) error) error {
+	paused, resume, err := s.pause(ctx, names, prefix)
 	if err != nil {
 		return err
 	}
@@ -252,7 +260,7 @@ func (s *Session) WithAllRows(ctx context.Context, stream string, o DeleteOption
 // withAllRows runs forced in place of change if it needs o.Force.
 func (s *Session) withAllRows(ctx context.Context, stream string, o DeleteOptions, change func(context.Context) error, forced func(context.Context, segment.Chain) error) (skipped []segment.Shard, _ error) {
 	var begun *deleteScope
-	err := s.whilePaused(ctx, stream, false, func(ctx context.Context, paused pausedShards) error {
+	err := s.whilePaused(ctx, []string{stream}, false, func(ctx context.Context, paused pausedShards) error {
 		h, unreachable, err := s.reachHolder(ctx, stream, paused, o.Force)
 		if err == nil && h.state == heldByNobody && o.Force && o.IfLast == "" {
 			h, err = s.streamHolder(ctx, stream, nil, true)

@@ -101,6 +101,8 @@ var errShardMoved = errors.New("a shard changed its owner during the delete, so 
 // prefixDeletion is one call of DeletePrefix.
 type prefixDeletion struct {
 	*Session
+	morePrefixes []string // besides q.Prefix; see WithAllRowsOf
+
 	// unacknowledged also counts a stopped owner that may have only such rows.
 	unacknowledged bool
 	// started means that something may have been deleted, so a client must not retry by itself.
@@ -210,7 +212,7 @@ func (d *prefixDeletion) attempt(ctx context.Context) error {
 			return err
 		}
 	}
-	return d.whilePaused(ctx, d.q.Prefix, true, func(ctx context.Context, paused pausedShards) error {
+	return d.whilePaused(ctx, []string{d.q.Prefix}, true, func(ctx context.Context, paused pausedShards) error {
 		return d.deleteRest(ctx, paused, delegated, elsewhere)
 	})
 }

@@ -108,13 +108,18 @@ func (d *prefixDeletion) mirroredShards(ctx context.Context, covered []segment.C
 			if err != nil {
 				return nil, fmt.Errorf("look for mirrored rows in shard %d: %w", c.Chain.Shard, err)
 			}
-			if row.Term != 0 && strings.HasPrefix(row.Stream, d.q.Prefix) {
+			if row.Term != 0 && d.matches(row.Stream) {
 				shards = append(shards, c.Chain.Shard)
 				break
 			}
 		}
 	}
 	return shards, nil
+}
+
+func (d *prefixDeletion) matches(stream string) bool {
+	startsWith := func(prefix string) bool { return strings.HasPrefix(stream, prefix) }
+	return startsWith(d.q.Prefix) || slices.ContainsFunc(d.morePrefixes, startsWith)
 }
 
 // checkPrefixAbsorbed is CheckAbsorbed for all streams of the prefix.
@@ -131,7 +136,11 @@ func (d *prefixDeletion) checkPrefixAbsorbed(ctx context.Context, covered []segm
 }
 
 func (d *prefixDeletion) awaitsPublishing(shard segment.Shard) error {
-	refusal := awaitsPublishing(shard, fmt.Sprintf("streams with the prefix %q", d.q.Prefix))
+	streams := fmt.Sprintf("streams with the prefix %q", d.q.Prefix)
+	if len(d.morePrefixes) > 0 {
+		streams += " or another that is deleted with it"
+	}
+	refusal := awaitsPublishing(shard, streams)
 	refusal.Undelivered = true // see partlyDeleted
 	return refusal
 }

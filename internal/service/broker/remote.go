@@ -23,6 +23,8 @@ type Remote interface {
 	Read(ctx context.Context, owner string, c Caller, read RemoteRead) (Upstream, error)
 	// Unpublished lists the owner's streams with unpublished rows.
 	Unpublished(ctx context.Context, owner string, c Caller, q StreamQuery) (Unpublished, error)
+	// TopicsChanged asks the writer to poll the topics now. It is only a hint, so it has no result.
+	TopicsChanged(ctx context.Context, owner string)
 	// Responds reports whether the writer responds at all.
 	Responds(ctx context.Context, owner string) bool
 }

@@ -441,7 +441,8 @@ func TestOffsetsEndWithTheirTopic(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
 		w.createTopic("tt", "first")
 		w.want(errors.Join(c.commit(outsider, "t", 5), c.commit(outsider, "tt", 6), c.commit(outsider, "u", 7)), nil)
-		w.want(c.dropOffsets(w.ctx, "t"), nil)
+		id := sitetest.Must(c.topics.Definition(w.ctx, "t"))(t).ID
+		w.want(c.dropOffsets(w.ctx, map[string]string{"t": id, "tt": "an earlier topic"}), nil)
 		c.wantOffset("t", -1)
 		c.wantOffset("tt", 6)
 		w.createTopic("u", "second") // as if the commit had raced with the deletion

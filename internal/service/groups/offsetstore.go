@@ -196,18 +196,38 @@ func (c *Coordinator) readOffsets(ctx context.Context, name string) (map[string]
 	})
 }
 
-// dropOffsets deletes every group's committed offsets in a topic. Call it inside the
-// journal.Batch that deletes the topic. It can be repeated.
-func (c *Coordinator) dropOffsets(ctx context.Context, name string) error {
-	return c.eachOffsets(ctx, topic.CommitKeys, "", func(l listedOffsets) (bool, error) {
-		if l.topic != name {
-			return true, nil
-		}
-		var changes []catalog.StateChange
-		for _, r := range l.records {
-			changes = append(changes, deleteWithCopies(r.Key)...)
-		}
-		_, err := c.broker.State().UpdateState(ctx, changes...)
-		return true, err
+// dropOffsets deletes every group's committed offsets in some topics, given their IDs by name. Call it
+// inside the journal.Batch that deletes the topics. It can be repeated.
+func (c *Coordinator) dropOffsets(ctx context.Context, ids map[string]string) error {
+	return statetable.Retry(ctx, func() error { return c.tryDropOffsets(ctx, ids) })
+}
+
+// tryDropOffsets reads the offsets before the topics, and deletes only the versions that it read. A
+// process that stalls here therefore spares the offsets in a new topic of the same name.
+func (c *Coordinator) tryDropOffsets(ctx context.Context, ids map[string]string) error {
+	names := slices.Sorted(maps.Keys(ids))
+	records, err := statetable.NamedStates(ctx, c.broker.State(), topic.CommitKeys, names)
+	if err != nil || len(records) == 0 {
+		return err
+	}
+	defined, err := c.topics.DefinitionsOf(ctx, names)
+	if err != nil {
+		return err
+	}
+	records = slices.DeleteFunc(records, func(r catalog.StateRecord) bool {
+		_, name := topic.SplitCommitKey(r.Key)
+		return defined[name].ID != ids[name]
 	})
+	for page := range slices.Chunk(records, offsetsPage) {
+		var changes []catalog.StateChange
+		for _, r := range page {
+			deletes := deleteWithCopies(r.Key)
+			deletes[0].Expect = r.Version
+			changes = append(changes, deletes...)
+		}
+		if _, err := c.broker.State().UpdateState(ctx, changes...); err != nil {
+			return err
+		}
+	}
+	return nil
 }

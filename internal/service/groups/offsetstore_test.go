@@ -131,3 +131,27 @@ func TestPagesOverrideTheMainRecord(t *testing.T) {
 		wantRecords(0)
 	})
 }
+
+func TestDeletingATopicCostsNothingForUnrelatedGroups(t *testing.T) {
+	queries := func(groups int) (n int64) {
+		sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+			w := startWriter(x)
+			w.createCommitted(x, "doomed", 4)
+			state := catalog.StateOf(x.Cat)
+			for i := range groups {
+				commits := topic.Commits{TopicID: "other", Partitions: map[int32]CommittedOffset{0: {Offset: 1}}}
+				sitetest.Must(state.UpdateState(t.Context(), commits.Put(topic.CommitKey(fmt.Sprint(i), "doomed2"))))(t)
+			}
+			before := x.Queries.Load()
+			x.Must(w.topics.For(w.caller).DeleteTopic(x.Counted(), "doomed"))
+			n = x.Queries.Load() - before
+			if left := sitetest.Must(catalog.AllState(t.Context(), state, topic.CommitKeys))(t); len(left) != groups {
+				t.Errorf("%d records of offsets are left, want %d", len(left), groups)
+			}
+		})
+		return n
+	}
+	if alone, crowded := queries(0), queries(1000); alone != crowded {
+		t.Errorf("%d queries without other groups, but %d with 1,000", alone, crowded)
+	}
+}

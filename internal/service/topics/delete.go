@@ -4,16 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
@@ -24,9 +19,8 @@ import (
 //     its partitions off the list, a page at a time. Anyone may do that for a shard without an
 //     owner or unpublished rows.
 //  3. The record is deleted with the topic's retention rule, after its committed offsets.
-
-// deletePoll is how often DeleteTopic checks whether the other owners have finished.
-const deletePoll = 200 * time.Millisecond
+//
+// Topics that are deleted together share each step's queries and journal entries.
 
 // markPage is how many topics one transaction marks. Each record can have 50 kB.
 const markPage = 200
@@ -63,12 +57,12 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 	results := make([]error, len(all))
 	var allowed []*requestedDeletion
 	for i, d := range all {
-		prefix, err := s.authorizeDeletion(marking, d)
+		err := s.authorizeDeletion(marking, d)
 		if err == nil {
 			err = s.caller.CheckChange()
 		}
 		if results[i] = err; err == nil {
-			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{Session: s, prefix: prefix, name: d.Name, id: listed[d.Name].ID}, result: &results[i]})
+			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{name: d.Name, id: listed[d.Name].ID}, result: &results[i]})
 		}
 	}
 	s.markInSession(marking, allowed)
@@ -86,6 +80,14 @@ type requestedDeletion struct {
 	topicDeletion
 	result  *error
 	outcome dbsession.Outcome
+}
+
+func namesOf(all []*requestedDeletion) []string {
+	names := make([]string, len(all))
+	for i, d := range all {
+		names[i] = d.name
+	}
+	return names
 }
 
 // markInSession is markAll in one database session. A later attempt leaves out the names that had no
@@ -139,7 +141,7 @@ func (s *Service) markAll(ctx context.Context, all []*requestedDeletion) {
 
 // markTogether tries to mark topics in one transaction. A repeated name or a conflict prevents that.
 func (s *Service) markTogether(ctx context.Context, page []*requestedDeletion) (marked bool) {
-	defined, err := s.Definitions(ctx)
+	defined, err := s.DefinitionsOf(ctx, namesOf(page))
 	if err != nil {
 		return false
 	}
@@ -178,92 +180,15 @@ func (r Definition) DeletionIsFinal() bool {
 	return r.Deleting && len(r.Pending) < int(r.Partitions)
 }
 
-func (s *Session) awaitDeletions(ctx context.Context, left []*requestedDeletion) {
-	for began := time.Now(); ; {
-		deletions := make([]*topicDeletion, len(left))
-		for i, d := range left {
-			d.Session = s.For(s.caller.Renew()) // the epoch may change meanwhile
-			deletions[i] = &d.topicDeletion
-		}
-		results := advanceAll(ctx, deletions)
-		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool {
-			*d.result = results[d.id]
-			return *d.result == nil
-		})
-		if len(left) == 0 || time.Since(began) > s.broker.Options().Hold || wakeup.Sleep(ctx, deletePoll) != nil {
-			break
-		}
-	}
-	for _, d := range left {
-		*d.result = fmt.Errorf("%w: %q; its writers finish that by themselves, and its name stays taken until then; last obstacle: %v", ErrTopicDeleting, d.name, *d.result) //nolint:errorlint // only the first kind applies
-	}
-}
-
-// topicDeletion is this process's part in deleting a marked topic.
-type topicDeletion struct {
-	*Session
-	prefix   topic.Prefix
-	name, id string
-}
+// topicDeletion identifies the topic to delete. A later one of the same name has another ID.
+type topicDeletion struct{ name, id string }
 
 // errDeletionOver means that another process has finished the deletion.
 var errDeletionOver = errors.New("the topic is already deleted")
 
-func (d *topicDeletion) check(rec *Definition) error {
+func (d *topicDeletion) check(rec Definition) error {
 	if rec.ID != d.id || !rec.Deleting {
 		return errDeletionOver
 	}
 	return nil
-}
-
-func (d *topicDeletion) load(ctx context.Context) (Definition, error) {
-	rec, err := d.Definition(ctx, d.name)
-	return rec, cmp.Or(err, d.check(&rec))
-}
-
-// takeTurn keeps a request and the background task from doing the same work twice.
-func (d *topicDeletion) takeTurn(ctx context.Context) (release func(), _ error) {
-	for ctx.Err() == nil {
-		d.mu.Lock()
-		busy := d.deleting[d.id]
-		d.deleting[d.id] = true
-		d.mu.Unlock()
-		if !busy {
-			return func() {
-				d.mu.Lock()
-				defer d.mu.Unlock()
-				delete(d.deleting, d.id)
-			}, nil
-		}
-		_ = wakeup.Sleep(ctx, deletePoll) // the loop checks ctx
-	}
-	return nil, context.Cause(ctx)
-}
-
-// clearPending must be journaled before finish, which frees the name before its own entry is written. If
-// a rebuild then restores the record, it must list no partition, because those may have a new topic's rows.
-func (d *topicDeletion) clearPending(ctx context.Context) error {
-	return d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
-		rec.Pending = nil
-		return d.check(rec)
-	}})
-}
-
-func (d *topicDeletion) finish(ctx context.Context) error {
-	return journal.Batch(ctx, func(ctx context.Context) error {
-		if _, err := d.load(ctx); err != nil {
-			return err
-		}
-		for _, step := range d.onDelete {
-			if err := step(ctx, d.name); err != nil {
-				return err
-			}
-		}
-		rule := &streamops.RuleChange{Prefix: d.prefix.Streams(d.name), Remove: true}
-		return d.updateTopic(ctx, d.name, topicUpdate{rule: rule, apply: func(rec *Definition) error {
-			err := d.check(rec)
-			*rec = Definition{}
-			return err
-		}})
-	})
 }

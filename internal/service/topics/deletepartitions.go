@@ -1,69 +1,107 @@
 package topics
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
 // deletePage is how many partitions are deleted before the progress is saved. Their journal entry
 // reads up to three records for each, which must fit well into topicsStepTime.
-const deletePage = 256
+const deletePage = 512
 
-// deletePending deletes the rows of up to limit pending partitions, and reports whether they were the
-// last. It fails if it can make no progress.
-func (d *topicDeletion) deletePending(ctx context.Context, limit int) (page []string, last bool, _ error) {
-	rec, err := d.load(ctx)
-	if err != nil || len(rec.Pending) == 0 {
-		return nil, true, err
+// deletePending deletes the rows of up to deletePage pending partitions. It sets each topic's page and obstacle.
+func (s *Session) deletePending(ctx context.Context, all deletionBatch) error {
+	for _, d := range all {
+		d.page, d.obstacle = nil, nil
 	}
-	d.close(func(p Partition, _ *partition) bool { return p.Topic == d.name })
-	var pending []string
-	for _, i := range rec.Pending {
-		pending = append(pending, d.prefix.Stream(d.name, i))
+	marked, err := s.loadMarked(ctx, all)
+	marked = marked.where((*deletionProgress).hasPending)
+	if err != nil || len(marked) == 0 {
+		return err
 	}
-	obstacle, err := d.caller.WithAllRowsOf(ctx, d.prefix.Streams(d.name), pending, func(ctx context.Context, covered []string) error {
-		page = covered[:min(len(covered), limit)]
-		return d.deletePartitions(ctx, page)
+	s.closeMarked(marked)
+	prefix := s.broker.PrefixCache().Get()
+	var paused, pending []string
+	for _, d := range marked {
+		paused = append(paused, prefix.Streams(d.name))
+		for _, i := range d.rec.Pending {
+			pending = append(pending, prefix.Stream(d.name, i))
+		}
+	}
+	var deferred map[string]bool
+	obstacle, err := s.caller.WithAllRowsOf(ctx, paused, pending, func(ctx context.Context, covered []string) error {
+		deferred = marked.choosePages(prefix, covered)
+		return s.deletePartitions(ctx, marked.where((*deletionProgress).hasPage))
 	})
-	if err != nil || len(page) == 0 {
-		return nil, false, cmp.Or(err, obstacle)
+	for _, d := range marked {
+		if !deferred[d.name] {
+			d.obstacle = obstacle
+		}
 	}
-	return page, len(page) == len(pending), nil
+	return err
 }
 
-// confirmPage takes partitions off the pending list.
-func (d *topicDeletion) confirmPage(ctx context.Context, page []string) error {
-	return d.updateTopic(ctx, d.name, topicUpdate{apply: func(rec *Definition) error {
-		rec.Pending = slices.DeleteFunc(rec.Pending, func(i int32) bool { return slices.Contains(page, d.prefix.Stream(d.name, i)) })
-		return d.check(rec)
-	}})
+// choosePages gives the first deletePage streams to their topics, and returns the topics of the others.
+func (all deletionBatch) choosePages(prefix topic.Prefix, streams []string) (deferred map[string]bool) {
+	pages, deferred := map[string][]int32{}, map[string]bool{}
+	for i, stream := range streams {
+		name, index, _ := prefix.Parse(stream)
+		if i < deletePage {
+			pages[name] = append(pages[name], index)
+		} else {
+			deferred[name] = true
+		}
+	}
+	for _, d := range all {
+		d.page = pages[d.name]
+	}
+	return deferred
 }
 
-// deletePartitions deletes the rows of paused streams, and restarts their offsets.
-func (d *topicDeletion) deletePartitions(ctx context.Context, names []string) error {
-	// This is read before the topic, so a process that stalls here cannot harm a new topic of this name.
-	streams, restarts, err := d.planDeletes(ctx, names)
+func (all deletionBatch) pageStreams(prefix topic.Prefix) (streams []string) {
+	for _, d := range all {
+		for _, i := range d.page {
+			streams = append(streams, prefix.Stream(d.name, i))
+		}
+	}
+	return streams
+}
+
+// confirmPages takes the deleted partitions off the pending lists.
+func (s *Session) confirmPages(ctx context.Context, all deletionBatch) error {
+	return s.updateMarked(ctx, all, func(d *deletionProgress) {
+		d.rec.Pending = slices.DeleteFunc(d.rec.Pending, func(i int32) bool { return slices.Contains(d.page, i) })
+	})
+}
+
+// deletePartitions deletes the rows of the pages, whose streams are paused, and restarts their offsets.
+func (s *Session) deletePartitions(ctx context.Context, all deletionBatch) error {
+	prefix := s.broker.PrefixCache().Get()
+	// This is read before the topics, so a process that stalls here cannot harm a new topic of the same name.
+	ends, err := s.readStoredEnds(ctx, all.pageStreams(prefix))
 	if err != nil {
 		return err
 	}
-	// The mark may not be journaled yet. Without it, a rebuild would restart the offsets of a live topic.
-	if err := d.updateTopic(ctx, d.name, topicUpdate{apply: d.check}); err != nil {
+	// The marks may not be journaled yet, so they are written again. Without them, a rebuild would restart
+	// the offsets of a live topic.
+	if err := s.updateMarked(ctx, all, func(*deletionProgress) {}); err != nil {
 		return err
 	}
+	names := all.active().pageStreams(prefix)
+	streams, restarts := ends.planDeletes(names)
 	// The offsets restart first, because the delete would otherwise save the old ends.
 	if len(restarts) > 0 {
-		_, err = d.broker.State().UpdateState(ctx, restarts...)
+		_, err = s.broker.State().UpdateState(ctx, restarts...)
 	}
 	if err == nil {
-		err = d.broker.Parts().Streams.DeleteThrough(ctx, streams)
+		err = s.broker.Parts().Streams.DeleteThrough(ctx, streams)
 	}
-	if log := d.broker.TopicLog(); log != nil {
+	if log := s.broker.TopicLog(); log != nil {
 		for _, name := range names {
 			log.Reload(name)
 		}
@@ -71,25 +109,33 @@ func (d *topicDeletion) deletePartitions(ctx context.Context, names []string) er
 	return err
 }
 
+// storedEnds is where some partitions end in the catalog.
+type storedEnds struct {
+	lastRows map[string]segment.Pos         // by stream
+	saved    map[string]catalog.StateRecord // by topic.EndKey
+}
+
+func (s *Service) readStoredEnds(ctx context.Context, streams []string) (storedEnds, error) {
+	lastRows, err := s.broker.LastRows(ctx, streams)
+	if err != nil {
+		return storedEnds{}, err
+	}
+	keys := make([]string, len(streams))
+	for i, stream := range streams {
+		keys[i] = topic.EndKey(stream)
+	}
+	saved, err := statetable.GetStates(ctx, s.broker.State(), keys)
+	return storedEnds{lastRows, saved}, err
+}
+
 // planDeletes returns each partition's last position, and the changes that restart its offsets there.
-func (d *topicDeletion) planDeletes(ctx context.Context, names []string) (streams []catalog.Stream, restarts []catalog.StateChange, _ error) {
-	last, versions := map[string]segment.Pos{}, map[string]int64{}
-	// Unlike catalog.FindStreams, a listing fails if the bucket has slots that the catalog has lost.
-	if err := streamops.EachStream(ctx, d.broker.Catalog(), d.prefix.Streams(d.name), "", func(s *catalog.Stream) (bool, error) {
-		last[s.Name] = s.Last
-		return true, nil
-	}); err != nil {
-		return nil, nil, err
-	}
-	ends, err := catalog.AllState(ctx, d.broker.State(), topic.EndKey(d.prefix.Streams(d.name)))
-	for _, r := range ends {
-		versions[r.Key] = r.Version
-	}
+func (e storedEnds) planDeletes(names []string) (streams []catalog.Stream, restarts []catalog.StateChange) {
 	for _, name := range names {
-		streams = append(streams, catalog.Stream{Name: name, Last: last[name]})
-		if version := versions[topic.EndKey(name)]; version != 0 || last[name] != (segment.Pos{}) {
-			restarts = append(restarts, topic.End{Last: last[name]}.Put(name, version))
+		last, version := e.lastRows[name], e.saved[topic.EndKey(name)].Version
+		streams = append(streams, catalog.Stream{Name: name, Last: last})
+		if version != 0 || last != (segment.Pos{}) {
+			restarts = append(restarts, topic.End{Last: last}.Put(name, version))
 		}
 	}
-	return streams, restarts, err
+	return streams, restarts
 }

@@ -6,124 +6,130 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
-// topicsPerRound bounds the topics that share journal entries. Each needs a few dozen queries, and a
-// round must fit well into topicsStepTime.
-const topicsPerRound = 32
+const (
+	// topicsPerRound bounds the topics that share transactions and journal entries.
+	topicsPerRound = markPage
+	// raceAttempts bounds how often a deletion starts again at once because another process got ahead of it.
+	raceAttempts = 3
+)
+
+func compareDeletions(a, b topicDeletion) int {
+	return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.id, b.id))
+}
 
 // advanceAll does what this process can for marked topics. The result for a topic's ID is nil once it is gone.
-func advanceAll(ctx context.Context, deletions []*topicDeletion) map[string]error {
+func (s *Session) advanceAll(ctx context.Context, deletions []topicDeletion) map[string]error {
 	// All callers take their turns in this order, so no two wait for each other.
-	deletions = slices.SortedFunc(slices.Values(deletions), func(a, b *topicDeletion) int {
-		return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.id, b.id))
-	})
-	deletions = slices.CompactFunc(deletions, func(a, b *topicDeletion) bool { return a.id == b.id })
+	deletions = slices.Compact(slices.SortedFunc(slices.Values(deletions), compareDeletions))
 	results := map[string]error{}
 	for group := range slices.Chunk(deletions, topicsPerRound) {
-		for _, d := range advanceTogether(ctx, group) {
+		for _, d := range s.advanceTogether(ctx, group) {
 			results[d.id] = d.err
 		}
 	}
 	return results
 }
 
-// deletionProgress is one topic of advanceTogether.
-type deletionProgress struct {
-	*topicDeletion
-	page    []string // the partitions that this round has deleted
-	emptied bool     // no other partition is pending
-	err     error
-}
-
-func advanceTogether(ctx context.Context, group []*topicDeletion) (all []*deletionProgress) {
+func (s *Session) advanceTogether(ctx context.Context, group []topicDeletion) (all deletionBatch) {
 	for _, d := range group {
-		release, err := d.takeTurn(ctx)
+		release, err := s.takeTurn(ctx, d.id)
 		if err == nil {
 			defer release()
 		}
 		all = append(all, &deletionProgress{topicDeletion: d, err: err})
 	}
-	admitted := slices.DeleteFunc(slices.Clone(all), func(d *deletionProgress) bool { return d.err != nil })
-	err := dbsession.Run(ctx, group[0].broker.Catalog(), func(ctx context.Context) error {
-		deleteMarked(ctx, admitted)
+	admitted := all.active()
+	admitted.fail(dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
+		left := admitted
+		for attempt := 0; attempt < raceAttempts && len(left) > 0; attempt++ {
+			s.deleteMarked(ctx, left)
+			left = left.where((*deletionProgress).lostRace)
+		}
+		s.acceptFinished(ctx, admitted)
 		return nil
-	})
-	for _, d := range admitted {
-		d.err = cmp.Or(d.err, err)
-	}
+	}))
 	return all
 }
 
+// lostRace is true for a whole batch if another process has finished or changed one of its topics.
+func (d *deletionProgress) lostRace() bool {
+	return broker.IsAny(d.err, journal.ErrUndone, catalog.ErrConflict)
+}
+
 // deleteMarked starts from the progress that is saved in the catalog.
-func deleteMarked(ctx context.Context, all []*deletionProgress) {
+func (s *Session) deleteMarked(ctx context.Context, all deletionBatch) {
 	for _, d := range all {
 		*d = deletionProgress{topicDeletion: d.topicDeletion}
 	}
-	for left := slices.Clone(all); len(left) > 0; {
-		deleteRound(ctx, left)
-		left = slices.DeleteFunc(left, func(d *deletionProgress) bool { return d.emptied || d.err != nil })
+	for left := all; len(left) > 0; left = left.active().where((*deletionProgress).hasPending) {
+		s.deleteRound(ctx, left)
 	}
-	journalTogether(ctx, all, func(ctx context.Context, d *deletionProgress) error { return d.finish(ctx) })
-	acceptFinished(ctx, all)
+	all.journal(ctx, s.finishDeletions)
 }
 
 // deleteRound deletes up to deletePage partitions, and saves that progress. The deletes are journaled
 // first, so that no rebuild restores their rows into a new topic.
-func deleteRound(ctx context.Context, all []*deletionProgress) {
-	limit := deletePage
-	journalTogether(ctx, all, func(ctx context.Context, d *deletionProgress) (err error) {
-		if d.page = nil; limit > 0 {
-			d.page, d.emptied, err = d.deletePending(ctx, limit)
-			limit -= len(d.page)
-		}
-		return err
-	})
-	journalTogether(ctx, all, func(ctx context.Context, d *deletionProgress) error {
-		switch {
-		case d.emptied:
-			return d.clearPending(ctx)
-		case len(d.page) > 0:
-			return d.confirmPage(ctx, d.page)
-		}
-		return nil
-	})
+//
+// An empty pending list is journaled even if another process has emptied it, because finishDeletions frees
+// the name before its own entry is written. If a rebuild then restores the record, it must list no
+// partition, because those may have a new topic's rows.
+func (s *Session) deleteRound(ctx context.Context, all deletionBatch) {
+	all.journal(ctx, s.deletePending)
+	all.where(func(d *deletionProgress) bool { return d.hasPage() || !d.hasPending() }).journal(ctx, s.confirmPages)
+	for _, d := range all.active().where((*deletionProgress).hasPending) {
+		d.err = d.obstacle
+	}
 }
 
-// journalTogether runs a step for the topics that have not failed, with one journal entry.
-func journalTogether(ctx context.Context, all []*deletionProgress, step func(context.Context, *deletionProgress) error) {
-	err := journal.Batch(ctx, func(ctx context.Context) error {
-		for _, d := range all {
-			if d.err == nil {
-				d.err = step(ctx, d)
-			}
-		}
-		return nil
-	})
+// finishDeletions deletes the topics' offsets, and then their records with their retention rules.
+func (s *Session) finishDeletions(ctx context.Context, all deletionBatch) error {
+	ids := map[string]string{}
 	for _, d := range all {
-		d.err = cmp.Or(d.err, err)
+		ids[d.name] = d.id
 	}
+	for _, step := range s.onDelete {
+		if err := step(ctx, ids); err != nil {
+			return err
+		}
+	}
+	return statetable.Retry(ctx, func() error { return s.tryRemoveTopics(ctx, all) })
+}
+
+func (s *Session) tryRemoveTopics(ctx context.Context, all deletionBatch) error {
+	marked, err := s.loadMarked(ctx, all)
+	if err != nil || len(marked) == 0 {
+		return err
+	}
+	rules, err := s.broker.Parts().Streams.EditRules(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range marked {
+		_, err := rules.Apply(streamops.RuleChange{Prefix: s.broker.PrefixCache().Get().Streams(d.name), Remove: true})
+		if err != nil && !errors.Is(err, streamops.ErrNoRule) {
+			return err
+		}
+		d.rec = Definition{version: d.rec.version}
+	}
+	return s.storeMarked(ctx, marked, rules.Changes()...)
 }
 
 // acceptFinished clears the errors of the deletions that another process has finished.
-func acceptFinished(ctx context.Context, all []*deletionProgress) {
-	var over []*deletionProgress
-	for _, d := range all {
-		if errors.Is(d.err, journal.ErrUndone) { // also when another process has finished first
-			_, now := d.load(ctx)
-			d.err = cmp.Or(now, d.err)
-		}
-		if errors.Is(d.err, errDeletionOver) {
-			over = append(over, d)
-		}
-	}
+func (s *Session) acceptFinished(ctx context.Context, all deletionBatch) {
+	over := all.where(func(d *deletionProgress) bool { return errors.Is(d.err, errDeletionOver) })
 	if len(over) == 0 {
 		return
 	}
 	// A catalog that has lost the mark looks the same.
-	err := over[0].broker.CheckCatalog(ctx)
+	err := s.broker.CheckCatalog(ctx)
 	for _, d := range over {
 		d.err = err
 	}

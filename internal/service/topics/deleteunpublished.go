@@ -37,7 +37,7 @@ func (s *Session) includeUnpublishedOf(ctx, batch context.Context, all partition
 		paused = streams[0]
 	}
 	covered := map[string]bool{}
-	obstacle, err := s.caller.WithAllRowsOf(ctx, paused, streams, func(ctx context.Context, names []string) error {
+	obstacle, err := s.caller.WithAllRowsOf(ctx, []string{paused}, streams, func(ctx context.Context, names []string) error {
 		for _, name := range names {
 			covered[name] = true
 		}

@@ -93,27 +93,28 @@ func (s *Session) denyCreation(ctx context.Context, name string) error {
 
 // authorizeDeletion adds Kafka's rules for a principal that names the topic. Without the right to
 // describe it, the principal is refused. With only that right, it still learns that the topic is missing.
-func (s *Session) authorizeDeletion(ctx context.Context, d Deletion) (topic.Prefix, error) {
+func (s *Session) authorizeDeletion(ctx context.Context, d Deletion) error {
 	if !s.caller.IsPrincipal() || d.ByID {
-		return s.authorizeTopic(ctx, d.Name, toDelete)
+		_, err := s.authorizeTopic(ctx, d.Name, toDelete)
+		return err
 	}
 	grant, err := s.caller.Grant(toDelete)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if !s.VisibleTo(grant, d.Name) && s.may(toDescribe, d.Name) {
 		defined, err := s.directoryOnce(ctx)
 		if err != nil {
-			return "", err
+			return err
 		}
 		if !defined.ByName[d.Name].exists() {
-			return "", noTopic(d.Name)
+			return noTopic(d.Name)
 		}
 	}
-	prefix, err := s.authorizeTopic(ctx, d.Name, toDelete)
+	_, err = s.authorizeTopic(ctx, d.Name, toDelete)
 	if broker.IsDenied(err) || grant.Allows(broker.OnCluster()) {
-		return prefix, err
+		return err
 	}
 	_, hidden := s.authorizeTopic(ctx, d.Name, toDescribe)
-	return prefix, cmp.Or(hidden, err)
+	return cmp.Or(hidden, err)
 }

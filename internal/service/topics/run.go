@@ -108,7 +108,7 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	running.Go(func() { s.repeat(ctx, leaderPoll, "announce this Kafka broker", s.oncePerLog(s.announceLeader)) })
 	running.Go(func() { s.repeat(ctx, topicsPoll, "find the ends of partitions", s.oncePerLog(s.loadEnds)) })
-	running.Go(func() { s.repeat(ctx, topicsPoll, "delete Kafka topics", s.continueDeletions) })
+	running.Go(func() { s.repeatOn(ctx, s.deletionsDue, topicsPoll, "delete Kafka topics", s.continueDeletions) })
 	running.Go(func() {
 		s.noteLogEnds(ctx)
 		wakeup.Poll{Every: max(broker.ReadLeaseTime/8, s.broker.Options().MinPoll)}.Repeat(ctx, func() {
@@ -118,11 +118,16 @@ func (s *Service) Run(ctx context.Context) {
 	})
 	sizes := &sizeRetention{Service: s, measured: map[string]measurement{}}
 	running.Go(func() { s.repeat(ctx, sizePoll, "apply retention.bytes", sizes.step) })
-	s.repeat(ctx, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)
+	s.repeatOn(ctx, s.pollDue, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)
 }
 
 // repeat polls with a time limit for each step, and waits longer after a failure.
 func (s *Service) repeat(ctx context.Context, every time.Duration, task string, step func(context.Context) error) {
+	s.repeatOn(ctx, nil, every, task, step)
+}
+
+// repeatOn is repeat, and also runs a step when due fires.
+func (s *Service) repeatOn(ctx context.Context, due trigger, every time.Duration, task string, step func(context.Context) error) {
 	pause := func(last wakeup.Outcome) time.Duration {
 		if last.Err != nil {
 			return max(every, topicsPoll)
@@ -131,6 +136,7 @@ func (s *Service) repeat(ctx context.Context, every time.Duration, task string, 
 	}
 	poll := wakeup.Poll{
 		Pause:   pause,
+		Wait:    due.wait,
 		AtOnce:  true,
 		Logger:  s.broker.Options().Logger.With("task", task),
 		Warning: "a background task failed; retrying",
@@ -208,11 +214,28 @@ func (w *topicWatch) step(ctx context.Context) error {
 		return err
 	}
 	if d != w.applied {
+		if w.hasNewMarks(d) {
+			w.deletionsDue.fire()
+		}
 		w.applied = d
 		w.follow(d)
 	}
 	w.close(func(_ Partition, open *partition) bool { return !w.broker.Owns(open.log.Chain()) })
 	return nil
+}
+
+// hasNewMarks reports whether a topic's deletion has begun since the last poll.
+func (w *topicWatch) hasNewMarks(d *Directory) bool {
+	before := cmp.Or(w.applied, &Directory{})
+	for name, rec := range d.ByName {
+		if !rec.Deleting {
+			continue
+		}
+		if was := before.ByName[name]; !was.Deleting || was.ID != rec.ID {
+			return true
+		}
+	}
+	return false
 }
 
 // follow closes the partitions whose topic has changed. New defaults are applied in place, because
@@ -241,24 +264,19 @@ func (s *Service) continueDeletions(ctx context.Context) (failed error) {
 	if all == nil {
 		return nil
 	}
-	var marked []string
+	var marked []topicDeletion
 	for name, rec := range all.ByName {
-		if rec.Deleting {
-			marked = append(marked, name)
+		if rec.Deleting && !s.turnIsTaken(rec.ID) {
+			marked = append(marked, topicDeletion{name: name, id: rec.ID})
 		}
 	}
-	slices.Sort(marked)
+	slices.SortFunc(marked, compareDeletions)
 	began := time.Now()
-	for names := range slices.Chunk(marked, topicsPerRound) {
+	for deletions := range slices.Chunk(marked, topicsPerRound) {
 		if time.Since(began) >= topicsStepTime/2 { // the next round takes the others
 			break
 		}
-		var deletions []*topicDeletion
-		for _, name := range names {
-			session := s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined}))
-			deletions = append(deletions, &topicDeletion{Session: session, prefix: s.broker.PrefixCache().Get(), name: name, id: all.ByName[name].ID})
-		}
-		results := advanceAll(ctx, deletions)
+		results := s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})).advanceAll(ctx, deletions)
 		for _, d := range deletions {
 			if err := results[d.id]; err != nil && !broker.Moved(err) {
 				failed = fmt.Errorf("delete topic %q: %w", d.name, err)

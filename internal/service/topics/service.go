@@ -15,10 +15,12 @@ import (
 // rights; requests use a Session.
 type Service struct {
 	broker   *broker.Broker
-	onDelete []func(ctx context.Context, name string) error
+	onDelete []func(ctx context.Context, ids map[string]string) error
 
 	polledKeys []string // see OnPoll
 	onPoll     func(map[string]catalog.StateRecord)
+
+	pollDue, deletionsDue trigger
 
 	listener atomic.Pointer[topicListener] // nil until Enable
 	listed   atomic.Pointer[Directory]
@@ -62,15 +64,16 @@ func New(b *broker.Broker) *Service {
 	s.prefetchChecks = semaphore.NewWeighted(1)
 	s.prefetches = newPrefetches(min(b.Options().Reads.WithDefaults().TotalBytes/2, maxPrefetched))
 	s.claiming, s.recheck.turn = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
+	s.pollDue, s.deletionsDue = newTrigger(), newTrigger()
 	s.retrying = semaphore.NewWeighted(1)
 	s.transactions, s.beginSearches = newOpenTransactions(), semaphore.NewWeighted(maxLookups)
 	s.running, s.stop = context.WithCancel(context.Background())
 	return s
 }
 
-// OnDelete adds a repeatable step to the journal batch that ends each topic's deletion. Call it
-// before the service is used.
-func (s *Service) OnDelete(step func(ctx context.Context, name string) error) {
+// OnDelete adds a repeatable step to the journal batch that ends the deletion of some topics. It gets
+// their IDs by name, and must spare later topics of those names. Call it before the service is used.
+func (s *Service) OnDelete(step func(ctx context.Context, ids map[string]string) error) {
 	s.onDelete = append(s.onDelete, step)
 }
 
@@ -79,6 +82,10 @@ func (s *Service) OnDelete(step func(ctx context.Context, name string) error) {
 func (s *Service) OnPoll(keys []string, observe func(map[string]catalog.StateRecord)) {
 	s.polledKeys, s.onPoll = keys, observe
 }
+
+// PollSoon makes Run look for changed topics ahead of its schedule. It needs no rights, because it
+// reveals and changes nothing, and causes at most one poll per minTriggerPause.
+func (s *Service) PollSoon() { s.pollDue.fire() }
 
 // Session is one request's view of the topics.
 type Session struct {

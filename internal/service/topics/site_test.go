@@ -21,6 +21,7 @@ import (
 type topicSite struct {
 	*sitetest.Site
 	tokens broker.Authorizer
+	remote broker.Remote
 	// advertise replaces the Kafka address of new writers.
 	advertise string
 }
@@ -42,7 +43,7 @@ type topicWriter struct {
 func (x *topicSite) start(shards ...segment.Shard) *topicWriter {
 	w := &topicWriter{x: x}
 	w.Writer = x.Start(func(n *node.Node, log *localtier.Writer, top catalog.Topology) []sitetest.Task {
-		b := sitetest.Must(broker.New(n, broker.RoleWriter, broker.Options{Tokens: x.tokens}))(x.T)
+		b := sitetest.Must(broker.New(n, broker.RoleWriter, broker.Options{Tokens: x.tokens, Remote: x.remote}))(x.T)
 		b.Serve(log, top)
 		w.Session = New(b).as(broker.Caller{Token: "root", Forwarding: broker.ForwardDeclined})
 		x.Must(w.Enable(x.T.Context(), Options{Advertise: cmp.Or(x.advertise, fmt.Sprintf("broker-%v.invalid:9092", len(shards)+int(append(shards, 0)[0])))}))

@@ -3,14 +3,12 @@ package topics
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/importwire"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -132,7 +130,6 @@ func (s *Service) Definitions(ctx context.Context) (map[string]Definition, error
 type topicUpdate struct {
 	// apply changes the record. Leaving a zero record deletes it.
 	apply  func(*Definition) error
-	rule   *streamops.RuleChange
 	dryRun bool
 	// resumable selects journal.BatchResumable.
 	resumable bool
@@ -161,14 +158,6 @@ func (s *Service) tryUpdateTopic(ctx context.Context, name string, u topicUpdate
 		rec.addUnclaimed(before)
 	}
 	changes := append(rec.changes(name, version), count.announce(s))
-	if u.rule != nil {
-		change, err := s.broker.Parts().Streams.PrepareRule(ctx, *u.rule)
-		if err == nil {
-			changes = append(changes, change)
-		} else if !errors.Is(err, streamops.ErrNoRule) {
-			return err
-		}
-	}
 	if u.dryRun {
 		return nil
 	}

@@ -171,12 +171,15 @@ func TestStalledDeletionSparesTheNextTopic(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.create("orders", 1)
-		stalled := topicDeletion{Session: w.Session, prefix: topic.DefaultPrefix, name: "orders", id: sitetest.Must(w.Definition(t.Context(), "orders"))(t).ID}
+		stalled := topicDeletion{name: "orders", id: sitetest.Must(w.Definition(t.Context(), "orders"))(t).ID}
 		x.Must(w.DeleteTopic(t.Context(), "orders"))
 		w.create("orders", 1)
 		w.Write(orders0Stream, localtier.AckShared, 2, 10)
-		x.Want(stalled.deletePartitions(t.Context(), []string{orders0Stream}), errDeletionOver)
-		x.Want(stalled.finish(t.Context()), errDeletionOver)
+		for _, step := range []func(context.Context, deletionBatch) error{w.deletePartitions, w.confirmPages, w.finishDeletions} {
+			d := &deletionProgress{topicDeletion: stalled, page: []int32{0}}
+			deletionBatch{d}.journal(t.Context(), step)
+			x.Want(d.err, errDeletionOver)
+		}
 		w.wantRange(0, 2)
 	})
 }

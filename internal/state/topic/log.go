@@ -138,6 +138,8 @@ type Log interface {
 	ReadFrames(ctx context.Context, stream string, from, to segment.Seq, yield func(*segment.Frame) bool) error
 	// Reload makes the partition's next use read its End again. Call it while the stream is paused.
 	Reload(stream string)
+	// Pause is the writer's PauseStreams for the prefixes of many topics, at the cost of one.
+	Pause(ctx context.Context, prefixes []string) (shards []segment.Shard, resume func(), err error)
 	// Evictions counts the producers that the writer's shards have forgotten for lack of space.
 	Evictions() int64
 }

@@ -26,6 +26,13 @@ func (x *around) GetStates(ctx context.Context, keys []string) (map[string]catal
 	})
 }
 
+// NamedStates forwards the optional filtered listing.
+func (x *around) NamedStates(ctx context.Context, prefix string, names []string) ([]catalog.StateRecord, error) {
+	return one(ctx, x, Verb{Name: "NamedStates", About: []any{withoutID(prefix), len(names)}}, func(ctx context.Context) ([]catalog.StateRecord, error) {
+		return statetable.NamedStates(ctx, catalog.StateOf(x.catalog), prefix, names)
+	})
+}
+
 // ListState forwards to the catalog's state store.
 func (x *around) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	return one(ctx, x, Verb{Name: "ListState", About: []any{withoutID(prefix)}}, func(ctx context.Context) (catalog.StatePage, error) {
