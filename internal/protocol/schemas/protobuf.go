@@ -16,28 +16,6 @@ import (
 // rootFile is the name of the schema that a record names by its ID.
 const rootFile = "(root).proto"
 
-// builtinImports declares the common types that registries let a schema import without a reference.
-// The compiler has those of google/protobuf.
-func builtinImports() map[string]string {
-	const google = `syntax = "proto3"; package google.type; `
-	return map[string]string{
-		"google/type/date.proto":      google + `message Date { int32 year = 1; int32 month = 2; int32 day = 3; }`,
-		"google/type/decimal.proto":   google + `message Decimal { string value = 1; }`,
-		"google/type/latlng.proto":    google + `message LatLng { double latitude = 1; double longitude = 2; }`,
-		"google/type/money.proto":     google + `message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }`,
-		"google/type/timeofday.proto": google + `message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }`,
-		"confluent/type/decimal.proto": `syntax = "proto3"; package confluent.type;
-			message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`,
-		"confluent/meta.proto": `syntax = "proto3"; package confluent; import "google/protobuf/descriptor.proto";
-			message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-			extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-			extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-			extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-			extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-			extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
-	}
-}
-
 type protobufSchema struct {
 	file  protoreflect.FileDescriptor
 	types *dynamicpb.Types // of the file and its imports
