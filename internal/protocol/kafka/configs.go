@@ -153,6 +153,10 @@ func clusterConfigs(d topics.Defaults) (out []describedConfig) {
 	return out
 }
 
+// reportedVersion is the Kafka release that consoles show, and by which kafka-ui chooses its requests.
+// It has the consumer group protocol, but no share groups. Clients use ApiVersions instead.
+const reportedVersion = "4.0"
+
 // brokerConfigs returns the defaults of topics and this writer's limits, under Kafka's names.
 func (s *Server) brokerConfigs(d topics.Defaults) (out []describedConfig) {
 	for _, c := range d.Configs {
@@ -170,6 +174,7 @@ func (s *Server) brokerConfigs(d topics.Defaults) (out []describedConfig) {
 		fixedConfig("group.max.session.timeout.ms", topics.Int, membership.MaxSessionTimeout.Milliseconds()),
 		fixedConfig("group.max.size", topics.Int, membership.MaxMembers),
 		fixedConfig("group.min.session.timeout.ms", topics.Int, membership.MinSessionTimeout.Milliseconds()),
+		fixedConfig("inter.broker.protocol.version", topics.String, reportedVersion),
 		fixedConfig("max.connections", topics.Int, s.opts.MaxConnections),
 		fixedConfig("node.id", topics.Int, d.Broker),
 		fixedConfig("num.partitions", topics.Int, d.Partitions),
@@ -177,7 +182,7 @@ func (s *Server) brokerConfigs(d topics.Defaults) (out []describedConfig) {
 	)
 }
 
-func fixedConfig[T bool | int | int32 | int64](name string, kind topics.ConfigType, value T) describedConfig {
+func fixedConfig[T bool | int | int32 | int64 | string](name string, kind topics.ConfigType, value T) describedConfig {
 	text := fmt.Sprint(value)
 	out := topicConfig(topics.TopicConfig{Name: name, Value: text, Default: true, Type: kind, BrokerName: name, BrokerValue: text})
 	out.ReadOnly = true

@@ -245,3 +245,16 @@ func TestEntryListsEachItemOnce(t *testing.T) {
 		w.wantEachListedOnce(32, 0, 1, 2, 3) // the client's brokers are from before the reshard
 	})
 }
+
+// kafka-ui reads the version as a decimal number, and needs 2.3 for IncrementalAlterConfigs.
+func TestBrokerReportsAVersion(t *testing.T) {
+	inDegradedSite(t, func(t *testing.T, w *viewedWriter) {
+		var versions []string
+		for _, config := range must(w.at(0, 3).configsOf(t.Context(), kmsg.ConfigResourceTypeBroker, "0", nil)) {
+			if config.Name == "inter.broker.protocol.version" && config.ReadOnly {
+				versions = append(versions, *config.Value)
+			}
+		}
+		wantPrinted(t, "the version", versions, "[4.0]")
+	})
+}
