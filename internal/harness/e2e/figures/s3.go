@@ -57,6 +57,8 @@ func scenarios() []scenario {
 		{"kafka-history", 1, kafkaHistory},
 		{"kafka-idle", 4, kafkaIdle},
 		{"kafka-native", 1, kafkaNative},
+		{"kafka-delete-up", 4, kafkaDeleteWithUp},
+		{"kafka-delete-writers", 6, onDisk(nil, kafkaDeleteWithWriters)},
 		{"compacted-updates", 1, compactedUpdates},
 		{"compacted-keys", 1, compactedKeys},
 		{"compacted-partitions", 4, compactedPartitions},
