@@ -172,3 +172,41 @@ func TestChartRefusesImpossibleEntries(t *testing.T) {
 		}
 	}
 }
+
+// clusterWithEntry is a mock cluster in which the release has an entry for so many shards.
+func clusterWithEntry(t *testing.T, shards int) []string {
+	t.Helper()
+	ports := []string{`{"name": "entry"}`}
+	for i := range shards {
+		ports = append(ports, fmt.Sprintf(`{"name": "shard-%d"}`, i))
+	}
+	service := `{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "strandline-entry"}, "spec": {"ports": [` + strings.Join(ports, ",") + `]}}`
+	return mockCluster(t, "", map[string]string{"/api/v1/namespaces/strandline/services/strandline-entry": service})
+}
+
+func TestDefaultEntryPorts(t *testing.T) {
+	t.Parallel()
+	const balancer = "type: LoadBalancer, host: k.example.com, sourceRanges: [10.0.0.0/8]"
+	upgrade := func(cluster []string) []string { return append(cluster, "--is-upgrade") }
+	for name, c := range map[string]struct {
+		entry, others string
+		flags         []string
+		shards        int
+	}{
+		"inside the cluster":          {shards: 32},
+		"new load balancer":           {entry: balancer, shards: 16},
+		"many writers":                {entry: balancer, others: "writer: {replicas: 9}", shards: 32},
+		"upgrade from 0.5.0":          {entry: balancer, flags: upgrade(clusterWithEntry(t, 32)), shards: 32},
+		"upgrade of a new release":    {entry: balancer, flags: upgrade(clusterWithEntry(t, 16)), shards: 16},
+		"upgrade that adds the entry": {entry: balancer, flags: upgrade(clusterWithPod(t, "strandline")), shards: 16},
+		"upgrade without a cluster":   {entry: balancer, flags: upgrade(nil), shards: 32},
+		"upgrade with a value":        {entry: balancer + ", shards: 8", flags: upgrade(clusterWithEntry(t, 32)), shards: 8},
+	} {
+		files := render(t, entryValues(c.entry, c.others), c.flags...)
+		ports := object[corev1.Service](t, files["kafka-entry.yaml"], "Service").Spec.Ports
+		flag := fmt.Sprint("--kafka-entry-shards=", c.shards)
+		if len(ports) != c.shards+1 || !strings.Contains(files["writer.yaml"], flag) {
+			t.Errorf("%s: %d ports, want %d and %s", name, len(ports), c.shards+1, flag)
+		}
+	}
+}

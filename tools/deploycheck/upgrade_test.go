@@ -2,6 +2,7 @@ package deploycheck
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -78,6 +79,12 @@ func clusterWithPod(t *testing.T, label string) []string {
 	if label != "" {
 		pods = fmt.Sprintf(`{"metadata": {"name": "a", "labels": {"app.kubernetes.io/name": %q}}}, {"metadata": {"name": "b"}}`, label)
 	}
+	return mockCluster(t, pods, nil)
+}
+
+// mockCluster is clusterWithPod for any pods, and for further objects by path.
+func mockCluster(t *testing.T, pods string, objects map[string]string) []string {
+	t.Helper()
 	responses := map[string]string{
 		"/version": `{"major": "1", "minor": "34", "gitVersion": "v1.34.0"}`,
 		"/api":     `{"versions": ["v1"]}`,
@@ -88,6 +95,7 @@ func clusterWithPod(t *testing.T, label string) []string {
 		"/apis/policy/v1":                    resourceList("policy/v1", "PodDisruptionBudget"),
 		"/api/v1/namespaces/strandline/pods": `{"apiVersion": "v1", "kind": "PodList", "items": [` + pods + `]}`,
 	}
+	maps.Copy(responses, objects)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, known := responses[r.URL.Path]
 		if !known {

@@ -70,7 +70,9 @@ kafka:
     type: ClusterIP # for clients outside the cluster, LoadBalancer or NodePort
     host: "" # the name that clients use and the certificate includes; required except for ClusterIP, where "" is strandline-entry.NAMESPACE.svc
     port: null # the bootstrap port: 9500 by default, or 30000 for NodePort
-    shards: 32 # the number of ports after it; must be at least the deployment's shard count
+    # The number of ports after it; must be at least the deployment's shard count. By default, an existing Service keeps its ports,
+    # and a new one gets 32, or 16 as a LoadBalancer for up to 8 writers. Set it with helm template or Argo CD, which see no Service.
+    shards: null
     sourceRanges: [] # required for LoadBalancer: the clients' networks, such as 10.0.0.0/8
     trafficPolicy: Cluster # Local keeps outside clients' addresses, but only nodes with a writer then accept them
     annotations: {}

@@ -7,11 +7,14 @@ The result also has:
 */}}
 {{- define "strandline.entry" -}}
 {{- if (.Values.kafka.entry).enabled }}
-{{- $entry := merge (deepCopy .Values.kafka.entry) (dict "type" "ClusterIP" "shards" 32 "trafficPolicy" "Cluster" "podPort" 9500) }}
+{{- $entry := merge (deepCopy .Values.kafka.entry) (dict "type" "ClusterIP" "trafficPolicy" "Cluster" "podPort" 9500) }}
 {{- $_ := set $entry "exposed" (ne $entry.type "ClusterIP") }}
 {{- $_ = set $entry "port" ($entry.port | default (eq $entry.type "NodePort" | ternary 30000 $entry.podPort)) }}
 {{- if not (or $entry.host $entry.exposed) }}
 {{- $_ = set $entry "host" (printf "strandline-entry.%s.svc" .Release.Namespace) }}
+{{- end }}
+{{- if not $entry.shards }}
+{{- $_ = set $entry "shards" (include "strandline.defaultEntryShards" . | int) }}
 {{- end }}
 {{- $names := list "entry" }}
 {{- range until (int $entry.shards) }}
@@ -20,6 +23,30 @@ The result also has:
 {{- toJson (set $entry "portNames" $names) }}
 {{- else if (.Values.kafka.entry).relayWindow }}
 {{- fail "kafka.entry.relayWindow needs kafka.entry.enabled" }}
+{{- end }}
+{{- end }}
+
+{{/*
+The default of kafka.entry.shards. An existing Service keeps its ports, because shards may depend on them.
+A new load balancer gets 16 to fit AWS's quotas, unless that is less than two shards per writer.
+An upgrade that cannot see the cluster must assume the 32 of chart 0.5.0.
+*/}}
+{{- define "strandline.defaultEntryShards" -}}
+{{- $existing := 0 }}
+{{- range dig "spec" "ports" list (lookup "v1" "Service" .Release.Namespace "strandline-entry") }}
+{{- if hasPrefix "shard-" (toString .name) }}
+{{- $existing = add1 $existing }}
+{{- end }}
+{{- end }}
+{{- $smallBalancer := and (eq (toString .Values.kafka.entry.type) "LoadBalancer") (le (int .Values.writer.replicas) 8) }}
+{{- if $existing }}
+{{- $existing }}
+{{- else if not $smallBalancer -}}
+32
+{{- else if or .Release.IsInstall (hasKey (lookup "v1" "Pod" .Release.Namespace "") "items") -}}
+16
+{{- else -}}
+32
 {{- end }}
 {{- end }}
 
