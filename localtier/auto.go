@@ -144,7 +144,7 @@ func (a *assigner) halt(ctx context.Context) {
 	select {
 	case <-a.stopped:
 	case <-ctx.Done():
-	case <-time.After(catalogTimeout):
+	case <-time.After(a.catalogLimit()):
 	}
 	a.abort()
 	<-a.stopped
@@ -186,7 +186,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 			return s.auto.release(ctx, "")
 		})
 		// If this fails, the other writers delete the record.
-		_ = timeout.Do(ctx, assign.Heartbeat, func(ctx context.Context) error {
+		_ = timeout.Do(ctx, a.delays().ForCatalog(assign.Heartbeat), func(ctx context.Context) error {
 			return a.limits.heartbeats.Send(ctx, catalog.StateChange{Key: assign.MemberPrefix + a.id, Delete: true})
 		})
 		err = errors.Join(err, a.lock.Close())

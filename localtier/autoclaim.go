@@ -34,12 +34,17 @@ type autoShard struct {
 	cfg       *Config
 	localMark *marks.Local
 
+	trust        *trust
+	catalogLimit func() time.Duration
+	checks       claimChecks
+
 	member    string
 	basis     assign.Shard     // while taking: what the decision was based on, and the last claim written
 	incumbent assign.Incumbent // while taking: who has yet to be waited for
 
 	claiming chan struct{} // a lock around updates of the claim; capacity 1
 	local    atomic.Bool   // the stored claim is known to have Local set
+	hasSlack atomic.Bool   // the stored claim is known to have Slack set
 	used     atomic.Bool   // a local acknowledgement was requested since the last round
 
 	appends atomic.Int64                  // in flight
@@ -67,7 +72,7 @@ func (a *autoShard) claimTerm(ctx context.Context, row catalog.ChainRow) (steal 
 	ownRowsSafe := steal && row.Owner == a.Owner()
 	claim := assign.Claim{
 		Version: basis.Claim.Version, Member: a.member, Owner: a.Owner(), Term: row.Term + 1,
-		Preempts: steal, Local: backlog && !ownRowsSafe,
+		Preempts: steal, Local: backlog && !ownRowsSafe, Slack: a.trust.slack() > 0,
 	}
 	stored, err := catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
 	if errors.Is(err, catalog.ErrConflict) {
@@ -79,6 +84,7 @@ func (a *autoShard) claimTerm(ctx context.Context, row catalog.ChainRow) (steal 
 	claim.Version = stored[0].Version
 	*basis = assign.Shard{Row: row, Claim: claim}
 	a.local.Store(claim.Local)
+	a.hasSlack.Store(claim.Slack && !claim.Local)
 	if !steal || row.Owner == a.Owner() {
 		return steal, nil // the previous owner's lease has ended, or this writer has its directory
 	}
@@ -109,7 +115,7 @@ func (s *shardLog) preempt(ctx context.Context, row catalog.ChainRow) (bool, err
 
 // checkClaim returns the claim's version. It stops the shard if a later term has taken over.
 func (a *autoShard) checkClaim(ctx context.Context) (version int64, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
 	defer cancel()
 	record, err := catalog.StateOf(a.Catalog).GetState(ctx, assign.ClaimKey(a.Chain))
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
@@ -131,7 +137,10 @@ func (a *autoShard) putClaim(ctx context.Context, claim assign.Claim) (err error
 		return err
 	}
 	claim.Owner, claim.Term = a.Owner(), a.Term()
+	claim.Slack = a.trust.slack() > 0 && !claim.Local && !claim.Released
+	a.hasSlack.Store(false) // an update that fails may still take effect
 	_, err = catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
+	a.hasSlack.Store(claim.Slack && err == nil)
 	return err
 }
 
@@ -143,7 +152,7 @@ func (a *autoShard) superseded() error {
 
 // withClaim runs f with the claim locked and a time limit.
 func (a *autoShard) withClaim(ctx context.Context, f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
 	defer cancel()
 	select {
 	case a.claiming <- struct{}{}:

@@ -67,19 +67,22 @@ func (a *assigner) probe(ctx context.Context) {
 		return
 	}
 	// A start and a handover need the result now. Otherwise quick heartbeats cannot wait for it.
+	// No heartbeat can wait for a bucket that is known to be slow.
 	decidesHandover := handover && a.bucketErr == nil
-	if decidesHandover || !a.serving || !a.self.Quick {
-		a.bucketErr = a.probeBucket(ctx)
+	limit := a.delays().ForBucket(probeTimeout)
+	mayWait := decidesHandover || !a.self.Quick
+	if !a.serving || mayWait && limit == probeTimeout {
+		a.bucketErr = a.probeBucket(ctx, limit)
 		a.probedAt = time.Now()
 		return
 	}
 	result := make(chan error, 1)
 	a.probed = result
-	a.jobs.Go(func() { result <- a.probeBucket(a.w.opts.task.Start(ctx, "bucket probe")) })
+	a.jobs.Go(func() { result <- a.probeBucket(a.w.opts.task.Start(ctx, "bucket probe"), limit) })
 }
 
-func (a *assigner) probeBucket(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+func (a *assigner) probeBucket(ctx context.Context, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	_, _, err := a.bucket.Set.First().ReadAll(ctx, segment.HeadKey(segment.Chain{Epoch: a.w.opts.Topology.Epoch}), segment.MaxHeadBytes)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {

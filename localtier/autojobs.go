@@ -116,6 +116,9 @@ func (a *assigner) maintain(v *assign.View) {
 		if s == nil || a.busy[n] != "" {
 			continue
 		}
+		if !stored.Claim.Slack {
+			s.auto.hasSlack.Store(false) // the catalog may have lost the update
+		}
 		idle, stopped := s.auto.localIdle(), s.stoppedBy()
 		ownsTerm := stored.Row.Term == s.term && stored.Row.Owner == s.owner
 		switch {
@@ -128,7 +131,7 @@ func (a *assigner) maintain(v *assign.View) {
 		case !v.Now.Before(stored.Row.LeaseEnd):
 			// The database clock jumped. Other writers do not forward to an expired lease.
 			a.launch(jobKey{n, jobRenew}, func(ctx context.Context) error {
-				ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+				ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
 				defer cancel()
 				_, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
 				return err
@@ -146,7 +149,8 @@ func (a *autoShard) claimOutdated(stored *assign.Shard, idle bool) bool {
 	if stored.Claim.Local {
 		return idle
 	}
-	return a.local.Load()
+	wantsSlack := a.trust.slack() > 0
+	return a.local.Load() || stored.Claim.Slack != wantsSlack || a.hasSlack.Load() != wantsSlack
 }
 
 // startMoves carries out the plan.

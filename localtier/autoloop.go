@@ -36,6 +36,9 @@ type rounds struct {
 	self    assign.Member
 	disk    *freeDisk
 
+	pace        assign.Pace
+	bucketTimer bucketTimer
+
 	beat          []byte // the last heartbeat
 	beatAt        time.Time
 	probedAt      time.Time
@@ -89,7 +92,7 @@ func (a *assigner) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-a.leave:
-			a.self.Draining, a.drainedAt, a.giveUpDrainAt = true, time.Now(), time.Now().Add(successorWait)
+			a.self.Draining, a.drainedAt, a.giveUpDrainAt = true, time.Now(), time.Now().Add(successorWait+a.self.Slack)
 		case <-time.After(wait - a.w.opts.Config.jitter(wait/10)):
 		}
 	}
@@ -113,7 +116,7 @@ func (a *assigner) signal(err error) {
 		a.started <- errors.Join(err, a.refusal())
 	}
 	if moving && err == nil {
-		a.giveUpDrainAt = time.Now().Add(successorWait)
+		a.giveUpDrainAt = time.Now().Add(successorWait + a.self.Slack)
 		return
 	}
 	if !a.leaving() {
@@ -142,22 +145,18 @@ func (a *assigner) round(ctx context.Context) error {
 	}
 	loop := ctx
 	a.probing = false
-	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
 	defer cancel()
 	dirs, dirErr := a.idleDirs()
 	a.judgeSelf(dirErr)
 	a.countQuarantined()
-	if err := a.heartbeat(ctx); err != nil {
-		return err
-	}
-	view, err := assign.Read(ctx, a.chains, a.self.Epoch)
+	began := time.Now()
+	view, err := a.renewTrust(ctx)
+	a.notePace(began, err)
 	if err != nil {
 		return err
 	}
-	a.maintain(view)
-	if a.showsAllHeld(view) {
-		a.trust.renew(a.beatAt)
-	}
+	a.timeBucket(loop, view)
 	a.noteView(view)
 	a.probePeers(loop, view)
 	if count := a.prober.Partitions; count != nil {
@@ -179,6 +178,7 @@ func (a *assigner) round(ctx context.Context) error {
 		a.receiveUntil = time.Now().Add(assign.Heartbeat)
 	}
 	a.noteProbation()
+	a.noteLagging()
 	a.members.Store(int64(a.plan.Members))
 	a.waiting.Store(int64(a.plan.Waiting))
 	if a.bucketErr != nil {
@@ -193,6 +193,22 @@ func (a *assigner) round(ctx context.Context) error {
 	}
 	a.self.Receiving = a.serving && time.Now().Before(a.receiveUntil) && !a.self.Draining
 	return nil
+}
+
+// renewTrust sends a heartbeat and then checks the claims.
+func (a *assigner) renewTrust(ctx context.Context) (*assign.View, error) {
+	if err := a.heartbeat(ctx); err != nil {
+		return nil, err
+	}
+	view, err := assign.Read(ctx, a.chains, a.self.Epoch)
+	if err != nil {
+		return nil, err
+	}
+	a.maintain(view)
+	if a.showsAllHeld(view) {
+		a.trust.renew(a.beatAt)
+	}
+	return view, nil
 }
 
 // probePeers updates which members this writer can reach, and logs each that it newly cannot.
@@ -237,7 +253,10 @@ func (a *assigner) heartbeat(ctx context.Context) error {
 	put = a.self.Put()
 	a.beat = nil
 	sent := time.Now()
-	if err := a.limits.heartbeats.Send(ctx, put); err != nil {
+	call := a.w.opts.latency.calls.Begin(0)
+	err := a.limits.heartbeats.Send(ctx, put)
+	call.End(catalogResponded(err))
+	if err != nil {
 		return fmt.Errorf("send the writer's heartbeat: %w", err)
 	}
 	a.beat, a.beatAt = put.Value, sent
@@ -255,7 +274,7 @@ func (a *assigner) keepAlive(ctx context.Context) (stop func()) {
 	beating.Go(func() {
 		interval := func(wakeup.Outcome) time.Duration { return a.self.Interval() - a.w.opts.Config.jitter(fastRound) }
 		wakeup.Poll{Pause: interval}.Repeat(ctx, func() {
-			_ = timeout.Do(ctx, catalogTimeout, a.heartbeat) // the next one is the retry
+			_ = timeout.Do(ctx, a.catalogLimit(), a.heartbeat) // the next one is the retry
 		})
 	})
 	return func() { cancel(); beating.Wait() }

@@ -38,6 +38,7 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard, incumbent assig
 	s.auto = &autoShard{
 		Env: s.newEnv(), shard: s, cfg: &s.cfg, localMark: s.localMark,
 		member: a.id, basis: basis, incumbent: incumbent, claiming: make(chan struct{}, 1),
+		trust: &a.trust, catalogLimit: a.catalogLimit, checks: claimChecks{turn: make(chan struct{}, 1)},
 	}
 	if err := s.own(ctx); err != nil {
 		return err
@@ -57,7 +58,7 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard, incumbent assig
 
 // give hands a shard over. If its rows cannot be published, the shard stays in service.
 func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) error {
-	if err := timeout.Do(ctx, backlogTimeout, s.flush); err != nil {
+	if err := timeout.Do(ctx, a.delays().ForBoth(backlogTimeout), s.flush); err != nil {
 		return err
 	}
 	if err := a.prober.Check(ctx, to); err != nil {
@@ -65,7 +66,7 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	}
 	ended := make(chan struct{})
 	s.auto.paused.Store(&ended)
-	if err := timeout.Do(ctx, pauseTimeout, s.auto.finishAppends); err != nil {
+	if err := timeout.Do(ctx, a.delays().ForBoth(pauseTimeout), s.auto.finishAppends); err != nil {
 		s.auto.paused.Store(nil)
 		close(ended)
 		return err
@@ -73,7 +74,8 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	a.w.removeShard(s)
 	close(ended)
 	// After a crash or an error from here on, the claim still names this writer, which resumes.
-	if err := timeout.Do(ctx, catalogTimeout, func(ctx context.Context) error { return s.auto.release(ctx, to.ID) }); err != nil {
+	limit := a.delays().ForBoth(a.catalogLimit()) // one step closes the shard, and another updates the claim
+	if err := timeout.Do(ctx, limit, func(ctx context.Context) error { return s.auto.release(ctx, to.ID) }); err != nil {
 		return err
 	}
 	a.handovers.Add(1)
@@ -109,7 +111,7 @@ func (a *autoShard) release(ctx context.Context, successor string) error {
 // drop closes a shard that another writer took over. Its directory stays for tidy.
 func (a *assigner) drop(ctx context.Context, s *shardLog) error {
 	a.w.removeShard(s)
-	if err := timeout.Do(ctx, catalogTimeout, s.close); !errors.Is(err, ErrFenced) {
+	if err := timeout.Do(ctx, a.catalogLimit(), s.close); !errors.Is(err, ErrFenced) {
 		return err
 	}
 	return nil

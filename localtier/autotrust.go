@@ -20,17 +20,39 @@ type trust struct {
 	heard   lease.Lease                   // from the last heartbeat that was followed by a check of the claims
 	quick   atomic.Bool                   // only assign.QuickTrust of that lease counts
 	renewed atomic.Pointer[chan struct{}] // closed by the next renewal; nil before the first
+
+	// Both are durations. Slack counts once a heartbeat with it was confirmed, and until less is announced.
+	announced, confirmed atomic.Int64
 }
 
-func (t *trust) good() bool {
+func (t *trust) good() bool { return t.goodAt(time.Now()) }
+
+func (t *trust) goodAt(at time.Time) bool {
 	if t.quick.Load() {
-		return t.heard.GoodAt(time.Now().Add(assign.Trust - assign.QuickTrust))
+		at = at.Add(assign.Trust - assign.QuickTrust)
 	}
-	return t.heard.Good()
+	return t.heard.GoodAt(at)
+}
+
+// covers reports whether a shard needs no check of its claim.
+func (t *trust) covers(s *autoShard) bool {
+	if s.hasSlack.Load() {
+		return t.goodAt(time.Now().Add(-time.Duration(t.confirmed.Load())))
+	}
+	return t.good()
+}
+
+func (t *trust) slack() time.Duration { return time.Duration(t.announced.Load()) }
+
+// announce precedes the first heartbeat with that slack. Only the loop calls it and renew.
+func (t *trust) announce(slack time.Duration) {
+	t.confirmed.Store(min(t.confirmed.Load(), int64(slack)))
+	t.announced.Store(int64(slack))
 }
 
 func (t *trust) renew(beatAt time.Time) {
 	t.heard.Extend(beatAt)
+	t.confirmed.Store(t.announced.Load())
 	next := make(chan struct{})
 	if last := t.renewed.Swap(&next); last != nil {
 		close(*last)
@@ -52,26 +74,62 @@ func (a *assigner) showsAllHeld(v *assign.View) bool {
 	return true
 }
 
-// awaitTrust reports whether the claims can be trusted. A quick writer waits for its next heartbeat
+// awaitTrust reports whether a shard's claim can be trusted. A quick writer waits for its next heartbeat
 // while assign.Trust lasts, so that a brief stall of the catalog fails no request and adds no queries.
-func (a *assigner) awaitTrust(ctx context.Context) bool {
+// Renewals do not prolong the wait, because after a slow round each may already have expired.
+func (a *assigner) awaitTrust(ctx context.Context, s *autoShard) bool {
+	arrived, deadline := time.Now(), a.trust.heard.End()
 	for {
 		renewed := a.trust.renewed.Load()
-		if a.trust.good() {
+		checkedSinceArrival := a.trust.heard.End().After(arrived.Add(assign.Trust))
+		if checkedSinceArrival || a.trust.covers(s) {
 			return true
 		}
-		if renewed == nil || !a.trust.heard.Good() || wakeup.Closed(a.stopped) {
+		mayWait := a.trust.heard.Good() && time.Now().Before(deadline)
+		if renewed == nil || !mayWait || wakeup.Closed(a.stopped) {
 			return false
 		}
 		select {
 		case <-*renewed:
 		case <-a.stopped:
-		case <-time.After(time.Until(a.trust.heard.End())):
+		case <-time.After(time.Until(deadline)):
 		case <-ctx.Done():
 			return false
 		}
 		wakeup.Yield(ctx)
 	}
+}
+
+// claimChecks lets concurrent requests share the checks of one claim.
+type claimChecks struct {
+	turn   chan struct{} // capacity 1; guards passed
+	begun  atomic.Uint64
+	passed uint64 // the number of the latest successful check
+}
+
+// recheckClaim returns nil once a check that began after the call has succeeded.
+func (a *autoShard) recheckClaim(ctx context.Context) error {
+	wakeup.Yield(ctx)
+	c := &a.checks
+	earlier := c.begun.Load()
+	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
+	defer cancel()
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+		wakeup.Yield(ctx)
+	case <-ctx.Done():
+		return fmt.Errorf("%w: the catalog is slow or unreachable: %w", catalog.ErrUnavailable, context.Cause(ctx))
+	}
+	if c.passed > earlier {
+		return nil
+	}
+	number := c.begun.Add(1)
+	if _, err := a.checkClaim(ctx); err != nil {
+		return err
+	}
+	c.passed = number
+	return nil
 }
 
 // confirm returns s, or nil if it was taken over. The lease does not protect a shard without
@@ -81,9 +139,9 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 		return s, nil
 	}
 	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
-	if preemptible && !a.awaitTrust(ctx) {
-		if _, err = s.auto.checkClaim(ctx); err == nil {
-			err = timeout.Do(ctx, catalogTimeout, a.limits.heartbeats.CompareIfOverdue)
+	if preemptible && !a.trust.covers(s.auto) && !a.awaitTrust(ctx, s.auto) {
+		if err = s.auto.recheckClaim(ctx); err == nil {
+			err = timeout.Do(ctx, a.catalogLimit(), a.limits.heartbeats.CompareIfOverdue)
 		}
 	}
 	if errors.Is(s.stoppedBy(), ErrFenced) {

@@ -20,7 +20,7 @@ func (s *shardLog) recordCleanEnd(ctx context.Context) {
 	if noSuccessor {
 		return
 	}
-	err := timeout.Do(ctx, marks.Timeout, func(ctx context.Context) error {
+	err := timeout.Do(ctx, s.limits.latency.delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
 		return stranded.RecordCleanTerm(ctx, statetable.Writable(s.catalog), s.chain, s.term)
 	})
 	if err != nil && !errors.Is(err, catalog.ErrNoState) {

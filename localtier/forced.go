@@ -15,7 +15,7 @@ import (
 func (w *Writer) forcedPollLoop(ctx context.Context) {
 	wakeup.Poll{Every: stranded.ForcedPoll}.Repeat(ctx, func() {
 		held := w.held()
-		p, err := forced.List(ctx, w.opts.Catalog, w.opts.Now())
+		p, err := forced.List(ctx, w.opts.Catalog, w.opts.Now(), w.opts.latency.delays())
 		if err != nil {
 			return // the lease renewal reports an outage
 		}

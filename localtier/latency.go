@@ -30,4 +30,18 @@ func (l *writerLatency) report() latency.Report {
 	return r
 }
 
+// delays makes no request, and takes no lock while both dependencies are fast.
+func (l *writerLatency) delays() latency.Delays {
+	if l == nil { // a command that only opens directories
+		return latency.Delays{}
+	}
+	d := latency.Delays{Catalog: l.calls.Delay(), Bucket: l.buckets.First().Delay()}
+	if database, ok := l.database.(latency.Delayed); ok {
+		d.Catalog = database.Delay()
+	}
+	return d
+}
+
+func (l topicLog) Delays() latency.Delays { return l.w.opts.latency.delays() }
+
 func catalogResponded(err error) bool { return err == nil || errors.Is(err, catalog.ErrConflict) }

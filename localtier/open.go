@@ -134,6 +134,7 @@ type limits struct {
 	fetch   chan struct{}
 	spares  spareKeepers
 	mirror  *mirroring.Sender
+	latency *writerLatency
 
 	heartbeats *lostcommits.Heartbeats // only an automatic writer sends any
 
@@ -151,6 +152,7 @@ func newLimits(o Options) *limits {
 	if c.SharedWindow <= sealing.ShortWindow {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
+	l.latency = o.latency
 	l.windows = producers.NewShared(c.ProducerWindow, 2*c.Hydrating)
 	l.indexes = newIndexBudget(c.IndexBytes, o.Topology.Shards)
 	l.topics, l.retries = partitions.NewTopics(o.witness), semaphore.NewWeighted(retryBytes)

@@ -14,6 +14,7 @@ import (
 func (s *shardLog) newPartitions() *partitions.Shard {
 	return partitions.NewShard(partitionLog{s}, partitions.Options{
 		Chain: s.chain, Topics: s.limits.topics, State: statetable.Writable(s.catalog), Classes: s.classes, Now: s.now, Logger: s.log,
+		Delays: s.limits.latency.delays,
 		Catalog: func(ctx context.Context) (topic.Catalog, error) {
 			return catalogWith[topic.Catalog](ctx, s.catalog, "Plan")
 		},

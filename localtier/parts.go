@@ -18,7 +18,7 @@ func (s *shardLog) newEnv() *shardenv.Env {
 	return &shardenv.Env{
 		Chain: s.chain, Shards: s.shards, Dir: s.dir, Address: s.address,
 		FS: s.fs(), Catalog: s.catalog, MirrorTable: s.mirrorTable, Bucket: s.bucket, Classes: s.classes,
-		Witness: s.witness, Logger: s.log, Now: s.now,
+		Witness: s.witness, Logger: s.log, Now: s.now, Delays: s.limits.latency.delays,
 		WAL:   func() *wal.Log { return s.wal },
 		Owner: func() segment.UUID { return s.owner },
 		Term:  func() segment.Term { return s.term },

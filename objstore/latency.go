@@ -11,6 +11,9 @@ import (
 // none. It excludes backoff and the transfer of bodies, and makes no request.
 func (s *Store) Latency() time.Duration { return s.latency.Recent() }
 
+// Delay is Latency for extending time limits. It counts only responses, and may be zero if they are fast.
+func (s *Store) Delay() time.Duration { return s.latency.Delay() }
+
 // responded reports whether the bucket processed a request.
 func responded(err error) bool {
 	return err == nil || known(err) && !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrAmbiguous)

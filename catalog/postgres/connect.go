@@ -65,6 +65,7 @@ func poolConfig(opt *Options) (*connConfig, error) {
 	c.OnNotice = hear
 	config.BeforeConnect = func(ctx context.Context, login *pgx.ConnConfig) error {
 		refuseCommitCancels(login)
+		login.ConnectTimeout = dialer.loginTimeout()
 		return opt.reloadCredentials(ctx, login)
 	}
 	config.AfterConnect = opt.prepareConn

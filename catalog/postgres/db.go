@@ -128,13 +128,13 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		}
 	}
 	if !opt.ReadOnly {
-		if err := migrate(ctx, config.ConnConfig, opt.Schema, migrations); err != nil {
+		if err := migrate(ctx, config.login(), opt.Schema, migrations); err != nil {
 			return nil, err
 		}
 	}
 	d := &DB{dialer: config.dialer, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly}
 	d.pooled = found.pooled || config.pooler != poolerAuto
-	d.watchdog = newWatchdog(config.Config, opt.Logger)
+	d.watchdog = newWatchdog(config.Config, d.dialer, opt.Logger)
 	d.reached.countOnConnect(config.Config)
 	if !opt.ReadOnly {
 		d.sequences.checkOnConnect(config.Config)

@@ -195,8 +195,9 @@ func expectPromptResponse(c *pgx.Conn) {
 
 // shouldPing checks a connection that has been idle for a second, as the pool does by default.
 // An operation that starts later than that after a failover thus waits only for pingTimeout.
+// With a slow server, that pace would add a round trip to most operations.
 func shouldPing(_ context.Context, p pgxpool.ShouldPingParams) bool {
-	if p.IdleDuration <= time.Second {
+	if p.IdleDuration <= socketOf(p.Conn).dialer.extend(time.Second, loginTrips) {
 		return false
 	}
 	expectPromptResponse(p.Conn)

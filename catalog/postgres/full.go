@@ -95,9 +95,10 @@ func (q *connQueue) takePermit(ctx context.Context) error {
 
 func (q *connQueue) returnPermit() { <-q.permits }
 
-// statementContext outlasts ctx by cancelDelay while the server is full.
-func (q *connQueue) statementContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	if !q.refused.within(fullMemory) {
+// statementContext outlasts ctx by cancelDelay while the server is full or slow, because a
+// connection is then hard to replace.
+func (d *DB) statementContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	if !d.queue.refused.within(fullMemory) && !d.dialer.slow() {
 		return ctx, func() {}
 	}
 	delayed, cancel := context.WithCancel(context.WithoutCancel(ctx))

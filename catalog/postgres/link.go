@@ -19,13 +19,15 @@ type link struct {
 	closed  context.Context
 	close   context.CancelFunc
 	backend atomic.Pointer[backend] // nil during the login
+	dialer  *dialer
 
 	mu        sync.Mutex
-	timer     *time.Timer // reports the link to the watchdog
-	pending   int         // dials, reads and writes
-	since     time.Time   // the latest progress
-	sent      int         // bytes of the latest request
-	responded bool        // to that request
+	timer     *time.Timer   // reports the link to the watchdog
+	pending   int           // dials, reads and writes
+	since     time.Time     // the latest progress
+	patience  time.Duration // from then until it is overdue
+	sent      int           // bytes of the latest request
+	responded bool          // to that request
 }
 
 // backend is the server process of a connection. What the role may not look up is zero.
@@ -45,8 +47,8 @@ func (b *backend) replacedBy(current *backend) bool {
 }
 
 // attachLink changes the configuration of one connection. It calls overdue after each wait of suspectAfter.
-func attachLink(login *pgx.ConnConfig, overdue func(*link)) {
-	l, dial := &link{}, login.DialFunc
+func attachLink(login *pgx.ConnConfig, dialer *dialer, overdue func(*link)) {
+	l, dial := &link{dialer: dialer}, login.DialFunc
 	l.closed, l.close = context.WithCancel(context.Background())
 	l.timer = time.AfterFunc(suspectAfter, func() { overdue(l) })
 	login.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -103,7 +105,8 @@ func (l *link) restartTimer() {
 		return
 	}
 	l.since = time.Now()
-	l.timer.Reset(suspectAfter)
+	l.patience = l.dialer.extend(suspectAfter, 1)
+	l.timer.Reset(l.patience)
 }
 
 // linkWait is one uninterrupted wait of a link.
@@ -117,7 +120,7 @@ func (l *link) wait() (w linkWait, overdue bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w = linkWait{l, l.since, l.since.Add(time.Second / slowestUpload * time.Duration(l.sent))}
-	return w, l.pending > 0 && time.Since(l.since) >= suspectAfter && l.closed.Err() == nil
+	return w, l.pending > 0 && time.Since(l.since) >= l.patience && l.closed.Err() == nil
 }
 
 // abort closes the link, unless it has made progress meanwhile.

@@ -196,7 +196,7 @@ func (d *DB) appendWithRetry(ctx context.Context, pieces []mirrortable.Piece) (a
 		return appendResult{}, err
 	}
 	defer d.closing.RUnlock()
-	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.dialer.extend(appendTimeout, connectionTrips))
 	defer cancel()
 	result, sent, err := d.appendOnce(ctx, pieces)
 	unknown := mayHaveCommitted(sent, err)

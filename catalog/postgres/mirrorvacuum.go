@@ -74,7 +74,7 @@ func (m mirrorStore) CheckVacuum(ctx context.Context, limit int64) error {
 	if v.blocked == nil && now.appended-v.checked <= limit/vacuumChecks || time.Now().Before(v.retryAt) {
 		return v.blocked
 	}
-	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.d.dialer.extend(appendTimeout, connectionTrips))
 	defer cancel()
 	var oldest int64
 	var holder string

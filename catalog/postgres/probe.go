@@ -72,7 +72,7 @@ func (w *watchdog) connect(ctx context.Context, e endpoint) (*probe, error) {
 		return nil, err
 	}
 	e.tryOnly(login)
-	configureProbe(login)
+	configureProbe(login, w.dialer.extend(probeDialTimeout, 1))
 	began := time.Now()
 	c, err := pgx.ConnectConfig(ctx, login)
 	if err != nil {
@@ -91,11 +91,11 @@ func (w *watchdog) connect(ctx context.Context, e endpoint) (*probe, error) {
 	return p, nil
 }
 
-func configureProbe(login *pgx.ConnConfig) {
+func configureProbe(login *pgx.ConnConfig, dialTimeout time.Duration) {
 	dial, validate := login.DialFunc, login.ValidateConnect
 	login.Tracer = nil
 	login.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, probeDialTimeout)
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		return dial(ctx, network, address)
 	}

@@ -146,7 +146,7 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) (err
 		return err
 	}
 	defer d.queue.release(c) // one within a transaction is closed, and with it the transaction
-	statements, done := d.queue.statementContext(ctx)
+	statements, done := d.statementContext(ctx)
 	defer done()
 	if begin == beginWrite {
 		if err := d.commits.admit(statements, c.Conn()); err != nil {
@@ -155,6 +155,9 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) (err
 	}
 	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
 	t.patience = d.ended.patience()
+	if d.dialer.extend(0, 2*statementTrips) >= abandonedAfter {
+		t.patience = max(t.patience, patienceSlow) // its pauses between statements could pass for a dead client's
+	}
 	began := time.Now()
 	defer func() {
 		if t.c.IsClosed() {
@@ -223,7 +226,7 @@ func certain(err error) bool {
 
 // rollback gives the connection back as it was. Where that fails the pool closes it.
 func rollback(ctx context.Context, t *tx, c *pgxpool.Conn, cause error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), socketOf(c.Conn()).dialer.extend(time.Second, 1))
 	defer cancel()
 	if gone(cause) {
 		_ = c.Conn().Close(ctx) // it leads to a server that does not serve
@@ -237,7 +240,8 @@ func rollback(ctx context.Context, t *tx, c *pgxpool.Conn, cause error) {
 // acquire waits for a connection, but not for ever: a pool that is too small, or a verb
 // that hangs, is to be seen.
 func (d *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
-	waiting, cancel := context.WithTimeout(ctx, d.acquireWait)
+	limit := d.dialer.extend(d.acquireWait, connectionTrips)
+	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	c, err := d.queue.acquire(waiting, d.pool)
 	if err != nil && d.serves && errors.Is(err, catalog.ErrInvalid) {
@@ -249,14 +253,14 @@ func (d *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 		return nil, fmt.Errorf("%w: %w%s", catalog.ErrUnavailable, err, refusedFor(err))
 	}
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		if d.queue.refused.within(d.acquireWait) {
-			return nil, fmt.Errorf("%w: PostgreSQL refuses more connections, and the open ones were busy for %v%s", catalog.ErrUnavailable, d.acquireWait, fullNext)
+		if d.queue.refused.within(limit) {
+			return nil, fmt.Errorf("%w: PostgreSQL refuses more connections, and the open ones were busy for %v%s", catalog.ErrUnavailable, limit, fullNext)
 		}
 		if d.pool.Stat().AcquiredConns() < d.pool.Config().MaxConns {
-			return nil, fmt.Errorf("%w: no server in the DSN responded for %v; check that PostgreSQL is running and reachable: %w", catalog.ErrUnavailable, d.acquireWait, err)
+			return nil, fmt.Errorf("%w: no server in the DSN responded for %v; check that PostgreSQL is running and reachable: %w", catalog.ErrUnavailable, limit, err)
 		}
 		return nil, fmt.Errorf("%w: all %d connections were busy for %v; raise --catalog-max-conns, or check pg_stat_activity",
-			catalog.ErrUnavailable, d.pool.Config().MaxConns, d.acquireWait)
+			catalog.ErrUnavailable, d.pool.Config().MaxConns, limit)
 	}
 	return c, err
 }

@@ -74,7 +74,7 @@ const misplacedSchema = `SELECT coalesce((SELECT current_schema()::text
 		FROM unnest(ARRAY['goose_db_version', 'chain', 'ref', 'marker', 'intent']) name)), '` + DefaultSchema + `')`
 
 func (s *serverInfo) read(ctx context.Context, config *connConfig, defaultSchema bool) (err error) {
-	c, err := pgx.ConnectConfig(ctx, config.ConnConfig)
+	c, err := pgx.ConnectConfig(ctx, config.login())
 	if err != nil {
 		return err
 	}

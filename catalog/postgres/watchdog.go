@@ -33,6 +33,7 @@ const (
 // Closing sends no cancel request, so a commit keeps waiting for the standby.
 type watchdog struct {
 	config    *pgxpool.Config // for probes, which are not watched
+	dialer    *dialer
 	logger    *slog.Logger
 	preferred atomic.Pointer[endpoint] // where the latest probe connected
 	endedAt   time.Time                // when it last ended an abandoned session; only run uses it
@@ -46,8 +47,8 @@ type watchdog struct {
 }
 
 // newWatchdog watches the connections that are made with config. It does nothing until one is overdue.
-func newWatchdog(config *pgxpool.Config, logger *slog.Logger) *watchdog {
-	w := &watchdog{config: config.Copy(), logger: logger}
+func newWatchdog(config *pgxpool.Config, dialer *dialer, logger *slog.Logger) *watchdog {
+	w := &watchdog{config: config.Copy(), dialer: dialer, logger: logger}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	config.BeforeConnect = func(ctx context.Context, login *pgx.ConnConfig) error {
 		if err := w.config.BeforeConnect(ctx, login); err != nil {
@@ -56,7 +57,7 @@ func newWatchdog(config *pgxpool.Config, logger *slog.Logger) *watchdog {
 		if e := w.preferred.Load(); e != nil {
 			e.tryFirst(login)
 		}
-		attachLink(login, w.suspect)
+		attachLink(login, dialer, w.suspect)
 		return nil
 	}
 	config.AfterConnect = func(ctx context.Context, c *pgx.Conn) error {
@@ -161,7 +162,7 @@ func (w *watchdog) check(p *probe, waits []linkWait) error {
 	if len(here) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(w.ctx, w.dialer.extend(checkTimeout, 2*statementTrips))
 	defer cancel()
 	blocked, err := p.abortSilent(ctx, here)
 	if err != nil || !blocked {

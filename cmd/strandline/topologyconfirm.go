@@ -63,7 +63,7 @@ func checkOwners(ctx context.Context, v *assign.View) epochOwners {
 	o := epochOwners{atRisk: map[string][]segment.Shard{}, awaited: map[string]bool{}, displaced: map[string][]segment.Shard{}}
 	beating := map[string]bool{}
 	for _, m := range v.Members {
-		if m.Age < assign.OverdueAfter {
+		if !m.Overdue() {
 			beating[m.ID] = true
 		}
 	}

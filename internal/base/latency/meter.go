@@ -3,6 +3,7 @@ package latency
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,6 +28,8 @@ const (
 
 // Meter measures one kind of call. The zero value is ready, and it is safe for concurrent use.
 type Meter struct {
+	lastWasSlow atomic.Bool // lets Delay skip the lock
+
 	mu          sync.Mutex
 	samples     []*sample // oldest first
 	inFlight    int
@@ -100,6 +103,7 @@ func (c Call) End(responded bool) {
 		return
 	}
 	m.respondedAt, m.silentSince = now, now
+	m.lastWasSlow.Store(took >= minCatalogDelay)
 	if !s.responded || took < s.fastest {
 		s.responded, s.fastest = true, took
 	}

@@ -42,10 +42,10 @@ func (s *Shard) checkFence(n txn.Number) error {
 // so. It makes no query unless an auditor is waiting.
 func (t *Topics) ConfirmFence(ctx context.Context, state catalog.StateStore, shards []*Shard) error {
 	f, err := cleaned.DecodeFence(t.witness.AbortFence())
-	if err != nil || f.Request == 0 {
+	if err != nil || f.Request == 0 || len(shards) == 0 {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	ctx, cancel := context.WithTimeout(ctx, shards[0].opts.extend(confirmTimeout))
 	defer cancel()
 	keys := []string{statetable.WitnessAborts}
 	for _, s := range shards {

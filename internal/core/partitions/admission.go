@@ -146,7 +146,7 @@ func (s *Shard) requirePolicy(ctx context.Context, l policyLookup) (topic.Admiss
 // refreshPolicy leaves the cached policy in effect if the lookup fails, because local appends continue
 // during a catalog outage. Cleaning keeps a row without a key that was accepted by mistake.
 func (s *Shard) refreshPolicy(ctx context.Context, l policyLookup) (topic.Admission, error) {
-	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), queryTimeout)
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), s.opts.extend(queryTimeout))
 	defer cancel()
 	if found, err := s.requirePolicy(ctx, l); err == nil || found.ImportEnded {
 		return found, err

@@ -70,7 +70,7 @@ func (s *Shard) SaveEnds(ctx context.Context, quiet time.Duration) {
 		for _, u := range page {
 			ends[u.stream] = u.end
 		}
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout+time.Duration(len(page)-1)*time.Millisecond)
+		ctx, cancel := context.WithTimeout(ctx, s.opts.extend(queryTimeout)+time.Duration(len(page)-1)*time.Millisecond)
 		err := topic.SaveEnds(ctx, s.opts.State, ends)
 		if cancel(); err != nil {
 			s.opts.Logger.Debug("cannot save the ends of all partitions", "chain", s.opts.Chain.String(), "error", err)

@@ -67,7 +67,7 @@ func (s *Shard) isPartition(ctx context.Context, stream string, hasAttributes bo
 	if hasAttributes {
 		_, err = prefix.Load(ctx, s.opts.State)
 	} else {
-		err = prefix.lookUp(ctx, s.opts.State, possible)
+		err = prefix.lookUp(ctx, &s.opts, possible)
 	}
 	return possible == prefix.Get(), err
 }

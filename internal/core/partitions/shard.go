@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
@@ -26,6 +27,16 @@ type Options struct {
 	Classes objstore.Classes
 	Now     func() time.Time
 	Logger  *slog.Logger
+	// Delays may be nil.
+	Delays func() latency.Delays
+}
+
+// extend returns the time limit for a query, which is longer while the catalog is slow.
+func (o *Options) extend(limit time.Duration) time.Duration {
+	if o.Delays == nil {
+		return limit
+	}
+	return o.Delays().ForCatalog(limit)
 }
 
 // Shard is the state of the partitions in one shard, for one owner. It is safe for concurrent use.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/dbsession"
@@ -57,7 +56,7 @@ type topicPrefix struct {
 }
 
 // lookUp leaves a failure to the polls, because local appends must continue during a catalog outage.
-func (t *topicPrefix) lookUp(ctx context.Context, state catalog.StateStore, possible topic.Prefix) error {
+func (t *topicPrefix) lookUp(ctx context.Context, o *Options, possible topic.Prefix) error {
 	bit := uint64(1) << (xxhash.Sum64String(string(possible)) % 64)
 	if t.lookedUp.Load()&bit != 0 {
 		return nil
@@ -70,9 +69,9 @@ func (t *topicPrefix) lookUp(ctx context.Context, state catalog.StateStore, poss
 		return context.Cause(ctx)
 	}
 	if t.lookedUp.Load()&bit == 0 {
-		ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), queryTimeout)
+		ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), o.extend(queryTimeout))
 		defer cancel()
-		if _, err := t.Load(ctx, state); err != nil {
+		if _, err := t.Load(ctx, o.State); err != nil {
 			bit = math.MaxUint64
 		}
 		t.lookedUp.Or(bit)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
@@ -69,14 +70,27 @@ func TestQueuedCommitsDelayAHeartbeatOnce(t *testing.T) {
 			q.heard()
 			began := time.Now()
 			for i := range 50 {
-				q.run(func() { time.Sleep(each); order = append(order, i) })
+				q.run(latency.Delays{}, func() { time.Sleep(each); order = append(order, i) })
 			}
 			if waited := time.Since(began); waited != offsetPatience {
 				t.Errorf("commits of %v delayed the heartbeat by %v", each, waited)
 			}
-			if q.heard(); !q.run(func() { order = append(order, 50) }) || len(order) < 2 || !slices.IsSorted(order) {
+			if q.heard(); !q.run(latency.Delays{}, func() { order = append(order, 50) }) || len(order) < 2 || !slices.IsSorted(order) {
 				t.Errorf("the commits ended in the order %v", order)
 			}
+		}
+	})
+}
+
+func TestSlowCatalogGivesACommitHalfTheSession(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for takes, want := range map[time.Duration]bool{14 * time.Second: true, 16 * time.Second: false} {
+			q := offsetQueue{session: 30 * time.Second}
+			if got := q.run(latency.Delays{Catalog: time.Second}, func() { time.Sleep(takes) }); got != want {
+				t.Errorf("a commit of %v ended in time: %t", takes, got)
+			}
+			q.wait()
 		}
 	})
 }

@@ -83,7 +83,7 @@ func (c *call) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) *kmsg.
 		return resp
 	}
 	resp.Generation, resp.ProtocolType, resp.Protocol, resp.LeaderID = joined.Generation, &joined.ProtocolType, &joined.Protocol, joined.Leader
-	resp.SkipAssignment, c.conn.offsets.patience = joined.SkipAssignment, min(offsetPatience, j.SessionTimeout/2)
+	resp.SkipAssignment, c.conn.offsets.session = joined.SkipAssignment, j.SessionTimeout
 	for _, m := range joined.Members {
 		metadata, _ := m.Metadata(joined.Protocol)
 		resp.Members = append(resp.Members, kmsg.JoinGroupResponseMember{MemberID: m.MemberID, InstanceID: instanceOf(&m), ProtocolMetadata: metadata})

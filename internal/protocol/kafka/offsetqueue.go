@@ -6,12 +6,15 @@ import (
 	"errors"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/service/groups"
 )
 
 const (
 	// offsetPatience is how long slow requests for offsets may delay a heartbeat. It is Kafka's limit for a commit.
 	offsetPatience = 5 * time.Second
+	// usualSession is the default session timeout of Kafka's clients.
+	usualSession = 45 * time.Second
 	// slowOffsets is the time from which a request counts as slow.
 	slowOffsets = 100 * time.Millisecond
 	// offsetPause renews the patience without a heartbeat. Refusing the queued requests takes far less.
@@ -23,14 +26,14 @@ var errOffsetsSlow = errors.New("the catalog or the bucket is slow; retry")
 // offsetQueue keeps a member's commits and offset fetches from delaying the heartbeats that follow
 // them on the connection. Only handlers use it.
 type offsetQueue struct {
-	patience time.Duration // zero unless the client is a member
+	session  time.Duration // its timeout; zero unless the client is a member
 	spent    time.Duration // on slow requests since the last heartbeat
 	lastSlow time.Time
 	running  chan struct{} // closed when the last request's work has ended
 	client   groups.Client // only that work uses it
 }
 
-func (q *offsetQueue) isMember() { q.patience = cmp.Or(q.patience, offsetPatience) }
+func (q *offsetQueue) isMember() { q.session = cmp.Or(q.session, usualSession) }
 
 func (q *offsetQueue) heard() {
 	q.isMember()
@@ -46,19 +49,19 @@ func (q *offsetQueue) wait() {
 
 // run reports whether work has ended in time. Otherwise it was not started, or continues in the
 // background, so that slow storage still makes progress. Later work waits for it, which keeps the order.
-func (q *offsetQueue) run(work func()) bool {
-	if q.patience == 0 {
+func (q *offsetQueue) run(delays latency.Delays, work func()) bool {
+	if q.session == 0 {
 		work()
 		return true
 	}
-	began := time.Now()
+	began, patience := time.Now(), min(delays.ForBoth(offsetPatience), q.session/2)
 	if began.Sub(q.lastSlow) >= offsetPause {
 		q.spent = 0
 	}
-	if q.spent >= q.patience {
+	if q.spent >= patience {
 		return false
 	}
-	late := time.NewTimer(max(q.patience-q.spent, slowOffsets))
+	late := time.NewTimer(max(patience-q.spent, slowOffsets))
 	defer func() {
 		if late.Stop(); time.Since(began) >= slowOffsets {
 			q.spent, q.lastSlow = q.spent+time.Since(began), time.Now()
@@ -90,7 +93,7 @@ func withOffsets[T any](ctx context.Context, c *call, work func(context.Context,
 	conn, err := c.conn, errOffsetsSlow
 	deadline, _ := ctx.Deadline()
 	session, stack := conn.session(), conn.server.stack
-	if !conn.offsets.run(func() {
+	if !conn.offsets.run(stack.Broker.Delays(), func() {
 		ctx, cancel := context.WithDeadline(conn.open, deadline)
 		defer cancel()
 		conn.guard(func() {

@@ -75,7 +75,7 @@ func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
 	if s.events == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), recordTime)
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), s.Delays().ForBoth(recordTime))
 	defer cancel()
 	if err := streambatch.AuditAll(ctx, s.events, events); err != nil {
 		for _, e := range events {

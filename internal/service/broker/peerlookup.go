@@ -79,7 +79,7 @@ func (p *peers) recentOwner(ctx context.Context, c segment.Chain) string {
 
 // awaitLookup waits for a lookup that began after the call.
 func (p *peers) awaitLookup(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit+holdPoll) // the lookup's own error says more
+	ctx, cancel := context.WithTimeout(ctx, p.broker.Delays().ForCatalog(limit)+holdPoll) // the lookup's own error says more
 	defer cancel()
 	for again := false; ; again = true {
 		l, started := p.startLookup(ctx, limit)
@@ -105,7 +105,7 @@ func (p *peers) startLookup(ctx context.Context, limit time.Duration) (_ *lookup
 	l := &lookup{began: time.Now(), done: make(chan struct{})}
 	p.lookup = l
 	go func() {
-		ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), limit)
+		ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), p.broker.Delays().ForCatalog(limit))
 		defer cancel()
 		l.err = p.refreshOwners(ctx)
 		p.mu.Lock()
@@ -173,7 +173,7 @@ func (t *ownerTable) noteChanges(last *ownerTable) {
 	})
 }
 
-// heartbeatAges returns the age of the newest heartbeat at each address.
+// heartbeatAges returns the age of the newest heartbeat at each address, less its slack.
 func heartbeatAges(members catalog.StatePage) map[string]time.Duration {
 	ages := map[string]time.Duration{}
 	for _, r := range members.Records {
@@ -182,7 +182,7 @@ func heartbeatAges(members catalog.StatePage) map[string]time.Duration {
 			continue
 		}
 		address := strings.TrimSuffix(m.Address, "/")
-		age := members.Now.Sub(r.Updated)
+		age := members.Now.Sub(r.Updated) - m.Slack
 		if other, seen := ages[address]; !seen || age < other {
 			ages[address] = age
 		}

@@ -86,7 +86,7 @@ func (p *peers) noteChange(ctx context.Context, owner string) {
 	if peer.recorded || time.Now().Before(peer.retryAt) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), recordTimeout)
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), p.broker.Delays().ForCatalog(recordTimeout))
 	defer cancel()
 	key := forwardedKey(owner, p.broker.addressIn(p.owners.Load().addresses))
 	// Local appends must survive a catalog outage, so a failure is left to a later change.

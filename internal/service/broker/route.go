@@ -69,7 +69,7 @@ func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
 		if failed != nil && failed.Sent {
 			unanswered = failed
 		}
-		waited := !p.holds(c, owner) || time.Since(began) > 2*s.opts.Hold
+		waited := !p.holds(c, owner) || time.Since(began) > s.Delays().ForBoth(2*s.opts.Hold)
 		if d.Redirectable && failed != nil && !failed.Sent && p.onlyClientsReach(ctx, owner, waited) {
 			failed.Redirect = true
 			return failed
@@ -145,7 +145,7 @@ func (b *Broker) acrossHandover(ctx context.Context, try func() error) error {
 		if err := try(); !b.redirectsHere(err) {
 			return err
 		}
-		if time.Since(began) > HoldTime || wakeup.Sleep(ctx, holdPoll) != nil {
+		if time.Since(began) > b.Delays().ForBoth(HoldTime) || wakeup.Sleep(ctx, holdPoll) != nil {
 			return &UnreachableError{Cause: errors.New("the shard's handover has not finished"), Undelivered: true}
 		}
 	}

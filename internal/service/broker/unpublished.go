@@ -99,7 +99,7 @@ func (e *epoch) unpublishedHere(ctx context.Context, q *StreamQuery) Unpublished
 
 func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalog.ChainRow, q *StreamQuery) (got Unpublished) {
 	if owner != "" && !s.peers.silent(ctx, owner) {
-		call, cancel := context.WithTimeout(ctx, listTime)
+		call, cancel := context.WithTimeout(ctx, s.Delays().ForCatalog(listTime))
 		defer cancel()
 		if got, err := s.peers.remote.Unpublished(call, owner, s.caller, *q); err == nil {
 			for i := range rows {

@@ -148,7 +148,7 @@ func (c *Coordinator) writeGroup(ctx context.Context, g *loadedGroup, changes ..
 }
 
 func (c *Coordinator) writeFenced(ctx context.Context, g *loadedGroup, head catalog.StateChange, changes []catalog.StateChange) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), groupWriteTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.broker.Delays().ForBoth(groupWriteTime))
 	defer cancel()
 	head.Key, head.Expect = groupKey(groupHeadsPrefix, g.name), g.head.version
 	records, err := c.broker.State().UpdateState(ctx, append([]catalog.StateChange{head}, changes...)...)

@@ -76,7 +76,7 @@ func membersOf(view *assign.View) (out []Member) {
 		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
 		o.latency = m.Latency
 		o.ID, o.run, o.Quarantined, o.Probation = m.ID, m.Run, m.Quarantined, view.OnProbation(m.Address)
-		if m.Age <= 2*assign.Heartbeat { // otherwise it has probably stopped
+		if m.Age <= 2*assign.Heartbeat+m.Slack { // otherwise it has probably stopped
 			o.UnreachableFrom, o.Unreachable = view.Unreachable(m.ID)
 		}
 		for i := range view.Shards {
@@ -90,12 +90,12 @@ func membersOf(view *assign.View) (out []Member) {
 			}
 		}
 		restarted := slices.ContainsFunc(view.Members, func(x assign.Member) bool { return x.Address == m.Address && x.Age < m.Age })
-		switch silent := restarted && o.Unreachable == "" || m.Age > assign.OverdueAfter; {
+		switch silent := restarted && o.Unreachable == "" || m.Overdue(); {
 		case silent && len(o.Shards) == 0:
 			continue
 		case silent:
 			o.State = memberSilent
-		case m.Quick && m.Age >= assign.DownAfter && len(o.Shards) == 0: // its shards can move before it is overdue
+		case m.Quick && m.Age >= assign.DownAfter+m.Slack && len(o.Shards) == 0: // its shards can move before it is overdue
 			o.State = memberSilent
 		case m.Draining:
 			o.State = memberDraining

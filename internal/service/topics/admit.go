@@ -92,7 +92,7 @@ func (s *Service) directoryAfter(ctx context.Context, arrived time.Time) (*Direc
 			return nil, err
 		}
 	}
-	shared, cancel := context.WithTimeout(dbsession.Detach(ctx), catalogPatience)
+	shared, cancel := context.WithTimeout(dbsession.Detach(ctx), s.broker.Delays().ForCatalog(catalogPatience))
 	defer cancel()
 	r.began = time.Now()
 	r.directory, r.err = s.Directory(shared)

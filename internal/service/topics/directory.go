@@ -117,7 +117,7 @@ func (s *Session) NameOf(ctx context.Context, id UUID) (string, error) {
 
 func (s *Session) directoryOnce(ctx context.Context) (*Directory, error) {
 	if s.directory == nil && s.directoryErr == nil {
-		ctx, cancel := context.WithTimeout(ctx, catalogPatience)
+		ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(catalogPatience))
 		defer cancel()
 		s.directory, s.directoryErr = s.Directory(ctx)
 	}

@@ -197,7 +197,7 @@ func (f *fetch) round(ctx context.Context) (due bool) {
 // isOverdue reports whether a round should read no further partition.
 func (f *fetch) isOverdue() bool {
 	madeProgress := f.bytes > 0 || f.hasty
-	return madeProgress && time.Since(f.began) >= slowRound
+	return madeProgress && time.Since(f.began) >= f.broker.Delays().ForCatalog(slowRound)
 }
 
 // awaitsSignal reports whether another read is useless until the part's subscription signals.

@@ -158,7 +158,7 @@ func (f *fetch) query(ctx context.Context, run func(context.Context) error) erro
 	if f.outcomesErr == nil {
 		patience := readPatience
 		if f.req.Committed {
-			patience = catalogPatience
+			patience = f.broker.Delays().ForCatalog(catalogPatience)
 		}
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()

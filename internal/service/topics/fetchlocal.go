@@ -69,7 +69,7 @@ func (f *fetch) checkedLive(p *partition) *liveRows {
 // checkLive looks up the trims of a part, and of the later ones in its log that have unread rows.
 // Fetches take turns, so that consumers that wake together share the result.
 func (f *fetch) checkLive(ctx context.Context, p *fetchPart, disk segment.Pos) {
-	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	ctx, cancel := context.WithTimeout(ctx, f.broker.Delays().ForCatalog(readPatience))
 	defer cancel()
 	err := f.liveChecks.Acquire(ctx, 1)
 	if wakeup.Yield(ctx); err != nil {

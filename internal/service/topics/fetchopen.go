@@ -7,7 +7,7 @@ import (
 // openAll opens the partitions that a fetch starts with. It makes a fixed number of queries, and
 // stops asking the catalog once that has not answered in time.
 func (f *fetch) openAll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, catalogPatience)
+	ctx, cancel := context.WithTimeout(ctx, f.broker.Delays().ForCatalog(catalogPatience))
 	defer cancel()
 	var cold []Partition
 	for _, p := range f.addActive() {

@@ -56,7 +56,7 @@ type bufferedRecord struct {
 func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded, endOnly bool) *backgroundRead {
 	b := &backgroundRead{done: make(chan struct{}), part: p}
 	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded, endOnly: endOnly, mark: f.forgetMark()}
-	ctx, b.cancel = context.WithTimeout(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), p.open.stream), readTime)
+	ctx, b.cancel = context.WithTimeout(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), p.open.stream), f.broker.Delays().ForBoth(readTime))
 	go func() {
 		defer b.detached.finish(b)
 		defer confinePanic(&b.err)

@@ -65,7 +65,7 @@ func (s *Service) otherLeaders(ctx context.Context) map[segment.Chain]topic.Endp
 	if time.Since(cached.read) < leadersAge {
 		return cached.byChain
 	}
-	lookup, cancel := context.WithTimeout(ctx, lookupTime)
+	lookup, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(lookupTime))
 	defer cancel()
 	byChain, err := s.readLeaders(lookup)
 	if err != nil {

@@ -56,7 +56,7 @@ func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
 	}
 	s = s.preload(ctx, toListOffsets, partitions, lookupTime)
 	if lookups = s.listStarts(ctx, lookups); len(lookups) < len(partitions) {
-		stalled.Reset(lookupStall)
+		stalled.Reset(s.broker.Delays().ForCatalog(lookupStall))
 	}
 	outcomes := &freshOutcomes{Service: s.Service}
 	var next atomic.Int64
@@ -65,7 +65,7 @@ func (s *Session) ListOffsets(ctx context.Context, lookups []*OffsetLookup) {
 		workers.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(lookups)); i = next.Add(1) - 1 {
 				if lookups[i].run(ctx, s, outcomes); lookups[i].Err == nil {
-					stalled.Reset(lookupStall)
+					stalled.Reset(s.broker.Delays().ForCatalog(lookupStall))
 				}
 			}
 		})

@@ -174,7 +174,7 @@ func (s *Service) directoryFor(ctx context.Context, q MetadataQuery) (d *Directo
 	} else if known {
 		patience = lookupTime
 	}
-	lookup, cancel := context.WithTimeout(ctx, patience)
+	lookup, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(patience))
 	defer cancel()
 	if q.All || len(q.Topics) != 1 || len(q.IDs) > 0 || s.broker.PrefixCache().Get().CheckName(q.Topics[0]) != nil {
 		d, err = s.Directory(lookup)

@@ -106,7 +106,7 @@ func (s *Service) searchBegins(ctx context.Context, p *partition) *endSearch {
 			return
 		}
 		defer s.beginSearches.Release(1)
-		ctx, cancel := context.WithTimeout(ctx, readTime)
+		ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBoth(readTime))
 		defer cancel()
 		defer context.AfterFunc(s.running, cancel)()
 		wakeup.Yield(ctx)

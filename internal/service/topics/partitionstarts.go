@@ -51,7 +51,7 @@ func (s *Service) starts(ctx context.Context, partitions []*partition) []int64 {
 // searchStarts continues after a timeout for as long as it makes progress. Single lookups would be slower still.
 func (s *Service) searchStarts(ctx context.Context, searches []startSearch) error {
 	for {
-		attempt, cancel := context.WithTimeout(ctx, lookupTime)
+		attempt, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBoth(lookupTime))
 		left, err := s.confirmStarts(attempt, searches)
 		if err == nil && len(left) > 0 {
 			err = s.readStarts(attempt, left)
@@ -142,7 +142,7 @@ func (s *Service) countRows(ctx context.Context, searches []startSearch, plans [
 		}
 	}
 	rows, ends := map[string]int64{}, map[string]segment.Pos{}
-	ctx, cancel := context.WithTimeout(ctx, lookupTime/2) // the other half is for reading chunks
+	ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBoth(lookupTime)/2) // the other half is for reading chunks
 	defer cancel()
 	// After an error, the counts that have reached their stream's end are still right.
 	_ = s.eachRef(ctx, streams, func(r *catalog.Ref, _ segment.Seq) {

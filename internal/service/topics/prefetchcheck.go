@@ -33,7 +33,7 @@ func (p *partition) leasedThrough(first, last segment.Pos) segment.Pos {
 // checkPrefetches renews the lease of a part's prefetch, or discards it. Other prefetches of the log
 // share the query, and fetches take turns, so that the members of a group share it too.
 func (f *fetch) checkPrefetches(ctx context.Context, p *fetchPart, own prefetchView) {
-	ctx, cancel := context.WithTimeout(ctx, slowRound)
+	ctx, cancel := context.WithTimeout(ctx, f.broker.Delays().ForCatalog(slowRound))
 	defer cancel()
 	err := f.prefetchChecks.Acquire(ctx, 1)
 	if wakeup.Yield(ctx); err == nil {

@@ -86,7 +86,7 @@ func (d *sharedDownload) run(ctx context.Context) (err error) {
 	if err := d.running.Err(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTime)
+	ctx, cancel := context.WithTimeout(ctx, d.broker.Delays().ForBoth(readTime))
 	defer cancel()
 	defer context.AfterFunc(d.running, cancel)()
 	release, err := d.broker.AdmitRead(ctx)

@@ -47,7 +47,7 @@ func (s *Session) openTogether(ctx context.Context, need broker.Need, partitions
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(lookupTime))
 	defer cancel()
 	var unknown, names []string
 	prefix := s.broker.PrefixCache().Get()
@@ -129,7 +129,7 @@ func (s *Service) loadTogether(ctx context.Context, partitions []*partition, pat
 
 func (s *Service) load(ctx context.Context, log broker.Log, streams []string) (err error) {
 	defer confinePanic(&err)
-	ctx, cancel := context.WithTimeout(ctx, readTime)
+	ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBoth(readTime))
 	defer cancel()
 	defer context.AfterFunc(s.running, cancel)()
 	wakeup.Yield(ctx)

@@ -63,7 +63,7 @@ func (s *Service) keepsCompression(ctx context.Context, configs overrides, codec
 }
 
 func (s *Service) lookForUpgrade(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, readTime)
+	ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBoth(readTime))
 	defer cancel()
 	defer context.AfterFunc(s.running, cancel)()
 	p, log, pause := &s.upgrade, s.broker.Options().Logger, upgradePoll

@@ -50,7 +50,7 @@ func (s *Service) searchEnd(p *partition) *endSearch {
 	go func() {
 		defer close(search.done)
 		defer confinePanic(&search.err)
-		ctx, cancel := context.WithTimeout(s.running, readTime)
+		ctx, cancel := context.WithTimeout(s.running, s.broker.Delays().ForBoth(readTime))
 		defer cancel()
 		if _, err := p.view(ctx); ctx.Err() != nil || broker.IsOutage(err) || Unreadable(err) {
 			search.err = err // Enqueue handles the others, such as those of a reshard

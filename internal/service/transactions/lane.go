@@ -147,7 +147,7 @@ func (l *lane) take() (taken []*request) {
 
 // serve sets the results of requests. The turn is held.
 func (c *Coordinator) serve(ctx context.Context, l *lane, requests []*request) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.broker.Delays().ForBoth(writeTime))
 	defer cancel()
 	err := c.write(ctx, l, requests)
 	oneAtFault := len(requests) > 1 && broker.IsAny(err, ErrTooLarge, txn.ErrUnreadable, groups.ErrGroupUnreadable)
@@ -277,6 +277,7 @@ func (c *Coordinator) apply(ctx context.Context, b *batch, requests []*request) 
 		ids = append(ids, r.id)
 	}
 	b.Resume()
+	b.Slack = c.broker.Delays().ForCatalog(0)
 	b.Attend(b.lane.written != b.lane.loaded)
 	late := b.CountTime(*c.served.Load())
 	for _, r := range late {

@@ -134,7 +134,7 @@ func (c *Coordinator) publishReport(ctx context.Context, r txn.Report, needed bo
 	if sameTerms && !needed {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, writeTime)
+	ctx, cancel := context.WithTimeout(ctx, c.broker.Delays().ForCatalog(writeTime))
 	defer cancel()
 	if _, err := c.broker.State().UpdateState(ctx, r.Put()); err != nil {
 		return err

@@ -108,7 +108,7 @@ func (c *Coordinator) resume(ctx context.Context, resumed *[txn.Lanes]broker.Log
 
 // writeOwn leaves the work to the next coordinator if the lane has moved.
 func (c *Coordinator) writeOwn(ctx context.Context, l *lane, requests []*request) error {
-	ctx, cancel := context.WithTimeout(ctx, writeTime)
+	ctx, cancel := context.WithTimeout(ctx, c.broker.Delays().ForBoth(writeTime))
 	defer cancel()
 	if err := l.turn.with(ctx, func() error { return c.write(ctx, l, requests) }); !errors.Is(err, ErrNotCoordinator) {
 		return err

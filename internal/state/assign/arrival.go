@@ -61,7 +61,7 @@ func (a *Arrival) observe(v *View, self string) {
 		return // after all writers have restarted, clients need the owners at once
 	}
 	for _, m := range v.Members {
-		if m.Address == a.address || m.Run == "" || m.Age > OverdueAfter {
+		if m.Address == a.address || m.Run == "" || m.Overdue() {
 			continue
 		}
 		if seen := a.beats[m.ID]; seen.version != m.Version {

@@ -19,6 +19,9 @@
 // replace most of the wait. However early a shard is claimed, the taker waits until its Incumbent
 // has stopped serving reads.
 //
+// A member whose catalog calls are slow announces Slack, which extends both its trust and the others'
+// waits. One that is much slower than the others is Lagging, and hands its shards over.
+//
 // Waits run on the planner's own clock, which stops while its writer cannot reach the catalog
 // or the bucket. Neither an outage nor a step of the database clock shortens them.
 package assign

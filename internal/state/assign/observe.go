@@ -44,6 +44,9 @@ type Planner struct {
 	layoutSince time.Duration
 
 	bucketFailed bool // since the last view
+
+	slack, bucketSlack time.Duration // see NoteDelays
+	lag                lag
 }
 
 type peer struct {
@@ -70,7 +73,7 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 	switch {
 	case p.observed.IsZero():
 		p.leases, p.histories = map[segment.Shard]lease{}, map[string]history{}
-	case gap > outageAfter:
+	case gap > outageAfter+p.slack:
 		outage, earliest = true, p.clock+reconnectWait
 		p.layoutSince = p.clock // an exchange would prolong the recovery
 	default:
@@ -78,7 +81,7 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 	}
 	p.observed = now
 	p.noteFailures(v)
-	p.observePeers(v, earliest, gap > watchGap)
+	p.observePeers(v, earliest, gap > watchGap+p.slack)
 	p.bucketFailed = false
 	p.noteHealth()
 	p.noteLayout(v)
@@ -149,11 +152,11 @@ func (p *Planner) Abandoned(s *Shard) bool {
 		return true
 	}
 	q := p.peers[id]
-	silentOrSlow := p.clock-q.heard >= suspectAfter || p.clock >= quickDrain
+	silentOrSlow := p.suspect(id) || p.clock >= quickDrain+p.slackOf(id)
 	return q.Quick && silentOrSlow || p.dead(id)
 }
 
 // dead reports whether a member has been silent for so long that its shards may be taken.
 func (p *Planner) dead(id string) bool {
-	return p.clock >= p.peers[id].deadline
+	return p.clock >= p.peers[id].deadline+p.slackOf(id)
 }

@@ -26,6 +26,8 @@ type Plan struct {
 	Suspects bool
 	// Probation is the value for Member.Probation.
 	Probation []string
+	// Slower means that the member is much slower than the others now. Lagging is the value for Member.Lagging.
+	Slower, Lagging bool
 	// Members counts the responsive members, and Waiting the shards without a responsive owner.
 	Members, Waiting int
 }
@@ -77,6 +79,7 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 	}
 	g.Probation = slices.Compact(g.Probation)
 	g.weights = g.agreedWeights()
+	g.compareSpeed()
 	vacant := g.classify(dirs)
 	g.fill(vacant, dirs)
 	if self.Draining {
@@ -85,6 +88,8 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 		g.drain(g.reachedBySelf)
 	} else if g.isolated() {
 		g.drain(func(m Member) bool { return m.Stable && g.reachedByAll(m) })
+	} else if g.Lagging {
+		g.drain(func(m Member) bool { return g.receivesForBalance(m) && g.outpacesSelf(m) })
 	} else if len(vacant) == 0 {
 		g.balance()
 	}
@@ -109,7 +114,7 @@ func (g *planning) predecessor(id string) bool {
 
 func (g *planning) responsive(id string) bool {
 	q := g.peers[id]
-	return q.present && !q.down && g.clock-q.heard < suspectAfter && !g.predecessor(id)
+	return q.present && !q.down && !g.suspect(id) && !g.predecessor(id)
 }
 
 func (g *planning) accepts(id string) bool {
@@ -273,7 +278,7 @@ func (g *planning) drain(eligible func(Member) bool) {
 func (g *planning) collectGarbage() {
 	g.Delete = slices.Clone(g.view.obsolete)
 	for _, m := range g.view.Members {
-		restarted := g.predecessor(m.ID) && m.Age > 2*Heartbeat
+		restarted := g.predecessor(m.ID) && m.Age > 2*Heartbeat+m.Slack
 		dead := g.dead(m.ID) || restarted
 		if dead && !slices.ContainsFunc(g.view.Shards, func(s Shard) bool { return s.Member() == m.ID }) {
 			g.Delete = append(g.Delete, catalog.StateChange{Key: MemberPrefix + m.ID, Expect: m.Version, Delete: true})

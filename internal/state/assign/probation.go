@@ -39,7 +39,7 @@ func (p *Planner) noteFailures(v *View) {
 
 func (p *Planner) healthy(id string) bool {
 	q := p.peers[id]
-	return q.present && !q.Unfit && !q.down && p.clock-q.heard < suspectAfter
+	return q.present && !q.Unfit && !q.down && !p.suspect(id)
 }
 
 // noteHealth restarts the probation at each address that has no healthy member.
@@ -73,12 +73,12 @@ func (p *Planner) onProbation(m Member) bool {
 // OnProbation reports whether a responsive member has put an address on probation.
 func (v *View) OnProbation(address string) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool {
-		return m.Age <= OverdueAfter && slices.Contains(m.Probation, address)
+		return !m.Overdue() && slices.Contains(m.Probation, address)
 	})
 }
 
 // keepsFailing reports whether a member gets only the shards that no other can take. A restarted
 // member does not remember its failures, and learns of them from the others.
 func (g *planning) keepsFailing(m Member) bool {
-	return g.onProbation(m) || g.view.OnProbation(m.Address)
+	return m.Lagging || g.onProbation(m) || g.view.OnProbation(m.Address)
 }

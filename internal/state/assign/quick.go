@@ -50,8 +50,8 @@ func (t *target) listen(m Member, now time.Time, interrupted bool) {
 
 // down reports whether a member is silent and has failed a probe since its last heartbeat. Probes
 // prove nothing about a member that also failed them while it was running.
-func (t *target) down(now time.Time) bool {
-	if t.beatsUnreached > beatsInFlight || now.Sub(t.silentSince) < DownAfter {
+func (t *target) down(now time.Time, slack time.Duration) bool {
+	if t.beatsUnreached > beatsInFlight || now.Sub(t.silentSince) < DownAfter+slack {
 		return false
 	}
 	return t.err != nil && !t.probedAt.Before(t.silentSince)
@@ -62,7 +62,7 @@ func (v *View) watches(m Member) bool {
 	if !m.Quick || m.Run == "" {
 		return false
 	}
-	return m.Age <= OverdueAfter || v.hasPublishedShard(m.ID)
+	return !m.Overdue() || v.hasPublishedShard(m.ID)
 }
 
 func (v *View) hasPublishedShard(id string) bool {
@@ -70,7 +70,8 @@ func (v *View) hasPublishedShard(id string) bool {
 }
 
 // stalled reports whether a member has been unable to serve for so long that it should be replaced.
+// If the bucket is slow here too, the member needs time to find out that it has not lost it.
 func (p *Planner) stalled(id string) bool {
 	q := p.peers[id]
-	return q.present && q.Stalled && p.clock >= q.stallDeadline
+	return q.present && q.Stalled && p.clock >= q.stallDeadline+p.bucketSlack
 }

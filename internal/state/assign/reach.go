@@ -80,7 +80,7 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 	p.updatedAt = now
 	for i, m := range v.Members {
 		watched := v.watches(m)
-		givenUp := m.Age > OverdueAfter && !watched
+		givenUp := m.Overdue() && !watched
 		if m.ID == self || m.Address == "" || m.Draining || givenUp {
 			continue
 		}
@@ -90,7 +90,7 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 		}
 		p.targets[m.ID], t.listening = t, t.listening || m.Stable
 		t.listen(m, now, interrupted)
-		m.late, m.down = watched && now.Sub(t.silentSince) >= lateAfter, watched && t.down(now)
+		m.late, m.down = watched && now.Sub(t.silentSince) >= lateAfter+m.Slack, watched && t.down(now, m.Slack)
 		v.Members[i] = m
 		if t.due(fresh, m.late) {
 			p.start(ctx, m, t)
@@ -180,7 +180,7 @@ func (p *Prober) Wait() { p.running.Wait() }
 // Unreachable returns the address of a responsive member whose probes of id keep failing, and why.
 func (v *View) Unreachable(id string) (from, reason string) {
 	for _, m := range v.Members {
-		if m.Age <= OverdueAfter && m.Unreached[id] != "" {
+		if !m.Overdue() && m.Unreached[id] != "" {
 			return m.Address, m.Unreached[id]
 		}
 	}

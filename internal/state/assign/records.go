@@ -57,6 +57,12 @@ type Member struct {
 	Weights string `json:"weights,omitempty"`
 	// Latency is what the member had measured when it sent the heartbeat.
 	Latency latency.Report `json:"latency,omitzero"`
+	// Slack extends the member's trust, and every wait for its heartbeat, while its catalog calls are slow.
+	Slack time.Duration `json:"slack_ns,omitempty"`
+	// BucketRead is how long its latest test read took. It is zero unless View.HasSlowMember.
+	BucketRead time.Duration `json:"bucket_read_ns,omitempty"`
+	// Lagging members are much slower than the others, and keep only the shards that no other can take.
+	Lagging bool `json:"lagging,omitempty"`
 
 	// Prober.Update sets these for a Quick member that has missed a heartbeat, and that also fails probes.
 	late, down bool
@@ -78,6 +84,9 @@ type Claim struct {
 	Term   segment.Term `json:"term"`
 	// Local means that acknowledged rows may exist only on the owner's disk.
 	Local bool `json:"local,omitempty"`
+	// Slack means that the owner may add Member.Slack to its trust. Release 0.5.0 would not wait for
+	// that, so such a claim is stored as Local, which makes it wait for the lease. Local overrides it.
+	Slack bool `json:"slack,omitempty"`
 	// Preempts means that the previous term had no such rows, and must not acknowledge any now.
 	Preempts bool `json:"preempts,omitempty"`
 	// Released means that the owner published everything and stopped. Member is then its
@@ -90,6 +99,7 @@ func ClaimKey(chain segment.Chain) string { return ClaimPrefix + chain.String() 
 
 // Put is the change that stores the claim if the record is still at c.Version.
 func (c Claim) Put(chain segment.Chain) catalog.StateChange {
+	c.Local, c.Slack = c.Local || c.Slack, c.Slack && !c.Local
 	value, _ := json.Marshal(c) // no field can fail to encode
 	return catalog.StateChange{Key: ClaimKey(chain), Value: value, Expect: c.Version}
 }
@@ -100,6 +110,7 @@ func ClaimOf(r catalog.StateRecord) Claim {
 	if json.Unmarshal(r.Value, &c) != nil {
 		return Claim{Version: r.Version}
 	}
+	c.Local = c.Local && !c.Slack
 	return c
 }
 

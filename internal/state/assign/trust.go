@@ -2,6 +2,7 @@ package assign
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -11,13 +12,14 @@ import (
 )
 
 // An owner serves reads without asking the catalog for this long after it sent a heartbeat, if the
-// view that followed showed no other claim.
+// view that followed showed no other claim. With Claim.Slack, the Slack of that heartbeat is added,
+// or that of a later one if it is less.
 const (
 	Trust      = DeadAfter / 2
 	QuickTrust = 3 * QuickHeartbeat
 )
 
-func (m Member) trust() time.Duration {
+func (m Member) baseTrust() time.Duration {
 	if m.Quick {
 		return QuickTrust
 	}
@@ -30,6 +32,8 @@ type Incumbent struct {
 	version int64     // of its last known heartbeat, or 0
 	seenAt  time.Time // that heartbeat was sent no later
 	trust   time.Duration
+	slack   time.Duration // in that heartbeat
+	noSlack bool          // its claim rules slack out
 }
 
 // Incumbent returns who may be serving a shard of the view last observed, other than self.
@@ -51,7 +55,9 @@ func (p *Planner) Incumbent(v *View, s *Shard, self string) Incumbent {
 	if id == "" || id == self || s.released() || slices.Contains(q.Failed, s.Row.Shard) {
 		return Incumbent{}
 	}
-	return p.incumbent(id)
+	i := p.incumbent(id)
+	i.noSlack = s.Current() && !s.Claim.Slack
+	return i
 }
 
 // Incumbents returns every member of the view last observed.
@@ -65,7 +71,7 @@ func (p *Planner) Incumbents(v *View) []Incumbent {
 
 func (p *Planner) incumbent(id string) Incumbent {
 	q := p.peers[id]
-	return Incumbent{id: id, version: q.Version, seenAt: q.seenAt, trust: q.trust()}
+	return Incumbent{id: id, version: q.Version, seenAt: q.seenAt, trust: q.baseTrust(), slack: q.Slack}
 }
 
 // Outwait returns once the incumbents have stopped serving reads. Call it after storing the claims,
@@ -83,11 +89,20 @@ func (i Incumbent) trustLeft(ctx context.Context, state catalog.StateStore) time
 		return 0
 	}
 	record, err := state.GetState(ctx, MemberPrefix+i.id)
-	if errors.Is(err, catalog.ErrNotFound) {
+	deleted := errors.Is(err, catalog.ErrNotFound)
+	if deleted && i.slack == 0 {
 		return 0 // it has stopped, or has been silent for DeadAfter
 	}
-	if err == nil && record.Version == i.version {
-		return i.trust - time.Since(i.seenAt)
+	unchanged := err == nil && record.Version == i.version
+	if unchanged || deleted { // release 0.5.0 deletes a record regardless of its slack
+		return i.trust + i.slack - time.Since(i.seenAt)
 	}
-	return i.trust
+	if i.noSlack {
+		return i.trust
+	}
+	var latest Member
+	if err != nil || json.Unmarshal(record.Value, &latest) != nil {
+		return i.trust + MaxSlack
+	}
+	return i.trust + latest.Slack
 }

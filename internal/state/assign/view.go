@@ -68,7 +68,7 @@ func (v *View) addMember(r catalog.StateRecord, epoch segment.Epoch) {
 	switch err := json.Unmarshal(r.Value, &m); {
 	case err == nil && m.Epoch == epoch:
 		v.Members = append(v.Members, m)
-	case m.Epoch <= epoch && m.Age > DeadAfter:
+	case m.Epoch <= epoch && m.Age > DeadAfter+m.Slack:
 		v.obsolete = append(v.obsolete, catalog.StateChange{Key: r.Key, Expect: r.Version, Delete: true})
 	}
 }

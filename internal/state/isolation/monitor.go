@@ -46,6 +46,7 @@ type Monitor struct {
 	mu        sync.Mutex
 	contact   Contact
 	contactAt time.Time
+	slack     time.Duration
 	confirmed int // consecutive checks since contactAt that found a peer with the catalog
 	serving   context.Context
 	isolate   context.CancelCauseFunc
@@ -75,6 +76,16 @@ func (m *Monitor) NoteContact(c Contact) {
 		m.serving, m.isolate = context.WithCancelCause(context.Background())
 		m.log.Info("this writer accepts clients again")
 	}
+}
+
+// NoteSlack records how much longer than usual this writer's heartbeats may take.
+func (m *Monitor) NoteSlack(slack time.Duration) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.slack = slack
 }
 
 // HasCatalog reports whether a heartbeat has succeeded recently.
@@ -118,9 +129,9 @@ func (m *Monitor) Run(ctx context.Context) error {
 
 func (m *Monitor) check(ctx context.Context) {
 	m.mu.Lock()
-	contact, at := m.contact, m.contactAt
+	contact, at, life := m.contact, m.contactAt, contactLife+m.slack
 	m.mu.Unlock()
-	if at.IsZero() || time.Since(at) < contactLife || m.Serving().Err() != nil {
+	if at.IsZero() || time.Since(at) < life || m.Serving().Err() != nil {
 		return
 	}
 	betterElsewhere := contact.NeedsCatalog() && m.anyHasCatalog(ctx, contact.Peers)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/segment"
 )
@@ -124,6 +125,8 @@ type Log interface {
 	// Load shares the requests of the first use among some partitions of one shard. Those that it
 	// leaves out are loaded singly.
 	Load(ctx context.Context, streams []string) error
+	// Delays returns what extends time limits in this process. It makes no request.
+	Delays() latency.Delays
 	// Acknowledges reports false if a shard has stopped, or its transactions' batches need uploads that are stalled.
 	Acknowledges(shard segment.Shard) bool
 	// Loaded reports whether End needs no request.

@@ -35,11 +35,27 @@ func (u *Update) Attend(newCoordinator bool) {
 	}
 	gap := u.Now.Sub(last)
 	newSession := h.SessionSince.After(last) && !h.SessionSince.After(u.Now) // the clock may have gone back
-	if gap >= minOutage || newSession || newCoordinator {
-		for i := range h.Open {
-			h.Open[i].skip(max(gap, 0))
-		}
+	outage := u.outageIn(gap)
+	if newSession || newCoordinator {
+		outage = max(gap, 0)
+	} else if outage == 0 {
+		return
 	}
+	for i := range h.Open {
+		h.Open[i].skip(outage)
+	}
+}
+
+// outageIn returns the part of a gap that no timeout counts. A slow catalog makes every gap long. Some
+// of each then counts, or an abandoned transaction would hold up its readers until the catalog recovers.
+func (u *Update) outageIn(gap time.Duration) time.Duration {
+	switch {
+	case gap < minOutage:
+		return 0
+	case gap < minOutage+u.Slack:
+		return gap - attendEvery
+	}
+	return gap
 }
 
 func (r *Running) counted() time.Time { return cmp.Or(r.Counted, r.Started) }
@@ -58,9 +74,8 @@ func (u *Update) CountTime(served map[Number]time.Time) (late []Running) {
 		if at.After(u.Now) {
 			at = u.Now
 		}
-		if gap := at.Sub(r.counted()); gap >= minOutage {
-			r.skip(gap)
-		} else if gap > 0 {
+		if gap := at.Sub(r.counted()); gap > 0 {
+			r.skip(u.outageIn(gap))
 			r.Counted = at
 		}
 		if r.Counted.After(r.Deadline) && len(late) < maxOverdue {

@@ -33,6 +33,8 @@ type Update struct {
 	Now  time.Time // by the catalog's clock
 	// Lag is how far Now may be behind. Producer.Updated includes it, so that it is never too early.
 	Lag time.Duration
+	// Slack is how much a slow catalog widens the gaps between a working coordinator's updates.
+	Slack time.Duration
 
 	state       catalog.StateStore
 	changes     map[string]catalog.StateChange

@@ -48,6 +48,7 @@ type scope struct {
 	all    bool
 	chains map[segment.Chain]bool
 	epochs []catalog.Topology
+	began  time.Time // zero unless the scan was completed
 	until  time.Time
 	failed bool
 }
@@ -180,8 +181,9 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 		}
 		// The driver may have waited out a restore and read the restored catalog.
 		var pending []*pendingSlot
+		returned := time.Now()
 		for _, read := range reads {
-			if err := g.admit(ctx, read); err != nil {
+			if err := g.admit(ctx, read, returned); err != nil {
 				return err
 			}
 			if needsRows && len(pending) == 0 {
@@ -200,8 +202,9 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 
 // admitAll precedes a catalog call. If it needs rows, it waits until those in the bucket are registered.
 func (g *Guard) admitAll(ctx context.Context, needsRows bool, reads []subject) error {
+	arrived := time.Now()
 	for _, read := range reads {
-		if err := g.admit(ctx, read); err != nil {
+		if err := g.admit(ctx, read, arrived); err != nil {
 			return err
 		}
 		if !needsRows {
@@ -257,16 +260,23 @@ func (g *Guard) current(read subject) bool {
 	return recent && s.covers(read)
 }
 
+// scannedAfter reports whether a scan that began after a time has cleared a read. With a slow catalog
+// every call looks like an interruption, and each waiting read would otherwise make its own scan.
+func (g *Guard) scannedAfter(read subject, at time.Time) bool {
+	s := g.scope.Load()
+	return s.began.After(at) && s.covers(read) && !g.replaced() && g.Err() == nil
+}
+
 // admit fails a read if the catalog has lost commits. It scans first, unless the last scan is current.
-func (g *Guard) admit(ctx context.Context, read subject) error {
-	if g.current(read) {
+func (g *Guard) admit(ctx context.Context, read subject, since time.Time) error {
+	if g.current(read) || g.scannedAfter(read, since) {
 		return nil
 	}
 	if err := g.refreshing.take(ctx); err != nil {
 		return err
 	}
 	defer g.refreshing.release()
-	if !g.current(read) {
+	if !g.current(read) && !g.scannedAfter(read, since) {
 		if err := g.refresh(ctx, read); err != nil {
 			return err
 		}
@@ -277,7 +287,7 @@ func (g *Guard) admit(ctx context.Context, read subject) error {
 // refresh adds the subject to the scope and scans. It fails if the catalog cannot be read. The
 // caller holds g.refreshing.
 func (g *Guard) refresh(ctx context.Context, read subject) error {
-	old := g.scope.Load()
+	old, began := g.scope.Load(), time.Now()
 	s := &scope{all: old.all || read == subject{}, chains: maps.Clone(old.chains)}
 	if err := g.timed(func() (err error) {
 		s.epochs, err = g.cat.Topologies(ctx)
@@ -293,11 +303,11 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 	if g.interrupted.Load() || g.replaced() {
 		g.distrust(old)
 	}
-	bounded, cancel := context.WithTimeout(ctx, patience)
+	bounded, cancel := context.WithTimeout(ctx, g.delays().ForCatalog(patience))
 	defer cancel()
 	switch err := g.scan(bounded, time.Now(), s.has); {
 	case err == nil, IsStale(err):
-		s.until = time.Now().Add(trustFor)
+		s.began, s.until = began, time.Now().Add(trustFor)
 		g.scope.Store(s)
 	case ctx.Err() != nil:
 		return err

@@ -102,7 +102,7 @@ func (m *Monitor) pendingFor(read subject) (slots []*pendingSlot) {
 
 // Unregistered returns the slots that make reads fail, by key.
 func (g *Guard) Unregistered(ctx context.Context) (slots []*UnregisteredError, _ error) {
-	if err := g.admit(ctx, subject{}); err != nil {
+	if err := g.admit(ctx, subject{}, time.Now()); err != nil {
 		return nil, err
 	}
 	for _, p := range g.pendingFor(subject{}) {
@@ -136,7 +136,7 @@ func (g *Guard) awaitSlot(ctx context.Context, p *pendingSlot) error {
 			g.noteRegistered(&row)
 			return nil
 		}
-		if time.Now().After(p.deadline) {
+		if time.Since(p.deadline) > g.delays().ForBoth(0) {
 			break
 		}
 		if wakeup.Wait(ctx, wait) != nil {

@@ -128,7 +128,7 @@ func (a *Recorder) Renew(ctx context.Context) {
 	}
 	_ = a.marks.WithLock(ctx, func() {
 		if a.next == nil && a.outdated() {
-			_ = timeout.Do(ctx, marks.Timeout, a.prepare)
+			_ = timeout.Do(ctx, a.Delays().ForCatalog(marks.Timeout), a.prepare)
 		}
 		if a.next == nil {
 			return

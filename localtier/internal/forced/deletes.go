@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -59,8 +60,8 @@ type Poll struct {
 }
 
 // List reads the forced deletes of all shards.
-func List(ctx context.Context, cat shardenv.Catalog, now time.Time) (p Poll, err error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+func List(ctx context.Context, cat shardenv.Catalog, now time.Time, delays latency.Delays) (p Poll, err error) {
+	ctx, cancel := context.WithTimeout(ctx, delays.ForCatalog(listTimeout))
 	defer cancel()
 	p.began = now
 	p.found, err = stranded.ListForced(ctx, statetable.Of(cat))
@@ -117,7 +118,7 @@ func (d *Deletes) notePoll(p Poll) (work []stranded.Forced) {
 }
 
 func (d *Deletes) findWork(ctx context.Context) ([]stranded.Forced, error) {
-	p, err := List(ctx, d.Catalog, d.Now())
+	p, err := List(ctx, d.Catalog, d.Now(), d.Delays())
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil, nil
 	}
@@ -237,7 +238,7 @@ func (d *Deletes) FinishClosed(ctx context.Context) error {
 }
 
 func (d *Deletes) finishCommitted(ctx context.Context) error {
-	p, err := List(ctx, d.Catalog, d.Now())
+	p, err := List(ctx, d.Catalog, d.Now(), d.Delays())
 	if err != nil {
 		return err
 	}

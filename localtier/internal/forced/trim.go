@@ -44,7 +44,7 @@ func (d *Deletes) slotTrims(ctx context.Context, slot *segment.Footer) (trims []
 	if d.contact.inContact() {
 		return nil, nil
 	}
-	p, err := List(ctx, d.Catalog, d.Now())
+	p, err := List(ctx, d.Catalog, d.Now(), d.Delays())
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil, nil
 	}

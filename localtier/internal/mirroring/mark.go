@@ -195,7 +195,7 @@ func (m *Mark) Renew(ctx context.Context, server lostcommits.Server) error {
 			m.sealer.Want(m.shard.SegmentOf(m.before - 1))
 			return nil
 		}
-		return timeout.Do(ctx, marks.Timeout, func(ctx context.Context) error {
+		return timeout.Do(ctx, m.Delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
 			row, err := m.Catalog.Chain(ctx, m.Chain)
 			if err != nil {
 				return err

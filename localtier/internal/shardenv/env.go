@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -40,6 +41,7 @@ type Env struct {
 	Witness     *witness.Witness
 	Logger      *slog.Logger
 	Now         func() time.Time
+	Delays      func() latency.Delays
 
 	// The results of these change while the shard opens, and are fixed once it serves. They take no lock.
 	WAL   func() *wal.Log // returns nil while no directory is open
