@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // relay is a TCP proxy that does not pool.
@@ -15,6 +16,7 @@ type relay struct {
 	ownPID   atomic.Bool  // announce a process ID of its own, as managed proxies do
 	accepted atomic.Int64 // connections
 	silentTo atomic.Int64 // connections up to this one carry nothing more, and stay open
+	delay    atomic.Int64 // a duration, in each direction
 }
 
 func (r *relay) silence() { r.silentTo.Store(r.accepted.Load()) }
@@ -57,6 +59,7 @@ func (r *relay) carry(number int64, to, from net.Conn) {
 		if number <= r.silentTo.Load() {
 			return
 		}
+		time.Sleep(time.Duration(r.delay.Load()))
 		if i := bytes.Index(buf[:n], []byte(backendKeyData)); i >= 0 && r.ownPID.Load() {
 			buf[i+len(backendKeyData)] ^= 0x40
 		}

@@ -58,7 +58,7 @@ type reply struct {
 
 // do sends a request for a path below the client's stream.
 func (c *httpClient) do(method, path, body string, header http.Header) (r reply) {
-	ctx, cancel := context.WithTimeout(c.p.ctx, 2*time.Second+time.Duration(c.rng.Int64N(int64(12*time.Second))))
+	ctx, cancel := context.WithTimeout(c.p.ctx, c.p.sim.cfg.slow.patience+2*time.Second+time.Duration(c.rng.Int64N(int64(12*time.Second))))
 	defer cancel()
 	r.end.Code = codeNoResponse
 	target := strings.TrimSuffix(fmt.Sprintf("w%d/v1/streams/%s/%s", 1+c.rng.IntN(c.p.sim.cfg.Writers), url.PathEscape(c.stream), path), "/")
@@ -86,6 +86,9 @@ func (c *httpClient) do(method, path, body string, header http.Header) (r reply)
 	}
 	if interrupted && r.end.Code == "fine" {
 		r.end.Code = codeNoResponse
+	}
+	if r.end.Code == "fine" {
+		c.p.progressed("HTTP " + method)
 	}
 	return r
 }

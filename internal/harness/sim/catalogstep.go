@@ -35,6 +35,8 @@ func (stepCatalog) Close() error { return nil }
 // verb makes one verb.
 func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
 	p.delayTaker(ctx, v.Name)
+	delay := p.sim.cfg.slow.catalogDelay(v.Mutates)
+	p.travel(ctx, delay)
 	if err := ctx.Err(); err != nil {
 		return notAsked(ctx, v.Name)
 	}
@@ -52,7 +54,7 @@ func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Contex
 		}
 		err = p.confirm(ctx, v, err)
 	}
-	f := p.sim.park(ctx, c)
+	f := p.awaitResponse(ctx, c, delay)
 	switch f.kind {
 	case FaultNone:
 		return err

@@ -68,6 +68,7 @@ type Config struct {
 	// auto: writers share the shards among themselves.
 	auto     bool
 	incident incident // nil: none
+	slow     slowness
 	// brokers: writers serve HTTP to clients and to each other.
 	brokers bool
 	probes  bool // see WithProbes

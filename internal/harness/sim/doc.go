@@ -42,6 +42,7 @@
 //	disk.go          the writers' disks; diskfault.go what befalls them
 //	process.go       lives of processes; kill; kind.go their errors by kind
 //	auto.go          automatic writers, and the rules for their takeovers; autoincident.go scripted faults
+//	slow.go          a slow catalog or bucket, and the progress that clients must make
 //	client.go        what is appended, acknowledged, consumed
 //	audit.go         auditors; reader.go readers and I7; operator.go the operator
 //	follower.go      clients that follow a stream over HTTP, with pauses

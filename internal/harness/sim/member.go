@@ -215,6 +215,7 @@ type numbered struct {
 
 // take adds every record that a consumer finds in what a fetch emits, whichever offset it asked for.
 func (f *fetched) take(p *process, r *topic.Record) {
+	p.progressed("record fetched")
 	if r.Packed != nil {
 		p.hit("packed batch fetched")
 	} else if r.Codec != records.Uncompressed {

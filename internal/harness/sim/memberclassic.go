@@ -55,7 +55,7 @@ func (m *classicMember) heartbeat() {
 
 func (m *classicMember) join() error {
 	j := membership.Join{ProtocolType: membership.ConsumerType, RequireID: true, Member: membership.Member{
-		Identity: m.id, ClientID: m.p.name, SessionTimeout: 10 * time.Second, RebalanceTimeout: 6 * time.Second,
+		Identity: m.id, ClientID: m.p.name, SessionTimeout: 10*time.Second + m.p.sim.cfg.slow.patience, RebalanceTimeout: 6*time.Second + m.p.sim.cfg.slow.patience,
 		Protocols: []membership.Protocol{{Name: "range", Metadata: encodeSubscription()}},
 	}}
 	joined, err := send(m.topicClient, "join", groupName, func(ctx context.Context, t *topicServer) (membership.Joined, error) {

@@ -29,7 +29,7 @@ func (m *consumerMember) heartbeat() {
 	}
 	b := membership.Beat{Identity: m.id, ClientID: m.p.name, Epoch: m.epoch, Owned: m.assigned.Union(nil)}
 	if !m.answered {
-		b.Topics, b.RebalanceTimeout = topicNames, new(15*time.Second)
+		b.Topics, b.RebalanceTimeout = topicNames, new(15*time.Second+m.p.sim.cfg.slow.patience)
 	}
 	reply, err := m.beat(b)
 	switch m.answered = err == nil; {

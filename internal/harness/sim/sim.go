@@ -272,6 +272,7 @@ func (s *Sim) start() {
 	s.drawEvents()
 	s.drawMaintenance()
 	s.drawIncident()
+	s.scheduleSlowChecks()
 	s.startCallers()
 	if s.cfg.topics {
 		s.startTopics()

@@ -24,13 +24,15 @@ type stepStore struct {
 // given it up: do must not touch what is the caller's by then.
 func request[T any](ctx context.Context, d *stepStore, op objstore.Op, key, about string, do func(context.Context, fate) (T, error)) (T, fate, error) {
 	var none, out T
+	delay := d.p.sim.cfg.slow.request
+	d.p.travel(ctx, delay)
 	if err := ctx.Err(); err != nil {
 		return none, fate{}, notMade(ctx, op, key)
 	}
 	var err error
 	c := &call{p: d.p, what: d.bucket.op(op), key: key + about, object: key, mutates: op.Mutation(), op: op, bucket: d.bucket}
 	c.apply = func(f fate) { out, err = do(context.WithoutCancel(ctx), f) }
-	f := d.p.sim.park(ctx, c)
+	f := d.p.awaitResponse(ctx, c, delay)
 	switch f.kind {
 	case FaultNone, FaultShort, FaultTruncated, FaultSome:
 		return out, f, err

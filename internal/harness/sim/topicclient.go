@@ -84,7 +84,7 @@ func send[T any](c *topicClient, what, name string, handle func(context.Context,
 			delete(c.leaders, name)
 		}
 	}()
-	s, to, timeout := c.p.sim, c.leaderOf(name), 4*time.Second+c.upTo(8*time.Second)
+	s, to, timeout := c.p.sim, c.leaderOf(name), 4*time.Second+c.upTo(8*time.Second)+c.p.sim.cfg.slow.patience
 	if to == nil || to.ctx.Err() != nil || !c.p.alive() {
 		return none, errConnRefused
 	}

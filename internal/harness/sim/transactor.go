@@ -33,6 +33,7 @@ func newTransactor(c *topicClient) *transactor {
 	p := &transactor{producer: producer{topicClient: c, acks: acksAll}, connections: map[*topicServer]connection{}}
 	p.identity = newIdentity(idInLane(c.p.name, txn.Lane(c.rng.IntN(2))))
 	p.timeout = []time.Duration{10 * time.Second, 20 * time.Second, time.Minute, txn.MaxTimeout}[c.rng.IntN(4)]
+	p.timeout = max(p.timeout, 2*c.p.sim.cfg.slow.patience)
 	if c.rng.IntN(3) == 0 {
 		p.acks = acksLeader // Kafka accepts that
 	}
@@ -202,6 +203,9 @@ func (p *transactor) finish(t *transaction) {
 		fallthrough
 	default:
 		p.ready = p.end(t, true)
+		if p.ready {
+			p.p.progressed("transaction commit")
+		}
 	}
 }
 

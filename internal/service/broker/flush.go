@@ -144,7 +144,7 @@ func (f *flushing) callOwner(ctx context.Context, owner string, rows []catalog.C
 	defer stop()
 	if !required {
 		var cancel context.CancelFunc
-		call, cancel = context.WithTimeout(call, f.Delays().ForBoth(optionalFlushWait))
+		call, cancel = context.WithTimeout(call, f.peers.broker.Delays().ForBoth(optionalFlushWait))
 		defer cancel()
 	}
 	var changes uint64

@@ -1,0 +1,54 @@
+package witness_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/verbs"
+)
+
+type distantCatalog struct{ *verbs.Forwarder }
+
+func (distantCatalog) Delay() time.Duration { return time.Second }
+
+func TestReadsOfASlowCatalogShareScans(t *testing.T) {
+	for perCall, want := range map[time.Duration]error{3 * time.Second: nil, 30 * time.Second: catalog.ErrUnavailable} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.guard(1)
+			var scans atomic.Int64
+			slow := verbs.Around(s.cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+				if v.Name == "Chains" {
+					scans.Add(1)
+				}
+				if wakeup.Sleep(ctx, perCall) != nil {
+					return catalog.ErrUnavailable
+				}
+				return do(ctx)
+			})
+			cat := witness.NewGuard(distantCatalog{verbs.Forward(slow)}, s.classes, slog.New(slog.DiscardHandler)).Catalog()
+			var reads sync.WaitGroup
+			for range 50 {
+				time.Sleep(300 * time.Millisecond)
+				reads.Go(func() {
+					if _, err := cat.Streams(t.Context(), "", 1); !errors.Is(err, want) {
+						t.Errorf("at %v per call: %v, want %v", perCall, err, want)
+					}
+				})
+			}
+			reads.Wait()
+			if scans.Load() > 6 {
+				t.Errorf("%d scans for 50 reads", scans.Load())
+			}
+		})
+	}
+}
