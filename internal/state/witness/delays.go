@@ -1,9 +1,15 @@
 package witness
 
 import (
+	"time"
+
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/unwrap"
 )
+
+// trustTime is trustFor, unless the catalog is so slow that every read would wait for two scans.
+// WatchIncarnations still reveals a restart, a failover or a new database before the next read.
+func (g *Guard) trustTime() time.Duration { return g.delays().ForCatalog(trustFor) }
 
 // delays returns what extends the guard's time limits. It makes no request.
 func (g *Guard) delays() (d latency.Delays) {

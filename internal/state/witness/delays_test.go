@@ -46,9 +46,33 @@ func TestReadsOfASlowCatalogShareScans(t *testing.T) {
 				})
 			}
 			reads.Wait()
-			if scans.Load() > 6 {
+			if scans.Load() > 2 {
 				t.Errorf("%d scans for 50 reads", scans.Load())
 			}
+		})
+	}
+}
+
+func TestRestoreOfASlowCatalogIsNoticed(t *testing.T) {
+	for _, restarts := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.guard(1)
+			var incarnations atomic.Int64
+			g := witness.NewGuard(distantCatalog{verbs.Forward(s.cat)}, s.classes, slog.New(slog.DiscardHandler))
+			g.WatchIncarnations(incarnations.Load)
+			_, err := g.Catalog().Streams(t.Context(), "", 1)
+			s.must(err)
+			backup := s.cat.Snapshot()
+			s.must(s.process().Advance(t.Context()))
+			s.cat.Restore(backup)
+			if restarts {
+				incarnations.Add(1)
+			} else {
+				time.Sleep(17 * time.Second)
+			}
+			_, err = g.Catalog().Streams(t.Context(), "", 1)
+			s.stale(err)
 		})
 	}
 }

@@ -224,7 +224,7 @@ func (g *Guard) admitAll(ctx context.Context, needsRows bool, reads []subject) e
 func (g *Guard) timed(call func() error) error {
 	start := time.Now()
 	err := call()
-	paused := time.Since(start) > trustFor
+	paused := time.Since(start) > g.trustTime()
 	unreachable := errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, context.Canceled)
 	if paused || unreachable {
 		g.interrupted.Store(true)
@@ -261,7 +261,7 @@ func (g *Guard) current(read subject) bool {
 }
 
 // scannedAfter reports whether a scan that began after a time has cleared a read. With a slow catalog
-// every call looks like an interruption, and each waiting read would otherwise make its own scan.
+// many calls look like an interruption, and each waiting read would otherwise make its own scan.
 func (g *Guard) scannedAfter(read subject, at time.Time) bool {
 	s := g.scope.Load()
 	return s.began.After(at) && s.covers(read) && !g.replaced() && g.Err() == nil
@@ -302,12 +302,14 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 	scanning := g.incarnations()
 	if g.interrupted.Load() || g.replaced() {
 		g.distrust(old)
+	} else if g.trustTime() > trustFor {
+		g.rereadWitness() // a short pause would have gone unnoticed
 	}
 	bounded, cancel := context.WithTimeout(ctx, g.delays().ForCatalog(patience))
 	defer cancel()
 	switch err := g.scan(bounded, time.Now(), s.has); {
 	case err == nil, IsStale(err):
-		s.began, s.until = began, time.Now().Add(trustFor)
+		s.began, s.until = began, time.Now().Add(g.trustTime())
 		g.scope.Store(s)
 	case ctx.Err() != nil:
 		return err
@@ -326,9 +328,7 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 func (g *Guard) distrust(old *scope) {
 	g.scope.Store(&scope{all: old.all, chains: old.chains, failed: old.failed})
 	g.interrupted.Store(false)
-	g.mu.Lock()
-	g.checked = time.Time{}
-	g.mu.Unlock()
+	g.rereadWitness()
 	if time.Since(g.rechecked) > retryAfter {
 		g.rechecked = time.Now()
 		g.scanning <- struct{}{}
@@ -336,6 +336,13 @@ func (g *Guard) distrust(old *scope) {
 		g.takeReports()
 		g.scanning.release()
 	}
+}
+
+// rereadWitness makes the next scan compare the catalog with the bucket's witness.
+func (g *Guard) rereadWitness() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.checked = time.Time{}
 }
 
 // failOpen lets reads proceed although the bucket could not be checked.
