@@ -7,12 +7,15 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
 // leaselessWriter holds every shard in term 1, but cannot serve it.
 type leaselessWriter struct{ Writer }
+
+func (leaselessWriter) Topics() topic.Log { return nil }
 
 func (leaselessWriter) Term(segment.Shard) segment.Term { return 1 }
 

@@ -94,6 +94,8 @@ type termWriter struct {
 	leaseLost atomic.Bool
 }
 
+func (*termWriter) Topics() topic.Log { return nil }
+
 func (w *termWriter) Term(segment.Shard) segment.Term { return segment.Term(w.term.Load()) }
 
 func (w *termWriter) LocalShard(context.Context, segment.Shard) (first, next segment.Seq, _ error) {
