@@ -73,7 +73,11 @@ func (p *process) travel(ctx context.Context, delay time.Duration) {
 	if spared || at < slowFrom || at >= slowUntil {
 		return
 	}
-	p.pause(ctx, delay/2)
+	select {
+	case <-time.After(delay / 2):
+	case <-ctx.Done():
+	case <-p.ctx.Done(): // a detached call must end with its process
+	}
 	wakeup.Yield(ctx)
 }
 
