@@ -30,6 +30,9 @@ type StatusOptions struct {
 	// Probe makes the server time one or two requests to the bucket, so that a slow bucket shows
 	// even if it is idle. Release 0.5.0 and older return ErrInvalid.
 	Probe bool
+	// Partial limits the time. If it runs out, the status has the field "incomplete", and the fields
+	// that were not read are empty or zero. Release 0.5.0 and older return ErrInvalid.
+	Partial bool
 }
 
 // StatusWith is Status with options.
@@ -37,6 +40,9 @@ func (c *Client) StatusWith(ctx context.Context, o StatusOptions, out any) error
 	q := url.Values{"objects": {strconv.FormatBool(o.Objects)}}
 	if o.Writers {
 		q.Set("writers", "true")
+	}
+	if o.Partial {
+		q.Set("partial", "true")
 	}
 	if o.Probe {
 		q.Set("probe", "true")

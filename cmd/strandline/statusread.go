@@ -67,7 +67,7 @@ func (a *app) catalogStatus(ctx context.Context, tg target, objects bool) (*heal
 	reading := inBackground(func() (*health.Report, error) {
 		ctx, cancel := context.WithDeadline(ctx, began.Add(health.ReadTime+health.QueryTime))
 		defer cancel()
-		return (&tier{Node: n}).statusAs(ctx, &tg.at.caller, broker.StatusQuery{Writers: true})
+		return (&tier{Node: n}).statusAs(ctx, &tg.at.caller, broker.StatusQuery{Writers: true, Partial: true})
 	})
 	if !reading.doneBy(began.Add(statusTime)) {
 		return nil, fmt.Errorf("%w: no status after %v; check the disks of the catalog, the bucket and --dir", catalog.ErrUnavailable, statusTime)
@@ -126,7 +126,7 @@ func unopenedStatus(ctx context.Context, n *node.Node) (*health.Report, error) {
 // because a large bucket needs longer than statusTime.
 func (a *app) serverStatus(ctx context.Context, tg target, objects bool) (report *health.Report, err error) {
 	err = a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
-		o := client.StatusOptions{Writers: true, Probe: true}
+		o := client.StatusOptions{Writers: true, Probe: true, Partial: true}
 		request := func(ctx context.Context) error {
 			report = &health.Report{Status: &health.Status{}}
 			return c.StatusWith(ctx, o, report)
@@ -136,6 +136,7 @@ func (a *app) serverStatus(ctx context.Context, tg target, objects bool) (report
 		err := request(bounded)
 		o.Probe = false
 		if errors.Is(err, client.ErrInvalid) { // release 0.5.0 or older
+			o.Partial = false
 			err = request(bounded)
 		}
 		if errors.Is(err, client.ErrInvalid) {

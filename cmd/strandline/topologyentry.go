@@ -26,7 +26,7 @@ func (a *app) warnOfEntryPorts(ctx context.Context, t *tier, plan node.Plan, cal
 		fmt.Fprintf(a.err, "strandline: note: if you use --kafka-entry, make sure that --kafka-entry-shards is at least %d; %s could not be queried: %s\n",
 			plan.Next.Shards, printable.Text(writers), printable.Text(reason))
 	}
-	report, err := t.statusAs(ctx, caller, broker.StatusQuery{Writers: true})
+	report, err := t.statusAs(ctx, caller, broker.StatusQuery{Writers: true, Partial: true})
 	if err != nil {
 		unchecked("the writers", err.Error())
 		return false

@@ -73,7 +73,7 @@ func (s slowdown) checkStatus(g *gameDay, limit time.Duration, flags ...string) 
 		if took := time.Since(began); took > statusLimit {
 			g.fault("slow status", "status %v took %v", flags, took)
 		}
-		if err == nil {
+		if text != "" { // an incomplete status exits with 5
 			err = s.judgeStatus(text, len(g.round.plays) == 1)
 		}
 		return err == nil

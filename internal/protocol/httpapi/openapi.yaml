@@ -967,6 +967,10 @@ paths:
           in: query
           description: With true, a writer also queries the other writers, so that shards and problems cover all of them.
           schema: {type: boolean, default: false}
+        - name: partial
+          in: query
+          description: With true, the server responds within 15 s. If it could not read everything, the response has the field incomplete.
+          schema: {type: boolean, default: false}
         - name: probe
           in: query
           description: With true, the server times one or two requests to the bucket, so that a slow bucket shows even if it is idle.

@@ -126,7 +126,7 @@ func (s *server) table() []route {
 		global(onShard("POST", consumerPattern+"/ack", ScopeRead, s.ackConsumer)),
 		global(rows("POST", consumerPattern+"/pull", s.pulling(s.onShard(s.pull)), "limit", "epoch", "wait")),
 		filtered(unary("POST", "/v1/flush", ScopeAdmin, s.flush)),
-		global(off(unary("GET", "/v1/status", ScopeRead, replying(s, s.status), "objects", "writers", "probe"), !s.Broker.Inspects())),
+		global(off(unary("GET", "/v1/status", ScopeRead, replying(s, s.status), "objects", "writers", "probe", "partial"), !s.Broker.Inspects())),
 		global(off(unary("GET", "/v1/explain", ScopeRead, replying(s, s.explain), "key", "stream", "pos", "read"), !s.Broker.Inspects())),
 		global(inventoryRoute(s, "/v1/events", s.events, "before", "limit")),
 		global(inventoryRoute(s, "/v1/storage", s.storage)),

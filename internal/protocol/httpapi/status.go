@@ -13,7 +13,7 @@ const DeploymentHeader = "Strandline-Deployment"
 func (s *server) status(w http.ResponseWriter, r *http.Request) (*health.Report, error) {
 	var q broker.StatusQuery
 	params := r.URL.Query()
-	if err := boolParams(params, map[string]*bool{"objects": &q.Objects, "writers": &q.Writers, "probe": &q.Probe}); err != nil {
+	if err := boolParams(params, map[string]*bool{"objects": &q.Objects, "writers": &q.Writers, "probe": &q.Probe, "partial": &q.Partial}); err != nil {
 		return nil, err
 	}
 	q.Objects = q.Objects || !params.Has("objects")

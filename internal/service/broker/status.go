@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -35,7 +36,7 @@ type nodeInspector struct {
 
 func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Status, error) {
 	ctx = standby.Unconfirmed(ctx)
-	reading, cancel := context.WithDeadline(ctx, readDeadline(ctx))
+	reading, cancel := q.until(ctx, readDeadline(ctx))
 	defer cancel()
 	var probe sync.WaitGroup
 	var bucketTook time.Duration
@@ -51,9 +52,13 @@ func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Statu
 	if q.Writers && st.Incomplete == nil {
 		err = st.ReadQuarantine(ctx, n.Dir)
 	}
-	if err == nil && q.Objects {
-		err = st.CountObjects(ctx, n.Node)
+	if err != nil || !q.Objects || st.Incomplete != nil {
+		return st, err
 	}
+	if q.Partial {
+		return st, st.CountObjects(ctx, n.Node)
+	}
+	st.Objects, err = check.Census(ctx, n.Classes)
 	return st, err
 }
 
@@ -103,6 +108,15 @@ type StatusQuery struct {
 	Writers bool
 	// Probe times a request to the bucket, which an idle process has no other measurement of.
 	Probe bool
+	// Partial limits the time, and accepts an incomplete status. Otherwise a status is complete or fails.
+	Partial bool
+}
+
+func (q StatusQuery) until(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
+	if !q.Partial {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadline(ctx, deadline)
 }
 
 // Inspects reports whether the broker serves Status and Explain.
@@ -119,7 +133,7 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 		return nil, err
 	}
 	st.Shards = own
-	ctx, cancel := context.WithTimeout(ctx, health.QueryTime)
+	ctx, cancel := q.until(ctx, time.Now().Add(health.QueryTime))
 	defer cancel()
 	measured := s.Dependencies()
 	if address := s.opts.Process.Address; address != nil {
@@ -140,7 +154,11 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 		return nil, err
 	}
 	st.AddLiveness(measured, alive)
-	return s.opts.Process.Report(standby.Unconfirmed(ctx), st, notReady)
+	report, err := s.opts.Process.Report(standby.Unconfirmed(ctx), st, notReady)
+	if err == nil && report.Incomplete != nil && !q.Partial {
+		return nil, fmt.Errorf("%w: %s", catalog.ErrUnavailable, report.Problems[0].What)
+	}
+	return report, err
 }
 
 // OwnShards returns the state of this process's shards. It makes no request.

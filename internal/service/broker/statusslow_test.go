@@ -1,10 +1,13 @@
 package broker
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/health"
 )
@@ -26,7 +29,7 @@ func TestStatusWithSlowDependencies(t *testing.T) {
 				x.QueryDelay.Store(int64(c.query))
 				x.GetDelay.Store(int64(c.get))
 				began := time.Now() // in virtual time
-				report := sitetest.Must(b.As(Caller{}).Status(x.Counted(), StatusQuery{Probe: true}))(t)
+				report := sitetest.Must(b.As(Caller{}).Status(x.Counted(), StatusQuery{Probe: true, Partial: true}))(t)
 				if took := time.Since(began); took > health.ReadTime || !strings.Contains(report.Problems[0].What, c.first) {
 					t.Errorf("after %v: %s", took, report.Verdict())
 				}
@@ -40,4 +43,21 @@ func TestStatusWithSlowDependencies(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Programs that do not know the field "incomplete" would take the zeros of such a status for figures.
+func TestStatusIsCompleteOrFailsByDefault(t *testing.T) {
+	sitetest.Run(t, 2, func(t *testing.T, x *sitetest.Site) {
+		session := sitetest.Must(New(x.Node(nil), RoleCommand, Options{}))(t).As(Caller{})
+		x.QueryDelay.Store(int64(time.Second))
+		report := sitetest.Must(session.Status(x.Counted(), StatusQuery{}))(t)
+		if report.Incomplete != nil {
+			t.Errorf("the status is incomplete: %+v", report.Incomplete)
+		}
+		ctx, cancel := context.WithTimeout(x.Counted(), health.ReadTime)
+		defer cancel()
+		if _, err := session.Status(ctx, StatusQuery{}); !errors.Is(err, catalog.ErrUnavailable) {
+			t.Errorf("got %v after the caller's deadline, want an outage", err)
+		}
+	})
 }
