@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 const (
@@ -172,9 +173,20 @@ func (r *run) startCopying(t *topicPair) {
 		r.report(Changed, t.name, fmt.Sprintf("changed to match the source: %s", strings.Join(changes, ", ")))
 	}
 	r.copying[t.name] = t
-	r.copier.Add(logcopy.Topic{
-		Checkpoint: t.state.checkpoint,
-		Name:       t.name, Partitions: t.source.partitions, SourceID: t.source.id, State: t.state.State, Purged: t.purged(),
-		Compacted: t.source.configs.compacts(), Expires: t.source.configs.expires(), DeleteRetention: t.source.configs.deleteRetention(),
-	})
+	r.copier.Add(t.copySpec(r.defaults))
+}
+
+// copySpec allows for what either cluster removes, because overrides can make their configs differ.
+func (t *topicPair) copySpec(defaults configs) logcopy.Topic {
+	source, tombstones := t.source.configs, t.wanted
+	if _, listed := t.wanted[topic.DeleteRetentionConfig]; !listed {
+		tombstones = defaults
+	}
+	return logcopy.Topic{
+		Name: t.name, Partitions: t.source.partitions, SourceID: t.source.id, State: t.state.State, Purged: t.purged(),
+		Checkpoint:      t.state.checkpoint,
+		Compacted:       source.compacts() || t.wanted.compacts(),
+		Expires:         source.expires() || t.wanted.expires(),
+		DeleteRetention: min(source.deleteRetention(), tombstones.deleteRetention()),
+	}
 }

@@ -84,7 +84,7 @@ func (o Overrides) checkTopics(inSource []string) error {
 	return nil
 }
 
-// applyOverrides sets t.wanted. The copy still follows the source's own configs, because they decide
+// applyOverrides sets t.wanted. The source's own configs are kept too, because they decide
 // what the source removes. Only a policy that the source does not report is taken from an override.
 func (r *run) applyOverrides(t *topicPair) {
 	source := t.source.configs
@@ -99,6 +99,6 @@ func (r *run) applyOverrides(t *topicPair) {
 	compactsMore := t.wanted.compacts() && !source.compacts()
 	expiresMore := t.wanted.expires() && !source.expires()
 	if compactsMore || expiresMore {
-		r.report(Warning, t.name, "with the overridden cleanup.policy, the target can delete records that the source keeps, and the verification can fail; change the policy after --finish if you can")
+		r.report(Warning, t.name, "with the overridden cleanup.policy, the target can delete records that the source keeps, and the verification accepts that; change the policy after --finish if you can")
 	}
 }

@@ -100,3 +100,27 @@ func TestOverridesReachTheTarget(t *testing.T) {
 		t.Errorf("got %+v and %+v", a, b)
 	}
 }
+
+func TestTheComparisonAllowsForBothPolicies(t *testing.T) {
+	defaults := configsOf("delete.retention.ms=5")
+	for _, c := range []struct {
+		policy, set, reset string
+		compacted, expires bool
+		tombstoneMillis    int64
+	}{
+		{"delete", "", "", false, true, 9},
+		{"delete", "cleanup.policy=compact", "", true, true, 9},
+		{"compact", "cleanup.policy=delete", "", true, true, 9},
+		{"compact", "delete.retention.ms=1", "", true, false, 1},
+		{"compact", "delete.retention.ms=20", "", true, false, 9},
+		{"compact", "", "delete.retention.ms", true, false, 5},
+	} {
+		var pair topicPair
+		pair.source.configs = configsOf("delete.retention.ms=9 cleanup.policy=" + c.policy)
+		pair.wanted = must(ParseOverrides(strings.Fields(c.set), strings.Fields(c.reset))).apply("t", pair.source.configs, defaults)
+		got := pair.copySpec(defaults)
+		if got.Compacted != c.compacted || got.Expires != c.expires || got.DeleteRetention.Milliseconds() != c.tombstoneMillis {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}

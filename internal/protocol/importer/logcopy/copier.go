@@ -19,12 +19,12 @@ type Topic struct {
 	Partitions int32
 	SourceID   [16]byte         // zero before Kafka 2.8
 	State      importwire.State // as read from the target
-	// Compacted and Expires mean that cleanup.policy includes compact and delete.
+	// Compacted and Expires mean that cleanup.policy includes compact and delete, in either cluster.
 	Compacted, Expires bool
 	// Purged means that the topic's only consumer deletes what it has processed, as Kafka Streams does
 	// in repartition topics. Records that are deleted before they are copied then do not stop the topic.
 	Purged          bool
-	DeleteRetention time.Duration // the source's delete.retention.ms
+	DeleteRetention time.Duration // the shorter delete.retention.ms of the two clusters
 	// Checkpoint is as read from the target. Holes before it are not checked again.
 	Checkpoint importwire.Checkpoint
 }
