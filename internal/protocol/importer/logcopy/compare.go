@@ -13,6 +13,8 @@ type logPair struct {
 	// found collects all differences. If it is nil, the first one is an error.
 	found   differences
 	onFetch func()
+	// uncheckedFrom is where holes may begin that no comparison has checked.
+	uncheckedFrom int64
 }
 
 // logs returns the session's partition. No span may be in flight.
@@ -23,7 +25,11 @@ func (s *session) logs() logPair {
 		fetches++
 		s.update(func(st *status) { st.checkFetches = max(st.checkFetches, fetches) })
 	}
-	return logPair{spec: s.topic.config(), source: s.source, target: s.target, onFetch: onFetch}
+	logs := logPair{spec: s.topic.config(), source: s.source, target: s.target, onFetch: onFetch, uncheckedFrom: noOffset}
+	if st := s.status(); st.Known { // otherwise this is the first seam, and its holes are checked afterwards
+		logs.uncheckedFrom = st.uncheckedFrom
+	}
+	return logs
 }
 
 // patient returns a pair that follows changes of leader, so that a long comparison does not start
@@ -163,7 +169,11 @@ func (c *comparison) explainTombstones(ctx context.Context) error {
 			last = max(last, r.offset)
 		}
 	}
-	for earlier := c.open(c.target, c.from, min(last, c.target.end)); ; earlier.advance() {
+	from := c.from
+	if last >= c.uncheckedFrom { // the value of a skipped tombstone can precede the range
+		from = c.target.start
+	}
+	for earlier := c.open(c.target, from, min(last, c.target.end)); ; earlier.advance() {
 		d, err := earlier.peek(ctx)
 		if err != nil {
 			return err

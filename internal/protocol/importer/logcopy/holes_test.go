@@ -132,3 +132,23 @@ func TestVerifyFailsIfTheSourceIsSilent(t *testing.T) {
 		t.Errorf("got %+v and %v", got, err)
 	}
 }
+
+func TestASkippedTombstoneIsFoundIfItsValuePrecedesTheCheckpoint(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	spec := f.createTopic("t", 1, true)
+	f.edit(spec, fill)
+	first := f.catchUp(f.start(spec), spec)
+	first.Close()
+	spec.Checkpoint = first.Progress()[0].Checkpoint
+	f.edit(spec, func(l *fakeLog) {
+		l.put("key7", "")
+		fill(l)
+	})
+	f.copyWithout(spec, func(offset int64) bool { return offset == 100 })
+	spec.DeleteRetention = 0
+	_, err := f.start(spec).Finish(t.Context(), spec.Name, f.ends(spec))
+	if !errors.Is(err, ErrMismatch) || !strings.Contains(err.Error(), "offset 100:") {
+		t.Errorf("Finish returned %v", err)
+	}
+}
