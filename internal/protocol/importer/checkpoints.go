@@ -31,15 +31,33 @@ type checkpoints struct {
 	savedAt     time.Time
 }
 
+// noteStored records the checkpoint that a topic has in the target when its copy starts.
+func (c *checkpoints) noteStored(name string, stored importwire.Checkpoint) {
+	if len(stored.Offsets) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.saved[name] = stored.String()
+}
+
+// needsSaving is also true for a checkpoint that a loss in the target has moved back to 0. The caller holds the lock.
+func (c *checkpoints) needsSaving(name string, next importwire.Checkpoint) bool {
+	saved, exists := c.saved[name]
+	if !exists {
+		return slices.ContainsFunc(next.Offsets, func(offset int64) bool { return offset > 0 })
+	}
+	return len(next.Offsets) > 0 && next.String() != saved
+}
+
 // unsavedCheckpoints returns the values that have changed, and the edits that save them. The caller holds the lock.
 func (r *run) unsavedCheckpoints() (map[string]string, map[string]edit) {
 	values, edits := map[string]string{}, map[string]edit{}
 	for _, p := range r.copier.Progress() {
-		value := p.Checkpoint.String()
-		coversAny := slices.ContainsFunc(p.Checkpoint.Offsets, func(offset int64) bool { return offset > 0 })
-		if p.Err != nil || !coversAny || value == r.checkpoints.saved[p.Topic] {
+		if p.Err != nil || !r.checkpoints.needsSaving(p.Topic, p.Checkpoint) {
 			continue
 		}
+		value := p.Checkpoint.String()
 		values[p.Topic] = value
 		edits[p.Topic] = edit{
 			state:    importwire.State{Phase: importwire.Copying, Source: p.Source},

@@ -161,6 +161,7 @@ func (r *run) startCopying(t *topicPair) {
 	partitions := printable.Count(int(t.source.partitions), "partition")
 	if r.copying[t.name] == nil {
 		r.report(Copying, t.name, "copying "+partitions)
+		r.checkpoints.noteStored(t.name, t.state.checkpoint)
 	}
 	var changes []string
 	if t.lacksPartitions() {

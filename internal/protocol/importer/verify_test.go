@@ -65,3 +65,22 @@ func TestABusyPartitionDoesNotHideAStarvedOne(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyChangedCheckpointsAreSaved(t *testing.T) {
+	for _, test := range []struct {
+		stored, next []int64
+		want         bool
+	}{
+		{nil, []int64{0}, false},
+		{nil, []int64{5}, true},
+		{[]int64{5}, nil, false},
+		{[]int64{5}, []int64{5}, false},
+		{[]int64{5}, []int64{0}, true},
+	} {
+		c := checkpoints{saved: map[string]string{}}
+		c.noteStored("t", importwire.Checkpoint{Offsets: test.stored})
+		if got := c.needsSaving("t", importwire.Checkpoint{Offsets: test.next}); got != test.want {
+			t.Errorf("%+v: got %t", test, got)
+		}
+	}
+}

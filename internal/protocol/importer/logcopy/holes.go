@@ -31,6 +31,9 @@ func (st *status) markChecked(before, end int64) {
 
 // resumeChecks marks what others have written as unchecked. st still has the previous session's position.
 func (s *session) resumeChecks(st *status, saved int64) {
+	if st.Known { // the target may have lost the saved offsets since, and received them again
+		saved = 0
+	}
 	st.markChecked(max(st.checked(), saved, s.source.start, s.target.start), s.next)
 }
 

@@ -152,3 +152,16 @@ func TestASkippedTombstoneIsFoundIfItsValuePrecedesTheCheckpoint(t *testing.T) {
 		t.Errorf("Finish returned %v", err)
 	}
 }
+
+func TestACheckpointDoesNotCoverOffsetsThatAreCopiedAgain(t *testing.T) {
+	const saved, afterLoss, hole, refilled = 100, 40, 50, 120
+	s := session{source: &leader{}, target: &leader{}, next: afterLoss}
+	var st status
+	s.resumeChecks(&st, saved)
+	st.markUnchecked(hole)
+	st.Known, st.Copied, s.next = true, refilled, refilled
+	s.resumeChecks(&st, saved)
+	if got := st.checked(); got != hole {
+		t.Errorf("the holes before offset %d count as checked, want %d", got, hole)
+	}
+}
