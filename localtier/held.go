@@ -97,8 +97,13 @@ func (j *quarantineJudge) reviewLocked(ctx context.Context, q Quarantine) (expir
 	if err != nil {
 		return false, err
 	}
+	row, err := j.Catalog.Chain(ctx, j.Chain)
+	if err != nil {
+		return false, err
+	}
 	salvaged := progress.Done && progress.Verdict == v.ID
-	if rule.LossFoundSince(v.Hold.Server) && !salvaged {
+	mayBeAcknowledged := rule.LossFoundSince(v.Hold.Server) || row.Rebuilt() // a rebuild drops the evidence
+	if mayBeAcknowledged && !salvaged {
 		return false, j.keepForSalvage(ctx, q, v)
 	}
 	now, err := j.Catalog.Now(ctx)

@@ -2,12 +2,15 @@ package localtier
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
@@ -103,6 +106,28 @@ func TestLateEvidenceKeepsHeldRows(t *testing.T) {
 		if got := f.salvage(a, a, SalvageOptions{}); got.Rows != 2 {
 			f.Errorf("salvaged %+v, want 2 rows", got)
 		}
+	})
+}
+
+// rebuiltChains shows every chain as a rebuild leaves it.
+type rebuiltChains struct{ *memory.Catalog }
+
+func (c rebuiltChains) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
+	row, err := c.Catalog.Chain(ctx, chain)
+	row.Closed, row.Owner = true, catalog.RebuildOwner()
+	return row, err
+}
+
+func TestARebuildKeepsHeldRows(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		a := f.holdRows(false, func() {})
+		time.Sleep(time.Second)
+		o := a.opts
+		o.Catalog = rebuiltChains{f.cat}
+		reviewHeld(f.Context(), o)
+		f.reviewAt(a, stranded.HoldFor, stranded.HoldFor)
+		f.expectReported(a, true)
 	})
 }
 

@@ -123,6 +123,7 @@ func (e *eraser) noteIfDeleted(ctx context.Context, l leftOver, b *segment.Batch
 	fork := segment.Pos{Epoch: e.q.Chain.Epoch, Seq: e.verdict.Left[0].Base}
 	if fork.Less(d.stream.LiveFrom) || d.deleted.Covers(fork, l.Term) {
 		e.verdict.Erased[stranded.Hash(b.Stream)] = b.Last()
+		e.verdict.Version = erasedVerdictVersion
 	}
 	return nil
 }

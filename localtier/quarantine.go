@@ -89,6 +89,9 @@ func (v *verdict) write(fsys wal.FS, dir string) error {
 
 const verdictVersion = 1
 
+// erasedVerdictVersion marks a directory with erased rows, which release 0.5.0 would salvage as zeros.
+const erasedVerdictVersion = 2
+
 // leftOver is a segment with rows that the chain does not have: those from Base on, which
 // in a verdict may be above the segment's first. Only its first Bytes are valid: the newest
 // one may have been open.
@@ -265,8 +268,8 @@ func readVerdict(fsys wal.FS, dir string) (*verdict, error) {
 	if err := json.Unmarshal(b, v); err != nil {
 		return nil, &segment.CorruptionError{File: path, Reason: err.Error()}
 	}
-	if v.Version != verdictVersion || v.ID == uuid.Nil {
-		return nil, &segment.CorruptionError{File: path, Reason: fmt.Sprintf("version %d, id %s; this build supports version %d", v.Version, v.ID, verdictVersion)}
+	if v.Version < verdictVersion || v.Version > erasedVerdictVersion || v.ID == uuid.Nil {
+		return nil, &segment.CorruptionError{File: path, Reason: fmt.Sprintf("version %d, id %s; this build supports up to version %d", v.Version, v.ID, erasedVerdictVersion)}
 	}
 	return v, nil
 }
