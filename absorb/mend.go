@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -49,6 +50,7 @@ func mendBucket(ctx context.Context, cat MendCatalog, b Bucket, to *objstore.Sto
 	next, stop := iter.Pull2(to.ListSorted(ctx, segment.SegPrefix))
 	defer stop()
 	listed, lerr, more := next()
+	var unreadable error // of the last slot that could not be read; the others are still copied
 	for key, err := range absorbed(ctx, cat, rows) {
 		if err != nil {
 			return made, err
@@ -64,6 +66,10 @@ func mendBucket(ctx context.Context, cat MendCatalog, b Bucket, to *objstore.Sto
 		}
 		// Crash here, or between two copies: the next run finds the rest.
 		done, err := mendOne(ctx, cat, b, to, key)
+		if _, inSource := errors.AsType[*sourceError](err); inSource && (objread.IsDamaged(err) || errors.Is(err, objstore.ErrDenied)) {
+			unreadable = err
+			continue
+		}
 		if err != nil {
 			return made, err
 		}
@@ -71,7 +77,7 @@ func mendBucket(ctx context.Context, cat MendCatalog, b Bucket, to *objstore.Sto
 			made++
 		}
 	}
-	return made, nil
+	return made, unreadable
 }
 
 // absorbed yields the keys of the slots that stand by the catalog, in order.

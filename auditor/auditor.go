@@ -99,8 +99,9 @@ type Auditor struct {
 
 // pause is a chain whose settle failed: it is left alone until then.
 type pause struct {
-	fails int
-	until time.Time
+	keptSlot bool // the failure stays reported, but the other slots are settled meanwhile
+	fails    int
+	until    time.Time
 }
 
 // New checks and wires all duties.

@@ -66,7 +66,7 @@ func (h cleanerHost) Drain(ctx context.Context, c segment.Chain, through segment
 		if err != nil {
 			return outputs, err
 		}
-		if len(r.Failures) > 0 && !raced(&r) {
+		if !onlyKeptSlots(r.Failures) && !raced(&r) {
 			h.alarms(ctx, cleaner.Duty, r.Failures)
 			return outputs, fmt.Errorf("settle stream %q of chain %s: %w", r.Failures[0].Stream, c, r.Failures[0].Err)
 		}

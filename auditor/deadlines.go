@@ -151,6 +151,9 @@ func (a *Auditor) expireSlots(ctx context.Context, m catalog.Marker, last segmen
 		return true, a.resolveRecord(ctx, m.MarkerRef)
 	}
 	if row.Rewritten <= last.ID {
+		if err := a.keepVoidSlots(ctx, &row); err != nil {
+			return false, err
+		}
 		if row, err = a.Catalog.AdvanceRewritten(ctx, last.Chain, catalog.ReleaseSlots); err != nil {
 			return false, err
 		}
@@ -182,7 +185,7 @@ func (a *Auditor) drain(ctx context.Context, last segment.Key) (progress bool, e
 	}
 	r, err := settler.Drain(ctx, last.Chain, last.ID, a.ID+"/gc") // not the settle duty's lease
 	a.moved(string(catalog.DutyGC), &r)
-	if err == nil && len(r.Failures) > 0 && !raced(&r) {
+	if err == nil && !onlyKeptSlots(r.Failures) && !raced(&r) {
 		a.alarms(ctx, catalog.DutyGC, r.Failures)
 		err = fmt.Errorf("settle stream %q of chain %s: %w", r.Failures[0].Stream, last.Chain, r.Failures[0].Err)
 	}

@@ -76,6 +76,10 @@ func (a *Auditor) dryStep(ctx context.Context, m catalog.Marker) error {
 	case catalog.DutyReclaim:
 		return a.reclaimOne(ctx, m)
 	case catalog.DutyTrimCheck:
+		if isKeptSlot(m) {
+			a.del.Stays(m.Class, m.ID, "a kept slot, which is deleted once nothing has needed it for a read grace")
+			return nil
+		}
 		return a.trimOne(ctx, m)
 	case catalog.DutyReapCheck:
 		return a.dryReap(ctx, m)

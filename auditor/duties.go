@@ -53,7 +53,12 @@ func (a *Auditor) runTrim(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	var kept []catalog.Marker
 	markers = slices.DeleteFunc(markers, func(m catalog.Marker) bool {
+		if isKeptSlot(m) {
+			kept = append(kept, m)
+			return true
+		}
 		err := a.recordArrivals(ctx, m)
 		if err != nil {
 			a.putBack(ctx, m, err)
@@ -67,7 +72,7 @@ func (a *Auditor) runTrim(ctx context.Context) (int, error) {
 			done++
 		}
 	}
-	return done, nil
+	return done + a.each(ctx, kept, a.checkKeptSlot), nil
 }
 
 func (a *Auditor) trimOne(ctx context.Context, m catalog.Marker) error {
@@ -87,14 +92,14 @@ func (a *Auditor) afterTrim(ctx context.Context, m catalog.Marker, r reap.TrimRe
 		a.ledger.holdFor(HoldRolledBack, true, a.Clock())
 	}
 	if err != nil {
-		return err
+		return errors.Join(err, a.keepUndeletable(ctx, m, r.Chain.Chain, err))
 	}
 	a.ledger.outcome(name, string(r.Outcome), r.Outcome == reap.TrimWaits)
 	a.condemnedSlots(ctx, m, &r)
 	if r.Deleted > 0 {
-		return a.forgetTrimmedSlots(ctx, &r.Chain)
+		err = a.forgetTrimmedSlots(ctx, &r.Chain)
 	}
-	return nil
+	return errors.Join(err, a.keepVoidSlots(ctx, &r.Chain))
 }
 
 // runReap is one pass of the two-phase reap over the due reap-checks.

@@ -69,8 +69,8 @@ func (a *Auditor) rewriteRecords(ctx context.Context, request int64) error {
 		return cmp.Or(err, errHeld)
 	}
 	rows, err := a.Catalog.Chains(ctx)
-	for i := 0; err == nil && i < len(rows); i++ {
-		err = reap.EraseTrims(ctx, a.trimmer, rows[i].Chain, horizon, a.Catalog)
+	for i := range rows { // a chain that fails does not stop the others
+		err = cmp.Or(err, reap.EraseTrims(ctx, a.trimmer, rows[i].Chain, horizon, a.Catalog))
 	}
 	return err
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
 )
@@ -155,7 +157,7 @@ func (f *finished) firstStored(ctx context.Context, c segment.Chain) (segment.Se
 // passes its objects on to reap-checks.
 func (f *finished) forgetUnused(ctx context.Context, renew func() error) error {
 	defer clear(f.streams)
-	for _, keep := range []func(context.Context) error{f.keepStranded, f.keepMarked, f.keepWithCursors, f.keepPartitions} {
+	for _, keep := range []func(context.Context) error{f.keepStranded, f.keepMarked, f.keepWithCursors, f.keepPartitions, f.keepInKeptSlots} {
 		if err := keep(ctx); err != nil || len(f.streams) == 0 {
 			return err
 		}
@@ -183,6 +185,26 @@ func (f *finished) forgetAll(ctx context.Context) error {
 
 func (f *finished) keepPartitions(ctx context.Context) error {
 	return streamops.ExcludePartitions(ctx, f.Catalog, f.streams)
+}
+
+func (f *finished) keepInKeptSlots(ctx context.Context) error {
+	kept, err := lostrows.ReadKept(ctx, f.Catalog, f.Classes)
+	f.keepIf(func(s *catalog.Stream) bool { return kept.Holder(s.Name, segment.Pos{Epoch: s.Last.Epoch + 1}) != "" })
+	return err
+}
+
+// keepShardOf keeps every stream that a pack can hold.
+func (f *finished) keepShardOf(pack string) error {
+	k, err := segment.ParseKey(pack)
+	if err != nil {
+		return err
+	}
+	top := catalog.EpochIn(f.epochs, k.Chain.Epoch)
+	if top == nil {
+		return catalog.NoTopology(k.Chain.Epoch)
+	}
+	f.keepIf(func(s *catalog.Stream) bool { return segment.ShardOf(s.Name, top.Shards) == k.Chain.Shard })
+	return nil
 }
 
 func (f *finished) keepIf(keep func(s *catalog.Stream) bool) {
@@ -293,6 +315,10 @@ func (f *finished) keepPacked(ctx context.Context, packs []string, classes map[s
 		stored, err := probe.StoredBefore(ctx, store, key, ends)
 		mu.Lock()
 		defer mu.Unlock()
+		if objread.IsDamaged(err) {
+			f.Logger.Warn("the finished streams of one shard are kept, because a pack is corrupt; run strandline fsck", "key", key, "error", err)
+			return f.keepShardOf(key)
+		}
 		for name := range stored {
 			delete(f.streams, name)
 		}

@@ -114,20 +114,22 @@ func (a *Auditor) runMirrorKeys(ctx context.Context) (deleted int, err error) {
 			return 0, fmt.Errorf("retire mirror keys: %w", err)
 		}
 	}
+	var failure error
 	for ids := range slices.Chunk(plan.remove, a.cfg.Batch) {
-		if err := a.deleteKeys(ctx, ids); err != nil {
-			return deleted, err
-		}
+		gone, err := a.deleteKeys(ctx, ids)
+		failure = cmp.Or(failure, err)
 		// After a crash here the keys are still listed as retired, and are deleted again.
-		for _, id := range ids {
+		for _, id := range gone {
 			if err := table.ForgetKey(ctx, id); err != nil {
 				return deleted, fmt.Errorf("forget mirror key %s: %w", id, err)
 			}
 			deleted++
 		}
 	}
-	a.keys.set(start.Add(plan.wait))
-	return deleted, nil
+	if failure == nil {
+		a.keys.set(start.Add(plan.wait))
+	}
+	return deleted, failure
 }
 
 func (a *Auditor) explainKeys(s *mirrortable.Status, plan keyPlan) {
@@ -140,20 +142,24 @@ func (a *Auditor) explainKeys(s *mirrortable.Status, plan keyPlan) {
 	}
 }
 
-func (a *Auditor) deleteKeys(ctx context.Context, ids []mirrortable.KeyID) error {
+// deleteKeys returns the keys that are deleted, also with an error.
+func (a *Auditor) deleteKeys(ctx context.Context, ids []mirrortable.KeyID) (gone []mirrortable.KeyID, _ error) {
 	objects := make([]string, len(ids))
 	for i, id := range ids {
 		objects[i] = mirror.KeyObject(id)
 	}
 	results, err := a.del.MirrorKeys(ctx, objects)
-	for _, r := range results {
+	for i, r := range results {
+		if r.Err == nil {
+			gone = append(gone, ids[i])
+		}
 		err = cmp.Or(err, r.Err)
 	}
+	a.ledger.count(string(catalog.DutyOrphan), "mirror keys deleted", len(gone))
 	if err != nil {
-		return fmt.Errorf("delete from %s: %w", mirror.KeyPrefix, err)
+		return gone, fmt.Errorf("delete from %s: %w", mirror.KeyPrefix, err)
 	}
-	a.ledger.count(string(catalog.DutyOrphan), "mirror keys deleted", len(ids))
-	return nil
+	return gone, nil
 }
 
 // confirmKeysRetired is the last check before a delete, after the witness has advanced.
@@ -221,7 +227,8 @@ func (a *Auditor) removeUnregistered(ctx context.Context, id mirrortable.KeyID) 
 	case err != nil || wait > 0:
 		return wait, err
 	case !status.Enabled:
-		return 0, a.deleteKeys(ctx, []mirrortable.KeyID{id})
+		_, err = a.deleteKeys(ctx, []mirrortable.KeyID{id})
+		return 0, err
 	}
 	// Its writer may only be stalled, so the catalog must refuse the key before it is deleted.
 	return 0, a.revokeKeys(ctx, table, []mirrortable.KeyID{id})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
@@ -56,6 +59,10 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	if _, err = p.recordSlots(ctx, p.spans, true); err == nil {
 		err = p.checkSuccessors(ctx, l.epochs)
 	}
+	var keptSlots lostrows.Contents
+	if err == nil {
+		keptSlots, err = lostrows.ReadKept(ctx, a.Catalog, a.Classes)
+	}
 	if err != nil {
 		for name := range p.liveFrom {
 			p.failed[name] = err
@@ -73,11 +80,15 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	var polled, searched []int
 	var streams []catalog.Stream
 	for i, m := range markers {
+		holder := keptSlots.Holder(names[i], p.liveFrom[names[i]])
 		switch err := cmp.Or(errs[i], p.failed[names[i]]); {
 		case err != nil:
 			a.putBack(ctx, m, err)
 		case p.pending[names[i]]:
 			polled = append(polled, i)
+		case holder != "":
+			wait := fmt.Errorf("its rows may remain in a kept slot; see strandline explain %s", holder)
+			a.settleFate(ctx, m, a.deferFor(ctx, m, grace, retries.Deferral(m, wait).Error()))
 		case kept != nil:
 			a.putBack(ctx, m, kept)
 		default:
@@ -260,6 +271,10 @@ func (p *purge) check(ctx context.Context, key string, class segment.Class) erro
 		return err
 	}
 	stored, err := probe.StoredBefore(ctx, store, key, p.liveFrom)
+	if objread.IsDamaged(err) {
+		// Its contents are unknown. A rewrite can usually move the live rows by their refs, and then it is deleted.
+		return errors.Join(err, p.recordDead(ctx, key, deadFinding{atLeast: unmeasured, purge: true}))
+	}
 	if err != nil || len(stored) == 0 {
 		return err
 	}

@@ -3,6 +3,7 @@ package auditor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
@@ -79,6 +81,7 @@ func owesSettle(row *catalog.ChainRow) bool {
 func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending int) (int, error) {
 	const name = string(catalog.DutySettle)
 	worked := 0
+	var kept error // the last failure of a kept slot
 	for range maxBatches {
 		r, err := a.Settler.RunOnce(ctx, chain, a.ID)
 		if err != nil {
@@ -88,7 +91,7 @@ func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending 
 			if r.Idle != settle.IdleEmpty {
 				a.ledger.keep(name, r.Idle, 1)
 			}
-			return worked, nil
+			return worked, kept
 		}
 		a.ledger.outcome(name, "batch", false)
 		a.ledger.count(name, "slots resolved", r.Resolved)
@@ -96,24 +99,40 @@ func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending 
 		if len(r.Failures) > 0 {
 			a.alarms(ctx, catalog.DutySettle, r.Failures)
 			f := r.Failures[0]
-			return worked + r.Resolved + r.Outputs, fmt.Errorf("settle %s: %s failed, first stream %q: %w", chain, printable.Count(len(r.Failures), "member"), f.Stream, f.Err)
+			err := fmt.Errorf("settle %s: %s failed, first stream %q: %w", chain, printable.Count(len(r.Failures), "member"), f.Stream, f.Err)
+			if !onlyKeptSlots(r.Failures) {
+				return worked + r.Resolved + r.Outputs, err
+			}
+			kept = err
 		}
 		worked += r.Resolved + r.Outputs
 		if pending -= r.Resolved; pending < 0 {
 			break
 		}
 	}
-	return worked, nil
+	return worked, kept
 }
 
 func (a *Auditor) paused(chain segment.Chain) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.rest(a.chains[chain].until) > 0
+	p := a.chains[chain]
+	return !p.keptSlot && a.rest(p.until) > 0
+}
+
+// awaitsKeptSlot reports whether the chain's last failure is that of a kept slot, which is not retried yet.
+func (a *Auditor) awaitsKeptSlot(chain segment.Chain) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p := a.chains[chain]
+	return p.keptSlot && a.rest(p.until) > 0
 }
 
 // pauseChain doubles the pause with each failure in a row.
 func (a *Auditor) pauseChain(ctx context.Context, chain segment.Chain, err error) {
+	if err == nil && a.awaitsKeptSlot(chain) {
+		return
+	}
 	if err == nil {
 		a.clear(catalog.DutySettle, catalog.ChainID(chain))
 		a.mu.Lock()
@@ -133,6 +152,7 @@ func (a *Auditor) pauseChain(ctx context.Context, chain segment.Chain, err error
 	defer a.mu.Unlock()
 	p := a.chains[chain]
 	p.until = a.Clock().Add(objstore.Backoff(p.fails, a.cfg.Backoff, a.cfg.BackoffMax, err))
+	p.keptSlot = errors.Is(err, lostrows.ErrKept)
 	p.fails++
 	a.chains[chain] = p
 }

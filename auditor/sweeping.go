@@ -2,6 +2,7 @@ package auditor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -76,10 +77,8 @@ func (a *Auditor) sweepChain(ctx context.Context, m catalog.Marker) (time.Durati
 	a.ledger.count(name, "strays deleted", r.Deleted)
 	a.ledger.keep(name, "young strays", r.Young)
 	a.ledger.keep(name, "restored slots", r.Kept)
-	if err != nil {
-		return 0, err
-	}
-	f, err := a.trimmer.Fold(ctx, chain)
+	f, foldErr := a.trimmer.Fold(ctx, chain)
+	err = errors.Join(err, foldErr)
 	a.ledger.count(name, "trim records folded", f.Folded)
 	a.ledger.count(name, "trim records deleted", f.Deleted)
 	if err != nil || r.Young == 0 {

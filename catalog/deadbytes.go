@@ -84,7 +84,7 @@ func DeadObjects(ctx context.Context, c MarkerLister, prefix string) ([]DeadObje
 			}
 			d, err := ParseDeadBytes(after)
 			if err != nil {
-				return nil, err
+				continue // its own task fails, which status reports
 			}
 			if len(out) == 0 || out[len(out)-1].Key != d.Key {
 				out = append(out, DeadObject{DeadBytes: d})

@@ -184,7 +184,7 @@ const (
 	DutyGC          Duty = "gc"           // id: object key
 	DutyTailFill    Duty = "tail-fill"    // id: key of the tail object
 	DutyReapCheck   Duty = "reap-check"   // id: object key
-	DutyTrimCheck   Duty = "trim-check"   // id: ChainID(chain)
+	DutyTrimCheck   Duty = "trim-check"   // id: ChainID(chain), or the key of a kept slot
 	DutyOrphan      Duty = "orphan"       // id: object key
 	DutyReclaim     Duty = "reclaim"      // id: ChainID(chain)
 	DutyTeardown    Duty = "teardown"     // id: StreamID(stream id)

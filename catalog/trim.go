@@ -15,6 +15,9 @@ type TrimPlan struct {
 	Due   bool
 	Slots []SlotRow // in [Trimmed, Condemned), at most the limit asked
 	Named []Ref     // refs that name any of them: must be empty
+	// Kept lists, in order, all slots of the chain that have a trim-check of their own. The cursors
+	// pass them, but they must not be deleted. Named omits their refs.
+	Kept []segment.ID
 }
 
 // WalkPage is one page of a teardown.

@@ -297,6 +297,16 @@ func (w *walk) slotRows(ctx context.Context, at place) iter.Seq2[catalog.SlotRow
 	})
 	return func(yield func(catalog.SlotRow, error) bool) {
 		for i := range rows {
+			kept, err := w.keptRows(ctx, &rows[i])
+			if err != nil {
+				yield(catalog.SlotRow{}, err)
+				return
+			}
+			for _, slot := range kept {
+				if !yield(slot, nil) {
+					return
+				}
+			}
 			for from := rows[i].Trimmed; from < rows[i].AbsorbedEnd; {
 				page, err := w.cat.Slots(ctx, rows[i].Chain, from, w.cfg.Page)
 				if err != nil {

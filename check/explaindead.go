@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -50,7 +51,14 @@ func (x *Explainer) rowRemains(ctx context.Context, f *RowFacts, _ *RowQuestion)
 		return err
 	}
 	f.readGrace = settings.ReadGrace.Deleting(f.Now, catalog.DefaultReadGrace)
-	if f.Slot != nil && f.Slot.ID >= f.Chain.Trimmed {
+	kept, err := lostrows.IsKept(ctx, x.Catalog, f.SlotKey)
+	if err != nil {
+		return err
+	}
+	if kept {
+		f.slotKept = true
+		f.Remains = append(f.Remains, Remains{Key: f.SlotKey})
+	} else if f.Slot != nil && f.Slot.ID >= f.Chain.Trimmed {
 		record, err := x.recordFor(ctx, segment.Key{Kind: segment.KeySlot, Chain: c, ID: f.Slot.ID})
 		if err != nil {
 			return err
@@ -133,6 +141,8 @@ func (x *Explainer) stores(ctx context.Context, key string, f *RowFacts) (bool, 
 func (f *RowFacts) remainsNext(e *Explanation) {
 	for _, r := range f.Remains {
 		switch {
+		case r.Key == f.SlotKey && f.slotKept:
+			e.next("%s still stores it, and could not be compacted or deleted; see strandline explain %[1]s", r.Key)
 		case r.Key == f.SlotKey && (!r.Deadline.IsZero() || f.Slot.ID < f.Chain.Rewritten):
 			e.next("the row is still stored in %s, which %s", r.Key, slotDeletionText(f.Chain, f.Slot.ID, r.Deadline, f.Now, f.readGrace))
 		case !r.Deadline.IsZero():

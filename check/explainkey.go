@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/relayobject"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -16,6 +17,8 @@ import (
 
 // KeyFacts is all that bucket and catalog say of a key.
 type KeyFacts struct {
+	kept bool // a slot with its own trim-check
+
 	Key         string        `json:"key"`
 	Kind        string        `json:"kind"`
 	Now         time.Time     `json:"now"`
@@ -254,6 +257,13 @@ func (x *Explainer) markers(ctx context.Context, f *KeyFacts) error {
 	case segment.KeySlot:
 		of[catalog.DutySettle] = catalog.SettleID(f.key.Chain, f.key.ID)
 		of[catalog.DutyTrimCheck], of[catalog.DutyReclaim] = catalog.ChainID(f.key.Chain), catalog.ChainID(f.key.Chain)
+		var err error
+		if f.kept, err = lostrows.IsKept(ctx, x.Catalog, f.Key); err != nil {
+			return err
+		}
+		if f.kept {
+			of[catalog.DutyTrimCheck] = f.Key
+		}
 	case segment.KeyPack:
 		of[catalog.DutyPackMerge] = catalog.PackMergeID(f.key.Chain, f.Generation)
 		fallthrough

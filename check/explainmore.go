@@ -43,7 +43,7 @@ func (x *Explainer) chainFact(ctx context.Context, chain segment.Chain) (*ChainF
 		c.Settles = top.Settle
 	}
 	// Ids of a chain's settle markers begin with it, and order by position.
-	ms, err := x.Catalog.MarkersOf(ctx, catalog.DutySettle, catalog.ChainID(chain), 1)
+	ms, err := x.Catalog.MarkersOf(ctx, catalog.DutySettle, catalog.SettleID(chain, row.Rewritten-1), 1) // earlier ones are kept slots
 	if err != nil {
 		return nil, err
 	}

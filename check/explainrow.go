@@ -31,6 +31,8 @@ const (
 
 // RowFacts is all that bucket and catalog say of a row.
 type RowFacts struct {
+	slotKept bool // the row is deleted, and its slot has its own trim-check
+
 	Stream   string        `json:"stream"`
 	StreamID int64         `json:"stream_id"`
 	Epoch    segment.Epoch `json:"epoch"`

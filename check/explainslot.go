@@ -26,6 +26,9 @@ func (f *KeyFacts) slotIs(e *Explanation) {
 	switch {
 	case id >= c.AbsorbedEnd:
 		f.aheadIs(e)
+	case f.kept:
+		f.named(e)
+		f.keptIs(e)
 	case id < c.Trimmed:
 		f.trimmedIs(e)
 	default:
@@ -85,17 +88,34 @@ func (f *KeyFacts) trimmedIs(e *Explanation) {
 	e.next("the daily sweep of its chain deletes it once it is older than a read grace (%s); at once with strandline auditor --once --sweep", spanText(f.ReadGrace))
 }
 
+// keptIs explains a slot that its chain's cursors pass.
+func (f *KeyFacts) keptIs(e *Explanation) {
+	e.why("it is an exception: it could not be compacted or deleted, so the slots around it are deleted without it")
+	switch {
+	case f.marker(catalog.DutySettle) != nil:
+		f.standingIs(e)
+	case f.damagedIs(e):
+	case f.LiveRefs > 0:
+		e.is(OwesSettle, "it serves its rows until they are compacted")
+	default:
+		e.is(WaitsForTrim, "it is unreferenced, and is deleted after a read grace unless it may hold rows that a rebuild did not find")
+	}
+	if check := f.marker(catalog.DutyTrimCheck); check != nil {
+		e.next("its own trim-check: %s", check.when(f.Now))
+	}
+}
+
 // standingIs explains a slot in [trimmed, absorbed_end).
 func (f *KeyFacts) standingIs(e *Explanation) {
 	c, id := f.Chain, f.key.ID
 	settle, check := f.marker(catalog.DutySettle), f.marker(catalog.DutyTrimCheck)
 	switch {
-	case id < c.Condemned:
+	case id < c.Condemned && !f.kept:
 		f.condemnedIs(e, check)
 	case f.damagedIs(e):
 	case settle != nil && f.Slot != nil && f.Slot.Void:
 		e.is(IsParked, "it was registered as void because it failed validation (%s); it may hold rows, so an operator must decide", firstText(settle.LastError, "no reason recorded"))
-		e.next("examine it with strandline inspect; strandline accept-loss %s allows its deletion. Until then, this chain's later slots are kept too", f.Key)
+		e.next("examine it with strandline inspect; strandline accept-loss %s allows its deletion", f.Key)
 	case settle != nil:
 		e.is(OwesSettle, "it serves its rows until they are compacted")
 		if at := settle.Due; f.Now.Before(at) || settle.LastError != "" {

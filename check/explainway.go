@@ -73,11 +73,13 @@ func (f *RowFacts) slotStep() string {
 	}
 	what := f.serves()
 	switch c := f.Chain; {
+	case f.servedBy() == f.SlotKey:
+	case f.slotKept:
+		what = "kept, because it could not be compacted or deleted"
 	case f.Slot.ID < c.Trimmed:
 		what = "trimmed: deleted (this record may cover several deleted slots)"
 	case f.Slot.ID < c.Condemned:
 		what = "condemned " + relative(f.Now, c.CondemnedAt)
-	case f.servedBy() == f.SlotKey:
 	case c.Owes != 0 && c.Owes <= f.Slot.ID:
 		what = "kept for other rows"
 	default:

@@ -25,6 +25,7 @@ type standing struct {
 	stray   bool              // it stands in a bucket for copies, and not in the one that decides
 
 	unregistered bool // a mirror key older than the orphan grace that the catalog does not list
+	kept         bool // a trimmed slot with its own trim-check
 	hasLostRows  bool // a trimmed slot that may hold rows which a rebuild did not find
 }
 
@@ -80,6 +81,8 @@ func judgeSlot(s standing) finding {
 		return finding{state: Leaked, why: "a slot of a chain that the catalog does not have"}
 	case s.hasLostRows:
 		return finding{state: Pending, why: "it may hold the only copy of lost rows, and is kept until they are trimmed or deleted; run strandline rebuild to recover them"}
+	case s.kept:
+		return finding{state: Pending, why: "it could not be compacted or deleted, and is kept until nothing needs it; see strandline explain"}
 	case s.key.ID < s.chain.Trimmed:
 		return finding{state: Leaked, why: fmt.Sprintf("a stray below the chain's trimmed position %d", s.chain.Trimmed)}
 	case s.key.ID >= s.chain.AbsorbedEnd && s.stray:
@@ -163,6 +166,11 @@ func (w *walk) lookAgain(ctx context.Context, at place, info objstore.Info) (f f
 	// Once more after the markers: its reap-check may have been resolved by the burn.
 	if s.intent == nil && s.watched == "" {
 		if err := w.intent(ctx, info.Key, &s); err != nil {
+			return f, false, err
+		}
+	}
+	if s.key.Kind == segment.KeySlot {
+		if s.kept, err = lostrows.IsKept(ctx, w.cat, info.Key); err != nil {
 			return f, false, err
 		}
 	}

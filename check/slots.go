@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -96,7 +97,7 @@ func (w *walk) slotMissing(ctx context.Context, at place, f seen) error {
 		return err
 	}
 	row, err := w.cat.Chain(ctx, f.slot.Chain)
-	if err != nil || f.slot.ID < row.Condemned {
+	if err != nil || f.slot.ID < row.Condemned && !f.slot.Void {
 		return err
 	}
 	refs, err := w.cat.Liveness(ctx, f.key)
@@ -117,6 +118,9 @@ func (w *walk) slotMissing(ctx context.Context, at place, f seen) error {
 				Why: "a void slot that holds rows, kept until accept-loss, is not in the bucket",
 			})
 		})
+		return nil
+	}
+	if f.slot.ID < row.Condemned {
 		return nil
 	}
 	if f.slot.Void && f.slot.Bytes == 0 {
@@ -158,4 +162,22 @@ func (w *walk) acceptedLost(ctx context.Context, slot *catalog.SlotRow) (bool, e
 		}
 	}
 	return false, nil
+}
+
+// keptRows returns the rows of the kept slots before a chain's trimmed cursor.
+func (w *walk) keptRows(ctx context.Context, chain *catalog.ChainRow) (rows []catalog.SlotRow, _ error) {
+	kept, err := lostrows.ListKept(ctx, w.cat, segment.SlotPrefix(chain.Chain))
+	if err != nil {
+		return nil, err
+	}
+	for _, slot := range kept {
+		row, found, err := lostrows.RowOf(ctx, w.cat, slot)
+		if err != nil {
+			return nil, err
+		}
+		if found && slot.ID < chain.Trimmed {
+			rows = append(rows, row)
+		}
+	}
+	return rows, nil
 }

@@ -47,10 +47,13 @@ func (s *Sweeper) seeKeys(ctx context.Context, store *objstore.Store, class segm
 		stray := settled(info.Key) && len(out) < maxFound // the next sweep finds the rest
 		if stray && s.reclaim {
 			only, err := s.onlyCopy(ctx, store, info.Key, seen)
-			if err != nil {
+			_, fromStore := errors.AsType[*objstore.Error](err)
+			switch {
+			case fromStore && ctx.Err() == nil:
+				stray, reason = false, "it is kept because it could not be checked: "+err.Error()
+			case err != nil:
 				return nil, fmt.Errorf("sweep %s: %w", info.Key, err)
-			}
-			if only {
+			case only:
 				stray, reason = false, "it is kept because it may hold the only copy of live rows; if it or the catalog was restored, run `strandline rebuild`"
 			}
 		}

@@ -47,13 +47,14 @@ func (t *Trimmer) Fold(ctx context.Context, chain segment.Chain) (FoldReport, er
 	}
 	replaced, loose := planFold(j.records, old)
 	if r.Deleted, err = t.deleteRecords(ctx, j.at, replaced); err != nil || loose < foldMin {
-		return r, err
+		return r, errors.Join(err, j.damage)
 	}
 	j.records = slices.DeleteFunc(j.records, func(at trimRecordAt) bool {
 		_, found := slices.BinarySearch(replaced, at.key)
 		return found
 	})
-	if !more && len(streams) <= j.limits.part {
+	// A snapshot would claim to replace a damaged record too.
+	if j.damage == nil && !more && len(streams) <= j.limits.part {
 		snapshot := &segment.TrimRecord{Epoch: chain.Epoch, Shard: chain.Shard, N: j.records[len(j.records)-1].n + 1, Snapshot: true, Streams: streams}
 		written, err := t.putSnapshot(ctx, j.at.set.First(), chain, snapshot)
 		if written {

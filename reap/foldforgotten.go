@@ -2,6 +2,7 @@ package reap
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
@@ -26,7 +27,7 @@ func EraseTrims(ctx context.Context, t *Trimmer, chain segment.Chain, h forgotte
 	if !more {
 		kept, err := j.filter(streams)
 		if err != nil || len(kept) == len(streams) {
-			return err
+			return errors.Join(err, j.damage)
 		}
 		streams, j.filter = kept, nil
 	}

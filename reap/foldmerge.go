@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -35,6 +36,8 @@ type trimRecordAt struct {
 
 // trimJournal is a listing of a chain's trim records.
 type trimJournal struct {
+	damage error // of a record that the first merge left out; that record stays in the bucket
+
 	chain   segment.Chain
 	at      place
 	limits  foldLimits
@@ -119,6 +122,10 @@ func (j *trimJournal) merge(ctx context.Context, after string) (_ []segment.Stre
 			continue
 		}
 		trims, err := j.read(ctx, at)
+		if objread.IsDamaged(err) && !at.read {
+			j.damage = err
+			continue
+		}
 		if err != nil {
 			return nil, false, err
 		}
@@ -135,6 +142,7 @@ func (j *trimJournal) merge(ctx context.Context, after string) (_ []segment.Stre
 			}
 		}
 	}
+	j.records = slices.DeleteFunc(j.records, func(at trimRecordAt) bool { return !at.read })
 	return slices.SortedFunc(maps.Values(streams), func(a, b segment.StreamTrim) int { return strings.Compare(a.Name, b.Name) }), more, nil
 }
 
@@ -176,5 +184,6 @@ func (t *Trimmer) rewriteJournal(ctx context.Context, j *trimJournal, streams []
 	for i := range j.records {
 		keys[i] = j.records[i].key
 	}
-	return t.deleteRecords(ctx, j.at, keys)
+	deleted, err = t.deleteRecords(ctx, j.at, keys)
+	return deleted, errors.Join(err, j.damage)
 }

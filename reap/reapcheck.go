@@ -138,6 +138,11 @@ func (r *Reaper) observe(ctx context.Context, markers []catalog.Marker) []Result
 // look probes one object.
 func (r *Reaper) look(ctx context.Context, m catalog.Marker) Result {
 	res := Result{Marker: m}
+	// A marker that names no object says nothing about the refs of the others, so the pass continues.
+	if k, err := segment.ParseKey(m.ID); err != nil || k.Kind != segment.KeyStream && k.Kind != segment.KeyPack {
+		res.Err = fmt.Errorf("%w: %q is not a compacted object, and is left alone", segment.ErrUnknownKey, m.ID)
+		return res
+	}
 	set, err := r.classes.Set(string(m.Class))
 	if err != nil {
 		res.Err = err

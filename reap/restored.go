@@ -10,20 +10,41 @@ import (
 	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/segment"
 )
 
 // wasMissing reports whether a rebuild found no object for a slot. If there is one now, an
 // operator may have put it back, so it is left to Strays, which examines it first.
 func wasMissing(s *catalog.SlotRow) bool { return s.Void && s.Bytes == 0 }
 
-// storedKeys returns the keys to delete for a right and the slots from which it was planned.
-func storedKeys(right slotRight, slots []catalog.SlotRow) (keys []string) {
+// isSkipped reports whether the cursor passes one of a plan's slots without deleting it.
+func isSkipped(plan *catalog.TrimPlan, i int) bool {
+	_, kept := slices.BinarySearch(plan.Kept, plan.Slots[i].ID)
+	return kept || wasMissing(&plan.Slots[i])
+}
+
+// storedKeys returns the keys to delete for a right and the plan that it was made from.
+func storedKeys(right slotRight, plan *catalog.TrimPlan) (keys []string) {
 	for i, key := range right.keys() {
-		if !wasMissing(&slots[i]) {
+		if !isSkipped(plan, i) {
 			keys = append(keys, key)
 		}
 	}
 	return keys
+}
+
+// excludeKept removes the slots from look that their own trim-check deletes.
+func (t *Trimmer) excludeKept(ctx context.Context, at place, look *strayLook) error {
+	if len(look.seen) == 0 {
+		return nil
+	}
+	plan, err := t.cat.DueSlots(ctx, at.chain, trimBatch)
+	for _, id := range plan.Kept {
+		if key := segment.SlotKey(at.chain, id); look.seen[key] {
+			t.keep(at, look, key, "it could not be compacted or deleted, and has its own trim-check")
+		}
+	}
+	return err
 }
 
 // keepAfterRebuild counts every slot as young for one grace after a rebuild, which can move the

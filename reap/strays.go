@@ -52,6 +52,9 @@ func (t *Trimmer) Strays(ctx context.Context, chain segment.Chain) (StrayReport,
 	if err := t.keepAfterRebuild(ctx, &look); err != nil {
 		return r, fmt.Errorf("strays of %s: check for a recent rebuild: %w", chain, err)
 	}
+	if err := t.excludeKept(ctx, at, &look); err != nil {
+		return r, fmt.Errorf("strays of %s: %w", chain, err)
+	}
 	if err := t.keepRestored(ctx, at, &look); err != nil {
 		return r, fmt.Errorf("strays of %s: %w", chain, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
@@ -138,7 +139,7 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 			}
 			headWritten = true
 		}
-		gone, derr := t.deleteSlots(ctx, at.class, right, plan.Slots)
+		gone, derr := t.deleteSlots(ctx, at.class, right, &plan)
 		if gone == 0 {
 			return derr
 		}
@@ -158,13 +159,13 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 // deleteSlots deletes what the right covers from every bucket of the set. It says
 // how many are gone from the right's begin on: the cursor goes up to the first
 // that is not, and the others are deleted again.
-func (t *Trimmer) deleteSlots(ctx context.Context, class segment.Class, right slotRight, slots []catalog.SlotRow) (gone int, err error) {
+func (t *Trimmer) deleteSlots(ctx context.Context, class segment.Class, right slotRight, plan *catalog.TrimPlan) (gone int, err error) {
 	var results []objstore.DeleteResult
-	if keys := storedKeys(right, slots); len(keys) > 0 {
+	if keys := storedKeys(right, plan); len(keys) > 0 {
 		results, err = t.del.Slots(ctx, class, keys)
 	}
-	for rest := results; gone < len(slots); gone++ {
-		if wasMissing(&slots[gone]) {
+	for rest := results; gone < len(plan.Slots); gone++ {
+		if isSkipped(plan, gone) {
 			continue
 		}
 		if len(rest) == 0 || rest[0].Err != nil {
@@ -172,7 +173,21 @@ func (t *Trimmer) deleteSlots(ctx context.Context, class segment.Class, right sl
 		}
 		rest = rest[1:]
 	}
-	return gone, errors.Join(err, failures(results))
+	return gone, withUndeleted(errors.Join(err, failures(results)), class, results)
+}
+
+// withUndeleted adds the keys that remain to the error of a delete.
+func withUndeleted(err error, class segment.Class, results []objstore.DeleteResult) error {
+	var keys []string
+	for _, res := range results {
+		if res.Err != nil {
+			keys = append(keys, res.Key)
+		}
+	}
+	if len(keys) == 0 {
+		return err
+	}
+	return &lostrows.UndeletedError{Class: class, Keys: keys, Err: err}
 }
 
 // failures joins what a bulk delete says of single keys.
@@ -263,7 +278,7 @@ func (t *Trimmer) dryRun(ctx context.Context, at place) (TrimReport, error) {
 	if why != "" {
 		t.del.Stays(at.class, segment.SlotKey(at.chain, plan.Chain.Trimmed), why)
 	}
-	for _, key := range storedKeys(right, plan.Slots) {
+	for _, key := range storedKeys(right, &plan) {
 		t.del.WouldGo(at.class, key, "marked for deletion, and its grace period has passed")
 	}
 	return r, nil

@@ -48,7 +48,8 @@ func (d draining) Window(ctx context.Context, c segment.Chain, maxBytes int64) (
 func (d draining) addUnmarked(ctx context.Context, w *catalog.Window, maxBytes int64) error {
 	c := w.Chain.Chain
 	w.LiveFrom = map[int64]segment.Pos{}
-	for id := w.Chain.Rewritten; id <= d.through && len(w.Slots) < drainSlots && len(w.Refs) < drainRefs; id++ {
+	// A slot before the rewritten cursor has refs only if it is kept.
+	for id := min(w.Chain.Rewritten, d.through); id <= d.through && len(w.Slots) < drainSlots && len(w.Refs) < drainRefs; id++ {
 		refs, err := d.Liveness(ctx, segment.SlotKey(c, id))
 		if err != nil {
 			return err

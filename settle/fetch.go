@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"sync"
@@ -45,6 +46,7 @@ type object struct {
 
 	ready chan struct{} // closed when all below is final
 	etag  string
+	size  int64 // math.MaxInt64 if only its footer was read
 	err   error
 }
 
@@ -78,7 +80,7 @@ func (s *sources) add(r *catalog.Ref, fetch bool) error {
 		if err != nil {
 			return fmt.Errorf("source %s: %w", r.Key, err)
 		}
-		src = &object{set: set, key: r.Key, ready: make(chan struct{})}
+		src = &object{set: set, key: r.Key, size: math.MaxInt64, ready: make(chan struct{})}
 		s.byKey[r.Key] = src
 		s.list = append(s.list, src)
 	}
@@ -150,7 +152,7 @@ func (s *sources) fetch(ctx context.Context, src *object) error {
 			return err
 		}
 		info, err := src.set.First().Head(ctx, src.key) // all of it moves server-side
-		src.etag = info.ETag
+		src.etag, src.size = info.ETag, info.Size
 		return err
 	}
 	return objread.Any(ctx, src.set, func(store *objstore.Store) error {
@@ -182,7 +184,7 @@ func (s *sources) fetchFrom(ctx context.Context, store *objstore.Store, src *obj
 		if src.etag != "" && info.ETag != src.etag {
 			return &objstore.Error{Op: "get", Key: src.key, Kind: objstore.ErrPrecondition, Err: errors.New("the object changed while it was read")}
 		}
-		src.etag = info.ETag
+		src.etag, src.size = info.ETag, info.Size
 		if err := src.prove(f, b, store.Name()); err != nil {
 			return err
 		}

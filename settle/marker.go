@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/storage/retries"
 )
 
 // Why a marker had nothing to move.
@@ -92,6 +93,8 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 		d, err := s.owed(ctx, m, order{lease.holder, s.bound(deadline), &s.cfg})
 		idle, more = d.idle, d.more
 		b := batch{jobs: d.jobs, planned: planned}
+		// A tail-fill has no purpose without one of its sources.
+		b.verifyFirst = retries.IsFailure(m.LastError) && m.Duty != catalog.DutyTailFill
 		b.bulk = m.Duty == catalog.DutyPackMerge && b.storedBytes() > bulkMergeBytes
 		return b, err
 	})

@@ -1,6 +1,7 @@
 package settle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,11 +96,17 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 	g.SetLimit(m.cfg.Outputs)
 	for i, j := range b.jobs {
 		outs[i] = &outcome{}
+		if b.verifyFirst {
+			m.excludeDamaged(gctx, j)
+		}
 		if len(j.members) > 0 {
 			g.Go(func() error { return m.run(gctx, j, outs[i]) })
 		}
 	}
 	err = g.Wait()
+	if b.verifyFirst {
+		err = cmp.Or(err, context.Cause(ctx)) // an interrupted verification leaves no job to report it
+	}
 	for i, j := range b.jobs {
 		outs[i].failed = append(outs[i].failed, j.unread...)
 	}

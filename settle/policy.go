@@ -26,8 +26,9 @@ type batch struct {
 	slots []catalog.StandingSlot
 	jobs  []*job
 
-	planned time.Time // before the refs were read
-	bulk    bool      // a pack merge of over bulkMergeBytes
+	planned     time.Time // before the refs were read
+	bulk        bool      // a pack merge of over bulkMergeBytes
+	verifyFirst bool      // see excludeDamaged
 }
 
 // plan is the settle policy: pure, so that a test can read every decision.
@@ -53,7 +54,8 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	if young && !retry {
 		return batch{}, IdleYoung
 	}
-	b := batch{slots: slots}
+	unmarked := slots[0].Marker.Version == 0 // nothing records that these slots have failed
+	b := batch{slots: slots, verifyFirst: retry || unmarked}
 	pack := chainPack(w.Chain.Chain, slots[0].ID, slots[len(slots)-1].ID)
 	pack.holder = holder
 	members := membersOf(w.Refs, w.LiveFrom)

@@ -182,6 +182,7 @@ func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease) 
 		rep.add(o)
 	}
 	if err == nil {
+		s.keepDamaged(ctx, b.slots, outs)
 		rep.Resolved, err = s.resolve(ctx, chain, b.slots, outs)
 	}
 	rep.Requests = s.counters().Sub(before)

@@ -75,6 +75,7 @@ func Run(t *testing.T, open Open) {
 		{"TrimCheck", testTrimCheck},
 		{"TrimCheckEarly", testTrimCheckEarly},
 		{"TrimConsumers", testTrimConsumers},
+		{"KeptSlot", testKeptSlot},
 		{"PlainTrim", testPlainTrim},
 		{"Watermark", testWatermark},
 		{"WatermarkClosed", testWatermarkClosed},

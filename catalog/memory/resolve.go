@@ -38,6 +38,9 @@ func (t *tx) resolveSettled(c segment.Chain, markers []catalog.MarkerRef) (int, 
 	}
 	row.TransitSince = time.Time{}
 	for k, s := range t.owed.from(slotKey{c, 0}) {
+		if t.isKept(s.key) {
+			continue
+		}
 		if k.Chain == c {
 			row.TransitSince = s.Sealed
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -15,7 +16,9 @@ func (t *tx) forgetSlots(row *catalog.ChainRow) {
 		if k.Chain != row.Chain || k.id >= end {
 			break
 		}
-		gone = append(gone, s)
+		if !t.isKept(s.key) {
+			gone = append(gone, s)
+		}
 	}
 	for _, s := range gone {
 		t.dropSlot(s)
@@ -58,7 +61,7 @@ func (t *tx) joinSlots(had []*slotRow) {
 	for i, s := range had {
 		rows[i] = s.SlotRow
 	}
-	stand := catalog.MergeTrimmed(rows)
+	stand := lostrows.MergeAround(rows, t.keptSlots(rows[0].Chain))
 	for _, s := range had {
 		i, ok := slices.BinarySearchFunc(stand, s.ID, func(r catalog.SlotRow, id segment.ID) int {
 			return int(min(max(int64(r.ID)-int64(id), -1), 1))

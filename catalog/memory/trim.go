@@ -39,6 +39,9 @@ func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.Rew
 	prefix := catalog.ChainID(row.Chain)
 	for k := range t.marker.from(markerKey{catalog.DutySettle, prefix + "."}) {
 		if k.duty == catalog.DutySettle && k.id < prefix+"/" {
+			if t.isKept(segment.SegPrefix + k.id) {
+				continue
+			}
 			if _, in.Earliest, err = catalog.ParseSettleID(k.id); err != nil {
 				return in, err
 			}
@@ -55,7 +58,7 @@ func (t *tx) firstNamed(row *catalog.ChainRow, through segment.ID) segment.ID {
 		if k.Chain != row.Chain || k.id > through {
 			break
 		}
-		if t.isNamed(s.key) {
+		if t.isNamed(s.key) && !t.isKept(s.key) {
 			return k.id
 		}
 	}
@@ -107,6 +110,7 @@ func (c *Catalog) DueSlots(ctx context.Context, ch segment.Chain, limit int) (p 
 			}
 			p.Slots = append(p.Slots, s.SlotRow)
 		}
+		p.Kept = t.keptSlots(ch)
 		p.Named = t.namedSlots(ch, p.Chain.Trimmed, p.Chain.Condemned)
 		return nil
 	})
@@ -126,6 +130,9 @@ func (t *tx) namedSlots(c segment.Chain, from, to segment.ID) (out []catalog.Ref
 	for k, s := range t.slot.from(slotKey{c, from}) {
 		if k.Chain != c || k.id >= to {
 			break
+		}
+		if t.isKept(s.key) {
+			continue
 		}
 		for r := range t.naming(s.key) {
 			if out = append(out, *r); len(out) == enough {

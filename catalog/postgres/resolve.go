@@ -50,7 +50,7 @@ func (t *tx) resolveSettled(c segment.Chain, markers []catalog.MarkerRef) (int, 
 		return 0, nil
 	}
 	var since int64
-	if _, err := t.one("SELECT sealed FROM slot WHERE epoch = $1::int8 AND shard = $2::int8 AND owed ORDER BY id LIMIT 1", []any{int64(c.Epoch), int64(c.Shard)}, &since); err != nil {
+	if _, err := t.one("SELECT sealed FROM slot WHERE epoch = $1::int8 AND shard = $2::int8 AND owed AND "+column.NotKept("slot.key")+" ORDER BY id LIMIT 1", []any{int64(c.Epoch), int64(c.Shard)}, &since); err != nil {
 		return 0, err
 	}
 	row.TransitBytes -= bytes

@@ -43,8 +43,10 @@ const (
 	after03Version = 1002
 	// after04Version likewise keeps release 0.4.0 out.
 	after04Version = 1003
+	// after05Version likewise keeps release 0.5.0 out.
+	after05Version = 1004
 	// applied selects the rows of goose_db_version that make up the version.
-	applied = "is_applied AND version_id NOT IN (1001, 1002, 1003)"
+	applied = "is_applied AND version_id NOT IN (1001, 1002, 1003, 1004)"
 )
 
 // migrate brings the schema up to the last of these migrations. It connects by itself:
@@ -92,7 +94,7 @@ func migrateOn(ctx context.Context, db, patient *sql.DB, schema string, from fs.
 	switch {
 	case err != nil:
 		return err
-	case have > max(want, mirrorVersion) && have != forgetVersion && have != after03Version && have != after04Version:
+	case have > max(want, mirrorVersion) && (have < forgetVersion || have > after05Version):
 		return newer(schema, have)
 	case have >= want:
 		return nil // no lock is taken at an ordinary start

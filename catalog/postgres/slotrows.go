@@ -3,12 +3,13 @@ package postgres
 import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
 // forgetSlots queues the end of the slot rows that nobody needs any more.
 func (t *tx) forgetSlots(row *catalog.ChainRow) {
-	t.exec("DELETE FROM slot WHERE epoch = $1::int8 AND shard = $2::int8 AND id < $3", int64(row.Epoch), int64(row.Shard), int64(catalog.ForgottenSlots(row)))
+	t.exec("DELETE FROM slot WHERE epoch = $1::int8 AND shard = $2::int8 AND id < $3 AND "+column.NotKept("slot.key"), int64(row.Epoch), int64(row.Shard), int64(catalog.ForgottenSlots(row)))
 }
 
 // mergeSlots keeps few of the rows of slots that were trimmed from `from` on, where no
@@ -19,12 +20,14 @@ func (t *tx) mergeSlots(row *catalog.ChainRow, from segment.ID) error {
 	var rows, trimmed []catalog.SlotRow
 	t.askSlots(&rows, "s.id < $3 ORDER BY s.id DESC LIMIT 1", row.Chain, int64(min(from, end)))
 	t.askSlots(&trimmed, "s.id >= $3 AND s.id < $4 ORDER BY s.id", row.Chain, int64(from), int64(end))
+	var kept []segment.ID
+	t.ask(column.KeptQuery, column.ScanKept(&kept), column.KeptArgs(row.Chain)...)
 	if err := t.flush(); err != nil || len(trimmed) == 0 {
 		return err
 	}
 	rows = append(rows, trimmed...)
 	begin := int64(rows[0].ID)
-	stand := catalog.MergeTrimmed(rows)
+	stand := lostrows.MergeAround(rows, kept)
 	n := len(stand)
 	ids, firsts, bytes, sealed := make([]int64, n), make([]int64, n), make([]int64, n), make([]int64, n)
 	uuids := make([][]byte, n)

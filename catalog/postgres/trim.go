@@ -38,7 +38,7 @@ func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.Rew
 	known := false
 	t.askOne("SELECT settle FROM topology WHERE epoch = $1::int8", []any{epoch}, &known, &in.Settle)
 	prefix := catalog.ChainID(row.Chain)
-	t.ask("SELECT id FROM marker WHERE duty = 'settle' AND id > $1 AND id < $2 ORDER BY id LIMIT 1", func(scan column.Scan) error {
+	t.ask("SELECT id FROM marker m WHERE duty = 'settle' AND id > $1 AND id < $2 AND "+column.NotKept(column.SettleKey)+" ORDER BY id LIMIT 1", func(scan column.Scan) error {
 		var id string
 		err := scan(&id)
 		if err == nil {
@@ -49,7 +49,7 @@ func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.Rew
 	// The earliest slot that a ref names, of those that the watermark gave up.
 	var named segment.ID
 	t.askOne(`SELECT w.id FROM slot w JOIN object o ON o.key = w.key WHERE w.epoch = $1::int8 AND w.shard = $2::int8 AND w.id >= $3 AND w.id <= $4
- AND EXISTS (SELECT 1 FROM ref r WHERE r.object = o.id) ORDER BY w.id LIMIT 1`,
+ AND EXISTS (SELECT 1 FROM ref r WHERE r.object = o.id) AND `+column.NotKept("w.key")+` ORDER BY w.id LIMIT 1`,
 		[]any{epoch, shard, int64(row.Rewritten), int64(in.NamedThrough())}, nil, &named)
 	if err := t.flush(); err != nil {
 		return in, err
@@ -96,6 +96,7 @@ func (d *DB) DueSlots(ctx context.Context, c segment.Chain, limit int) (p catalo
 		var named []catalog.LiveRef
 		t.askSlots(&p.Slots, "s.id >= $3 AND s.id < $4 ORDER BY s.id LIMIT $5", c, int64(p.Chain.Trimmed), int64(p.Chain.Condemned), int64(catalog.PageSize(limit)))
 		t.askNamedSlots(&named, c, p.Chain.Trimmed, p.Chain.Condemned)
+		t.ask(column.KeptQuery, column.ScanKept(&p.Kept), column.KeptArgs(c)...)
 		err = t.flush()
 		p.Named = catalog.PlainRefs(named)
 		return err
@@ -110,7 +111,7 @@ func (d *DB) DueSlots(ctx context.Context, c segment.Chain, limit int) (p catalo
 // enough to stop.
 func (t *tx) askNamedSlots(out *[]catalog.LiveRef, c segment.Chain, from, to segment.ID) {
 	t.askRefs(out, "SELECT "+refCols+` FROM slot w JOIN object o ON o.key = w.key JOIN ref r ON r.object = o.id`+streamJoin+`
- WHERE w.epoch = $1::int8 AND w.shard = $2::int8 AND w.id >= $3 AND w.id < $4 LIMIT 100`, int64(c.Epoch), int64(c.Shard), int64(from), int64(to))
+ WHERE w.epoch = $1::int8 AND w.shard = $2::int8 AND w.id >= $3 AND w.id < $4 AND `+column.NotKept("w.key")+` LIMIT 100`, int64(c.Epoch), int64(c.Shard), int64(from), int64(to))
 }
 
 // AdvanceTrim moves trimmed over slots that are deleted from every bucket. It holds the

@@ -62,6 +62,9 @@ func (d *DB) excludeOlder(t *tx, b forgotten.Batch) error {
 	if b.Exclude04 {
 		want = after04Version
 	}
+	if b.Exclude05 {
+		want = after05Version
+	}
 	var version int
 	if _, err := t.one("PRAGMA user_version", nil, &version); err != nil || version >= want {
 		return err

@@ -35,7 +35,7 @@ func (t *tx) resolveSettled(c segment.Chain, markers []catalog.MarkerRef) (int, 
 	}
 	row.TransitBytes -= bytes
 	var since int64
-	if _, err := t.one("SELECT sealed FROM slot WHERE epoch = ? AND shard = ? AND owed = 1 ORDER BY id LIMIT 1", []any{c.Epoch, c.Shard}, &since); err != nil {
+	if _, err := t.one("SELECT sealed FROM slot WHERE epoch = ? AND shard = ? AND owed = 1 AND "+column.NotKept("slot.key")+" ORDER BY id LIMIT 1", []any{c.Epoch, c.Shard}, &since); err != nil {
 		return 0, err
 	}
 	row.TransitSince = column.At(since)

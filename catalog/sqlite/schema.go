@@ -16,9 +16,12 @@ const after03Version = 2000 + schemaVersion
 // after04Version likewise keeps release 0.4.0 out.
 const after04Version = 3000 + schemaVersion
 
+// after05Version likewise keeps release 0.5.0 out.
+const after05Version = 4000 + schemaVersion
+
 // isFormatLevel reports whether a user_version only keeps older releases out.
 func isFormatLevel(v int) bool {
-	return v == forgetVersion || v == after03Version || v == after04Version
+	return v == forgetVersion || v == after03Version || v == after04Version || v == after05Version
 }
 
 // Times are Unix nanoseconds, 0 for none; UUIDs are 16 bytes; digests and sums are

@@ -3,12 +3,13 @@ package sqlite
 import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
 // forgetSlots drops the slot rows that nobody needs any more.
 func (t *tx) forgetSlots(row *catalog.ChainRow) error {
-	return t.exec("DELETE FROM slot WHERE epoch = ? AND shard = ? AND id < ?", row.Epoch, row.Shard, int64(catalog.ForgottenSlots(row)))
+	return t.exec("DELETE FROM slot WHERE epoch = ? AND shard = ? AND id < ? AND "+column.NotKept("slot.key"), row.Epoch, row.Shard, int64(catalog.ForgottenSlots(row)))
 }
 
 // mergeSlots keeps few of the rows of slots that were trimmed from `from` on, where no
@@ -40,7 +41,11 @@ func (t *tx) mergeSlots(row *catalog.ChainRow, from segment.ID) error {
 // place.
 func (t *tx) joinSlots(rows []catalog.SlotRow, end segment.ID) error {
 	row, first := rows[0].Chain, rows[0].ID
-	stand := catalog.MergeTrimmed(rows)
+	kept, err := t.keptSlots(row)
+	if err != nil {
+		return err
+	}
+	stand := lostrows.MergeAround(rows, kept)
 	ids := make([]segment.ID, len(stand))
 	for i, s := range stand {
 		ids[i] = s.ID
@@ -60,4 +65,9 @@ func (t *tx) joinSlots(rows []catalog.SlotRow, end segment.ID) error {
 		}
 	}
 	return nil
+}
+
+func (t *tx) keptSlots(c segment.Chain) (kept []segment.ID, err error) {
+	err = t.query(column.KeptQuery, column.ScanKept(&kept), column.KeptArgs(c)...)
+	return kept, err
 }

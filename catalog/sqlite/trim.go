@@ -41,7 +41,7 @@ func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.Rew
 	}
 	prefix := catalog.ChainID(row.Chain)
 	var id string
-	standing, err := t.one("SELECT id FROM marker WHERE duty = 'settle' AND id > ? AND id < ? ORDER BY id LIMIT 1", []any{prefix + ".", prefix + "/"}, &id)
+	standing, err := t.one("SELECT id FROM marker m WHERE duty = 'settle' AND id > ? AND id < ? AND "+column.NotKept(column.SettleKey)+" ORDER BY id LIMIT 1", []any{prefix + ".", prefix + "/"}, &id)
 	if err != nil {
 		return in, err
 	}
@@ -58,7 +58,7 @@ func (t *tx) rewrittenInput(row catalog.ChainRow, holdMax int64) (in catalog.Rew
 func (t *tx) firstNamed(in *catalog.RewrittenInput) error {
 	row := &in.Row
 	_, err := t.one(`SELECT w.id FROM slot w CROSS JOIN object o ON o.key = w.key CROSS JOIN ref r ON r.object = o.id
- WHERE w.epoch = ? AND w.shard = ? AND w.id >= ? AND w.id <= ? ORDER BY w.id LIMIT 1`,
+ WHERE w.epoch = ? AND w.shard = ? AND w.id >= ? AND w.id <= ? AND `+column.NotKept("w.key")+` ORDER BY w.id LIMIT 1`,
 		[]any{row.Epoch, row.Shard, int64(row.Rewritten), int64(in.NamedThrough())}, &in.Named)
 	return err
 }
@@ -110,6 +110,9 @@ func (t *tx) dueSlots(c segment.Chain, limit int) (p catalog.TrimPlan, err error
 		c.Epoch, c.Shard, int64(p.Chain.Trimmed), int64(p.Chain.Condemned), catalog.PageSize(limit)); err != nil {
 		return p, err
 	}
+	if p.Kept, err = t.keptSlots(c); err != nil {
+		return p, err
+	}
 	p.Named, err = t.namedSlots(c, p.Chain.Trimmed, p.Chain.Condemned)
 	return p, err
 }
@@ -119,7 +122,7 @@ func (t *tx) dueSlots(c segment.Chain, limit int) (p catalog.TrimPlan, err error
 func (t *tx) namedSlots(c segment.Chain, from, to segment.ID) ([]catalog.Ref, error) {
 	live, err := t.refs("SELECT "+refCols+` FROM slot w CROSS JOIN object o ON o.key = w.key CROSS JOIN ref r ON r.object = o.id
  LEFT JOIN stream s ON s.id = r.stream LEFT JOIN chain c ON c.epoch = r.epoch AND c.shard = r.shard
- WHERE w.epoch = ? AND w.shard = ? AND w.id >= ? AND w.id < ? LIMIT 100`, c.Epoch, c.Shard, int64(from), int64(to))
+ WHERE w.epoch = ? AND w.shard = ? AND w.id >= ? AND w.id < ? AND `+column.NotKept("w.key")+` LIMIT 100`, c.Epoch, c.Shard, int64(from), int64(to))
 	return catalog.PlainRefs(live), err
 }
 

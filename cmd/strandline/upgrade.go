@@ -18,7 +18,7 @@ import (
 const upgradeEffects = `The upgrade has these effects:
   - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.
   - Features that need the newest format level become available, such as catalog-failover lossless.
-  - Versions up to 0.4.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.
+  - Versions up to 0.5.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.
 `
 
 // upgradeReport is what upgrade prints with --json.
@@ -34,7 +34,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Raise an older deployment to the newest format level",
-		Long: "Kafka batches then keep their compression, and catalog failovers can be declared lossless. Versions up to 0.4.0 can no longer use the deployment.\n\n" +
+		Long: "Kafka batches then keep their compression, catalog failovers can be declared lossless, and a damaged slot does not delay the deletion of others. Versions up to 0.5.0 can no longer use the deployment.\n\n" +
 			"Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data, needs no restart, and cannot be undone. " +
 			"A deployment that this version created does not need it.",
 		Args: cobra.NoArgs,

@@ -11,6 +11,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -104,6 +106,10 @@ func (r *abortRound) rewriteBatch(ctx context.Context, s *shardPass) error {
 	lost := map[string]bool{}
 	for _, p := range s.partitions {
 		if p.Err = cmp.Or(p.Err, report.Failures[p.Stream.Name]); p.Err != nil {
+			if r.isDamaged(p) {
+				r.host.CheckForLoss(ctx, p.Err)
+				lost[p.Stream.Name], p.Err = true, nil
+			}
 			continue
 		}
 		if r.host.Count("aborted rows removed", p.DeadRows()); p.missesRows(p.Through) {
@@ -114,6 +120,20 @@ func (r *abortRound) rewriteBatch(ctx context.Context, s *shardPass) error {
 		_, err = r.changeAborts(ctx, lost, true, (*txn.Update).MakeVoid)
 	}
 	return err
+}
+
+// isDamaged reports whether a damaged object has held up a partition's rewrite for a copy window.
+// Its aborts are then kept like those of lost rows, so that the round continues for the others.
+func (r *abortRound) isDamaged(p *candidate) bool {
+	if r.timing.Now.Sub(r.Since) < r.copyWindow() {
+		return false
+	}
+	if p.slot == nil {
+		return objread.IsLost(p.Err)
+	}
+	slot, err := segment.ParseKey(p.slot.Key)
+	row := r.chains[slot.Chain]
+	return err == nil && row != nil && slot.ID < row.Rewritten // only a kept slot has refs there
 }
 
 // forgetAborts forgets those whose partitions have no older copy, and reports whether the round is over.
@@ -132,9 +152,13 @@ func (r *abortRound) findCopies(ctx context.Context, s *shardPass, copied map[st
 	if err := s.plan(ctx, s.partitions); err != nil {
 		return err
 	}
+	kept, err := lostrows.ReadKept(ctx, r.Catalog, r.Classes)
+	if err != nil {
+		return err
+	}
 	byName, streams, packs := map[string]*candidate{}, map[string]bool{}, map[string]bool{}
 	for _, p := range s.partitions {
-		if p.Err != nil || p.slot != nil {
+		if p.Err != nil || p.slot != nil || kept.HoldsBetween(p.Stream.Name, p.After, p.Through) {
 			copied[p.Stream.Name] = true
 			continue
 		}
@@ -159,6 +183,14 @@ func (r *abortRound) findCopies(ctx context.Context, s *shardPass, copied map[st
 			copied[c.Stream] = true
 			return true
 		})
+		if objread.IsDamaged(err) {
+			for name := range byName {
+				if s.mayHold(o.Key, name) {
+					copied[name] = true
+				}
+			}
+			err = s.expedite(ctx, o.Key, 0)
+		}
 	}
 	return err
 }

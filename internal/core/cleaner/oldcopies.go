@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -47,6 +48,9 @@ func (s *copySearch) run(ctx context.Context) error {
 		}
 	}
 	objects, err := s.listCopies(ctx, streams, packs)
+	if err == nil {
+		err = s.checkKeptSlots(ctx)
+	}
 	for i := 0; i < len(objects) && err == nil; i++ {
 		if objects[i].Modified.Sub(newest) <= s.copyWindow() {
 			err = s.check(ctx, &objects[i])
@@ -56,6 +60,27 @@ func (s *copySearch) run(ctx context.Context) error {
 		return fmt.Errorf("tombstones are kept, because the search for older values failed: %w", err)
 	}
 	return nil
+}
+
+// checkKeptSlots keeps the tombstones that follow a row in a kept slot.
+func (s *copySearch) checkKeptSlots(ctx context.Context) error {
+	kept, err := lostrows.ReadKept(ctx, s.Catalog, s.Classes)
+	for name, e := range s.byName {
+		for e.groups > 0 && kept.Holder(name, e.Tombstones[e.groups-1].Through.Next()) != "" {
+			e.groups--
+		}
+	}
+	return err
+}
+
+// mayHold reports whether an object without a readable footer can have rows of a stream.
+func (s *shardPass) mayHold(key, stream string) bool {
+	for _, e := range s.epochs {
+		if strings.HasPrefix(key, segment.PackChainPrefix(segment.Chain{Epoch: e.Epoch, Shard: segment.ShardOf(stream, e.Shards)})) {
+			return true
+		}
+	}
+	return strings.HasPrefix(key, segment.StreamPrefix(stream))
 }
 
 // listCopies returns the objects under the prefixes of some streams and packs, in order.
@@ -94,7 +119,7 @@ func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bo
 
 // check keeps the tombstones that follow an unreferenced chunk of an object.
 func (s *copySearch) check(ctx context.Context, o *objstore.Info) error {
-	return s.checkCopy(ctx, o.Key, func(c *segment.Chunk) bool {
+	err := s.checkCopy(ctx, o.Key, func(c *segment.Chunk) bool {
 		e := s.byName[c.Stream]
 		if e == nil || e.isCurrent(o.Key, c) {
 			return false
@@ -107,6 +132,15 @@ func (s *copySearch) check(ctx context.Context, o *objstore.Info) error {
 		}
 		return false
 	})
+	if !objread.IsDamaged(err) {
+		return err
+	}
+	for name, e := range s.byName {
+		if s.mayHold(o.Key, name) {
+			e.groups = 0
+		}
+	}
+	return s.expedite(ctx, o.Key, 0)
 }
 
 // checkCopy expedites the deletion of an object if any of its chunks is old.

@@ -42,10 +42,12 @@ type pass struct {
 
 func (c *pass) run(ctx context.Context) error {
 	topics, err := c.memory.list.Load(ctx, c.state)
-	if c.hasTransactions.Store(c.memory.list.Transactions); err == nil {
-		err = c.TimeOutTransactions(ctx)
+	c.hasTransactions.Store(c.memory.list.Transactions)
+	if err != nil {
+		return err
 	}
-	if err == nil {
+	errs := []error{c.memory.list.Unreadable, c.TimeOutTransactions(ctx)}
+	if c.memory.list.Unreadable == nil { // otherwise that topic would lose its progress
 		err = c.forgetOtherTopics(ctx, topics)
 	}
 	if err == nil && len(topics) > 0 {
@@ -64,7 +66,6 @@ func (c *pass) run(ctx context.Context) error {
 			shards[shard] = append(shards[shard], p)
 		}
 	}
-	var errs []error
 	for _, shard := range slices.Sorted(maps.Keys(shards)) {
 		s := &shardPass{pass: c, id: fmt.Sprint("shard ", shard), partitions: shards[shard]}
 		// A conflict means that another auditor is further with this shard.

@@ -144,7 +144,8 @@ func (m *Manager) storedArrivals(ctx context.Context, c segment.Chain) (*arrival
 	}
 	a, ok := decodeArrivals(rec.Value)
 	if !ok {
-		return nil, statetable.Unreadable(rec.Key)
+		// The slots' rows replace it. Merged rows have their latest time, so nothing expires early.
+		a = &arrivals{nextSlot: 1}
 	}
 	a.version = rec.Version
 	return a, nil

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -29,26 +31,34 @@ const (
 	splitsPerAge = 16
 )
 
-// datedStreams are those that a rule expires, in order.
-type datedStreams []string
+// datedStreams are the streams that the frontiers skip.
+type datedStreams struct {
+	names []string // those that a rule expires, in order
+	// unreadable has the stream prefixes of topics that may be dated. They keep their rows.
+	unreadable map[string]error
+}
 
 func (m *Manager) loadDated(ctx context.Context, rules catalog.PrefixRules) (datedStreams, error) {
-	streams, err := topic.DatedStreams(ctx, m.state)
+	streams, unreadable, err := topic.DatedStreams(ctx, m.state)
 	slices.Sort(streams)
-	return slices.DeleteFunc(streams, func(stream string) bool {
+	streams = slices.DeleteFunc(streams, func(stream string) bool {
 		_, age := rules.Match(stream)
 		return age == noRule || age == Forever
-	}), err
+	})
+	return datedStreams{streams, unreadable}, err
 }
 
 func (d datedStreams) has(stream string) bool {
-	_, found := slices.BinarySearch(d, stream)
-	return found
+	_, found := slices.BinarySearch(d.names, stream)
+	return found || d.unreadable[stream[:strings.LastIndexByte(stream, '/')+1]] != nil
 }
 
 // digest is zero without streams.
 func (d datedStreams) digest() (sum uint64) {
-	for _, stream := range d {
+	for prefix := range d.unreadable {
+		sum += xxhash.Sum64String(prefix)
+	}
+	for _, stream := range d.names {
 		sum += xxhash.Sum64String(stream)
 	}
 	return sum
@@ -69,7 +79,10 @@ type datedScan struct {
 
 func (e *expiry) scanDated(ctx context.Context) error {
 	scan := datedScan{expiry: e, times: map[segment.Chain]*arrivals{}}
-	for page := range slices.Chunk(e.dated, datedPage) {
+	for _, prefix := range slices.Sorted(maps.Keys(e.dated.unreadable)) {
+		scan.failure = e.dated.unreadable[prefix]
+	}
+	for page := range slices.Chunk(e.dated.names, datedPage) {
 		var requests []catalog.PlanRequest
 		for _, stream := range page {
 			requests = append(requests, catalog.PlanRequest{Stream: stream, Limit: firstDatedRefs})

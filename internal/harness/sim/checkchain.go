@@ -12,7 +12,7 @@ func (k *checker) chains(v memory.View) {
 		old, known := k.rows[row.Chain]
 		if known {
 			k.monotonic(&old, row)
-			k.passed(&old, row)
+			k.passed(v, &old, row)
 			k.expiredInOrder(v, &old, row)
 		}
 		if row.Trimmed > row.Condemned || row.Condemned > row.Rewritten || row.Rewritten > row.AbsorbedEnd {

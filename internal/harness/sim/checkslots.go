@@ -28,9 +28,12 @@ func (k *checker) published(slot segment.Key) {
 
 // passed: trimmed goes past no slot that was never deleted. A copy of one that came late,
 // after the delete, is a stray.
-func (k *checker) passed(old, row *catalog.ChainRow) {
+func (k *checker) passed(v memory.View, old, row *catalog.ChainRow) {
 	for id := old.Trimmed; id < row.Trimmed; id++ {
 		key := segment.SlotKey(row.Chain, id)
+		if v.Marker(catalog.DutyTrimCheck, key) != nil {
+			continue // it is kept, and that marker watches it
+		}
 		for _, b := range k.sim.buckets {
 			if !b.gone[key] && b.stands(key) {
 				k.violated("I3", "chain %s: trimmed went from %d to %d, past slot %d, which stands in %s and was never deleted there", row.Chain, old.Trimmed, row.Trimmed, id, b.Name())

@@ -239,7 +239,13 @@ func (r *run) addVoid(c *chain, o *object) {
 // a seal time that is not known is taken from a later slot.
 func (c *chain) deletedSlots(now time.Time, mayHaveHoles bool) (rows []catalog.SlotRow) {
 	next, last := c.row.WatermarkSeq+1, c.row.Trimmed-1
+	for c.staysParked(last) { // keptPage has those rows
+		last--
+	}
 	for _, id := range slices.Sorted(maps.Keys(c.oldSlots)) {
+		if c.staysParked(id) {
+			continue
+		}
 		if s := c.oldSlots[id]; id > c.row.WatermarkSegment && id <= last && s.Next >= next && s.Next <= c.start.next {
 			if s.First < next { // a merged row overlaps the ones before it
 				s.Bytes = int64(float64(s.Bytes) * float64(s.Next-next) / float64(s.Next-s.First))

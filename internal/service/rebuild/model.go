@@ -166,6 +166,7 @@ type chain struct {
 	highestSeq  segment.Seq // in a compacted object, a span or a stream's tip
 	terms       map[segment.Term]catalog.TermRow
 	oldSlots    map[segment.ID]catalog.SlotRow
+	kept        map[segment.ID]journal.KeptSlot
 	lostSlots   lostSlots
 	listed      intervals // described by the newest complete listing and the entries after it
 	described   intervals // in which slots or spans list every live row
@@ -188,7 +189,7 @@ func (c *contents) chain(id segment.Chain) *chain {
 	if c.chains[id] == nil {
 		c.chains[id] = &chain{
 			Chain: id, slots: map[segment.ID]*object{}, terms: map[segment.Term]catalog.TermRow{}, oldSlots: map[segment.ID]catalog.SlotRow{},
-			known: catalog.ChainRow{Chain: id, AbsorbedEnd: 1, NextSeq: 1},
+			known: catalog.ChainRow{Chain: id, AbsorbedEnd: 1, NextSeq: 1}, kept: map[segment.ID]journal.KeptSlot{},
 		}
 	}
 	return c.chains[id]

@@ -312,6 +312,9 @@ func (r *run) applyChains(rec *journal.Record) {
 			c.terms[t.Term] = t
 		}
 	}
+	for _, s := range rec.Kept {
+		r.chain(s.Chain).kept[s.ID] = s
+	}
 	for _, s := range rec.Slots {
 		if !s.Void {
 			r.chain(s.Chain).oldSlots[s.ID] = s

@@ -43,10 +43,10 @@ func (r *run) findSurvivors() (found bool) {
 		for _, id := range slices.Sorted(maps.Keys(c.slots)) {
 			o := c.slots[id]
 			// The journal tells the slot from a stalled writer's late upload.
-			if id >= c.row.Trimmed || o.slot == nil || o.slot.UUID != c.oldSlots[id].UUID || c.lostSlots.matches(o.slot) {
+			if id >= c.row.Trimmed || o.slot == nil || !c.isOriginal(o.slot) || c.lostSlots.matches(o.slot) {
 				continue
 			}
-			if lost := o.lostPieces(); len(lost) == 0 || r.refusesSurvivor(lost) {
+			if lost := o.lostPieces(); len(lost) == 0 || !c.neverCompacted(o, lost) && r.refusesSurvivor(lost) {
 				continue
 			}
 			s := o.slot

@@ -52,6 +52,9 @@ func (r *run) pages(yield func(*catalog.LoadPage) bool) {
 		if !r.chainPages(c, yield) {
 			return
 		}
+		if page := r.keptPage(c); page != nil && !yield(page) {
+			return
+		}
 	}
 	if !r.streamPages(yield) {
 		return
@@ -83,12 +86,12 @@ func (r *run) chainPages(c *chain, yield func(*catalog.LoadPage) bool) bool {
 			return false
 		}
 		due := catalog.LoadMarkers{Duty: catalog.DutySettle}
-		parked := catalog.LoadMarkers{Duty: catalog.DutySettle, Reason: "void: a rebuild could not make this slot part of the log; restore it and rebuild again, or run strandline accept-loss KEY"}
+		parked := catalog.LoadMarkers{Duty: catalog.DutySettle, Reason: parkedReason}
 		for _, s := range slots {
 			m := catalog.Armed{ID: catalog.SettleID(c.Chain, s.ID), Class: c.top.Class}
 			if o := c.slots[s.ID]; s.Pending {
 				due.Markers = append(due.Markers, m)
-			} else if s.Void && o != nil && o.keep && s.ID >= c.row.Condemned {
+			} else if s.Void && (c.staysParked(s.ID) || o != nil && o.keep && s.ID >= c.row.Condemned) {
 				parked.Markers = append(parked.Markers, m)
 			}
 		}

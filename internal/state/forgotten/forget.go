@@ -54,6 +54,8 @@ type Batch struct {
 	Exclude03 bool
 	// Exclude04 does the same for release 0.4.0.
 	Exclude04 bool
+	// Exclude05 does the same for release 0.5.0.
+	Exclude05 bool
 }
 
 // Store is the catalog operation that forgets streams. All three catalogs implement it.
@@ -69,6 +71,8 @@ func Apply(ctx context.Context, c catalog.Catalog, b Batch) (int, error) {
 	if s, ok := c.(Store); ok {
 		n, err := s.ForgetStreams(ctx, b)
 		switch older := errors.Is(err, ErrOlderProcess); {
+		case older && b.Exclude05:
+			err = exclusionError{"0.5.0", err}
 		case older && b.Exclude04:
 			err = exclusionError{"0.4.0", err}
 		case older && b.Exclude03:

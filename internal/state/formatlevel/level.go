@@ -21,6 +21,7 @@ const (
 	Release03 Level = iota // or older; it has no record
 	Release04
 	Release05
+	Release06
 
 	Newest = Level(len(stored) - 1)
 )
@@ -32,6 +33,7 @@ var stored = [...]struct {
 }{
 	Release04: {statetable.RebuildAfter03, forgotten.Batch{Exclude03: true}},
 	Release05: {statetable.RebuildAfter04, forgotten.Batch{Exclude03: true, Exclude04: true}},
+	Release06: {statetable.RebuildAfter05, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true}},
 }
 
 // Read returns the highest level that the catalog has a record of.
@@ -55,6 +57,9 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 
 // Of returns the level that a journal's state records require.
 func Of(state map[string][]byte) Level {
+	if _, ok := state[statetable.RebuildAfter05]; ok {
+		return Release06
+	}
 	// The defaults of topics, users, ACLs and imports can reach the journal before the level's record.
 	if _, ok := state[topic.DefaultsKey]; ok || state[acl.IndexKey] != nil || hasImport(state) {
 		return Release05

@@ -175,6 +175,9 @@ func (e *entry) addEverything(ctx context.Context) error {
 	if err := e.addAllChains(ctx); err != nil {
 		return err
 	}
+	if err := e.addAllKept(ctx); err != nil {
+		return err
+	}
 	if e.record.Settings, err = readSettings(ctx, e.cat); err != nil {
 		return err
 	}

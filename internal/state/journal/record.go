@@ -27,6 +27,8 @@ const (
 	after03Version = 3
 	// after04Version marks a record with the format level that excludes release 0.4.0, or with a cut that omits offsets.
 	after04Version = 4
+	// after05Version marks a record with the format level that excludes release 0.5.0, or with kept slots.
+	after05Version = 5
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
 	// CheckpointPart is the part number of a checkpoint's last record.
@@ -46,6 +48,7 @@ type Record struct {
 	Chains   []catalog.ChainRow `json:"chains,omitempty"`
 	Terms    []catalog.TermRow  `json:"terms,omitempty"`
 	Slots    []catalog.SlotRow  `json:"slots,omitempty"`
+	Kept     []KeptSlot         `json:"kept,omitempty"`
 	Streams  []Stream           `json:"streams,omitempty"`
 	Spans    []Span             `json:"spans,omitempty"`
 	State    []State            `json:"state,omitempty"`
@@ -147,6 +150,9 @@ func Encode(r *Record) ([]byte, error) {
 	if r.Cut != nil && r.Cut.OffsetsSince != 0 {
 		r.Version = after04Version
 	}
+	if len(r.Kept) > 0 || slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter05 }) {
+		r.Version = after05Version
+	}
 	var b bytes.Buffer
 	z := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(z)
@@ -167,7 +173,7 @@ func Decode(b []byte) (*Record, error) {
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
-	if r.Version > after04Version {
+	if r.Version > after05Version {
 		return nil, ErrNewer
 	}
 	if err == nil {

@@ -60,6 +60,8 @@ const (
 	RebuildAfter03 = Rebuild + "after-0.3"
 	// RebuildAfter04 does the same for release 0.4.0.
 	RebuildAfter04 = Rebuild + "after-0.4"
+	// RebuildAfter05 does the same for release 0.5.0.
+	RebuildAfter05 = Rebuild + "after-0.5"
 	// WitnessAfter04 is a copy of RebuildAfter04, which writers receive with the record Witness.
 	WitnessAfter04 = Witness + "/upgraded-after-0.4"
 	// RebuildTransactions is stored before the first record of the family Transactions.

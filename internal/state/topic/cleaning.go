@@ -159,6 +159,8 @@ type CompactedList struct {
 	Prefix Prefix
 	// Transactions is whether the deployment has ever had one.
 	Transactions bool
+	// Unreadable is the error of a topic that Load had to leave out.
+	Unreadable error
 
 	listed  bool
 	changed string
@@ -186,7 +188,7 @@ func (l *CompactedList) Load(ctx context.Context, state catalog.StateStore) ([]C
 	}
 	for _, r := range records {
 		if c, ok, err := prefix.decodeCompacted(r, defaults); err != nil {
-			return nil, err
+			now.Unreadable, now.listed = err, false
 		} else if ok {
 			now.topics = append(now.topics, c)
 		}

@@ -29,22 +29,25 @@ func isDated(configs map[string]string) bool {
 }
 
 // DatedStreams returns the partitions whose records expire only once their timestamps are old enough too.
-func DatedStreams(ctx context.Context, state catalog.StateStore) (streams []string, _ error) {
+// unreadable has an error for the stream prefix of each topic whose record cannot be decoded.
+func DatedStreams(ctx context.Context, state catalog.StateStore) (streams []string, unreadable map[string]error, _ error) {
 	prefix, err := LoadPrefix(ctx, state)
 	if err != nil || prefix == "" {
-		return nil, err
+		return nil, nil, err
 	}
 	records, defaults, err := List(ctx, state)
 	if err != nil {
-		return nil, fmt.Errorf("list the topics: %w", err)
+		return nil, nil, fmt.Errorf("list the topics: %w", err)
 	}
+	unreadable = map[string]error{}
 	for _, r := range records {
 		var t struct {
 			Partitions int32             `json:"partitions"`
 			Configs    map[string]string `json:"configs"`
 		}
 		if err := statetable.Decode(r, &t); err != nil {
-			return nil, err
+			unreadable[prefix.Streams(strings.TrimPrefix(r.Key, TopicKeys))] = err
+			continue
 		}
 		if !isDated(defaults.Effective(t.Configs)) {
 			continue
@@ -53,5 +56,5 @@ func DatedStreams(ctx context.Context, state catalog.StateStore) (streams []stri
 			streams = append(streams, prefix.Stream(strings.TrimPrefix(r.Key, TopicKeys), i))
 		}
 	}
-	return streams, nil
+	return streams, unreadable, nil
 }

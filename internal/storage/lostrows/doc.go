@@ -1,3 +1,9 @@
-// Package lostrows tells which slots may hold rows that a rebuild did not find. Auditors keep those
-// slots, and fsck does not call them leaked.
+// Package lostrows has the rules for slots that stay in the bucket after their chain's cursors have
+// passed them. Auditors do not delete those slots, and fsck does not call them leaked.
+//
+// A kept slot is one that cannot be compacted or deleted. It has a trim-check of its own, whose ID is
+// the slot's key. While that marker exists, the slot keeps its object, refs, row and settle marker,
+// and the chain's trim-check skips it. Keeping a slot deletes nothing, so a wrong diagnosis is harmless.
+//
+// A slot also stays while it may hold rows that a rebuild did not find.
 package lostrows

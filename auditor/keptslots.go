@@ -1,0 +1,230 @@
+package auditor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/storage/retries"
+	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/settle"
+)
+
+// A slot that cannot be compacted or deleted is kept, and its chain continues without it; see package
+// lostrows. The settler keeps damaged slots. This file keeps void and undeletable ones, and runs the
+// trim-check of each kept slot.
+
+const (
+	// voidPage is how many pending slots one trim-check searches for void ones.
+	voidPage = 100
+	// maxUndeletable bounds a chain's kept slots when deletes fail. More indicate a fault of the whole bucket.
+	maxUndeletable = 32
+	// releasedPrefix and a time are the last error of a kept slot's marker while its read grace runs.
+	releasedPrefix = retries.DeferredPrefix + "unreferenced since "
+)
+
+// keepVoidSlots keeps the void slots after a chain's rewritten cursor, which wait for accept-loss.
+func (a *Auditor) keepVoidSlots(ctx context.Context, row *catalog.ChainRow) error {
+	if a.cfg.DryRun || row.Rewritten >= row.AbsorbedEnd {
+		return nil
+	}
+	pending, err := a.Catalog.MarkersOf(ctx, catalog.DutySettle, catalog.SettleID(row.Chain, row.Rewritten-1), voidPage)
+	if err != nil {
+		return err
+	}
+	for _, m := range pending {
+		isVoid := strings.HasPrefix(m.LastError, "void: ")
+		if !isVoid || !strings.HasPrefix(m.ID, catalog.ChainID(row.Chain)) {
+			continue
+		}
+		if err := a.keepSlot(ctx, segment.SegPrefix+m.ID, m.Class); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepUndeletable keeps the slots that a chain's trim-check has failed to delete on a retry.
+func (a *Auditor) keepUndeletable(ctx context.Context, m catalog.Marker, chain segment.Chain, failure error) error {
+	undeleted, ok := errors.AsType[*lostrows.UndeletedError](failure)
+	if !ok || m.Attempts == 0 {
+		return nil
+	}
+	kept, err := lostrows.ListKept(ctx, a.Catalog, segment.SlotPrefix(chain))
+	if err != nil || len(kept)+len(undeleted.Keys) > maxUndeletable {
+		return err
+	}
+	for _, key := range undeleted.Keys {
+		if err := a.keepSlot(ctx, key, undeleted.Class); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepSlot does nothing at an older format level. The slot's own failure is reported in either case.
+func (a *Auditor) keepSlot(ctx context.Context, key string, class segment.Class) error {
+	slot, err := segment.ParseKey(key)
+	if err != nil {
+		return err
+	}
+	err = lostrows.Keep(ctx, a.Catalog, slot, class)
+	if errors.Is(err, lostrows.ErrNeedsUpgrade) {
+		return nil
+	}
+	return err
+}
+
+func isKeptSlot(m catalog.Marker) bool {
+	_, ok := lostrows.KeptBy(m.Duty, m.ID)
+	return ok
+}
+
+// checkKeptSlot deletes a kept slot once nothing has needed it for one read grace (I4).
+func (a *Auditor) checkKeptSlot(ctx context.Context, m catalog.Marker) error {
+	a.unmeet(m.MarkerRef) // it is polled until the slot is deleted
+	slot, _ := lostrows.KeptBy(m.Duty, m.ID)
+	grace, err := a.readGrace(ctx)
+	if err != nil {
+		return err
+	}
+	need, err := a.needOf(ctx, slot, m.Class)
+	if err != nil {
+		return err
+	}
+	if need != notNeeded {
+		a.ledger.keep(string(catalog.DutyTrimCheck), "kept slots", 1)
+		if err := a.meetNeed(ctx, slot, need); err != nil {
+			return err
+		}
+		return a.leave(ctx, m, grace)
+	}
+	now, err := a.Catalog.Now(ctx)
+	if err != nil {
+		return err
+	}
+	released, ok := releaseTime(m)
+	if !ok {
+		return a.deferFor(ctx, m, grace, releasedPrefix+now.UTC().Format(time.RFC3339Nano))
+	}
+	if left := released.Add(grace).Sub(now); left > 0 {
+		return a.deferFor(ctx, m, min(left, grace), m.LastError)
+	}
+	if err := a.deleteKeptSlot(ctx, slot, m.Class); err != nil {
+		return fmt.Errorf("unreferenced since %s but not deleted: %w", released.Format(time.RFC3339Nano), err)
+	}
+	// After a crash here, the next check deletes the missing object again.
+	return a.Catalog.Resolve(ctx, m.MarkerRef)
+}
+
+// releaseTime reads when a kept slot was first found unreferenced. A failed delete repeats that time.
+// Any other failure overwrites it, which only restarts the grace.
+func releaseTime(m catalog.Marker) (time.Time, bool) {
+	text := strings.TrimPrefix(m.LastError, retries.DeferredPrefix)
+	text, ok := strings.CutPrefix(retries.DeferredPrefix+text, releasedPrefix)
+	text, _, _ = strings.Cut(text, " ")
+	released, err := time.Parse(time.RFC3339Nano, text)
+	return released, ok && err == nil
+}
+
+// slotNeed is what a kept slot waits for.
+type slotNeed int
+
+const (
+	needsOperator slotNeed = iota // or the settler, which retries and reports it
+	needsCursor                   // the chain's trim-check has to record and pass it
+	needsDrain                    // it has refs but no settle marker, because compaction is off
+	notNeeded
+)
+
+func (a *Auditor) needOf(ctx context.Context, slot segment.Key, class segment.Class) (slotNeed, error) {
+	row, err := a.Catalog.Chain(ctx, slot.Chain)
+	if err != nil || row.Trimmed <= slot.ID {
+		return needsCursor, err
+	}
+	pending, err := a.hasMarker(ctx, catalog.DutySettle, catalog.SettleID(slot.Chain, slot.ID))
+	if err != nil || pending {
+		return needsOperator, err
+	}
+	refs, err := a.Catalog.Liveness(ctx, slot.String())
+	if err != nil || len(refs) > 0 {
+		return needsDrain, err
+	}
+	if !row.Closed { // a rebuild closes every chain
+		return notNeeded, nil
+	}
+	lost, err := lostrows.Unaccepted(ctx, a.Catalog, slot.Chain)
+	if err != nil {
+		return needsOperator, err
+	}
+	if len(lost) == 0 {
+		return notNeeded, nil
+	}
+	set, err := a.Classes.Set(string(class))
+	if err != nil {
+		return needsOperator, err
+	}
+	hasLostRows, err := lostrows.MayBeIn(ctx, set, slot.String(), lost)
+	if err != nil || hasLostRows {
+		return needsOperator, err
+	}
+	return notNeeded, nil
+}
+
+func (a *Auditor) meetNeed(ctx context.Context, slot segment.Key, need slotNeed) error {
+	if need == needsCursor {
+		return a.Catalog.Arm(ctx, catalog.DutyTrimCheck, catalog.ChainID(slot.Chain), "", 0)
+	}
+	settler, canDrain := a.Settler.(drainer)
+	if need != needsDrain || !canDrain {
+		return nil
+	}
+	r, err := settler.Drain(ctx, slot.Chain, slot.ID, a.ID+"/"+slot.String()) // not another job's lease
+	a.moved(string(catalog.DutySettle), &r)
+	if err == nil && len(r.Failures) > 0 {
+		return fmt.Errorf("settle stream %q: %w", r.Failures[0].Stream, r.Failures[0].Err)
+	}
+	return err
+}
+
+// deleteKeptSlot advances the witness and checks again, because the chain's head does not show a release.
+func (a *Auditor) deleteKeptSlot(ctx context.Context, slot segment.Key, class segment.Class) error {
+	if err := a.checkWith(ctx, a.witness.Advance); err != nil {
+		return err
+	}
+	need, err := a.needOf(ctx, slot, class)
+	if err != nil {
+		return err
+	}
+	if need != notNeeded {
+		return notCondemned(slot.String())
+	}
+	results, err := a.del.Slots(ctx, class, []string{slot.String()})
+	for _, r := range results {
+		err = cmp.Or(err, r.Err)
+	}
+	if err == nil {
+		a.ledger.count(string(catalog.DutyTrimCheck), "slots deleted", 1)
+	}
+	return err
+}
+
+// deferFor is leave with a reason.
+func (a *Auditor) deferFor(ctx context.Context, m catalog.Marker, pause time.Duration, reason string) error {
+	err := a.Catalog.Postpone(ctx, m.MarkerRef, pause, reason)
+	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// onlyKeptSlots reports whether every failure is that of a kept slot, whose own marker reports it.
+func onlyKeptSlots(failures []settle.Failure) bool {
+	return !slices.ContainsFunc(failures, func(f settle.Failure) bool { return !errors.Is(f.Err, lostrows.ErrKept) })
+}
