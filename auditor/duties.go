@@ -72,7 +72,7 @@ func (a *Auditor) runTrim(ctx context.Context) (int, error) {
 			done++
 		}
 	}
-	return done + a.each(ctx, kept, a.checkKeptSlot), nil
+	return done + a.checkKeptSlots(ctx, kept), nil
 }
 
 func (a *Auditor) trimOne(ctx context.Context, m catalog.Marker) error {

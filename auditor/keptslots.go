@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -86,41 +87,54 @@ func isKeptSlot(m catalog.Marker) bool {
 	return ok
 }
 
+// checkKeptSlots does not count a poll as work, or Once would linger for as long as a slot is kept.
+func (a *Auditor) checkKeptSlots(ctx context.Context, markers []catalog.Marker) int {
+	var worked atomic.Int64
+	a.each(ctx, markers, func(ctx context.Context, m catalog.Marker) error {
+		progress, err := a.checkKeptSlot(ctx, m)
+		if progress && err == nil {
+			worked.Add(1)
+		}
+		return err
+	})
+	return int(worked.Load())
+}
+
 // checkKeptSlot deletes a kept slot once nothing has needed it for one read grace (I4).
-func (a *Auditor) checkKeptSlot(ctx context.Context, m catalog.Marker) error {
+func (a *Auditor) checkKeptSlot(ctx context.Context, m catalog.Marker) (progress bool, _ error) {
 	a.unmeet(m.MarkerRef) // it is polled until the slot is deleted
 	slot, _ := lostrows.KeptBy(m.Duty, m.ID)
 	grace, err := a.readGrace(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	need, err := a.needOf(ctx, slot, m.Class)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if need != notNeeded {
 		a.ledger.keep(string(catalog.DutyTrimCheck), "kept slots", 1)
 		if err := a.meetNeed(ctx, slot, need); err != nil {
-			return err
+			return false, err
 		}
-		return a.leave(ctx, m, grace)
+		return false, a.leave(ctx, m, grace)
 	}
 	now, err := a.Catalog.Now(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	released, ok := releaseTime(m)
 	if !ok {
-		return a.deferFor(ctx, m, grace, releasedPrefix+now.UTC().Format(time.RFC3339Nano))
+		return true, a.deferFor(ctx, m, grace, releasedPrefix+now.UTC().Format(time.RFC3339Nano))
 	}
 	if left := released.Add(grace).Sub(now); left > 0 {
-		return a.deferFor(ctx, m, min(left, grace), m.LastError)
+		return false, a.deferFor(ctx, m, min(left, grace), m.LastError)
 	}
 	if err := a.deleteKeptSlot(ctx, slot, m.Class); err != nil {
-		return fmt.Errorf("unreferenced since %s but not deleted: %w", released.Format(time.RFC3339Nano), err)
+		return false, fmt.Errorf("unreferenced since %s but not deleted: %w", released.Format(time.RFC3339Nano), err)
 	}
 	// After a crash here, the next check deletes the missing object again.
-	return a.Catalog.Resolve(ctx, m.MarkerRef)
+	return true, a.Catalog.Resolve(ctx, m.MarkerRef)
 }
 
 // releaseTime reads when a kept slot was first found unreferenced. A failed delete repeats that time.
@@ -179,6 +193,10 @@ func (a *Auditor) needOf(ctx context.Context, slot segment.Key, class segment.Cl
 
 func (a *Auditor) meetNeed(ctx context.Context, slot segment.Key, need slotNeed) error {
 	if need == needsCursor {
+		row, err := a.Catalog.AdvanceRewritten(ctx, slot.Chain, a.cfg.ConsumerHoldMax)
+		if err != nil || row.Condemned == row.Rewritten {
+			return err
+		}
 		return a.Catalog.Arm(ctx, catalog.DutyTrimCheck, catalog.ChainID(slot.Chain), "", 0)
 	}
 	settler, canDrain := a.Settler.(drainer)

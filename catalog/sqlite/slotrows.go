@@ -1,6 +1,8 @@
 package sqlite
 
 import (
+	"strings"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
 	"github.com/strandline/strandline/internal/storage/lostrows"
@@ -68,6 +70,6 @@ func (t *tx) joinSlots(rows []catalog.SlotRow, end segment.ID) error {
 }
 
 func (t *tx) keptSlots(c segment.Chain) (kept []segment.ID, err error) {
-	err = t.query(column.KeptQuery, column.ScanKept(&kept), column.KeptArgs(c)...)
+	err = t.query(strings.ReplaceAll(column.KeptQuery, "$", "?"), column.ScanKept(&kept), column.KeptArgs(c)...)
 	return kept, err
 }

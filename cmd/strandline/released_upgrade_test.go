@@ -20,7 +20,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// lastOfOlderLevel is the newest release that strandline upgrade excludes.
+// lastOfOlderLevel is a release at whose level most features need strandline upgrade.
 const lastOfOlderLevel = "3d20cae4"
 
 // TestRollingUpgrade replaces two writers of the newest release, while an idempotent producer
@@ -44,7 +44,7 @@ func TestRollingUpgrade(t *testing.T) {
 				u.check("released-writers", current)
 				u.replace(0, syscall.SIGTERM, current)
 				if raisesLevel && engine == "postgres" { // SQLite does not show the release of a process
-					cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "nothing was changed", "0.4.0")
+					cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "nothing was changed", "0.5.0")
 				}
 				u.check("one-upgraded", released)
 				u.replace(1, syscall.SIGTERM, released)

@@ -18,9 +18,9 @@ import (
 // drainDespiteDamage also sweeps, and then replaces the journal's entries with checkpoints.
 func (s *site) drainDespiteDamage() {
 	s.stop()
-	for range 8 {
+	for range 5 {
 		a := must(s.NewAuditor(node.AuditorConfig{Duties: auditor.Config{Concurrency: 1, Sweep: true}, Settle: settle.Config{SettleAge: -1}}))
-		_, err := a.Once(s.ctx, auditor.OnceOptions{})
+		_, err := a.Once(s.ctx, auditor.OnceOptions{Linger: 30 * time.Minute})
 		s.Log(err)
 		time.Sleep(time.Hour)
 	}
