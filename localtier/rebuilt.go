@@ -41,6 +41,12 @@ func (j *quarantineJudge) leftAfterRebuild(ctx context.Context, row catalog.Chai
 		if i := slices.IndexFunc(lost, func(r catalog.SlotRow) bool { return r.First < l.Next && l.Next <= r.Next }); i >= 0 {
 			from = min(end, lost[i].First)
 		}
+		for _, r := range lost {
+			// Its term counts a kept slot's seqs, although their rows were not recovered.
+			if r.ID < row.Trimmed && r.First <= l.Base && l.Base < r.Next {
+				from = min(from, r.First)
+			}
+		}
 		if l.Base = max(l.Base, from); l.Base < l.Next {
 			left = append(left, l)
 		}
@@ -83,13 +89,14 @@ func endedBefore(terms []catalog.TermRow, term segment.Term, id segment.ID) bool
 // lostSlotRows returns the slots that the rebuild could not read. Their First equals Next if
 // it found their rows in other objects.
 func lostSlotRows(ctx context.Context, cat catalog.SlotPager, row catalog.ChainRow) (lost []catalog.SlotRow, err error) {
-	for from := row.Trimmed; ; {
+	for from := segment.ID(1); ; {
 		page, err := cat.Slots(ctx, row.Chain, from, slotPage)
 		if err != nil {
 			return nil, fmt.Errorf("read the slots: %w", err)
 		}
 		for _, r := range page {
-			if r.Void && r.Digest == 0 {
+			mayBeStored := r.ID >= row.Trimmed || r.Bytes > 0 // the cursor passes a corrupt slot, which is kept
+			if r.Void && r.Digest == 0 && mayBeStored {
 				lost = append(lost, r)
 			}
 		}
