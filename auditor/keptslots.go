@@ -112,7 +112,20 @@ func (a *Auditor) checkKeptSlot(ctx context.Context, m catalog.Marker) (progress
 	if err != nil {
 		return false, err
 	}
-	if need != notNeeded {
+	row, err := a.Catalog.Chain(ctx, slot.Chain)
+	if err != nil {
+		return false, err
+	}
+	if need == notNeeded && row.Condemned <= slot.ID {
+		// Its chain's grace has yet to begin, so it becomes an ordinary slot again.
+		return true, a.Catalog.Resolve(ctx, m.MarkerRef)
+	}
+	if row.Condemned <= slot.ID {
+		if err := a.resumeChain(ctx, slot.Chain); err != nil {
+			return false, err
+		}
+	}
+	if need != notNeeded || row.Trimmed <= slot.ID {
 		a.ledger.keep(string(catalog.DutyTrimCheck), "kept slots", 1)
 		if err := a.meetNeed(ctx, slot, need); err != nil {
 			return false, err
@@ -152,15 +165,14 @@ type slotNeed int
 
 const (
 	needsOperator slotNeed = iota // or the settler, which retries and reports it
-	needsCursor                   // the chain's trim-check has to record and pass it
 	needsDrain                    // it has refs but no settle marker, because compaction is off
 	notNeeded
 )
 
 func (a *Auditor) needOf(ctx context.Context, slot segment.Key, class segment.Class) (slotNeed, error) {
 	row, err := a.Catalog.Chain(ctx, slot.Chain)
-	if err != nil || row.Trimmed <= slot.ID {
-		return needsCursor, err
+	if err != nil {
+		return needsOperator, err
 	}
 	pending, err := a.hasMarker(ctx, catalog.DutySettle, catalog.SettleID(slot.Chain, slot.ID))
 	if err != nil || pending {
@@ -191,14 +203,16 @@ func (a *Auditor) needOf(ctx context.Context, slot segment.Key, class segment.Cl
 	return notNeeded, nil
 }
 
-func (a *Auditor) meetNeed(ctx context.Context, slot segment.Key, need slotNeed) error {
-	if need == needsCursor {
-		row, err := a.Catalog.AdvanceRewritten(ctx, slot.Chain, a.cfg.ConsumerHoldMax)
-		if err != nil || row.Condemned == row.Rewritten {
-			return err
-		}
-		return a.Catalog.Arm(ctx, catalog.DutyTrimCheck, catalog.ChainID(slot.Chain), "", 0)
+// resumeChain schedules the chain's trim-check if its cursors can now advance.
+func (a *Auditor) resumeChain(ctx context.Context, c segment.Chain) error {
+	row, err := a.Catalog.AdvanceRewritten(ctx, c, a.cfg.ConsumerHoldMax)
+	if err != nil || row.Condemned == row.Rewritten {
+		return err
 	}
+	return a.Catalog.Arm(ctx, catalog.DutyTrimCheck, catalog.ChainID(c), "", 0)
+}
+
+func (a *Auditor) meetNeed(ctx context.Context, slot segment.Key, need slotNeed) error {
 	settler, canDrain := a.Settler.(drainer)
 	if need != needsDrain || !canDrain {
 		return nil

@@ -239,11 +239,11 @@ func (r *run) addVoid(c *chain, o *object) {
 // a seal time that is not known is taken from a later slot.
 func (c *chain) deletedSlots(now time.Time, mayHaveHoles bool) (rows []catalog.SlotRow) {
 	next, last := c.row.WatermarkSeq+1, c.row.Trimmed-1
-	for c.staysParked(last) { // keptPage has those rows
+	for c.hasVoidRow(last) { // keptPage has those rows
 		last--
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.oldSlots)) {
-		if c.staysParked(id) {
+		if c.hasVoidRow(id) {
 			continue
 		}
 		if s := c.oldSlots[id]; id > c.row.WatermarkSegment && id <= last && s.Next >= next && s.Next <= c.start.next {

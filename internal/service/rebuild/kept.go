@@ -38,9 +38,33 @@ func (c *chain) neverCompacted(o *object, pieces []*piece) bool {
 // staysParked reports whether a void slot was kept for accept-loss, and is still stored.
 func (c *chain) staysParked(id segment.ID) bool { return c.kept[id].Parked && c.slots[id] != nil }
 
+// isLostKept reports whether a kept slot before the history is unreadable, and rows in its range are lost.
+func (c *chain) isLostKept(id segment.ID) bool {
+	kept, ok := c.kept[id]
+	readable := c.slots[id] != nil && c.slots[id].slot != nil
+	if !ok || kept.Parked || readable || id >= c.row.Trimmed {
+		return false
+	}
+	return slices.ContainsFunc(c.lost, func(in interval) bool { return in.first < kept.Next && kept.First < in.next })
+}
+
+// lostKeptSlots returns their rows as those of unreadable slots, so that a writer's copy can be salvaged.
+func (c *chain) lostKeptSlots() (rows []catalog.LoadSlot) {
+	for _, id := range slices.Sorted(maps.Keys(c.kept)) {
+		if c.isLostKept(id) {
+			row := c.kept[id].SlotRow
+			row.Void, row.Digest = true, 0
+			rows = append(rows, catalog.LoadSlot{SlotRow: row})
+		}
+	}
+	return rows
+}
+
+func (c *chain) hasVoidRow(id segment.ID) bool { return c.staysParked(id) || c.isLostKept(id) }
+
 // keptPage keeps the stored slots that were kept before, or that have rows which were not recovered.
 func (r *run) keptPage(c *chain) *catalog.LoadPage {
-	page := &catalog.LoadPage{}
+	page := &catalog.LoadPage{Slots: c.lostKeptSlots()}
 	checks := catalog.LoadMarkers{Duty: catalog.DutyTrimCheck, Delay: r.readGrace()}
 	parked := catalog.LoadMarkers{Duty: catalog.DutySettle, Reason: parkedReason}
 	for _, id := range slices.Sorted(maps.Keys(c.slots)) {
@@ -55,7 +79,7 @@ func (r *run) keptPage(c *chain) *catalog.LoadPage {
 			parked.Markers = append(parked.Markers, catalog.Armed{ID: catalog.SettleID(c.Chain, id), Class: c.top.Class})
 		}
 	}
-	if len(checks.Markers) == 0 || formatlevel.Of(r.state) < formatlevel.Release06 {
+	if len(checks.Markers)+len(page.Slots) == 0 || formatlevel.Of(r.state) < formatlevel.Release06 {
 		return nil
 	}
 	page.Markers = []catalog.LoadMarkers{checks, parked}

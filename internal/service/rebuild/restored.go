@@ -68,6 +68,11 @@ func (o *object) lostPieces() (found []*piece) {
 }
 
 func (r *run) saveLostSlots(c *chain) (err error) {
+	for _, s := range c.lostKeptSlots() {
+		if hole := (savedHole{From: s.ID, To: s.ID, First: s.First, Next: s.Next, UUID: s.UUID}); !slices.Contains(c.lostSlots.Holes, hole) {
+			c.lostSlots.Holes = append(c.lostSlots.Holes, hole)
+		}
+	}
 	if len(c.lostSlots.Holes) > 0 {
 		r.state[lostSlotsKey(c)], err = json.Marshal(&c.lostSlots)
 	}

@@ -3,7 +3,7 @@
 //
 // A kept slot is one that cannot be compacted or deleted. It has a trim-check of its own, whose ID is
 // the slot's key. While that marker exists, the slot keeps its object, refs, row and settle marker,
-// and the chain's trim-check skips it. Keeping a slot deletes nothing, so a wrong diagnosis is harmless.
+// and the chain's trim-check skips it. The object stays as it is, in case the diagnosis was wrong.
 //
 // A slot also stays while it may hold rows that a rebuild did not find.
 package lostrows
