@@ -40,6 +40,7 @@ type run struct {
 	copier *logcopy.Copier // nil unless records are copied
 
 	checkpoints checkpoints
+	uncompared  int64 // the offsets that Verify found in only one cluster's range
 
 	defaults    configs           // the target's, or nil if they are unknown
 	unsupported map[setting]error // the target's verdicts so far

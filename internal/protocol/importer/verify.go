@@ -31,7 +31,11 @@ func Verify(ctx context.Context, o Options) error {
 	case topics == 0:
 		return errors.New("the target has no topic that was imported from this source; check --from and --to, and that their users may describe the topics")
 	}
-	r.report(Done, "", fmt.Sprintf("Compared %s with the source, and found no difference.", printable.Count(topics, "topic")))
+	summary := fmt.Sprintf("Compared %s with the source, and found no difference.", printable.Count(topics, "topic"))
+	if r.uncompared > 0 {
+		summary += fmt.Sprintf(" That leaves out %s; see the warnings.", printable.Count(r.uncompared, "offset"))
+	}
+	r.report(Done, "", summary)
 	return nil
 }
 
@@ -171,6 +175,7 @@ type Comparison struct {
 }
 
 func (r *run) warnOfUncompared(name string, offsets int64, which string) {
+	r.uncompared += offsets
 	if offsets > 0 {
 		r.report(Warning, name, fmt.Sprintf("could not compare %s that %s", printable.Count(offsets, "offset"), which))
 	}
