@@ -173,7 +173,7 @@ func TestRequestsShareTheCheckOfAClaim(t *testing.T) {
 		b.kill()
 		a.auto.halt(n.Context())
 		a.distance.Store(&distance{catalog: time.Second})
-		time.Sleep(assign.Trust)
+		time.Sleep(3 * assign.Trust)
 		a.claimChecks.Store(0)
 		var reads sync.WaitGroup
 		for range 100 {

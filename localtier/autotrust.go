@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier/internal/lease"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 )
 
 // trust says whether a writer may rely on its claims without asking the catalog.
@@ -108,9 +107,9 @@ type claimChecks struct {
 }
 
 // recheckClaim returns nil once a check that began after the call has succeeded.
-func (a *autoShard) recheckClaim(ctx context.Context) error {
+func (a *assigner) recheckClaim(ctx context.Context, s *autoShard) error {
 	wakeup.Yield(ctx)
-	c := &a.checks
+	c := &s.checks
 	earlier := c.begun.Load()
 	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
 	defer cancel()
@@ -125,7 +124,10 @@ func (a *autoShard) recheckClaim(ctx context.Context) error {
 		return nil
 	}
 	number := c.begun.Add(1)
-	if _, err := a.checkClaim(ctx); err != nil {
+	if _, err := s.checkClaim(ctx); err != nil {
+		return err
+	}
+	if err := a.limits.heartbeats.CompareIfOverdue(ctx); err != nil {
 		return err
 	}
 	c.passed = number
@@ -140,9 +142,7 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 	}
 	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
 	if preemptible && !a.trust.covers(s.auto) && !a.awaitTrust(ctx, s.auto) {
-		if err = s.auto.recheckClaim(ctx); err == nil {
-			err = timeout.Do(ctx, a.catalogLimit(), a.limits.heartbeats.CompareIfOverdue)
-		}
+		err = a.recheckClaim(ctx, s.auto)
 	}
 	if errors.Is(s.stoppedBy(), ErrFenced) {
 		return nil, nil

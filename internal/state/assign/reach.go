@@ -76,7 +76,8 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 	unreached, known := map[string]string{}, p.targets
 	p.targets = map[string]*target{}
 	now := time.Now()
-	interrupted := now.Sub(p.updatedAt) > watchGap
+	ownSlack := v.slackOf(self)
+	interrupted := now.Sub(p.updatedAt) > watchGap+ownSlack
 	p.updatedAt = now
 	for i, m := range v.Members {
 		watched := v.watches(m)
@@ -90,7 +91,8 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 		}
 		p.targets[m.ID], t.listening = t, t.listening || m.Stable
 		t.listen(m, now, interrupted)
-		m.late, m.down = watched && now.Sub(t.silentSince) >= lateAfter+m.Slack, watched && t.down(now, m.Slack)
+		slack := max(ownSlack, m.Slack)
+		m.late, m.down = watched && now.Sub(t.silentSince) >= lateAfter+slack, watched && t.down(now, slack)
 		v.Members[i] = m
 		if t.due(fresh, m.late) {
 			p.start(ctx, m, t)

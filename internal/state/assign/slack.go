@@ -48,6 +48,15 @@ func (p *Pace) Note(m Member, took time.Duration, failed bool, delays latency.De
 // Overdue reports whether other processes and status should stop relying on the member.
 func (m Member) Overdue() bool { return m.Age > OverdueAfter+m.Slack }
 
+func (v *View) slackOf(id string) time.Duration {
+	for _, m := range v.Members {
+		if m.ID == id {
+			return m.Slack
+		}
+	}
+	return 0
+}
+
 // NoteDelays records this member's own slack and delays. Call it before Observe.
 func (p *Planner) NoteDelays(slack time.Duration, delays latency.Delays) {
 	p.slack, p.bucketSlack = slack, delays.ForBucket(0)
