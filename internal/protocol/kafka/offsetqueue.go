@@ -94,7 +94,7 @@ func withOffsets[T any](ctx context.Context, c *call, work func(context.Context,
 	deadline, _ := ctx.Deadline()
 	session, stack := conn.session(), conn.server.stack
 	if !conn.offsets.run(stack.Broker.Delays(), func() {
-		ctx, cancel := context.WithDeadline(conn.open, deadline)
+		ctx, cancel := context.WithDeadline(conn.open, deadline.Add(stack.Broker.Delays().ForBoth(0)))
 		defer cancel()
 		conn.guard(func() {
 			out, err = work(ctx, offsetSession{conn.offsets.client.Session(stack.Groups.For(session)), stack.Topics.For(session)})
