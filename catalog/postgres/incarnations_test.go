@@ -26,3 +26,19 @@ func TestIncarnationsCountRestoresAndRestarts(t *testing.T) {
 	}
 	after("a restart", s.Restart(ctx), 3)
 }
+
+func TestIncarnationsCountRestoresIntoASlowDatabase(t *testing.T) {
+	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
+	d := openWith(t, Options{DSN: dsn})
+	afterARead := func() int64 {
+		d.reached.watchesTables(true)
+		must(d.Streams(ctx, "", 1))
+		return d.Incarnations()
+	}
+	before := afterARead()
+	wantSame(t, "incarnations without a restore", afterARead(), before)
+	run(t, dsn, "CREATE TABLE saved AS TABLE settings; TRUNCATE settings; INSERT INTO settings TABLE saved")
+	wantSame(t, "incarnations after restoring the rows", afterARead(), before+1)
+	run(t, dsn, "DROP TABLE settings; ALTER TABLE saved RENAME TO settings")
+	wantSame(t, "incarnations after restoring the table", afterARead(), before+2)
+}

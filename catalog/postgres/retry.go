@@ -154,6 +154,9 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) (err
 		}
 	}
 	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
+	if begin == beginRead && d.reached.watchesTables(d.dialer.slow()) {
+		t.watcher = &d.reached
+	}
 	t.patience = d.ended.patience()
 	if d.dialer.extend(0, 2*statementTrips) >= abandonedAfter {
 		t.patience = max(t.patience, patienceSlow) // its pauses between statements could pass for a dead client's

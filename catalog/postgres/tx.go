@@ -40,6 +40,7 @@ type tx struct {
 	// clockless: the operation does not use now. If it is a single query, nothing else is sent.
 	clockless bool
 	patience  patience
+	watcher   *incarnations // nil unless the read must look for a restore
 
 	// These are for DB.confirm.
 	seen   standby.Observation
@@ -147,6 +148,9 @@ func (t *tx) flush() error {
 	t.readClock(&b)
 	if b.Len() == 0 {
 		return nil
+	}
+	if t.watcher != nil {
+		t.watcher.checkTables(t.c, &b)
 	}
 	if t.hook != nil && t.hook.split {
 		return t.apart(&b)

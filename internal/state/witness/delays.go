@@ -8,7 +8,7 @@ import (
 )
 
 // trustTime is trustFor, unless the catalog is so slow that every read would wait for two scans.
-// WatchIncarnations still reveals a restart, a failover or a new database before the next read.
+// WatchIncarnations then reveals a restart, a failover or a restore before the next read returns.
 func (g *Guard) trustTime() time.Duration { return g.delays().ForCatalog(trustFor) }
 
 // delays returns what extends the guard's time limits. It makes no request.

@@ -222,9 +222,9 @@ func (g *Guard) admitAll(ctx context.Context, needsRows bool, reads []subject) e
 
 // timed makes a catalog call and notes whether the catalog was interrupted.
 func (g *Guard) timed(call func() error) error {
-	start := time.Now()
+	start, limit := time.Now(), g.trustTime()
 	err := call()
-	paused := time.Since(start) > g.trustTime()
+	paused := time.Since(start) > limit
 	unreachable := errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, context.Canceled)
 	if paused || unreachable {
 		g.interrupted.Store(true)
