@@ -126,6 +126,7 @@ func TestARebuildKeepsHeldRows(t *testing.T) {
 		o := a.opts
 		o.Catalog = rebuiltChains{f.cat}
 		reviewHeld(f.Context(), o)
+		time.Sleep(asideEvery)
 		f.reviewAt(a, stranded.HoldFor, stranded.HoldFor)
 		f.expectReported(a, true)
 	})

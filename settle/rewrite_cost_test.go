@@ -2,6 +2,7 @@ package settle
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
@@ -266,7 +267,12 @@ func TestStuckPacksHoldUpNobody(t *testing.T) {
 		m := x.debts(catalog.DutyPackMerge)[0]
 		rep, err := s.RunMarker(t.Context(), m, "settler-1")
 		must(t, err)
-		if len(rep.Failures) != 1 || rep.Failures[0].Stream != "bad" {
+		want := 1
+		if m.LastError != "" {
+			want = len(stuck) // a retry names each damaged source
+		}
+		othersFail := slices.ContainsFunc(rep.Failures, func(f Failure) bool { return f.Stream != "bad" })
+		if len(rep.Failures) != want || othersFail {
 			t.Fatalf("report %+v", rep)
 		}
 		must(t, x.db.Postpone(t.Context(), m.MarkerRef, 0, rep.Failures[0].Err.Error()))

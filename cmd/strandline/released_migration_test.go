@@ -105,9 +105,9 @@ func (d *dataSet) recoverMigration(t *testing.T) {
 // checkLevel05 requires the format level and the schema version of release 0.5.0.
 func (d *dataSet) checkLevel05(t *testing.T) {
 	t.Helper()
-	driver, name, query, want := "sqlite", filepath.Join(d.dir, "catalog.db"), "PRAGMA user_version", 4004
+	driver, name, query, want := "sqlite", filepath.Join(d.dir, "catalog.db"), "PRAGMA user_version", 3004
 	if d.engine == "postgres" {
-		driver, name, query, want = "pgx", d.catalog, "SELECT max(version_id) FROM strandline.goose_db_version", 1004
+		driver, name, query, want = "pgx", d.catalog, "SELECT max(version_id) FROM strandline.goose_db_version", 1003
 	}
 	db, err := sql.Open(driver, name)
 	stopOnError(t, err)
@@ -116,8 +116,8 @@ func (d *dataSet) checkLevel05(t *testing.T) {
 	if version != want {
 		t.Errorf("schema version %d, want %d", version, want)
 	}
-	if level := d.formatLevel(t); level != formatlevel.Release06 {
-		t.Errorf("format level %d, want %d", level, formatlevel.Release06)
+	if level := d.formatLevel(t); level != formatlevel.Release05 {
+		t.Errorf("format level %d, want %d", level, formatlevel.Release05)
 	}
 }
 

@@ -26,7 +26,7 @@ const lastOfOlderLevel = "3d20cae4"
 // TestRollingUpgrade replaces two writers of the newest release, while an idempotent producer
 // and a group stay connected. Each version takes a shard from the other, forwards requests to it,
 // and compacts and reads its rows. On PostgreSQL, appends are mirrored.
-// It does the same from lastOfOlderLevel, and then raises the format level.
+// It does the same from lastOfOlderLevel. Both runs end by raising the format level.
 func TestRollingUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a released binary")
@@ -39,11 +39,10 @@ func TestRollingUpgrade(t *testing.T) {
 		for _, engine := range []string{"sqlite", "postgres"} {
 			t.Run(release+"/"+engine, func(t *testing.T) {
 				t.Parallel()
-				raisesLevel := release == lastOfOlderLevel
 				u := startUpgrade(t, engine, released)
 				u.check("released-writers", current)
 				u.replace(0, syscall.SIGTERM, current)
-				if raisesLevel && engine == "postgres" { // SQLite does not show the release of a process
+				if engine == "postgres" { // SQLite does not show the release of a process
 					cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "nothing was changed", "0.5.0")
 				}
 				u.check("one-upgraded", released)
@@ -52,11 +51,10 @@ func TestRollingUpgrade(t *testing.T) {
 				u.replace(1, syscall.SIGKILL, current)
 				u.check("both-upgraded", released)
 				u.finish(released, current)
-				if raisesLevel {
-					u.exclude(released)
-				} else {
+				if release != lastOfOlderLevel {
 					u.downgrade(released)
 				}
+				u.exclude(released)
 			})
 		}
 	}
@@ -222,10 +220,8 @@ func (u *upgrade) exclude(released string) {
 	wantRefused("rebuild", "--dry-run")
 }
 
-// downgrade requires that a release of the same format level can still open the catalog and rebuild it,
-// even after strandline upgrade.
+// downgrade requires that the release can still open the catalog and rebuild it before strandline upgrade.
 func (u *upgrade) downgrade(released string) {
-	cli(u.t, "", u.args("upgrade", "--yes")...).want(u.t, exitOK)
 	runProgram(u.t, released, u.args("status")...)
 	u.useEmptyCatalog(u.t)
 	runProgram(u.t, released, u.args("rebuild", "--yes", "--assume-stopped")...)

@@ -15,11 +15,20 @@ import (
 	"github.com/strandline/strandline/internal/state/packing"
 )
 
-const upgradeEffects = `The upgrade has these effects:
-  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.
-  - Features that need the newest format level become available, such as catalog-failover lossless.
-  - Versions up to 0.5.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.
-`
+// upgradeEffects leaves out what the deployment already has.
+func upgradeEffects(level formatlevel.Level, keepsCompression bool) string {
+	text := "The upgrade has these effects:\n"
+	if !keepsCompression {
+		text += "  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.\n"
+	}
+	if level < formatlevel.Release05 {
+		text += "  - Features that need a newer format level become available, such as catalog-failover lossless.\n"
+	}
+	if level < formatlevel.Release06 {
+		text += "  - A damaged slot no longer delays the deletion of later ones.\n"
+	}
+	return text + "  - Versions up to 0.5.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
+}
 
 // upgradeReport is what upgrade prints with --json.
 type upgradeReport struct {
@@ -73,7 +82,7 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ e
 		// Nothing is left to confirm, but an interrupted run may not have recorded the level in the bucket.
 		return false, formatlevel.Upgrade(ctx, t.Catalog)
 	}
-	fmt.Fprint(a.err, upgradeEffects)
+	fmt.Fprint(a.err, upgradeEffects(level, stage == packing.Done))
 	if !yes && !a.confirmed(ctx, "Upgrade the deployment?") {
 		return false, usage("nothing was changed: pass --yes to confirm")
 	}
