@@ -63,16 +63,20 @@ type Event struct {
 	Progress *Progress `json:"progress,omitempty"`
 	// Comparison is set for Compared.
 	Comparison *Comparison `json:"comparison,omitempty"`
+	// FailedTopics is set for CaughtUp and Progressed. These topics are not being copied.
+	FailedTopics []string `json:"failed_topics,omitempty"`
 }
 
 // maxWarnings bounds the memory for recognising repeated warnings.
 const maxWarnings = 20_000
 
+type warningKey struct{ topic, message string }
+
 // reporter passes on one event at a time, and each warning once.
 type reporter struct {
 	mu     sync.Mutex
 	handle func(Event)
-	warned map[Event]bool
+	warned map[warningKey]bool
 }
 
 func (r *reporter) report(kind EventKind, topic, message string) {
@@ -82,14 +86,15 @@ func (r *reporter) report(kind EventKind, topic, message string) {
 func (r *reporter) send(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.warned[e] {
-		return
-	}
 	if e.Kind == Warning {
-		if r.warned == nil || len(r.warned) == maxWarnings {
-			r.warned = map[Event]bool{}
+		key := warningKey{e.Topic, e.Message}
+		if r.warned[key] {
+			return
 		}
-		r.warned[e] = true
+		if r.warned == nil || len(r.warned) == maxWarnings {
+			r.warned = map[warningKey]bool{}
+		}
+		r.warned[key] = true
 	}
 	r.handle(e)
 }

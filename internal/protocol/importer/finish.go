@@ -125,7 +125,7 @@ func (r *run) switchOver(ctx context.Context) error {
 // copyRest copies and verifies up to the snapshot's ends, and counts the verified records.
 func (r *run) copyRest(ctx context.Context, idle snapshot, verified map[string]int64) problems {
 	r.report(Checking, "", "Copying the rest and verifying it.")
-	defer r.reportProgress(ctx, "")()
+	defer r.reportProgress(ctx, nil)()
 	var mu sync.Mutex
 	var copying, watching sync.WaitGroup
 	found, cancels := problems{}, map[string]context.CancelCauseFunc{}
@@ -193,7 +193,7 @@ func (r *run) checkBounds(ctx context.Context, idle snapshot) problems {
 func missedRecords(commits []commit, sourceStarts, targetStarts []int64) (ranges []string) {
 	for _, c := range commits {
 		if next, start := max(c.offset, sourceStarts[c.partition]), targetStarts[c.partition]; next < start {
-			ranges = append(ranges, fmt.Sprintf("offsets %d to %d of partition %d", next, start-1, c.partition))
+			ranges = append(ranges, fmt.Sprintf("%s of partition %d", logcopy.OffsetsText(next, start-1), c.partition))
 		}
 	}
 	return ranges
@@ -218,6 +218,7 @@ func (r *run) openTopics(ctx context.Context, idle snapshot, verified map[string
 			r.fail(name, fmt.Errorf("%w; run this again before you start its clients in either cluster", err))
 			continue
 		}
+		r.warnOfUncompared(name, coverage[name].DeletedInTarget, removedFromTarget)
 		r.finished[name] = r.copying[name]
 		r.drop(name, Finished, fmt.Sprintf("finished and open for writing; verified %s, and copied the offsets of %s. %s",
 			printable.Count(verified[name], "record"), printable.Count(len(groupsOf(name, idle.commits)), "group"), coverageText(coverage[name])))
@@ -225,11 +226,19 @@ func (r *run) openTopics(ctx context.Context, idle snapshot, verified map[string
 }
 
 func coverageText(c logcopy.Coverage) string {
-	if c.CheckedEarlier == 0 {
-		return fmt.Sprintf("Compared the whole topic (%s) with the source.", printable.Count(c.Compared, "offset"))
+	compared := printable.Count(c.Compared, "offset")
+	if c.CheckedEarlier == 0 && c.DeletedInTarget == 0 {
+		return fmt.Sprintf("Compared the whole topic (%s) with the source.", compared)
 	}
-	return fmt.Sprintf("Compared the last %s with the source; any holes in the %s were checked during the copy.",
-		printable.Count(c.Compared, "offset"), printable.Count(c.CheckedEarlier, "earlier offset"))
+	text := fmt.Sprintf("Compared %s with the source.", compared)
+	if c.CheckedEarlier > 0 {
+		text = fmt.Sprintf("The copy has %s in all. The verified records are only those of the last %s; the import had already copied the %s and checked any holes there. To compare every record, use --verify.",
+			printable.Count(c.Compared+c.CheckedEarlier, "offset"), compared, printable.Count(c.CheckedEarlier, "earlier offset"))
+	}
+	if c.DeletedInTarget > 0 {
+		text += fmt.Sprintf(" The target has deleted %s that the source still has.", printable.Count(c.DeletedInTarget, "offset"))
+	}
+	return text
 }
 
 // comparedMuch reports whether a checkpoint is worth its delay, in case a later step fails.

@@ -58,7 +58,7 @@ func (r *run) follow(ctx context.Context) (err error) {
 	if err := r.copyACLs(ctx); err != nil {
 		return err
 	}
-	defer r.reportProgress(ctx, "Caught up, and following the source. To switch, stop the topics' producers and consumers, then run this command with --finish.")()
+	defer r.reportProgress(ctx, caughtUpText)()
 	for took := time.Duration(0); r.hasWork(); {
 		if err := wakeup.Wait(ctx, min(max(refreshPauseFactor*took, minRefreshTicks*r.Tick), maxRefreshTicks*r.Tick)); err != nil {
 			return err
@@ -73,6 +73,14 @@ func (r *run) follow(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+func caughtUpText(failed []string) string {
+	if len(failed) == 0 {
+		return "Caught up, and following the source. To switch, stop the topics' producers and consumers, then run this command with --finish."
+	}
+	return failedText(failed) + " Keep the failed topics' producers and consumers running on the source, fix the errors above, and restart the import." +
+		" Caught up with the other topics only; to switch just those, name them with --finish."
 }
 
 func (r *run) hasWork() bool {
@@ -94,13 +102,18 @@ func (r *run) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var unstarted []string
 	for _, name := range sortedKeys(found) {
+		if r.copying[name] == nil && found[name] != nil {
+			unstarted = append(unstarted, name)
+		}
 		canContinue := r.copying[name] != nil && !errors.Is(found[name], errConflict)
 		if canContinue || Temporary(found[name]) {
 			r.report(Warning, name, "retrying: "+found[name].Error())
 			delete(found, name)
 		}
 	}
+	r.failures.setUnstarted(unstarted)
 	return r.failAll(ctx, found)
 }
 

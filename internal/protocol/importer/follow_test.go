@@ -1,10 +1,12 @@
 package importer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -123,4 +125,26 @@ func TestTheTargetDecidesWhatIsSupported(t *testing.T) {
 		t.Errorf("got the problems %v and the changes %v", p.problems, p.topics["t99"].changes)
 	}
 	m.want(Warning, "t99", "vendor.tier")
+}
+
+func TestCatchingUpNamesTheFailedTopics(t *testing.T) {
+	m := newMigration(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	m.from.create("good", "gone", "used")
+	m.to.create("used")
+	o := when(m.options(), "failed: used. Keep", func() { must(m.from.Admin.DeleteTopic(ctx, "gone")) })
+	o = when(o, "failed: gone, used. Keep", cancel)
+	report := o.Report
+	o.Report = func(e Event) {
+		omitted := (e.Kind == CaughtUp || e.Kind == Progressed) && !slices.Contains(e.FailedTopics, "used")
+		if omitted || e.Progress != nil && e.Progress.CaughtUp {
+			t.Errorf("%+v hides the failed topic", e)
+		}
+		report(e)
+	}
+	if Follow(ctx, o) == nil || m.reported(CaughtUp, "", "stop the topics'") {
+		t.Error("the import succeeded, or advised switching all topics")
+	}
+	m.want(CaughtUp, "", "gone, used")
 }

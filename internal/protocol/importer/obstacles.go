@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/importwire"
+	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -142,7 +143,7 @@ func (t *topicPair) checkContinues(partition int, start, copied, end int64) erro
 	case copied > end:
 		return fmt.Errorf("partition %d ends at offset %d in the source, but its copy ends at %d; if that persists, the source was truncated, so %s", partition, end, copied, restartAdvice)
 	case 0 < copied && copied < start && !t.purged():
-		return fmt.Errorf("offsets %d to %d of partition %d expired or were deleted before they were copied; %s", copied, start-1, partition, restartAdvice)
+		return fmt.Errorf("the records at %s of partition %d expired or were deleted before they were copied; %s", logcopy.OffsetsText(copied, start-1), partition, restartAdvice)
 	}
 	return nil
 }

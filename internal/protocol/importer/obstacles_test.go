@@ -31,11 +31,11 @@ func TestDryRunReportsEveryObstacleOfATopic(t *testing.T) {
 	if err == nil || Temporary(err) || len(preview.Topics) != 1 || len(preview.Topics[0].Groups) != 1 {
 		t.Errorf("got %+v, %v", preview, err)
 	}
-	for _, part := range []string{"2 partitions", "other records", "--set bad:compression.type=", "--reset bad:typo"} {
+	for _, part := range []string{"2 partitions", "other records", "--reset bad:compression.type", "--reset bad:typo"} {
 		m.want(Failed, "bad", part)
 	}
-	m.want(Failed, "expired", "--set expired:retention.ms=")
-	m.want(Failed, "expired", "offsets 1 to 1")
+	m.want(Failed, "expired", "remove your --set")
+	m.want(Failed, "expired", "offset 1 of")
 	m.want(Warning, "good", "16 MiB")
 	m.to.wantPhase("", "bad", "good")
 }

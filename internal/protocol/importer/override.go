@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -101,4 +102,43 @@ func (r *run) applyOverrides(t *topicPair) {
 	if compactsMore || expiresMore {
 		r.report(Warning, t.name, "with the overridden cleanup.policy, the target can delete records that the source keeps, and the verification accepts that; change the policy after --finish if you can")
 	}
+}
+
+// sets reports whether a --set option names a config of a topic.
+func (o Overrides) sets(topic, name string) bool {
+	return slices.ContainsFunc(o.of(topic), func(s setting) bool { return s.name == name && !s.reset })
+}
+
+// warnOfLateOverrides is for a finished topic. If this run was copying it, the overrides were applied.
+func (r *run) warnOfLateOverrides(name string) {
+	if r.copying[name] == nil && len(r.Overrides.of(name)) > 0 {
+		r.report(Warning, name, "--set and --reset are ignored, because its import is already finished; change its configs with strandline topics alter")
+	}
+}
+
+// warnOfUnusedResets finds misspelled names, which the target never gets to validate.
+func (r *run) warnOfUnusedResets(ctx context.Context, inSource []string) {
+	if len(r.Topics) > 0 {
+		inSource = r.Topics
+	}
+	for _, scope := range sortedKeys(r.Overrides.byTopic) {
+		topics := inSource
+		if scope != "" {
+			topics = []string{scope}
+		}
+		for _, s := range r.Overrides.byTopic[scope] {
+			if s.reset && !r.Overrides.sets(scope, s.name) && !r.source.mayHaveConfig(ctx, topics, s.name) {
+				r.report(Warning, scope, fmt.Sprintf("--reset %s has no effect, because no topic that it applies to sets that config in the source; check its spelling", s.name))
+			}
+		}
+	}
+}
+
+func (c *cluster) mayHaveConfig(ctx context.Context, topics []string, name string) bool {
+	for _, found := range c.configs(ctx, topics, name) {
+		if _, listed := found.value[name]; listed || found.err != nil {
+			return true
+		}
+	}
+	return false
 }

@@ -150,6 +150,7 @@ func (r *run) dropIfEnded(t *topicPair, now importState) bool {
 	sameSource := now.Source == t.sourceID
 	switch {
 	case sameSource && now.Phase == importwire.Finished:
+		r.warnOfLateOverrides(t.name)
 		r.finished[t.name] = t
 		r.drop(t.name, Dropped, "its import is already finished")
 	case sameSource && now.Phase == importwire.Abandoned:

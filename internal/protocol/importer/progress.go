@@ -2,11 +2,13 @@ package importer
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
 )
@@ -107,29 +109,33 @@ func (r *run) warnOfWaiting(topics []logcopy.Progress) {
 	}
 }
 
-// reportProgress reports at every tick until it is stopped. It sends caughtUp, if that is not empty,
-// once and then again after partitions were added.
-func (r *run) reportProgress(ctx context.Context, caughtUp string) (stop func()) {
+// reportProgress reports at every tick until it is stopped. Unless caughtUp is nil, it sends that text
+// once, and again after partitions were added or the failed topics changed.
+func (r *run) reportProgress(ctx context.Context, caughtUp func(failed []string) string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		var m meter
 		announced := 0 // partitions
+		var announcedFailed []string
 		wakeup.Poll{Every: r.Tick}.Repeat(ctx, func() {
 			topics := r.copier.Progress()
 			r.warnOfWaiting(topics)
 			p := m.add(newSample(time.Now(), topics))
 			announced = min(announced, p.Partitions)
-			announce := p.CaughtUp && p.Partitions > announced && caughtUp != ""
+			failed := r.failures.names()
+			changed := p.Partitions > announced || !slices.Equal(failed, announcedFailed)
+			announce := p.CaughtUp && p.Topics > 0 && changed && caughtUp != nil
+			p.CaughtUp = p.CaughtUp && len(failed) == 0
 			if announce { // Finish may follow at once
 				r.saveCheckpoints(ctx)
 			}
 			if p.Topics > 0 {
-				r.send(Event{Kind: Progressed, Progress: &p})
+				r.send(Event{Kind: Progressed, Message: failedText(failed), Progress: &p, FailedTopics: failed})
 			}
 			if announce {
-				announced = p.Partitions
-				r.report(CaughtUp, "", caughtUp)
+				announced, announcedFailed = p.Partitions, failed
+				r.send(Event{Kind: CaughtUp, Message: caughtUp(failed), FailedTopics: failed})
 			}
 		})
 	})
@@ -137,4 +143,11 @@ func (r *run) reportProgress(ctx context.Context, caughtUp string) (stop func())
 		cancel()
 		running.Wait()
 	}
+}
+
+func failedText(failed []string) string {
+	if len(failed) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s failed: %s.", printable.Count(len(failed), "topic"), someOf(failed))
 }

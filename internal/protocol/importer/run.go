@@ -31,7 +31,7 @@ type Options struct {
 	Tick time.Duration
 }
 
-// run is the state of one command. Only its reporter, copier and checkpoints are shared between goroutines.
+// run is the state of one command. Only its reporter, copier, checkpoints and failures are shared between goroutines.
 type run struct {
 	Options
 	reporter
@@ -40,6 +40,7 @@ type run struct {
 	copier *logcopy.Copier // nil unless records are copied
 
 	checkpoints checkpoints
+	failures    failures
 	uncompared  int64 // the offsets that Verify found in only one cluster's range
 
 	defaults    configs           // the target's, or nil if they are unknown
@@ -89,6 +90,7 @@ func (r *run) open(ctx context.Context) error {
 	if err := r.Overrides.checkTopics(visible); err != nil {
 		return err
 	}
+	r.warnOfUnusedResets(ctx, visible)
 	for name, state := range r.source.states(ctx, visible) {
 		if state.value.copiesFrom(r.target.cluster) {
 			return usageError(fmt.Errorf("topic %s is being imported in the opposite direction; swap --from and --to", name))
@@ -201,6 +203,7 @@ func (r *run) drop(name string, kind EventKind, message string) {
 }
 
 func (r *run) fail(name string, err error) {
+	r.failures.add(name) // first, so that no progress report misses the topic
 	r.stopCopying(name)
 	r.failed[name] = err
 	r.report(Failed, name, err.Error())

@@ -76,7 +76,7 @@ func (r *run) refusedConfigs(t *topicPair) error {
 	var reasons []string
 	for _, s := range t.changes {
 		if err := r.unsupported[s]; err != nil {
-			reasons = append(reasons, fmt.Sprintf("%v; %s", err, overrideAdvice(t.name, s.name)))
+			reasons = append(reasons, fmt.Sprintf("%v; %s", err, r.overrideAdvice(t.name, s.name)))
 		}
 	}
 	if len(reasons) == 0 {
@@ -89,9 +89,12 @@ func (r *run) explainRefusal(t *topicPair, refusal error) error {
 	if each := r.refusedConfigs(t); each != nil {
 		return each
 	}
-	return fmt.Errorf("%w; %s", refusal, overrideAdvice(t.name, "NAME")) // only the combination is invalid
+	return fmt.Errorf("%w; %s", refusal, r.overrideAdvice(t.name, "NAME")) // only the combination is invalid
 }
 
-func overrideAdvice(topic, name string) string {
+func (r *run) overrideAdvice(topic, name string) string {
+	if r.Overrides.sets(topic, name) {
+		return fmt.Sprintf("correct or remove your --set option, or replace it with --reset %s:%s", topic, name)
+	}
 	return fmt.Sprintf("override the config with --set %s:%s=VALUE, or drop it with --reset %[1]s:%[2]s", topic, name)
 }

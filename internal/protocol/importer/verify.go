@@ -147,7 +147,7 @@ func (r *run) reportComparison(t *topicPair, partitions []ComparedPartition) {
 		total.NotCopied += p.NotCopied
 		for _, d := range p.Differences {
 			different += d.Records
-			r.report(Differs, t.name, fmt.Sprintf("partition %d, offsets %d to %d: %s", p.Partition, d.First, d.Last, differenceText(d)))
+			r.report(Differs, t.name, fmt.Sprintf("partition %d, %s: %s", p.Partition, logcopy.OffsetsText(d.First, d.Last), differenceText(d)))
 		}
 		if p.err != nil {
 			incomplete = cmp.Or(incomplete, p.err)
@@ -155,7 +155,7 @@ func (r *run) reportComparison(t *topicPair, partitions []ComparedPartition) {
 		}
 	}
 	r.warnOfUncompared(t.name, total.DeletedInSource, "the source has deleted")
-	r.warnOfUncompared(t.name, total.DeletedInTarget, "retention or a delete request has removed from the target")
+	r.warnOfUncompared(t.name, total.DeletedInTarget, removedFromTarget)
 	r.warnOfUncompared(t.name, total.NotCopied, "the import has yet to copy")
 	r.send(Event{Kind: Compared, Topic: t.name, Comparison: &Comparison{partitions}, Message: fmt.Sprintf("compared %s: %s, %s",
 		printable.Count(len(partitions), "partition"), printable.Count(total.Equal, "equal record"), printable.Count(different, "difference"))})
@@ -173,6 +173,8 @@ func (r *run) reportComparison(t *topicPair, partitions []ComparedPartition) {
 type Comparison struct {
 	Partitions []ComparedPartition `json:"partitions"`
 }
+
+const removedFromTarget = "retention or a delete request has removed from the target"
 
 func (r *run) warnOfUncompared(name string, offsets int64, which string) {
 	r.uncompared += offsets

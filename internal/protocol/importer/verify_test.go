@@ -32,6 +32,7 @@ func TestFinishContinuesAtTheCheckpoint(t *testing.T) {
 	}
 	check(Finish(ctx, m.options()))
 	m.want(Finished, "orders", "84 earlier offsets")
+	m.want(Finished, "orders", "100 offsets in all")
 }
 
 func TestVerifyReportsEachImportedTopic(t *testing.T) {
@@ -82,5 +83,19 @@ func TestOnlyChangedCheckpointsAreSaved(t *testing.T) {
 		if got := c.needsSaving("t", importwire.Checkpoint{Offsets: test.next}); got != test.want {
 			t.Errorf("%+v: got %t", test, got)
 		}
+	}
+}
+
+func TestFinishWarnsOfRecordsThatOnlyTheSourceHas(t *testing.T) {
+	m, ctx := newMigration(t), t.Context()
+	m.from.create("orders")
+	stop := m.follow()
+	m.await(CaughtUp, "", "")
+	check(stop())
+	check(must(m.to.Admin.DeleteRecords(ctx, kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}})).Error())
+	check(Finish(ctx, m.options()))
+	m.want(Warning, "orders", "could not compare 1 offset")
+	if m.reported(Finished, "orders", "whole topic") {
+		t.Error("it claims to have compared the whole topic")
 	}
 }

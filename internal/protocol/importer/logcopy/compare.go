@@ -137,10 +137,15 @@ func (c *comparison) addPair(original, copied digest) error {
 		c.equalEnd = copied.offset + 1
 		return nil
 	}
+	return c.reportOnce(differenceKey{Changed, c.equalEnd}, copied.offset)
+}
+
+// reportOnce reports a difference that every pass finds.
+func (c *comparison) reportOnce(key differenceKey, offset int64) error {
 	if firstPass := c.unexplained.low == 0; !firstPass && c.found != nil {
 		return nil
 	}
-	return c.report(differenceKey{Changed, c.equalEnd}, copied.offset)
+	return c.report(key, offset)
 }
 
 // addLone handles a record that only one side has.
@@ -152,7 +157,9 @@ func (c *comparison) addLone(ctx context.Context, d digest, where side, otherSta
 		return nil
 	case !c.spec.Compacted:
 		return c.report(lone.key(), lone.offset)
-	case d.keyless: // cleaners drop these
+	case d.keyless && where == inSource: // Strandline never cleans these
+		return c.reportOnce(lone.key(), lone.offset)
+	case d.keyless: // Kafka's cleaner drops these
 		return nil
 	case d.tombstone && where == inTarget:
 		return nil

@@ -55,6 +55,8 @@ func nextStep(err error) string {
 		return "abandon the import to keep what was copied, or delete the topic in the target"
 	case isAny(err, ErrSourceChanged, ErrMismatch):
 		return "delete the topic in the target and import it again"
+	case isAny(err, kerr.InvalidTimestamp):
+		return "upgrade the target's writers and run the import again"
 	case isAny(err, kerr.TopicAuthorizationFailed):
 		return "grant Read on the topic in the source and All in the target, and run the import again"
 	}
@@ -67,4 +69,12 @@ func classify(err, kind error) error {
 		return fmt.Errorf("%w: %w", kind, err)
 	}
 	return err
+}
+
+// OffsetsText names a range of offsets that includes both ends.
+func OffsetsText(first, last int64) string {
+	if first == last {
+		return fmt.Sprintf("offset %d", first)
+	}
+	return fmt.Sprintf("offsets %d to %d", first, last)
 }

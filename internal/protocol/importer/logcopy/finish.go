@@ -94,19 +94,20 @@ func (s *session) finish(ctx context.Context) (verified int64, err error) {
 	}
 	verified = s.seamRecords
 	from := min(s.verifyFrom, s.status().uncheckedFrom, s.seamFrom)
+	logs := s.logs().patient() // it sees what is deleted during the comparison
 	if seamIsAll := s.verifyFrom == noOffset && from == s.seamFrom; !seamIsAll {
-		if verified, err = s.copier.compare(ctx, s.logs().patient(), from, s.next); err != nil {
+		if verified, err = s.copier.compare(ctx, logs, from, s.next); err != nil {
 			return 0, classify(err, ErrMismatch)
 		}
 		if err := s.checkTargetEnd(ctx); err != nil {
 			return 0, err
 		}
 	}
-	start := max(s.source.start, s.target.start)
+	start := min(max(logs.source.start, logs.target.start), s.next)
 	from = max(from, start)
 	s.update(func(st *status) {
 		st.markChecked(s.next, s.next)
-		st.coverage = Coverage{Compared: s.next - from, CheckedEarlier: from - start}
+		st.coverage = Coverage{Compared: s.next - from, CheckedEarlier: from - start, DeletedInTarget: max(start-logs.source.start, 0)}
 	})
 	return verified, nil
 }

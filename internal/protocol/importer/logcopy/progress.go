@@ -28,8 +28,9 @@ type Progress struct {
 
 // Coverage divides the offsets of a topic after Finish.
 type Coverage struct {
-	Compared       int64 // read from both clusters by Finish
-	CheckedEarlier int64 // before those; their holes were checked during the copy
+	Compared        int64 // read from both clusters by Finish
+	CheckedEarlier  int64 // before those; their holes were checked during the copy
+	DeletedInTarget int64 // before both; only the source still has them
 }
 
 // Position is the state of a partition's copy.
@@ -80,6 +81,7 @@ func (t *topicCopy) progress() Progress {
 		out.CheckFetches += st.checkFetches
 		out.Coverage.Compared += st.coverage.Compared
 		out.Coverage.CheckedEarlier += st.coverage.CheckedEarlier
+		out.Coverage.DeletedInTarget += st.coverage.DeletedInTarget
 		if st.waiting != nil && t.ctx.Err() == nil {
 			out.Waiting = append(out.Waiting, fmt.Errorf("partition %d: %w", i, st.waiting))
 			st.retrying = cmp.Or(st.retrying, st.waiting)

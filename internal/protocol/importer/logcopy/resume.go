@@ -71,7 +71,7 @@ func (s *session) skipDeleted(ctx context.Context) error {
 	skipped := s.span(s.next, s.source.start)
 	skipped.Trimmed = s.next == 0
 	if !skipped.Trimmed && !s.topic.config().Purged {
-		return fmt.Errorf("%w: offsets %d to %d expired or were deleted before they were copied, so its retention may be too short", ErrSourceChanged, skipped.From, skipped.To-1)
+		return fmt.Errorf("%w: the records at %s expired or were deleted before they were copied, so its retention may be too short", ErrSourceChanged, OffsetsText(skipped.From, skipped.To-1))
 	}
 	if err := s.copier.target.write(ctx, s.target.route, skipped); err != nil {
 		return err

@@ -48,6 +48,9 @@ func (s *storedBatch) encode() {
 	}}
 	for _, r := range s.rows {
 		record := records.Record{Key: []byte(r.key), Headers: []records.Header{{Key: "null"}, {Key: "empty", Value: []byte{}}}}
+		if r.key == noKey {
+			record.Key = nil
+		}
 		if r.value != "" {
 			record.Value = []byte(r.value)
 		}
@@ -343,3 +346,6 @@ func (s *fakeSource) fetch(broker int32, req *kmsg.FetchRequest) *kmsg.FetchResp
 	}
 	return resp
 }
+
+// noKey is the key of a row whose record has a null key.
+const noKey = "(null)"

@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -27,7 +29,7 @@ func TestAChangedSourceStopsOnlyItsTopic(t *testing.T) {
 		{"regrown", "offset 99", ErrSourceChanged, func(l *fakeLog) { l.truncate(99); fill(l) }},
 		{"aborted", "offset 99", ErrSourceChanged, func(l *fakeLog) { l.truncate(99); l.abort(1) }},
 		{"compacted", "offset 99", ErrSourceChanged, func(l *fakeLog) { l.truncate(99); l.put("a", "1", "a", "2"); l.clean(false) }},
-		{"expired", "offsets 100 to 100", ErrSourceChanged, func(l *fakeLog) { fill(l); l.start = 101 }},
+		{"expired", "offset 100 expired", ErrSourceChanged, func(l *fakeLog) { fill(l); l.start = 101 }},
 		{"recreated", "another ID", ErrSourceChanged, func(*fakeLog) { f.source.topics["recreated"].id[15]++ }},
 		{"deleted", "does not exist", ErrSourceChanged, func(*fakeLog) { delete(f.source.topics, "deleted") }},
 		{"corrupt", "offset 100", errChecksum, func(l *fakeLog) { fill(l); l.batches[100].data[70]++ }},
@@ -149,6 +151,9 @@ func TestVerificationFindsADifferenceBeforeTheSeam(t *testing.T) {
 		{compacted: true, copied: []row{{5, "a", "1"}}},
 		{compacted: true, original: []row{{5, "a", "1"}}},
 		{compacted: true, original: []row{{5, "key1", ""}}},
+		{compacted: true, original: []row{{5, noKey, "1"}}},
+		{compacted: true, explained: true, copied: []row{{5, noKey, "1"}}},
+		{compacted: true, explained: true, copied: []row{{5, noKey, "1"}}, original: []row{{5, noKey, "1"}}},
 		{compacted: true, explained: true, copied: []row{{5, "key9", "1"}}},
 		{compacted: true, explained: true, original: []row{{5, "key9", "1"}}},
 		{compacted: true, explained: true, copied: []row{{5, "a", ""}}},
@@ -163,5 +168,12 @@ func TestVerificationFindsADifferenceBeforeTheSeam(t *testing.T) {
 		} else if !errors.Is(err, ErrMismatch) || !strings.Contains(err.Error(), "offset 5:") {
 			t.Errorf("%+v: Finish returned %v", test, err)
 		}
+	}
+}
+
+func TestARefusedTimestampAdvisesAnUpgrade(t *testing.T) {
+	err := produceError(kmsg.ProduceResponseTopicPartition{ErrorCode: kerr.InvalidTimestamp.Code, ErrorMessage: new("delete that record")})
+	if !isPermanent(err) || !strings.Contains(err.Error(), "0.5.0") || !strings.Contains(nextStep(err), "upgrade") {
+		t.Errorf("got %v; %s", err, nextStep(err))
 	}
 }
