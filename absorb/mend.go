@@ -66,7 +66,9 @@ func mendBucket(ctx context.Context, cat MendCatalog, b Bucket, to *objstore.Sto
 		}
 		// Crash here, or between two copies: the next run finds the rest.
 		done, err := mendOne(ctx, cat, b, to, key)
-		if _, inSource := errors.AsType[*sourceError](err); inSource && (objread.IsDamaged(err) || errors.Is(err, objstore.ErrDenied)) {
+		_, inSource := errors.AsType[*sourceError](err)
+		affectsOneSlot := objread.IsDamaged(err) || errors.Is(err, objstore.ErrDenied)
+		if inSource && affectsOneSlot {
 			unreadable = err
 			continue
 		}

@@ -103,7 +103,8 @@ func (a *app) openForStatus(ctx context.Context, b *backendFlags, began time.Tim
 	if !opened && progress.Node().Catalog == nil && !onlySlow() {
 		opened = opening.doneBy(began.Add(catalogOpenTime))
 	}
-	if !opened || onlySlow() && errors.Is(opening.err, catalog.ErrUnavailable) {
+	timedOut := opened && onlySlow() && errors.Is(opening.err, catalog.ErrUnavailable)
+	if !opened || timedOut {
 		return progress.Node(), release, nil
 	}
 	if opening.err != nil {

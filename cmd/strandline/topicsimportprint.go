@@ -76,6 +76,9 @@ func (o *importOutput) printProgress(e importer.Event) {
 		if p.Retrying != "" {
 			fmt.Fprintln(o.err, "warning: retrying "+printable.Name(p.Retrying))
 		}
+		if len(e.FailedTopics) > 0 {
+			fmt.Fprintln(o.err, "warning: "+printable.Name(e.Message))
+		}
 		if !o.live {
 			fmt.Fprintln(o.err, o.logged.UTC().Format(time.RFC3339), importProgressText(p))
 		}
