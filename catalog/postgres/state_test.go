@@ -47,7 +47,7 @@ func TestStateUpgrade(t *testing.T) {
 	if _, err := reader.GetState(ctx, "k"); err != nil {
 		t.Errorf("read after the upgrade: %v", err)
 	}
-	if found, err := inspectServer(ctx, &connConfig{Config: owner.pool.Config(), pooler: poolerAuto}, DefaultSchema, false); err != nil || found.version != 1 {
+	if found, err := inspectServer(ctx, &connConfig{Config: owner.pool.Config(), dialer: owner.dialer, pooler: poolerAuto}, DefaultSchema, false); err != nil || found.version != 1 {
 		t.Errorf("schema %d, %v; released builds accept only 1", found.version, err)
 	}
 }

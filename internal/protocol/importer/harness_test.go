@@ -43,7 +43,9 @@ type server struct {
 	conn kafkaclient.Connection
 }
 
-func startServer(t *testing.T) server {
+func startServer(t *testing.T) server { return startLimitedServer(t, topics.MaxTotalPartitions) }
+
+func startLimitedServer(t *testing.T, partitionLimit int) server {
 	ctx := context.WithoutCancel(t.Context())
 	n := must(node.Open(ctx, node.Config{Dir: t.TempDir(), MaxConns: node.DefaultMaxConns, Logger: slog.New(slog.DiscardHandler)}, node.ModeCreate))
 	top := must(n.Bootstrap(ctx, 1))
@@ -52,7 +54,7 @@ func startServer(t *testing.T) server {
 	w, b := must(localtier.Open(ctx, o)), must(broker.New(n, broker.RoleWriter, broker.Options{}))
 	b.Serve(broker.CheckedWriter{Writer: w, Node: n, MinFreeDisk: -1}, top)
 	l, services := must(net.Listen("tcp", "127.0.0.1:0")), stack.New(b)
-	check(services.Topics.Enable(ctx, topics.Options{Advertise: l.Addr().String()}))
+	check(services.Topics.Enable(ctx, topics.Options{Advertise: l.Addr().String(), PartitionLimit: partitionLimit}))
 	serving, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {

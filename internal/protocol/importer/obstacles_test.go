@@ -65,12 +65,12 @@ func TestDryRunAddsUpRetentionRules(t *testing.T) {
 
 func TestDryRunAddsUpPartitions(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the target checks 100,000 partitions")
+		t.Skip("the target checks 10,000 partitions")
 	}
 	t.Parallel()
-	d := plannedRun(startServer(t), 1001, 100)
+	d := plannedRun(startLimitedServer(t, 10_000), 1001, 10)
 	d.checkPartitionTotal(t.Context())
-	if got := fmt.Sprint(d.obstacles); !strings.Contains(got, "100100 more partitions") {
+	if got := fmt.Sprint(d.obstacles); !strings.Contains(got, "10010 more partitions") {
 		t.Errorf("got %s", got)
 	}
 }
