@@ -83,7 +83,7 @@ func TestImportFromTieredStorage(t *testing.T) {
 
 	must(t, os.WriteFile(gate, nil, 0o600))
 	m.page.awaitLog("copy.log", "Caught up")
-	m.page.run(m.page.finishImport, 0, "checked during the copy")
+	m.page.run(m.page.finishImport, 0, "earlier offsets and checked any holes there")
 	m.page.run(m.page.follow+" --verify", 0, "no difference")
 	m.requireSame("archive", "profiles")
 }

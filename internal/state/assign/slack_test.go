@@ -94,8 +94,8 @@ func TestSlackExtendsTheWaitForAHeartbeat(t *testing.T) {
 }
 
 func TestWhoIsLagging(t *testing.T) {
-	member := func(catalogMillis, bucketMillis time.Duration) Member {
-		return Member{Stable: true, Latency: latency.Report{Catalog: catalogMillis * time.Millisecond}, BucketRead: bucketMillis * time.Millisecond}
+	member := func(catalogMillis, bucketMillis int) Member {
+		return Member{Stable: true, Latency: latency.Report{Catalog: time.Duration(catalogMillis) * time.Millisecond}, BucketRead: time.Duration(bucketMillis) * time.Millisecond}
 	}
 	fast, slow := member(1, 20), member(400, 20)
 	for name, c := range map[string]struct {
