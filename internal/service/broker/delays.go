@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"time"
+
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/unwrap"
 )
@@ -15,3 +17,6 @@ func (b *Broker) Delays() latency.Delays {
 	}
 	return latency.Delays{}
 }
+
+// HoldLimit is how long a request waits for a shard's owner: Options.Hold, or more with a slow dependency.
+func (b *Broker) HoldLimit() time.Duration { return b.Delays().ForBoth(b.opts.Hold) }

@@ -90,7 +90,7 @@ func (s *Session) deleteWholePrefix(ctx context.Context, q PrefixDelete) (Prefix
 		}
 		d.Session = s.As(s.caller)
 		d.tokenName.Store(s.tokenName.Load())
-		if time.Since(began) > s.opts.Hold || wakeup.Sleep(ctx, holdPoll) != nil {
+		if time.Since(began) > s.HoldLimit() || wakeup.Sleep(ctx, holdPoll) != nil {
 			return d.out, &UnreachableError{Cause: err}
 		}
 	}

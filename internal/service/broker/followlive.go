@@ -138,7 +138,7 @@ func (s *Session) seekAtOwner(ctx context.Context, src source, r *Range) (found 
 	if owner == "" {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.opts.Hold)
+	ctx, cancel := context.WithTimeout(ctx, s.HoldLimit())
 	defer cancel()
 	up, err := s.peers.remote.Read(ctx, owner, s.caller, RemoteRead{Stream: src.stream(), Chain: chain, Range: *r, Follow: true})
 	if err != nil {

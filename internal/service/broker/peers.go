@@ -127,7 +127,7 @@ func (p *peers) holds(c segment.Chain, owner string) bool {
 	}
 	o.last = now
 	p.outages[c] = o
-	return now.Sub(o.first) < p.broker.Delays().ForBoth(p.broker.opts.Hold)
+	return now.Sub(o.first) < p.broker.HoldLimit()
 }
 
 var errOwnerReplaced = errors.New("the shard has a new owner")

@@ -47,7 +47,7 @@ func (r *prefixRead) readRecent(ctx context.Context) error {
 			return nil
 		case origin.Term != 0 && !Moved(err) && !LogStopped(err), errors.Is(err, catalog.ErrForked):
 			return err
-		case time.Since(began) > r.opts.Hold || origin.Term != 0 && !Moved(err):
+		case time.Since(began) > r.HoldLimit() || origin.Term != 0 && !Moved(err):
 			return r.skipOwner(ctx)
 		case !Moved(err):
 			r.unreachable = append(r.unreachable, owner) // it may have published its rows before it stopped

@@ -52,7 +52,7 @@ func (s *Session) DeleteListed(ctx context.Context, d *Directory, all []Deletion
 }
 
 func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[string]Definition) []error {
-	marking, cancel := context.WithTimeout(context.WithoutCancel(ctx), topicsStepTime)
+	marking, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.broker.Delays().ForBoth(topicsStepTime))
 	defer cancel()
 	results := make([]error, len(all))
 	var allowed []*requestedDeletion
@@ -80,14 +80,6 @@ type requestedDeletion struct {
 	topicDeletion
 	result  *error
 	outcome dbsession.Outcome
-}
-
-func namesOf(all []*requestedDeletion) []string {
-	names := make([]string, len(all))
-	for i, d := range all {
-		names[i] = d.name
-	}
-	return names
 }
 
 // markInSession is markAll in one database session. A later attempt leaves out the names that had no

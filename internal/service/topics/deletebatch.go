@@ -1,9 +1,7 @@
 package topics
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -27,37 +25,18 @@ func (d *deletionProgress) hasPage() bool { return len(d.page) > 0 }
 // deletionBatch is up to topicsPerRound topics that take each step together.
 type deletionBatch []*deletionProgress
 
-func (all deletionBatch) where(matches func(*deletionProgress) bool) deletionBatch {
-	return slices.DeleteFunc(slices.Clone(all), func(d *deletionProgress) bool { return !matches(d) })
-}
-
-// active returns the topics without an error.
-func (all deletionBatch) active() deletionBatch {
-	return all.where(func(d *deletionProgress) bool { return d.err == nil })
-}
-
-func (all deletionBatch) fail(err error) {
-	for _, d := range all {
-		d.err = cmp.Or(d.err, err)
-	}
-}
-
 // journal runs a step for the active topics, with one journal entry.
 func (all deletionBatch) journal(ctx context.Context, step func(context.Context, deletionBatch) error) {
-	active := all.active()
-	if len(active) > 0 {
-		active.fail(journal.Batch(ctx, func(ctx context.Context) error { return step(ctx, active) }))
+	all = active(all)
+	if len(all) > 0 {
+		failAll(all, journal.Batch(ctx, func(ctx context.Context) error { return step(ctx, all) }))
 	}
 }
 
 // loadMarked reads the active topics, and returns those that are still marked. The others get errDeletionOver.
 func (s *Service) loadMarked(ctx context.Context, all deletionBatch) (deletionBatch, error) {
-	all = all.active()
-	names := make([]string, len(all))
-	for i, d := range all {
-		names[i] = d.name
-	}
-	defined, err := s.DefinitionsOf(ctx, names)
+	all = active(all)
+	defined, err := s.DefinitionsOf(ctx, namesOf(all))
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +44,7 @@ func (s *Service) loadMarked(ctx context.Context, all deletionBatch) (deletionBa
 		d.rec = defined[d.name]
 		d.err = d.check(d.rec)
 	}
-	return all.active(), nil
+	return active(all), nil
 }
 
 // storeMarked writes the topics in one transaction, if none has changed since loadMarked.

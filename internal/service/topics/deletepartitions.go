@@ -20,7 +20,7 @@ func (s *Session) deletePending(ctx context.Context, all deletionBatch) error {
 		d.page, d.obstacle = nil, nil
 	}
 	marked, err := s.loadMarked(ctx, all)
-	marked = marked.where((*deletionProgress).hasPending)
+	marked = where(marked, (*deletionProgress).hasPending)
 	if err != nil || len(marked) == 0 {
 		return err
 	}
@@ -36,7 +36,7 @@ func (s *Session) deletePending(ctx context.Context, all deletionBatch) error {
 	var deferred map[string]bool
 	obstacle, err := s.caller.WithAllRowsOf(ctx, paused, pending, func(ctx context.Context, covered []string) error {
 		deferred = marked.choosePages(prefix, covered)
-		return s.deletePartitions(ctx, marked.where((*deletionProgress).hasPage))
+		return s.deletePartitions(ctx, where(marked, (*deletionProgress).hasPage))
 	})
 	for _, d := range marked {
 		if !deferred[d.name] {
@@ -92,7 +92,7 @@ func (s *Session) deletePartitions(ctx context.Context, all deletionBatch) error
 	if err := s.updateMarked(ctx, all, func(*deletionProgress) {}); err != nil {
 		return err
 	}
-	names := all.active().pageStreams(prefix)
+	names := active(all).pageStreams(prefix)
 	streams, restarts := ends.planDeletes(names)
 	// The offsets restart first, because the delete would otherwise save the old ends.
 	if len(restarts) > 0 {

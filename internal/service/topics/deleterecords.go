@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"sync"
 
@@ -73,18 +72,6 @@ func (d *partitionDelete) deletesMore() bool { return d.offset() > d.final().bef
 // partitionDeletes is some partitions of one request.
 type partitionDeletes []*partitionDelete
 
-// where returns those that match and have not failed.
-func (all partitionDeletes) where(matches func(*partitionDelete) bool) partitionDeletes {
-	return slices.DeleteFunc(slices.Clone(all), func(d *partitionDelete) bool { return d.Err != nil || !matches(d) })
-}
-
-// fail gives an error, unless it is nil, to those that have none.
-func (all partitionDeletes) fail(err error) {
-	for _, d := range all {
-		d.Err = cmp.Or(d.Err, err)
-	}
-}
-
 // each runs a step concurrently for those that have not failed.
 func (all partitionDeletes) each(ctx context.Context, step func(context.Context, *partitionDelete) error) {
 	inParallel(ctx, all, func(ctx context.Context, d *partitionDelete) {
@@ -127,7 +114,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletion) {
 	all := s.openDeletes(ctx, requests)
 	all.each(ctx, readView)
-	s.inSession(ctx, all.where((*partitionDelete).needsAllRows), s.includeUnpublished)
+	s.inSession(ctx, where(active(all), (*partitionDelete).needsAllRows), s.includeUnpublished)
 	for _, d := range all {
 		if d.Err == nil && d.view.end.Next == 0 { // a topic's deletion restarts the offsets before it deletes the rows
 			d.Err = s.checkSameTopic(ctx, d.open)
@@ -136,7 +123,7 @@ func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletio
 			d.Err = cmp.Or(d.Err, d.view.outOfRange(d.offset()))
 		}
 	}
-	s.inSession(ctx, all.where((*partitionDelete).deletesMore), s.trimPartitions)
+	s.inSession(ctx, where(active(all), (*partitionDelete).deletesMore), s.trimPartitions)
 	all.each(ctx, func(ctx context.Context, d *partitionDelete) (err error) {
 		d.open.forgetLosses()
 		if d.Start, err = s.start(ctx, d.open, &d.view); err == nil {
@@ -151,7 +138,7 @@ func (s *Session) inSession(ctx context.Context, all partitionDeletes, step func
 	if len(all) == 0 {
 		return
 	}
-	all.fail(dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
+	failAll(all, dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
 		for _, d := range all {
 			d.Err, d.keep = nil, segment.Pos{}
 		}
@@ -213,8 +200,8 @@ func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) erro
 		d.Err = checked[d.open.log]
 	}
 	all.each(ctx, seekFirstKept)
-	repeats := all.where(func(d *partitionDelete) bool { return d.keep == segment.Pos{} })
-	trims := all.where(func(d *partitionDelete) bool { return d.keep != segment.Pos{} })
+	repeats := where(active(all), func(d *partitionDelete) bool { return d.keep == segment.Pos{} })
+	trims := where(active(all), func(d *partitionDelete) bool { return d.keep != segment.Pos{} })
 	below := map[string]segment.Pos{}
 	for _, d := range trims {
 		if below[d.open.stream].Less(d.keep) { // a request can name a partition twice

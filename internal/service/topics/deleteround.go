@@ -46,12 +46,12 @@ func (s *Session) advanceTogether(ctx context.Context, group []topicDeletion) (a
 		}
 		all = append(all, &deletionProgress{topicDeletion: d, err: err})
 	}
-	admitted := all.active()
-	admitted.fail(dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
+	admitted := active(all)
+	failAll(admitted, dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
 		left := admitted
 		for attempt := 0; attempt < raceAttempts && len(left) > 0; attempt++ {
 			s.deleteMarked(ctx, left)
-			left = left.where((*deletionProgress).lostRace)
+			left = where(left, (*deletionProgress).lostRace)
 		}
 		s.acceptFinished(ctx, admitted)
 		return nil
@@ -69,7 +69,7 @@ func (s *Session) deleteMarked(ctx context.Context, all deletionBatch) {
 	for _, d := range all {
 		*d = deletionProgress{topicDeletion: d.topicDeletion}
 	}
-	for left := all; len(left) > 0; left = left.active().where((*deletionProgress).hasPending) {
+	for left := all; len(left) > 0; left = where(active(left), (*deletionProgress).hasPending) {
 		s.deleteRound(ctx, left)
 	}
 	all.journal(ctx, s.finishDeletions)
@@ -83,8 +83,8 @@ func (s *Session) deleteMarked(ctx context.Context, all deletionBatch) {
 // partition, because those may have a new topic's rows.
 func (s *Session) deleteRound(ctx context.Context, all deletionBatch) {
 	all.journal(ctx, s.deletePending)
-	all.where(func(d *deletionProgress) bool { return d.hasPage() || !d.hasPending() }).journal(ctx, s.confirmPages)
-	for _, d := range all.active().where((*deletionProgress).hasPending) {
+	where(all, func(d *deletionProgress) bool { return d.hasPage() || !d.hasPending() }).journal(ctx, s.confirmPages)
+	for _, d := range where(active(all), (*deletionProgress).hasPending) {
 		d.err = d.obstacle
 	}
 }
@@ -124,7 +124,7 @@ func (s *Session) tryRemoveTopics(ctx context.Context, all deletionBatch) error 
 
 // acceptFinished clears the errors of the deletions that another process has finished.
 func (s *Session) acceptFinished(ctx context.Context, all deletionBatch) {
-	over := all.where(func(d *deletionProgress) bool { return errors.Is(d.err, errDeletionOver) })
+	over := where(all, func(d *deletionProgress) bool { return errors.Is(d.err, errDeletionOver) })
 	if len(over) == 0 {
 		return
 	}

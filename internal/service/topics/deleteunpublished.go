@@ -21,7 +21,7 @@ func (s *Session) includeUnpublished(ctx context.Context, all partitionDeletes) 
 	}
 	return journal.Batch(ctx, func(batch context.Context) error {
 		inParallel(ctx, slices.Sorted(maps.Keys(byTopic)), func(ctx context.Context, name string) {
-			byTopic[name].fail(s.includeUnpublishedOf(ctx, batch, byTopic[name]))
+			failAll(byTopic[name], s.includeUnpublishedOf(ctx, batch, byTopic[name]))
 		})
 		return nil
 	})
@@ -41,16 +41,16 @@ func (s *Session) includeUnpublishedOf(ctx, batch context.Context, all partition
 		for _, name := range names {
 			covered[name] = true
 		}
-		own := all.where(func(d *partitionDelete) bool { return covered[d.open.stream] })
+		own := where(active(all), func(d *partitionDelete) bool { return covered[d.open.stream] })
 		for _, d := range own {
 			d.Err = readView(ctx, d)
 			if d.Err == nil && d.latest == nil {
 				d.latest = new(d.view.end.Next)
 			}
 		}
-		return s.deleteStranded(batch, own.where(func(d *partitionDelete) bool { return d.Before == Latest }))
+		return s.deleteStranded(batch, where(active(own), func(d *partitionDelete) bool { return d.Before == Latest }))
 	})
-	all.where(func(d *partitionDelete) bool { return !covered[d.open.stream] }).fail(obstacle)
+	failAll(where(all, func(d *partitionDelete) bool { return !covered[d.open.stream] }), obstacle)
 	return err
 }
 
@@ -88,7 +88,7 @@ func (s *Session) deleteStranded(ctx context.Context, all partitionDeletes) erro
 		}
 		terms[d.open.log] = row.Term
 	}
-	unrecorded := all.where(func(d *partitionDelete) bool { return !d.final().stranded || terms[d.open.log] != d.open.log.Term() })
+	unrecorded := where(active(all), func(d *partitionDelete) bool { return !d.final().stranded || terms[d.open.log] != d.open.log.Term() })
 	for _, name := range unrecorded.streams() {
 		streams = append(streams, catalog.Stream{Name: name, Last: last[name]})
 	}

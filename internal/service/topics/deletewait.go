@@ -34,7 +34,7 @@ func (s *Session) awaitDeletions(ctx context.Context, left []*requestedDeletion)
 			*d.result = results[d.id]
 			return *d.result == nil
 		})
-		patience := s.broker.Options().Hold - time.Since(began)
+		patience := s.broker.HoldLimit() - time.Since(began)
 		if len(left) == 0 || patience <= 0 || s.awaitNextAttempt(ctx, left, patience) != nil {
 			break
 		}
