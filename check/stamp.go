@@ -52,7 +52,7 @@ const maxRecord = 1 << 20
 func Verify(ctx context.Context, cat StampCatalog, classes objstore.Classes) error {
 	settings, err := cat.Settings(ctx)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return advice.Errorf("%w: the catalog is empty; %s, or recover a lost catalog with strandline rebuild", ErrNoDeployment, advice.Create("strandline up"))
+		return advice.Errorf("%w: the catalog is empty; %s; if the catalog is lost, see docs/recovery.md", ErrNoDeployment, advice.Create("strandline up"))
 	}
 	if err != nil {
 		return err

@@ -22,10 +22,10 @@ import (
 )
 
 type rebuildFlags struct {
-	backend                         backendFlags
-	check                           proving
-	yes, assumeStopped, dryRun      bool
-	ignorePossibleLoss, primaryLost bool
+	backend                           backendFlags
+	check                             proving
+	yes, assumeStopped, force, dryRun bool
+	ignorePossibleLoss, primaryLost   bool
 }
 
 func (a *app) rebuildCommand() *cobra.Command {
@@ -33,7 +33,7 @@ func (a *app) rebuildCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebuild",
 		Short: "Recreate a lost, corrupt or stale catalog from the bucket",
-		Long: "Stop all Strandline processes first. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
+		Long: "Stop all Strandline processes first; the command refuses if it finds any. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
 			"kept under another name and can no longer be used with this bucket. No object is deleted.\n\n" +
 			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing, the listed Kafka transactions were undone, or deletes and settings may have been undone.",
 		Args: cobra.NoArgs,
@@ -44,7 +44,8 @@ func (a *app) rebuildCommand() *cobra.Command {
 	f.backend.register(cmd.Flags())
 	f.check.register(cmd.Flags())
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&f.assumeStopped, "assume-stopped", false, fmt.Sprintf("skip the %s wait for old processes; unsafe if an auditor is still running", rebuild.StopWait))
+	cmd.Flags().BoolVar(&f.assumeStopped, "assume-stopped", false, fmt.Sprintf("skip the search for running processes and the %s wait for them to stop; unsafe if an auditor is still running", rebuild.StopWait))
+	cmd.Flags().BoolVar(&f.force, "force", false, "rebuild even if writers or auditors are running; they stop serving until they are restarted on the new catalog")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "report what would be recovered and change nothing; safe on a live deployment")
 	cmd.Flags().BoolVar(&f.ignorePossibleLoss, "ignore-possible-loss", false, "let reads skip missing rows whose streams are unknown, instead of failing for every stream that may have had them; later rebuilds keep skipping them")
 	cmd.Flags().BoolVar(&f.primaryLost, "primary-lost", false, "make a replica the primary bucket because the primary is permanently lost; compacted rows may be missing and deleted rows may return")
@@ -74,6 +75,9 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags, catalogSource string
 		}
 	}
 	o := rebuild.Options{DryRun: f.dryRun, IgnorePossibleLoss: f.ignorePossibleLoss, PrimaryLost: f.primaryLost, Progress: stepPrinter(a.err)}
+	if !f.force {
+		o.Probes = node.LiveProbes()
+	}
 	if !f.assumeStopped {
 		o.Wait = func(ctx context.Context, d time.Duration) error {
 			select {
@@ -128,7 +132,7 @@ func (a *app) confirmRebuild(ctx context.Context, cfg node.Config, yes bool) err
 			fmt.Fprintf(a.err, "Bucket:  %s\n", printable.Text(spec.Class+"="+objstore.Shown(bucket)))
 		}
 	}
-	if !yes && !a.confirmed(ctx, "Replace this catalog? Stop all writers, readers and auditors first.") {
+	if !yes && !a.confirmed(ctx, "Every other catalog of this bucket will stop working. Stop all writers, readers and auditors first. Replace this catalog?") {
 		return usage("nothing was changed: pass --yes to replace the catalog, or --dry-run to see what would be recovered")
 	}
 	return nil

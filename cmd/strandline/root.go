@@ -46,13 +46,14 @@ func run(ctx context.Context, args []string, s streams) int {
 	root.SetIn(s.in)
 	root.SetOut(s.out)
 	root.SetErr(s.err)
-	err := a.explainDefaultServer(interrupted(ctx, root.ExecuteContext(ctx)))
+	cmd, err := root.ExecuteContextC(ctx)
+	err = a.explainDefaultServer(interrupted(ctx, err))
 	if err == nil {
 		return exitOK
 	}
 	var silent *exitError
 	if !errors.As(err, &silent) || silent.err != nil {
-		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(err.Error()+permissionAdvice(err)))
+		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(adviceFor(cmd, err.Error())+permissionAdvice(err)))
 	}
 	return exitCode(err)
 }

@@ -136,7 +136,7 @@ func TestVolumeAcrossAReshardAndARebuild(t *testing.T) {
 	cli(t, "", with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0", "--shards", "7"}, tier...)...).want(t, exitUsage)
 	wantVolume(t, tier, disk, volumes.Keep)
 
-	cli(t, "", with([]string{"rebuild", "--yes"}, other...)...).want(t, exitOK)
+	cli(t, "", with([]string{"rebuild", "--yes", "--assume-stopped"}, other...)...).want(t, exitOK)
 	wantVolume(t, other, crashed, "")
 }
 

@@ -130,7 +130,7 @@ func (r *run) loseCatalog(stopFirst bool, lose func()) {
 		r.must(r.killAll())
 	}
 	r.event("rebuild, processes stopped: %t", stopFirst)
-	p := r.cli("rebuild --yes --json --assume-stopped=%t", stopFirst)
+	p := r.cli("rebuild --yes --json --force --assume-stopped=%t", stopFirst)
 	r.must(r.killAll())
 	if r.mirrored && lacksOnlyMirroredRows(p) {
 		// Writers can mirror into a restored catalog before they notice that it is stale, which

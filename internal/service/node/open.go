@@ -136,6 +136,9 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	}
 	n.Catalog = journal.New(n.monitored(n.Catalog), n.Classes).Catalog()
 	n.Reads = n.Classes
+	if !m.readsOnly() {
+		n.markBucketsInUse()
+	}
 	if err := n.useCache(ctx, c.Cache); err != nil {
 		return n, err
 	}

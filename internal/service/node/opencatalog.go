@@ -38,13 +38,14 @@ func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, erro
 	}
 	cat, err := open(ctx, m)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, catalog.ErrNotFound) {
-		const next = "%s, or recover a lost one with strandline rebuild"
+		const next = "%s; if the catalog is lost, see docs/recovery.md"
 		where, create := ShownCatalog(c.Catalog), advice.Create("strandline up or strandline writer")
 		if IsPostgres(c.Catalog) {
 			return nil, advice.Errorf("%w: no catalog at %s (%s); if the deployment exists, check the database name and %s; otherwise "+next,
 				check.ErrNoDeployment, where, c.describeSchemas(ctx), advice.CatalogSchema, create)
 		}
-		return nil, advice.Errorf("%w: no catalog at %s; "+next, check.ErrNoDeployment, where, create)
+		return nil, advice.Errorf("%w: no catalog at %s; if the deployment exists, check %s or %s; otherwise "+next,
+			check.ErrNoDeployment, where, advice.Dir, advice.Catalog, create)
 	}
 	return cat, err
 }

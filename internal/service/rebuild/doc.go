@@ -1,5 +1,6 @@
 // Package rebuild creates a catalog from the buckets alone.
 //
+//	live.go      refuse a deployment whose writers or auditors are running
 //	stamp.go     start a generation, which stops the processes of the old catalog
 //	primary.go   check that each class is given with its primary bucket
 //	scan.go      list each bucket once and read every footer

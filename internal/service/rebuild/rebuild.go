@@ -45,6 +45,8 @@ type Options struct {
 	NewID  func() segment.UUID
 	// Wait sleeps. If it is nil, the old processes are assumed to have stopped.
 	Wait func(context.Context, time.Duration) error
+	// Probes, together with Wait, makes the rebuild refuse a running deployment instead of stopping it.
+	Probes *Probes
 	// Concurrency limits the requests in flight (default 64). With 1 their order is fixed.
 	Concurrency int
 	// DryRun only reads the buckets and reports.
@@ -85,7 +87,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror}
 	if !o.DryRun {
 		steps = []func(context.Context) error{
-			r.readStamps, r.checkPrimaries, r.stopOldProcesses, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps,
+			r.readStamps, r.checkPrimaries, r.refuseLive, r.stopOldProcesses,
+			r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps,
 		}
 	}
 	for _, step := range steps {
