@@ -119,7 +119,7 @@ func (x *Explainer) gather(ctx context.Context, key string) (*KeyFacts, error) {
 		x.times, x.chain, x.slot, func(ctx context.Context, f *KeyFacts) (err error) {
 			footer, err = x.copies(ctx, f)
 			return err
-		}, func(ctx context.Context, f *KeyFacts) error { return x.refs(ctx, f, footer) }, x.intent, x.markers, x.deadline, x.uploads, x.audited,
+		}, func(ctx context.Context, f *KeyFacts) error { return x.refs(ctx, f, footer) }, x.intent, x.markers, x.keptChunks, x.deadline, x.uploads, x.audited,
 	} {
 		if err := step(ctx, f); err != nil {
 			return nil, err

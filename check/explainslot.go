@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,8 +19,12 @@ func (f *KeyFacts) slotIs(e *Explanation) {
 		}
 		return
 	}
+	deleted := slotRange(1, c.Trimmed)
+	if f.kept && id < c.Trimmed {
+		deleted += ", except this one"
+	}
 	e.why("this is slot %d of chain %s; slots deleted: %s; marked for deletion: %s; no longer needed: %s; kept: %s", id, c.Chain,
-		slotRange(1, c.Trimmed), slotRange(c.Trimmed, c.Condemned), slotRange(c.Condemned, c.Rewritten), slotRange(c.Rewritten, c.AbsorbedEnd))
+		deleted, slotRange(c.Trimmed, c.Condemned), slotRange(c.Condemned, c.Rewritten), slotRange(c.Rewritten, c.AbsorbedEnd))
 	if s := f.Slot; s != nil {
 		e.why("absorbed as segment %s, rows %s of the chain, written under term %d by owner %s, sealed %s", s.UUID, s.rows(), s.Term, s.Owner, relative(f.Now, s.Sealed))
 	}
@@ -99,6 +104,9 @@ func (f *KeyFacts) keptIs(e *Explanation) {
 		e.is(OwesSettle, "it serves its rows until they are compacted")
 	default:
 		e.is(WaitsForTrim, "it is unreferenced, and is deleted after a read grace unless it may hold rows that a rebuild did not find")
+	}
+	if e.Situation == IsDamaged || e.Situation == IsMissing {
+		e.next("before you accept a loss, check each writer's --dir for a valid copy: writer/%s", lostrows.CopyPath(f.key))
 	}
 	if check := f.marker(catalog.DutyTrimCheck); check != nil {
 		e.next("its own trim-check: %s", check.when(f.Now))

@@ -25,7 +25,7 @@ func (w *walk) sampled(key string) bool {
 	if w.cfg.Sample < 0 {
 		return false
 	}
-	if w.cfg.Sample <= 1 {
+	if w.cfg.Sample <= 1 || w.kept[key] {
 		return true
 	}
 	h := fnv.New64a()
@@ -100,7 +100,8 @@ func (w *walk) tell(ctx context.Context, at place, f seen, faults []fault) error
 // inspect is look that goes on past what cannot be read, and of which an object that is missing in a bucket for copies is no
 // fault: it went since it was listed, and the missing copies are told elsewhere.
 func (w *walk) inspect(ctx context.Context, at place, refs []catalog.LiveRef, slot *catalog.SlotRow) ([]fault, error) {
-	faults, err := w.look(ctx, at, refs, slot, w.cfg.Deep)
+	kept := len(refs) > 0 && w.kept[refs[0].Key]
+	faults, err := w.look(ctx, at, refs, slot, w.cfg.Deep || kept)
 	if len(faults) > 0 && faults[0].why == notThere && !at.deciding {
 		return nil, passed(err)
 	}

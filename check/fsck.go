@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -114,6 +115,7 @@ type walk struct {
 	settles  map[segment.Epoch]bool
 	mirror   mirrortable.Status
 	losses   chainLosses
+	kept     map[string]bool // the kept slots, whose chunks are checked even without Config.Deep
 }
 
 func (w *walk) begin(ctx context.Context) error {
@@ -125,5 +127,13 @@ func (w *walk) begin(ctx context.Context) error {
 		return err
 	}
 	w.grace = settings.OrphanGrace.Deleting(w.now, catalog.DefaultOrphanGrace)
+	kept, err := lostrows.ListKept(ctx, w.cat, segment.SegPrefix)
+	if err != nil {
+		return err
+	}
+	w.kept = make(map[string]bool, len(kept))
+	for _, slot := range kept {
+		w.kept[slot.String()] = true
+	}
 	return w.cursors(ctx)
 }

@@ -97,8 +97,12 @@ func (w *walk) slotMissing(ctx context.Context, at place, f seen) error {
 		return err
 	}
 	row, err := w.cat.Chain(ctx, f.slot.Chain)
-	if err != nil || f.slot.ID < row.Condemned && !f.slot.Void {
+	if err != nil {
 		return err
+	}
+	condemned := f.slot.ID < row.Condemned
+	if condemned && !f.slot.Void { // a void one may be kept for accept-loss
+		return nil
 	}
 	refs, err := w.cat.Liveness(ctx, f.key)
 	if err != nil {
@@ -120,7 +124,7 @@ func (w *walk) slotMissing(ctx context.Context, at place, f seen) error {
 		})
 		return nil
 	}
-	if f.slot.ID < row.Condemned {
+	if condemned {
 		return nil
 	}
 	if f.slot.Void && f.slot.Bytes == 0 {

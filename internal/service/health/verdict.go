@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -272,6 +273,11 @@ func (st *Status) auditorProblems() (out []Problem) {
 			out = append(out, Problem{
 				fmt.Sprintf("The %s job is overdue: %s", duty, strings.TrimPrefix(m.LastError, retries.OverduePrefix)),
 				"Check the auditor's log, then run: strandline fsck",
+			})
+		case strings.Contains(m.LastError, lostrows.ErrKept.Error()):
+			out = append(out, Problem{
+				"A slot cannot be read, so it is kept while the others are compacted: " + m.LastError,
+				"Restore the object, or mark its rows lost with strandline accept-loss. For the affected rows, run: strandline fsck",
 			})
 		case retries.IsFailure(m.LastError):
 			out = append(out, Problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})

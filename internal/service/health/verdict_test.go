@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -48,6 +49,7 @@ func TestStatusVerdict(t *testing.T) {
 		"lease lost":      {func(s *Status) { s.Shards[0].State = localtier.StateLeaseLost }, false, "catalog"},
 		"no auditor":      {func(s *Status) { s.Auditors = 0 }, false, "strandline auditor"},
 		"job fails":       {func(s *Status) { s.Markers["gc"] = Markers{LastError: "denied"} }, false, "denied"},
+		"kept slot":       {func(s *Status) { s.Markers["settle"] = Markers{LastError: lostrows.ErrKept.Error()} }, false, "accept-loss"},
 		"job overdue":     {func(s *Status) { s.Markers["gc"] = Markers{Due: 1, Oldest: &old} }, false, "48h"},
 		"job deferred":    {func(s *Status) { s.Markers["gc"] = deferred(1) }, true, "1 shard"},
 		"long deferral":   {func(s *Status) { s.Markers["gc"] = deferred(10) }, false, "overdue: teardown"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,12 @@ var (
 	// ErrNeedsUpgrade means that release 0.5.0 may still run. It would delete a kept slot as a late upload.
 	ErrNeedsUpgrade = errors.New("later slots cannot be deleted until you repair this one or run strandline upgrade")
 )
+
+// CopyDir is where a writer saves its copies of kept slots, within its directory.
+const CopyDir = "kept"
+
+// CopyPath returns the path of such a copy within the writer's directory.
+func CopyPath(slot segment.Key) string { return path.Join(CopyDir, path.Base(slot.String())) }
 
 // Scheduler is the part of a catalog that creates markers.
 type Scheduler interface {
