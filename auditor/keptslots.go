@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/lostrows"
-	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
@@ -26,8 +26,6 @@ const (
 	voidPage = 100
 	// maxUndeletable bounds a chain's kept slots when deletes fail. More indicate a fault of the whole bucket.
 	maxUndeletable = 32
-	// releasedPrefix and a time are the last error of a kept slot's marker while its read grace runs.
-	releasedPrefix = retries.DeferredPrefix + "unreferenced since "
 )
 
 // keepVoidSlots keeps the void slots after a chain's rewritten cursor, which wait for accept-loss.
@@ -40,8 +38,7 @@ func (a *Auditor) keepVoidSlots(ctx context.Context, row *catalog.ChainRow) erro
 		return err
 	}
 	for _, m := range pending {
-		isVoid := strings.HasPrefix(m.LastError, "void: ")
-		if !isVoid || !strings.HasPrefix(m.ID, catalog.ChainID(row.Chain)) {
+		if !isParked(m) || !strings.HasPrefix(m.ID, catalog.ChainID(row.Chain)) {
 			continue
 		}
 		if err := a.keepSlot(ctx, segment.SegPrefix+m.ID, m.Class); err != nil {
@@ -50,6 +47,10 @@ func (a *Auditor) keepVoidSlots(ctx context.Context, row *catalog.ChainRow) erro
 	}
 	return nil
 }
+
+// isParked reports whether a settle marker waits for an operator, which only that of a void slot does.
+// Catalogs compute its due time from a delay, so it need not equal catalog.Parked.
+func isParked(m catalog.Marker) bool { return m.Due.After(catalog.Parked.AddDate(-1, 0, 0)) }
 
 // keepUndeletable keeps the slots that a chain's trim-check has failed to delete on a retry.
 func (a *Auditor) keepUndeletable(ctx context.Context, m catalog.Marker, chain segment.Chain, failure error) error {
@@ -108,12 +109,18 @@ func (a *Auditor) checkKeptSlot(ctx context.Context, m catalog.Marker) (progress
 	if err != nil {
 		return false, err
 	}
-	need, err := a.needOf(ctx, slot, m.Class)
+	row, err := a.Catalog.Chain(ctx, slot.Chain)
 	if err != nil {
 		return false, err
 	}
-	row, err := a.Catalog.Chain(ctx, slot.Chain)
+	need, err := a.needOf(ctx, &row, slot, m.Class)
 	if err != nil {
+		return false, err
+	}
+	if need == notNeeded && slot.ID < row.Trimmed {
+		return a.releaseKeptSlot(ctx, m, &row, grace)
+	}
+	if err := a.forgetRelease(ctx, slot); err != nil {
 		return false, err
 	}
 	if need == notNeeded && row.Condemned <= slot.ID {
@@ -125,39 +132,48 @@ func (a *Auditor) checkKeptSlot(ctx context.Context, m catalog.Marker) (progress
 			return false, err
 		}
 	}
-	if need != notNeeded || row.Trimmed <= slot.ID {
-		a.ledger.keep(string(catalog.DutyTrimCheck), "kept slots", 1)
-		if err := a.meetNeed(ctx, slot, need); err != nil {
-			return false, err
-		}
-		return false, a.leave(ctx, m, grace)
+	a.ledger.keep(string(catalog.DutyTrimCheck), "kept slots", 1)
+	if err := a.meetNeed(ctx, slot, need); err != nil {
+		return false, err
 	}
-	now, err := a.Catalog.Now(ctx)
+	return false, a.leave(ctx, m, grace)
+}
+
+// releaseKey names the state record that is written when a kept slot is first found unreferenced.
+// The slot's read grace runs from the record's time, so losing the record only restarts the grace.
+func releaseKey(slot segment.Key) string { return statetable.Kept + slot.String() }
+
+// releaseKeptSlot starts the read grace of an unreferenced slot, or deletes the slot after it.
+func (a *Auditor) releaseKeptSlot(ctx context.Context, m catalog.Marker, row *catalog.ChainRow, grace time.Duration) (progress bool, _ error) {
+	slot, _ := lostrows.KeptBy(m.Duty, m.ID)
+	state := catalog.StateOf(a.Catalog)
+	found, err := state.ListState(ctx, releaseKey(slot), "", 1)
 	if err != nil {
 		return false, err
 	}
-	released, ok := releaseTime(m)
-	if !ok {
-		return true, a.deferFor(ctx, m, grace, releasedPrefix+now.UTC().Format(time.RFC3339Nano))
+	if len(found.Records) == 0 {
+		release := catalog.StateChange{Key: releaseKey(slot), Value: []byte("{}"), Expect: catalog.AnyVersion}
+		if _, err := state.UpdateState(ctx, release); err != nil {
+			return false, err
+		}
+		return true, a.leave(ctx, m, grace)
 	}
-	if left := released.Add(grace).Sub(now); left > 0 {
-		return false, a.deferFor(ctx, m, min(left, grace), m.LastError)
+	if left := found.Records[0].Updated.Add(grace).Sub(found.Now); left > 0 {
+		return false, a.leave(ctx, m, min(left, grace))
 	}
-	if err := a.deleteKeptSlot(ctx, slot, m.Class); err != nil {
-		return false, fmt.Errorf("unreferenced since %s but not deleted: %w", released.Format(time.RFC3339Nano), err)
+	if err := a.deleteKeptSlot(ctx, row, slot, m.Class); err != nil {
+		return false, fmt.Errorf("delete the unreferenced slot: %w", err)
 	}
-	// After a crash here, the next check deletes the missing object again.
+	// After a crash from here on, a later check deletes the missing object again.
+	if err := a.forgetRelease(ctx, slot); err != nil {
+		return false, err
+	}
 	return true, a.Catalog.Resolve(ctx, m.MarkerRef)
 }
 
-// releaseTime reads when a kept slot was first found unreferenced. A failed delete repeats that time.
-// Any other failure overwrites it, which only restarts the grace.
-func releaseTime(m catalog.Marker) (time.Time, bool) {
-	text := strings.TrimPrefix(m.LastError, retries.DeferredPrefix)
-	text, ok := strings.CutPrefix(retries.DeferredPrefix+text, releasedPrefix)
-	text, _, _ = strings.Cut(text, " ")
-	released, err := time.Parse(time.RFC3339Nano, text)
-	return released, ok && err == nil
+func (a *Auditor) forgetRelease(ctx context.Context, slot segment.Key) error {
+	_, err := catalog.StateOf(a.Catalog).UpdateState(ctx, catalog.StateChange{Key: releaseKey(slot), Expect: catalog.AnyVersion, Delete: true})
+	return err
 }
 
 // slotNeed is what a kept slot waits for.
@@ -169,11 +185,7 @@ const (
 	notNeeded
 )
 
-func (a *Auditor) needOf(ctx context.Context, slot segment.Key, class segment.Class) (slotNeed, error) {
-	row, err := a.Catalog.Chain(ctx, slot.Chain)
-	if err != nil {
-		return needsOperator, err
-	}
+func (a *Auditor) needOf(ctx context.Context, row *catalog.ChainRow, slot segment.Key, class segment.Class) (slotNeed, error) {
 	pending, err := a.hasMarker(ctx, catalog.DutySettle, catalog.SettleID(slot.Chain, slot.ID))
 	if err != nil || pending {
 		return needsOperator, err
@@ -226,11 +238,11 @@ func (a *Auditor) meetNeed(ctx context.Context, slot segment.Key, need slotNeed)
 }
 
 // deleteKeptSlot advances the witness and checks again, because the chain's head does not show a release.
-func (a *Auditor) deleteKeptSlot(ctx context.Context, slot segment.Key, class segment.Class) error {
+func (a *Auditor) deleteKeptSlot(ctx context.Context, row *catalog.ChainRow, slot segment.Key, class segment.Class) error {
 	if err := a.checkWith(ctx, a.witness.Advance); err != nil {
 		return err
 	}
-	need, err := a.needOf(ctx, slot, class)
+	need, err := a.needOf(ctx, row, slot, class)
 	if err != nil {
 		return err
 	}
@@ -243,15 +255,6 @@ func (a *Auditor) deleteKeptSlot(ctx context.Context, slot segment.Key, class se
 	}
 	if err == nil {
 		a.ledger.count(string(catalog.DutyTrimCheck), "slots deleted", 1)
-	}
-	return err
-}
-
-// deferFor is leave with a reason.
-func (a *Auditor) deferFor(ctx context.Context, m catalog.Marker, pause time.Duration, reason string) error {
-	err := a.Catalog.Postpone(ctx, m.MarkerRef, pause, reason)
-	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrNotFound) {
-		return nil
 	}
 	return err
 }

@@ -126,6 +126,57 @@ func (x *damagedTier) wantMarkers(d catalog.Duty, n int) {
 	}
 }
 
+// wantRemedy checks that explain names the cause, and for a corrupt slot both ways to release it.
+func (x *damagedTier) wantRemedy(key string) {
+	x.T.Helper()
+	e, err := (&check.Explainer{Catalog: x.DB, Classes: x.Classes}).Key(x.Ctx(), key)
+	x.Must(err)
+	situation, advice := check.IsDamaged, []string{"restore", "accept-loss " + key, lostrows.CopyDir + "/"}
+	if len(x.unreadable) > 0 { // only for the auditor
+		situation, advice = check.OwesSettle, []string{objstore.ErrDenied.Error()}
+	}
+	for _, want := range advice {
+		if e.Situation != situation || !strings.Contains(strings.Join(e.Next, "\n"), want) {
+			x.T.Errorf("explain reports %s and advises %q, want %s and %q", e.Situation, e.Next, situation, want)
+		}
+	}
+}
+
+func TestRestoredSlotOutlivesItsRefsByAGrace(t *testing.T) {
+	x := newDamagedTier(newTier(t))
+	key := x.slot("bad")
+	x.slot("good")
+	x.flip(key)
+	x.ignoreFailures(6)
+	x.flip(key) // restores it
+	releases := func() int {
+		records, err := catalog.AllState(x.Ctx(), catalog.StateOf(x.DB), statetable.Kept)
+		x.Must(err)
+		return len(records)
+	}
+	pass := func() {
+		x.Clock.Advance(audittest.ReadGrace / 4)
+		_, err := x.auditor.Once(x.Ctx(), auditor.OnceOptions{})
+		t.Log(err)
+	}
+	for i := 0; i < 40 && releases() == 0; i++ {
+		pass()
+	}
+	for range 3 { // a failure neither shortens nor restarts the grace
+		m, err := x.DB.Marker(x.Ctx(), catalog.DutyTrimCheck, key)
+		x.Must(err)
+		x.Must(x.DB.Postpone(x.Ctx(), m.MarkerRef, 0, "a failure"))
+		pass()
+		x.wantSlots(key)
+	}
+	pass()
+	pass()
+	x.wantSlots()
+	if x.rows("bad") != 1 || releases() != 0 {
+		t.Errorf("%d rows and %d records remain, want 1 and 0", x.rows("bad"), releases())
+	}
+}
+
 func TestOnlyDamagedSlotsAreKept(t *testing.T) {
 	restore := func(x *damagedTier, originals map[string][]byte) {
 		x.unreadable = nil
@@ -178,11 +229,12 @@ func TestOnlyDamagedSlotsAreKept(t *testing.T) {
 			}
 			x.wantSlots(damaged...)
 			x.wantMarkers(catalog.DutyPurge, 0)
-			report, err := check.Fsck(x.Ctx(), x.DB, x.Classes, check.Config{Deep: true})
+			report, err := check.Fsck(x.Ctx(), x.DB, x.Classes, check.Config{})
 			x.Must(err)
 			if len(report.Damage)+len(x.unreadable) != 2 || x.rows("good") != 2 {
 				t.Errorf("%d good rows; fsck reports %+v", x.rows("good"), report.Damage)
 			}
+			x.wantRemedy(damaged[0])
 
 			c.release(x, originals)
 			x.Must(x.run(6))

@@ -115,10 +115,15 @@ func (a *Auditor) moved(name string, r *settle.Report) {
 // leave puts a marker off that another works on, or on whose refs: no attempt of it
 // failed. One that was armed or resolved meanwhile is as it should be.
 func (a *Auditor) leave(ctx context.Context, m catalog.Marker, pause time.Duration) error {
+	return a.deferFor(ctx, m, pause, "")
+}
+
+// deferFor is leave with a reason, which becomes the marker's last error.
+func (a *Auditor) deferFor(ctx context.Context, m catalog.Marker, pause time.Duration, reason string) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // a stop writes nothing: the lease ends by itself
 	}
-	err := a.Catalog.Postpone(ctx, m.MarkerRef, pause, "")
+	err := a.Catalog.Postpone(ctx, m.MarkerRef, pause, reason)
 	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}

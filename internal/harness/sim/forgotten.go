@@ -158,7 +158,8 @@ func (k *checker) isTracked(v memory.View, key string) bool {
 	if slot, err := segment.ParseKey(key); err == nil && slot.Kind == segment.KeySlot {
 		row := v.Chain(slot.Chain)
 		kept := v.Marker(catalog.DutyTrimCheck, key) != nil
-		return kept || row != nil && row.Trimmed <= slot.ID && slot.ID < row.AbsorbedEnd
+		awaitsTrim := row != nil && row.Trimmed <= slot.ID && slot.ID < row.AbsorbedEnd
+		return kept || awaitsTrim
 	}
 	return k.named[key] || v.Marker(catalog.DutyReapCheck, key) != nil
 }

@@ -20,6 +20,7 @@ const (
 	Generation   = catalog.GenerationKey
 	Journal      = "journal/"
 	Kafka        = "kafka/"
+	Kept         = "kept/"
 	Local        = "local/"
 	Members      = "members/"
 	Purge        = "purge/"
@@ -79,6 +80,8 @@ const (
 	RebuildLossless = Rebuild + "lossless"
 	// SessionLoss has the latest evidence that the database lost commits.
 	SessionLoss = Session + "-loss"
+	// SessionBeats starts the keys of static writers' heartbeats.
+	SessionBeats = Session + "-beats/"
 )
 
 // SessionHeld is updated whenever a replaced writer's disk may begin to hold rows for a week.
@@ -124,6 +127,7 @@ var Families = []Family{
 	{Generation, Recreated},
 	{Journal, Recreated},
 	{Kafka, Journaled},
+	{Kept, Transient},
 	{Local, Transient},
 	{Members, Transient},
 	{Purge, Transient},
