@@ -161,6 +161,7 @@ func (db *DB) Flush(ctx context.Context) error {
 //
 //   - cursors: Consume, Cursors, ResetCursor, RemoveCursor
 //   - retention: SetRetention, PreviewRetention, RetentionRules, RemoveRetention
+//   - deletion protection: SetProtection, ProtectedPrefixes
 //   - listing and deleting: DescribeStreams, TrimBefore, Delete, Purge, DeletePrefix
 //   - diagnosis: Status, Shards, Events, Explain
 func (db *DB) Client() *client.Client { return db.client }

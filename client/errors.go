@@ -23,6 +23,8 @@ var (
 	ErrNoConsumer = errors.New("no such consumer")
 	// ErrNoRule: no retention rule has this prefix.
 	ErrNoRule = errors.New("no such retention rule")
+	// ErrProtected: the stream or topic has deletion protection, so nothing was deleted.
+	ErrProtected = errors.New("deletion protection is on")
 	// ErrSequence: not the producer's next sequence, which is Problem.Expect.
 	ErrSequence = errors.New("out of sequence")
 	// ErrCondition: the stream ends at Problem.Current, not at AppendOptions.IfLast.
@@ -91,4 +93,5 @@ var kinds = map[string]error{
 	"too-large": ErrTooLarge, "beyond-tip": ErrBeyondTip, "unauthenticated": ErrUnauthenticated,
 	"forbidden": ErrForbidden, "fenced": ErrFenced, "lost": ErrDamage, "corrupt": ErrDamage,
 	"condition-failed": ErrCondition, "no-such-rule": ErrNoRule, "unpublished-rows": ErrUnpublished,
+	"deletion-protected": ErrProtected,
 }

@@ -22,7 +22,7 @@ func (a *app) retentionCommand() *cobra.Command {
 			"and the empty prefix matches every stream. Streams without a rule follow their shard's retention (see topology set), " +
 			"which by default keeps everything.\n\n" +
 			"An auditor applies the rules every --retention-every. It does not wait for consumers.",
-	}, a.retentionSet(), a.retentionLs(), a.retentionRm(), a.retentionConfirm())
+	}, a.retentionSet(), a.retentionLs(), a.retentionRm(), a.retentionConfirm(), a.retentionProtect(), a.retentionUnprotect())
 }
 
 const dryRunRule = "print what would expire now, and change nothing"

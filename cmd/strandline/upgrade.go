@@ -26,6 +26,7 @@ func upgradeEffects(level formatlevel.Level, keepsCompression bool) string {
 	}
 	if level < formatlevel.Release06 {
 		text += "  - A damaged slot no longer delays the deletion of later ones.\n"
+		text += "  - Deletion protection becomes available.\n"
 	}
 	return text + "  - Versions up to 0.5.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
 }

@@ -8,6 +8,7 @@ import (
 
 // Tag is a tagged field far above those that Kafka assigns. On a partition of a Produce request it
 // holds a Span. On a topic of an OffsetCommit request it holds the source.
+// On a topic of a DeleteRecords request it is empty, and marks a delete that the source has made.
 const Tag = 0x534c
 
 const (

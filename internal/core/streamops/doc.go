@@ -5,6 +5,7 @@
 // Its state is in the catalog's state store, so it does not depend on a writer or an epoch:
 //
 //	retention/rules              the rules (catalog.PrefixRules)
+//	retention/protected          the prefixes with deletion protection
 //	arrivals/<chain>             when the chain's rows arrived
 //	cursors/<hex stream>/<name>  one cursor
 //	expiry/<chain>               how far expiry has got; losing it only costs a scan

@@ -239,6 +239,7 @@ func TestPrefixChangesStayWithinTheToken(t *testing.T) {
 	x.fill("local", "a/u", "ac")
 	for _, prefix := range []string{"", "a", "ab", "b/"} {
 		x.want(200, "root", "PUT /v1/retention?age=1y&prefix="+prefix, "")
+		x.want(403, "a", "DELETE /v1/retention/protected?prefix="+prefix, "")
 		for _, request := range []string{"PUT /v1/retention?age=1s&", "PUT /v1/retention?age=1s&dry_run=true&", "DELETE /v1/retention?"} {
 			x.want(403, "a", request+"prefix="+prefix, "")
 		}
@@ -341,6 +342,8 @@ func TestChangesAreRecordedWithTheToken(t *testing.T) {
 		{"a", "PUT /v1/retention?prefix=a/&age=1d&dry_run=true", "", ""},
 		{"a", "PUT /v1/retention?prefix=a/&age=1d", "", "retention-rule a/"},
 		{"a", "DELETE /v1/retention?prefix=a/", "", "retention-rule a/"},
+		{"a", "PUT /v1/retention/protected?prefix=a/", "", "retention-rule a/"},
+		{"a", "DELETE /v1/retention/protected?prefix=a/", "", "retention-rule a/"},
 		{"a", "POST " + path + "/trim", `{"before":"2001-01-01"}`, ""},
 		{"a", "POST " + path + "/trim", `{"below":2}`, "trim " + name},
 		{"a-rotated", "DELETE " + path + "?purge=true", "", "delete " + name},

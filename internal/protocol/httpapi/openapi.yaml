@@ -480,6 +480,48 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/RetentionRule"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/retention/protected:
+    get:
+      operationId: listProtectedPrefixes
+      x-scope: view
+      x-kind: filtered
+      summary: List the prefixes with deletion protection
+      responses:
+        "200":
+          description: The prefixes, in order.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {type: string}}}
+        default: {$ref: "#/components/responses/problem"}
+    put:
+      operationId: protectPrefix
+      x-scope: admin
+      x-kind: filtered
+      summary: Protect the streams with a prefix from deletion
+      description: Trims and deletes then fail with deletion-protected. Retention still applies.
+      parameters:
+        - $ref: "#/components/parameters/rulePrefix"
+      responses:
+        "200":
+          description: The prefix is protected.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PrefixProtection"}}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: unprotectPrefix
+      x-scope: admin
+      x-kind: filtered
+      summary: Turn off the deletion protection of a prefix
+      parameters:
+        - $ref: "#/components/parameters/rulePrefix"
+      responses:
+        "200":
+          description: The prefix is no longer protected.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/PrefixProtection"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/cursors:
     get:
       operationId: listCursors
@@ -1518,6 +1560,12 @@ components:
         partition: {type: integer}
         old: {type: integer, format: int64, description: "The committed offset, or -1 if there was none."}
         new: {type: integer, format: int64}
+    PrefixProtection:
+      type: object
+      required: [prefix, protected]
+      properties:
+        prefix: {type: string}
+        protected: {type: boolean}
     RetentionRule:
       type: object
       required: [prefix]
@@ -1747,6 +1795,7 @@ components:
             - no-such-method
             - no-such-route
             - no-such-rule
+            - deletion-protected
             - no-such-stream
             - no-such-topic
             - no-such-transaction

@@ -124,6 +124,8 @@ var kinds = []struct {
 	{localtier.ErrNoConsumer, http.StatusNotFound, "no-such-consumer"},
 	{localtier.ErrTooManyConsumers, http.StatusConflict, "too-many-consumers"},
 	{streamops.ErrInvalid, http.StatusBadRequest, "invalid-request"},
+	{streamops.ErrProtected, http.StatusConflict, "deletion-protected"},
+	{streamops.ErrUnenforceable, http.StatusBadRequest, "invalid-request"},
 	{streamops.ErrNoRule, http.StatusNotFound, "no-such-rule"},
 	{streamops.ErrNoCursor, http.StatusNotFound, "no-such-consumer"},
 	{streamops.ErrTooManyCursors, http.StatusConflict, "too-many-consumers"},

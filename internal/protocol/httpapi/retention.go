@@ -50,13 +50,19 @@ func (s *server) listRules(w http.ResponseWriter, r *http.Request) ([]RetentionR
 	return out, err
 }
 
+func requiredPrefix(q url.Values) (string, error) {
+	if !q.Has("prefix") {
+		return "", fmt.Errorf("%w: prefix is required; an empty value matches every stream", broker.ErrInvalid)
+	}
+	return q.Get("prefix"), nil
+}
+
 // changeRule serves PUT and DELETE.
 func (s *server) changeRule(w http.ResponseWriter, r *http.Request) (out RetentionRule, err error) {
 	q := r.URL.Query()
-	if !q.Has("prefix") {
-		return out, fmt.Errorf("%w: prefix is required; an empty value matches every stream", broker.ErrInvalid)
+	if out.Prefix, err = requiredPrefix(q); err != nil {
+		return out, err
 	}
-	out.Prefix = q.Get("prefix")
 	change := streamops.RuleChange{Prefix: out.Prefix, Remove: r.Method == http.MethodDelete}
 	if !change.Remove {
 		if change.Age, err = streamops.ParseAge(q.Get("age")); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/importwire"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
@@ -110,6 +111,7 @@ func configChanges(source, target, defaults configs) (changes []setting) {
 			if !target[name].own || !sameValue(target[name].value, want.value) {
 				changes = append(changes, set)
 			}
+		case name == streamops.ProtectionConfig: // it is not reset, because Kafka cannot have it
 		case !listed || !source.hasEffect(name):
 			if target[name].own {
 				changes = append(changes, reset)

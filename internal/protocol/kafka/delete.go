@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -68,8 +69,9 @@ func deletedTopic(t kmsg.DeleteTopicsRequestTopic, err error) kmsg.DeleteTopicsR
 func (c *call) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest) *kmsg.DeleteRecordsResponse {
 	var deletions []*topics.RecordDeletion
 	for _, t := range req.Topics {
+		_, fromImporter := importSource(&t.UnknownTags)
 		for _, p := range t.Partitions {
-			deletions = append(deletions, &topics.RecordDeletion{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Before: p.Offset})
+			deletions = append(deletions, &topics.RecordDeletion{Partition: topics.Partition{Topic: t.Topic, Index: p.Partition}, Before: p.Offset, FromImporter: fromImporter})
 		}
 	}
 	c.topics().DeleteRecordsOf(ctx, deletions)
@@ -77,6 +79,9 @@ func (c *call) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest
 	for _, t := range req.Topics {
 		out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
 		for _, d := range deletions[:len(t.Partitions)] {
+			if errors.Is(d.Err, streamops.ErrProtected) { // the response has no field for the remedy
+				c.conn.server.warn("refused to delete protected records", "topic", t.Topic, "error", d.Err)
+			}
 			code := c.conn.server.report(kmsg.DeleteRecords, t.Topic, errorCode(d.Err), d.Err)
 			out.Partitions = append(out.Partitions, kmsg.DeleteRecordsResponseTopicPartition{Partition: d.Index, LowWatermark: d.Start, ErrorCode: code})
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups"
@@ -73,6 +74,8 @@ func errorCode(err error) int16 {
 	case is(topics.ErrTopicExists):
 		return codeTopicAlreadyExists
 	case is(topics.ErrPartitionLimit, topics.ErrRuleLimit, topics.ErrCompacted, topics.ErrImport, topic.ErrImporting, topic.ErrImportStopped):
+		return codePolicyViolation
+	case is(streamops.ErrProtected, streamops.ErrUnenforceable):
 		return codePolicyViolation
 	case is(topics.ErrPartitions):
 		return codeInvalidPartitions

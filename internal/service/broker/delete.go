@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -49,7 +50,10 @@ func (s *Session) checkDelete(ctx context.Context, stream string) error {
 	if err := s.AuthorizeStream(access.Admin, stream); err != nil {
 		return err
 	}
-	return s.checkTrimmer(ctx, stream)
+	if err := s.checkTrimmer(ctx, stream); err != nil {
+		return err
+	}
+	return streamops.CheckStreamUnprotected(ctx, s.State(), stream)
 }
 
 // Trim permanently deletes a stream's rows before a position.

@@ -49,6 +49,9 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 	if len(prefixes) == 0 {
 		return out, s.CheckStream(r, access.Admin, q.Prefix)
 	}
+	if err := s.checkPrefixesUnprotected(ctx, q, prefixes); err != nil {
+		return out, err
+	}
 	for i := 0; i < len(prefixes) && err == nil; i++ {
 		var part PrefixDeleted
 		q.Prefix = prefixes[i]

@@ -57,11 +57,13 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"PreviewRule":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.PreviewRule(ctx, rule)) }},
 		"ChangeRule":   {NamesStreams, access.Admin, func(s *Session) error { return s.ChangeRule(ctx, rule) }},
 
-		"Streams":      {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Streams(ctx, StreamQuery{}, nil)) }},
-		"Rules":        {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Rules(ctx)) }},
-		"DeletePrefix": {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
-		"Flush":        {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
-		"ReadPrefix":   {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
+		"Streams":           {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Streams(ctx, StreamQuery{}, nil)) }},
+		"SetProtection":     {NamesStreams, access.Admin, func(s *Session) error { return s.SetProtection(ctx, rule.Prefix, true) }},
+		"ProtectedPrefixes": {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.ProtectedPrefixes(ctx)) }},
+		"Rules":             {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Rules(ctx)) }},
+		"DeletePrefix":      {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
+		"Flush":             {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
+		"ReadPrefix":        {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
 		"ReadPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
 			return readErr(s.ReadPrefixOwned(ctx, PrefixRead{}, segment.Chain{}, 1))
 		}},

@@ -17,6 +17,7 @@ import (
 
 // TrimOwned is Trim for many streams of this writer, at positions that it has read from its log. It
 // uploads each shard at most once, and holds no append. It returns the errors by stream.
+// It is the last step of DeleteRecords, which checks the deletion protection before its first.
 func (s *Session) TrimOwned(ctx context.Context, below map[string]segment.Pos) map[string]error {
 	failed := map[string]error{}
 	var cuts []catalog.StreamCut
@@ -39,7 +40,7 @@ func (s *Session) TrimOwned(ctx context.Context, below map[string]segment.Pos) m
 	return failed
 }
 
-// checkOwnedTrim is checkDelete, but also admits a principal that may delete a partition's records.
+// checkOwnedTrim admits an admin token, or a principal that may delete a partition's records.
 func (s *Session) checkOwnedTrim(ctx context.Context, stream string) error {
 	g, err := s.Grant(Need{Operation: acl.Delete, Scopes: []string{access.Admin}})
 	if err != nil {

@@ -37,7 +37,7 @@ func TestSalvageReplacesNoNewerValueDuringADeletion(t *testing.T) {
 		ctx := t.Context()
 		w, q := x.strandPairs("a=1")
 		w.publishPairs("a=2")
-		deletion := &topicDeletion{name: "orders"}
+		deletion := &requestedDeletion{topicDeletion: topicDeletion{name: "orders"}}
 		x.Must(w.updateTopic(ctx, "orders", topicUpdate{apply: deletion.mark}))
 		result, err := localtier.SalvageWith(ctx, q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
 		if err != nil || result.Rows > 0 || result.Outdated[orders0Stream] != 1 {

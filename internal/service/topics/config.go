@@ -258,6 +258,7 @@ func (r Definition) describe(name, streams string, rules catalog.PrefixRules) To
 	t.ImportChecked = r.ImportChecked
 	cluster, effective := withRule(r.defaults, rules[prefixOf(name, streams)]), r.effective(o)
 	names := slices.AppendSeq(slices.Collect(maps.Keys(configs)), maps.Keys(o))
+	names = slices.AppendSeq(names, maps.Keys(cluster.Configs))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		spec, _ := specOf(name)

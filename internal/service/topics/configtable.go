@@ -90,9 +90,10 @@ var configs = map[string]configSpec{
 	"unclean.leader.election.enable":          {booleans, "false", "unclean.leader.election.enable"},
 }
 
-// unlistedConfigs are described only where they are set. They are internal, or only Kafka 3 has them.
+// unlistedConfigs are described only where they are set. They are internal, or only Kafka 3 or Strandline has them.
 var unlistedConfigs = map[string]configSpec{
 	timeDifferenceConfig:            {longs(0), unlimited, ""},
+	protectionConfig:                {booleans, "false", protectionConfig},
 	"internal.segment.bytes":        {values: ints(math.MinInt32, math.MaxInt32)},
 	"message.downconversion.enable": {values: booleans},
 	"message.format.version":        {values: matching(String, "a Kafka version such as 3.0-IV1", `\d+(\.\d+)+(-IV\d+)?`)},

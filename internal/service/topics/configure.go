@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/importwire"
@@ -38,7 +39,7 @@ type NewTopic struct {
 type Alteration struct {
 	Name    string
 	Changes []ConfigChange
-	Replace bool // reset all other configs
+	Replace bool // reset all other configs, except for an enabled deletion protection
 	DryRun  bool
 }
 
@@ -172,7 +173,8 @@ func (e *topicEdit) need() broker.Need {
 	for _, c := range e.Changes {
 		o.change(c) // an invalid one is reported later
 	}
-	if o.age() != 0 || o.sizeLimit() >= 0 || o.compacts() {
+	_, setsProtection := o[protectionConfig]
+	if o.age() != 0 || o.sizeLimit() >= 0 || o.compacts() || setsProtection {
 		return toCreateWithRetention
 	}
 	return toCreate
@@ -219,7 +221,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	o := was.overrides(rules[e.streams])
 	before, ageBefore := maps.Clone(o), was.effective(o).age()
 	if e.Replace {
-		clear(o)
+		o = o.keptOnReplace()
 	}
 	if err := cmp.Or(o.apply(e.Changes), rec.effective(o).checkLags(was.effective(before)), refusal); err != nil {
 		return nil, err
@@ -262,6 +264,7 @@ func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
 		return err
 	}
 	tx := editTransaction{Service: s, names: map[string]bool{}}
+	tx.checkEnforceable = sync.OnceValue(func() error { return s.broker.Parts().Streams.CheckEnforceable(ctx) })
 	if tx.rules, err = s.broker.Parts().Streams.EditRules(ctx); err != nil {
 		return err
 	}
@@ -318,6 +321,8 @@ type editTransaction struct {
 	excluded  bool
 	compacts  bool            // a topic becomes compacted or starts an import, which restricts native appends
 	inherited *topic.Defaults // set if a topic starts to inherit its policy
+
+	checkEnforceable func() error // makes at most one check for all topics
 }
 
 func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition) Result {
@@ -325,6 +330,9 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 	inherited, startsImport := rec.inheritsPolicy(), e.startsImport(rec)
 	rule, err := e.apply(&rec, tx.rules.Rules)
 	added := int(rec.Partitions - before)
+	if err == nil && rec.Own.protects() {
+		err = tx.checkEnforceable()
+	}
 	if err == nil && added > 0 {
 		err = tx.count.check(ctx, tx.Service, e.Name, added)
 	}

@@ -98,6 +98,11 @@ func (e *defaultsEdit) try(ctx context.Context) error {
 		return err
 	}
 	was, now := overrides(before.Configs), overrides(after.Configs)
+	if now.protects() {
+		if err := e.broker.Parts().Streams.CheckEnforceable(ctx); err != nil {
+			return err
+		}
+	}
 	if age := defaultAge(after); age != defaultAge(before) {
 		if _, err := tx.rules.Apply(streamops.RuleChange{Prefix: string(e.prefix), Age: age, Remove: age == 0}); err != nil {
 			return err
@@ -220,7 +225,8 @@ func withRule(d topic.Defaults, age time.Duration) topic.Defaults {
 // applyToDefaults returns a changed copy, or the kind of error that Kafka returns.
 func (a Alteration) applyToDefaults(d topic.Defaults) (topic.Defaults, error) {
 	if a.Replace {
-		d = topic.Defaults{}
+		kept := overrides(d.Configs).keptOnReplace()
+		d = topic.Defaults{Configs: kept, Sent: kept}
 	}
 	d = copyDefaults(d)
 	for _, c := range a.Changes {
@@ -274,6 +280,9 @@ func changeDefault(o overrides, c ConfigChange) (advice string) {
 
 // configWithDefault returns the topic config whose default is in a broker config.
 func configWithDefault(brokerName string) (name string, ok bool) {
+	if brokerName == protectionConfig {
+		return protectionConfig, true
+	}
 	for name, spec := range configs {
 		if spec.broker != "" && spec.broker == brokerName {
 			return name, true

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/storage/dbsession"
@@ -56,13 +57,18 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 	defer cancel()
 	results := make([]error, len(all))
 	var allowed []*requestedDeletion
+	readProtection := s.newProtectionReader(marking)
 	for i, d := range all {
 		err := s.authorizeDeletion(marking, d)
 		if err == nil {
 			err = s.caller.CheckChange()
 		}
+		var protection streamops.Protection
+		if err == nil {
+			protection, err = readProtection()
+		}
 		if results[i] = err; err == nil {
-			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{name: d.Name, id: listed[d.Name].ID}, result: &results[i]})
+			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{name: d.Name, id: listed[d.Name].ID}, protection: protection, result: &results[i]})
 		}
 	}
 	s.markInSession(marking, allowed)
@@ -78,8 +84,9 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 // requestedDeletion is one topic of a call of DeleteTopics.
 type requestedDeletion struct {
 	topicDeletion
-	result  *error
-	outcome dbsession.Outcome
+	protection streamops.Protection
+	result     *error
+	outcome    dbsession.Outcome
 }
 
 // markInSession is markAll in one database session. A later attempt leaves out the names that had no
@@ -152,12 +159,15 @@ func (s *Service) markTogether(ctx context.Context, page []*requestedDeletion) (
 	return err == nil
 }
 
-func (d *topicDeletion) mark(rec *Definition) error {
+func (d *requestedDeletion) mark(rec *Definition) error {
 	if d.id != "" && rec.ID != d.id { // another process has finished the deletion; journal that
 		return nil
 	}
 	if d.id = rec.ID; !rec.exists() {
 		return noTopic(d.name)
+	}
+	if err := d.protection.CheckTopic(rec.protection(d.name)); err != nil {
+		return err
 	}
 	for i := int32(0); !rec.Deleting && i < rec.Partitions; i++ {
 		rec.Pending = append(rec.Pending, i)

@@ -19,8 +19,10 @@ import (
 type RecordDeletion struct {
 	Partition
 	Before int64
-	Start  int64
-	Err    error
+	// FromImporter means that an importer repeats what its source has deleted.
+	FromImporter bool
+	Start        int64
+	Err          error
 }
 
 // finalDelete is a partition's latest DeleteRecords that succeeded in this term, and is therefore in the
@@ -153,6 +155,7 @@ func (s *Session) openDeletes(ctx context.Context, requests []*RecordDeletion) (
 		partitions[i], r.Start = r.Partition, -1
 	}
 	s = s.preload(ctx, toDeleteRecords, partitions, loadPatience)
+	readProtection := s.newProtectionReader(ctx)
 	current := map[string]Definition{} // a partition's copy of the policy can be a second old
 	for _, r := range requests {
 		d := &partitionDelete{RecordDeletion: r}
@@ -166,13 +169,29 @@ func (s *Session) openDeletes(ctx context.Context, requests []*RecordDeletion) (
 			}
 			current[r.Topic] = rec
 		}
-		if followsSource := rec.copying() && s.may(toAlterConfigs, r.Topic); rec.Configs.onlyCompacts() && !followsSource {
-			r.Err = fmt.Errorf("%w: to delete records of %q, produce tombstones, or set %s=compact,delete", ErrCompacted, r.Topic, cleanupConfig)
+		if r.Err = s.checkPolicies(r, rec, readProtection); r.Err != nil {
 			continue
 		}
 		d.topicID, opened = rec.ID, append(opened, d)
 	}
 	return opened
+}
+
+// checkPolicies applies the topic's cleanup policy and deletion protection. While a topic is being
+// imported, the source's deletes are part of its retention.
+func (s *Session) checkPolicies(r *RecordDeletion, rec Definition, readProtection protectionReader) error {
+	followsSource := rec.copying() && s.may(toAlterConfigs, r.Topic)
+	if rec.Configs.onlyCompacts() && !followsSource {
+		return fmt.Errorf("%w: to delete records of %q, produce tombstones, or set %s=compact,delete", ErrCompacted, r.Topic, cleanupConfig)
+	}
+	if followsSource && r.FromImporter {
+		return nil
+	}
+	protection, err := readProtection()
+	if err != nil {
+		return err
+	}
+	return protection.CheckRecords(rec.protection(r.Topic), r.Index)
 }
 
 func readView(ctx context.Context, d *partitionDelete) (err error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
@@ -53,6 +54,7 @@ func (w *writer) sendDeleteRecords(r *request[int64, struct{}]) []*call[int64, s
 	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: timeoutMillis}
 	for _, calls := range r.topics {
 		t := kmsg.DeleteRecordsRequestTopic{Topic: calls[0].topic}
+		t.UnknownTags.Set(importwire.Tag, nil)
 		for _, c := range calls {
 			t.Partitions = append(t.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: c.index, Offset: c.query})
 		}

@@ -1,0 +1,42 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/service/access"
+)
+
+// ProtectedPrefixes returns the protected prefixes that can apply to the caller's streams.
+func (s *Session) ProtectedPrefixes(ctx context.Context) ([]string, error) {
+	r, err := s.Rights(access.View)
+	if err != nil {
+		return nil, err
+	}
+	prefixes, err := s.streams.ProtectedPrefixes(ctx)
+	return slices.DeleteFunc(prefixes, func(prefix string) bool { return len(r.Streams.Within(prefix)) == 0 }), err
+}
+
+// SetProtection turns the deletion protection of a prefix on or off. The caller needs all its streams.
+func (s *Session) SetProtection(ctx context.Context, prefix string, on bool) error {
+	if err := cmp.Or(s.AuthorizeStream(access.Admin, prefix), s.CheckChange()); err != nil {
+		return err
+	}
+	e, change := event{eventRule, prefix, "deletion protection turned on"}, s.streams.Protect
+	if !on {
+		e.detail, change = "deletion protection turned off", s.streams.Unprotect
+	}
+	return s.record(ctx, e, change(ctx, prefix))
+}
+
+// checkPrefixesUnprotected skips the part of a delete that another writer has delegated. That writer
+// has checked the whole request, and may already have deleted other parts.
+func (s *Session) checkPrefixesUnprotected(ctx context.Context, q PrefixDelete, prefixes []string) error {
+	delegated := q.OwnedOnly && s.caller.Forwarding == ForwardDone
+	if delegated {
+		return nil
+	}
+	return streamops.CheckPrefixesUnprotected(ctx, s.State(), prefixes)
+}
