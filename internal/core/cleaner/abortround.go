@@ -24,8 +24,20 @@ import (
 // A row whose abort is forgotten reads as committed, so aborts are removed in rounds whose steps rule
 // out every copy. See docs/internals/transaction-internals.md.
 
-// abortsItem names the round among the failures of the duty.
-const abortsItem = "aborted transactions"
+// These items name the work on transactions among the failures of the duty.
+const (
+	abortsItem       = "aborted transactions"
+	abortRecordsItem = "abort records"
+	outcomesItem     = "transaction outcomes"
+	timeoutsItem     = "transaction timeouts"
+)
+
+// maxUnreadableAborts bounds the exceptions that damage adds to the fence, which every writer polls.
+const maxUnreadableAborts = 1000
+
+// errAbortUnreadable restarts the round without that abort. If a step merely skipped it, and its record
+// became readable again, it would be forgotten although its rows remain.
+var errAbortUnreadable = errors.New("an abort of the round has become unreadable")
 
 // abortMemory only saves work.
 type abortMemory struct {
@@ -54,6 +66,7 @@ func (c *pass) loadOutcomes(ctx context.Context) (*journal.Proven, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.host.SetError(outcomesItem, view.Damage.Err())
 	c.outcomes = func(n txn.Number) txn.Outcome {
 		if !proven.Has(n) {
 			return txn.Open
@@ -135,7 +148,11 @@ func (r *abortRound) step(ctx context.Context) (cleaned.Step, error) {
 	default: // a later release's; starting again is always safe
 		return cleaned.Idle, nil
 	}
-	if done, err := take(ctx); done || err != nil {
+	done, err := take(ctx)
+	if errors.Is(err, errAbortUnreadable) {
+		return cleaned.Idle, nil
+	}
+	if done || err != nil {
 		return next, err
 	}
 	if r.Step != cleaned.Idle {
@@ -152,7 +169,13 @@ func (r *abortRound) chooseAborts(ctx context.Context) (found bool, _ error) {
 	}
 	level := sync.OnceValues(func() (formatlevel.Level, error) { return formatlevel.Read(ctx, r.Catalog) })
 	var ended [txn.Lanes]txn.Number
-	err = txn.EachAbort(ctx, r.state, func(a txn.AbortRecord) error {
+	var unreadable []txn.Number
+	var damage error
+	skip := func(n txn.Number, cause error) error {
+		unreadable, damage = append(unreadable, n), cause
+		return nil
+	}
+	err = txn.EachReadableAbort(ctx, r.state, func(a txn.AbortRecord) error {
 		recent := r.timing.Now.Sub(a.At).Abs() < r.readGrace()
 		if recent || r.outcomes.Of(a.Number) == txn.Open {
 			return nil
@@ -166,15 +189,37 @@ func (r *abortRound) chooseAborts(ctx context.Context) (found bool, _ error) {
 		}
 		ended[l], found = max(ended[l], a.Number), true
 		return nil
-	})
+	}, skip)
+	if err != nil {
+		return false, err
+	}
+	r.host.SetError(abortRecordsItem, damage)
 	r.Raise(ended, *proven)
-	return found, err
+	unreadable = slices.DeleteFunc(unreadable, func(n txn.Number) bool { return !r.Covers(n) })
+	if len(unreadable) == 0 {
+		return found, nil
+	}
+	at, err := level()
+	if err != nil {
+		return false, err
+	}
+	if at < formatlevel.Release05 || len(unreadable) > maxUnreadableAborts {
+		return false, damage
+	}
+	r.Exclude(unreadable)
+	return found, nil
 }
 
 // eachAbort visits the round's aborts, each with a position before its rows in each of its streams.
 // A deleted topic needs no special case: its rows are trimmed, or precede those of its successor.
 func (r *abortRound) eachAbort(ctx context.Context, visit func(*txn.AbortRecord, map[string]segment.Pos)) error {
-	return txn.EachAbort(ctx, r.state, func(a txn.AbortRecord) error {
+	skip := func(n txn.Number, _ error) error {
+		if r.Covers(n) {
+			return errAbortUnreadable
+		}
+		return nil
+	}
+	return txn.EachReadableAbort(ctx, r.state, func(a txn.AbortRecord) error {
 		if r.Covers(a.Number) {
 			after := map[string]segment.Pos{}
 			for _, t := range a.Topics {
@@ -185,7 +230,7 @@ func (r *abortRound) eachAbort(ctx context.Context, visit func(*txn.AbortRecord,
 			visit(&a, after)
 		}
 		return nil
-	})
+	}, skip)
 }
 
 func lower(positions map[string]segment.Pos, stream string, at segment.Pos) {
@@ -295,6 +340,7 @@ func (r *abortRound) slotsDeleted(ctx context.Context) (bool, error) {
 var errFailover = errors.New("the database has restarted or failed over; the step is repeated")
 
 // changeAborts edits those of the round's aborts that have, or that lack, one of some streams.
+// It returns txn.ErrUnreadable only after it has edited the other lanes.
 func (r *abortRound) changeAborts(ctx context.Context, streams map[string]bool, having bool, edit func(*txn.Update, txn.Number)) (changed int, _ error) {
 	var lanes [txn.Lanes][]txn.Number
 	err := r.eachAbort(ctx, func(a *txn.AbortRecord, after map[string]segment.Pos) {
@@ -309,6 +355,7 @@ func (r *abortRound) changeAborts(ctx context.Context, streams map[string]bool, 
 	if err != nil {
 		return 0, err
 	}
+	var damage error
 	for l, numbers := range lanes {
 		for page := range slices.Chunk(numbers, statePage/4) {
 			err := txn.Change(ctx, r.Catalog, txn.Lane(l), func(_ context.Context, u *txn.Update) error {
@@ -320,11 +367,15 @@ func (r *abortRound) changeAborts(ctx context.Context, streams map[string]bool, 
 				}
 				return r.Monitor.Stale()
 			})
+			if errors.Is(err, txn.ErrUnreadable) {
+				damage = err
+				break
+			}
 			if err != nil {
 				return changed, err
 			}
 			changed += len(page)
 		}
 	}
-	return changed, nil
+	return changed, damage
 }

@@ -3,6 +3,7 @@ package cleaner
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -144,6 +145,9 @@ func (r *abortRound) forgetAborts(ctx context.Context) (bool, error) {
 	}
 	n, err := r.changeAborts(ctx, copied, false, (*txn.Update).Forget)
 	r.host.Count("aborts forgotten", n)
+	if errors.Is(err, txn.ErrUnreadable) {
+		err = nil // a later round takes over that lane's aborts, and sweepTransactions reports it
+	}
 	return len(copied) == 0 || r.timing.Now.Sub(r.Since).Abs() > searchWindows*r.copyWindow(), err
 }
 

@@ -73,6 +73,7 @@ func (c *Cleaner) Reset() {
 		drained:    map[segment.Chain]time.Time{},
 		outcomes:   txn.NewOutcomes(c.Catalog),
 	}
+	c.memory.outcomes.Partial = true
 }
 
 // Result is what a pass did, even if it then failed.

@@ -46,7 +46,7 @@ func (c *pass) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	errs := []error{c.memory.list.Unreadable, c.TimeOutTransactions(ctx)}
+	errs := []error{c.memory.list.Unreadable, c.sweepTransactions(ctx)}
 	if c.memory.list.Unreadable == nil { // otherwise that topic would lose its progress
 		err = c.forgetOtherTopics(ctx, topics)
 	}

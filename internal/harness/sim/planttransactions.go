@@ -93,7 +93,7 @@ func transactionPlants() []Plant {
 		plant("offsets are sent without a generation", ruleOwner, func(cfg *Config) { cfg.Hooks.NoGeneration = true }, func(cfg *Config) {
 			cfg.load.members, cfg.txns.members, cfg.txns.producers, cfg.txns.readers, cfg.Span = 10, 100, 0, 0, 2*time.Minute
 		}),
-		plant("a timeout runs while no writer does", ruleEnds, misreading(".TimeOutTransactions", `"attended"`, `"other"`)),
+		plant("a timeout runs while no writer does", ruleEnds, misreading(".sweepLanes", `"attended"`, `"other"`)),
 		plant("a transaction times out before it is resumed", ruleEnds, above(func(c *verbs.Forwarder) catalog.Catalog {
 			const sweep = "(*Coordinator).sweep"
 			return misreadsState{verbs.Forward(misreadsState{c, sweep, `"attended"`, `"other"`}), sweep, `"deadline":"2`, `"deadline":"1`}

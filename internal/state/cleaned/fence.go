@@ -21,7 +21,7 @@ const ConfirmationKeys = statetable.Cleaned + "confirmed/"
 type Fence struct {
 	// Ended has a Number for each lane up to which all transactions have ended. Owners refuse their rows.
 	Ended [txn.Lanes]txn.Number `json:"ended"`
-	// Except lists, in order, the lower Numbers that may still be open. It needs formatlevel.Release05.
+	// Except lists, in order, the lower Numbers that may still be open, or whose abort is unreadable. It needs formatlevel.Release05.
 	Except []txn.Number `json:"except,omitempty"`
 	// Request, unless it is 0, asks each owner to publish its rows, to stop reading its copies of
 	// deleted slots, and then to confirm.
@@ -48,6 +48,12 @@ func (f *Fence) Raise(ended [txn.Lanes]txn.Number, frontiers [txn.Lanes]txn.Fron
 	}
 	slices.Sort(except)
 	f.Except = except
+}
+
+// Exclude uncovers aborts until the next Raise. That is safe only for those that are not forgotten.
+func (f *Fence) Exclude(aborts []txn.Number) {
+	f.Except = slices.Concat(f.Except, aborts)
+	slices.Sort(f.Except)
 }
 
 // Equal reports whether two fences make the same request.

@@ -12,7 +12,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
@@ -124,6 +126,22 @@ func TestJournalIsBoundedAndFreeWhenIdle(t *testing.T) {
 	}
 	if keys := x.Keys(segment.KeyJournal); len(keys) != 3 {
 		t.Errorf("records %v, want two checkpoints and the entry between them", keys)
+	}
+}
+
+func TestChangesAreJournaledDespiteAnUnreadableLane(t *testing.T) {
+	x := tierWith(t, func(faultstore.Call) faultstore.Fault { return faultstore.Fault{} })
+	j := New(x.Catalog, x.Classes)
+	ok(t, j.Maintain(t.Context()))
+	before := len(x.Keys(segment.KeyJournal))
+	_, err := catalog.StateOf(x.Catalog).UpdateState(t.Context(),
+		catalog.StateChange{Key: txn.HeadKeys + "3", Value: []byte("{")}, catalog.StateChange{Key: statetable.Cursors + "c", Value: []byte("{}")})
+	ok(t, err)
+	for range 2 {
+		err := j.Maintain(t.Context())
+		if added := len(x.Keys(segment.KeyJournal)) - before; added != 1 || !errors.Is(err, txn.ErrUnreadable) {
+			t.Errorf("%d new records, want 1; the error is %v", added, err)
+		}
 	}
 }
 

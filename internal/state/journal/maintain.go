@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -57,6 +58,9 @@ func (j *Journal) Maintain(ctx context.Context) error {
 		return err
 	}
 	now, err := j.catchUp(ctx, was, readAt)
+	if errors.Is(err, txn.ErrUnreadable) {
+		return errors.Join(err, j.catchUpWithoutCut(ctx, was, readAt))
+	}
 	if err != nil || now == was {
 		return err
 	}
@@ -159,6 +163,19 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 	}
 	p.Synced, p.Digest, p.Version = now, sum.digest, sum.version
 	return p, err
+}
+
+// catchUpWithoutCut records the other changes while an unreadable record of transactions prevents cuts and checkpoints.
+func (j *Journal) catchUpWithoutCut(ctx context.Context, p progress, now time.Time) error {
+	sum, err := j.summarize(ctx)
+	if err != nil || sum.digest == p.Digest {
+		return err
+	}
+	if err := j.writeChanges(ctx, p); err != nil {
+		return err
+	}
+	p.Synced, p.Digest, p.Version = now, sum.digest, sum.version
+	return j.saveProgress(ctx, p)
 }
 
 // catalogSummary shows whether the catalog has changed.

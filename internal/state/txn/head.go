@@ -157,19 +157,29 @@ func ReadHeads(ctx context.Context, state catalog.StateStore) (*Heads, error) {
 
 // DecodeHeads takes the records with the prefix HeadKeys.
 func DecodeHeads(records []catalog.StateRecord, now time.Time) (*Heads, error) {
-	all := &Heads{Now: now}
+	all, damage := decodeLanes(records, now)
+	if err := damage.Err(); err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// decodeLanes leaves an unreadable lane as if it was never used.
+func decodeLanes(records []catalog.StateRecord, now time.Time) (all *Heads, damage Damage) {
+	all = &Heads{Now: now}
 	for l := range Lane(Lanes) {
 		all.Lanes[l].Lane = l
 	}
 	for _, r := range records {
 		h, err := decode[Head](r)
 		if err != nil || h.Lane >= Lanes || h.Lane.key(HeadKeys) != r.Key {
-			return nil, unreadable(r.Key)
+			damage.addHead(r.Key)
+			continue
 		}
 		h.Version = r.Version
 		all.Lanes[h.Lane] = h
 	}
-	return all, nil
+	return all, damage
 }
 
 // Used reports whether the deployment has ever had a transactional producer.
@@ -208,17 +218,24 @@ func unreadable(key string) error {
 
 // each visits the records with a prefix and a key above after.
 func each[T any](ctx context.Context, state catalog.StateStore, prefix, after string, pageSize int, visit func(T) error) error {
+	return eachRecord(ctx, state, prefix, after, pageSize, func(r catalog.StateRecord) error {
+		v, err := decode[T](r)
+		if err != nil {
+			return err
+		}
+		return visit(v)
+	})
+}
+
+func eachRecord(ctx context.Context, state catalog.StateStore, prefix, after string, pageSize int, visit func(catalog.StateRecord) error) error {
 	for more := true; more; {
 		page, err := state.ListState(ctx, prefix, after, pageSize)
 		if err != nil {
 			return err
 		}
 		for _, r := range page.Records {
-			v, err := decode[T](r)
-			if err == nil {
-				err = visit(v)
-			}
-			if after = r.Key; err != nil {
+			after = r.Key
+			if err := visit(r); err != nil {
 				return err
 			}
 		}

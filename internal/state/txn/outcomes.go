@@ -3,6 +3,7 @@ package txn
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -46,6 +47,8 @@ type View struct {
 	// because the database had lost its last commits. It also counts those in which an open one turned out
 	// to be in doubt. After either, earlier results of LocateOpen are incomplete.
 	Reopened int
+	// Damage is empty unless Outcomes.Partial is set. All transactions of its lanes are Open.
+	Damage Damage
 
 	read, listed time.Time // when reading it began, and when all ranges were last read
 	expires      time.Time
@@ -78,11 +81,11 @@ func rangeAt(ranges []Range, n Number) int {
 // next makes one query, unless there are new aborts.
 func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error) {
 	next := &View{Ranges: v.Ranges, read: time.Now(), listed: v.listed}
-	heads, err := ReadHeads(ctx, state)
+	heads, damage, err := readLanes(ctx, state)
 	if err != nil {
 		return nil, err
 	}
-	next.Heads, next.Reopened = *heads, v.Reopened
+	next.Heads, next.Reopened, next.Damage = *heads, v.Reopened, damage
 	reopened := slices.ContainsFunc(heads.Running(), func(r Running) bool { return v.Of(r.Number) != Open })
 	if reopened || heads.lossFoundSince(&v.Heads) {
 		next.Reopened++
@@ -92,6 +95,10 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 	}
 	var changed []Lane
 	for l := range Lane(Lanes) {
+		if damage[l] != nil {
+			next.Ranges[l] = nil
+			continue
+		}
 		was, now, known := &v.Lanes[l], &heads.Lanes[l], v.Ranges[l]
 		if !now.Continues(was) {
 			was, known = &Head{}, nil
@@ -99,13 +106,17 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 			continue
 		}
 		added, err := ReadRangesSince(ctx, state, was.Frontier(), now)
+		if errors.Is(err, ErrUnreadable) {
+			next.Lanes[l], next.Ranges[l], next.Damage[l] = Head{Lane: l}, nil, err
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
 		next.Ranges[l], changed = mergeRanges(known, added), append(changed, l)
 	}
 	if changed != nil {
-		if heads, err = ReadHeads(ctx, state); err != nil {
+		if heads, _, err = readLanes(ctx, state); err != nil {
 			return nil, err
 		}
 	}
@@ -123,6 +134,8 @@ func (v *View) next(ctx context.Context, state catalog.StateStore) (*View, error
 type Outcomes struct {
 	// Poll replaces PollEvery if it is longer. Set it before the first call.
 	Poll time.Duration
+	// Partial accepts views with unreadable lanes. Readers must not set it, or they would wait instead of failing.
+	Partial bool
 
 	state catalog.StateStore
 	turn  chan struct{} // held while reading
@@ -186,6 +199,9 @@ func (o *Outcomes) reach(ctx context.Context, round uint64) (*View, error) {
 		return err
 	})
 	if err != nil {
+		return nil, err
+	}
+	if err := v.Damage.Err(); err != nil && !o.Partial {
 		return nil, err
 	}
 	o.mu.Lock()

@@ -30,7 +30,8 @@ func Sweep(ctx context.Context, cat SweepCatalog) ([]Producer, error) {
 	if err != nil {
 		return nil, err
 	}
-	heads, err := ReadHeads(ctx, statetable.Of(cat))
+	// An unreadable lane appears unused, so SweepHeads tries to change it and reports that failure.
+	heads, _, err := readLanes(ctx, statetable.Of(cat))
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -56,8 +57,8 @@ func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
 		return nil, err
 	}
 	state := statetable.Writable(cat)
-	heads, err := ReadHeads(catalog.Within(ctx, session), state)
-	if err != nil {
+	heads, damage, err := readLanes(catalog.Within(ctx, session), state)
+	if err := cmp.Or(err, damage[l]); err != nil {
 		return nil, err
 	}
 	u := NewUpdate(state, heads.Lanes[l], heads.Now)
