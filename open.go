@@ -23,6 +23,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
@@ -122,7 +123,8 @@ func (db *DB) open(ctx context.Context, o Options) error {
 		role = broker.RoleReader
 	}
 	if db.broker, err = broker.New(n, role, broker.Options{
-		Reads: memlimit.Current().Reader(), Process: health.Process{Shards: db.shards},
+		LocalUser: journal.LocalUser(),
+		Reads:     memlimit.Current().Reader(), Process: health.Process{Shards: db.shards},
 	}); err != nil {
 		return err
 	}

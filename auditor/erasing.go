@@ -132,9 +132,9 @@ func (f *finished) eraseKeyLists(ctx context.Context) error {
 var nameInEvent = regexp.MustCompile(`obj/[0-9a-f]{3}/[^/\s]+/|"(?:[^"\\]|\\.)*"`)
 
 // eventsOnStreams are the kinds of events whose subject can be a stream's name.
-var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-kept", "delete-prefix", "purge-versions", "trim"}
+var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-kept", "delete-prefix", "purge-versions", "retention-rule", "trim"}
 
-const purgedName = "(purged)"
+const purgedName = journal.PurgedName
 
 // eraseFromCatalog removes the names from events and burned keys, which would otherwise age out.
 // No job can derive such a key again, and the sweep finds an upload that arrives late.
@@ -157,6 +157,9 @@ func (f *finished) eraseFromCatalog(ctx context.Context) error {
 		page, err = f.Catalog.AuditRows(ctx, after, scanPage)
 		for _, was := range page {
 			e := was
+			if _, named := f.streams[journal.StreamOf(e)]; named {
+				e = journal.ReplaceStream(e, purgedName)
+			}
 			e.Subject, e.Detail = redact(e.Subject), redact(e.Detail)
 			if _, named := f.streams[e.Subject]; named && slices.Contains(eventsOnStreams, e.Kind) {
 				e.Subject = purgedName

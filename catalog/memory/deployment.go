@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -146,8 +147,23 @@ func (c *Catalog) Audit(ctx context.Context, kind, subject, detail string) error
 	})
 }
 
+// AuditAll is Audit for many events in one transaction.
+func (c *Catalog) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
+	return c.write(ctx, "AuditAll", func(t *tx) error {
+		for _, e := range events {
+			t.addEvent(e)
+		}
+		return nil
+	})
+}
+
 func (t *tx) record(kind, subject, detail string) {
+	t.addEvent(catalog.AuditRow{Kind: kind, Subject: subject, Detail: detail})
+}
+
+func (t *tx) addEvent(e catalog.AuditRow) {
 	t.lastAudit++
-	t.audit.set(t.lastAudit, catalog.AuditRow{Seq: t.lastAudit, Time: t.now, Kind: kind, Subject: subject, Detail: detail})
+	e.Seq, e.Time = t.lastAudit, cmp.Or(e.Time, t.now)
+	t.audit.set(e.Seq, e)
 	t.expireEvents()
 }

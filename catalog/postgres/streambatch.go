@@ -88,7 +88,11 @@ func (d *DB) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
 	}
 	return d.write(ctx, "AuditAll", func(t *tx) error {
 		err := t.know()
-		t.exec("INSERT INTO audit (at, kind, subject, detail) SELECT $1::int8, * FROM unnest($2::text[], $3::text[], $4::text[])", column.Nanos(t.now), kinds, subjects, details)
+		times := make([]int64, len(events))
+		for i, e := range events {
+			times[i] = column.Nanos(cmp.Or(e.Time, t.now))
+		}
+		t.exec("INSERT INTO audit (at, kind, subject, detail) SELECT * FROM unnest($1::int8[], $2::text[], $3::text[], $4::text[])", times, kinds, subjects, details)
 		t.expireEvents(len(events))
 		return err
 	})

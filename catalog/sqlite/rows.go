@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
@@ -114,7 +115,7 @@ func (t *tx) audit(kind, subject, detail string) error {
 
 func (t *tx) auditAll(events []catalog.AuditRow) error {
 	for _, e := range events {
-		if err := t.exec("INSERT INTO audit (time, kind, subject, detail) VALUES (?, ?, ?, ?)", column.Nanos(t.now), e.Kind, e.Subject, e.Detail); err != nil {
+		if err := t.exec("INSERT INTO audit (time, kind, subject, detail) VALUES (?, ?, ?, ?)", column.Nanos(cmp.Or(e.Time, t.now)), e.Kind, e.Subject, e.Detail); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/journal"
 )
 
 type graceFlags struct {
@@ -61,16 +62,28 @@ func (a *app) grace(ctx context.Context, f *graceFlags) (err error) {
 		}
 	}
 	if f.given("orphan-grace") {
-		if s.OrphanGrace, err = t.Catalog.SetOrphanGrace(ctx, f.orphan); err != nil {
+		if s.OrphanGrace, err = setGrace(ctx, t.Catalog, "orphan-grace", f.orphan, t.Catalog.SetOrphanGrace); err != nil {
 			return fmt.Errorf("--orphan-grace: %w", err)
 		}
 	}
 	if f.given("read-grace") {
-		if s.ReadGrace, err = t.Catalog.SetReadGrace(ctx, f.read); err != nil {
+		if s.ReadGrace, err = setGrace(ctx, t.Catalog, "read-grace", f.read, t.Catalog.SetReadGrace); err != nil {
 			return fmt.Errorf("--read-grace: %w", err)
 		}
 	}
 	return a.printGraces(&s, now)
+}
+
+// setGrace journals a change together with its event.
+func setGrace(ctx context.Context, cat catalog.Catalog, name string, d time.Duration, set func(context.Context, time.Duration) (catalog.Margin, error)) (m catalog.Margin, err error) {
+	err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+		m, err = set(ctx, d)
+		if err != nil {
+			return err
+		}
+		return cat.Audit(ctx, "grace", name, "set to "+d.String())
+	})
+	return m, err
 }
 
 // check tries both changes on a copy of the settings, so that a refusal changes neither.

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -51,7 +52,7 @@ func (a *app) routeIn(ctx context.Context, t *tier, caller *callerFlags, epoch s
 	if err != nil {
 		return nil, err
 	}
-	b, err := broker.New(t.Node, broker.RoleCommand, broker.Options{})
+	b, err := broker.New(t.Node, broker.RoleCommand, broker.Options{LocalUser: journal.LocalUser()})
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/packing"
 )
 
@@ -91,7 +92,16 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ e
 	if err := wakeup.Wait(ctx, time.Second); err != nil {
 		return false, err
 	}
-	err = formatlevel.Upgrade(ctx, t.Catalog)
+	err = journal.Batch(ctx, func(ctx context.Context) error {
+		if err := formatlevel.Upgrade(ctx, t.Catalog); err != nil {
+			return err
+		}
+		// The last checkpoint may be that of an older release, which has no events.
+		if err := journal.RequestCheckpoint(ctx, t.Catalog); err != nil {
+			return err
+		}
+		return t.Catalog.Audit(ctx, "upgrade", fmt.Sprint(formatlevel.Newest), fmt.Sprint("the format level was ", level))
+	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return false, fmt.Errorf("nothing was changed: %w", err)
 	}

@@ -30,6 +30,8 @@ type DeleteOptions struct {
 	Purge bool
 	// Progress is needed by a caller that binds the database session itself. It passes the same one to each attempt.
 	Progress *PrefixProgress
+	// Committed, if set, runs inside the journal.Batch of each batch of streams, with the number deleted so far.
+	Committed func(ctx context.Context, streams int, last bool)
 }
 
 // Deletion is the result of DeletePrefix.

@@ -55,14 +55,15 @@ func (d *prefixDelete) deleteRemaining(ctx context.Context) error {
 	}
 	var batch []catalog.Stream
 	err := EachStream(ctx, d.m.cat, d.prefix, p.after, func(s *catalog.Stream) (bool, error) {
-		if d.opts.Only == nil || d.opts.Only(s.Name) {
-			batch = append(batch, *s)
-		}
-		if len(batch) < batchSize {
+		if d.opts.Only != nil && !d.opts.Only(s.Name) {
 			return true, nil
 		}
-		err := d.deleteListed(ctx, batch)
-		batch = nil
+		var err error
+		if len(batch) == batchSize { // only now is it known not to be the last
+			err = d.deleteListed(ctx, batch)
+			batch = nil
+		}
+		batch = append(batch, *s)
 		return true, err
 	})
 	if err != nil {
@@ -97,7 +98,11 @@ func (d *prefixDelete) deleteListed(ctx context.Context, batch []catalog.Stream)
 				return err
 			}
 		}
-		return d.m.deleteBatch(ctx, cuts, d.opts)
+		err := d.m.deleteBatch(ctx, cuts, d.opts)
+		if err == nil && d.opts.Committed != nil {
+			d.opts.Committed(ctx, d.done.Streams+len(counted), p.listed)
+		}
+		return err
 	})
 	if err != nil {
 		return err

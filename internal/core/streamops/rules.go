@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/timetext"
 	"github.com/strandline/strandline/internal/state/acl"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 )
@@ -72,7 +73,13 @@ func (m *Manager) ConfirmRules(ctx context.Context) (held bool, err error) {
 		if err != nil {
 			return err
 		}
-		return m.putDurably(ctx, append(admit, change)...)
+		return journal.Batch(ctx, func(ctx context.Context) error {
+			err := m.putDurably(ctx, append(admit, change)...)
+			if err != nil || !held {
+				return err
+			}
+			return m.cat.Audit(ctx, "retention-confirm", "all rules", "expiry resumed")
+		})
 	})
 	return held, err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // Page sizes of events and objects.
@@ -44,7 +44,7 @@ func Events(ctx context.Context, cat catalog.Inspector, before int64, limit int)
 	if err != nil || len(oldest) == 0 {
 		return page, err
 	}
-	high, err := health.LastEvent(ctx, cat)
+	high, err := streambatch.LastEvent(ctx, cat)
 	if err != nil {
 		return page, err
 	}

@@ -45,6 +45,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Tokens authorises callers. Without it, every caller has every scope.
 	Tokens Authorizer
+	// LocalUser is the principal in events if all callers are in this process.
+	LocalUser string
 	// Remote reaches other writers. Without it, requests for their shards fail with
 	// localtier.ErrNotOwner.
 	Remote Remote

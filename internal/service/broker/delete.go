@@ -68,12 +68,18 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	if err := checkBareTrim(ctx, s.catalog, stream, below); err != nil {
 		return out, err
 	}
-	var change attemptedChange
+	change := s.attempting(event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"})
 	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
-		out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
+		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+			out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
+			if err == nil {
+				change.committed(ctx)
+			}
+			return err
+		})
 		return change.note(err)
 	})
-	s.recordAttempts(ctx, event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"}, change)
+	change.finish(ctx)
 	return out, asNoStream(stream, err)
 }
 
@@ -101,22 +107,28 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	if s.streams == nil {
 		return out, ErrCannotDelete
 	}
-	var change attemptedChange
+	change := s.attempting(event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"})
 	mayHaveTrimmed := false
 	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, hasAllRows bool) (err error) {
 		trim := s.streams.TrimWithin
 		if hasAllRows {
 			trim = s.streams.TrimBefore
 		}
-		out.Stream, out.Unchanged, err = trim(ctx, stream, t)
-		out.Unchanged = out.Unchanged && !mayHaveTrimmed
+		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+			out.Stream, out.Unchanged, err = trim(ctx, stream, t)
+			out.Unchanged = out.Unchanged && !mayHaveTrimmed
+			if err == nil && !out.Unchanged {
+				change.committed(ctx)
+			}
+			return err
+		})
 		if out.Unchanged {
 			return err
 		}
 		mayHaveTrimmed = mayHaveTrimmed || err == nil || IsAny(err, catalog.ErrSessionEnded, catalog.ErrAmbiguous)
 		return change.note(err)
 	})
-	s.recordAttempts(ctx, event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"}, change)
+	change.finish(ctx)
 	return out, s.mentionStranded(ctx, stream, asNoStream(stream, err))
 }
 
@@ -129,13 +141,13 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}
-	d := &streamDeletion{session: s, name: stream, opts: o}
+	d := &streamDeletion{session: s, name: stream, opts: o, change: s.attempting(event{eventDelete, stream, deletedVerb(o.Purge)})}
 	out.Skipped, err = s.withAllRows(ctx, stream, o, d.deleteAll, d.deleteForced)
 	out.Stream = d.result
-	s.recordAttempts(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, d.change)
 	if o.Force && errors.Is(err, catalog.ErrNotFound) && (out.Skipped != nil || s.deleteRecorded(ctx, stream)) {
-		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, s.record(ctx, event{eventDelete, stream, deletedVerb(o.Purge)}, nil)
+		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, d.change.note(nil)
 	}
+	d.change.finish(ctx)
 	if o.IfLast == "" && !o.Force { // a condition cannot be forced
 		err = OfferForce(err)
 	}
@@ -150,7 +162,7 @@ type streamDeletion struct {
 
 	forced bool // the owner's part is in the journal; a second request would cover later rows
 	result catalog.Stream
-	change attemptedChange
+	change *attemptedChange
 }
 
 func (d *streamDeletion) deleteAll(ctx context.Context) error {
@@ -184,6 +196,10 @@ func (d *streamDeletion) deletePublished(ctx context.Context) error {
 	trimmer := d.session.trimmer
 	err := journal.Batch(ctx, func(ctx context.Context) (err error) {
 		d.result, err = trimmer.DeleteStream(ctx, d.name)
+		onlyUnpublished := d.opts.Force && errors.Is(err, catalog.ErrNotFound) && (d.forced || d.session.deleteRecorded(ctx, d.name))
+		if err == nil || onlyUnpublished {
+			d.change.committed(ctx)
+		}
 		if err != nil || !d.opts.Purge {
 			return err
 		}
@@ -193,7 +209,7 @@ func (d *streamDeletion) deletePublished(ctx context.Context) error {
 		return nil
 	})
 	if d.result.Deleted { // even if its purge or journal entry failed
-		d.change = attemptedChange{attempted: true}
+		d.change.attempted, d.change.err = true, nil
 		return err
 	}
 	return d.change.note(asNoStream(d.name, err))

@@ -114,6 +114,7 @@ type prefixDeletion struct {
 	q           PrefixDelete
 	out         PrefixDeleted
 	progress    streamops.PrefixProgress // of deleteRest
+	recording   *Recording               // of the same attempt as progress
 	unreachable []holder
 	crashed     []holder // those that the last call of holders left out; see bindCrashed
 }
@@ -203,6 +204,7 @@ func (d *prefixDeletion) holders(ctx context.Context, paused pausedShards) (hold
 
 func (d *prefixDeletion) attempt(ctx context.Context) error {
 	d.out.Skipped, d.unreachable, d.progress = nil, nil, streamops.PrefixProgress{}
+	d.recording = d.Recording()
 	var elsewhere []segment.Chain // covered by their owners, or skipped
 	var delegated []segment.Chain // of those, the ones that their owners covered
 	if !d.q.OwnedOnly {
@@ -278,16 +280,29 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 		return err
 	}
 	d.started = true
-	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected, Progress: &d.progress})
-	d.out.Add(done)
-	e := event{eventDeletePrefix, d.q.Prefix, printable.Count(done.Streams, "stream") + " " + deletedVerb(d.q.Purge)}
-	switch {
-	case done.Streams > 0: // each writer records the streams that it deleted itself
-		return cmp.Or(d.record(ctx, e, nil), err)
-	case err != nil:
-		return d.record(ctx, e, err)
+	outcome := func(streams int, err error) Outcome {
+		return Outcome{eventDeletePrefix, d.q.Prefix, printable.Count(streams, "stream") + " " + deletedVerb(d.q.Purge), err}
 	}
-	return nil
+	announced, committed := false, 0
+	record := func(ctx context.Context, streams int, last bool) {
+		committed = streams
+		switch {
+		case last && (streams > 0 || len(d.unreachable) > 0): // each writer records the streams that it deleted itself
+			d.recording.Committed(ctx, outcome(streams, nil))
+		case streams > 0 && !announced: // a crash before the last batch must not hide who deleted the first
+			announced = true
+			d.recording.Committed(ctx, Outcome{Kind: eventDeletePrefix, Subject: d.q.Prefix, Detail: "delete started"})
+		}
+	}
+	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected, Progress: &d.progress, Committed: record})
+	d.out.Add(done)
+	switch {
+	case done.Streams > 0 && done.Streams == committed:
+		d.recording.Finish(ctx, outcome(done.Streams, nil))
+	case err != nil:
+		d.recording.Finish(ctx, outcome(committed, err))
+	}
+	return err
 }
 
 // deleteAtPeers returns the chains whose owners deleted their streams, and those together with

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/dbsession"
-	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -44,7 +42,7 @@ type Outcome struct {
 
 // record is RecordEvents for one change, and returns its error.
 func (s *Session) record(ctx context.Context, e event, changeErr error) error {
-	s.RecordEvents(ctx, []Outcome{{e.kind, e.subject, e.detail, changeErr}})
+	s.RecordEvents(ctx, []Outcome{e.outcome(changeErr)})
 	return changeErr
 }
 
@@ -54,37 +52,17 @@ func mayHaveApplied(err error) bool {
 }
 
 // RecordEvents stores the events of the changes that succeeded or may have. It also runs after the
-// caller has disconnected. Events that the catalog refuses are logged.
+// caller has disconnected. Call it inside the changes' journal.Batch, if they have one.
 func (s *Session) RecordEvents(ctx context.Context, changes []Outcome) {
-	var caller string
-	if name := s.tokenName.Load(); name != nil {
-		caller = " by token " + *name
-	} else if s.IsPrincipal() {
-		caller = " by " + loggedName(s.caller.Principal.Name)
-	}
-	var events []catalog.AuditRow
-	for _, c := range changes {
-		e := catalog.AuditRow{Kind: c.Kind, Subject: c.Subject, Detail: c.Detail + caller}
-		if mayHaveApplied(c.Err) {
-			e.Detail += "; the request failed, and may not have been applied"
-		} else if c.Err != nil {
-			continue
-		}
-		events = append(events, e)
-	}
-	if s.events == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), s.Delays().ForBoth(recordTime))
-	defer cancel()
-	if err := streambatch.AuditAll(ctx, s.events, events); err != nil {
-		for _, e := range events {
-			s.opts.Logger.ErrorContext(ctx, "could not store the event of a change", "kind", e.Kind, "subject", e.Subject, "detail", e.Detail, "err", err)
-		}
-	}
+	s.Recording().Finish(ctx, changes...)
 }
 
-// RecordEvent stores the event of a change that succeeded or may have, and returns changeErr.
-func (s *Session) RecordEvent(ctx context.Context, kind, subject, detail string, changeErr error) error {
-	return s.record(ctx, event{kind, subject, detail}, changeErr)
+// RecordChange runs a change in a journal.Batch whose entry also has its event.
+func (s *Session) RecordChange(ctx context.Context, o Outcome, change func(context.Context) error) error {
+	r := s.Recording()
+	o.Err = r.batch(ctx, o, change)
+	r.Finish(ctx, o)
+	return o.Err
 }
+
+func (e event) outcome(err error) Outcome { return Outcome{e.kind, e.subject, e.detail, err} }

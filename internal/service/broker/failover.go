@@ -48,8 +48,19 @@ func changedDuringRestart(stream string) error {
 
 // attemptedChange collects the attempts of one request, so that it records one event.
 type attemptedChange struct {
+	event     event
+	recording *Recording
 	attempted bool
 	err       error // nil once any attempt has succeeded
+}
+
+func (s *Session) attempting(e event) *attemptedChange {
+	return &attemptedChange{event: e, recording: s.Recording()}
+}
+
+// committed is called inside the journal.Batch of an attempt that has taken effect.
+func (c *attemptedChange) committed(ctx context.Context) {
+	c.recording.Committed(ctx, c.event.outcome(nil))
 }
 
 // note returns err. A failure does not erase an earlier attempt that took effect or may have.
@@ -62,9 +73,9 @@ func (c *attemptedChange) note(err error) error {
 	return err
 }
 
-func (s *Session) recordAttempts(ctx context.Context, e event, c attemptedChange) {
+func (c *attemptedChange) finish(ctx context.Context) {
 	if c.attempted {
-		s.RecordEvents(ctx, []Outcome{{e.kind, e.subject, e.detail, c.err}})
+		c.recording.Finish(ctx, c.event.outcome(c.err))
 	}
 }
 

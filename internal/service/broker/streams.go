@@ -191,5 +191,5 @@ func (s *Session) ChangeRule(ctx context.Context, change streamops.RuleChange) e
 	if change.Remove {
 		e.detail = "deleted"
 	}
-	return s.record(ctx, e, s.streams.ChangeRule(ctx, change))
+	return s.RecordChange(ctx, e.outcome(nil), func(ctx context.Context) error { return s.streams.ChangeRule(ctx, change) })
 }

@@ -373,11 +373,12 @@ func (s *Session) deleteGroup(ctx context.Context, name string, open func(contex
 	if err != nil {
 		return err
 	}
-	err = journal.BatchResumable(ctx, func(ctx context.Context) error {
+	remove := func(ctx context.Context) error {
 		if err := resume(ctx); err != nil {
 			return err
 		}
 		return s.removeGroup(ctx, g, func(m *membership.Group) bool { return m.State() == membership.Empty })
-	})
-	return s.caller.RecordEvent(ctx, "group-delete", name, "group and offsets deleted", err)
+	}
+	event := broker.Outcome{Kind: "group-delete", Subject: name, Detail: "group and offsets deleted"}
+	return s.caller.RecordChange(ctx, event, func(ctx context.Context) error { return journal.BatchResumable(ctx, remove) })
 }

@@ -266,9 +266,19 @@ func (s *Session) DeleteOffsets(ctx context.Context, name string, partitions []t
 		}
 		return s.writeJournaled(ctx, g, &t, changed, append(pending, forget...)...)
 	}
-	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error { return retryRaces(ctx, func() error { return remove(ctx) }) })
-	if len(changed) > 0 {
-		err = s.caller.RecordEvent(ctx, "group-offsets-delete", name, fmt.Sprintf("offsets in %s deleted", printable.Count(len(changed), "topic")), err)
+	outcomes := func(err error) []broker.Outcome {
+		if len(changed) == 0 {
+			return nil
+		}
+		detail := fmt.Sprintf("offsets in %s deleted", printable.Count(len(changed), "topic"))
+		return []broker.Outcome{{Kind: "group-offsets-delete", Subject: name, Detail: detail, Err: err}}
 	}
+	recording := s.caller.Recording()
+	err = journal.BatchUnderLock(ctx, func(ctx context.Context) error {
+		err := retryRaces(ctx, func() error { return remove(ctx) })
+		recording.Committed(ctx, outcomes(err)...)
+		return err
+	})
+	recording.Finish(ctx, outcomes(err)...)
 	return t.results, err
 }

@@ -52,19 +52,26 @@ func (s *Session) ResetOffsets(ctx context.Context, name string, q Reset) (out [
 		stored, err := s.liveOffsets(ctx, name, &t)
 		return commit.changes(stored), err
 	}
+	outcome := func(err error) broker.Outcome {
+		return broker.Outcome{Kind: "group-reset", Subject: name, Detail: printable.Count(len(commit.Offsets), "offset") + " reset", Err: err}
+	}
+	recording := s.caller.Recording()
 	err = retryConflicts(ctx, func() error {
 		g, err := s.openEmpty(ctx, name, q.Create)
 		if err != nil {
 			return err
 		}
 		return journal.BatchUnderLock(ctx, func(batch context.Context) error {
-			return retryRaces(ctx, func() (err error) {
+			err := retryRaces(ctx, func() (err error) {
 				out, err = s.storeReset(ctx, batch, g, &commit, &t)
 				return err
 			})
+			recording.Committed(batch, outcome(err))
+			return err
 		})
 	})
-	return out, s.caller.RecordEvent(ctx, "group-reset", name, printable.Count(len(commit.Offsets), "offset")+" reset", err)
+	recording.Finish(ctx, outcome(err))
+	return out, err
 }
 
 // topicsOf returns the default of Reset.Topics.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // Alarm is something that the system found and an operator should hear of.
@@ -64,7 +65,7 @@ func (l *AlarmLog) upTo(ctx context.Context, cat catalog.Inspector, last int64) 
 
 // recent returns the latest alarms, oldest first.
 func (l *AlarmLog) recent(ctx context.Context, cat catalog.Inspector, now time.Time) ([]Alarm, error) {
-	last, err := LastEvent(ctx, cat)
+	last, err := streambatch.LastEvent(ctx, cat)
 	if err != nil {
 		return nil, err
 	}
@@ -87,36 +88,4 @@ func addAlarms(out []Alarm, rows []catalog.AuditRow) []Alarm {
 		}
 	}
 	return out[max(0, len(out)-alarmsShown):]
-}
-
-// LastEvent finds the newest ID by binary search, because the table is only read forwards.
-func LastEvent(ctx context.Context, cat catalog.Inspector) (int64, error) {
-	beyond := func(seq int64) (bool, error) {
-		rows, err := cat.AuditRows(ctx, seq, 1)
-		return len(rows) == 0, err
-	}
-	low, high := int64(0), int64(1) // a row is beyond low or there is none; none is beyond high in the end
-	for {
-		none, err := beyond(high)
-		if err != nil {
-			return 0, err
-		}
-		if none {
-			break
-		}
-		low, high = high, 2*high
-	}
-	for low < high {
-		middle := low + (high-low)/2
-		none, err := beyond(middle)
-		if err != nil {
-			return 0, err
-		}
-		if none {
-			high = middle
-		} else {
-			low = middle + 1
-		}
-	}
-	return high, nil
 }

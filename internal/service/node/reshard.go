@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,8 +13,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier"
@@ -155,10 +158,20 @@ func (r *Reshard) confirmOpen(ctx context.Context, epoch segment.Epoch) error {
 	return nil
 }
 
-// retain replaces the policy of an epoch.
+// retain replaces the policy of an epoch. Every change of the topology calls it, so it records the event.
 func (r *Reshard) retain(ctx context.Context, epoch segment.Epoch, policy catalog.Retention) error {
-	_, err := r.Node.Catalog.SetRetention(ctx, epoch, policy)
-	return err
+	cat := r.Node.Catalog
+	text, err := json.Marshal(policy)
+	if err != nil {
+		return err
+	}
+	return journal.Batch(ctx, func(ctx context.Context) error {
+		top, err := cat.SetRetention(ctx, epoch, policy)
+		if err != nil {
+			return err
+		}
+		return cat.Audit(ctx, "topology-set", fmt.Sprint("epoch ", epoch), fmt.Sprintf("%s with retention %s", printable.Count(int(top.Shards), "shard"), text))
+	})
 }
 
 // change closes the planned epochs and opens next. It reads their states again, because the plan

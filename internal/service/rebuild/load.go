@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -44,7 +45,7 @@ func (r *run) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadRows, r.loadSettings, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
+	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadEvents, r.loadRows, r.loadSettings, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
 				return ErrSuperseded
@@ -100,6 +101,15 @@ func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 	}
 	for page := range slices.Chunk(changes, statePage) {
 		if _, err := catalog.StateOf(cat).UpdateState(ctx, page...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) loadEvents(ctx context.Context, cat catalog.Catalog) error {
+	for page := range slices.Chunk(r.events.Rows(), statePage) {
+		if err := streambatch.AuditAll(ctx, cat, page); err != nil {
 			return err
 		}
 	}

@@ -24,6 +24,7 @@ type contents struct {
 	journaled bool              // the deployment has written a journal
 	unsaved   []string          // the keys of the exported records that were used
 	state     map[string][]byte
+	events    journal.EventSet
 	forgotten map[segment.Chain]segment.Seq // the last row of any forgotten stream
 	recorded  map[segment.Epoch]catalog.Topology
 	epochs    []catalog.Topology // oldest first

@@ -260,6 +260,7 @@ func (r *run) applyEntry(e journalEntry) error {
 	if complete && (e.checkpoint() || journal.IsExport(e[0].Key)) {
 		r.startListing()
 	}
+	var events []journal.Event
 	for _, rec := range e {
 		if rec.body == nil {
 			continue
@@ -274,6 +275,7 @@ func (r *run) applyEntry(e journalEntry) error {
 		for _, n := range decoded.After {
 			r.links.named = append(r.links.named, witness.Entry{Generation: rec.Revision, Number: n})
 		}
+		events = append(events, decoded.Events...)
 		r.applyState(decoded)
 		r.applyChains(decoded)
 		if r.hasCut = r.hasCut || decoded.Cut != nil; rec.bucket == nil {
@@ -281,6 +283,7 @@ func (r *run) applyEntry(e journalEntry) error {
 		}
 		r.journaled = r.journaled || rec.N > 0
 	}
+	r.events.AddEntry(events)
 	return nil
 }
 

@@ -137,6 +137,7 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 			allowed = append(allowed, e)
 		}
 	}
+	recording := s.caller.Recording()
 	journalErr := journal.BatchResumable(ctx, func(ctx context.Context) error {
 		for page := range slices.Chunk(allowed, editPage) {
 			err := s.storeEdits(ctx, page)
@@ -144,24 +145,37 @@ func (s *Session) editTopics(ctx context.Context, edits []topicEdit) []Result {
 				e.result.Err = cmp.Or(e.result.Err, err)
 			}
 		}
+		recording.Committed(ctx, editOutcomes(allowed)...)
 		return nil
 	})
-	var outcomes []broker.Outcome
 	for _, e := range allowed {
-		if kind, detail := e.event(); !e.DryRun && e.result.rec.exists() { // it was part of a transaction
+		if e.attempted() {
 			e.result.Err = cmp.Or(e.result.Err, journalErr)
-			if e.create != nil || len(e.changed) > 0 { // MirrorMaker repeats every topic's configs periodically
-				outcomes = append(outcomes, broker.Outcome{Kind: kind, Subject: e.Name, Detail: detail, Err: e.result.Err})
-			}
-			if e.importChanged {
-				outcomes = append(outcomes, broker.Outcome{Kind: "topic-change", Subject: e.Name, Detail: e.importEvent(), Err: e.result.Err})
-			}
 		} else if !e.DryRun && errors.Is(e.result.Err, ErrTopicExists) { // after a failed attempt, a client takes this for success
 			e.result.Err = cmp.Or(journalErr, e.result.Err)
 		}
 	}
-	s.caller.RecordEvents(ctx, outcomes)
+	recording.Finish(ctx, editOutcomes(allowed)...)
 	return results
+}
+
+// attempted reports whether the edit was part of a transaction.
+func (e *topicEdit) attempted() bool { return !e.DryRun && e.result.rec.exists() }
+
+func editOutcomes(edits []*topicEdit) (outcomes []broker.Outcome) {
+	for _, e := range edits {
+		if !e.attempted() {
+			continue
+		}
+		if e.create != nil || len(e.changed) > 0 { // MirrorMaker repeats every topic's configs periodically
+			kind, detail := e.event()
+			outcomes = append(outcomes, broker.Outcome{Kind: kind, Subject: e.Name, Detail: detail, Err: e.result.Err})
+		}
+		if e.importChanged {
+			outcomes = append(outcomes, broker.Outcome{Kind: "topic-change", Subject: e.Name, Detail: e.importEvent(), Err: e.result.Err})
+		}
+	}
+	return outcomes
 }
 
 // need lets the tokens of producers create topics, but not decide when records are deleted.

@@ -64,14 +64,14 @@ func (s *Session) AlterDefaults(ctx context.Context, a Alteration) error {
 		return fmt.Errorf("%w: release 0.4.0 can still use this deployment, and would ignore the defaults of topics; run strandline upgrade first", broker.ErrInvalid)
 	}
 	edit := defaultsEdit{Service: s.Service, Alteration: a, prefix: prefix}
+	recording := s.caller.Recording()
 	err = journal.BatchResumable(ctx, func(ctx context.Context) error {
-		return statetable.Retry(ctx, func() error { return edit.try(ctx) })
-	})
-	if a.DryRun || len(edit.changed) == 0 {
+		err := statetable.Retry(ctx, func() error { return edit.try(ctx) })
+		recording.Committed(ctx, edit.outcomes(err)...)
 		return err
-	}
-	slices.Sort(edit.changed)
-	return s.caller.RecordEvent(ctx, "topic-defaults", string(prefix), fmt.Sprintf("defaults of %v changed", slices.Compact(edit.changed)), err)
+	})
+	recording.Finish(ctx, edit.outcomes(err)...)
+	return err
 }
 
 // defaultsEdit is one request to change the defaults.
@@ -80,6 +80,14 @@ type defaultsEdit struct {
 	Alteration
 	prefix  topic.Prefix
 	changed []string // the configs that any attempt gave another value
+}
+
+func (e *defaultsEdit) outcomes(err error) []broker.Outcome {
+	if e.DryRun || len(e.changed) == 0 {
+		return nil
+	}
+	names := slices.Compact(slices.Sorted(slices.Values(e.changed)))
+	return []broker.Outcome{{Kind: "topic-defaults", Subject: string(e.prefix), Detail: fmt.Sprintf("defaults of %v changed", names), Err: err}}
 }
 
 // try commits the defaults together with every rule that follows from them.

@@ -71,12 +71,9 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{name: d.Name, id: listed[d.Name].ID}, protection: protection, result: &results[i]})
 		}
 	}
-	s.markInSession(marking, allowed)
-	var outcomes []broker.Outcome
-	for _, d := range allowed {
-		outcomes = append(outcomes, broker.Outcome{Kind: "topic-delete", Subject: d.name, Detail: "deleted", Err: *d.result})
-	}
-	s.caller.RecordEvents(marking, outcomes)
+	recording := s.caller.Recording()
+	s.markInSession(marking, allowed, recording)
+	recording.Finish(marking, outcomesOf(allowed)...)
 	s.awaitDeletions(ctx, slices.DeleteFunc(allowed, func(d *requestedDeletion) bool { return *d.result != nil }))
 	return results
 }
@@ -89,16 +86,24 @@ type requestedDeletion struct {
 	outcome    dbsession.Outcome
 }
 
+func outcomesOf(all []*requestedDeletion) []broker.Outcome {
+	outcomes := make([]broker.Outcome, len(all))
+	for i, d := range all {
+		outcomes[i] = broker.Outcome{Kind: "topic-delete", Subject: d.name, Detail: "deleted", Err: *d.result}
+	}
+	return outcomes
+}
+
 // markInSession is markAll in one database session. A later attempt leaves out the names that had no
 // topic, and knows the others by their IDs, so it spares any topic that was created meanwhile.
-func (s *Service) markInSession(ctx context.Context, all []*requestedDeletion) {
+func (s *Service) markInSession(ctx context.Context, all []*requestedDeletion, recording *broker.Recording) {
 	if len(all) == 0 {
 		return
 	}
 	left := slices.Clone(all)
 	err := dbsession.Run(ctx, s.broker.Catalog(), func(ctx context.Context) error {
 		left = slices.DeleteFunc(left, func(d *requestedDeletion) bool { return errors.Is(*d.result, ErrNoTopic) })
-		s.markAll(ctx, left)
+		s.markAll(ctx, left, recording)
 		for _, d := range left {
 			d.outcome.Note(*d.result)
 		}
@@ -111,7 +116,7 @@ func (s *Service) markInSession(ctx context.Context, all []*requestedDeletion) {
 
 // markAll normally writes one journal entry. That fails if another process finishes one of the
 // deletions meanwhile, so it then tries each half.
-func (s *Service) markAll(ctx context.Context, all []*requestedDeletion) {
+func (s *Service) markAll(ctx context.Context, all []*requestedDeletion, recording *broker.Recording) {
 	mark := func(ctx context.Context) error {
 		for page := range slices.Chunk(all, markPage) {
 			if len(page) > 1 && s.markTogether(ctx, page) {
@@ -121,6 +126,7 @@ func (s *Service) markAll(ctx context.Context, all []*requestedDeletion) {
 				*d.result = s.updateTopic(ctx, d.name, topicUpdate{apply: d.mark})
 			}
 		}
+		recording.Committed(ctx, outcomesOf(all)...)
 		return nil
 	}
 	err := journal.Batch(ctx, mark)
@@ -129,8 +135,8 @@ func (s *Service) markAll(ctx context.Context, all []*requestedDeletion) {
 	case len(all) == 1:
 		err = journal.Batch(ctx, mark)
 	default:
-		s.markAll(ctx, all[:len(all)/2])
-		s.markAll(ctx, all[len(all)/2:])
+		s.markAll(ctx, all[:len(all)/2], recording)
+		s.markAll(ctx, all[len(all)/2:], recording)
 		return
 	}
 	for _, d := range all {

@@ -173,14 +173,15 @@ func (s *Session) changeTopic(ctx context.Context, name, detail string, u topicU
 		return apply(rec)
 	}
 	u.resumable = true
-	err := s.updateTopic(ctx, name, u)
-	if errors.Is(err, ErrPartitions) && !u.dryRun { // a failed attempt may have added them
-		err = cmp.Or(s.resumeJournal(ctx, name), err)
+	if u.dryRun {
+		return s.updateTopic(ctx, name, u)
 	}
-	if !u.dryRun || err != nil {
-		return s.caller.RecordEvent(ctx, "topic-change", name, detail, err)
+	event := broker.Outcome{Kind: "topic-change", Subject: name, Detail: detail}
+	err := s.caller.RecordChange(ctx, event, func(ctx context.Context) error { return s.updateTopic(ctx, name, u) })
+	if errors.Is(err, ErrPartitions) { // a failed attempt may have added them
+		return cmp.Or(s.resumeJournal(ctx, name), err)
 	}
-	return nil
+	return err
 }
 
 // reserved reports whether Kafka uses a name for its own state.

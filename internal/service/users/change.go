@@ -30,11 +30,13 @@ func (s *Session) change(ctx context.Context, apply editFunc) error {
 	}
 	var events []broker.Outcome
 	committed := false
+	recording := s.caller.Recording()
 	err = journal.BatchUnderLock(catalog.Within(ctx, session), func(ctx context.Context) (err error) {
 		if events, err = s.commit(ctx, apply); err != nil {
 			return err
 		}
 		committed = true
+		recording.Committed(ctx, outcomes(events, nil)...)
 		// This revision builds on all earlier ones, so its entry includes those that may have none.
 		return journal.Resume(ctx, s.caller.State(), statetable.IsKafkaAccess)
 	})
@@ -48,7 +50,7 @@ func (s *Session) change(ctx context.Context, apply editFunc) error {
 	if err != nil && committed {
 		err = fmt.Errorf("%w: %w", catalog.ErrAmbiguous, err)
 	}
-	s.recordEvents(ctx, events, err)
+	recording.Finish(ctx, outcomes(events, err)...)
 	return err
 }
 

@@ -1,8 +1,8 @@
 package users
 
 import (
-	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -22,7 +22,9 @@ const (
 // maxEvents keeps one import from displacing the whole event log.
 const maxEvents = catalog.AuditKept / 10
 
-func (s *Session) recordEvents(ctx context.Context, events []broker.Outcome, changeErr error) {
+// outcomes returns the events to record for a request.
+func outcomes(events []broker.Outcome, changeErr error) []broker.Outcome {
+	events = slices.Clone(events)
 	if omitted := len(events) - maxEvents; omitted > 1 {
 		summary := broker.Outcome{Kind: events[maxEvents].Kind, Subject: "other principals", Detail: fmt.Sprintf("%d more changes in the same request", omitted)}
 		events = append(events[:maxEvents], summary)
@@ -30,7 +32,7 @@ func (s *Session) recordEvents(ctx context.Context, events []broker.Outcome, cha
 	for i := range events {
 		events[i].Err = changeErr
 	}
-	s.caller.RecordEvents(ctx, events)
+	return events
 }
 
 // MaySeeEvent reports whether the caller may see the subject and detail of an event. Those of users

@@ -39,12 +39,11 @@ func Set(ctx context.Context, cat catalog.Catalog, to lostcommits.Failover) erro
 		return err
 	}
 	// An unchanged record is written too, because its journal entry may have failed the last time.
-	err = journal.Batch(ctx, func(ctx context.Context) error {
+	return journal.Batch(ctx, func(ctx context.Context) error {
 		_, err := catalog.StateOf(cat).UpdateState(catalog.Within(ctx, rule.Server.Session), rule.Declare(to))
-		return err
+		if err != nil || to == before {
+			return err
+		}
+		return cat.Audit(ctx, EventKind, string(to), fmt.Sprint("the declaration was ", before))
 	})
-	if err != nil || to == before {
-		return err
-	}
-	return cat.Audit(ctx, EventKind, string(to), fmt.Sprint("the declaration was ", before))
 }

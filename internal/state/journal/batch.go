@@ -29,9 +29,10 @@ type batch struct {
 	chains   []catalog.ChainRow     // for their watermarks, or the consumers of closed ones
 	settings []func(*Settings) bool // whether a change is in effect
 	purges   []string               // marker IDs
-	repeats  bool                   // see BatchRepeatable
-	founds   bool                   // the first epoch was created
-	locking  bool                   // see BatchUnderLock
+	events   []Event
+	repeats  bool // see BatchRepeatable
+	founds   bool // the first epoch was created
+	locking  bool // see BatchUnderLock
 	toCheck  *Journal
 
 	resumable atomic.Bool // see BatchResumable
@@ -81,12 +82,14 @@ func runBatch(ctx context.Context, repeats bool, fn func(context.Context) error)
 	}
 	b := &batch{trims: map[string]segment.Pos{}, state: map[string]int64{}, pending: map[string]int64{}, repeats: repeats}
 	failed := fn(context.WithValue(ctx, batchKey{}, b))
-	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings)+len(b.purges) == 0 {
+	if len(b.trims)+len(b.state)+len(b.lost)+len(b.chains)+len(b.settings)+len(b.purges)+len(b.events) == 0 {
 		return failed
 	}
 	err := b.write(ctx)
 	if err == nil {
 		b.clearPending(ctx)
+	} else if len(b.events) > 0 {
+		b.journal.markMissedEvents(ctx)
 	}
 	if errors.Is(err, objstore.ErrDenied) {
 		effect := "the change took effect"
@@ -156,7 +159,7 @@ func change[T any](ctx context.Context, j *Journal, commit func() (T, error), no
 }
 
 func (b *batch) fill(ctx context.Context, e *entry) error {
-	for _, add := range []func(context.Context, *entry) error{b.addSettings, b.addTrims, b.addPurges, b.addLosses, b.addState, b.addChains} {
+	for _, add := range []func(context.Context, *entry) error{b.addSettings, b.addTrims, b.addPurges, b.addLosses, b.addState, b.addChains, b.addEvents} {
 		if err := add(ctx, e); err != nil {
 			return err
 		}

@@ -71,16 +71,22 @@ func (c *journaled) trimStreams(ctx context.Context, cuts []catalog.StreamCut) (
 	})
 }
 
-func (c *journaled) AcceptLoss(ctx context.Context, key, stream string) ([]catalog.Ref, error) {
+func (c *journaled) AcceptLoss(ctx context.Context, key, stream string) (lost []catalog.Ref, err error) {
 	commit := func() ([]catalog.Ref, error) {
 		// The operator cannot repeat this if its entry fails, so make a checkpoint due.
-		_, err := catalog.StateOf(c.j.cat).UpdateState(ctx, catalog.StateChange{Key: progressKey, Delete: true, Expect: catalog.AnyVersion})
-		if err != nil && !errors.Is(err, catalog.ErrNoState) {
+		if err := RequestCheckpoint(ctx, c.j.cat); err != nil {
 			return nil, err
 		}
 		return c.j.cat.AcceptLoss(ctx, key, stream)
 	}
-	return change(ctx, c.j, commit, func(b *batch, lost []catalog.Ref) { b.lost = append(b.lost, lost...) })
+	err = Batch(ctx, func(ctx context.Context) (err error) {
+		lost, err = change(ctx, c.j, commit, func(b *batch, lost []catalog.Ref) { b.lost = append(b.lost, lost...) })
+		if err != nil {
+			return err
+		}
+		return c.recordLoss(ctx, key, stream)
+	})
+	return lost, err
 }
 
 func (c *journaled) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {

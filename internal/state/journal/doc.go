@@ -15,5 +15,7 @@
 // The entry of an acknowledged change is also linked, so that a rebuild notices its loss: the
 // witness names the newest such entry, and each names those before it (links.go).
 //
+// An entry also has the events of its changes, and a checkpoint all such events (events.go).
+//
 // The outcomes of Kafka transactions are stored as cuts (cut.go), which have an order of their own.
 package journal

@@ -29,6 +29,8 @@ type entry struct {
 	parts  uint32
 	covers []Range
 	after  []uint64
+
+	missedEvents bool // see missedEventsKey
 }
 
 // added counts an item and writes the record if it is full.
@@ -167,6 +169,9 @@ func (e *entry) addEverything(ctx context.Context) error {
 		}
 	}
 	if err := e.addAllStreams(ctx); err != nil {
+		return err
+	}
+	if err := e.addAllEvents(ctx); err != nil {
 		return err
 	}
 	if err := e.addAllPurges(ctx); err != nil {

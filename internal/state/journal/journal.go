@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -28,6 +30,9 @@ type Journal struct {
 	prefix  topic.PrefixCache
 
 	lastOffsets atomic.Pointer[storedOffsets] // of the last incremental cut
+
+	eventMu   sync.Mutex
+	lastEvent time.Time // see eventTime
 }
 
 // New returns the journal of a catalog.

@@ -18,6 +18,7 @@ const unlinkedPrefix = statetable.Journal + "unlinked/"
 func (j *Journal) writeLinked(ctx context.Context, fill func(*entry) error) error {
 	state := catalog.StateOf(j.cat)
 	var id witness.Entry
+	var missedVersion int64
 	var changes []catalog.StateChange
 	err := j.write(ctx, false, func(e *entry) error {
 		page, err := state.ListState(ctx, unlinkedPrefix, "", pageSize)
@@ -25,6 +26,9 @@ func (j *Journal) writeLinked(ctx context.Context, fill func(*entry) error) erro
 			return err
 		}
 		for _, r := range page.Records {
+			if r.Key == missedEventsKey {
+				e.missedEvents, missedVersion = true, r.Version
+			}
 			if n, err := strconv.ParseUint(r.Key[len(unlinkedPrefix):], 10, 64); err == nil {
 				e.after, changes = append(e.after, n), append(changes, catalog.StateChange{Key: r.Key, Expect: catalog.AnyVersion, Delete: true})
 			}
@@ -39,6 +43,10 @@ func (j *Journal) writeLinked(ctx context.Context, fill func(*entry) error) erro
 	own := catalog.StateChange{Key: unlinkedPrefix + strconv.FormatUint(id.Number, 10), Expect: catalog.AnyVersion}
 	if _, err := state.UpdateState(ctx, append([]catalog.StateChange{own}, changes...)...); err != nil {
 		return err
+	}
+	if missedVersion != 0 {
+		// A record that remains only makes the next entry repeat the events.
+		_, _ = state.UpdateState(ctx, catalog.StateChange{Key: missedEventsKey, Expect: missedVersion, Delete: true})
 	}
 	return j.witness.Record(ctx, id)
 }

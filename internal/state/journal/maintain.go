@@ -57,6 +57,9 @@ func (j *Journal) Maintain(ctx context.Context) error {
 	if err != nil || j.store == nil {
 		return err
 	}
+	if err := j.saveMissedEvents(ctx); err != nil {
+		return err
+	}
 	now, err := j.catchUp(ctx, was, readAt)
 	if errors.Is(err, txn.ErrUnreadable) {
 		return errors.Join(err, j.catchUpWithoutCut(ctx, was, readAt))
@@ -65,6 +68,15 @@ func (j *Journal) Maintain(ctx context.Context) error {
 		return err
 	}
 	return j.saveProgress(ctx, now)
+}
+
+// RequestCheckpoint makes the next Maintain write a checkpoint.
+func RequestCheckpoint(ctx context.Context, cat catalog.Catalog) error {
+	_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: progressKey, Delete: true, Expect: catalog.AnyVersion})
+	if errors.Is(err, catalog.ErrNoState) {
+		return nil
+	}
+	return err
 }
 
 // SaveChanges writes one entry with what has changed since Maintain last did so. It never writes a

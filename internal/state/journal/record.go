@@ -53,6 +53,7 @@ type Record struct {
 	Spans    []Span             `json:"spans,omitempty"`
 	State    []State            `json:"state,omitempty"`
 	Purges   []string           `json:"purges,omitempty"` // the streams whose purge may be pending
+	Events   []Event            `json:"events,omitempty"`
 
 	// CutGaps are refs that may start with the rest of a trimmed gap. Their rewrite may not have been committed.
 	CutGaps []Span `json:"cut_gaps,omitempty"`

@@ -47,15 +47,16 @@ func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
 				return err
 			}
 		}
-		return store(ctx, cat, level)
+		err := store(ctx, cat, level)
+		if err != nil || level == before {
+			return err
+		}
+		return cat.Audit(ctx, "min-ack", string(level), fmt.Sprint("the minimum acknowledgement was ", before))
 	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return errors.New("a process of an older release uses the catalog and would ignore the minimum; upgrade or stop it first")
 	}
-	if err != nil || level == before {
-		return err
-	}
-	return cat.Audit(ctx, "min-ack", string(level), fmt.Sprint("the minimum acknowledgement was ", before))
+	return err
 }
 
 // Restore puts the value of statetable.RebuildMinAck, if any, into effect in a rebuilt catalog.

@@ -22,7 +22,7 @@ const (
 func IncidentKinds() []string {
 	return []string{
 		"takeover", "fenced", "stranded", "quarantine", "dismissed", "delete-incomplete",
-		catalog.AuditLoss, "lost", "lost-commits", "rolled-back", "rebuild",
+		catalog.AuditLoss, "accept-loss", "lost", "lost-commits", "rolled-back", "rebuild",
 		"void", "gone", "damage", "corruption", "bucket", "clock",
 	}
 }

@@ -132,8 +132,10 @@ type batchEventLog interface {
 }
 
 // AuditAll is Audit for each event's kind, subject and detail. An error can leave some of them stored.
+// The three catalogs also keep an event's time, unless it is zero.
 func AuditAll(ctx context.Context, c EventLog, events []catalog.AuditRow) error {
-	if b, ok := c.(batchEventLog); ok && len(events) > 1 {
+	needsBatch := len(events) > 1 || len(events) == 1 && !events[0].Time.IsZero()
+	if b, ok := c.(batchEventLog); ok && needsBatch {
 		return b.AuditAll(ctx, events)
 	}
 	for _, e := range events {

@@ -1,0 +1,60 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/user"
+	"slices"
+	"strconv"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/printable"
+)
+
+const acceptLossKind = "accept-loss"
+
+// isOperatorEvent reports whether an event records a change that needs direct access to the catalog.
+func isOperatorEvent(kind, subject string) bool {
+	switch kind {
+	case acceptLossKind, catalog.AuditLoss, "dismissed", "min-ack", "catalog-failover", "mirror", "grace", "topology-set", "retention-confirm", "upgrade":
+		return true
+	}
+	return kind == "lost-commits" && subject == "dismissed"
+}
+
+// LocalUser names the principal of a change that no server has authenticated: this process's account and host.
+func LocalUser() string {
+	name := strconv.Itoa(os.Getuid())
+	if u, err := user.Current(); err == nil {
+		name = cmp.Or(u.Username, name)
+	}
+	if host, err := os.Hostname(); err == nil {
+		name += "@" + host
+	}
+	return "local user " + printable.Name(name)
+}
+
+// Audit also journals the event of an operator's change, and adds the LocalUser. Call it in the change's Batch.
+func (c *journaled) Audit(ctx context.Context, kind, subject, detail string) error {
+	if !isOperatorEvent(kind, subject) {
+		return c.j.cat.Audit(ctx, kind, subject, detail)
+	}
+	return NewRecorder(c).Record(ctx, []catalog.AuditRow{{Kind: kind, Subject: subject, Detail: detail + "; requested by " + LocalUser()}})
+}
+
+// recordLoss journals the event that the catalog has stored with an accepted loss, and adds who accepted it.
+func (c *journaled) recordLoss(ctx context.Context, key, stream string) error {
+	recent, err := recentEvents(ctx, c.j.cat)
+	if err != nil {
+		return err
+	}
+	losses := slices.DeleteFunc(recent, func(e Event) bool { return e.Kind != catalog.AuditLoss || e.Subject != key })
+	if err := c.j.noteEvents(ctx, losses); err != nil {
+		return err
+	}
+	if stream == "" {
+		return c.Audit(ctx, acceptLossKind, "", "void slot "+key+" marked lost")
+	}
+	return c.Audit(ctx, acceptLossKind, stream, "rows marked lost")
+}
