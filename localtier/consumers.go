@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,12 +45,14 @@ func (w *Writer) CreateConsumer(ctx context.Context, shard segment.Shard, name s
 // A seq beyond the last durable row is ErrInvalid, an unknown name ErrNoConsumer. An
 // owner that was fenced or whose lease ran out takes none: somebody else may move the
 // cursor by then.
+//
+// If the deployment has a minimum acknowledgement, Ack and RemoveConsumer wait like an AckShared append.
 func (w *Writer) Ack(ctx context.Context, shard segment.Shard, name string, seq segment.Seq) (ConsumerStatus, error) {
 	s, err := w.served(ctx, shard)
 	if err != nil {
 		return ConsumerStatus{}, err
 	}
-	return s.changeConsumer(ctx, consumerRequest{name: name, decide: func(cursor segment.Seq, stands bool) (change, error) {
+	k, err := s.changeConsumer(ctx, consumerRequest{name: name, decide: func(cursor segment.Seq, stands bool) (change, error) {
 		switch last := s.lastDurable(); {
 		case !stands:
 			return change{}, s.noConsumer(name)
@@ -60,6 +63,13 @@ func (w *Writer) Ack(ctx context.Context, shard segment.Shard, name string, seq 
 		}
 		return change{segment.KindAck, seq}, nil
 	}})
+	if err != nil {
+		return ConsumerStatus{}, err
+	}
+	if err := s.meetMinimumAck(ctx, name, s.carried.ackedIn(name)); err != nil {
+		return ConsumerStatus{}, err
+	}
+	return k, nil
 }
 
 // RemoveConsumer forgets a consumer and its cursor. It is durable on return.
@@ -76,7 +86,10 @@ func (w *Writer) RemoveConsumer(ctx context.Context, shard segment.Shard, name s
 		}
 		return change{segment.KindConsumerRemove, cursor}, nil
 	}})
-	return err
+	if err != nil && !errors.Is(err, ErrNoConsumer) { // after a failed attempt, a client takes that for success
+		return err
+	}
+	return cmp.Or(s.meetMinimumAck(ctx, name, s.carried.lastRemoval(name)), err)
 }
 
 // Consumers lists the shard's consumers by name, as they are durable.

@@ -31,6 +31,18 @@ func (s *shardLog) confirmConsumer(ctx context.Context, k ConsumerStatus) (Consu
 	return k, nil
 }
 
+// meetMinimumAck waits until a consumer's change in a segment survives a takeover, if the deployment has a
+// minimum acknowledgement. A takeover replays the mirror only for rows, so both levels need the upload.
+func (s *shardLog) meetMinimumAck(ctx context.Context, name string, id segment.ID) error {
+	if s.witness.MinAck() == "" {
+		return nil
+	}
+	if err := s.waitShared(ctx, id); err != nil {
+		return fmt.Errorf("the change of consumer %q is not published yet, so a failover could undo it; repeat the request: %w", name, err)
+	}
+	return nil
+}
+
 // skipExpired moves a new consumer up to the watermark, as the catalog does when it registers one.
 func (s *shardLog) skipExpired(ctx context.Context, name string) error {
 	watermark := s.chainRow().WatermarkSeq
@@ -46,14 +58,25 @@ func (s *shardLog) skipExpired(ctx context.Context, name string) error {
 	return err
 }
 
-// trackCreation records a frame that became durable in segment id. c.mu is held.
-func (c *carried) trackCreation(ch *carriedChange, id segment.ID) {
+// trackChange records a frame that became durable in segment id. c.mu is held.
+func (c *carried) trackChange(ch *carriedChange, id segment.ID) {
 	switch ch.kind {
 	case segment.KindConsumerCreate:
 		c.unconfirmed[ch.consumer.Name] = id
+	case segment.KindAck:
+		c.acked[ch.consumer.Name] = id
 	case segment.KindConsumerRemove:
+		delete(c.acked, ch.consumer.Name)
 		delete(c.unconfirmed, ch.consumer.Name)
 	}
+}
+
+// ackedIn returns a segment at or after the one with a consumer's last acknowledgement.
+func (c *carried) ackedIn(name string) segment.ID {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.settle()
+	return max(c.acked[name], c.sealFirst)
 }
 
 // unconfirmedIn returns the segment that must be published before the consumer is used, or 0.
@@ -96,7 +119,7 @@ func (c *carried) resumeUnpublished(published []segment.Consumer, last segment.I
 	}
 }
 
-// sameNames compares two sets of consumers that are sorted by name.
-func sameNames(a, b []segment.Consumer) bool {
-	return slices.EqualFunc(a, b, func(x, y segment.Consumer) bool { return x.Name == y.Name })
+// allPublished reports whether the catalog has every change of the local consumers. Both sets are sorted by name.
+func allPublished(published, local []segment.Consumer) bool {
+	return slices.EqualFunc(published, local, func(p, l segment.Consumer) bool { return p.Name == l.Name && p.Cursor >= l.Cursor })
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
@@ -136,4 +137,40 @@ func TestUnpublishedConsumerStartsAfterExpiredRows(t *testing.T) {
 		t.Errorf("pulled %q", got)
 	}
 	w.mustClose(a)
+}
+
+func TestConsumerChangesObeyTheMinimumAck(t *testing.T) {
+	t.Parallel()
+	for _, level := range []minack.Level{minack.Mirrored, minack.Shared} {
+		t.Run(string(level), func(t *testing.T) {
+			t.Parallel()
+			w, down := newWorldWithOutage(t)
+			noError(t, minack.Set(t.Context(), w.cat, level))
+			a := w.open("a")
+			w.mustAppend(a, "s", AckShared, "one", "two")
+			mustCreate(t, a, "kept", 0)
+			mustCreate(t, a, "removed", 0)
+			ack := func(seq segment.Seq) func(context.Context) error {
+				return func(ctx context.Context) error {
+					_, err := a.Ack(ctx, 0, "kept", seq)
+					return err
+				}
+			}
+			down.Store(true)
+			wantTimeout(t, "an acknowledgement", ack(1))
+			wantTimeout(t, "its retry", ack(1))
+			abandon(t, a)
+			a = w.open("a")
+			wantTimeout(t, "its retry after a restart", ack(1))
+			down.Store(false)
+			noError(t, ack(2)(t.Context()))
+			mustRemove(t, a, "removed")
+			abandon(t, a)
+			b := w.open("b", func(o *Options) { o.Steal = true })
+			if got := cursorsOf(t, b, 0); got != "kept:2" {
+				t.Errorf("the new owner has %q", got)
+			}
+			w.mustClose(b)
+		})
+	}
 }

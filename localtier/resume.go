@@ -155,7 +155,7 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	}
 	// A takeover publishes only the mirrored part of a segment, which can omit its last changes of
 	// consumers. The next slot has the whole set, so it must not wait for an append.
-	consumersOmitted := written <= absorbed && !sameNames(row.Consumers, s.carried.consumers())
+	consumersOmitted := written <= absorbed && !allPublished(row.Consumers, s.carried.consumers())
 	if consumersOmitted {
 		written = absorbed + 1
 	}

@@ -203,6 +203,9 @@ func (p *consumerPull) coldPull(ctx context.Context, c segment.Chain, k localtie
 	}
 }
 
+// skipTime limits how long an empty pull waits for the upload that a minimum acknowledgement requires.
+const skipTime = 2 * time.Second
+
 // skipDeleted acknowledges the rows that k was lagging by, all of which are deleted or aborted. The
 // consumer has no row to acknowledge them with, and would block retention.
 func (e *epoch) skipDeleted(ctx context.Context, c segment.Chain, k localtier.ConsumerStatus) error {
@@ -212,6 +215,8 @@ func (e *epoch) skipDeleted(ctx context.Context, c segment.Chain, k localtier.Co
 	}
 	last := k.Cursor + segment.Seq(k.Lag)
 	if e.writes(c) {
+		ctx, cancel := context.WithTimeout(ctx, e.Delays().ForBoth(skipTime))
+		defer cancel()
 		_, err = e.writer.Ack(ctx, c.Shard, k.Name, last)
 	} else if e.role != RoleReader {
 		_, err = e.catalog.AckClosed(ctx, c, k.Name, last)
