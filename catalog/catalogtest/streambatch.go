@@ -132,4 +132,12 @@ func testAuditAll(t *testing.T, open Open) {
 		}
 	}
 	Equal(t, "events", strings.Join(got, " "), "a1 b c")
+
+	restored := []catalog.AuditRow{{Time: time.Unix(1_000_000_000, 1).UTC(), Kind: "restored"}}
+	w.OK(streambatch.AuditAll(w.Ctx, w.C, restored))
+	events, err = w.C.AuditRows(w.Ctx, 0, 0)
+	w.OK(err)
+	if _, keepsTimes := w.C.(streambatch.Catalog); keepsTimes {
+		Equal(t, "the time of a restored event", events[len(events)-1].Time.UnixNano(), restored[0].Time.UnixNano())
+	}
 }

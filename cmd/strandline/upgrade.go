@@ -100,7 +100,7 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ e
 		if err := journal.RequestCheckpoint(ctx, t.Catalog); err != nil {
 			return err
 		}
-		return t.Catalog.Audit(ctx, "upgrade", fmt.Sprint(formatlevel.Newest), fmt.Sprint("the format level was ", level))
+		return t.Catalog.Audit(ctx, "upgrade", "format level", "raised, so older releases refuse the deployment")
 	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return false, fmt.Errorf("nothing was changed: %w", err)

@@ -1,0 +1,60 @@
+package journal
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+)
+
+func TestEventSetKeepsOneCopyAndPrefersTheErasedOne(t *testing.T) {
+	deleted := func(at int64, name string) Event { return Event{Time: at, Kind: "delete", Subject: name} }
+	var set EventSet
+	set.AddEntry([]Event{deleted(2, "a"), deleted(2, "b"), deleted(3, "twice"), deleted(3, "twice")})
+	set.AddEntry([]Event{deleted(2, "a"), deleted(2, PurgedName), deleted(3, "twice")})
+	set.AddEntry([]Event{deleted(2, "b"), deleted(1, "early"), deleted(3, "other")})
+	var got []string
+	for _, r := range set.Rows() {
+		got = append(got, r.Subject)
+	}
+	if want := []string{"early", "a", PurgedName, "twice", "twice", "other"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestRepeatedAttemptStoresItsEventOnlyIfAFailoverLostIt(t *testing.T) {
+	primary, standby := memory.New(memory.Options{}), memory.New(memory.Options{})
+	j := New(primary, nil)
+	r := NewRecorder(j.Catalog())
+	for i, cat := range []catalog.Catalog{primary, primary, standby} {
+		j.cat = cat
+		if err := r.Record(t.Context(), []catalog.AuditRow{{Kind: "topic-delete", Subject: "t"}}); err != nil {
+			t.Fatal(err)
+		}
+		if rows, err := cat.AuditRows(t.Context(), 0, 0); err != nil || len(rows) != 1 {
+			t.Errorf("attempt %d: %v, %v", i, rows, err)
+		}
+	}
+}
+
+func TestEventsNeedNoNewerRelease(t *testing.T) {
+	r := &Record{Events: []Event{{Kind: "delete"}}}
+	if _, err := Encode(r); err != nil || r.Version != formatVersion {
+		t.Errorf("version %d, %v", r.Version, err)
+	}
+}
+
+func FuzzStreamOfALoss(f *testing.F) {
+	f.Add("orders")
+	f.Add("a: 1 row, marked lost\n")
+	f.Fuzz(func(t *testing.T, name string) {
+		row := catalog.AuditRow{Kind: catalog.AuditLoss, Detail: catalog.DescribeLoss([]catalog.Ref{{Stream: name}})}
+		if got := StreamOf(row); got != name {
+			t.Fatalf("found %q in %q", got, row.Detail)
+		}
+		if erased := ReplaceStream(row, PurgedName); StreamOf(erased) != PurgedName {
+			t.Errorf("erased to %q", erased.Detail)
+		}
+	})
+}
