@@ -28,7 +28,7 @@ func (s *Session) SetProtection(ctx context.Context, prefix string, on bool) err
 	if !on {
 		e.detail, change = "deletion protection turned off", s.streams.Unprotect
 	}
-	return s.record(ctx, e, change(ctx, prefix))
+	return s.RecordChange(ctx, e.outcome(nil), func(ctx context.Context) error { return change(ctx, prefix) })
 }
 
 // checkPrefixesUnprotected skips the part of a delete that another writer has delegated. That writer
