@@ -93,7 +93,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
-		"CheckChange", "CheckStream", "RecordEvent", "RecordEvents", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
+		"CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Owner", "ShardOrigin", "StoppedAtTransaction",
