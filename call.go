@@ -70,7 +70,7 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 		}
 		switch cause := cmp.Or(context.Cause(db.life), context.Cause(ctx)); {
 		case cause != nil:
-			return op.failed(cause, uncertain)
+			return db.broker.ExplainTimeout(op.failed(cause, uncertain))
 		case !temporary, uncertain && op.atMostOnce, !op.changes && errors.Is(err, catalog.ErrRolledBack),
 			!stoppedSince.IsZero() && time.Since(stoppedSince) >= client.DefaultPatience:
 			return op.failed(p, uncertain)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/settings"
 )
 
@@ -36,6 +37,8 @@ type app struct {
 	unusableServer   string // see chooseServer
 	warnedIncomplete atomic.Bool
 	hint             *topicHint // may be nil
+
+	opening atomic.Pointer[node.Opening] // of the latest node; see explainTimeout
 }
 
 // run executes one command line and returns the exit code of design 05.
@@ -53,7 +56,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	}
 	var silent *exitError
 	if !errors.As(err, &silent) || silent.err != nil {
-		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(adviceFor(cmd, err.Error())+permissionAdvice(err)))
+		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(adviceFor(cmd, a.explainTimeout(err).Error())+permissionAdvice(err)))
 	}
 	return exitCode(err)
 }
@@ -143,11 +146,13 @@ func (a *app) loggerFrom(least slog.Level) (*slog.Logger, error) {
 	if err := level.UnmarshalText([]byte(a.logLevel)); err != nil {
 		return nil, usage("--log-level %q: use debug, info, warn or error", a.logLevel)
 	}
-	opts := &slog.HandlerOptions{Level: max(level, least)}
+	opts := &slog.HandlerOptions{Level: max(level, least), ReplaceAttr: a.explainLogged}
 	if isTerminal(a.err) {
 		return slog.New(slog.NewTextHandler(a.err, opts)), nil
 	}
-	opts.ReplaceAttr = durationsInWords
+	opts.ReplaceAttr = func(groups []string, attr slog.Attr) slog.Attr {
+		return durationsInWords(groups, a.explainLogged(groups, attr))
+	}
 	return slog.New(slog.NewJSONHandler(a.err, opts)), nil
 }
 

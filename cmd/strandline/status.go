@@ -238,6 +238,9 @@ func memberLines(st *health.Status) [][]string {
 	lines := [][]string{{"AUTOMATIC WRITER", "STATE", "SHARDS", "MAY HOLD LOCAL ROWS", "VOLUME", "ID"}}
 	for _, m := range st.Members {
 		state := string(m.State)
+		if m.Slow {
+			state += ", slow"
+		}
 		if m.Probation {
 			state += ", on probation"
 		}

@@ -85,6 +85,7 @@ func (a *app) openForStatus(ctx context.Context, b *backendFlags, began time.Tim
 	opening := inBackground(func() (*tier, error) {
 		return b.openWith(ctx, a, node.ModeRead, func(ctx context.Context, c node.Config, m node.Mode) (*node.Node, error) {
 			c.Opening = &progress
+			a.opening.Store(&progress)
 			return node.Open(ctx, c, m)
 		})
 	})

@@ -97,7 +97,7 @@ func (s *server) runAppends(w http.ResponseWriter, r *http.Request, session *bro
 	results := make([]appendResult, len(outcomes))
 	for i, res := range outcomes {
 		if res.Err != nil {
-			results[i].Error = new(problemOf(res.Err))
+			results[i].Error = new(s.problemFor(res.Err))
 			if q.Has("key_field") { // the sender has no list of streams
 				results[i].Error.Stream = appends[i].Stream
 			}

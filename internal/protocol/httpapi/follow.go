@@ -35,7 +35,7 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, run func(broker.
 	case !out.begun:
 		s.fail(w, r, err)
 	default:
-		p := problemOf(err)
+		p := s.problemFor(err)
 		s.log(w, r, p, err)
 		out.fail(p)
 	}

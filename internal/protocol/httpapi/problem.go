@@ -238,11 +238,14 @@ func firstLeft(err error) segment.Pos {
 	return segment.Pos{}
 }
 
+// problemFor is problemOf for the failure of a request, which may have waited for a slow dependency.
+func (s *server) problemFor(err error) problem { return problemOf(s.Broker.ExplainTimeout(err)) }
+
 func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if retriedElsewhere(w, err) {
 		return
 	}
-	p := problemOf(err)
+	p := s.problemFor(err)
 	if p.Code == "cancelled" && endedByIsolation(r.Context()) {
 		p = isolatedProblem()
 	}

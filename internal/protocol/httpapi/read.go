@@ -105,7 +105,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.
 			w.Header().Set("Content-Type", ndjsonType)
 		}
 		if err != nil {
-			p := problemOf(err)
+			p := s.problemFor(err)
 			p.RequestID = requestID(w)
 			s.log(w, r, p, err)
 			out.buf = append(append(out.buf, errorLine(p)...), '\n')

@@ -44,7 +44,7 @@ func (c *call) createACLs(ctx context.Context, req *kmsg.CreateACLsRequest) *kms
 	}
 	resp := kmsg.NewPtrCreateACLsResponse()
 	for _, err := range c.users().CreateACLs(ctx, bindings) {
-		resp.Results = append(resp.Results, kmsg.CreateACLsResponseResult{ErrorCode: userCode(err), ErrorMessage: errorMessage(err)})
+		resp.Results = append(resp.Results, kmsg.CreateACLsResponseResult{ErrorCode: userCode(err), ErrorMessage: c.errorMessage(err)})
 	}
 	return resp
 }
@@ -58,7 +58,7 @@ func (c *call) describeACLs(ctx context.Context, req *kmsg.DescribeACLsRequest) 
 		err = c.charge(len(found), bindingBytes(found))
 	}
 	if err != nil {
-		return &kmsg.DescribeACLsResponse{ErrorCode: userCode(err), ErrorMessage: errorMessage(err)}
+		return &kmsg.DescribeACLsResponse{ErrorCode: userCode(err), ErrorMessage: c.errorMessage(err)}
 	}
 	resp := kmsg.NewPtrDescribeACLsResponse()
 	for i, b := range found {
@@ -93,7 +93,7 @@ func (c *call) deleteACLs(ctx context.Context, req *kmsg.DeleteACLsRequest) *kms
 	resp := kmsg.NewPtrDeleteACLsResponse()
 	for _, f := range filters {
 		err := cmp.Or(err, users.CheckFilter(f))
-		resp.Results = append(resp.Results, kmsg.DeleteACLsResponseResult{ErrorCode: userCode(err), ErrorMessage: errorMessage(err)})
+		resp.Results = append(resp.Results, kmsg.DeleteACLsResponseResult{ErrorCode: userCode(err), ErrorMessage: c.errorMessage(err)})
 	}
 	for i, bindings := range deleted {
 		for _, b := range bindings {

@@ -15,7 +15,7 @@ func (c *call) incrementalAlterConfigs(ctx context.Context, req *kmsg.Incrementa
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	for i, err := range c.alterResources(ctx, req.Resources, topics.Alteration{DryRun: req.ValidateOnly}) {
 		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-			ResourceType: req.Resources[i].ResourceType, ResourceName: req.Resources[i].ResourceName, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
+			ResourceType: req.Resources[i].ResourceType, ResourceName: req.Resources[i].ResourceName, ErrorCode: errorCode(err), ErrorMessage: c.errorMessage(err),
 		})
 	}
 	return resp
@@ -32,7 +32,7 @@ func (c *call) alterConfigs(ctx context.Context, req *kmsg.AlterConfigsRequest) 
 	}
 	for i, err := range c.alterResources(ctx, resources, topics.Alteration{DryRun: req.ValidateOnly, Replace: true}) {
 		resp.Resources = append(resp.Resources, kmsg.AlterConfigsResponseResource{
-			ResourceType: resources[i].ResourceType, ResourceName: resources[i].ResourceName, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err),
+			ResourceType: resources[i].ResourceType, ResourceName: resources[i].ResourceName, ErrorCode: errorCode(err), ErrorMessage: c.errorMessage(err),
 		})
 	}
 	return resp

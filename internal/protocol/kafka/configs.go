@@ -62,7 +62,7 @@ func (c *call) describeConfigs(ctx context.Context, req *kmsg.DescribeConfigsReq
 		if err == nil {
 			err = c.charge(len(wanted), contents)
 		}
-		out := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
+		out := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: errorCode(err), ErrorMessage: c.errorMessage(err)}
 		if err == nil {
 			out.Configs = wanted
 		}

@@ -25,7 +25,7 @@ func (c *call) consumerGroupHeartbeat(ctx context.Context, req *kmsg.ConsumerGro
 		err = cmp.Or(c.session.RequireACL(acl.Read, acl.Resource{Type: acl.Group, Name: req.Group}), err)
 	}
 	if err != nil {
-		return &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: groupCode(err), ErrorMessage: errorMessage(err)}
+		return &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: groupCode(err), ErrorMessage: c.errorMessage(err)}
 	}
 	resp := &kmsg.ConsumerGroupHeartbeatResponse{MemberID: &reply.MemberID, MemberEpoch: reply.Epoch}
 	if req.MemberEpoch >= 0 {
@@ -82,7 +82,7 @@ func (c *call) consumerGroupDescribe(ctx context.Context, req *kmsg.ConsumerGrou
 			err = notOfType(name, &s, "consumer")
 		}
 		err = cmp.Or(err, c.chargeMembers(&s))
-		out := kmsg.ConsumerGroupDescribeResponseGroup{Group: name, ErrorCode: groupCode(err), ErrorMessage: errorMessage(err)}
+		out := kmsg.ConsumerGroupDescribeResponseGroup{Group: name, ErrorCode: groupCode(err), ErrorMessage: c.errorMessage(err)}
 		if out.AuthorizedOperations = c.authorizedInGroup(req.IncludeAuthorizedOperations, name, err); err == nil {
 			out.State, out.Epoch, out.AssignmentEpoch, out.AssignorName = string(s.State), s.Generation, s.Plan.Epoch, s.Assignor()
 			for i := range s.Members {

@@ -23,9 +23,9 @@ func (c *call) describeCredentials(ctx context.Context, req *kmsg.DescribeUserSC
 	if err != nil { // Kafka repeats it for each user, without the name
 		found = slices.Repeat([]users.User{{Err: err}}, len(names))
 	}
-	resp := &kmsg.DescribeUserSCRAMCredentialsResponse{ErrorCode: userCode(err), ErrorMessage: errorMessage(err)}
+	resp := &kmsg.DescribeUserSCRAMCredentialsResponse{ErrorCode: userCode(err), ErrorMessage: c.errorMessage(err)}
 	for _, u := range found {
-		out := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: u.Name, ErrorCode: userCode(u.Err), ErrorMessage: errorMessage(u.Err)}
+		out := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: u.Name, ErrorCode: userCode(u.Err), ErrorMessage: c.errorMessage(u.Err)}
 		for _, info := range u.Credentials {
 			out.CredentialInfos = append(out.CredentialInfos, kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: int8(info.Mechanism), Iterations: info.Iterations})
 		}
@@ -56,7 +56,7 @@ func (c *call) alterCredentials(ctx context.Context, req *kmsg.AlterUserSCRAMCre
 	resp := kmsg.NewPtrAlterUserSCRAMCredentialsResponse()
 	for _, change := range distinct(changes, func(change users.CredentialChange) string { return change.User }) {
 		err := cmp.Or(failed, results[change.User])
-		resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{User: change.User, ErrorCode: userCode(err), ErrorMessage: errorMessage(err)})
+		resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{User: change.User, ErrorCode: userCode(err), ErrorMessage: c.errorMessage(err)})
 	}
 	return resp
 }

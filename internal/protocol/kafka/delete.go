@@ -17,7 +17,7 @@ func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) 
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	if req.Version < 6 {
 		for i, err := range c.topics().DeleteTopics(ctx, req.TopicNames) {
-			resp.Topics = append(resp.Topics, deletedTopic(kmsg.DeleteTopicsRequestTopic{Topic: &req.TopicNames[i]}, err))
+			resp.Topics = append(resp.Topics, c.deletedTopic(kmsg.DeleteTopicsRequestTopic{Topic: &req.TopicNames[i]}, err))
 		}
 		return resp
 	}
@@ -34,7 +34,7 @@ func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) 
 		if err == nil {
 			found, wanted = append(found, t), append(wanted, topics.Deletion{Name: name, ByID: t.Topic == nil})
 		} else {
-			resp.Topics = append(resp.Topics, deletedTopic(t, err))
+			resp.Topics = append(resp.Topics, c.deletedTopic(t, err))
 		}
 	}
 	if len(wanted) == 0 {
@@ -51,13 +51,13 @@ func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) 
 		case wanted[i].ByID && errors.Is(err, access.ErrForbidden): // its message has the name
 			err = refuse(codeTopicAuthorizationFailed, "the token may not delete this topic; use one with the admin scope for it")
 		}
-		resp.Topics = append(resp.Topics, deletedTopic(found[i], err))
+		resp.Topics = append(resp.Topics, c.deletedTopic(found[i], err))
 	}
 	return resp
 }
 
-func deletedTopic(t kmsg.DeleteTopicsRequestTopic, err error) kmsg.DeleteTopicsResponseTopic {
-	out := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID, ErrorCode: errorCode(err), ErrorMessage: errorMessage(err)}
+func (c *call) deletedTopic(t kmsg.DeleteTopicsRequestTopic, err error) kmsg.DeleteTopicsResponseTopic {
+	out := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID, ErrorCode: errorCode(err), ErrorMessage: c.errorMessage(err)}
 	if errors.Is(err, topics.ErrTopicDeleting) { // as in Kafka, the deletion continues
 		out.ErrorCode = codeRequestTimedOut
 	} else if out.ErrorCode == codeInvalidTopic {

@@ -264,6 +264,9 @@ func errorMessage(err error) *string {
 	return new(strings.ToValidUTF8(text[:min(len(text), 500)], "?"))
 }
 
+// errorMessage also names the slow dependency after a timeout.
+func (c *call) errorMessage(err error) *string { return errorMessage(c.session.ExplainTimeout(err)) }
+
 // report counts a partition's error and returns its code. It logs a fault of the storage, because
 // most responses have no field for a message.
 func (s *Server) report(key kmsg.Key, topicName string, code int16, err error) int16 {

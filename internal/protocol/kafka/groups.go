@@ -42,7 +42,7 @@ func (c *call) coordinatorOf(ctx context.Context, keyType int8, key string) kmsg
 		if err == nil {
 			at, err = c.conn.coordinatorAt(c.session.ChainOf(key).Shard, at)
 		}
-		if out.ErrorCode, out.ErrorMessage = groupCode(err), errorMessage(err); err == nil {
+		if out.ErrorCode, out.ErrorMessage = groupCode(err), c.errorMessage(err); err == nil {
 			out.NodeID, out.Host, out.Port = at.ID, at.Host, at.Port
 		}
 	case transactionKey:
@@ -50,7 +50,7 @@ func (c *call) coordinatorOf(ctx context.Context, keyType int8, key string) kmsg
 		if err == nil {
 			at, err = c.conn.coordinatorAt(transactions.ShardOf(key, c.session.Shards()), at)
 		}
-		if out.ErrorCode, out.ErrorMessage = transactionCode(err), errorMessage(err); err == nil {
+		if out.ErrorCode, out.ErrorMessage = transactionCode(err), c.errorMessage(err); err == nil {
 			out.NodeID, out.Host, out.Port = at.ID, at.Host, at.Port
 		}
 	default:
@@ -181,7 +181,7 @@ func (c *call) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 		} else if err = cmp.Or(err, c.chargeMembers(&s)); err == nil {
 			describeGroup(&out, &s)
 		}
-		out.ErrorCode, out.ErrorMessage = groupCode(err), errorMessage(err)
+		out.ErrorCode, out.ErrorMessage = groupCode(err), c.errorMessage(err)
 		out.AuthorizedOperations = c.authorizedInGroup(req.IncludeAuthorizedOperations, name, err)
 		resp.Groups = append(resp.Groups, out)
 	}

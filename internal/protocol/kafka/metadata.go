@@ -113,7 +113,7 @@ func (c *call) describeCluster(ctx context.Context, req *kmsg.DescribeClusterReq
 	} else if req.EndpointType != brokerEndpoints {
 		err = refuse(codeUnsupportedEndpointType, "endpoint type %d is unknown; use 1 for brokers", req.EndpointType)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = errorCode(err), errorMessage(err); err != nil {
+	if resp.ErrorCode, resp.ErrorMessage = errorCode(err), c.errorMessage(err); err != nil {
 		return resp
 	}
 	resp.ClusterID, resp.ControllerID = c.clusterID(), m.Controller

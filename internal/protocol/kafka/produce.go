@@ -324,7 +324,7 @@ func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPa
 		part.LogAppendTime = records.Millis(p.pending.Time())
 		s.stats.produced.Add(int64(p.records))
 	} else {
-		part.BaseOffset, part.ErrorMessage = -1, errorMessage(p.err)
+		part.BaseOffset, part.ErrorMessage = -1, errorMessage(s.stack.Broker.ExplainTimeout(p.err))
 		part.ErrorCode = s.report(kmsg.Produce, topicName, produceCode(p.err), p.err)
 	}
 	if refused, ok := errors.AsType[*topics.RecordError](p.err); ok {

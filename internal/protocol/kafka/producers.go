@@ -31,7 +31,7 @@ func (c *call) describeProducers(ctx context.Context, req *kmsg.DescribeProducer
 			}
 			if part.ErrorCode = c.conn.server.report(kmsg.DescribeProducers, t.Topic, readCode(err), err); err == nil {
 				part.ActiveProducers = activeProducers(producers[i])
-			} else if part.ErrorMessage = errorMessage(err); part.ErrorCode == codeKafkaStorageError {
+			} else if part.ErrorMessage = c.errorMessage(err); part.ErrorCode == codeKafkaStorageError {
 				part.ErrorCode = codeNotLeaderOrFollower // the only code that admin clients retry
 			} else if errorCode(err) == codeInvalidTopic {
 				part.ErrorCode = codeInvalidTopic

@@ -75,7 +75,7 @@ func (c *call) alterReassignments(ctx context.Context, req *kmsg.AlterPartitionA
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.AllowReplicationFactorChange = req.Version == 0 || req.AllowReplicationFactorChange
 	if err := c.session.RequireACL(acl.Alter, wholeCluster); broker.IsDenied(err) { // each partition gets the error too
-		resp.ErrorCode, resp.ErrorMessage, resp.AllowReplicationFactorChange = errorCode(err), errorMessage(err), true
+		resp.ErrorCode, resp.ErrorMessage, resp.AllowReplicationFactorChange = errorCode(err), c.errorMessage(err), true
 	}
 	for _, t := range req.Topics {
 		r := topics.Reassignment{Name: t.Topic, Factors: map[int32]int{}, Fixed: !resp.AllowReplicationFactorChange}
@@ -93,7 +93,7 @@ func (c *call) alterReassignments(ctx context.Context, req *kmsg.AlterPartitionA
 				err = cmp.Or(checkReplicas(p.Replicas), err)
 			}
 			out.Partitions = append(out.Partitions, kmsg.AlterPartitionAssignmentsResponseTopicPartition{
-				Partition: p.Partition, ErrorCode: existingTopicCode(err), ErrorMessage: errorMessage(err),
+				Partition: p.Partition, ErrorCode: existingTopicCode(err), ErrorMessage: c.errorMessage(err),
 			})
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -115,7 +115,7 @@ func checkReplicas(ids []int32) error {
 // listReassignments lists none, because each completes within its request.
 func (c *call) listReassignments(_ context.Context, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	err := c.session.Allow(acl.Describe, wholeCluster)
-	resp := &kmsg.ListPartitionReassignmentsResponse{ErrorCode: clusterCode(err), ErrorMessage: errorMessage(err)}
+	resp := &kmsg.ListPartitionReassignmentsResponse{ErrorCode: clusterCode(err), ErrorMessage: c.errorMessage(err)}
 	if !broker.IsDenied(err) {
 		return resp
 	}

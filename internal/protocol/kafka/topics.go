@@ -61,7 +61,7 @@ func newTopic(t kmsg.CreateTopicsRequestTopic, dryRun bool) topics.NewTopic {
 
 func (c *call) createdTopic(spec topics.NewTopic, r topics.Result) kmsg.CreateTopicsResponseTopic {
 	out := kmsg.NewCreateTopicsResponseTopic()
-	out.Topic, out.ErrorCode, out.ErrorMessage = spec.Name, errorCode(r.Err), errorMessage(r.Err)
+	out.Topic, out.ErrorCode, out.ErrorMessage = spec.Name, errorCode(r.Err), c.errorMessage(r.Err)
 	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // Java's admin client throws on null
 	if errors.Is(r.Err, topics.ErrTopicDeleting) {
 		out.ErrorCode = codeTopicAlreadyExists
@@ -102,7 +102,7 @@ func (c *call) createPartitions(ctx context.Context, req *kmsg.CreatePartitionsR
 	failed := c.topics().GrowTopics(ctx, growths, req.ValidateOnly)
 	for _, t := range distinct(req.Topics, name) {
 		err := cmp.Or(refused[t.Topic], failed[t.Topic])
-		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: existingTopicCode(err), ErrorMessage: errorMessage(err)})
+		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: existingTopicCode(err), ErrorMessage: c.errorMessage(err)})
 	}
 	return resp
 }

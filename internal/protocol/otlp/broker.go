@@ -25,7 +25,7 @@ func AppendTo(b *broker.Broker, ack localtier.Ack) func(context.Context, Batch) 
 			a.Rows[i].Time = cmp.Or(a.Rows[i].Time, localtier.NoTime)
 		}
 		_, err := b.As(broker.Caller{Token: batch.Token, Forwarding: broker.ForwardAsWriter}).Append(ctx, a)
-		return ownerVerdict(err)
+		return ownerVerdict(b.ExplainTimeout(err))
 	}
 }
 

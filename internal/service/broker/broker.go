@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/memlimit"
@@ -94,6 +95,7 @@ type Broker struct {
 	inspector Inspector
 	events    EventLog
 	witness   *witness.Guard // may be nil
+	measure   func() latency.Report
 
 	current atomic.Pointer[epoch]
 
@@ -136,7 +138,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 	}
 	o.Logger = cmp.Or(o.Logger, n.Logger)
 	b := parts.New(role, o)
-	b.deployment, b.witness = n.Deployment, n.Witness
+	b.deployment, b.witness, b.measure = n.Deployment, n.Witness, n.Latency
 	return b, nil
 }
 
@@ -159,6 +161,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
+	b.tips.delays, b.mirrorTails.delays = b.Delays, b.Delays
+	b.measure = func() latency.Report { return latency.Report(b.Delays()) }
 	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
 	heap := o.heap()
 	b.feeds.maxBytes, b.sharedRefs.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap.SharedRefs(), heap

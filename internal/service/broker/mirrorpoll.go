@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/state/mirror"
@@ -25,6 +26,7 @@ type mirrorTails struct {
 	catalog Catalog
 	polls   *atomic.Int64 // shared with tips, whose polls it orders against its own
 	heap    memlimit.Heap
+	delays  func() latency.Delays
 
 	mu      sync.Mutex
 	byChain map[segment.Chain]*polledChain
@@ -116,7 +118,7 @@ func (m *mirrorTails) poll(ctx context.Context, table mirrortable.Store) (more b
 	if len(chains) == 0 {
 		return false
 	}
-	call, cancel := context.WithTimeout(ctx, tipTime)
+	call, cancel := context.WithTimeout(ctx, m.delays().ForCatalog(tipTime))
 	defer cancel()
 	began := time.Now()
 	page, err := table.Read(call, q)

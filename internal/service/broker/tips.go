@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
@@ -33,6 +34,7 @@ type tip struct {
 type tips struct {
 	catalog catalog.StreamGetter
 	every   time.Duration
+	delays  func() latency.Delays
 	polls   atomic.Int64 // queries so far
 
 	mu    sync.Mutex
@@ -117,7 +119,7 @@ func (t *tips) get(ctx context.Context, key string, after int64, query func(cont
 	t.mu.Unlock()
 	defer close(p.done)
 	// Other followers wait for the result, so the query outlives this caller.
-	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), tipTime)
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), t.delays().ForBoth(tipTime))
 	defer cancel()
 	if len(streams) > 1 {
 		p.err = t.findStreams(ctx, streams, p.tips)

@@ -175,6 +175,9 @@ func (s *Session) SyncGroup(ctx context.Context, name string, req membership.Syn
 // heartbeatPatience limits how long a heartbeat waits for the catalog.
 const heartbeatPatience = time.Second
 
+// heartbeatTrips allows for one query of a slow catalog. More could outlast the member's session.
+const heartbeatTrips = 4
+
 // Heartbeat extends a member's session. It makes no catalog request once the group is loaded,
 // unless one of its topics was created again.
 func (s *Session) Heartbeat(ctx context.Context, name string, id membership.Identity, generation int32) error {
@@ -182,7 +185,7 @@ func (s *Session) Heartbeat(ctx context.Context, name string, id membership.Iden
 	if err != nil {
 		return err
 	}
-	watching, cancel := context.WithTimeout(ctx, heartbeatPatience)
+	watching, cancel := context.WithTimeout(ctx, heartbeatPatience+s.broker.Delays().Trips(heartbeatTrips))
 	defer cancel()
 	_ = s.watchTopics(watching, g) // the next heartbeat tries again, and a commit checks for itself
 	return g.with(func(m *membership.Group, now time.Time) error { return m.Heartbeat(now, id, generation) })

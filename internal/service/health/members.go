@@ -46,6 +46,8 @@ type Member struct {
 	UnreachableFrom string `json:"unreachable_from,omitempty"`
 	// Probation means that it has failed repeatedly, and gets only shards that no other writer can take.
 	Probation bool `json:"probation,omitempty"`
+	// Slow means that it is much slower than the others, and hands over every shard that another writer can take.
+	Slow bool `json:"slow,omitempty"`
 
 	run     string
 	latency latency.Report
@@ -74,7 +76,7 @@ func (st *Status) readWriters(ctx context.Context, cat catalog.Catalog, tops []c
 func membersOf(view *assign.View) (out []Member) {
 	for _, m := range view.Members {
 		o := Member{Address: m.Address, State: memberServing, Heartbeat: view.Now.Add(-m.Age), Shards: []segment.Shard{}, Local: []segment.Shard{}}
-		o.latency = m.Latency
+		o.latency, o.Slow = m.Latency, m.Lagging
 		o.ID, o.run, o.Quarantined, o.Probation = m.ID, m.Run, m.Quarantined, view.OnProbation(m.Address)
 		if m.Age <= 2*assign.Heartbeat+m.Slack { // otherwise it has probably stopped
 			o.UnreachableFrom, o.Unreachable = view.Unreachable(m.ID)
@@ -123,6 +125,9 @@ func (st *Status) memberProblems() (out []Problem) {
 				"Correct its --advertise, or the DNS or network between the writers. A new name can take 30 s to resolve.",
 			})
 		}
+		if m.Slow && m.State != memberSilent {
+			out = append(out, m.slowProblem())
+		}
 		switch m.State {
 		case memberSilent:
 			if len(m.Shards) == 0 {
@@ -156,6 +161,17 @@ func (st *Status) memberProblems() (out []Problem) {
 		}
 	}
 	return out
+}
+
+func (m Member) slowProblem() Problem {
+	progress := "has handed over its shards"
+	if len(m.Shards) > 0 {
+		progress = "is handing over " + ShardList(m.Shards)
+	}
+	return Problem{
+		fmt.Sprintf("The writer at %s %s, because the database or the bucket was much slower for it than for the others.", m.Address, progress),
+		"Check the load and the network there. Leave it running; it gets shards again once it has kept up for 15 s, or up to 10 minutes after relapses.",
+	}
 }
 
 func (st *Status) allWritersAutomatic() bool { return len(st.Members) > 0 && len(st.staticShards) == 0 }

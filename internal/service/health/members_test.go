@@ -1,6 +1,7 @@
 package health
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -13,5 +14,16 @@ func TestWriterIsNoStandbyAfterItsQuickFailover(t *testing.T) {
 		if got, problems := st.Members[0].State, st.memberProblems(); got != want || len(problems) != 0 {
 			t.Errorf("after %v: %s with problems %v, want %s and none", age, got, problems, want)
 		}
+	}
+}
+
+func TestSlowWriterIsReportedWithoutARestart(t *testing.T) {
+	st := Status{Members: membersOf(&assign.View{Members: []assign.Member{{ID: "a", Address: "a", Lagging: true}, {ID: "b", Address: "b"}}})}
+	problems := st.memberProblems()
+	if !st.Members[0].Slow || st.Members[1].Slow || len(problems) != 1 {
+		t.Fatalf("%+v with problems %v", st.Members, problems)
+	}
+	if p := problems[0]; !strings.Contains(p.What, "at a has handed over") || strings.Contains(strings.ToLower(p.Next), "restart") {
+		t.Error(p)
 	}
 }

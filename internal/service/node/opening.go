@@ -8,7 +8,7 @@ import (
 )
 
 // Opening shows another goroutine how far Open has got, so that it can name the dependency that
-// holds it up. The zero value is ready for one call of Open.
+// holds it up. The zero value is ready for one call of Open and its retries.
 type Opening struct {
 	database latency.Database
 	drivers  latency.Meter // opening a bucket's driver, which makes a request

@@ -142,7 +142,7 @@ func (s *Service) repeatOn(ctx context.Context, due trigger, every time.Duration
 		Warning: "a background task failed; retrying",
 	}
 	poll.Run(ctx, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, topicsStepTime)
+		ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBoth(topicsStepTime))
 		defer cancel()
 		return step(ctx)
 	})

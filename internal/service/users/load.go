@@ -47,7 +47,7 @@ func (s *Service) load(ctx context.Context) (*acl.Stored, error) {
 		return nil, err
 	}
 	defer s.loading.Release(1)
-	ctx, cancel := context.WithTimeout(ctx, loadTime)
+	ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBoth(loadTime))
 	defer cancel()
 	last := s.last()
 	next, err := s.readCatalog(ctx, last)

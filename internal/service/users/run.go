@@ -84,7 +84,7 @@ func (s *Service) watchJournal(ctx context.Context) {
 }
 
 func (s *Service) checkJournal(ctx context.Context, tail *journal.Tail, enforced *acl.Stored) {
-	ctx, cancel := context.WithTimeout(ctx, loadTime)
+	ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForBucket(loadTime))
 	defer cancel()
 	// Without the bucket either, there is no sign of a change, and the rules stay. Run logs the outage.
 	_ = tail.Read(ctx, func(r journal.State) {

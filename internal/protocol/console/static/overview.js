@@ -119,6 +119,11 @@ function writerName(status, address, member) {
   return shared ? [code(address), member.volume ? ` on volume ${member.volume}` : ` (${member.id.slice(0, 8)})`] : code(address ?? "–");
 }
 
+function idleBadge({ state, slow }) {
+  if (slow) return badge(`${state}, slow`, "warn");
+  return badge(state, state === "standby" ? "" : "warn");
+}
+
 function departed(status) {
   const answers = { safe: ["yes", "good"], keep: ["no", "bad"] };
   const rows = (status.volumes ?? []).filter((v) => v.verdict !== "in-use").map((v) => [
@@ -149,7 +154,7 @@ function writers(status) {
     (chains[0].local ? "" : "≥ ") + number(sum(chains, (c) => c.last)),
     bytes(sum(chains, (c) => c.transit_bytes)),
   ]);
-  const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [writerName(status, m.address, m), badge(m.state, m.state === "standby" ? "" : "warn"), "–", "–", "–"]);
+  const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [writerName(status, m.address, m), idleBadge(m), "–", "–", "–"]);
   const dead = deadWriters(status).filter((v) => !status.current.some((c) => c.address === v.address)).map((v) => [code(v.address), badge("dead", "bad"), "–", "–", "–"]);
   return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle, ...dead], "No writer has started."),
     deadWriters(status).length > 0 && note("A dead writer is listed until it restarts, or until you run ", code("strandline quarantine dismiss VOLUME"), "."), departed(status));
