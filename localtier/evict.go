@@ -19,7 +19,7 @@ import (
 // Eviction extends the auditor's deadline for deleted rows to the writer's disk: once a
 // slot is condemned, the writer keeps no copy of it. That covers what housekeeping leaves
 // alone: segments held for consumers and readers, the newest segment of an idle shard,
-// and spare files. Their live rows are read from the bucket.
+// and spare files. Their live rows are read from the bucket. See keptcopies.go for kept slots.
 
 // evictCatalog is what eviction reads beyond Catalog. Without it, eviction uses the chain
 // rows that lease renewals return, and Config.HydrateAll keeps every segment.
@@ -45,7 +45,7 @@ func (w *Writer) evictLoop(ctx context.Context) {
 	done := map[segment.Shard]evictState{}
 	poll := wakeup.Poll{Every: every, Logger: w.opts.Logger, Warning: "cannot remove local copies of deleted slots; retrying"}
 	poll.Run(ctx, func(ctx context.Context) error {
-		return errors.Join(w.evict(ctx, done), w.confirmFence(ctx))
+		return errors.Join(w.evict(ctx, done), w.confirmFence(ctx), pruneKeptCopies(ctx, &w.opts))
 	})
 }
 
@@ -184,6 +184,9 @@ func (s *shardLog) evict(ctx context.Context, row *catalog.ChainRow, deletedEnd 
 		if seg.Base < seg.Next && seg.Next <= end && (!s.cfg.HydrateAll || seg.Base < deletedEnd) {
 			last = seg.ID
 		}
+	}
+	if err := saveKeptCopies(ctx, s, last); err != nil {
+		return false, err
 	}
 	s.catchUpCheckpoint(ctx)
 	rollErr := s.rollPast(ctx, last)

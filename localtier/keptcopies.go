@@ -1,0 +1,163 @@
+package localtier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// The segment of a kept slot may be its only valid copy. But the log unlinks segments in order, so
+// holding it would keep the deleted rows of all later ones. Eviction therefore first saves it outside
+// the log, as an object that an operator can upload. The writer never reads that file.
+
+// keptCatalog is what the copies of kept slots need beyond Catalog. Without it, none is saved.
+type keptCatalog interface {
+	catalog.MarkerLister
+	catalog.SlotPager
+	lostrows.MarkerGetter
+	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
+}
+
+// saveKeptCopies saves the kept slots among the segments up to last. It fails only if the catalog
+// does, because a full or failing disk must not delay a purge.
+func saveKeptCopies(ctx context.Context, s *shardLog, last segment.ID) error {
+	if last == 0 {
+		return nil
+	}
+	cat, ok, err := unwrap.As[keptCatalog](ctx, s.catalog)
+	if !ok {
+		return err
+	}
+	kept, err := lostrows.ListKept(ctx, cat, segment.SlotPrefix(s.chain))
+	if err != nil {
+		return err
+	}
+	sealed := s.wal.Sealed()
+	for _, slot := range kept {
+		row, found, err := lostrows.RowOf(ctx, cat, slot)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(sealed, func(seg wal.SealedSegment) bool {
+			return seg.ID <= last && seg.UUID == row.UUID && seg.Next == row.Next
+		})
+		if !found || row.Void || i < 0 {
+			continue
+		}
+		path := filepath.Join(filepath.Dir(s.dir), lostrows.CopyPath(slot))
+		if err := writeKeptCopy(s, sealed[i].ID, &row, path); err != nil {
+			s.log.Error("cannot save the local copy of a kept slot; it is deleted with its neighbours", "key", slot.String(), "error", err)
+			continue
+		}
+		s.log.Warn("saved the local copy of a kept slot; if strandline explain reports damage, upload the file under this key", "key", slot.String(), "file", path)
+	}
+	return nil
+}
+
+func writeKeptCopy(s *shardLog, id segment.ID, row *catalog.SlotRow, path string) (err error) {
+	if s.pressed() {
+		return ErrDiskFull
+	}
+	file, err := s.wal.OpenSegment(id)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	bundle, err := segment.PlanBundle(file, file.Size())
+	if err != nil {
+		return err
+	}
+	var object bytes.Buffer
+	options := segment.BundleOptions{Object: uuid.New(), Created: s.now().UnixNano(), Writer: s.cfg.WriterVersion, Sealed: row.Sealed.UnixNano(), ID: row.ID}
+	if _, err := bundle.WriteTo(&object, options); err != nil {
+		return err
+	}
+	if err := s.fs().MkdirAll(filepath.Dir(path)); err != nil {
+		return err
+	}
+	return wal.ReplaceFile(s.fs(), path, object.Bytes())
+}
+
+// pruneKeptCopies deletes the obsolete copies, whoever owns their shards now. Without any, it makes no query.
+func pruneKeptCopies(ctx context.Context, o *Options) error {
+	dir := filepath.Join(o.Dir, lostrows.CopyDir)
+	names, err := o.fs().ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	errs := []error{err}
+	for _, name := range names {
+		slot, err := segment.ParseKey(segment.SegPrefix + strings.TrimSuffix(name, ".tmp")) // a crash can leave that suffix
+		if err != nil {
+			continue
+		}
+		obsolete, err := isObsoleteCopy(ctx, o, slot)
+		if obsolete {
+			err = o.fs().Remove(filepath.Join(dir, name))
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("the copy of kept slot %s: %w", slot, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// isObsoleteCopy reports whether the slot is released, or the copy may have deleted rows that the bucket
+// lacks. A purge waits for a kept slot only while that is stored, and the copy must not outlive the purge.
+func isObsoleteCopy(ctx context.Context, o *Options, slot segment.Key) (bool, error) {
+	cat, ok, err := unwrap.As[keptCatalog](ctx, o.Catalog)
+	if !ok {
+		return false, err
+	}
+	marker, err := cat.Marker(ctx, catalog.DutyTrimCheck, slot.String())
+	if errors.Is(err, catalog.ErrNotFound) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if live, err := servesAllRows(ctx, cat, slot); err != nil || live {
+		return false, err
+	}
+	set, err := o.Classes.Set(string(marker.Class))
+	if err != nil {
+		return false, err
+	}
+	for range objread.EveryFooter(ctx, set, objread.Object{Key: slot.String()}) {
+		return false, nil // some bucket has it, or cannot be checked
+	}
+	return true, nil
+}
+
+// servesAllRows reports whether a slot has a live ref for each of its rows.
+func servesAllRows(ctx context.Context, cat keptCatalog, slot segment.Key) (bool, error) {
+	row, found, err := lostrows.RowOf(ctx, cat, slot)
+	if !found {
+		return false, err
+	}
+	refs, err := cat.Liveness(ctx, slot.String())
+	if err != nil {
+		return false, err
+	}
+	var live uint64
+	for i := range refs {
+		if !refs[i].FirstPos().Less(refs[i].LiveFrom) {
+			live += refs[i].Rows
+		}
+	}
+	return live == uint64(row.Next-row.First), nil
+}
