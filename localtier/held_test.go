@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -144,7 +145,7 @@ func TestDeletesReachHeldRows(t *testing.T) {
 				}
 			}
 			for _, want := range []uint64{1, 0} {
-				if got := f.salvage(a, a, SalvageOptions{IncludeDeleted: true}); got.Rows != want || got.Skipped["deleted"] != 1 {
+				if got := f.salvage(a, a, SalvageOptions{IncludeDeleted: true}); got.Rows != want || got.Skipped["deleted"] != 1 || !slices.Contains(got.Erased, "deleted") {
 					f.Errorf("sealed %t: salvaged %+v, want %d rows and one skipped", sealed, got, want)
 				}
 			}

@@ -29,6 +29,17 @@ func (e erasedRows) has(b *segment.Batch) bool {
 	return len(e) > 0 && b.Last() <= e[stranded.Hash(b.Stream)]
 }
 
+// covered returns, in order, the streams whose skipped rows are all erased.
+func (e erasedRows) covered(skipped skippedRows) (streams []string) {
+	for stream, span := range skipped {
+		if span.Last <= e[stranded.Hash(stream)] {
+			streams = append(streams, stream)
+		}
+	}
+	slices.Sort(streams)
+	return streams
+}
+
 // eraseDeleted erases a held directory's deleted rows, and its copies of rows that are in the log.
 // The caller holds the directory's lock.
 func (j *quarantineJudge) eraseDeleted(ctx context.Context, q Quarantine, v *verdict) error {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -116,6 +117,9 @@ type SalvageResult struct {
 	// Uncertain lists, in order, the streams in Skipped that may never have been deleted: a
 	// forgotten stream was, and it may have had another name, or lost slots hide which rows a trim meant.
 	Uncertain []string
+	// Erased lists, in order, the streams in Skipped whose skipped rows have all been erased from the
+	// disk. IncludeDeleted does not append them, and Uncertain leaves them out.
+	Erased []string
 	// Resent counts, like Skipped, the rows left out because a client's retry or another
 	// salvage has stored them.
 	Resent map[string]uint64
@@ -203,6 +207,8 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if err == nil && job.filter != nil {
 		job.result.Uncertain, err = job.filter.uncertain(ctx, job.skipped, v.Left)
 	}
+	job.result.Erased = v.Erased.covered(job.skipped)
+	job.result.Uncertain = slices.DeleteFunc(job.result.Uncertain, func(stream string) bool { return slices.Contains(job.result.Erased, stream) })
 	return job.result, err
 }
 

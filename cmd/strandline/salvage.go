@@ -113,6 +113,7 @@ type salvaged struct {
 	Undeleted []string          `json:"undeleted,omitempty"`
 
 	Uncommitted map[string]uint64 `json:"uncommitted,omitempty"`
+	Erased      []string          `json:"erased,omitempty"`
 }
 
 // A directory is judged in milliseconds, on a busy machine in a second or two.
@@ -163,6 +164,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 			result, err := s.once(ctx, list[i], f)
 			one.Skipped, one.Recreated, one.Undeleted, one.Uncommitted = result.Skipped, result.Recreated, result.Undeleted, result.Uncommitted
 			one.Resent, one.Unchecked, one.Uncertain, one.Outdated = result.Resent, result.Unchecked, result.Uncertain, result.Outdated
+			one.Erased = result.Erased
 			if f.dryRun {
 				one.WouldSend = &result.Rows
 			} else {
@@ -235,13 +237,16 @@ func (s *salvaged) notes() string {
 		if _, uncertain := slices.BinarySearch(s.Uncertain, stream); uncertain {
 			why = "may have been deleted or trimmed since"
 		}
+		if _, erased := slices.BinarySearch(s.Erased, stream); erased {
+			why += "; their content is erased and cannot be restored"
+		}
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, which %s\n", countOf(s.Skipped[stream], "row"), stream, why)
 	}
 	if len(s.Uncertain) > 0 {
 		b.WriteString("  Some of these rows may never have been deleted: the names of forgotten streams are not kept, and lost slots can hide which rows a trim meant. Check before you remove them.\n" +
-			"  To keep any, run salvage with --include-deleted, which appends all skipped rows, then delete the other streams again.\n")
-	} else if len(s.Skipped) > 0 {
-		b.WriteString("  The deleted rows stay on this disk. Remove them with strandline quarantine rm, or append them with --include-deleted.\n")
+			"  To keep any, run salvage with --include-deleted, which appends all skipped rows that are not erased, then delete the other streams again.\n")
+	} else if len(s.Skipped) > len(s.Erased) {
+		b.WriteString("  The deleted rows stay on this disk unless they are erased. Remove them with strandline quarantine rm, or append them with --include-deleted.\n")
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Outdated)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, because its topic is compacted and they could replace newer values or have no key; they stay on this disk\n", countOf(s.Outdated[stream], "row"), stream)

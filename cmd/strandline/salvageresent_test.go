@@ -94,6 +94,18 @@ func TestSalvageDoesNotCallUncertainRowsDeleted(t *testing.T) {
 	}
 }
 
+func TestSalvageDoesNotOfferErasedRows(t *testing.T) {
+	t.Parallel()
+	s := &salvaged{Skipped: map[string]uint64{"a": 1}, Erased: []string{"a"}}
+	if notes := s.notes(); !strings.Contains(notes, "erased") || strings.Contains(notes, "--include-deleted") {
+		t.Error(notes)
+	}
+	s.Skipped["b"] = 1
+	if notes := s.notes(); !strings.Contains(notes, "--include-deleted") {
+		t.Error(notes)
+	}
+}
+
 func TestSalvageOfAMistypedDirectory(t *testing.T) {
 	t.Parallel()
 	cli(t, "", "salvage", "--all", "--dir", t.TempDir()+"/typo").want(t, exitFailed, "nothing was salvaged", "--dir")
