@@ -125,7 +125,7 @@ func (a *assigner) start() {
 	jobs, abort := context.WithCancel(a.w.opts.task.Start(context.Background(), "assigner"))
 	loop, stop := context.WithCancel(jobs)
 	a.jobCtx, a.abort, a.stop = jobs, abort, stop
-	a.limits.heartbeats.Resume(loadBeat(a.w.opts))
+	a.limits.heartbeats.Resume(loadBeat(a.w.opts, beatFile))
 	a.jobs.Go(func() { a.saveBeats(a.w.opts.task.Start(loop, "heartbeat file")) })
 	go func() {
 		defer close(a.stopped)

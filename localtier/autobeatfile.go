@@ -44,17 +44,16 @@ func decodeBeat(b []byte) *lostcommits.Beat {
 }
 
 // loadBeat returns nil if the writer's directory has no usable heartbeat.
-func loadBeat(o Options) *lostcommits.Beat {
-	b, err := wal.ReadFile(o.fs(), filepath.Join(o.Dir, beatFile), maxBeatBytes)
+func loadBeat(o Options, name string) *lostcommits.Beat {
+	b, err := wal.ReadFile(o.fs(), filepath.Join(o.Dir, name), maxBeatBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.Logger.Warn("cannot read the previous run's last heartbeat; if the database lost it, that is not reported", "dir", o.Dir, "error", err)
 	}
 	return decodeBeat(b)
 }
 
-// saveBeat overwrites the file in place. All heartbeats have the same length.
-func saveBeat(fsys wal.FS, dir string, beat *lostcommits.Beat) error {
-	path := filepath.Join(dir, beatFile)
+// saveBeat overwrites the file in place. All its heartbeats have the same length.
+func saveBeat(fsys wal.FS, path string, beat *lostcommits.Beat) error {
 	file, err := fsys.OpenWrite(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		file, err = fsys.Create(path)
@@ -75,7 +74,7 @@ func (a *assigner) saveBeats(ctx context.Context) {
 		if last == saved {
 			return
 		}
-		if saveBeat(o.fs(), o.Dir, last) == nil { // the shards report a failing disk
+		if saveBeat(o.fs(), filepath.Join(o.Dir, beatFile), last) == nil { // the shards report a failing disk
 			saved = last
 		}
 	})

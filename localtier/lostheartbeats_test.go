@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/verbs"
 )
@@ -46,6 +47,35 @@ func TestIdleWriterReportsOnlyLostHeartbeats(t *testing.T) {
 					then(f, a)
 					f.expectEvidence(lost)
 				})
+			}
+		})
+	}
+}
+
+func TestStaticWriterReportsOnlyLostHeartbeats(t *testing.T) {
+	t.Parallel()
+	static := func(o *Options) { o.Auto = false }
+	for _, c := range []struct{ lost, restarts bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+		withFleet(t, 1, func(f *fleet) {
+			a := f.startMirroring(static)
+			time.Sleep(2 * witnessEvery)
+			standby := f.cat.Snapshot()
+			time.Sleep(2*witnessEvery + time.Second)
+			if c.restarts {
+				a.kill()
+			}
+			if c.lost {
+				f.cat.Restore(standby)
+			} else {
+				f.promoteDatabase()
+			}
+			if c.restarts {
+				f.start("a", static)
+			}
+			time.Sleep(3 * witnessEvery)
+			f.expectEvidence(c.lost)
+			if beats, err := catalog.AllState(f.Context(), f.cat, statetable.SessionBeats); len(beats) != 1 {
+				f.Errorf("%+v: the heartbeats are %v (%v), want one", c, beats, err)
 			}
 		})
 	}

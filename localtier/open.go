@@ -136,7 +136,7 @@ type limits struct {
 	mirror  *mirroring.Sender
 	latency *writerLatency
 
-	heartbeats *lostcommits.Heartbeats // only an automatic writer sends any
+	heartbeats *lostcommits.Heartbeats // a static writer sends them only with mirroring
 
 	topics  *partitions.Topics
 	windows *producers.Shared

@@ -65,6 +65,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
 	}
 	shared := newLimits(o)
+	shared.heartbeats.Resume(loadBeat(o, staticBeatFile))
 	fit, err := openAll(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shared)
 	if err != nil {
 		return nil, o.blameCatalog(ctx, err)
@@ -96,7 +97,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 func (w *Writer) serve(opening context.Context, shared *limits) {
 	ctx, end := context.WithCancel(w.opts.task.Start(context.Background(), "writer"))
 	w.end, w.limits = end, shared
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.forcedPollLoop, w.mirrorLoop} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.forcedPollLoop, w.mirrorLoop, w.staticBeatLoop} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	// After a rebuild, the operator salvages as soon as the writer is ready. After a reshard,
