@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -274,5 +275,38 @@ func TestOwedIsBounded(t *testing.T) {
 	none.add(to, "k")
 	if none.Len() != 0 || none.behind(to) || none.More() != nil {
 		t.Error("a nil Owed remembers")
+	}
+}
+
+// unreadableKey fails the reads of one object.
+type unreadableKey struct {
+	objstore.Driver
+	key  string
+	kind error
+}
+
+func (d unreadableKey) Get(ctx context.Context, key string, r objstore.Range, ifMatch string) (io.ReadCloser, objstore.Info, error) {
+	if key == d.key {
+		return nil, objstore.Info{}, &objstore.Error{Op: "get", Key: key, Kind: d.kind}
+	}
+	return d.Driver.Get(ctx, key, r, ifMatch)
+}
+
+func TestMendContinuesAfterAnUnreadableSlot(t *testing.T) {
+	for _, kind := range []error{objstore.ErrCorrupt, objstore.ErrDenied} {
+		p := newPair(t, memstore.Options{})
+		p.away.Store(true)
+		for range 3 {
+			p.put(p.makeSlot(1, "a"))
+		}
+		if _, err := p.all(p.who); err != nil {
+			t.Fatal(err)
+		}
+		p.away.Store(false)
+		p.b.Set[0] = newStore(t, unreadableKey{p.mem, segment.SlotKey(p.chain, 2), kind})
+		if made, err := Mend(t.Context(), p.cat, p.b, []catalog.ChainRow{p.row()}); made != 2 || !errors.Is(err, kind) {
+			t.Errorf("%d copies and the error %v, want 2 and %v", made, err, kind)
+		}
+		p.wantCopied(1, 3)
 	}
 }

@@ -1,7 +1,9 @@
 package reap_test
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -205,5 +207,42 @@ func TestFoldOvertakesWalks(t *testing.T) {
 	r, err := reap.NewTrimmer(x.Catalog, x.Classes, orphan.NewDeleter(x.Classes), 0).Fold(t.Context(), x.Chain)
 	if left := journal(t, x); err != nil || len(left) != 1 || left[130].Streams[0].LiveFrom.Seq != 227 {
 		t.Fatalf("%+v, %v, %d records", r, err, len(left))
+	}
+}
+
+func TestFoldContinuesAroundACorruptRecord(t *testing.T) {
+	x := tiertest.New(t, nil)
+	record(t, x, 1, "damaged", 7, false)
+	for n := uint64(2); n <= 70; n++ {
+		record(t, x, n, "s", segment.Seq(n), false)
+	}
+	corrupt := segment.TrimKey(x.Chain, 1)
+	flip := func(b []byte) []byte {
+		b[0] ^= 1
+		return b
+	}
+	x.Mem.Tamper(corrupt, flip)
+	trimmer := reap.NewTrimmer(x.Catalog, x.Classes, orphan.NewDeleter(x.Classes), 0)
+	for range 2 {
+		x.Clock.Advance(tiertest.ReadGrace + time.Second)
+		if _, err := trimmer.Fold(t.Context(), x.Chain); !errors.Is(err, segment.ErrCorrupt) {
+			t.Fatalf("the fold reports %v", err)
+		}
+	}
+	if keys := x.Keys(segment.KeyTrim); len(keys) != 2 || !slices.Contains(keys, corrupt) {
+		t.Fatalf("the records are %v, want the corrupt one and one for all others", keys)
+	}
+	x.Mem.Tamper(corrupt, flip)
+	if _, err := trimmer.Fold(t.Context(), x.Chain); err != nil {
+		t.Fatal(err)
+	}
+	trims := map[string]segment.Seq{}
+	for _, r := range journal(t, x) {
+		for _, s := range r.Streams {
+			trims[s.Name] = s.LiveFrom.Seq
+		}
+	}
+	if trims["damaged"] != 7 || trims["s"] != 70 {
+		t.Errorf("after the repair, the trims are %v", trims)
 	}
 }
