@@ -20,6 +20,7 @@ func (j *Journal) writeLinked(ctx context.Context, fill func(*entry) error) erro
 	var id witness.Entry
 	var missedVersion int64
 	var changes []catalog.StateChange
+	awaitMark := func() {}
 	err := j.write(ctx, false, func(e *entry) error {
 		page, err := state.ListState(ctx, unlinkedPrefix, "", pageSize)
 		if err != nil {
@@ -34,8 +35,13 @@ func (j *Journal) writeLinked(ctx context.Context, fill func(*entry) error) erro
 			}
 		}
 		id = e.id
-		return fill(e)
+		if err := fill(e); err != nil {
+			return err
+		}
+		awaitMark = j.witness.Prefetch(ctx) // during the upload of the entry
+		return nil
 	})
+	awaitMark()
 	if err != nil || id == (witness.Entry{}) {
 		return err
 	}

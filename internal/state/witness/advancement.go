@@ -47,13 +47,14 @@ func (a *advancement) catchUp(ctx context.Context) (err error) {
 	for ; ; a.pauses++ {
 		mayBeOutdated := a.raced != nil || a.inBucket.Mark != a.inCatalog.Mark || a.inBucket.etag == ""
 		if mayBeOutdated {
-			a.inBucket, a.inCatalog, err = a.readBoth(ctx)
+			err = a.reread(ctx)
 			if err != nil || a.done() {
 				return err
 			}
 		}
 		pending := a.inCatalog.Mark != a.inBucket.Mark
-		if !pending || !a.rotates.Load() || a.pauses >= pendingPauses {
+		// With a slow bucket, the read after each pause would take longer than being throttled.
+		if !pending || !a.rotates.Load() || a.pauses >= pendingPauses || a.slowBucket() {
 			return nil
 		}
 		if err := wakeup.Sleep(ctx, firstPause<<a.pauses); err != nil {

@@ -321,7 +321,7 @@ func (w *Witness) publishNext(ctx context.Context, o *object, r *record) error {
 	}
 	// A crash here leaves the catalog one mark ahead. The next Advance publishes it.
 	key := o.successorKey()
-	info, err := w.store.PutIfMatch(ctx, key, r.encode(), o.etag)
+	info, err := w.replace(ctx, *o, r.Mark)
 	if errors.Is(err, objstore.ErrAmbiguous) {
 		// Another process may have replaced our write before it could be read back.
 		if now, rerr := readKey(ctx, w.store, key); rerr == nil && now.etag != o.etag {
