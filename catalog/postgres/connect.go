@@ -107,7 +107,7 @@ func hostValidator(c *pgconn.Config, readOnly bool) pgconn.ValidateConnectFunc {
 func askServer(ctx context.Context, c *pgx.Conn) (server serverRun, commits string, err error) {
 	const settings = "SELECT current_setting('synchronous_commit'), " + isSynchronous
 	const session, database = ", (" + askSession + ")", ", (" + askDatabaseOID + ")"
-	err = c.QueryRow(ctx, settings+session+database+", pg_backend_pid()").Scan(&commits, &server.synchronous, &server.session, &server.database, &server.pid)
+	err = c.QueryRow(ctx, settings+session+database+", pg_backend_pid()", pgx.QueryExecModeExec).Scan(&commits, &server.synchronous, &server.session, &server.database, &server.pid)
 	if codeOf(err) == codeNoRight {
 		err = c.QueryRow(ctx, settings+session+database).Scan(&commits, &server.synchronous, &server.session, &server.database)
 	}

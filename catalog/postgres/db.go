@@ -80,6 +80,7 @@ type DB struct {
 	watchdog    *watchdog
 	ended       endedSessions
 	sequences   sequenceCheck
+	statements  knownStatements
 	schema      string
 	clock       func() time.Time // nil: the database's
 	windowRefs  int

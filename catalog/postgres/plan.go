@@ -8,7 +8,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Plan lists the refs that serve a span of a stream: three round trips, whatever their
+// Plan lists the refs that serve a span of a stream: at most three round trips, whatever their
 // number, on one snapshot.
 func (d *DB) Plan(ctx context.Context, r catalog.PlanRequest) (p catalog.Plan, err error) {
 	err = d.read(ctx, "Plan", func(t *tx) (err error) {
@@ -52,7 +52,7 @@ func (t *tx) plan(r catalog.PlanRequest) (p catalog.Plan, err error) {
 		return p, err
 	}
 	pl.TTL = settings.PlanTTL(t.now)
-	err = t.query(planned, func(scan column.Scan) error {
+	err = t.queryLast(planned, func(scan column.Scan) error {
 		l, err := scanRef(scan)
 		if err != nil {
 			return err
@@ -68,6 +68,9 @@ func (t *tx) plan(r catalog.PlanRequest) (p catalog.Plan, err error) {
 
 // liveFroms is where a stream's rows live from in the chain that each epoch has for it.
 func (t *tx) liveFroms(m *maybeStream, tops []catalog.Topology) (map[segment.Epoch]segment.Pos, error) {
+	if len(tops) == 1 && tops[0].Epoch == m.Last.Epoch {
+		return map[segment.Epoch]segment.Pos{m.Last.Epoch: m.live}, nil
+	}
 	epochs, shards := make([]int64, len(tops)), make([]int64, len(tops))
 	for i := range tops {
 		epochs[i], shards[i] = int64(tops[i].Epoch), int64(segment.ShardOf(m.Name, tops[i].Shards))

@@ -153,7 +153,7 @@ func takeNumbers(p *catalog.Planner, numbers []int64, watermarks map[segment.Cha
 
 // describeObjects completes refs with their objects' columns. It empties byObject.
 func (t *tx) describeObjects(byObject map[int64][]*catalog.Ref) error {
-	err := t.query("SELECT id, key, kind, class, revision, generation FROM object WHERE id = ANY($1::int8[])", func(scan column.Scan) error {
+	err := t.queryLast("SELECT id, key, kind, class, revision, generation FROM object WHERE id = ANY($1::int8[])", func(scan column.Scan) error {
 		var id, revision, generation int64
 		var key, kind, class string
 		if err := scan(&id, &key, &kind, &class, &revision, &generation); err != nil {

@@ -148,12 +148,17 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) (err
 	defer d.queue.release(c) // one within a transaction is closed, and with it the transaction
 	statements, done := d.statementContext(ctx)
 	defer done()
+	if d.dialer.slow() && !d.pooled { // a pooler's connections do not live long enough
+		if err := d.statements.prepareOn(statements, c.Conn()); err != nil {
+			return err
+		}
+	}
 	if begin == beginWrite {
 		if err := d.commits.admit(statements, c.Conn()); err != nil {
 			return err
 		}
 	}
-	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get()}
+	t := &tx{ctx: statements, c: c.Conn(), begin: begin, clock: d.clock, hook: d.hook, mode: &d.mode, began: d.mode.get(), known: &d.statements}
 	if begin == beginRead && d.reached.watchesTables(d.dialer.slow()) {
 		t.watcher = &d.reached
 	}
@@ -235,7 +240,7 @@ func rollback(ctx context.Context, t *tx, c *pgxpool.Conn, cause error) {
 		_ = c.Conn().Close(ctx) // it leads to a server that does not serve
 		return
 	}
-	if t.begun && !c.Conn().IsClosed() {
+	if t.begun && !t.finished && !c.Conn().IsClosed() {
 		_, _ = c.Exec(ctx, "ROLLBACK")
 	}
 }

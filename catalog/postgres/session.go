@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/strandline/strandline/catalog"
 )
 
@@ -42,10 +44,8 @@ func (d *DB) inSession(ctx context.Context, verb string, fn func(*tx) error) fun
 // Session is that of the server which answers now.
 func (d *DB) Session(ctx context.Context) (s catalog.Session, err error) {
 	err = d.read(ctx, "Session", func(t *tx) error {
-		if s, err = t.session(); err != nil {
-			return err
-		}
-		return t.know()
+		t.queue.Queue(askSession).QueryRow(func(row pgx.Row) error { return row.Scan(&s) })
+		return nil
 	})
 	return s, err
 }

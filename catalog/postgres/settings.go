@@ -17,7 +17,7 @@ const settingDeployment = "deployment"
 func (d *DB) Now(ctx context.Context) (now time.Time, err error) {
 	unwrap.Offer(ctx, d)
 	err = d.read(ctx, "Now", func(t *tx) error {
-		err := t.know()
+		err := t.finish()
 		now = t.now
 		return err
 	})

@@ -27,7 +27,7 @@ func newTripper(t *testing.T) *tripper {
 
 // most are the round trips of each set operation, its COMMIT included.
 var most = map[string]int{
-	"AbsorbSlot": 6, "AbsorbSlot of streams that stand": 5, "Plan": 4, "Liveness": 1, "Window": 5,
+	"AbsorbSlot": 6, "AbsorbSlot of streams that stand": 5, "Plan": 2, "Liveness": 1, "Window": 5,
 	"Announce": 3, "CommitRewrite": 6, "ResolveSettled": 3, "WalkStream": 2, "ArmWatchers": 2, "RetireRefs": 4, "TakeDue": 2, "BurnKey": 2,
 }
 

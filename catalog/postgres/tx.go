@@ -41,6 +41,8 @@ type tx struct {
 	clockless bool
 	patience  patience
 	watcher   *incarnations // nil unless the read must look for a restore
+	known     *knownStatements
+	finished  bool // see finish
 
 	// These are for DB.confirm.
 	seen   standby.Observation
@@ -155,7 +157,30 @@ func (t *tx) flush() error {
 	if t.hook != nil && t.hook.split {
 		return t.apart(&b)
 	}
-	return t.hook.around(t, func() error { return t.c.SendBatch(t.ctx, &b).Close() })
+	err := t.hook.around(t, func() error { return t.c.SendBatch(t.ctx, &b).Close() })
+	if err == nil {
+		t.known.add(&b)
+	}
+	return err
+}
+
+// finish is flush for the last queries of a read. It ends the transaction in the same round trip.
+func (t *tx) finish() (err error) {
+	if !t.begun && t.queue.Len() == 0 {
+		t.begun = true // reading the clock needs no BEGIN
+		t.recheckPolicies(&t.queue)
+		err = t.flush()
+	} else {
+		_, err = t.end()
+	}
+	t.finished = err == nil
+	return err
+}
+
+// queryLast is query with finish.
+func (t *tx) queryLast(q string, row func(scan column.Scan) error, args ...any) error {
+	t.ask(q, row, args...)
+	return t.finish()
 }
 
 // apart sends each statement in a round trip of its own.
@@ -211,6 +236,9 @@ func (t *tx) readClock(b *pgx.Batch) {
 // end sends the rest of the queue with the commit behind it. A crash of the server before
 // its commit record is on disk leaves nothing of the verb; after it, all of it.
 func (t *tx) end() (committing bool, err error) {
+	if t.finished {
+		return false, nil
+	}
 	if t.checks { // no commit before every answer is in
 		if err := t.flush(); err != nil {
 			return false, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -35,15 +36,14 @@ const leadersAge = 250 * time.Millisecond
 const lookupTime = 2 * time.Second
 
 func (s *Service) readLeaders(ctx context.Context) (map[segment.Chain]topic.Endpoint, error) {
-	rows, err := s.broker.Catalog().Chains(ctx)
-	if err != nil {
-		return nil, err
-	}
-	now, err := s.broker.Catalog().Now(ctx)
-	if err != nil {
-		return nil, err
-	}
-	announced, err := topic.ReadAnnouncements(ctx, s.broker.State())
+	var rows []catalog.ChainRow
+	var now time.Time
+	var announced topic.Announcements // by term, so any order of the reads finds the right leader or none
+	err := s.broker.Delays().Overlap(
+		func() (err error) { rows, err = s.broker.Catalog().Chains(ctx); return err },
+		func() (err error) { now, err = s.broker.Catalog().Now(ctx); return err },
+		func() (err error) { announced, err = topic.ReadAnnouncements(ctx, s.broker.State()); return err },
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func (c *Coordinator) lowerBounds(ctx context.Context, keys []boundKey) (map[bou
 	bounds := make(map[boundKey]segment.Pos, len(keys))
 	var missing []boundKey
 	c.mu.Lock()
-	if time.Since(c.boundsRead) > keepBounds {
+	if time.Since(c.boundsRead) > c.broker.Delays().ForCatalog(keepBounds) {
 		c.bounds, c.boundsRead = map[boundKey]segment.Pos{}, time.Now()
 	}
 	for _, key := range keys {

@@ -13,6 +13,9 @@ import (
 // mirrorPatience is how long an append waits for the mirror before it also asks for an upload.
 const mirrorPatience = time.Second
 
+// uploadTrips extends it. Registering an upload takes more round trips than this, and blocks the mirror meanwhile.
+const uploadTrips = 4
+
 // mirrorEnd is how far a shard is mirrored, from its first unabsorbed byte.
 type mirrorEnd struct {
 	offset wal.Offset
@@ -32,7 +35,7 @@ func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error
 		m.fallbacks.Add(1)
 		return m.shard.WaitShared(ctx, id)
 	}
-	patience := time.NewTicker(mirrorPatience)
+	patience := time.NewTicker(mirrorPatience + m.Delays().Trips(uploadTrips))
 	defer patience.Stop()
 	for fallback, sealing := false, false; ; {
 		state := m.request(id, row)
