@@ -136,10 +136,15 @@ func (a *autoShard) putClaim(ctx context.Context, claim assign.Claim) (err error
 	if claim.Version, err = a.checkClaim(ctx); err != nil {
 		return err
 	}
+	return a.swapClaim(ctx, claim)
+}
+
+// swapClaim is putClaim for a claim with the version that checkClaim has returned.
+func (a *autoShard) swapClaim(ctx context.Context, claim assign.Claim) error {
 	claim.Owner, claim.Term = a.Owner(), a.Term()
 	claim.Slack = a.trust.slack() > 0 && !claim.Local && !claim.Released
 	a.hasSlack.Store(false) // an update that fails may still take effect
-	_, err = catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
+	_, err := catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
 	a.hasSlack.Store(claim.Slack && err == nil)
 	return err
 }

@@ -163,7 +163,7 @@ func (a *assigner) startMoves(v *assign.View) {
 	}
 	a.self.Offering = a.running(jobGive) > 0
 	moving := a.self.Offering || a.running(jobTake) > 0
-	if moving && !a.self.Draining {
+	if moving && !a.self.Draining && !a.self.Lagging {
 		return // the loads are about to change
 	}
 	for _, move := range a.plan.Give {

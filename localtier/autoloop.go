@@ -143,22 +143,22 @@ func (a *assigner) round(ctx context.Context) error {
 	if a.bucketErr != nil {
 		a.planner.NoteBucketFailure()
 	}
-	loop := ctx
 	a.probing = false
-	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
-	defer cancel()
 	dirs, dirErr := a.idleDirs()
 	a.judgeSelf(dirErr)
 	a.countQuarantined()
-	began := time.Now()
+	began, hadSlack := time.Now(), a.self.Slack > 0
 	view, err := a.renewTrust(ctx)
 	a.notePace(began, err)
 	if err != nil {
 		return err
 	}
-	a.timeBucket(loop, view)
+	if !hadSlack && a.self.Slack > 0 {
+		a.maintain(view) // requests need the slack in the claims too, so update them during the next heartbeat
+	}
+	a.timeBucket(ctx, view)
 	a.noteView(view)
-	a.probePeers(loop, view)
+	a.probePeers(ctx, view)
 	if count := a.prober.Partitions; count != nil {
 		view.Weights = count(a.w.opts.Topology.Shards)
 		a.self.Weights = view.Weights.Digest()
@@ -189,17 +189,22 @@ func (a *assigner) round(ctx context.Context) error {
 	a.startMoves(view)
 	a.startTidying(view, dirs)
 	if len(a.plan.Delete) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
+		defer cancel()
 		_ = a.update(ctx, a.plan.Delete...) // all writers try this in every round
 	}
 	a.self.Receiving = a.serving && time.Now().Before(a.receiveUntil) && !a.self.Draining
 	return nil
 }
 
-// renewTrust sends a heartbeat and then checks the claims.
+// renewTrust sends a heartbeat and then checks the claims. Each has its own time limit, so that the
+// first round after a slowdown can finish.
 func (a *assigner) renewTrust(ctx context.Context) (*assign.View, error) {
-	if err := a.heartbeat(ctx); err != nil {
+	if err := timeout.Do(ctx, a.catalogLimit(), a.heartbeat); err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
+	defer cancel()
 	view, err := assign.Read(ctx, a.chains, a.self.Epoch)
 	if err != nil {
 		return nil, err

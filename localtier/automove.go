@@ -98,13 +98,21 @@ func (a *autoShard) finishAppends(ctx context.Context) error {
 
 // release closes the shard and, only if all of it is published, passes its claim on.
 func (a *autoShard) release(ctx context.Context, successor string) error {
-	if err := a.shard.close(ctx); err != nil {
+	claim := assign.Claim{Member: successor, Released: true}
+	err := a.Delays().Overlap(
+		func() error { return a.shard.close(ctx) },
+		func() (err error) { claim.Version, err = a.checkClaim(ctx); return err },
+	)
+	if err != nil {
 		return err
 	}
 	return a.withClaim(ctx, func(ctx context.Context) error {
 		// Nothing can be unpublished any more, so a late append must not rewrite the claim.
 		a.local.Store(true)
-		return a.putClaim(ctx, assign.Claim{Member: successor, Released: true})
+		if err := a.swapClaim(ctx, claim); !errors.Is(err, catalog.ErrConflict) {
+			return err
+		}
+		return a.putClaim(ctx, claim)
 	})
 }
 

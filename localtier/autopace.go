@@ -14,11 +14,14 @@ const (
 	compareEvery = 5 * time.Second
 	// compareTimeout is long, because such a read is also how an idle writer tells a slow bucket from a lost one.
 	compareTimeout = 20 * time.Second
+	// uploadMemory is how long an upload is compared with those of other writers.
+	uploadMemory = time.Minute
 )
 
-// bucketTimer measures assign.Member.BucketRead.
+// bucketTimer measures assign.Member.BucketRead and Upload.
 type bucketTimer struct {
 	dueAt   time.Time // zero while no member is slow; only the loop uses it
+	since   time.Time // when a member was first seen to be slow; likewise
 	running atomic.Bool
 	took    atomic.Int64 // a duration
 }
@@ -50,7 +53,7 @@ func (a *assigner) timeBucket(ctx context.Context, v *assign.View) {
 		t.dueAt = time.Time{}
 		t.took.Store(0)
 	case t.dueAt.IsZero():
-		t.dueAt = time.Now().Add(compareEvery)
+		t.since, t.dueAt = time.Now(), time.Now().Add(compareEvery)
 	case time.Now().After(t.dueAt) && t.running.CompareAndSwap(false, true):
 		t.dueAt = time.Now().Add(compareEvery)
 		a.jobs.Go(func() {
@@ -59,6 +62,18 @@ func (a *assigner) timeBucket(ctx context.Context, v *assign.View) {
 		})
 	}
 	a.self.BucketRead = time.Duration(t.took.Load())
+	a.self.Upload, a.self.UploadAge = 0, 0
+	if u := a.w.opts.latency.upload.Load(); t.compares(u) {
+		a.self.Upload, a.self.UploadAge = u.took, time.Since(u.began)
+	}
+}
+
+// compares reports whether an upload shows how this writer fares while some member is slow.
+func (t *bucketTimer) compares(u *timedUpload) bool {
+	if u == nil || t.dueAt.IsZero() {
+		return false
+	}
+	return u.began.After(t.since) && time.Since(u.began) < uploadMemory
 }
 
 // timeRead returns zero if the read fails.
@@ -74,7 +89,7 @@ func (a *assigner) timeRead(ctx context.Context) time.Duration {
 func (a *assigner) noteLagging() {
 	if a.plan.Lagging && !a.self.Lagging {
 		a.w.opts.Logger.Warn("this writer is much slower than the others, so it hands its shards over; check its connections to the catalog and the bucket",
-			"catalog_latency", a.self.Latency.Catalog, "bucket_latency", a.self.BucketRead)
+			"catalog_latency", a.self.Latency.Catalog, "bucket_latency", max(a.self.BucketRead, a.self.Latency.Bucket))
 	} else if a.self.Lagging && !a.plan.Lagging {
 		a.w.opts.Logger.Info("this writer keeps up with the others again, and accepts shards")
 	}

@@ -97,13 +97,18 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 		// The lease is not released: it keeps others away from rows that are only here.
 		err = &LeftError{Chain: s.chain, Dir: s.dir, Segments: left, Bytes: bytes, Cause: orUnknown(cause)}
 	case cause == nil:
-		s.partitions.SaveEnds(ctx, 0)
 		// A crash before this leaves a lease that ends by itself.
-		if err = s.localMark.Unmark(ctx); err == nil {
-			err = s.mirrorMark.End(ctx)
-		}
+		err = s.limits.latency.delays().Overlap(
+			func() error { s.partitions.SaveEnds(ctx, 0); return nil },
+			func() error {
+				if err := s.localMark.Unmark(ctx); err != nil {
+					return err
+				}
+				return s.mirrorMark.End(ctx)
+			},
+			func() error { s.recordCleanEnd(ctx); return nil },
+		)
 		if err == nil {
-			s.recordCleanEnd(ctx)
 			err = s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term)
 		}
 		err = s.notReleased(err)

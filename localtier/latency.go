@@ -2,6 +2,8 @@ package localtier
 
 import (
 	"errors"
+	"sync/atomic"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/latency"
@@ -12,8 +14,21 @@ import (
 // writerLatency knows how long the catalog and the bucket take to respond to this writer.
 type writerLatency struct {
 	buckets  objstore.Set
-	database latency.Source // nil unless the catalog measures its own round trips
-	calls    latency.Meter  // small, periodic catalog calls, which stand in for round trips otherwise
+	database latency.Source              // nil unless the catalog measures its own round trips
+	calls    latency.Meter               // small, periodic catalog calls, which stand in for round trips otherwise
+	upload   atomic.Pointer[timedUpload] // the latest of a segment
+}
+
+type timedUpload struct {
+	began time.Time
+	took  time.Duration
+}
+
+// noteUpload follows the successful upload of a segment.
+func (l *writerLatency) noteUpload(began time.Time) {
+	if l != nil {
+		l.upload.Store(&timedUpload{began, max(time.Since(began), time.Microsecond)})
+	}
 }
 
 func newWriterLatency(o Options) *writerLatency {

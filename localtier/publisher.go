@@ -201,10 +201,12 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 		return s.halted("publish", fmt.Errorf("segment %d follows %s at seq %d, the chain is at %s and seq %d",
 			seg.ID, seg.Prev, seg.Base, row.LastUUID, row.NextSeq))
 	}
+	began := time.Now()
 	standing, err := s.standing(ctx, seg, row.AbsorbedEnd)
 	if err != nil {
 		return err
 	}
+	s.limits.latency.noteUpload(began)
 	tctx, done := s.traced(ctx, Traced{Step: TraceAbsorb, Segment: seg.ID, Position: row.AbsorbedEnd})
 	err = s.absorbChecked(tctx, standing)
 	done(err)

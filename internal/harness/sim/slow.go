@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/objstore"
 )
 
 // ruleProgress: every kind of request keeps succeeding while a dependency is slow.
@@ -25,6 +26,7 @@ const (
 // slowness is a delay of the writers' calls. The zero value is none.
 type slowness struct {
 	roundTrip, request time.Duration // to the catalog and to the bucket
+	onlyUploads        bool
 	oneWriter          bool
 	// patience is added to the clients' timeouts, which are otherwise far below those of real clients.
 	patience time.Duration
@@ -49,6 +51,7 @@ func Slow(seed uint64) Config {
 		c.slow.roundTrip = time.Second * percent / 100
 	} else {
 		c.slow.request = 5 * time.Second * percent / 100
+		c.slow.onlyUploads = seed/4%4 == 1
 	}
 	return c
 }
@@ -61,6 +64,13 @@ func (s slowness) catalogDelay(mutates bool) time.Duration {
 		return 2 * s.roundTrip
 	}
 	return s.roundTrip
+}
+
+func (s slowness) bucketDelay(op objstore.Op) time.Duration {
+	if s.onlyUploads && op != objstore.OpPut {
+		return 0
+	}
+	return s.request
 }
 
 // travel waits for the request or the response of a call with that delay, if the process is slow now.
@@ -110,6 +120,10 @@ func (s *Sim) scheduleSlowChecks() {
 		s.in(slowFrom, func() { s.check.pinnedUntil = s.end })
 		return
 	}
+	if s.cfg.slow.onlyUploads {
+		s.expectHandover()
+		return
+	}
 	s.in(slowUntil-time.Minute, func() {
 		s.expectShards(slowWriter, 0)
 		s.check.pinnedUntil = time.Now().Add(time.Minute)
@@ -136,14 +150,30 @@ func (s *Sim) checkProgress(before Coverage) {
 	}
 }
 
-func (s *Sim) expectShards(writer string, want int) {
-	owned := 0
+// expectHandover lets the shard return, because a writer without shards cannot measure its uploads.
+func (s *Sim) expectHandover() {
+	handedOver := false
+	for at := slowFrom; at < slowUntil; at += 5 * time.Second {
+		s.in(at, func() { handedOver = handedOver || s.shardsOwnedBy(slowWriter) == 0 })
+	}
+	s.in(slowUntil, func() {
+		if !handedOver {
+			s.expectShards(slowWriter, 0)
+		}
+	})
+}
+
+func (s *Sim) shardsOwnedBy(writer string) (owned int) {
 	for chain := range s.check.rows {
 		if s.check.rows[chain].Address == writer {
 			owned++
 		}
 	}
-	if owned != want {
+	return owned
+}
+
+func (s *Sim) expectShards(writer string, want int) {
+	if owned := s.shardsOwnedBy(writer); owned != want {
 		s.check.violated(ruleNoMove, "%s owns %d shards, want %d", writer, owned, want)
 	}
 }

@@ -24,7 +24,7 @@ type stepStore struct {
 // given it up: do must not touch what is the caller's by then.
 func request[T any](ctx context.Context, d *stepStore, op objstore.Op, key, about string, do func(context.Context, fate) (T, error)) (T, fate, error) {
 	var none, out T
-	delay := d.p.sim.cfg.slow.request
+	delay := d.p.sim.cfg.slow.bucketDelay(op)
 	d.p.travel(ctx, delay)
 	if err := ctx.Err(); err != nil {
 		return none, fate{}, notMade(ctx, op, key)

@@ -13,6 +13,9 @@ const (
 	// lagAfter is how long that must last. It exceeds the time that the members need to measure and
 	// report the onset or the end of a delay that all of them have.
 	lagAfter = 20 * time.Second
+	// quickLagAfter replaces it for a slow catalog while the others' heartbeats stay punctual, which
+	// they would not with the same delay.
+	quickLagAfter = 6 * time.Second
 	// firstRecovery is how long a lagging member must keep up before it gets shards again. It doubles
 	// with each relapse, because the shards themselves may be what slows the member down.
 	firstRecovery = 15 * time.Second
@@ -21,14 +24,35 @@ const (
 // lag compares the planner's own member with the others. Its times are readings of the planner's clock.
 type lag struct {
 	keptUpAt, slowerAt time.Duration
+	notAloneAt         time.Duration // see comparison.alone
 	lagging            bool
 	episodes           int
 }
 
-func (l *lag) note(slower bool, clock time.Duration) {
-	if slower {
+// comparison is how the member fares against at least half of the others in one view.
+type comparison struct {
+	slower      bool
+	onlyUploads bool // nothing else makes it slower
+	uploadAge   time.Duration
+	alone       bool // its catalog is slow, and theirs is evidently not
+}
+
+// lasted reports whether the member has been slower for long enough.
+func (l *lag) lasted(c comparison, clock time.Duration) bool {
+	slowerFor := clock - l.keptUpAt
+	if c.onlyUploads && c.uploadAge >= slowerFor {
+		return false // the bucket may have recovered for all since its last upload
+	}
+	return slowerFor >= lagAfter || clock-l.notAloneAt >= quickLagAfter
+}
+
+func (l *lag) note(c comparison, clock time.Duration) {
+	if !c.alone {
+		l.notAloneAt = clock
+	}
+	if c.slower {
 		l.slowerAt = clock
-		if !l.lagging && clock-l.keptUpAt >= lagAfter {
+		if !l.lagging && l.lasted(c, clock) {
 			l.lagging = true
 			l.episodes++
 		}
@@ -51,12 +75,26 @@ func (v *View) HasSlowMember() bool {
 	})
 }
 
-// muchSlowerThan compares the same request to the bucket, because an idle member uploads nothing.
-func (m Member) muchSlowerThan(other Member) bool {
-	byCatalog := m.Latency.CatalogSlow() && m.Latency.Catalog >= lagFactor*other.Latency.Catalog
-	byBucket := m.BucketRead >= max(latency.SlowBucket, lagFactor*other.BucketRead)
-	return byCatalog || byBucket
+func (m Member) catalogSlowerThan(other Member) bool {
+	return m.Latency.CatalogSlow() && m.Latency.Catalog >= lagFactor*other.Latency.Catalog
 }
+
+func (m Member) readsSlowerThan(other Member) bool {
+	return m.BucketRead >= max(latency.SlowBucket, lagFactor*other.BucketRead)
+}
+
+// uploadsSlowerThan needs an upload by each. Latency.Bucket keeps a large one from counting as slow.
+func (m Member) uploadsSlowerThan(other Member) bool {
+	theirs := max(other.Upload, other.Latency.Bucket)
+	return other.Upload > 0 && min(m.Upload, m.Latency.Bucket) >= max(latency.SlowBucket, lagFactor*theirs)
+}
+
+func (m Member) muchSlowerThan(other Member) bool {
+	return m.catalogSlowerThan(other) || m.readsSlowerThan(other) || m.uploadsSlowerThan(other)
+}
+
+// punctual reports whether the member's catalog calls were fast a moment ago.
+func (m Member) punctual() bool { return m.Slack == 0 && m.Age <= 2*m.Interval() }
 
 // outpacesSelf needs a recent measurement, which a member of release 0.5.0 never has.
 func (g *planning) outpacesSelf(m Member) bool {
@@ -64,19 +102,30 @@ func (g *planning) outpacesSelf(m Member) bool {
 	return measured && g.self.muchSlowerThan(m) && !m.muchSlowerThan(g.self)
 }
 
-// compareSpeed sets Slower and Lagging. One fast member among many slow ones does not get all shards.
-func (g *planning) compareSpeed() {
-	others, faster := 0, 0
+// halfOfOthers reports whether at least half of the other takers, and at least one, meet a condition.
+// So one fast member among many slow ones does not get all shards.
+func (g *planning) halfOfOthers(meets func(Member) bool) bool {
+	others, met := 0, 0
 	for _, m := range g.takers {
 		if m.ID == g.self.ID {
 			continue
 		}
 		others++
-		if g.outpacesSelf(m) {
-			faster++
+		if meets(m) {
+			met++
 		}
 	}
-	g.Slower = faster > 0 && 2*faster >= others
-	g.lag.note(g.Slower, g.clock)
+	return met > 0 && 2*met >= others
+}
+
+// compareSpeed sets Slower and Lagging.
+func (g *planning) compareSpeed() {
+	g.Slower = g.halfOfOthers(g.outpacesSelf)
+	g.lag.note(comparison{
+		slower:      g.Slower,
+		onlyUploads: !g.halfOfOthers(func(m Member) bool { return g.self.catalogSlowerThan(m) || g.self.readsSlowerThan(m) }),
+		uploadAge:   g.self.UploadAge,
+		alone:       g.catalogDelayed && g.halfOfOthers(func(m Member) bool { return m.punctual() && g.self.catalogSlowerThan(m) }),
+	}, g.clock)
 	g.Lagging = g.lag.lagging
 }

@@ -46,6 +46,7 @@ type Planner struct {
 	bucketFailed bool // since the last view
 
 	slack, bucketSlack time.Duration // see NoteDelays
+	catalogDelayed     bool          // likewise
 	lag                lag
 }
 

@@ -61,6 +61,10 @@ type Member struct {
 	Slack time.Duration `json:"slack_ns,omitempty"`
 	// BucketRead is how long its latest test read took. It is zero unless View.HasSlowMember.
 	BucketRead time.Duration `json:"bucket_read_ns,omitempty"`
+	// Upload is how long its latest upload took, if that began recently and during View.HasSlowMember.
+	// UploadAge is the time since it began, which only the member itself knows.
+	Upload    time.Duration `json:"upload_ns,omitempty"`
+	UploadAge time.Duration `json:"-"`
 	// Lagging members are much slower than the others, and keep only the shards that no other can take.
 	Lagging bool `json:"lagging,omitempty"`
 

@@ -60,6 +60,7 @@ func (v *View) slackOf(id string) time.Duration {
 // NoteDelays records this member's own slack and delays. Call it before Observe.
 func (p *Planner) NoteDelays(slack time.Duration, delays latency.Delays) {
 	p.slack, p.bucketSlack = slack, delays.ForBucket(0)
+	p.catalogDelayed = delays.Catalog >= latency.SlowCatalog
 }
 
 // slackOf returns how much longer a member may be silent. The planner's own slack counts too, because

@@ -132,11 +132,11 @@ func TestEachRelapseDoublesTheRecovery(t *testing.T) {
 	var l lag
 	var clock time.Duration
 	for _, recovery := range []time.Duration{firstRecovery, 2 * firstRecovery, 4 * firstRecovery} {
-		l.note(true, clock+lagAfter)
+		l.note(comparison{slower: true}, clock+lagAfter)
 		clock += lagAfter + recovery
-		l.note(false, clock-1)
+		l.note(comparison{}, clock-1)
 		early := !l.lagging
-		l.note(false, clock)
+		l.note(comparison{}, clock)
 		if early || l.lagging {
 			t.Errorf("the recovery did not take %v", recovery)
 		}
