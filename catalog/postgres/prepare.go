@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -15,14 +16,18 @@ const (
 	maxKnownStatements = 256
 	// prepareAfter is how many new statements are worth a round trip.
 	prepareAfter = 8
+	// preparePause follows a preparation that took longer than its round trip explains. The server is
+	// then overloaded rather than distant, and must not get extra work.
+	preparePause = 5 * time.Minute
 	// preparedKey is where a connection's custom data holds how many statements were known when it prepared them.
 	preparedKey = "strandline.prepared"
 )
 
 // knownStatements are those that the process has run. A nil one records nothing.
 type knownStatements struct {
-	texts sync.Map // a set of strings
-	added atomic.Int64
+	texts        sync.Map // a set of strings
+	added        atomic.Int64
+	overloadedAt atomic.Pointer[time.Time]
 }
 
 func (k *knownStatements) add(b *pgx.Batch) {
@@ -40,10 +45,10 @@ func (k *knownStatements) add(b *pgx.Batch) {
 }
 
 // prepareOn prepares them on an idle connection in at most one round trip. It fails only if the connection does.
-func (k *knownStatements) prepareOn(ctx context.Context, c *pgx.Conn) error {
+func (k *knownStatements) prepareOn(ctx context.Context, c *pgx.Conn, roundTrip time.Duration) error {
 	data, known := c.PgConn().CustomData(), k.added.Load()
 	prepared, _ := data[preparedKey].(int64)
-	if known-prepared < prepareAfter {
+	if known-prepared < prepareAfter || recent(k.overloadedAt.Load(), preparePause) {
 		return nil
 	}
 	data[preparedKey] = known
@@ -57,7 +62,11 @@ func (k *knownStatements) prepareOn(ctx context.Context, c *pgx.Conn) error {
 	for text := range k.texts.Range {
 		b.Queue(text.(string))
 	}
+	began := time.Now()
 	err := c.SendBatch(ctx, &b).Close()
+	if time.Since(began) > statementTrips*roundTrip {
+		k.overloadedAt.Store(&began)
+	}
 	if c.IsClosed() {
 		return err
 	}

@@ -3,6 +3,7 @@ package postgres
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -35,24 +36,29 @@ func TestKnownStatementsArePreparedButNotRun(t *testing.T) {
 		}
 	}
 	var known knownStatements
-	prepareInserts := func(table string) *pgx.Batch {
+	prepareInserts := func(table string, roundTrip time.Duration) *pgx.Batch {
 		b := &pgx.Batch{}
 		for i := range prepareAfter {
 			b.Queue(fmt.Sprintf("INSERT INTO %s VALUES (%d)", table, i))
 		}
 		known.add(b)
-		if err := known.prepareOn(ctx, c.Conn()); err != nil {
+		if err := known.prepareOn(ctx, c.Conn(), roundTrip); err != nil {
 			t.Fatal(err)
 		}
 		return b
 	}
-	inserts := prepareInserts("ran")
+	inserts := prepareInserts("ran", time.Hour)
 	want(0, "ran")
 	want(prepareAfter, "pg_prepared_statements WHERE statement LIKE 'INSERT INTO ran%'")
 
-	prepareInserts("dropped")
+	prepareInserts("dropped", 0)
 	if err := c.SendBatch(ctx, inserts).Close(); err != nil {
 		t.Fatal(err)
 	}
 	want(prepareAfter, "ran")
+
+	prepareInserts("ran AS overloaded", time.Hour)
+	prepareInserts("ran AS overloaded2", time.Hour)
+	prepareInserts("ran AS overloaded3", time.Hour)
+	want(0, "pg_prepared_statements WHERE statement LIKE 'INSERT INTO ran AS%'")
 }

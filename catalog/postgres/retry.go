@@ -149,7 +149,7 @@ func (d *DB) attempt(ctx context.Context, begin string, fn func(*tx) error) (err
 	statements, done := d.statementContext(ctx)
 	defer done()
 	if d.dialer.slow() && !d.pooled { // a pooler's connections do not live long enough
-		if err := d.statements.prepareOn(statements, c.Conn()); err != nil {
+		if err := d.statements.prepareOn(statements, c.Conn(), d.Delay()); err != nil {
 			return err
 		}
 	}
