@@ -110,6 +110,11 @@ func (g *planning) balance() {
 }
 
 func (g *planning) receivesForBalance(m Member) bool {
+	// With a slow catalog, opening a shard pauses its clients for longer than balance is worth.
+	return g.dependable(m) && !m.Latency.CatalogSlow()
+}
+
+func (g *planning) dependable(m Member) bool {
 	return m.Stable && g.reachedByAll(m) && !g.keepsFailing(m)
 }
 

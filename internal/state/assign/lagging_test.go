@@ -53,3 +53,16 @@ func TestWhenASlowMemberHandsOver(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowMemberGetsNoShardForBalance(t *testing.T) {
+	for roundTrip, want := range map[time.Duration]int{time.Millisecond: 1, latency.SlowCatalog: 0} {
+		var p Planner
+		self := Member{ID: "a", Address: "a", Stable: true}
+		v := viewOf(self, Member{ID: "b", Address: "b", Stable: true, Latency: latency.Report{Catalog: roundTrip}})
+		v.Shards[1].Claim.Member = self.ID
+		p.Observe(v, time.Now())
+		if got := len(p.Plan(v, self, nil).Give); got != want {
+			t.Errorf("at %v per round trip, %d shards move, want %d", roundTrip, got, want)
+		}
+	}
+}

@@ -89,7 +89,7 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 	} else if g.isolated() {
 		g.drain(func(m Member) bool { return m.Stable && g.reachedByAll(m) })
 	} else if g.Lagging {
-		g.drain(func(m Member) bool { return g.receivesForBalance(m) && g.outpacesSelf(m) })
+		g.drain(func(m Member) bool { return g.dependable(m) && g.outpacesSelf(m) })
 	} else if len(vacant) == 0 {
 		g.balance()
 	}
