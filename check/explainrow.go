@@ -72,6 +72,7 @@ type RowFacts struct {
 
 	readGrace    time.Duration
 	transactions *transactionExplainer // see transactionsOf
+	topic        topicFact
 }
 
 // ChunkFact is where in its object the row lies.
@@ -129,7 +130,7 @@ func (x *Explainer) Row(ctx context.Context, q RowQuestion) (*Explanation, error
 		return nil, err
 	}
 	for _, step := range []func(context.Context, *RowFacts, *RowQuestion) error{
-		x.rowChain, x.rowTerm, x.rowRef, x.rowSlot, x.rowDebts, x.rowObject, x.rowWay, x.rowRemains,
+		x.rowChain, x.rowTerm, x.rowRef, x.rowSlot, x.rowDebts, x.rowObject, x.rowWay, x.rowRemains, x.rowTopic,
 	} {
 		if err := step(ctx, f, &q); err != nil {
 			return nil, err

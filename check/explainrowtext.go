@@ -78,8 +78,10 @@ func (f *RowFacts) givenUpIs(e *Explanation) {
 	switch {
 	case byStream && f.Deleted:
 		e.is(IsDeleted, "the stream was deleted (strandline rm); readers skip it")
+	case byStream && f.topic.name != "":
+		f.partitionRowIs(e)
 	case byStream:
-		e.is(IsTrimmed, "deleted by a trim of its stream (live from %s); readers skip it", f.Own)
+		e.is(IsTrimmed, "deleted by a trim of its stream or a retention rule (live from %s); readers skip it", f.Own)
 	default:
 		e.is(IsTrimmed, "deleted by retention: its chain's watermark is %d; readers skip it", f.Chain.Watermark)
 	}

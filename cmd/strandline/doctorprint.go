@@ -132,6 +132,10 @@ func (a *app) printOdd(results []doctor.Result) (against, open []string) {
 		if r.Outcome == doctor.OK || r.Outcome == doctor.Skipped {
 			continue
 		}
+		if r.Outcome == doctor.Failed && r.Holds() { // it shows nothing about the bucket
+			fmt.Fprintf(a.out, "note:   %s could not be checked; make sure that %s\n", r.Check, r.Proves)
+			continue
+		}
 		mark := "note:  "
 		switch {
 		case r.Holds():

@@ -39,7 +39,7 @@ func (st *Status) promise() *Promise {
 	unmet := []UnmetCondition{}
 	add := func(c Condition, what, next string) { unmet = append(unmet, UnmetCondition{c, Problem{what, next}}) }
 
-	const automatic = "For every writer, run: strandline writer --shards auto"
+	automatic := st.automaticRemedy()
 	switch {
 	case len(st.staticShards) > 0:
 		add(conditionAutomatic, fmt.Sprintf("The writer of %s is not automatic.", ShardList(st.staticShards)), automatic)
@@ -65,6 +65,17 @@ func (st *Status) promise() *Promise {
 		add(conditionNoLoss, "The database has lost commits that it had acknowledged.", "Repair its replication, then run: "+dismissLoss)
 	}
 	return &Promise{Met: len(unmet) == 0, Unmet: unmet}
+}
+
+// automaticRemedy allows for up, which the catalog cannot tell from a static writer. Its user cannot just start a writer.
+func (st *Status) automaticRemedy() string {
+	switch {
+	case len(st.Members) > 0:
+		return "For every writer, run: strandline writer --shards auto"
+	case st.canFailOver:
+		return "Replace strandline up or the static writers with an auditor and writers that have --shards auto (see docs/guides/production.md)."
+	}
+	return "This is normal for strandline up on one machine. For automatic failover, see docs/guides/production.md."
 }
 
 func (st *Status) minAckRemedy() string {
