@@ -25,6 +25,7 @@ type streams struct {
 // app is what every subcommand shares.
 type app struct {
 	streams
+	args     []string // the command line
 	json     bool
 	logLevel string
 	config   string
@@ -43,7 +44,7 @@ type app struct {
 
 // run executes one command line and returns the exit code of design 05.
 func run(ctx context.Context, args []string, s streams) int {
-	a := &app{streams: s}
+	a := &app{streams: s, args: args}
 	root := a.root()
 	root.SetArgs(args)
 	root.SetIn(s.in)
@@ -108,7 +109,11 @@ func (a *app) prepare(cmd *cobra.Command, args []string) error {
 	case cobra.ShellCompRequestCmd:
 		return completeFlagValues(cmd.Root())
 	}
-	return a.configure(cmd, args)
+	if err := a.configure(cmd, args); err != nil {
+		return err
+	}
+	a.warnOfInput(cmd, args)
+	return nil
 }
 
 // strictArgs gives wrong arguments of any subcommand the exit code of wrong usage.
@@ -142,12 +147,16 @@ func (a *app) logger() (*slog.Logger, error) { return a.loggerFrom(slog.LevelDeb
 
 // loggerFrom is logger without what is below least.
 func (a *app) loggerFrom(least slog.Level) (*slog.Logger, error) {
+	return a.newLogger(least, isTerminal(a.err))
+}
+
+func (a *app) newLogger(least slog.Level, asText bool) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(a.logLevel)); err != nil {
 		return nil, usage("--log-level %q: use debug, info, warn or error", a.logLevel)
 	}
 	opts := &slog.HandlerOptions{Level: max(level, least), ReplaceAttr: a.explainLogged}
-	if isTerminal(a.err) {
+	if asText {
 		return slog.New(slog.NewTextHandler(a.err, opts)), nil
 	}
 	opts.ReplaceAttr = func(groups []string, attr slog.Attr) slog.Attr {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/health"
@@ -14,7 +15,11 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 	if err := f.validate(); err != nil {
 		return err
 	}
-	log, err := a.logger()
+	least := slog.LevelWarn // the table of epochs reports the result
+	if f.given("log-level") {
+		least = slog.LevelDebug
+	}
+	log, err := a.newLogger(least, !a.json || isTerminal(a.err))
 	if err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func (w *writerFlags) validate() error {
 func (w *writerFlags) pick(top catalog.Topology) ([]segment.Shard, error) {
 	if w.count > 0 {
 		var out []segment.Shard
-		for s := w.index; s < top.Shards; s += w.count {
+		for s := uint64(w.index); s < uint64(top.Shards); s += uint64(w.count) {
 			out = append(out, segment.Shard(s))
 		}
 		if len(out) == 0 {

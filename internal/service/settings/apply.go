@@ -64,6 +64,7 @@ type Set struct {
 
 	sources  map[string]map[string]Source // by path, then flag
 	sections []string                     // of the file
+	offered  []offer                      // to the running commands
 }
 
 // Apply gives every flag of every command that was not given on the command line its value
@@ -132,6 +133,9 @@ func (s *Set) fromVariable(c Command, name, text string) (known bool, err error)
 			f = have
 		}
 	})
+	if f != nil {
+		s.noteOffer(c, f, strings.TrimSpace(text), Source{FromEnv, name})
+	}
 	if f == nil || s.decided(c, f) {
 		return f != nil, nil
 	}

@@ -28,6 +28,8 @@
 //	knob.go    what is said of each knob of a service: range, and tunable or invariant
 //	table.go   those knobs
 //	margins.go the safety margins that follow from one another
+//	warnings.go values that are valid, but dropped or easily misread
+//	whitespace.go tabs and unusual spaces as the cause of a YAML error
 //	shown.go   values without what is secret in them
 //
 // It opens nothing but the file, and knows no command: cmd hands in what there is.

@@ -56,7 +56,7 @@ func read(path string) ([]entry, error) {
 func parse(path string, text []byte) ([]entry, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w%s", path, err, whitespaceHint(text))
 	}
 	if len(doc.Content) == 0 { // empty, or comments only
 		return nil, nil
@@ -69,7 +69,7 @@ func parse(path string, text []byte) ([]entry, error) {
 		return nil, nil
 	}
 	if root.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s:%d: the file has to be a mapping of flag names to values", path, root.Line)
+		return nil, fmt.Errorf("%s:%d: the file has to be a mapping of flag names to values%s", path, root.Line, whitespaceHint(text))
 	}
 	return entries(path, root)
 }
@@ -95,6 +95,10 @@ func entries(path string, m *yaml.Node) ([]entry, error) {
 		e := entry{key: key.Value, at: place{path, key.Line}}
 		if key.Kind != yaml.ScalarNode || key.Tag == "!!merge" || key.Tag == "!!null" {
 			errs = append(errs, fmt.Errorf("%v: a key must be a flag or command name", e.at))
+			continue
+		}
+		if name := unusualSpaceIn(e.key); name != "" {
+			errs = append(errs, fmt.Errorf("%v: the key %q contains %s; use ordinary spaces", e.at, e.key, name))
 			continue
 		}
 		if before, twice := seen[e.key]; twice {

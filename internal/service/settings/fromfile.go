@@ -83,6 +83,9 @@ func (s *Set) take(c Command, f *pflag.Flag, e *entry) error {
 			return err
 		}
 	}
+	for _, v := range e.values {
+		s.noteOffer(c, f, v.text, Source{FromFile, v.at.String()})
+	}
 	if s.decided(c, f) || len(e.values) == 0 {
 		return nil
 	}
