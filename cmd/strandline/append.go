@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,7 +21,9 @@ import (
 type appendFlags struct {
 	clientFlags
 
-	file, format, timeField, txn string
+	files fileList
+
+	format, timeField, txn string
 
 	keyField, ack string
 	ifLast        string
@@ -57,7 +58,7 @@ func (a *app) appendCommand() *cobra.Command {
 			if (len(args) == 1) == (o.keyField != "") {
 				return usage("use either STREAM or --key-field; usage: %s", cmd.UseLine())
 			}
-			if a.typed(cmd, "file") && o.file == "" {
+			if a.typed(cmd, "file") && o.files[len(o.files)-1] == "" {
 				return usage("--file is empty; give a path, or - for standard input")
 			}
 			o.waitForWriter = cmd.Flags().Changed("retry-for")
@@ -74,7 +75,7 @@ func (a *app) appendCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	o.register(f, "http://127.0.0.1:8420", "comma-separated writer URLs")
-	f.StringVar(&o.file, "file", "", "read and decode this file; - decodes standard input")
+	f.Var(&o.files, "file", "read and decode this file; - decodes standard input; repeat it to append several files in order")
 	f.StringVar(&o.format, "format", "lines", "lines, json (one row per value or array element), envelope (the output of cat --ndjson) or raw (the whole input is one row)")
 	f.StringVar(&o.timeField, "time-field", "", "take each row's time from this JSON field: RFC 3339 or a common variant, or Unix seconds to nanoseconds")
 	f.StringVar(&o.txn, "txn", "", "transaction ID to store with each row that has none")
@@ -114,11 +115,10 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if ap.decoder, err = o.decoder(args); err != nil {
 		return err
 	}
-	in, err := a.openAppendSource(o.file, ap.decoder.Format)
+	paths, err := a.inputPaths(o.files)
 	if err != nil {
 		return err
 	}
-	in.checkIndent = !o.formatGiven && ap.decoder.Format == rowformat.Lines && o.keyField == "" && o.timeField == ""
 	if o.once {
 		ap.producer = o.producer
 	}
@@ -130,8 +130,7 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if shared {
 		ap.ack = client.AckLocal
 	}
-	err = ap.run(ctx, in)
-	in.close()
+	err = a.appendFiles(ctx, ap, o, paths)
 	switch {
 	case o.ifLast != "" && err == nil && len(ap.results) == 0:
 		return usage("--if-last needs at least one row, but the input has none; the position was not checked")

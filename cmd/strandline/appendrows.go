@@ -43,12 +43,12 @@ type appender struct {
 	// producer of an input that is one append; zero: none.
 	producer localtier.Producer
 	ifLast   string
+	whole    rowBatch // that append's rows so far, from all files
 }
 
 // run appends the input. The reader of the input ends with it, or with the process: nothing
 // ends a read of a terminal.
 func (ap *appender) run(ctx context.Context, in *appendSource) error {
-	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack, ExactTimes: ap.sendsEnvelopes()})
 	most := batchBytes
 	if ap.producer.ID != "" {
 		most = httpapi.MaxBodyBytes // one append, or a retry could not be told from it
@@ -122,7 +122,7 @@ func (ap *appender) take(ctx context.Context, c chunk) error {
 	if errors.Is(c.err, io.EOF) {
 		c.err = nil
 	}
-	var batch rowBatch
+	batch := ap.whole
 	single, envelopes := ap.producer.ID != "", ap.sendsEnvelopes()
 	for _, record := range c.records {
 		var row segment.Row
@@ -149,8 +149,11 @@ func (ap *appender) take(ctx context.Context, c chunk) error {
 	switch {
 	case single && c.err != nil:
 		return c.err
-	case single && batch.bytes+frameRowBytes*(batch.count-1) > maxLineBytes:
+	case single && (batch.count > httpapi.MaxRows || batch.bytes+frameRowBytes*(batch.count-1) > maxLineBytes):
 		return tooMuch()
+	case single:
+		ap.whole = batch // appendFiles sends it after the last file
+		return nil
 	}
 	return errors.Join(c.err, ap.send(ctx, &batch))
 }

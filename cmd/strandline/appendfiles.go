@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
+)
+
+// fileList is the repeatable --file. Its type is still the released one, and it does not split at commas.
+type fileList []string
+
+func (*fileList) Type() string               { return "string" }
+func (l *fileList) String() string           { return strings.Join(*l, " ") }
+func (l *fileList) GetSlice() []string       { return *l }
+func (l *fileList) Set(path string) error    { return l.Append(path) }
+func (l *fileList) Append(path string) error { return l.Replace(append(*l, path)) }
+
+func (l *fileList) Replace(paths []string) error {
+	*l = paths
+	return nil
+}
+
+// inputPaths checks every file before any row is sent. The empty path is standard input without decoding.
+func (a *app) inputPaths(files fileList) (paths []string, _ error) {
+	seen := map[string]bool{}
+	for _, path := range files {
+		if path == "" || path == "-" && seen[path] {
+			continue
+		}
+		if err := checkInputFile(path); err != nil {
+			return nil, fmt.Errorf("--file: %w; nothing was appended", err)
+		}
+		if seen[path] {
+			a.warnf("--file %q is given again, so its rows are appended again", path)
+		}
+		seen[path] = true
+		paths = append(paths, path)
+	}
+	if len(paths) == 0 {
+		return []string{""}, nil
+	}
+	return paths, nil
+}
+
+func checkInputFile(path string) error {
+	if path == "-" {
+		return nil
+	}
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return err
+	case info.IsDir():
+		return fmt.Errorf("%s is a directory", path)
+	case !info.Mode().IsRegular():
+		return nil // opening and closing a named pipe would end its writer
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return file.Close()
+}
+
+// appendFiles decodes and splits each file separately, so that no row spans two of them.
+func (a *app) appendFiles(ctx context.Context, ap *appender, o *appendFlags, paths []string) error {
+	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack, ExactTimes: ap.sendsEnvelopes()})
+	single := ap.producer.ID != ""
+	for i, path := range paths {
+		before := ap.rows()
+		err := context.Cause(ctx)
+		if err == nil || i == 0 { // after a signal, the input in a pipe is still drained
+			err = a.appendFile(ctx, ap, o, path)
+		}
+		switch {
+		case err == nil:
+		case len(paths) == 1:
+			return err
+		case single:
+			return fmt.Errorf("--file %q: %w", path, err)
+		default:
+			return fmt.Errorf("--file %q: %w; to resume, omit %s and %s of this one", path, err, countOf(i, "earlier file"), countOf(ap.rows()-before, "acknowledged row"))
+		}
+	}
+	if !single {
+		return nil
+	}
+	sending, cancel := graced(ctx, finishTime)
+	defer cancel()
+	return ap.send(sending, &ap.whole)
+}
+
+func (a *app) appendFile(ctx context.Context, ap *appender, o *appendFlags, path string) error {
+	in, err := a.openAppendSource(path, ap.decoder.Format)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	in.checkIndent = !o.formatGiven && ap.decoder.Format == rowformat.Lines && o.keyField == "" && o.timeField == ""
+	in.notedUTC = ap.decoder.AssumedUTC
+	return ap.run(ctx, in)
+}
