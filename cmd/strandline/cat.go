@@ -131,6 +131,9 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 			return c.Rows(ctx, stream, o)
 		},
 	})
+	if a.readEmptyPartition(r, err) {
+		return nil
+	}
 	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, client.ErrNoStream) {
 		return a.noSuchStream(stream)
 	}
@@ -161,9 +164,13 @@ func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, e
 
 // catFrom asks a server.
 func (a *app) catFrom(ctx context.Context, stream string, r *readFlags) error {
-	return a.explainNoStream(stream, a.readFrom(r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+	err := a.readFrom(r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 		return c.Rows(ctx, stream, o)
-	}))
+	})
+	if a.readEmptyPartition(r, err) {
+		return nil
+	}
+	return a.explainNoStream(stream, err)
 }
 
 // firstOf prefers the cause over what it made impossible.

@@ -51,6 +51,9 @@ func (a *app) consumeCommand() *cobra.Command {
 				return err
 			})
 		})
+		if a.readEmptyPartition(&r, err) {
+			return nil
+		}
 		if errors.Is(err, client.ErrNoStream) {
 			return a.noSuchStream(stream)
 		}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,7 +24,7 @@ import (
 )
 
 // topicHint prints a note if a command was given a Kafka topic's name instead of a stream's.
-// It never changes the command's result, so a failed lookup is ignored.
+// It also checks a partition's name against its topic. A failed lookup is ignored.
 type topicHint struct {
 	app  *app
 	cmd  *cobra.Command
@@ -32,7 +33,10 @@ type topicHint struct {
 	given, name string
 	byPrefix    bool
 
-	answered, shown atomic.Bool
+	// asPartition means that given ends in NAME/NUMBER.
+	asPartition bool
+
+	answered, shown, partitionExists atomic.Bool
 }
 
 // newTopicHint returns nil unless the command names streams, by a name that a topic can have.
@@ -54,6 +58,9 @@ func (a *app) newTopicHint(cmd *cobra.Command, args []string) *topicHint {
 	if !h.byPrefix {
 		h.name = strings.TrimPrefix(h.name, string(topic.DefaultPrefix)) // the usual name of a partition, without its number
 	}
+	if name, ok := h.topicOfPartition(); ok {
+		h.name, h.asPartition = name, true
+	}
 	if topic.Prefix("").CheckName(h.name) != nil {
 		return nil
 	}
@@ -74,6 +81,10 @@ func (h *topicHint) fromCatalog(ctx context.Context, cat catalog.Catalog) {
 
 // show prints at once, so that the note precedes a confirmation prompt or the wait of --follow.
 func (h *topicHint) show(found topics.Namesake) {
+	if h.asPartition {
+		h.checkPartition(found)
+		return
+	}
 	includesTopic := h.byPrefix && strings.HasPrefix(found.Stream, h.given)
 	if found.Stream == "" || includesTopic {
 		return
@@ -103,9 +114,13 @@ func (t hintTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	// An older server needs a second request, which successful reads and appends should not pay for.
 	seemsDeleted := resp.StatusCode == http.StatusOK && h.deletes()
 	misleading := resp.StatusCode == http.StatusNotFound || seemsDeleted
+	partitions, _ := strconv.ParseInt(answer.Get("partitions"), 10, 32) // releases up to 0.5.0 omit it
+	needsCount := h.asPartition && answer.Get("stream") != "" && partitions == 0
 	switch {
+	case needsCount && !h.answered.Swap(true):
+		h.show(t.askOlderServer(r, "?limit=1"))
 	case answer.Has("stream") && !h.answered.Swap(true):
-		h.show(topics.Namesake{Stream: answer.Get("stream"), Compacted: answer.Get("compacted") == "true"})
+		h.show(topics.Namesake{Stream: answer.Get("stream"), Compacted: answer.Get("compacted") == "true", Partitions: int32(partitions)})
 	case misleading && !h.answered.Swap(true):
 		h.show(t.askOlderServer(r, "?limit=1"))
 	}
@@ -139,5 +154,5 @@ func (t hintTransport) askOlderServer(earlier *http.Request, query string) (none
 	if json.NewDecoder(io.LimitReader(resp.Body, maxBytes)).Decode(&described) != nil || len(described.Details) == 0 {
 		return none
 	}
-	return topics.Namesake{Stream: described.Details[0].Stream}
+	return topics.Namesake{Stream: described.Details[0].Stream, Partitions: int32(described.Partitions)}
 }

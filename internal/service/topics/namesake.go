@@ -20,6 +20,8 @@ type Namesake struct {
 	Stream string
 	// Compacted topics refuse rows without a key.
 	Compacted bool
+	// Partitions is the number of partitions.
+	Partitions int32
 }
 
 // FindNamesake checks no rights. It makes one query, and a second if the topic exists.
@@ -68,7 +70,7 @@ func readWithPrefix(ctx context.Context, state catalog.StateStore, name string) 
 func (r Definition) namesake(prefix topic.Prefix, name string, allowed func(stream string) bool) Namesake {
 	for i := int32(0); i < r.Partitions && !r.Deleting; i++ {
 		if stream := prefix.Stream(name, i); allowed(stream) {
-			return Namesake{stream, r.Configs.compacts()}
+			return Namesake{stream, r.Configs.compacts(), r.Partitions}
 		}
 	}
 	return Namesake{}
