@@ -64,7 +64,7 @@ type Trimmed struct {
 	LiveFrom Position `json:"live_from"`
 	// Purging confirms that a purge is scheduled.
 	Purging bool `json:"purging,omitempty"`
-	// Unchanged means that TrimBefore found no row to delete.
+	// Unchanged means that a trim found no row to delete.
 	Unchanged bool `json:"unchanged,omitempty"`
 }
 

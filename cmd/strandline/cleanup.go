@@ -63,6 +63,9 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 			return printResult(a, found, describeMatches(found)+"Nothing was deleted.")
 		}
 		fmt.Fprint(a.err, describeMatches(found))
+		if err := a.showPrefixSize(ctx, tg, f.prefix); err != nil {
+			return err
+		}
 		if !a.confirmed(ctx, "Permanently delete "+countOf(found.Streams, "stream")+"?") {
 			return usage("nothing was deleted: answer y, or pass --yes")
 		}
@@ -123,6 +126,8 @@ func (a *app) trimBefore(ctx context.Context, tg target, stream, text string, ye
 		if err := a.confirmTrim(ctx, tg, yes, stream, age); err != nil {
 			return err
 		}
+	} else if err := a.confirmTrimAtDate(ctx, tg, yes, stream, before); err != nil {
+		return err
 	}
 	var got client.Trimmed
 	err = a.runDeletion(ctx, tg, node.ModeWrite, deletion{

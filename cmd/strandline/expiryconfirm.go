@@ -112,7 +112,7 @@ func (a *app) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, poli
 	return err
 }
 
-// confirmTrim confirms a trim before a time that was given as a duration. A date has no unit to mistake.
+// confirmTrim confirms a trim before a time that was given as a duration.
 func (a *app) confirmTrim(ctx context.Context, tg target, yes bool, stream string, age time.Duration) error {
 	before := time.Now().Add(-age)
 	notice := fmt.Sprintf("This trims rows older than %s, from before %s.\n", spell(age), before.UTC().Format(time.RFC3339))
@@ -123,6 +123,14 @@ func (a *app) confirmTrim(ctx context.Context, tg target, yes bool, stream strin
 		fmt.Fprint(a.err, notice)
 	}
 	return nil
+}
+
+// confirmTrimAtDate prints nothing for scripts, because a date has no unit to mistake.
+func (a *app) confirmTrimAtDate(ctx context.Context, tg target, yes bool, stream string, before time.Time) error {
+	if yes || !a.interactive() || !a.mayStartBefore(ctx, tg, stream, before) {
+		return nil
+	}
+	return a.askToDelete(ctx, fmt.Sprintf("This trims rows from before %s.\n", before.UTC().Format(time.RFC3339)))
 }
 
 // mayStartBefore reads only the first row, because a count by timestamp would download all that are due.

@@ -111,26 +111,40 @@ func (a *app) trimCommand() *cobra.Command {
 
 // trim goes to the catalog itself.
 func (a *app) trim(ctx context.Context, tg target, stream, below string) error {
+	unchanged := false
 	s, err := a.deleteStreamDirectly(ctx, tg, stream, deletion{
 		here: func(session *broker.Session, tops []catalog.Topology, _ bool) error {
 			pos, err := position(tops, session.Epoch(), "POS", below)
 			if err != nil {
 				return err
 			}
-			if _, err = session.Trim(ctx, stream, pos, broker.DeleteOptions{}); err != nil {
+			done, err := session.Trim(ctx, stream, pos, broker.DeleteOptions{})
+			if err != nil {
 				return fmt.Errorf("trim %s: %w", stream, err)
 			}
+			unchanged = done.Unchanged
 			return nil
 		},
 		atServer: func(c *client.Client) error {
-			_, err := c.Trim(ctx, stream, below)
+			done, err := c.Trim(ctx, stream, below)
+			unchanged = done.Unchanged
 			return err
 		},
 	})
 	if err != nil {
 		return err
 	}
+	if unchanged {
+		return printResult(a, struct {
+			streamLine
+			Unchanged bool `json:"unchanged"`
+		}{lineOfStream(&s), true}, emptyTrimText(stream, below))
+	}
 	return a.printStream(&s, "trimmed")
+}
+
+func emptyTrimText(stream, pos string) string {
+	return fmt.Sprintf("%s: nothing was deleted; the stream has no row before %s", printable.Name(stream), pos)
 }
 
 // trimAt asks a server.
@@ -145,6 +159,9 @@ func (a *app) trimAt(ctx context.Context, at *clientFlags, stream, pos string) e
 	got, err := c.Trim(ctx, stream, pos)
 	if err != nil {
 		return a.explainNoStream(stream, asked(err))
+	}
+	if got.Unchanged {
+		return printResult(a, got, emptyTrimText(stream, pos))
 	}
 	return a.printTrimmed(got, "trimmed")
 }
@@ -172,7 +189,8 @@ func (a *app) rmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm {STREAM | --prefix PREFIX}",
 		Short: "Permanently delete a stream, or all streams with a prefix",
-		Long: "Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
+		Long: "On a terminal, it shows the rows and bytes and asks first. With --prefix, it also asks without a terminal.\n\n" +
+			"Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
 			"Every acknowledged row is deleted, including those that are not uploaded yet. If the writer that may have such rows " +
 			"cannot be reached, rm fails. With --force it waits up to 8 seconds and proceeds, and the writer deletes those rows when it returns. " +
 			"It keeps any that it accepted while cut off from the catalog, because they may be newer than the delete.",
@@ -187,11 +205,15 @@ func (a *app) rmCommand() *cobra.Command {
 			case a.typed(cmd, "dry-run") && bulk.DryRun:
 				return usage("--dry-run requires --prefix; nothing was deleted")
 			}
-			return a.rm(cmd.Context(), target{backend: &b, at: &at}, args[0], bulk.DeleteOptions)
+			tg := target{backend: &b, at: &at}
+			if err := a.confirmStreamDelete(cmd.Context(), tg, args[0], bulk); err != nil {
+				return err
+			}
+			return a.rm(cmd.Context(), tg, args[0], bulk.DeleteOptions)
 		},
 	}
 	cmd.Flags().StringVar(&bulk.prefix, "prefix", "", "delete every stream whose name starts with this text, after asking for confirmation")
-	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "with --prefix, do not ask for confirmation")
+	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&bulk.DryRun, "dry-run", false, "with --prefix, count the streams and delete nothing")
 	cmd.Flags().BoolVar(&bulk.Force, "force", false, "delete even if a shard's writer cannot be reached; it deletes its unpublished rows when it returns")
 	cmd.Flags().BoolVar(&bulk.Purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")

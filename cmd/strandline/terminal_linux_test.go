@@ -46,7 +46,7 @@ func TestJSONOnATerminalEscapesControls(t *testing.T) {
 	cli(t, `"`+name+`"`, "append", name, "--server", up.url).want(t, exitOK)
 	for _, args := range []string{
 		"cat NAME --ndjson", "cat NAME --format json", "cat --prefix s --json", "tail NAME --json", "scan 0 --json", "streams --json", "streams --long --json",
-		"consume NAME --name c --json", "cursors ls --json", "consumers pull 0 c --json", "append NAME --json", "rm NAME --json",
+		"consume NAME --name c --json", "cursors ls --json", "consumers pull 0 c --json", "append NAME --json", "rm NAME --json --yes",
 	} {
 		r := onTerminal(t, "{}\n\x04", with(strings.Fields(strings.ReplaceAll(args, "NAME", name)), "--server", up.url)...)
 		if got := r.out; r.code != exitOK || !strings.Contains(got, escaped) || strings.ContainsAny(got, name[1:]) {
@@ -105,6 +105,7 @@ func TestDeletingByAgeOrLimitAsksOnATerminal(t *testing.T) {
 
 	cli(t, `{"t":"2020-01-02T00:00:00Z"}`, "append", "unpublished", "--time-field", "t", "--server", w.url).want(t, exitOK)
 	declined("trim unpublished --before 6m", "6 minutes")
+	declined("trim unpublished --before 2021-01-01", "2021-01-01")
 	unasked("trim unpublished --before 200y", "200 years", "nothing was deleted")
 	script("trim unpublished --before 6m").want(t, exitOK, "6 minutes", "trimmed")
 }

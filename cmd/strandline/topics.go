@@ -275,12 +275,17 @@ func (a *app) printTopicTotal(t *client.Topic) {
 func (a *app) topicsDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete TOPIC", Short: "Permanently delete a topic, its records and its committed offsets",
-		Long: "The owner of each partition must confirm the deletion. If one does not within a few seconds, the command fails, " +
+		Long: "On a terminal, it shows the records and bytes and asks first.\n\n" +
+			"The owner of each partition must confirm the deletion. If one does not within a few seconds, the command fails, " +
 			"and the writers finish the deletion later. The name stays taken until then.",
 		Args: cobra.ExactArgs(1),
 	}
 	tg := newTarget(cmd.Flags())
+	yes := yesFlag(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := a.confirmTopicDelete(cmd.Context(), tg, args[0], *yes); err != nil {
+			return err
+		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
 			if err := c.DeleteTopic(cmd.Context(), args[0]); err != nil {
 				return err

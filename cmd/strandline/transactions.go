@@ -105,12 +105,18 @@ func (a *app) transactionsAbort() *cobra.Command {
 			"A stopped Flink job commits its open transactions when it recovers, so aborting one of those loses data.",
 	}
 	number := cmd.Flags().Uint64("number", 0, "abort only if the open transaction has this number, as shown by list")
+	yes := yesFlag(cmd.Flags())
 	return a.onTransaction(cmd, node.ModeWrite, func(c *client.Client, id string) error {
 		t, err := findTransaction(cmd.Context(), c, id)
-		if errors.Is(err, client.ErrForbidden) { // the admin scope does not include view
-			return a.abortUnseen(cmd.Context(), c, id, *number)
-		} else if err != nil {
+		unseen := errors.Is(err, client.ErrForbidden) // the admin scope does not include view
+		if err != nil && !unseen {
 			return err
+		}
+		if err := a.confirmAbort(cmd.Context(), id, t, *yes); err != nil {
+			return err
+		}
+		if unseen {
+			return a.abortUnseen(cmd.Context(), c, id, *number)
 		}
 		if err := c.AbortTransaction(cmd.Context(), t.ID, cmp.Or(*number, t.Number)); err != nil {
 			return err

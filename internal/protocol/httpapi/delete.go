@@ -22,7 +22,7 @@ type Trimmed struct {
 	LiveFrom Position `json:"live_from"`
 	Deleted  bool     `json:"deleted,omitempty"`
 	Purging  bool     `json:"purging,omitempty"`
-	// Unchanged means that a trim by time found no row to delete.
+	// Unchanged means that a trim found no row to delete.
 	Unchanged bool `json:"unchanged,omitempty"`
 	// SkippedShards is the stream's shard if force=true was needed.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`

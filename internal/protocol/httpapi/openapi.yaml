@@ -1737,7 +1737,7 @@ components:
         deleted: {type: boolean}
         purging: {type: boolean, description: The purge is scheduled; an auditor carries it out.}
         skipped_shards: {type: array, items: {type: integer}, description: The shard of the stream if force was needed.}
-        unchanged: {type: boolean, description: A trim with before found no row to delete.}
+        unchanged: {type: boolean, description: The trim found no row to delete.}
     Consumer:
       type: object
       required: [shard, name, cursor, lag]

@@ -32,7 +32,7 @@ type DeleteOptions struct {
 // Deleted is the result of a trim or a delete.
 type Deleted struct {
 	catalog.Stream
-	// Unchanged means that a trim by time found no row to delete.
+	// Unchanged means that a trim found no row to delete.
 	Unchanged bool
 	// Skipped is the stream's shard if Force was needed.
 	Skipped []segment.Shard
@@ -69,14 +69,21 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 		return out, err
 	}
 	change := s.attempting(event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"})
+	mayHaveTrimmed := false
 	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
+		out.Unchanged = !mayHaveTrimmed && hasNoRowBefore(ctx, s.catalog, stream, below.Pos)
+		// Even then the trim runs, because an earlier request may have failed before its journal entry.
 		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
 			out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
-			if err == nil {
+			if err == nil && !out.Unchanged {
 				change.committed(ctx)
 			}
 			return err
 		})
+		if out.Unchanged {
+			return err
+		}
+		mayHaveTrimmed = mayHaveTrimmed || !IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound)
 		return change.note(err)
 	})
 	change.finish(ctx)

@@ -39,3 +39,16 @@ func inLiveRange(ctx context.Context, cat Catalog, stream string, pos segment.Po
 	next := &p.Refs[0]
 	return next.First <= pos.Seq || next.PrevLast.Epoch == pos.Epoch && !p.Dead(next.PrevLast), nil
 }
+
+// hasNoRowBefore reports whether the catalog shows that a stream's live rows, and any later ones, start at or after pos.
+func hasNoRowBefore(ctx context.Context, cat Catalog, stream string, pos segment.Pos) bool {
+	p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil {
+		return false
+	}
+	if len(p.Refs) == 0 {
+		return p.Dead(p.Stream.Last) && !p.Stream.Last.Next().Less(pos)
+	}
+	first := &p.Refs[0]
+	return !first.FirstPos().Less(pos) || !p.LiveIn(first.Epoch).Less(pos)
+}
