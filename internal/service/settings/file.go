@@ -98,7 +98,7 @@ func entries(path string, m *yaml.Node) ([]entry, error) {
 			continue
 		}
 		if name := unusualSpaceIn(e.key); name != "" {
-			errs = append(errs, fmt.Errorf("%v: the key %q contains %s; use ordinary spaces", e.at, e.key, name))
+			errs = append(errs, fmt.Errorf("%v: the key or its indentation contains %s; use ordinary spaces", e.at, name))
 			continue
 		}
 		if before, twice := seen[e.key]; twice {
