@@ -56,6 +56,13 @@ func (c *Client) Events(ctx context.Context, before int64, limit int, out any) e
 	return c.get(ctx, "list events", "/v1/events", q, out)
 }
 
+// Usage decodes GET /v1/usage into out: the stored bytes of the streams with a prefix, grouped by depth
+// levels of their names, in up to limit entries. Release 0.5.0 and older lack the route.
+func (c *Client) Usage(ctx context.Context, prefix string, depth, limit int, out any) error {
+	q := url.Values{"prefix": {prefix}, "depth": {strconv.Itoa(depth)}, "limit": {strconv.Itoa(limit)}}
+	return c.get(ctx, "sum stored bytes", "/v1/usage", q, out)
+}
+
 // Shards decodes GET /v1/shards of a server into out: the shards that it serves itself.
 func (c *Client) Shards(ctx context.Context, out any) error {
 	return c.get(ctx, "list shards", "/v1/shards", nil, out)

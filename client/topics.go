@@ -54,6 +54,8 @@ type TopicPartition struct {
 	Unpublished bool  `json:"unpublished,omitempty"`
 	// SentBytes is the size of the uploaded records as they were sent, which retention.bytes limits. Servers before 0.5.0 omit it.
 	SentBytes int64 `json:"sent_bytes,omitempty"`
+	// StoredBytes is their size in the bucket. Release 0.5.0 and older omit it.
+	StoredBytes int64 `json:"stored_bytes,omitempty"`
 }
 
 // TopicOptions configure a new topic. Zero values select the server's defaults.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // LiveBytes implements catalog.Sizer.
@@ -26,6 +27,26 @@ func (d *DB) LiveObjects(ctx context.Context, afterKey string, limit int) (out [
 			out = append(out, o)
 			return err
 		}, plain(afterKey), int64(catalog.PageSize(limit)))
+		return nil
+	})
+	return out, err
+}
+
+// StreamSizes pages through the sums of refs by stream, for strandline du.
+func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.StreamSize, err error) {
+	err = d.read(ctx, "StreamSizes", func(t *tx) error {
+		out = nil
+		t.ask(column.StreamSizes, column.ScanStreamSize(&out), []byte(max(prefix, after)), []byte(column.PrefixEnd(prefix)), []byte(after), int64(catalog.PageSize(limit)))
+		return nil
+	})
+	return out, err
+}
+
+// ObjectSizes pages through the sums of refs by object, for strandline du.
+func (d *DB) ObjectSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.ObjectSize, err error) {
+	err = d.read(ctx, "ObjectSizes", func(t *tx) error {
+		out = nil
+		t.ask(column.ObjectSizes("off"), column.ScanObjectSize(&out), max(prefix, after), column.KeyPrefixEnd(prefix), int64(catalog.PageSize(limit)))
 		return nil
 	})
 	return out, err

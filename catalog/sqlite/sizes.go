@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // LiveBytes implements catalog.Sizer.
@@ -25,6 +26,24 @@ func (d *DB) LiveObjects(ctx context.Context, afterKey string, limit int) (out [
 			out = append(out, o)
 			return err
 		}, afterKey, catalog.PageSize(limit))
+	})
+	return out, err
+}
+
+// StreamSizes pages through the sums of refs by stream, for strandline du.
+func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.StreamSize, err error) {
+	err = d.read(ctx, "StreamSizes", func(t *tx) error {
+		out = nil
+		return t.query(column.StreamSizes, column.ScanStreamSize(&out), max(prefix, after), column.PrefixEnd(prefix), after, int64(catalog.PageSize(limit)))
+	})
+	return out, err
+}
+
+// ObjectSizes pages through the sums of refs by object, for strandline du.
+func (d *DB) ObjectSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.ObjectSize, err error) {
+	err = d.read(ctx, "ObjectSizes", func(t *tx) error {
+		out = nil
+		return t.query(column.ObjectSizes("offset"), column.ScanObjectSize(&out), max(prefix, after), column.KeyPrefixEnd(prefix), int64(catalog.PageSize(limit)))
 	})
 	return out, err
 }

@@ -7,19 +7,13 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/auditor"
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/reap"
 )
 
-const (
-	activityEvery = 10 * time.Second
-	activityKept  = 50
-)
+const activityEvery = 10 * time.Second
 
-// activityLog turns changes in an auditor's counters into sentences. It is kept in memory,
-// because routine work would push alarms out of the audit table.
+// activityLog keeps an auditor's recent work in memory, for the status of its own process.
 type activityLog struct {
 	auditor *auditor.Auditor
 
@@ -37,22 +31,12 @@ func (l *activityLog) sample() (*auditor.Summary, []health.Activity) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.auditor.Summary()
-	for _, k := range []struct {
-		duty                      catalog.Duty
-		outcome, verb, noun, rest string
-	}{
-		{catalog.DutySettle, "slots resolved", "Compacted", "slot", " into settled objects"},
-		{catalog.DutyPackMerge, "outputs", "Merged small packs into", "object", ""},
-		{catalog.DutyTailFill, "outputs", "Merged the ends of streams into", "object", ""},
-		{catalog.DutyGC, "outputs", "Wrote", "object", " to separate live rows from deleted ones"},
-		{catalog.DutyTrimCheck, "slots deleted", "Deleted", "slot", " after the read grace"},
-		{catalog.DutyReapCheck, string(reap.Reaped), "Deleted", "object", " with no live rows"},
-		{catalog.DutyGC, "streams purged", "Finished purging", "stream", ""},
-	} {
-		if n := now.Duties[string(k.duty)].Outcomes[k.outcome] - l.seen.Duties[string(k.duty)].Outcomes[k.outcome]; n > 0 {
-			l.recent = slices.Insert(l.recent, 0, health.Activity{Time: time.Now().UTC(), Text: k.verb + " " + countOf(n, k.noun) + k.rest + "."})
-		}
-	}
-	l.seen, l.recent = now, l.recent[:min(len(l.recent), activityKept)]
+	work := health.WorkBetween(&l.seen, &now, health.Activity{Time: time.Now().UTC()})
+	l.recent = slices.Concat(work.Deletes, work.Compactions, l.recent)
+	l.seen, l.recent = now, l.recent[:min(len(l.recent), health.ActivityKept)]
 	return &now, slices.Clone(l.recent)
+}
+
+func (t *tier) workReporter(aud *auditor.Auditor) *health.WorkReporter {
+	return &health.WorkReporter{Catalog: t.Catalog, Classes: t.Classes, Logger: aud.Logger, ID: aud.ID, Summary: aud.Summary}
 }

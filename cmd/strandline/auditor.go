@@ -161,17 +161,18 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		if r.listen.http != "" {
 			run = (&auditService{app: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
 		}
-		defer reportStalls(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud})()
+		defer runReporter(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud}.Run)()
+		defer runReporter(ctx, t.workReporter(aud).Run)()
 		return firstOf(ignoreCancel(ctx, run(ctx)), a.printSummary(t, aud.Summary()))
 	}
 	return a.auditOnce(ctx, r, t, aud)
 }
 
-// reportStalls runs a reporter until stop is called.
-func reportStalls(ctx context.Context, r health.StallReporter) (stop func()) {
+// runReporter runs a reporter until stop is called.
+func runReporter(ctx context.Context, run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { _ = r.Run(ctx) }) // it returns nil
+	running.Go(func() { _ = run(ctx) }) // it returns nil
 	return func() { cancel(); running.Wait() }
 }
 
@@ -190,6 +191,9 @@ func (a *app) auditOnce(ctx context.Context, r *auditorRun, t *tier, aud *audito
 	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger, ReportBackoff: true})
 	if err == nil && !r.flags.config.DryRun {
 		err = t.MaintainJournal(ctx)
+	}
+	if !r.flags.config.DryRun {
+		t.workReporter(aud).Once(ctx)
 	}
 	return firstOf(err, a.printSummary(t, sum))
 }

@@ -22,7 +22,7 @@ import (
 
 // The commands that can use a server as well as a catalog. Those that delete rows never guess one.
 var (
-	readingCommands    = []string{"cat", "tail", "scan", "streams", "consume", "cursors ls", "cursors reset", "cursors rm"}
+	readingCommands    = []string{"cat", "tail", "scan", "streams", "du", "consume", "cursors ls", "cursors reset", "cursors rm"}
 	diagnosticCommands = []string{"status", "events", "explain"}
 )
 

@@ -49,6 +49,7 @@ func examples() map[string][]string {
 			"strandline scan 0",
 			"strandline scan 0 --from 100 --follow",
 		},
+		"du": {"strandline du", "strandline du logs/ --depth 2", "strandline du --depth 0 --json"},
 		"streams": {
 			"strandline streams",
 			"strandline streams --long",

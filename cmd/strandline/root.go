@@ -94,7 +94,7 @@ func (a *app) root() *cobra.Command {
 	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.tailCommand(), a.scanCommand(), a.streamsCommand(), a.topicsCommand(), a.groupsCommand(), a.transactionsCommand(), a.consumeCommand(), a.cursorsCommand(), a.consumersCommand())
 	addGroup(root, "Delete data", a.retentionCommand(), a.trimCommand(), a.rmCommand())
 	addGroup(root, "Configure", a.topologyCommand(), a.mirrorCommand(), a.minAckCommand(), a.catalogFailoverCommand(), a.upgradeCommand(), a.graceCommand(), a.migrateBucketCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
-	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
+	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.duCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
 	addGroup(root, "Recover", a.rebuildCommand(), a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
 	addGroup(root, "Test and benchmark", a.driveCommand(), a.benchCommand())
 	strictArgs(root)

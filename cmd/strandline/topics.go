@@ -184,6 +184,7 @@ func (a *app) topicsDescribe() *cobra.Command {
 		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders, offsets and sizes",
 		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see. " +
 			"RECORDS includes those that were aborted or removed by compaction. SIZE is what retention.bytes counts: uploaded records, as their producers sent them. " +
+			"STORED is what they take in the bucket, after compression. " +
 			"In a compacted topic, no key occurs twice before the offset CLEANED.",
 		Args: cobra.ExactArgs(1),
 	}
@@ -239,7 +240,21 @@ func partitionRows(t *client.Topic) [][]string {
 			rows[i+1] = append(rows[i+1], records, size)
 		}
 	}
+	if topicStoredBytes(t) > 0 {
+		rows[0] = append(rows[0], "STORED")
+		for i, p := range t.Details {
+			rows[i+1] = append(rows[i+1], bytesText(p.StoredBytes))
+		}
+	}
 	return rows
+}
+
+// topicStoredBytes is 0 if the server is too old to report it.
+func topicStoredBytes(t *client.Topic) (bytes int64) {
+	for _, p := range t.Details {
+		bytes += p.StoredBytes
+	}
+	return bytes
 }
 
 // hasSizes is false for an older server, which reports no defaults either.
@@ -267,6 +282,9 @@ func (a *app) printTopicTotal(t *client.Topic) {
 		total.Start, total.Unpublished = min(total.Start, p.Start), total.Unpublished || p.Unpublished
 	}
 	records, size := partitionSize(t, total)
+	if stored := topicStoredBytes(t); stored > 0 {
+		size += " as sent, " + bytesText(stored) + " stored in the bucket"
+	}
 	if fmt.Fprintf(a.out, "\nTotal records: %s. Total size: %s\n", records, size); total.Unpublished {
 		fmt.Fprintln(a.out, "* A writer may have records that are not uploaded yet. Sizes omit them, and so do counts unless they are mirrored.")
 	}

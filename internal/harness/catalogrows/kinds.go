@@ -47,7 +47,7 @@ var batched = []Kind{"ref", "object", "slot", "mirror", "marker settle", "marker
 var steady = []Kind{
 	"stream", "intent", "lease", "auditor", "settings", "goose_db_version", "mirror_key", "mirror_drain",
 	"marker pack-merge", "marker tail-fill", "marker gc", "marker trim-check", "marker orphan", "marker reclaim",
-	"marker purge", "marker bucket-sweep",
+	"marker purge", "marker bucket-sweep", "state auditors/",
 	"state cleaned/", "state cursors/", "state deleted/", "state drain/", "state forgotten/", "state generation",
 	"state journal/", "state kafka/", "state kept/", "state local/", "state members/", "state purge/", "state rebuild/",
 	"state retention/", "state session", "state stalls/", "state stranded/", "state witness", "state writers/",

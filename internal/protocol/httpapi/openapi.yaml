@@ -1053,7 +1053,35 @@ paths:
       x-scope: view
       x-kind: global
       summary: Get the estimated live bytes and each shard's last settled position
-      description: "Returns `{live_bytes, shards: [{epoch, shard, settled_seq}]}`. Scans the catalog's refs and makes no bucket request."
+      description: "Returns `{live_bytes, shards: [{epoch, shard, settled_seq}], dollars_per_gib_month}`. Scans the catalog's refs and makes no bucket request."
+      responses:
+        "200": {$ref: "#/components/responses/document"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/usage:
+    get:
+      operationId: usage
+      x-scope: view
+      x-kind: filtered
+      summary: Sum rows, stored bytes and their monthly cost by prefix and topic
+      description: >-
+        Returns `{prefix, entries, other?, total, limited?, bucket?, dollars_per_gib_month}`, with the largest entry first.
+        An entry is `{name, kind, topic?, streams, rows, estimated?, bytes, dollars_per_month}`.
+        `bucket` has `live`, `deleted`, `second_copies`, `metadata` and `total`, and is omitted with a prefix or a limited token.
+        Scans the catalog's refs and makes no bucket request.
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: depth, in: query, description: The levels of a name after the prefix that identify its entry., schema: {type: integer, minimum: 0, default: 1}}
+        - {name: limit, in: query, description: Further entries are summed in other., schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+      responses:
+        "200": {$ref: "#/components/responses/document"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/activity:
+    get:
+      operationId: activity
+      x-scope: view
+      x-kind: global
+      summary: List the recent work of all auditors
+      description: "Returns `{compactions, deletes}`. Each has up to 50 of `{time, text, auditor}`, newest first."
       responses:
         "200": {$ref: "#/components/responses/document"}
         default: {$ref: "#/components/responses/problem"}
@@ -1517,6 +1545,7 @@ components:
               cleaned_at: {type: string, format: date-time, description: When the partition was last cleaned.}
               records: {type: integer, format: int64, description: "From start to end, including those that were aborted or removed by compaction."}
               bytes: {type: integer, format: int64, description: The size of the uploaded records before compression.}
+              stored_bytes: {type: integer, format: int64, description: The size of the live records in the bucket.}
               sent_bytes: {type: integer, format: int64, description: The size of the uploaded records as they were sent. It is what retention.bytes limits.}
               unpublished: {type: boolean, description: A writer may have records that are not uploaded yet.}
     Group:

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -31,6 +32,7 @@ func inventoryRoute[T any](s *server, pattern string, answer func(*http.Request,
 type storageOut struct {
 	LiveBytes int64          `json:"live_bytes"`
 	Shards    []settledShard `json:"shards"`
+	Price     float64        `json:"dollars_per_gib_month"`
 }
 
 type settledShard struct {
@@ -40,7 +42,7 @@ type settledShard struct {
 }
 
 func (s *server) storage(r *http.Request, cat inventory) (storageOut, error) {
-	ctx, out := r.Context(), storageOut{Shards: []settledShard{}}
+	ctx, out := r.Context(), storageOut{Shards: []settledShard{}, Price: health.GiBMonthPrice}
 	chains, err := cat.Chains(ctx)
 	if err != nil {
 		return out, err

@@ -73,6 +73,7 @@ func (s *server) describeTopic(w http.ResponseWriter, r *http.Request) (sdk.Topi
 	for _, p := range partitions {
 		details := sdk.TopicPartition{Stream: p.Stream, Shard: uint32(p.Shard), Start: p.Start, End: p.End, Cleaned: p.Cleaned, CleanedAt: p.CleanedAt}
 		details.Records, details.Bytes, details.SentBytes, details.Unpublished = p.Records, p.Bytes, p.SentBytes, p.Unpublished
+		details.StoredBytes = p.StoredBytes
 		if p.Leader.ID != topics.NoLeader {
 			details.Leader = addressOf(p.Leader)
 		}

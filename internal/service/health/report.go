@@ -38,6 +38,8 @@ type Server struct {
 type Activity struct {
 	Time time.Time `json:"time"`
 	Text string    `json:"text"`
+	// Auditor is the ID of the auditor. It is empty in a process's own status.
+	Auditor string `json:"auditor,omitempty"`
 }
 
 // Process supplies what only a running process knows. Every field may be nil.

@@ -19,6 +19,7 @@ type fullCatalog interface {
 	catalog.Loader
 	catalog.Sizer
 	streambatch.Catalog
+	streambatch.Sizer
 	forgotten.Store
 	FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error)
 	TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error)

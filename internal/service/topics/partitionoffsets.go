@@ -29,6 +29,8 @@ type PartitionStatus struct {
 	// lack acknowledged records.
 	SentBytes, Bytes int64
 	Unpublished      bool
+	// StoredBytes is the size in the bucket.
+	StoredBytes int64
 	// No key occurs twice before the offset Cleaned, as of CleanedAt. Both are zero before the first cleaning.
 	Cleaned   int64
 	CleanedAt time.Time
@@ -107,6 +109,7 @@ func (s *Session) addSizes(ctx context.Context, prefix string, partitions []Part
 			for _, run := range runs[page[i].Stream] {
 				page[i].Bytes += run.bytes
 				page[i].SentBytes += run.sent
+				page[i].StoredBytes += run.stored
 			}
 		}
 	}

@@ -29,6 +29,7 @@ type storedRun struct {
 	last     segment.Pos
 	bytes    int64 // before compression
 	sent     int64 // what retention.bytes counts
+	stored   int64 // in the bucket
 	prorated bool  // some of the object's rows are not included, so the sizes may be too high
 }
 
@@ -40,6 +41,7 @@ func runOf(r *catalog.Ref, first segment.Seq) storedRun {
 	}
 	live := float64(r.Last-first+1) / float64(r.Last-r.First+1)
 	run.bytes = int64(live * float64(rowBytesOf(r)))
+	run.stored = max(int64(live*float64(r.Stored)), 1)
 	if r.Bytes < r.Raw { // the ref has only some rows of its chunks
 		live, run.prorated = live*float64(r.Bytes)/float64(r.Raw), true
 	}

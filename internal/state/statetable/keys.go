@@ -10,6 +10,7 @@ import (
 // The prefixes of the key families. To add one, list it in Families and in docs/internals/formats.md.
 const (
 	Arrivals     = "arrivals/"
+	Auditors     = "auditors/"
 	Clean        = "clean/"
 	Cleaned      = "cleaned/"
 	Cursors      = "cursors/"
@@ -117,6 +118,7 @@ type Family struct {
 // Families is sorted by prefix. No prefix begins with another.
 var Families = []Family{
 	{Arrivals, Journaled},
+	{Auditors, Transient},
 	{Clean, Transient},
 	{Cleaned, Transient},
 	{Cursors, Journaled},

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/storage/relayobject"
 	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/segment"
@@ -20,7 +21,7 @@ const (
 	billedRate                  = 50e6 // bytes per second
 	monthSeconds, storedSeconds = 30 * 86400, 7 * 86400
 	writePrice, readPrice       = 5 / 1e6, 0.4 / 1e6
-	crossingPrice, storagePrice = 0.02 / 1e9, 0.023 / (1 << 30)
+	crossingPrice, storagePrice = 0.02 / 1e9, health.GiBMonthPrice / (1 << 30)
 	databasePrice               = 300
 	compactionWritesPerByte     = 32.0 / (256 << 20)
 )

@@ -16,7 +16,7 @@ const parents = { topic: "topics", group: "groups", stream: "streams", explain: 
 const unavailable = {
   auditor: ["topics", "groups", "streams", "cursors", "users"],
   cache: ["topics", "groups", "streams", "cursors", "storage", "auditor", "users"],
-  limited: ["overview", "storage", "auditor", "users"],
+  limited: ["overview", "explain", "auditor", "users"],
 };
 const $ = (selector) => document.querySelector(selector);
 let page, role; // the process's command, or "limited" if the token may not ask for it
@@ -73,7 +73,7 @@ function route() {
     a.hidden = unavailable[role]?.includes(a.hash.slice(1));
     a.ariaCurrent = a.hash === `#${tab}` ? "page" : null;
   }
-  if (!views.has(name) || unavailable[role]?.includes(tab)) {
+  if (!views.has(name) || unavailable[role]?.some((view) => view === tab || view === name)) {
     const why = limited ? "This token covers only some streams, so it has no such view. " : `This ${role} process has no such view. `;
     return show(h("h1", {}, "Not available"), note(why, link(`Open the ${home}`, home), "."));
   }

@@ -1,3 +1,4 @@
+import { activity, recentWork } from "./activity.js";
 import { badge, card, code, h, list, note, pager, table } from "./dom.js";
 import { bytes, count, number, relative } from "./format.js";
 
@@ -118,12 +119,6 @@ function blockers(status) {
     !own && note("An auditor's own console also shows whether it has paused deletion."));
 }
 
-function activity(status) {
-  const rows = (status.activity ?? []).map((a) => [when(a.time, status), h("div", { class: "prose" }, a.text)]);
-  return card("Recent compactions and deletes", h("div", { class: "short" },
-    table(["When", `Work of ${status.server?.address ?? "this process"}`], rows, status.auditor ? "None since this process started." : "Shown by each auditor's own console.")));
-}
-
 function eventRow(event, status) {
   const chain = event.subject.match(/^([0-9a-f]{8})\.([0-9a-f]{8})$/);
   const subject = chain ? `shard ${parseInt(chain[2], 16)} of epoch ${parseInt(chain[1], 16)}` : event.subject;
@@ -135,9 +130,9 @@ function eventRow(event, status) {
 export function auditor(page) {
   return [h("h1", {}, "Auditor"), page.poll(async () => {
     const { before } = page.params;
-    const [status, { events, next }] = await Promise.all([page.api.status(), page.api.json("v1/events", { before, limit: 25 })]);
+    const [status, { events, next }, work] = await Promise.all([page.api.status(), page.api.json("v1/events", { before, limit: 25 }), recentWork(page.api)]);
     return [
-      !before && [h("div", { class: "columns" }, blockers(status), activity(status)), backlog(status)],
+      !before && [h("div", { class: "columns" }, blockers(status), activity("Recent compactions and deletes", [...work.deletes, ...work.compactions], status.time)), backlog(status)],
       card("Events", table(["When", "Kind", "Event"], events.map((e) => eventRow(e, status)), "No events recorded."),
         pager("auditor", page.params, "before", next)),
     ];

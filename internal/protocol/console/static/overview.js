@@ -11,7 +11,6 @@ const PRICES = [
   { name: "GET, HEAD", price: 0.4, ops: ["get", "head"] },
   { name: "DELETE", price: 0, ops: ["delete", "abort"] },
 ];
-const GIB_MONTH_PRICE = 0.023;
 const MONTH_SECONDS = 30 * 86400;
 const BILL_SECONDS = 300;
 const RATE_SECONDS = 60;
@@ -203,7 +202,7 @@ export function overview(page, role) {
   });
   if (role === "cache") return [h("h1", {}, "Object cache"), own];
 
-  const [figuresBox, promiseBox, writersBox] = [h("div", { class: "region" }), h("div"), h("div")];
+  const [figuresBox, promiseBox, writersBox] = Array.from({ length: 3 }, () => h("div", { class: "region" }));
   let previous;
   const verdict = page.poll(async () => {
     const status = await page.api.status({ mayBeIncomplete: true });
@@ -219,8 +218,8 @@ export function overview(page, role) {
     return [health(status, servers), firstRow(status)];
   });
   const live = page.poll(async () => {
-    const size = (await page.api.json("v1/storage")).live_bytes;
-    return tile("Live bytes", bytes(size), `${dollars((size / 2 ** 30) * GIB_MONTH_PRICE)} a month at $${GIB_MONTH_PRICE} per GiB`);
+    const { live_bytes: size, dollars_per_gib_month: price } = await page.api.json("v1/storage");
+    return tile("Live bytes", bytes(size), price && `${dollars((size / 2 ** 30) * price)} a month at $${price} per GiB`);
   }, tile("Live bytes", "–", "Loading…"));
   return [h("h1", {}, "Overview"), verdict, h("div", { class: role === "auditor" ? "tiles" : "tiles five" }, role !== "auditor" && totalLagTile(page), figuresBox, live), promiseBox, writersBox, own];
 }

@@ -1,5 +1,7 @@
+import { activity, recentWork } from "./activity.js";
 import { badge, card, h, link, list, note, pager, svg, table, tile, tiles } from "./dom.js";
 import { bytes, count, number, relative, sentence } from "./format.js";
+import { storedBytes } from "./usage.js";
 
 const PAGE = 50;
 const SHARD_PAGE = 16;
@@ -48,10 +50,15 @@ function objectRow(object) {
   return [link(key, "explain", { key }, "name mono"), kind, state, bytes(live), [share, bar]];
 }
 
-export function storage(page) {
+export function storage(page, role) {
+  const top = [h("h1", {}, "Storage"), storedBytes(page, role)];
+  if (page.limited || page.params.prefix) return top; // the other cards cover all streams
   return [
-    h("h1", {}, "Storage"),
-    page.poll(async () => shards(page, ...(await Promise.all([page.api.status(), page.api.json("v1/storage")])))),
+    top,
+    page.poll(async () => {
+      const [status, usage, work] = await Promise.all([page.api.status(), page.api.json("v1/storage"), recentWork(page.api)]);
+      return [activity("Recent deletes", work.deletes, status.time), shards(page, status, usage)];
+    }),
     page.poll(async () => {
       const { objects, next } = await page.api.json("v1/objects", { after: page.params.after, limit: PAGE });
       return card("Objects",
@@ -62,9 +69,9 @@ export function storage(page) {
   ];
 }
 
-export function explain(page) {
+export function explain(page, role) {
   const { key, stream, pos } = page.params;
-  if (!key && !(stream && pos)) return storage(page);
+  if (!key && !(stream && pos)) return storage(page, role);
   return [h("h1", { class: "name" }, key ?? [link(stream, "stream", { name: stream, from: pos }), ` at ${pos}`]), page.once(async () => {
     const answer = await page.api.json("v1/explain", { key, stream, pos });
     const facts = answer.key;

@@ -103,10 +103,10 @@ function partitions(page, t) {
   const compacts = t.configs["cleanup.policy"].includes("compact");
   const rows = t.details.map((p, i) => [
     link(`Partition ${t.first + i}`, "topic", { name: t.topic, partition: t.first + i }), p.leader ? code(p.leader) : badge("no leader", "bad"), link(p.stream, "stream", { name: p.stream }, "name"),
-    `${p.shard}`, p.start < 0 ? badge("unreadable", "bad") : `${p.start}`, `${p.end}`, compacts && `${p.cleaned ?? "–"}`, number(p.records ?? 0), bytes(p.sent_bytes ?? 0),
+    `${p.shard}`, p.start < 0 ? badge("unreadable", "bad") : `${p.start}`, `${p.end}`, compacts && `${p.cleaned ?? "–"}`, number(p.records ?? 0), bytes(p.sent_bytes ?? 0), bytes(p.stored_bytes ?? 0),
   ].filter(Boolean));
   return card(null, t.partitions > WINDOW && h("div", { class: "toolbar" }, partitionField(page, t, "first", "0"), windowPager(page, t)),
-    table(["Partition", "Leader", "Stream", ">Shard", ">First offset", ">End offset", compacts && ">Compacted to", ">Records", ">Size as sent"].filter(Boolean), rows),
+    table(["Partition", "Leader", "Stream", ">Shard", ">First offset", ">End offset", compacts && ">Compacted to", ">Records", ">Size as sent", ">Stored"].filter(Boolean), rows),
     note("Counts include compacted and aborted records, and sizes only uploaded ones. Reload the page to update them."));
 }
 
