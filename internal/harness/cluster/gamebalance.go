@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -103,6 +104,7 @@ func observeCalm(v *assign.View) *assign.Planner {
 		for i := range v.Members {
 			m := &v.Members[i]
 			m.Version, m.Stable, m.Unreached = m.Version+1, true, nil
+			m.Probation, m.Lagging, m.Latency = nil, false, latency.Report{}
 		}
 		planner.Observe(v, start.Add(passed))
 	}

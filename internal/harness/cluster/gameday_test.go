@@ -221,6 +221,7 @@ func TestGameForeseesMoves(t *testing.T) {
 		for _, id := range []string{"a", "b", "c"} {
 			v.Members = append(v.Members, assign.Member{ID: id, Address: id, Weights: c.weights.Digest()})
 		}
+		v.Members[0].Probation, v.Members[2].Lagging = []string{"c"}, true // both end by themselves
 		for n, owner := range c.owners {
 			s := assign.Shard{Claim: assign.Claim{Member: string(owner), Term: 1}}
 			s.Row.Shard, s.Row.Term = segment.Shard(n), 1
