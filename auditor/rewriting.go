@@ -106,6 +106,7 @@ func (a *Auditor) moved(name string, r *settle.Report) {
 	a.ledger.count(name, "outputs", r.Outputs)
 	a.ledger.count(name, "members failed", len(r.Failures))
 	a.ledger.note(name, func(d *DutySummary) {
+		d.Rows += int64(r.Rows)
 		d.Bytes += r.StoredBytes
 		d.Through += r.Through
 		d.ServerSide += r.ServerSide

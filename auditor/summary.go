@@ -33,6 +33,9 @@ type DutySummary struct {
 	Standing    int64            `json:"markers_standing"`        // of this duty, as last read
 	Due         int64            `json:"markers_due"`             // of them
 
+	// Rows counts the rows that its compactions wrote.
+	Rows int64 `json:"rows,omitempty"`
+
 	// Stalled describes why the duty, or one of its tasks, has made no progress for a minute. It is
 	// empty if the duty is idle or progressing.
 	Stalled string `json:"stalled,omitempty"`

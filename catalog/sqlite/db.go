@@ -70,6 +70,8 @@ type DB struct {
 	file    os.FileInfo // as it was opened
 	current *os.File    // see markCurrent; may be nil
 
+	copiedSession *catalog.Session // see ScratchCopy
+
 	closing sync.RWMutex // held for reading by every verb
 	closed  bool
 }

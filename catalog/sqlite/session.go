@@ -25,7 +25,7 @@ func (d *DB) Session(context.Context) (catalog.Session, error) {
 	if err := d.stands(); err != nil {
 		return "", err
 	}
-	return opened, nil
+	return d.ownSession(), nil
 }
 
 // inSession holds a verb to the session that its caller bound it to, and to the file, as its
@@ -57,5 +57,5 @@ func (d *DB) session() catalog.Session {
 	if now, err := os.Stat(d.opt.Path); err != nil || !os.SameFile(now, d.file) {
 		return replaced
 	}
-	return opened
+	return d.ownSession()
 }

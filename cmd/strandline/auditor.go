@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -54,7 +52,7 @@ func (a *app) auditorCommand() *cobra.Command {
 	fs.DurationVar(&r.flags.config.RetentionEvery, "retention-every", auditor.DefaultRetentionEvery, "interval between retention runs")
 	fs.BoolVar(&r.once, "once", false, "exit when no more work is due")
 	fs.DurationVar(&r.linger, "linger", 0, "with --once, also wait for work due within this time (default: 3 read graces, at most 5s)")
-	fs.BoolVar(&r.flags.config.DryRun, "dry-run", false, "with --once, print what would be deleted or rewritten without changing anything")
+	fs.BoolVar(&r.dryRun, "dry-run", false, "with --once, print what would be expired, compacted and deleted without changing anything")
 	fs.BoolVar(&r.flags.config.Sweep, "sweep", false, "also delete compacted objects that the catalog does not track")
 	fs.StringSliceVar(&r.flags.config.Duties, "duty", nil, "run only these jobs, such as gc or pack-merge")
 	a.check("auditor", r.validate)
@@ -68,13 +66,14 @@ type auditorRun struct {
 	flags   auditorFlags
 	proving proving
 	once    bool
+	dryRun  bool
 	linger  time.Duration
 }
 
 // validate reports every fault at once.
 func (r *auditorRun) validate() error {
 	errs := []error{r.backend.validate(), r.listen.validate(), r.flags.validate()}
-	if r.flags.config.DryRun && !r.once {
+	if r.dryRun && !r.once {
 		errs = append(errs, errors.New("--dry-run requires --once"))
 	}
 	if r.flags.given("linger") && !r.once {
@@ -111,10 +110,12 @@ func (a *app) runAuditor(ctx context.Context, r *auditorRun) error {
 
 // auditUntil is the auditor, from its first look to its last close.
 func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (err error) {
-	if err := free(ctx, port{"--http", r.listen.http}); err != nil {
-		return err
+	if !r.once { // a single run does not listen
+		if err := free(ctx, port{"--http", r.listen.http}); err != nil {
+			return err
+		}
 	}
-	r.proving.on(&r.backend, log, r.flags.config.DryRun)
+	r.proving.on(&r.backend, log, r.dryRun)
 	r.backend.cache.log, r.backend.patient = log, !r.once
 	// An auditor passes over each ref once and gains little from the default cache, which takes
 	// 320 MiB when full: the driver allocates twice the size of each page.
@@ -124,7 +125,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		open = node.Open
 	}
 	mode := node.ModeWrite
-	if r.flags.config.DryRun {
+	if r.dryRun {
 		mode = node.ModeRead
 	}
 	t, err := r.backend.openWith(ctx, a, mode, open)
@@ -135,37 +136,45 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	if err := r.listen.telemetry.start(ctx, "auditor", t, log); err != nil {
 		return err
 	}
-	if !r.flags.config.DryRun {
-		if r.once {
-			if err := t.AwaitBuckets(ctx); err != nil {
-				return err
-			}
-		}
-		if err := r.flags.seed(ctx, t.Catalog, log); err != nil {
-			return err
-		}
-	}
-	if err := r.flags.affords(ctx, t.Catalog, log); err != nil {
-		return err
-	}
 	r.flags.once, r.flags.config.AcceptVersioned = r.once, r.proving.accept
-	aud, err := r.flags.build(t)
+	if r.dryRun {
+		return a.planAudit(ctx, r, t, log)
+	}
+	aud, err := r.prepare(ctx, t, log)
 	if err != nil {
 		return err
 	}
 	t.watch.Watch(t.audited(t.watched(), aud))
-	if !r.once {
-		defer runtime.KeepAlive(memlimit.Current().PaceCollector())
-		defer r.listen.beginAuditor(ctx, t, aud.ID)()
-		run := auditing(aud)
-		if r.listen.http != "" {
-			run = (&auditService{app: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
-		}
-		defer runReporter(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud}.Run)()
-		defer runReporter(ctx, t.workReporter(aud).Run)()
-		return firstOf(ignoreCancel(ctx, run(ctx)), a.printSummary(t, aud.Summary()))
+	if r.once {
+		sum, err := r.auditOnce(ctx, t, aud)
+		t.workReporter(aud).Once(ctx)
+		return firstOf(err, a.printSummary(t, sum))
 	}
-	return a.auditOnce(ctx, r, t, aud)
+	defer runtime.KeepAlive(memlimit.Current().PaceCollector())
+	defer r.listen.beginAuditor(ctx, t, aud.ID)()
+	run := auditing(aud)
+	if r.listen.http != "" {
+		run = (&auditService{app: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
+	}
+	defer runReporter(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud}.Run)()
+	defer runReporter(ctx, t.workReporter(aud).Run)()
+	return firstOf(ignoreCancel(ctx, run(ctx)), a.printSummary(t, aud.Summary()))
+}
+
+// prepare stores the graces that the flags set, and returns the auditor.
+func (r *auditorRun) prepare(ctx context.Context, t *tier, log *slog.Logger) (*auditor.Auditor, error) {
+	if r.once {
+		if err := t.AwaitBuckets(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.flags.seed(ctx, t.Catalog, log); err != nil {
+		return nil, err
+	}
+	if err := r.flags.affords(ctx, t.Catalog, log); err != nil {
+		return nil, err
+	}
+	return r.flags.build(t)
 }
 
 // runReporter runs a reporter until stop is called.
@@ -177,25 +186,20 @@ func runReporter(ctx context.Context, run func(context.Context) error) (stop fun
 }
 
 // auditOnce works until nothing is due, and waits for what its own work makes due.
-func (a *app) auditOnce(ctx context.Context, r *auditorRun, t *tier, aud *auditor.Auditor) (err error) {
+func (r *auditorRun) auditOnce(ctx context.Context, t *tier, aud *auditor.Auditor) (_ auditor.Summary, err error) {
 	if !r.flags.given("linger") {
 		if r.linger, err = defaultLinger(ctx, t); err != nil {
-			return err
+			return aud.Summary(), err
 		}
 	}
-	if !r.flags.config.DryRun {
-		if err := t.RetryFailedCompactions(ctx, r.flags.config.Duties); err != nil {
-			return err
-		}
+	if err := t.RetryFailedCompactions(ctx, r.flags.config.Duties); err != nil {
+		return aud.Summary(), err
 	}
 	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger, ReportBackoff: true})
-	if err == nil && !r.flags.config.DryRun {
-		err = t.MaintainJournal(ctx)
+	if err != nil {
+		return sum, err
 	}
-	if !r.flags.config.DryRun {
-		t.workReporter(aud).Once(ctx)
-	}
-	return firstOf(err, a.printSummary(t, sum))
+	return sum, t.MaintainJournal(ctx)
 }
 
 func defaultLinger(ctx context.Context, t *tier) (time.Duration, error) {
@@ -218,72 +222,4 @@ func ignoreCancel(ctx context.Context, err error) error {
 	default:
 		return err
 	}
-}
-
-func (a *app) printSummary(t *tier, s auditor.Summary) error {
-	if a.json {
-		return a.printJSON(struct {
-			auditor.Summary
-			Requests map[string]int64 `json:"requests"`
-		}{s, requestsOf(t)})
-	}
-	rows := [][]string{{"DUTY", "RUNS", "FAILED", "ITEMS", "SECONDS", "MOVED", "OLDEST DUE", "OUTCOMES", "KEPT"}}
-	for _, name := range sorted(s.Duties) {
-		d := s.Duties[name]
-		rows = append(rows, []string{
-			name, num(d.Started), num(d.Failed), num(d.Items), fmt.Sprintf("%.2f", d.Seconds), movedText(&d), debtText(&d), counts(d.Outcomes), keptText(d.Kept),
-		})
-	}
-	if err := table(a.out, rows); err != nil {
-		return err
-	}
-	for _, line := range s.DryRun {
-		fate := "stays"
-		if line.Goes {
-			fate = "would be deleted"
-		}
-		fmt.Fprintf(a.out, "%-8s %s: %s\n", fate, line.Key, line.Reason)
-	}
-	if s.Held != "" {
-		fmt.Fprintf(a.out, "deletes are held: %s\n", s.Held)
-	}
-	if b := s.Budget; b != nil {
-		fmt.Fprintf(a.out, "budget (shared by %s): %s, %s; throttled for %.0f s\n", countOf(b.Auditors, "auditor"),
-			perSecond(b.BytesPerSecond, bytesText(int64(b.BytesPerSecond))), perSecond(b.Requests, fmt.Sprintf("%.1f requests", b.Requests)), b.WaitedSeconds)
-	}
-	return nil
-}
-
-func perSecond(share float64, text string) string {
-	if share == 0 {
-		return "unlimited"
-	}
-	return text + "/s"
-}
-
-// movedText is what went through the process, and what the store moved by itself.
-func movedText(d *auditor.DutySummary) string {
-	if d.Through+d.ServerSide == 0 {
-		return "-"
-	}
-	return fmt.Sprintf("%s, %s server-side", bytesText(d.Through), bytesText(d.ServerSide))
-}
-
-func debtText(d *auditor.DutySummary) string {
-	switch {
-	case d.OldestDebt.IsZero():
-		return "-"
-	case d.DebtAge == 0:
-		return "not due"
-	}
-	return time.Duration(d.DebtAge * float64(time.Second)).Round(time.Second).String()
-}
-
-func counts(m map[string]int) string {
-	parts := make([]string, 0, len(m))
-	for k, n := range m {
-		parts = append(parts, fmt.Sprintf("%s %d", k, n))
-	}
-	slices.Sort(parts)
-	return strings.Join(parts, ", ")
 }

@@ -38,7 +38,7 @@ func TestAuditorServesThePolicies(t *testing.T) {
 	}
 	cli(t, "", append(audit, "--dry-run")...).want(t, exitOK, "pack-merge: ", "would move into")
 	cli(t, "", append(audit, "--budget-bytes", "1MiB", "--budget-requests", "100")...).
-		want(t, exitOK, "pack-merge", "rewritten 1", "budget (shared by", "/s", "requests/s")
+		want(t, exitOK, "pack-merge", "1 object written", "budget (shared by", "/s", "requests/s")
 	cli(t, "", "fsck", "--dir", dir).want(t, exitOK, "clean")
 }
 

@@ -17,7 +17,7 @@ func TestAuditorOnceFailsUntilCompactionSucceeds(t *testing.T) {
 		cli(t, "", once...).want(t, exitDamage, "Orders")
 	}
 	restore()
-	cli(t, "", once...).want(t, exitOK, "slots resolved")
+	cli(t, "", once...).want(t, exitOK, " compacted")
 }
 
 func TestAuditorOnceFailsWhileADeleteIsInBackoff(t *testing.T) {
