@@ -21,6 +21,9 @@ type OnceOptions struct {
 	Linger time.Duration
 	// ReportBackoff also returns an error for tasks that failed in an earlier run and are not due yet.
 	ReportBackoff bool
+	// InOrder runs one duty at a time, so that the result does not depend on which is faster.
+	// Each duty still works on several tasks at once.
+	InOrder bool
 }
 
 // Once runs what is due until nothing is due, then returns what was done. Its
@@ -47,7 +50,7 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 	a.forget()
 	a.lookAgain(&a.cleanedAt)
 	for last := a.Clock(); ctx.Err() == nil; {
-		worked := a.round(ctx)
+		worked := a.round(ctx, o)
 		if worked > 0 {
 			last = a.Clock()
 			continue
@@ -80,10 +83,13 @@ func (a *Auditor) leaveBudget(ctx context.Context) {
 }
 
 // round runs every duty once, a few at a time.
-func (a *Auditor) round(ctx context.Context) int {
+func (a *Auditor) round(ctx context.Context, o OnceOptions) int {
 	var worked atomic.Int64
 	var g errgroup.Group
 	g.SetLimit(a.cfg.Concurrency)
+	if o.InOrder {
+		g.SetLimit(1)
+	}
 	for _, d := range a.duties {
 		g.Go(func() error {
 			n, _ := a.pass(ctx, d) // pass has counted and kept the error

@@ -195,7 +195,7 @@ func (r *auditorRun) auditOnce(ctx context.Context, t *tier, aud *auditor.Audito
 	if err := t.RetryFailedCompactions(ctx, r.flags.config.Duties); err != nil {
 		return aud.Summary(), err
 	}
-	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger, ReportBackoff: true})
+	sum, err := aud.Once(ctx, auditor.OnceOptions{Linger: r.linger, ReportBackoff: true, InOrder: true})
 	if err != nil {
 		return sum, err
 	}

@@ -22,7 +22,7 @@ var outcomeTexts = map[string]struct{ noun, result string }{
 	"members failed":         {"stream", "could not be compacted"},
 	"slots condemned":        {"slot", "marked for deletion"},
 	"slots deleted":          {"slot", "deleted"},
-	"streams trimmed":        {"stream", "trimmed by retention"},
+	"streams trimmed":        {"row range", "expired"},
 	"watermarks raised":      {"shard", "trimmed by retention"},
 	"refs retired":           {"deleted row range", "removed from the catalog"},
 	"deadline reached":       {"deletion deadline", "reached"},

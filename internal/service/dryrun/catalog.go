@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -70,9 +71,11 @@ func (c *scratchCatalog) Mirror(context.Context) (mirrortable.Store, error) { re
 
 // TrimStreams is how retention rules expire rows.
 func (c *scratchCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (streams []catalog.Stream, err error) {
-	err = c.expiry.record(ctx, rangesOfCuts(cuts), func() (err error) {
-		streams, err = c.DB.TrimStreams(ctx, cuts)
-		return err
+	err = dbsession.Run(ctx, c.DB, func(ctx context.Context) error {
+		return c.expiry.record(ctx, rangesOfCuts(cuts), func() (err error) {
+			streams, err = c.DB.TrimStreams(ctx, cuts)
+			return err
+		})
 	})
 	return streams, err
 }

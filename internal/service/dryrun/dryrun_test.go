@@ -70,7 +70,7 @@ func (x *site) node(cat catalog.Catalog) *node.Node {
 func (x *site) audit(ctx context.Context, n *node.Node) (auditor.Summary, error) {
 	a, err := n.NewAuditor(x.cfg)
 	x.Must(err)
-	return a.Once(ctx, auditor.OnceOptions{})
+	return a.Once(ctx, auditor.OnceOptions{InOrder: true})
 }
 
 func (x *site) realRun() auditor.Summary {
@@ -216,6 +216,7 @@ func TestPlanMatchesTheRealRunOnPostgres(t *testing.T) {
 
 func TestPlanIncludesTheLastSlotOfADeadWriter(t *testing.T) {
 	x := newSite(t, onSQLite(t))
+	x.cfg.Duties.Concurrency = len(auditor.DutyNames()) // the jobs must keep their order anyway
 	x.PublishOnly(audittest.Write{Stream: "short/a", Rows: 7})
 	x.Release()
 	x.Clock.Advance(time.Hour)
