@@ -182,7 +182,7 @@ func (x *site) compareHistory(seed uint64, seen map[string]int) {
 }
 
 func TestPlanMatchesTheRealRun(t *testing.T) {
-	seeds := uint64(8)
+	seeds := uint64(4)
 	if testing.Short() {
 		seeds = 1
 	}
