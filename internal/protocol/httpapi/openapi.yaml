@@ -1805,6 +1805,7 @@ components:
             - corrupt
             - cross-origin
             - deleted
+            - deletion-protected
             - disk-error
             - disk-full
             - epoch-over
@@ -1824,7 +1825,6 @@ components:
             - no-such-method
             - no-such-route
             - no-such-rule
-            - deletion-protected
             - no-such-stream
             - no-such-topic
             - no-such-transaction
