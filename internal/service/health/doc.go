@@ -2,4 +2,7 @@
 
 // [Read] takes a [Status] from the catalog. The broker adds what the writers and its own process
 // know, and returns a [Report] with the verdict. The JSON forms of these types are released.
+//
+// [ReadUsage] and [ReadBucketUsage] sum what is stored, from the catalog alone. A [WorkReporter] runs
+// alongside each auditor, and stores its recent work and the sizes that the catalog would lack.
 package health

@@ -16,6 +16,8 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -131,11 +133,15 @@ func TestBucketUsageJoinsPagesOrFails(t *testing.T) {
 func TestAuditorsShareOneBoundedRecordOfWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cat := memory.New(memory.Options{Clock: time.Now})
+		store, err := objstore.New(memstore.New(memstore.Options{}), objstore.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
 		calls := 0
 		// Each auditor's first call fails. It then reports its work and stays idle.
 		run := func(id string, duty catalog.Duty, outcome string, lifetime time.Duration) {
 			calls = 0
-			r := WorkReporter{ID: id, Logger: slog.New(slog.DiscardHandler)}
+			r := WorkReporter{ID: id, Classes: objstore.Classes{"standard": {store}}, Logger: slog.New(slog.DiscardHandler)}
 			r.Summary = func() auditor.Summary {
 				return auditor.Summary{Duties: map[string]auditor.DutySummary{string(duty): {Outcomes: map[string]int{outcome: 2}}}}
 			}
@@ -153,8 +159,8 @@ func TestAuditorsShareOneBoundedRecordOfWork(t *testing.T) {
 			}
 		}
 		run("deleter", catalog.DutyTrimCheck, "slots deleted", time.Hour)
-		if calls != 4 {
-			t.Errorf("%d catalog calls in an hour, want the failed one and three for one report", calls)
+		if calls != 1+3+8 {
+			t.Errorf("%d catalog calls in an hour, want the failed one, three to report and eight to measure", calls)
 		}
 		for i := range ActivityKept + 1 {
 			run(strconv.Itoa(i), catalog.DutySettle, "slots resolved", workReportEvery+time.Second)
@@ -163,8 +169,8 @@ func TestAuditorsShareOneBoundedRecordOfWork(t *testing.T) {
 		if err != nil || len(work.Deletes) != 1 || len(work.Compactions) != ActivityKept || work.Compactions[0].Auditor != strconv.Itoa(ActivityKept) {
 			t.Errorf("recent work: %+v, %v", work, err)
 		}
-		if records, err := catalog.AllState(t.Context(), cat, statetable.Auditors); err != nil || len(records) != 1 {
-			t.Errorf("%d records, %v", len(records), err)
+		if records, err := catalog.AllState(t.Context(), cat, statetable.Auditors); err != nil || len(records) != 2 {
+			t.Errorf("%d records, want one for work and one for sizes: %v", len(records), err)
 		}
 	})
 }
