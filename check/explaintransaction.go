@@ -56,3 +56,22 @@ func (t *transactionExplainer) amend(e *Explanation, attributes []byte) {
 		}
 	}
 }
+
+// rowTopic looks up a deleted row's topic, because the catalog stores a topic's deletion as a trim of each partition.
+func (x *Explainer) rowTopic(ctx context.Context, f *RowFacts, _ *RowQuestion) error {
+	if !f.pos().Less(f.Own) || topic.PrefixOf(f.Stream) == "" {
+		return nil
+	}
+	state := statetable.Of(x.Catalog)
+	prefix, err := topic.LoadPrefix(ctx, state)
+	if err != nil {
+		return err
+	}
+	name, _, isPartition := prefix.Parse(f.Stream)
+	if !isPartition {
+		return nil
+	}
+	exists, err := topic.Exists(ctx, state, name)
+	f.topic = topicFact{name, exists}
+	return err
+}
