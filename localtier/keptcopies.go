@@ -107,13 +107,25 @@ func pruneKeptCopies(ctx context.Context, o *Options) error {
 		}
 		obsolete, err := isObsoleteCopy(ctx, o, slot)
 		if obsolete {
-			err = o.fs().Remove(filepath.Join(dir, name))
+			err = deleteKeptCopy(ctx, o, filepath.Join(dir, name))
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("the copy of kept slot %s: %w", slot, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// deleteKeptCopy first rules out a stale catalog, which could lack the slot's marker.
+func deleteKeptCopy(ctx context.Context, o *Options, path string) error {
+	if err := o.witness.Check(ctx); err != nil {
+		return err
+	}
+	if err := o.fs().Remove(path); err != nil {
+		return err
+	}
+	o.Logger.Info("deleted the local copy of a kept slot, because the slot is released or the copy has deleted rows", "file", path)
+	return nil
 }
 
 // isObsoleteCopy reports whether the slot is released, or the copy may have deleted rows that the bucket

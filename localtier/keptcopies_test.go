@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -59,4 +60,21 @@ func TestEvictionSavesOnlyTheKeptSlot(t *testing.T) {
 		wantCopy("after its release", false)
 		w.mustClose(wr)
 	}
+}
+
+func TestStaleCatalogDeletesNoKeptCopy(t *testing.T) {
+	t.Parallel()
+	w, ctx := newWorld(t, 1), t.Context()
+	wr := w.open("a")
+	w.mustClose(wr)
+	path := filepath.Join(wr.opts.Dir, lostrows.CopyPath(segment.Key{Kind: segment.KeySlot, Chain: w.chain(0).Chain, ID: 1}))
+	noError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	noError(t, os.WriteFile(path, []byte("the only copy"), 0o644))
+	_, err := witness.Revoke(ctx, wr.opts.Classes, 1)
+	noError(t, err)
+	if err := pruneKeptCopies(ctx, &wr.opts); !witness.IsStale(err) {
+		t.Errorf("got %v, want a stale catalog", err)
+	}
+	_, err = os.Stat(path)
+	noError(t, err)
 }

@@ -48,6 +48,9 @@ func (k *knownStatements) add(b *pgx.Batch) {
 func (k *knownStatements) prepareOn(ctx context.Context, c *pgx.Conn, roundTrip time.Duration) error {
 	data, known := c.PgConn().CustomData(), k.added.Load()
 	prepared, _ := data[preparedKey].(int64)
+	if prepared > known { // the statements were forgotten since
+		prepared = 0
+	}
 	if known-prepared < prepareAfter || recent(k.overloadedAt.Load(), preparePause) {
 		return nil
 	}

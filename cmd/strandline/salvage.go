@@ -246,7 +246,7 @@ func (s *salvaged) notes() string {
 		b.WriteString("  Some of these rows may never have been deleted: the names of forgotten streams are not kept, and lost slots can hide which rows a trim meant. Check before you remove them.\n" +
 			"  To keep any, run salvage with --include-deleted, which appends all skipped rows that are not erased, then delete the other streams again.\n")
 	} else if len(s.Skipped) > len(s.Erased) {
-		b.WriteString("  The deleted rows stay on this disk unless they are erased. Remove them with strandline quarantine rm, or append them with --include-deleted.\n")
+		b.WriteString("  Deleted rows that were not erased stay on this disk. Discard them with strandline quarantine rm, or append them with --include-deleted.\n")
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Outdated)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, because its topic is compacted and they could replace newer values or have no key; they stay on this disk\n", countOf(s.Outdated[stream], "row"), stream)

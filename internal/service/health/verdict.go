@@ -277,7 +277,7 @@ func (st *Status) auditorProblems() (out []Problem) {
 		case strings.Contains(m.LastError, lostrows.ErrKept.Error()):
 			out = append(out, Problem{
 				"A slot cannot be read, so it is kept while the others are compacted: " + m.LastError,
-				"Restore the object, or mark its rows lost with strandline accept-loss. For the affected rows, run: strandline fsck",
+				"If access is denied, correct the permissions. Otherwise restore the object, or mark its rows lost with strandline accept-loss. For the affected rows, run: strandline fsck",
 			})
 		case retries.IsFailure(m.LastError):
 			out = append(out, Problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})

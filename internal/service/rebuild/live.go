@@ -11,18 +11,19 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
-// The times at which a rebuild looks for changes since its first look.
+// The times at which a rebuild checks for changes, counted from its start.
 const (
-	// earlyLook finds a busy deployment quickly.
-	earlyLook = 3 * time.Second
-	// WatchTime is longer than a writer's default interval between uploads.
-	WatchTime = 15 * time.Second
-	// leaseLook follows only if an auditor is registered. By then, a dead auditor's default lease has ended.
-	leaseLook = 32 * time.Second
+	// earlyCheck finds a busy deployment quickly.
+	earlyCheck = 3 * time.Second
+	// watchTime is longer than a writer's default interval between uploads.
+	watchTime = 15 * time.Second
+	// leaseCheck follows only if an auditor is registered. By then, a dead auditor's default lease has ended.
+	leaseCheck = 32 * time.Second
 )
 
 // ErrLive means that writers or auditors are running.
@@ -39,7 +40,7 @@ type Probes struct {
 // watchedPrefixes hold what uploads, deletes and changes of settings write. Compacted objects are too many to list repeatedly.
 var watchedPrefixes = []string{segment.SegPrefix, segment.RWPrefix, segment.TrimsPrefix, segment.TopologyPrefix, segment.JournalPrefix, segment.WitnessKey()}
 
-// activity is one look at the records that running processes change.
+// activity is a snapshot of the records that running processes change.
 type activity struct {
 	etags      map[string]string // by bucket and key
 	heartbeats map[string]assign.Member
@@ -53,7 +54,7 @@ func (r *run) refuseLive(ctx context.Context) error {
 	if r.Probes == nil || r.Wait == nil || alreadyStopped {
 		return nil
 	}
-	r.progress(fmt.Sprintf("Looking for running writers and auditors for %s", WatchTime), 0, 0)
+	r.progress(fmt.Sprintf("Looking for running writers and auditors for %s", watchTime), 0, 0)
 	evidence, err := r.findLive(ctx)
 	if err != nil {
 		return fmt.Errorf("the rebuild has not started: look for running processes: %w", err)
@@ -73,8 +74,8 @@ func (r *run) findLive(ctx context.Context) ([]string, error) {
 	}
 	var waited time.Duration
 	var now activity
-	for _, at := range []time.Duration{earlyLook, WatchTime, leaseLook} {
-		if at == leaseLook {
+	for _, at := range []time.Duration{earlyCheck, watchTime, leaseCheck} {
+		if at == leaseCheck {
 			if now.auditors == 0 {
 				return nil, nil
 			}
@@ -110,8 +111,11 @@ func (r *run) readActivity(ctx context.Context) (activity, error) {
 			}
 		}
 	}
-	if !r.previousCurrent { // processes on a stale or unreadable catalog serve nobody
+	if r.Previous == nil {
 		return a, nil
+	}
+	if err := witness.New(r.Previous, r.Classes).Check(ctx); witness.IsStale(err) {
+		return a, nil // processes on a stale catalog serve nobody
 	}
 	err := a.readCatalog(ctx, r.Previous)
 	if errors.Is(err, catalog.ErrUnavailable) && !errors.Is(err, catalog.ErrRolledBack) {

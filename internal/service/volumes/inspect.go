@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -53,6 +54,13 @@ func inspect(ctx context.Context, cat catalog.Catalog, dir string) (Verdict, str
 		case hasSkippedRows(q.Dir):
 			return Keep, holdsSkipped + skippedAdvice
 		}
+	}
+	copies, copiesErr := os.ReadDir(filepath.Join(dir, lostrows.CopyDir))
+	if len(copies) > 0 {
+		return Keep, "It holds a copy of a damaged slot. Repair what strandline fsck reports, then run a writer on it for a minute."
+	}
+	if !errors.Is(copiesErr, fs.ErrNotExist) {
+		err = errors.Join(err, copiesErr)
 	}
 	if err = errors.Join(err, listErr); err != nil {
 		return Unknown, "Its writer could not check it: " + err.Error()

@@ -102,7 +102,7 @@ func (g *planning) outpacesSelf(m Member) bool {
 	return measured && g.self.muchSlowerThan(m) && !m.muchSlowerThan(g.self)
 }
 
-// halfOfOthers reports whether at least half of the other takers, and at least one, meet a condition.
+// halfOfOthers reports whether at least half of the other writers that accept shards, and at least one, meet a condition.
 // So one fast member among many slow ones does not get all shards.
 func (g *planning) halfOfOthers(meets func(Member) bool) bool {
 	others, met := 0, 0

@@ -14,7 +14,7 @@ import (
 // With a slow bucket, other processes publish marks during most requests. Reading the mark alongside
 // a write costs one GET, and saves waiting for that GET afterwards.
 
-// headStartShare delays such a read by that fraction of a request, so that it sees what the write met.
+// headStartShare delays such a read by that fraction of a request, so that it sees any mark that conflicts with the write.
 const headStartShare = 16
 
 func (w *Witness) slowBucket() bool { return w.store != nil && w.store.Delay() >= latency.SlowBucket }
