@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -325,6 +326,7 @@ func (x *teams) events() (out []string) {
 
 func TestChangesAreRecordedWithTheToken(t *testing.T) {
 	x := newTeams(t)
+	x.near.site.must(formatlevel.Upgrade(t.Context(), x.near.site.cat)) // for deletion protection
 	x.fill("shared", "a/", "c/")
 	name, path := x.stream("a/", 1)
 	const consumers, chain = " /v1/shards/1/consumers/", " 00000001.00000001"
