@@ -108,3 +108,15 @@ func TestTimeLimitOfAPartitionsRead(t *testing.T) {
 		return read.err == nil && read.Count == 3
 	})
 }
+
+func TestTimeLimitOfTheSearchForAnEnd(t *testing.T) {
+	sitetest.CheckLimit(t, 1, limittest.Limit{Usual: 30 * time.Second, Trips: 16}, func(x *sitetest.Site, c *limittest.Case) bool {
+		w := (&topicSite{Site: x}).start()
+		w.create("orders", 1) // after the start, which may preload the ends of existing topics
+		p := sitetest.Must(w.openPartition(x.T.Context(), toRead, orders0))(x.T)
+		c.Stall()
+		search := w.searchEnd(p)
+		<-search.done
+		return search.err == nil
+	})
+}
