@@ -66,10 +66,10 @@ func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
 		case done:
 			return nil
 		case stopped != nil:
-			return fmt.Errorf("the rows are durable in %s, but not in the bucket: %w", s.dir, stopped)
+			return fmt.Errorf("the write is durable in %s, but not in the bucket: %w", s.dir, stopped)
 		case poison != nil && !sealed:
 			// They stay in a segment that only the next start can seal.
-			return fmt.Errorf("the rows are durable in %s, but not in the bucket: %w", s.dir, s.poisoned(poison))
+			return fmt.Errorf("the write is durable in %s, but not in the bucket: %w", s.dir, s.poisoned(poison))
 		}
 		if s.sealer.Want(id); look == nil {
 			look = time.Tick(poisonLook)
@@ -79,7 +79,7 @@ func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
 			wakeup.Yield(ctx)
 		case <-look:
 		case <-ctx.Done():
-			return fmt.Errorf("the rows are durable in %s, not yet known to be in the bucket: %w", s.dir, context.Cause(ctx))
+			return fmt.Errorf("the write is durable in %s, not yet known to be in the bucket: %w", s.dir, context.Cause(ctx))
 		}
 	}
 }

@@ -20,6 +20,7 @@ func testEventRetention(t *testing.T, open Open) {
 	}
 	record("takeover", 2)
 	record("user-set", 3)
+	record("trim", 3)
 	record(catalog.AuditLoss, 1)
 	record("damage", streambatch.IncidentsKept+5)
 	record("routine", catalog.AuditKept+2000)
@@ -38,7 +39,7 @@ func testEventRetention(t *testing.T, open Open) {
 			after = e.Seq
 		}
 	}
-	for kind, want := range map[string]int{"takeover": 2, "user-set": 0, catalog.AuditLoss: 1, "damage": streambatch.IncidentsKept, "routine": catalog.AuditKept} {
+	for kind, want := range map[string]int{"takeover": 2, "user-set": 3, "trim": 0, catalog.AuditLoss: 1, "damage": streambatch.IncidentsKept, "routine": catalog.AuditKept} {
 		Equal(t, "events of the kind "+kind, kept[kind], want)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // expireEvents follows each new event. It deletes what streambatch.ExpiredEventsQuery selects.
 func (t *tx) expireEvents() {
 	left := streambatch.OldEventsToCheck(t.lastAudit, 1)
-	incidents, seen := streambatch.IncidentKinds(), map[string]int{}
+	kept, seen := streambatch.KeptKinds(), map[string]int{}
 	var expired []int64
 	for seq, e := range t.audit.below(t.lastAudit - catalog.AuditKept + 1) {
 		if left == 0 {
@@ -18,7 +18,7 @@ func (t *tx) expireEvents() {
 		}
 		left--
 		seen[e.Kind]++
-		if seen[e.Kind] > streambatch.IncidentsKept || !slices.Contains(incidents, e.Kind) {
+		if seen[e.Kind] > streambatch.IncidentsKept || !slices.Contains(kept, e.Kind) {
 			expired = append(expired, seq)
 		}
 	}

@@ -401,6 +401,7 @@ func TestTokenCommand(t *testing.T) {
 	if err := json.Unmarshal([]byte(asJSON.out), &out); err != nil || out.Token == "" || !strings.HasPrefix(out.Line, "x admin sha256:") {
 		t.Errorf("%q: %v", asJSON.out, err)
 	}
+	cli(t, token+"\nmore\n", "token", "hash", "x", "--scopes", "read").want(t, exitOK, "after the first line")
 	cli(t, "hunter2\n", "token", "hash", "x", "--scopes", "read").want(t, exitUsage, "22 or more")
 	cli(t, "", "token", "new", "x").want(t, exitUsage, "append, read, admin")
 	cli(t, "", "token", "new", "a b", "--scopes", "read").want(t, exitUsage, "name")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline/internal/service/node"
@@ -40,6 +41,9 @@ func TestAuditorServesThePolicies(t *testing.T) {
 	cli(t, "", append(audit, "--budget-bytes", "1MiB", "--budget-requests", "100")...).
 		want(t, exitOK, "pack-merge", "1 object written", "budget (shared by", "/s", "requests/s")
 	cli(t, "", "fsck", "--dir", dir).want(t, exitOK, "clean")
+	if out := cli(t, "", "events", "--dir", dir).out; strings.Count(out, "by --auditor-read-grace") != 1 {
+		t.Errorf("want one event for the read grace:\n%s", out)
+	}
 }
 
 // TestAuditorDryRunSeedsNothing: not even the margins that it was given; and it has no schedule.

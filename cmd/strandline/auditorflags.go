@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -108,7 +109,7 @@ func (f *auditorFlags) validate() error {
 
 // affords says so if jobs cannot live on the budget within the orphan grace that is in force,
 // which a flag only seeds. It is no refusal: slots that are sealed young are smaller.
-func (f *auditorFlags) affords(ctx context.Context, cat catalog.Deployment, log *slog.Logger) error {
+func (f *auditorFlags) affords(ctx context.Context, cat catalog.Catalog, log *slog.Logger) error {
 	s, err := cat.Settings(ctx)
 	if err != nil {
 		return err
@@ -146,23 +147,31 @@ func (f *auditorFlags) settling() settle.Config {
 
 // seed sets the margins that nobody has set yet, if they were given. Flags only
 // seed: what is in force is the catalog's.
-func (f *auditorFlags) seed(ctx context.Context, cat catalog.Deployment, log *slog.Logger) error {
+func (f *auditorFlags) seed(ctx context.Context, cat catalog.Catalog, log *slog.Logger) error {
 	return journal.Batch(ctx, func(ctx context.Context) error { return f.seedEach(ctx, cat, log) })
 }
 
-func (f *auditorFlags) seedEach(ctx context.Context, cat catalog.Deployment, log *slog.Logger) error {
+func (f *auditorFlags) seedEach(ctx context.Context, cat catalog.Catalog, log *slog.Logger) error {
 	for _, m := range []struct {
-		flag string
-		want time.Duration
-		set  func(context.Context, time.Duration) (catalog.Margin, error)
+		flag   string
+		want   time.Duration
+		margin catalog.SafetyMargin
+		set    func(context.Context, time.Duration) (catalog.Margin, error)
 	}{
-		{"auditor-read-grace", f.readGrace, cat.SeedReadGrace},
-		{"auditor-orphan-grace", f.orphanGrace, cat.SeedOrphanGrace},
+		{"auditor-read-grace", f.readGrace, catalog.ReadGraceMargin(), cat.SeedReadGrace},
+		{"auditor-orphan-grace", f.orphanGrace, catalog.OrphanGraceMargin(), cat.SeedOrphanGrace},
 	} {
 		if !f.given(m.flag) {
 			continue
 		}
+		before, err := cat.Settings(ctx)
+		if err != nil {
+			return fmt.Errorf("--%s: %w", m.flag, err)
+		}
 		have, err := m.set(ctx, m.want)
+		if err == nil && !m.margin.Of(&before).Seeded && have.Value == m.want {
+			err = cat.Audit(ctx, "grace", strings.TrimPrefix(m.flag, "auditor-"), fmt.Sprintf("set to %v by --%s", m.want, m.flag))
+		}
 		if err != nil {
 			return fmt.Errorf("--%s: %w", m.flag, err)
 		}

@@ -63,7 +63,7 @@ func (a *app) printAuditPlan(r *dryrun.Result) error {
 	for _, o := range r.Plan.Deleted {
 		deleted = append(deleted, []string{o.Key, bytesText(o.Bytes)})
 	}
-	kept := [][]string{{"WOULD STAY", "STATE BEFORE THE RUN"}}
+	kept := [][]string{{"QUEUED OBJECT OR TASK", "STATE BEFORE THE RUN"}}
 	for _, line := range r.DryRun {
 		if !line.Goes {
 			kept = append(kept, []string{line.Key, line.Reason})

@@ -68,7 +68,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 
 // printJobs leaves out the jobs that have nothing to report.
 func (a *app) printJobs(s *auditor.Summary) error {
-	rows := [][]string{{"DUTY", "RESULT"}}
+	rows := [][]string{{"JOB", "RESULT"}}
 	for _, name := range sorted(s.Duties) {
 		if results := jobResults(s.Duties[name]); len(results) > 0 {
 			rows = append(rows, []string{name, strings.Join(results, ", ")})
@@ -81,7 +81,7 @@ func (a *app) printJobs(s *auditor.Summary) error {
 		return err
 	}
 	if s.Held != "" {
-		fmt.Fprintf(a.out, "deletes are held: %s\n", s.Held)
+		fmt.Fprintf(a.out, "deletes are paused: %s\n", s.Held)
 	}
 	if b := s.Budget; b != nil && b.BytesPerSecond+b.Requests > 0 {
 		fmt.Fprintf(a.out, "budget (shared by %s): %s, %s; throttled for %.0f s\n", countOf(b.Auditors, "auditor"),

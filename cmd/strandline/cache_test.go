@@ -120,7 +120,7 @@ func TestObjectCacheOfACopy(t *testing.T) {
 	bucket := (&url.URL{Scheme: "file", Path: filepath.Join(dir, "bucket")}).String()
 	c := startCache(t, bucket, t.TempDir())
 	cli(t, "", "rm", "s", "--dir", copied).want(t, exitOK)
-	cli(t, "", append(auditor, "--dir", copied, "--object-cache-instances", c.url)...).want(t, exitOK, "reaped 1")
+	cli(t, "", append(auditor, "--dir", copied, "--object-cache-instances", c.url)...).want(t, exitOK, "1 object deleted")
 	cli(t, "", "fsck", "--dir", copied).want(t, exitOK, "clean")
 	cli(t, "", "fsck", "--dir", dir).want(t, exitOK, "clean")
 	r := cli(t, "", "cat", "s", "--dir", dir)

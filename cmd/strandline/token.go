@@ -133,11 +133,16 @@ func (a *app) tokenHashCommand() *cobra.Command {
 // typedToken is the one line of standard input.
 func (a *app) typedToken(context.Context) (string, error) {
 	const most = 4096
-	line, err := bufio.NewReader(io.LimitReader(a.in, most)).ReadString('\n')
+	in := bufio.NewReader(io.LimitReader(a.in, most))
+	line, err := in.ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", fmt.Errorf("read the token: %w", err)
 	}
-	line, _, _ = strings.Cut(textfile.Normalize(line), "\n")
+	buffered, _ := in.Peek(in.Buffered()) // reading more would block on a terminal
+	line, rest, _ := strings.Cut(textfile.Normalize(line+string(buffered)), "\n")
+	if strings.TrimSpace(rest) != "" {
+		a.warnf("input after the first line is ignored; run the command once for each token")
+	}
 	return line, nil
 }
 

@@ -49,7 +49,7 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 	if len(prefixes) == 0 {
 		return out, s.CheckStream(r, access.Admin, q.Prefix)
 	}
-	if err := s.checkPrefixesUnprotected(ctx, q, prefixes); err != nil {
+	if err := streamops.CheckPrefixesUnprotected(ctx, s.State(), prefixes); err != nil {
 		return out, err
 	}
 	for i := 0; i < len(prefixes) && err == nil; i++ {

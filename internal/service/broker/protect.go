@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 )
 
@@ -29,14 +28,4 @@ func (s *Session) SetProtection(ctx context.Context, prefix string, on bool) err
 		e.detail, change = "deletion protection turned off", s.streams.Unprotect
 	}
 	return s.RecordChange(ctx, e.outcome(nil), func(ctx context.Context) error { return change(ctx, prefix) })
-}
-
-// checkPrefixesUnprotected skips the part of a delete that another writer has delegated. That writer
-// has checked the whole request, and may already have deleted other parts.
-func (s *Session) checkPrefixesUnprotected(ctx context.Context, q PrefixDelete, prefixes []string) error {
-	delegated := q.OwnedOnly && s.caller.Forwarding == ForwardDone
-	if delegated {
-		return nil
-	}
-	return streamops.CheckPrefixesUnprotected(ctx, s.State(), prefixes)
 }

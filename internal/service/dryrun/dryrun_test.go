@@ -253,3 +253,13 @@ func TestPlanIgnoresWhatOthersDoMeanwhile(t *testing.T) {
 		t.Errorf("temporary files: %v, %v", left, err)
 	}
 }
+
+func TestNoPlanIfTheAuditorDoesNotStart(t *testing.T) {
+	x, refused := newSite(t, onSQLite(t)), errors.New("refused")
+	result, err := dryrun.Run(x.Ctx(), x.node(x.readOnly), x.cfg, func(context.Context, *node.Node) (auditor.Summary, error) {
+		return auditor.Summary{}, refused
+	})
+	if result != nil || !errors.Is(err, refused) {
+		t.Errorf("got %v, %v", result, err)
+	}
+}

@@ -33,10 +33,16 @@ func Run(ctx context.Context, live *node.Node, cfg node.AuditorConfig, audit Aud
 		return nil, fmt.Errorf("prepare the dry run: %w", err)
 	}
 	queued, explainErr := s.explainQueue(ctx, cfg)
+	if explainErr != nil && live.Logger != nil {
+		live.Logger.Warn("the dry run could not explain every queued object; its totals are not affected", "err", explainErr)
+	}
 	did, err := audit(ctx, s.node)
+	if err != nil && did.Duties == nil { // the auditor did not start
+		return nil, err
+	}
 	result := &Result{Summary: did, Plan: s.plan(&did)}
 	result.DryRun = describeObjects(result.Plan.Deleted, queued)
-	return result, s.explainFailure(ctx, cmp.Or(err, explainErr))
+	return result, s.explainFailure(ctx, err)
 }
 
 // explainQueue returns the state of each queued object before the run. It only supplies reasons.
@@ -75,7 +81,7 @@ func describeObjects(deleted []Object, queued []orphan.Line) (lines []orphan.Lin
 	return lines
 }
 
-// explainFailure tells the limits of the sandbox from failures that the real run would share.
+// explainFailure distinguishes the limits of the sandbox from failures that the real run would share.
 func (s *sandbox) explainFailure(ctx context.Context, err error) error {
 	switch {
 	case err == nil:

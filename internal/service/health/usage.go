@@ -73,7 +73,7 @@ func (u *LiveUsage) add(more LiveUsage) {
 	u.addBytes(more.Bytes)
 }
 
-// UsageKind says what the name of an entry is.
+// UsageKind identifies what an entry names.
 type UsageKind string
 
 // The kinds of entries. A topic's entry is named by the prefix of its partitions.

@@ -103,7 +103,8 @@ func TestEventsNameOnlyChangedConfigs(t *testing.T) {
 				got = append(got, e.Detail)
 			}
 		}
-		if want := slices.Repeat([]string{"configs [retention.ms] changed"}, 2); !slices.Equal(got, want) {
+		want := []string{"configs [retention.ms] changed, retention.ms=2000", "configs [retention.ms] changed, retention.ms=(default)"}
+		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

@@ -64,7 +64,8 @@ type topicEdit struct {
 	id      string    // of the new topic
 	streams string
 	result  *Result
-	changed []string // the configs that any attempt gave another value
+	changed []string  // the configs that any attempt gave another value
+	values  overrides // after the last attempt
 
 	wantedImport   importwire.State // zero leaves it unchanged
 	importObstacle error            // why an import cannot start
@@ -209,9 +210,24 @@ func (e *topicEdit) event() (kind, detail string) {
 	case e.create != nil:
 		return "topic-create", "created with " + printable.Count(int(e.create.Partitions), "partition")
 	case e.Replace:
-		return "topic-change", fmt.Sprintf("all configs replaced with %v", e.names())
+		return "topic-change", fmt.Sprintf("all configs replaced with %v", e.names()) + e.values.describeDeletion(e.changed)
 	}
-	return "topic-change", fmt.Sprintf("configs %v changed", slices.Compact(slices.Sorted(slices.Values(e.changed))))
+	return "topic-change", fmt.Sprintf("configs %v changed", slices.Compact(slices.Sorted(slices.Values(e.changed)))) + e.values.describeDeletion(e.changed)
+}
+
+// describeDeletion lists, for an event, the new values of the changed configs that control deletion.
+func (o overrides) describeDeletion(changed []string) (text string) {
+	for _, name := range []string{cleanupConfig, protectionConfig, retentionBytesConfig, retentionConfig} {
+		if !slices.Contains(changed, name) {
+			continue
+		}
+		value, set := o[name]
+		if !set {
+			value = "(default)"
+		}
+		text += ", " + name + "=" + value
+	}
+	return text
 }
 
 // apply changes rec, and returns the change of its retention rule, if any.
@@ -247,6 +263,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 	if err := e.applyImport(rec); err != nil {
 		return nil, err
 	}
+	e.values = maps.Clone(o)
 	e.changed = slices.Concat(e.changed, o.notIn(before), before.notIn(o))
 	// An unchanged rule is written too, because its journal entry may have failed the last time.
 	age := rec.Configs.age()

@@ -79,7 +79,8 @@ type defaultsEdit struct {
 	*Service
 	Alteration
 	prefix  topic.Prefix
-	changed []string // the configs that any attempt gave another value
+	changed []string  // the configs that any attempt gave another value
+	values  overrides // after the last attempt
 }
 
 func (e *defaultsEdit) outcomes(err error) []broker.Outcome {
@@ -87,7 +88,7 @@ func (e *defaultsEdit) outcomes(err error) []broker.Outcome {
 		return nil
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(e.changed)))
-	return []broker.Outcome{{Kind: "topic-defaults", Subject: string(e.prefix), Detail: fmt.Sprintf("defaults of %v changed", names), Err: err}}
+	return []broker.Outcome{{Kind: "topic-defaults", Subject: string(e.prefix), Detail: fmt.Sprintf("defaults of %v changed%s", names, e.values.describeDeletion(names)), Err: err}}
 }
 
 // try commits the defaults together with every rule that follows from them.
@@ -131,6 +132,7 @@ func (e *defaultsEdit) try(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	e.values = now
 	e.changed = slices.Concat(e.changed, now.notIn(was), was.notIn(now))
 	value, _ := json.Marshal(after) // no field can fail to encode
 	tx.changes = append(tx.changes, catalog.StateChange{Key: topic.DefaultsKey, Value: value, Expect: stored.Version})

@@ -183,7 +183,7 @@ func TestProtectionSparesOtherTopicsAndStreams(t *testing.T) {
 	})
 }
 
-func TestDeletionsThatBeganBeforeTheProtectionComplete(t *testing.T) {
+func TestLateProtectionStopsDelegatedDeletesButNotTopicDeletions(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		ctx, w := t.Context(), x.start()
 		w.create("orders", 1)
@@ -197,9 +197,7 @@ func TestDeletionsThatBeganBeforeTheProtectionComplete(t *testing.T) {
 
 		peer := w.broker.As(broker.Caller{Forwarding: broker.ForwardDone})
 		x.Want(sitetest.ErrOf(peer.DeletePrefix(ctx, broker.PrefixDelete{Prefix: "s"})), streamops.ErrProtected)
-		if done := sitetest.Must(peer.DeletePrefix(ctx, broker.PrefixDelete{Prefix: "s", OwnedOnly: true}))(t); done.Streams != 1 {
-			t.Errorf("the delegated part deleted %d streams", done.Streams)
-		}
+		x.Want(sitetest.ErrOf(peer.DeletePrefix(ctx, broker.PrefixDelete{Prefix: "s", OwnedOnly: true})), streamops.ErrProtected)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -79,13 +80,18 @@ func (c *journaled) AcceptLoss(ctx context.Context, key, stream string) (lost []
 		}
 		return c.j.cat.AcceptLoss(ctx, key, stream)
 	}
+	accepted := false
 	err = Batch(ctx, func(ctx context.Context) (err error) {
 		lost, err = change(ctx, c.j, commit, func(b *batch, lost []catalog.Ref) { b.lost = append(b.lost, lost...) })
 		if err != nil {
 			return err
 		}
+		accepted = true
 		return c.recordLoss(ctx, key, stream)
 	})
+	if accepted && err != nil {
+		err = fmt.Errorf("the loss was accepted, but recording it failed; the auditor's next checkpoint adds it to the recovery journal: %w", err)
+	}
 	return lost, err
 }
 

@@ -21,10 +21,10 @@ func (s *EventSet) AddEntry(events []Event) {
 	}
 	taken := map[int]bool{}
 	for _, e := range events {
-		key, name := e, StreamOf(e.row())
+		key, name := e, erasableName(e)
 		if name != "" {
 			key = eventOf(ReplaceStream(e.row(), forgottenName))
-			key.Subject = ""
+			key.Subject = forgottenName
 		}
 		i, known := s.copyOf(name, s.alike[key], taken)
 		switch {
@@ -43,7 +43,7 @@ func (s *EventSet) copyOf(name string, candidates []int, taken map[int]bool) (in
 		if taken[i] {
 			continue
 		}
-		if other := StreamOf(s.events[i].row()); other == name || isPlaceholder(other) || isPlaceholder(name) {
+		if other := erasableName(s.events[i]); other == name || isPlaceholder(other) || isPlaceholder(name) {
 			return i, true
 		}
 	}
@@ -57,4 +57,13 @@ func (s *EventSet) Rows() []catalog.AuditRow {
 		rows = append(rows, e.row())
 	}
 	return rows
+}
+
+// erasableName returns the name that another copy of the event may have lost, or "". A rule's
+// prefix needs no stream, so only a purge erases it.
+func erasableName(e Event) string {
+	if e.Kind == "retention-rule" {
+		return e.Subject
+	}
+	return StreamOf(e.row())
 }

@@ -58,3 +58,21 @@ func FuzzStreamOfALoss(f *testing.F) {
 		}
 	})
 }
+
+func TestEventSetDoesNotRestoreThePurgedPrefixOfARule(t *testing.T) {
+	for _, names := range [][]string{{"secret", PurgedName}, {PurgedName, "secret"}} {
+		var set EventSet
+		for _, name := range names {
+			set.AddEntry([]Event{{Time: 1, Kind: "retention-rule", Subject: name}})
+		}
+		if rows := set.Rows(); len(rows) != 1 || rows[0].Subject != PurgedName {
+			t.Errorf("%v: got %v", names, rows)
+		}
+	}
+}
+
+func TestTransactionAbortIsJournaled(t *testing.T) {
+	if got := journaledEvents([]catalog.AuditRow{{Kind: "transaction-abort"}}); len(got) != 1 {
+		t.Errorf("got %v", got)
+	}
+}

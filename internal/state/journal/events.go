@@ -29,12 +29,7 @@ const eventBytes = 64
 const missedEventsKey = unlinkedPrefix + "events"
 
 // requestKinds are the journaled events that a Recorder stores.
-var requestKinds = []string{
-	"delete", "delete-prefix", "trim", "retention-rule",
-	"topic-create", "topic-change", "topic-defaults", "topic-delete",
-	"acl-create", "acl-delete", "user-set", "user-delete",
-	"group-delete", "group-offsets-delete", "group-reset",
-}
+var requestKinds = append(streambatch.RequestKinds(), "trim")
 
 func eventOf(r catalog.AuditRow) Event {
 	return Event{Time: r.Time.UnixNano(), Kind: r.Kind, Subject: r.Subject, Detail: r.Detail}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 const acceptLossKind = "accept-loss"
@@ -17,10 +18,10 @@ const acceptLossKind = "accept-loss"
 // isOperatorEvent reports whether an event records a change that needs direct access to the catalog.
 func isOperatorEvent(kind, subject string) bool {
 	switch kind {
-	case acceptLossKind, catalog.AuditLoss, "dismissed", "min-ack", "catalog-failover", "mirror", "grace", "topology-set", "retention-confirm", "upgrade":
+	case acceptLossKind, catalog.AuditLoss, "dismissed":
 		return true
 	}
-	return kind == "lost-commits" && subject == "dismissed"
+	return slices.Contains(streambatch.SettingKinds(), kind) || (kind == "lost-commits" && subject == "dismissed")
 }
 
 // LocalUser names the principal of a change that no server has authenticated: this process's account and host.
@@ -45,16 +46,17 @@ func (c *journaled) Audit(ctx context.Context, kind, subject, detail string) err
 
 // recordLoss journals the event that the catalog has stored with an accepted loss, and adds who accepted it.
 func (c *journaled) recordLoss(ctx context.Context, key, stream string) error {
+	detail := "rows marked lost"
+	if stream == "" {
+		detail = "void slot " + key + " marked lost"
+	}
+	if err := c.Audit(ctx, acceptLossKind, stream, detail); err != nil {
+		return err
+	}
 	recent, err := recentEvents(ctx, c.j.cat)
 	if err != nil {
 		return err
 	}
 	losses := slices.DeleteFunc(recent, func(e Event) bool { return e.Kind != catalog.AuditLoss || e.Subject != key })
-	if err := c.j.noteEvents(ctx, losses); err != nil {
-		return err
-	}
-	if stream == "" {
-		return c.Audit(ctx, acceptLossKind, "", "void slot "+key+" marked lost")
-	}
-	return c.Audit(ctx, acceptLossKind, stream, "rows marked lost")
+	return c.j.noteEvents(ctx, losses)
 }

@@ -3,13 +3,14 @@ package streambatch
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
 )
 
 // Every catalog keeps the newest catalog.AuditKept events. Of the older ones it keeps the newest
-// IncidentsKept of each kind of incident, so that only its own kind can displace an incident.
+// IncidentsKept of each of KeptKinds, so that only its own kind can displace such an event.
 const (
 	IncidentsKept = 10_000
 	// A write checks only the events that have just become old, and checkMargin more for concurrent
@@ -27,8 +28,26 @@ func IncidentKinds() []string {
 	}
 }
 
+// RequestKinds lists the journaled events of clients' requests, except trims, which can be routine.
+func RequestKinds() []string {
+	return []string{
+		"delete", "delete-prefix", "retention-rule",
+		"topic-create", "topic-change", "topic-defaults", "topic-delete",
+		"acl-create", "acl-delete", "user-set", "user-delete",
+		"group-delete", "group-offsets-delete", "group-reset", "transaction-abort",
+	}
+}
+
+// SettingKinds lists the journaled events that record a change of the deployment's settings.
+func SettingKinds() []string {
+	return []string{"min-ack", "catalog-failover", "mirror", "grace", "topology-set", "retention-confirm", "upgrade"}
+}
+
+// KeptKinds lists the events that routine ones never displace.
+func KeptKinds() []string { return slices.Concat(IncidentKinds(), RequestKinds(), SettingKinds()) }
+
 // MaxEvents is the most events that a catalog holds.
-func MaxEvents() int { return catalog.AuditKept + len(IncidentKinds())*IncidentsKept + fullCheckEvery }
+func MaxEvents() int { return catalog.AuditKept + len(KeptKinds())*IncidentsKept + fullCheckEvery }
 
 // OldEventsToCheck returns how many old events a write checks, newest first, after it has added some up to the ID last.
 func OldEventsToCheck(last int64, added int) int {
@@ -47,5 +66,5 @@ func ExpiredEventsQuery(added string) string {
 		LIMIT CASE WHEN (SELECT max(seq) FROM audit) %% %[3]d < %[1]s THEN %[4]d ELSE %[1]s + %[5]d END
 	) AS checked
 ) AS ranked WHERE nth > %[6]d OR kind NOT IN ('%[7]s')`,
-		added, catalog.AuditKept, fullCheckEvery, math.MaxInt32, checkMargin, IncidentsKept, strings.Join(IncidentKinds(), "', '"))
+		added, catalog.AuditKept, fullCheckEvery, math.MaxInt32, checkMargin, IncidentsKept, strings.Join(KeptKinds(), "', '"))
 }
