@@ -109,7 +109,7 @@ func (f *auditorFlags) validate() error {
 
 // affords says so if jobs cannot live on the budget within the orphan grace that is in force,
 // which a flag only seeds. It is no refusal: slots that are sealed young are smaller.
-func (f *auditorFlags) affords(ctx context.Context, cat catalog.Catalog, log *slog.Logger) error {
+func (f *auditorFlags) affords(ctx context.Context, cat catalog.Deployment, log *slog.Logger) error {
 	s, err := cat.Settings(ctx)
 	if err != nil {
 		return err

@@ -58,5 +58,8 @@ func (c *journaled) recordLoss(ctx context.Context, key, stream string) error {
 		return err
 	}
 	losses := slices.DeleteFunc(recent, func(e Event) bool { return e.Kind != catalog.AuditLoss || e.Subject != key })
-	return c.j.noteEvents(ctx, losses)
+	// The losses go first, as in the catalog, because a rebuild keeps the order of events with equal times.
+	stored := func() ([]Event, error) { return losses, nil }
+	_, err = change(ctx, c.j, stored, func(b *batch, losses []Event) { b.events = slices.Concat(losses, b.events) })
+	return err
 }
