@@ -158,6 +158,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	}
 	defer runReporter(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud}.Run)()
 	defer runReporter(ctx, t.workReporter(aud).Run)()
+	defer runReporter(ctx, t.RespondToRebuilds)()
 	return firstOf(ignoreCancel(ctx, run(ctx)), a.printSummary(t, aud.Summary()))
 }
 

@@ -33,7 +33,7 @@ func (a *app) rebuildCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebuild",
 		Short: "Recreate a lost, corrupt or stale catalog from the bucket",
-		Long: "Stop all Strandline processes first; the command refuses if it finds any. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
+		Long: "Stop all Strandline processes first; the command refuses if it finds any, but can miss idle writers. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
 			"kept under another name and can no longer be used with this bucket. No object is deleted.\n\n" +
 			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing, the listed Kafka transactions were undone, or deletes and settings may have been undone.",
 		Args: cobra.NoArgs,

@@ -107,7 +107,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	defer u.owner.listen.beginAuditor(ctx, t, aud.ID)()
 	s := &service{app: a, flags: &u.owner, tier: t, log: log, shards: allShards, audited: aud, room: u.auditor.room}
 	s.activity = &activityLog{auditor: aud}
-	return s.run(ctx, top, auditing(aud), s.activity.run, t.workReporter(aud).Run)
+	return s.run(ctx, top, auditing(aud), s.activity.run, t.workReporter(aud).Run, t.RespondToRebuilds)
 }
 
 // allShards: `up` owns what there is.

@@ -21,6 +21,12 @@ func LiveProbes() *rebuild.Probes {
 	}}
 }
 
+// RespondToRebuilds lets a rebuild on any machine find this process. It returns nil when ctx ends.
+func (n *Node) RespondToRebuilds(ctx context.Context) error {
+	rebuild.RespondToRollCalls(ctx, n.Classes, n.Witness.Check)
+	return nil
+}
+
 // markBucketsInUse lets a rebuild on this machine find the process, whichever catalog it was given.
 func (n *Node) markBucketsInUse() {
 	for _, set := range n.Classes {

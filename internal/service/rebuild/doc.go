@@ -1,6 +1,7 @@
 // Package rebuild creates a catalog from the buckets alone.
 //
 //	live.go      refuse a deployment whose writers or auditors are running
+//	rollcall.go  find idle auditors through the bucket
 //	stamp.go     start a generation, which stops the processes of the old catalog
 //	primary.go   check that each class is given with its primary bucket
 //	scan.go      list each bucket once and read every footer

@@ -48,7 +48,7 @@ type activity struct {
 	auditors   int
 }
 
-// refuseLive fails with its evidence if a writer or an auditor is running. It changes nothing.
+// refuseLive fails with its evidence if a writer or an auditor is running.
 func (r *run) refuseLive(ctx context.Context) error {
 	alreadyStopped := r.buckets[0].stamp.Rebuilding != ""
 	if r.Probes == nil || r.Wait == nil || alreadyStopped {
@@ -72,6 +72,11 @@ func (r *run) findLive(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	call, err := startRollCall(ctx, r.buckets[0].Store)
+	if err != nil {
+		return nil, err
+	}
+	defer call.end(ctx)
 	var waited time.Duration
 	var now activity
 	for _, at := range []time.Duration{earlyCheck, watchTime, leaseCheck} {
@@ -89,8 +94,12 @@ func (r *run) findLive(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 		evidence := append(now.changesSince(first, waited), r.findIdle(ctx, now.leased)...)
-		if len(evidence) > 0 {
-			return evidence, nil
+		responded, err := call.responded(ctx)
+		if responded {
+			evidence = append(evidence, "an auditor with a working catalog responded through the bucket")
+		}
+		if len(evidence) > 0 || err != nil {
+			return evidence, err
 		}
 	}
 	if now.auditors == 0 {
@@ -107,7 +116,7 @@ func (r *run) readActivity(ctx context.Context) (activity, error) {
 				if err != nil {
 					return a, fmt.Errorf("list %s: %w", b.Name(), err)
 				}
-				a.etags[b.Name()+"/"+info.Key] = info.ETag
+				a.etags[info.Key+" in "+b.Name()] = info.ETag
 			}
 		}
 	}

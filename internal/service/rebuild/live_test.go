@@ -97,3 +97,22 @@ func TestProcessesOfAStaleCatalogDoNotStopARebuild(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleAuditorRespondsOnlyWhileItsCatalogWorks(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ catalogErr, want error }{{nil, rebuild.ErrLive}, {catalog.ErrRolledBack, nil}} {
+		onSite(t, func(s *site) {
+			s.slot("a")
+			s.stop()
+			go rebuild.RespondToRollCalls(s.ctx, s.Classes, func(context.Context) error { return c.catalogErr })
+			o := options(s.Classes, memory.New(memory.Options{}))
+			watching(nil, func() {})(&o)
+			if _, err := rebuild.Run(s.ctx, o); !errors.Is(err, c.want) {
+				s.Errorf("got %v, want %v", err, c.want)
+			}
+			for info := range s.store.List(s.ctx, "meta/doctor/", "") {
+				s.Errorf("%s was left", info.Key)
+			}
+		})
+	}
+}

@@ -140,8 +140,8 @@ func (r *run) loadSettings(ctx context.Context, cat catalog.Catalog) error {
 	if err != nil {
 		return err
 	}
-	return cat.Audit(ctx, "rebuild", r.deployment.String(),
-		fmt.Sprintf("generation %d was rebuilt from %s, with %s", r.generation, printable.Count(r.report.Objects, "object"), printable.Count(len(r.report.Missing), "missing range")))
+	return cat.Audit(ctx, "rebuild", r.deployment.String(), fmt.Sprintf("generation %d was rebuilt from %s, with %s; requested by %s",
+		r.generation, printable.Count(r.report.Objects, "object"), printable.Count(len(r.report.Missing), "missing range"), journal.LocalUser()))
 }
 
 // copySlots restores the slots that a bucket of a set lacks, the fences among them.

@@ -226,7 +226,7 @@ func (r *run) reportMirror(context.Context) error {
 	case m.status.Enabled && r.DryRun:
 		r.note("A rebuild would also publish %s, which this dry run did not verify. It would turn mirroring off until you run strandline mirror enable.", printable.Count(rows, "mirrored row"))
 	case !m.current && r.stoppedCleanly():
-		r.note("The writers published all mirrored rows before they stopped. " + enable)
+		r.note("The writers published all mirrored rows. " + enable)
 	case m.current && r.mayLackMirroredRows():
 		r.note("The previous catalog failed over before some mirrored rows were published. Those may be only on their writers' disks; salvage them. " + enable)
 	case r.mayLackMirroredRows():
