@@ -42,7 +42,7 @@ func (s *Settler) resolve(ctx context.Context, chain segment.Chain, slots []cata
 }
 
 // errWalk is why a slot without live rows waits.
-var errWalk = errors.New("its remaining refs are deleted and waiting for teardown")
+var errWalk = errors.New("its remaining rows are deleted, and the teardown job has yet to remove them from the catalog")
 
 // causes gives the first reason why a slot, by key, still owes its settle.
 func causes(outs []*outcome) map[string]error {

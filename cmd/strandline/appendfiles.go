@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -43,7 +44,33 @@ func (a *app) inputPaths(files fileList) (paths []string, _ error) {
 	if len(paths) == 0 {
 		return []string{""}, nil
 	}
+	if a.ignoresInput(paths) {
+		a.warnf("standard input has data, which is ignored with --file; add --file - to append it too")
+	}
 	return paths, nil
+}
+
+// ignoresInput reports whether standard input has data that none of the paths reads. It neither reads nor waits.
+func (a *app) ignoresInput(paths []string) bool {
+	in, ok := a.in.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := in.Stat()
+	if err != nil {
+		return false
+	}
+	for _, path := range paths {
+		named, err := os.Stat(path)
+		if path == "-" || err == nil && os.SameFile(info, named) {
+			return false
+		}
+	}
+	if info.Mode().IsRegular() {
+		offset, err := in.Seek(0, io.SeekCurrent)
+		return err == nil && offset < info.Size()
+	}
+	return info.Mode()&os.ModeNamedPipe != 0 && pipeHasData(in)
 }
 
 func checkInputFile(path string) error {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
+	"sort"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/internal/service/dryrun"
@@ -59,8 +61,10 @@ func (a *app) printAuditPlan(r *dryrun.Result) error {
 	for _, s := range r.Plan.Streams {
 		expired = append(expired, []string{s.Stream, boundText(s.Amount) + num(s.Rows), bytesText(s.Bytes)})
 	}
+	largestFirst := slices.Clone(r.Plan.Deleted)
+	sort.SliceStable(largestFirst, func(i, j int) bool { return largestFirst[i].Bytes > largestFirst[j].Bytes })
 	deleted := [][]string{{"WOULD BE DELETED", "SIZE"}}
-	for _, o := range r.Plan.Deleted {
+	for _, o := range largestFirst {
 		deleted = append(deleted, []string{o.Key, bytesText(o.Bytes)})
 	}
 	kept := [][]string{{"QUEUED OBJECT OR TASK", "STATE BEFORE THE RUN"}}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/service/dryrun"
+	"github.com/strandline/strandline/reap"
 )
 
 func TestAuditorPlanPrecedesTheRun(t *testing.T) {
@@ -32,5 +34,24 @@ func TestJobResults(t *testing.T) {
 		if got := strings.Join(jobResults(job), ", "); got != want {
 			t.Errorf("%+v: got %q, want %q", job, got, want)
 		}
+	}
+}
+
+func TestJobThatOnlyFoundLiveRowsIsNotListed(t *testing.T) {
+	live := map[string]int{string(reap.Stands): 1}
+	if got := jobResults(auditor.DutySummary{Outcomes: live, Kept: live}); len(got) > 0 {
+		t.Errorf("got %q, want no results", got)
+	}
+}
+
+func TestPlanListsTheLargestDeletions(t *testing.T) {
+	var r dryrun.Result
+	r.Plan.Deleted = make([]dryrun.Object, planListRows+1)
+	r.Plan.Deleted[planListRows] = dryrun.Object{Key: "pack/large", Bytes: 100}
+	var out strings.Builder
+	a := &app{streams: streams{out: &out}}
+	stopOnError(t, a.printAuditPlan(&r))
+	if !strings.Contains(out.String(), "pack/large") {
+		t.Errorf("the plan omits the largest object:\n%s", &out)
 	}
 }

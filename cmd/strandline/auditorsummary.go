@@ -108,7 +108,8 @@ func jobResults(d auditor.DutySummary) (results []string) {
 	if d.Failed > 0 {
 		results = append(results, countOf(d.Failed, "failure"))
 	}
-	if len(d.Kept) > 0 {
+	onlyFoundLiveRows := len(results) == 0 && len(d.Kept) == 1 && d.Kept[string(reap.Stands)] > 0
+	if len(d.Kept) > 0 && !onlyFoundLiveRows {
 		results = append(results, "skipped: "+keptText(d.Kept))
 	}
 	if len(results) > 0 && d.Due > 0 {

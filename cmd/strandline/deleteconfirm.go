@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
@@ -24,6 +25,9 @@ func (a *app) confirmStreamDelete(ctx context.Context, tg target, stream string,
 	asksOwner := tg.at.server != "" || !tg.backend.cold()
 	var size deleteSize
 	err := a.withReader(ctx, tg, node.ModeRead, direct.OfStream(stream), func(c *client.Client) error {
+		if err := refuseProtected(ctx, c, stream); err != nil {
+			return err
+		}
 		size = measureStream(ctx, c, stream, asksOwner && !f.Force)
 		return size.fatal()
 	})
@@ -33,7 +37,11 @@ func (a *app) confirmStreamDelete(ctx context.Context, tg target, stream string,
 	if size.missing && !f.Purge {
 		return fmt.Errorf("%q: no such stream; see strandline streams, or pass --yes to delete any of its rows that await salvage", stream)
 	}
-	return a.askToDelete(ctx, fmt.Sprintf("Stream %q has %s.\n", stream, size.text("row")))
+	notice := fmt.Sprintf("Stream %q has %s.\n", stream, size.text("row"))
+	if f.Purge {
+		notice += "This also purges its rows from storage, erases its name and deletes its cursors.\n"
+	}
+	return a.askToDelete(ctx, notice)
 }
 
 // showPrefixSize adds to the question of rm --prefix, if a person sees it.
@@ -75,6 +83,12 @@ func topicContents(ctx context.Context, c *client.Client, name string) (string, 
 		size := deleteSize{err: err}
 		return size.text("record"), size.fatal()
 	}
+	if !t.Deleting {
+		byConfig := streamops.Protection{}.CheckTopic(streamops.TopicProtection{Name: name, Own: t.Configs})
+		if err := firstOf(refuseProtected(ctx, c, t.Details[0].Stream), byConfig); err != nil {
+			return "", err
+		}
+	}
 	size := measurePrefix(ctx, c, strings.TrimRight(t.Details[0].Stream, "0123456789"))
 	size.complete = !slices.ContainsFunc(t.Details, func(p client.TopicPartition) bool { return p.Unpublished })
 	return countOf(t.Partitions, "partition") + " with " + size.text("record"), nil
@@ -96,4 +110,12 @@ func (a *app) confirmAbort(ctx context.Context, id string, t *client.Transaction
 		notice = fmt.Sprintf("Transaction %d has been open for %s, in the topics %q.\n", t.Number, secondsText(t.AgeSeconds), slices.Sorted(maps.Keys(t.Partitions)))
 	}
 	return a.askToDelete(ctx, fmt.Sprintf("%sAborting the transaction of %q deletes its records.\n", notice, id))
+}
+
+// refuseProtected avoids a question about a delete that would be refused.
+func refuseProtected(ctx context.Context, c *client.Client, stream string) error {
+	ctx, cancel := context.WithTimeout(ctx, countTimeAsking)
+	defer cancel()
+	prefixes, _ := c.ProtectedPrefixes(ctx) // if this fails, the delete itself still checks
+	return streamops.CheckOutside(prefixes, stream)
 }

@@ -27,7 +27,7 @@ func TestDeletesShowTheirSizeAndAsk(t *testing.T) {
 	}
 	script("cat s").wantOut(t, "1 2 1 2")
 	onTerminal(t, "y\n", words("rm s")...).want(t, exitOK, "s: deleted")
-	onTerminal(t, "y\n", words("rm s --purge")...).want(t, exitOK, "has 0 rows")
+	onTerminal(t, "y\n", words("rm s --purge")...).want(t, exitOK, "has 0 rows", "also purges")
 	script("append s").want(t, exitOK)
 	onTerminal(t, "\x04", words("rm s")...).want(t, exitUsage, "has 2 rows")
 	script("rm s").wantNot(t, "[y/N]")
@@ -40,6 +40,12 @@ func TestDeletesShowTheirSizeAndAsk(t *testing.T) {
 	script("explain topics/t/0 last").want(t, exitOK, `topic "t" was deleted`)
 	script("topics create t").want(t, exitOK)
 	script("explain topics/t/0 last").want(t, exitOK, "earlier topic")
+
+	script("retention protect new").want(t, exitOK)
+	script("topics alter t --set deletion.protection=true").want(t, exitOK)
+	for _, line := range []string{"rm new", "topics delete t"} {
+		onTerminal(t, "n\n", words(line)...).want(t, exitFailed, "deletion protection is on")
+	}
 }
 
 func TestDeleteAsksWithoutTheRightToCount(t *testing.T) {

@@ -67,6 +67,9 @@ func (a *app) printStorageUsage(u *health.Usage) error {
 		return err
 	}
 	fmt.Fprintln(a.out)
+	if u.Total.Estimated {
+		fmt.Fprintln(a.out, "A ~ marks a row count that is estimated after a trim, or includes records that compaction removed.")
+	}
 	switch {
 	case u.Limited:
 		fmt.Fprintln(a.out, "The token is limited, so this covers only the live data of its streams.")

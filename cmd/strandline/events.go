@@ -21,7 +21,7 @@ func (a *app) eventsCommand() *cobra.Command {
 		Use:   "events",
 		Short: "List takeovers, alarms and other recorded events",
 		Long: "Lists the catalog's audit table, newest first. It keeps the latest 100,000 events, and 10,000 older ones of each kind that records a takeover, a loss, damage or a journaled change other than a trim. " +
-			"Routine compactions and deletes are not recorded there; the auditor's web console shows them.",
+			"The auditor's routine compactions and removals of unused objects appear in its web console instead.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if limit < 1 || limit > httpapi.MaxPage {

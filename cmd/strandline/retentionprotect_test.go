@@ -15,6 +15,7 @@ func TestProtectedPrefixRefusesDeletes(t *testing.T) {
 	for _, line := range []string{"rm logs/audit/a --purge --force", "rm --prefix logs/", "trim logs/audit/a 2", "trim logs/audit/a --before 1d"} {
 		direct(line).want(t, exitFailed, `retention unprotect "logs/audit/"`)
 	}
+	direct("retention unprotect logs/audit/0/").want(t, exitFailed, `"logs/audit/" covers it`)
 	direct("retention unprotect logs/").want(t, exitFailed, "not a protected prefix")
 	direct("retention unprotect logs/audit/").want(t, exitOK)
 	direct("retention protect --json").wantOut(t, "[]")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -68,7 +69,7 @@ func (m *Manager) Unprotect(ctx context.Context, prefix string) error {
 	err := m.updateProtected(ctx, func(prefixes []string) ([]string, error) {
 		i, exists := slices.BinarySearch(prefixes, prefix)
 		if !exists {
-			return nil, fmt.Errorf("%w: %.200q is not a protected prefix; list them with strandline retention protect", ErrNoRule, prefix)
+			return nil, notProtected(prefixes, prefix)
 		}
 		return slices.Delete(prefixes, i, i+1), nil
 	})
@@ -86,4 +87,13 @@ func (m *Manager) updateProtected(ctx context.Context, update func([]string) ([]
 			return true, err
 		})
 	})
+}
+
+func notProtected(protected []string, prefix string) error {
+	for _, covering := range protected {
+		if strings.HasPrefix(prefix, covering) {
+			return fmt.Errorf("%w: %.200q is not a protected prefix, but %q covers it; to turn that off, run strandline retention unprotect %[3]q", ErrNoRule, prefix, covering)
+		}
+	}
+	return fmt.Errorf("%w: %.200q is not a protected prefix; list them with strandline retention protect", ErrNoRule, prefix)
 }

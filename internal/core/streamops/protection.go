@@ -89,10 +89,8 @@ func CheckStreamUnprotected(ctx context.Context, state catalog.StateStore, strea
 	if err != nil {
 		return err
 	}
-	for _, prefix := range p.prefixes {
-		if strings.HasPrefix(stream, prefix) {
-			return protectedPrefix(prefix)
-		}
+	if err := CheckOutside(p.prefixes, stream); err != nil {
+		return err
 	}
 	name, _, isPartition := p.topics.Parse(stream)
 	if !isPartition {
@@ -188,4 +186,14 @@ func protectedPrefix(prefix string) error {
 
 func uncheckedProtection(cause error) error {
 	return fmt.Errorf("nothing was deleted, because the deletion protection could not be checked: %w", cause)
+}
+
+// CheckOutside returns ErrProtected if a stream has one of the protected prefixes.
+func CheckOutside(protected []string, stream string) error {
+	for _, prefix := range protected {
+		if strings.HasPrefix(stream, prefix) {
+			return protectedPrefix(prefix)
+		}
+	}
+	return nil
 }

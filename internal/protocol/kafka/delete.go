@@ -57,6 +57,9 @@ func (c *call) deleteTopics(ctx context.Context, req *kmsg.DeleteTopicsRequest) 
 }
 
 func (c *call) deletedTopic(t kmsg.DeleteTopicsRequestTopic, err error) kmsg.DeleteTopicsResponseTopic {
+	if errors.Is(err, streamops.ErrProtected) { // before version 5, the response has no field for the remedy
+		c.conn.server.warn("refused to delete a protected topic", "topic", nullAsEmpty(t.Topic), "error", err)
+	}
 	out := kmsg.DeleteTopicsResponseTopic{Topic: t.Topic, TopicID: t.TopicID, ErrorCode: errorCode(err), ErrorMessage: c.errorMessage(err)}
 	if errors.Is(err, topics.ErrTopicDeleting) { // as in Kafka, the deletion continues
 		out.ErrorCode = codeRequestTimedOut

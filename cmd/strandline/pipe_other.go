@@ -1,0 +1,11 @@
+//go:build !linux
+
+package main
+
+import "os"
+
+// pipeHasData relies on the size of a pipe, which macOS and the BSDs report as its unread bytes.
+func pipeHasData(pipe *os.File) bool {
+	info, err := pipe.Stat()
+	return err == nil && info.Size() > 0
+}
