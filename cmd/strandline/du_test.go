@@ -157,6 +157,19 @@ func TestDuAgreesWithTheBucket(t *testing.T) {
 	}
 }
 
+func TestDuShowsDeletedDataAfterARebuild(t *testing.T) {
+	t.Parallel()
+	s := duSite{t, shared(t)}
+	s.run("topology set --shards 1")
+	s.write()
+	s.run("rm logs/big")
+	before := duReport(t, s.backend...).Bucket
+	s.run("rebuild --yes --assume-stopped")
+	if after := duReport(t, s.backend...).Bucket; after.Deleted.Bytes < before.Deleted.Bytes || after.Copies.Bytes != 0 {
+		t.Errorf("before the rebuild: %+v; after it: %+v", before, after)
+	}
+}
+
 func TestDuThroughAServer(t *testing.T) {
 	t.Parallel()
 	dir, keys := t.TempDir(), newKeyring(t, "root append,read,admin", "team view --streams org/a/,org/c")

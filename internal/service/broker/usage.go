@@ -21,6 +21,9 @@ func (s *Session) Usage(ctx context.Context, q health.UsageQuery) (*health.Usage
 	if !utf8.ValidString(q.Prefix) {
 		return nil, fmt.Errorf("%w: the prefix %.64q must be UTF-8", ErrInvalid, q.Prefix)
 	}
+	if err := s.Stale(); err != nil {
+		return nil, err
+	}
 	cat, ok := s.catalog.(health.SizingCatalog)
 	if !ok {
 		return nil, fmt.Errorf("this catalog cannot sum sizes: %w", errors.ErrUnsupported)

@@ -74,6 +74,8 @@ type bucketScan struct {
 	cat      SizingCatalog
 	grace    time.Duration
 	measured measuredSizes
+	// unrecorded means that no auditor has run since a rebuild, so deleted rows have neither a ref nor a dead-bytes record.
+	unrecorded bool
 
 	dead, reaps, trims *keyCursor[catalog.Marker]
 	slotRefs           *keyCursor[streambatch.ObjectSize]
@@ -114,6 +116,11 @@ func (s *bucketScan) run(ctx context.Context) error {
 	if err := s.addSettled(ctx, segment.PackPrefix, sharedObjectsPage); err != nil {
 		return err
 	}
+	generation, err := catalog.Generation(ctx, catalog.StateOf(s.cat))
+	if err != nil {
+		return err
+	}
+	s.unrecorded = generation > 0 && s.measured.RecordsAt.IsZero()
 	err = s.addChains(ctx)
 	return cmp.Or(err, s.dead.err, s.reaps.err, s.trims.err, s.slotRefs.err)
 }

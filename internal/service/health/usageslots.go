@@ -74,6 +74,9 @@ func (s *bucketScan) addSlots(sum slotBytes, records []catalog.DeadBytes) {
 	}
 	// Records are mostly written as refs are removed, so they cover the unreferenced bytes first.
 	copies := max(rest-sum.deleted, 0)
+	if s.unrecorded {
+		copies = 0 // an operator must not conclude that deleted rows have left the bucket
+	}
 	s.Copies.addBytes(copies)
 	s.Deleted.add(rest-copies, time.Time{})
 }

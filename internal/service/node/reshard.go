@@ -165,12 +165,16 @@ func (r *Reshard) retain(ctx context.Context, epoch segment.Epoch, policy catalo
 	if err != nil {
 		return err
 	}
+	retention := "with retention " + string(text)
+	if policy == (catalog.Retention{}) {
+		retention = "without shard retention"
+	}
 	return journal.Batch(ctx, func(ctx context.Context) error {
 		top, err := cat.SetRetention(ctx, epoch, policy)
 		if err != nil {
 			return err
 		}
-		return cat.Audit(ctx, "topology-set", fmt.Sprint("epoch ", epoch), fmt.Sprintf("%s with retention %s", printable.Count(int(top.Shards), "shard"), text))
+		return cat.Audit(ctx, "topology-set", fmt.Sprint("epoch ", epoch), printable.Count(int(top.Shards), "shard")+" "+retention)
 	})
 }
 
