@@ -1,0 +1,5 @@
+// Package objcopy copies objects between stores for backups, restores and bucket moves.
+//
+// A copy has the bytes and metadata of one version of its source. It is created once, and only after
+// every check has passed. Copies run in parallel within one memory budget.
+package objcopy
