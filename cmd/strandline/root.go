@@ -95,7 +95,7 @@ func (a *app) root() *cobra.Command {
 	addGroup(root, "Delete data", a.retentionCommand(), a.trimCommand(), a.rmCommand())
 	addGroup(root, "Configure", a.topologyCommand(), a.mirrorCommand(), a.minAckCommand(), a.catalogFailoverCommand(), a.upgradeCommand(), a.graceCommand(), a.migrateBucketCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
 	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.duCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
-	addGroup(root, "Recover", a.rebuildCommand(), a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
+	addGroup(root, "Recover", a.backupCommand(), a.rebuildCommand(), a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
 	addGroup(root, "Test and benchmark", a.driveCommand(), a.benchCommand())
 	strictArgs(root)
 	return root
