@@ -3,6 +3,7 @@
 //	live.go      refuse a deployment whose writers or auditors are running
 //	rollcall.go  find idle auditors through the bucket
 //	stamp.go     start a generation, which stops the processes of the old catalog
+//	frombackup.go cooperate with a restore from a backup
 //	primary.go   check that each class is given with its primary bucket
 //	scan.go      list each bucket once and read every footer
 //	records.go   read the journal, heads, trims and epochs

@@ -77,6 +77,11 @@ func (r *run) findLive(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	defer call.end(ctx)
+	return r.watch(ctx, first, call.responded)
+}
+
+// watch returns the first evidence of activity since first.
+func (r *run) watch(ctx context.Context, first activity, auditorResponded func(context.Context) (bool, error)) (_ []string, err error) {
 	var waited time.Duration
 	var now activity
 	for _, at := range []time.Duration{earlyCheck, watchTime, leaseCheck} {
@@ -94,7 +99,7 @@ func (r *run) findLive(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 		evidence := append(now.changesSince(first, waited), r.findIdle(ctx, now.leased)...)
-		responded, err := call.responded(ctx)
+		responded, err := auditorResponded(ctx)
 		if responded {
 			evidence = append(evidence, "an auditor with a working catalog responded through the bucket")
 		}
@@ -123,7 +128,7 @@ func (r *run) readActivity(ctx context.Context) (activity, error) {
 	if r.Previous == nil {
 		return a, nil
 	}
-	if err := witness.New(r.Previous, r.Classes).Check(ctx); witness.IsStale(err) {
+	if len(r.buckets) > 0 && witness.IsStale(witness.New(r.Previous, r.Classes).Check(ctx)) {
 		return a, nil // processes on a stale catalog serve nobody
 	}
 	err := a.readCatalog(ctx, r.Previous)

@@ -225,6 +225,10 @@ func (r *run) reportMirror(context.Context) error {
 	switch m := &r.mirror; {
 	case m.status.Enabled && r.DryRun:
 		r.note("A rebuild would also publish %s, which this dry run did not verify. It would turn mirroring off until you run strandline mirror enable.", printable.Count(rows, "mirrored row"))
+	case r.fromBackup:
+		if r.CanMirror {
+			r.note(enable)
+		}
 	case !m.current && r.stoppedCleanly():
 		r.note("The writers published all mirrored rows. " + enable)
 	case m.current && r.mayLackMirroredRows():

@@ -142,7 +142,7 @@ func primaryNotFirst(class segment.Class, primary string) error {
 
 func (r *run) noteOmittedReplicas(class segment.Class, recorded []string) {
 	given := r.bucketNames(class)
-	if len(given) >= len(recorded) {
+	if len(given) >= len(recorded) || r.fromBackup { // a restore merges the replicas
 		return
 	}
 	for _, name := range recorded[1:] {

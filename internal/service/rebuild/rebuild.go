@@ -73,6 +73,7 @@ type run struct {
 	notes           []string                 // about the buckets and Previous
 	promoted        map[segment.Class]string // a note for each class whose primary bucket is lost
 	marked          bool                     // a bucket is marked as rebuilding
+	fromBackup      bool                     // the bucket has RestoreKey
 	mirror          previousMirror
 	survivors       map[segment.Chain][]savedHole // see findSurvivors
 

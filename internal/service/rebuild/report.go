@@ -39,6 +39,8 @@ type Report struct {
 	InDoubt []InDoubt `json:"in_doubt,omitempty"`
 	// OffsetGaps lists where Kafka offsets skip because rows may be missing. Notes describes them too.
 	OffsetGaps []topic.ListedGap `json:"offset_gaps,omitempty"`
+
+	lossesKnown bool // no row is missing apart from those in Missing
 }
 
 // Missing is a range of a shard in which rows could not be recovered.

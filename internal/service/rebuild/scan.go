@@ -27,6 +27,7 @@ func (r *run) list(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("list %s: %w", b.Name(), err)
 			}
+			r.fromBackup = r.fromBackup || info.Key == RestoreKey
 			if k, err := segment.ParseKey(info.Key); err == nil {
 				r.addKey(b, k, &info)
 				r.report.Objects++

@@ -45,6 +45,9 @@ func (r *run) readStamps(ctx context.Context) error {
 			}
 		}
 	}
+	if err := r.refuseUnfinishedCopy(ctx); err != nil {
+		return err
+	}
 	mark, err := witness.Read(ctx, r.Classes)
 	if err != nil && !isDamage(err) {
 		return err

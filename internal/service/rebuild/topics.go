@@ -72,6 +72,9 @@ func (r *run) reportOffsetGaps(rep *Report) {
 }
 
 func (r *run) causeOfGap(gap topic.OffsetGap) string {
+	if r.fromBackup {
+		return "The original deployment may have used those offsets after the snapshot."
+	}
 	if gap.Shards == 0 {
 		return "Every shard is affected: a writer that mirrored rows has no record of a clean stop, and the bucket does not show which shards it served."
 	}

@@ -63,7 +63,7 @@ func (r *run) restoreTransactions(ctx context.Context) error {
 	if len(doubts) > 0 { // otherwise those of an interrupted rebuild remain
 		r.caveats.InDoubt, r.caveats.Unlisted = doubts, 0
 	}
-	if r.mayLackMirroredRows() {
+	if r.mayLackMirroredRows() && !r.fromBackup {
 		r.caveat("Unless the writers stopped normally, their last transactions may have left nothing in the bucket. Those are undone, and cannot be listed. Salvage reports their rows.")
 	}
 	r.restoreLanes(o, doubts)

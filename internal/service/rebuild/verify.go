@@ -42,7 +42,8 @@ func (r *run) verify() {
 	}
 	r.checkTips()
 	r.gatherCaveats()
-	r.report.Verified = unverified == 0 && !r.caveats.Promoted && !r.report.Incomplete()
+	r.report.lossesKnown = unverified == 0 && !r.caveats.Promoted
+	r.report.Verified = r.report.lossesKnown && !r.report.Incomplete()
 	if unverified > 0 {
 		r.note("Completeness is unverified for %d of %s: rows were deleted there, and the bucket does not record how many, "+
 			"so a missing object may go unnoticed.", unverified, printable.Count(len(r.ordered), "shard"))

@@ -1,0 +1,58 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// RestoreKey exists in the first bucket from the start of a restore to its end.
+const RestoreKey = segment.MetaPrefix + "restore"
+
+// refuseUnfinishedCopy relies on a restore writing the deployment ID object after all others.
+func (r *run) refuseUnfinishedCopy(ctx context.Context) error {
+	home := r.buckets[0]
+	if home.etag != "" {
+		return nil
+	}
+	_, err := home.Head(ctx, RestoreKey)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	if err != nil && !isDamage(err) {
+		return err
+	}
+	return fmt.Errorf("%w: %s holds an unfinished copy of a backup; run strandline backup restore again", check.ErrNoDeployment, home.Name())
+}
+
+// RefuseLiveCatalog returns ErrLive if a writer or an auditor uses o.Previous. It needs o.Wait and
+// o.Probes, and no bucket.
+func RefuseLiveCatalog(ctx context.Context, o Options) error {
+	o.Concurrency = cmp.Or(o.Concurrency, defaultConcurrency)
+	r := &run{Options: o}
+	first, err := r.readActivity(ctx)
+	registered := len(first.heartbeats) + len(first.leased) + first.auditors
+	if err != nil || registered == 0 {
+		return err
+	}
+	r.progress(fmt.Sprintf("Looking for running writers and auditors for %s", watchTime), 0, 0)
+	evidence, err := r.watch(ctx, first, func(context.Context) (bool, error) { return false, nil })
+	if err != nil || len(evidence) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %s; stop all its processes and run the command again", ErrLive, strings.Join(evidence, ", and "))
+}
+
+// KeepLossesOf drops the losses of the streams that are not wanted. Losses of unknown streams remain.
+func (r *Report) KeepLossesOf(wanted func(stream string) bool) {
+	unwanted := func(m Missing) bool { return m.Stream != "" && !wanted(m.Stream) }
+	r.Missing, r.Accepted = slices.DeleteFunc(r.Missing, unwanted), slices.DeleteFunc(r.Accepted, unwanted)
+	r.Verified = r.lossesKnown && !r.Incomplete()
+}
