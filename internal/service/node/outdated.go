@@ -9,18 +9,34 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
-// outdatedLimit bounds how long a slow bucket delays a start for refuseOutdated.
-const outdatedLimit = 10 * time.Second
+const (
+	// outdatedTime bounds how long an unreachable bucket delays a start for each check.
+	outdatedTime = 10 * time.Second
+	// outdatedSteps multiplies the usual allowance for a slow bucket. A check can read a round of
+	// witness objects twice, and looks up a slot of each chain.
+	outdatedSteps = 8
+)
+
+// outdatedLimit grows with the delays that the preceding check of the bucket's identity has measured.
+func (n *Node) outdatedLimit() time.Duration {
+	d := latency.Delays{Bucket: n.Classes[string(segment.ClassStandard)].First().Delay()}
+	if database, ok := unwrap.Find[latency.Delayed](n.Direct); ok {
+		d.Catalog = database.Delay()
+	}
+	return d.ForCatalog(outdatedTime) + outdatedSteps*d.ForBucket(0)
+}
 
 // refuseOutdated fails if the first standard bucket is a copy from before the catalog's last
 // changes. An inconclusive check passes, because a writer must restart during an outage.
 func (n *Node) refuseOutdated(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, outdatedLimit)
+	ctx, cancel := context.WithTimeout(ctx, n.outdatedLimit())
 	defer cancel()
 	store := n.Classes[string(segment.ClassStandard)].First()
 	evidence, err := n.outdated(ctx, store)
@@ -42,7 +58,7 @@ func (n *Node) refuseOtherCopy(ctx context.Context) error {
 	if err != nil || generation == 0 || len(set) == 0 || isAway(set.First()) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, outdatedLimit)
+	ctx, cancel := context.WithTimeout(ctx, n.outdatedLimit())
 	defer cancel()
 	stamp, _, found, err := check.Stamp(ctx, set.First())
 	var mark witness.Mark
