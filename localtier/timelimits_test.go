@@ -2,12 +2,15 @@ package localtier
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/limittest"
+	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 )
@@ -161,5 +164,68 @@ func TestTimeLimitOfABucketProbe(t *testing.T) {
 			w.distance.Store(&distance{})
 		})
 		return inTime
+	})
+}
+
+func TestTimeLimitOfAHeartbeat(t *testing.T) {
+	t.Parallel()
+	checkPairLimit(t, AckShared, limittest.Limit{Usual: 5 * time.Second, Trips: 16}, func(p limitPair) bool {
+		p.haltLoops()
+		p.Stall()
+		_, err := p.owner.auto.renewTrust(p.Context())
+		return err == nil
+	})
+}
+
+func TestTimeLimitOfAClaimsUpdate(t *testing.T) {
+	t.Parallel()
+	checkPairLimit(t, AckShared, limittest.Limit{Usual: 5 * time.Second, Trips: 16}, func(p limitPair) bool {
+		p.haltLoops()
+		a := p.owner.held()[0].auto
+		version, err := a.checkClaim(p.Context())
+		noError(p.T, err)
+		p.Stall()
+		err = a.withClaim(p.Context(), func(ctx context.Context) error {
+			return a.swapClaim(ctx, assign.Claim{Member: a.member, Version: version})
+		})
+		return err == nil
+	})
+}
+
+func TestTimeLimitOfRecordingACleanEnd(t *testing.T) {
+	t.Parallel()
+	checkPairLimit(t, AckShared, limittest.Limit{Usual: time.Second, Trips: 16}, func(p limitPair) bool {
+		p.haltLoops()
+		s := p.owner.held()[0]
+		p.Stall()
+		s.recordCleanEnd(p.Context())
+		terms, err := stranded.CleanTerms(p.Context(), catalog.StateOf(s.catalog), s.chain)
+		noError(p.T, err)
+		return len(terms) == 1
+	})
+}
+
+func TestTimeLimitOfDeletingAMembersRecord(t *testing.T) {
+	t.Parallel()
+	checkPairLimit(t, AckShared, limittest.Limit{Usual: time.Second, Trips: 16}, func(p limitPair) bool {
+		p.haltLoops()
+		a := p.standby.auto
+		p.Stall()
+		noError(p.T, a.close(p.Context()))
+		_, err := catalog.StateOf(a.w.opts.Catalog).GetState(p.Context(), assign.MemberPrefix+a.id)
+		return errors.Is(err, catalog.ErrNotFound)
+	})
+}
+
+func TestTimeLimitOfTheMirrorBeforeAnUpload(t *testing.T) {
+	t.Parallel()
+	checkPairLimit(t, AckLocal, limittest.Limit{Usual: time.Second, Trips: 4}, func(p limitPair) bool {
+		noError(p.T, p.owner.opts.mirror.Enable(p.Context()))
+		noError(p.T, p.owner.put(AckShared))   // opens the gate
+		noError(p.T, p.owner.put(AckMirrored)) // creates the key
+		before := p.owner.Status()[0].MirrorFallbacks
+		p.Stall()
+		noError(p.T, p.owner.put(AckMirrored))
+		return p.owner.Status()[0].MirrorFallbacks == before
 	})
 }

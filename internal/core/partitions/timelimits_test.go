@@ -60,3 +60,17 @@ func TestTimeLimitOfOptionalQueries(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeLimitOfAnImportsFirstOffsets(t *testing.T) {
+	limittest.Limit{Usual: 30 * time.Second}.Check(t, func(t *testing.T, c *limittest.Case) bool {
+		state := catalog.StateOf(c.EmptyCatalog(t))
+		start := &topic.Start{Stream: "topics/t/0", End: topic.End{Next: 7, Imported: true}}
+		c.Stall()
+		err := saveStarts(t.Context(), state, []*topic.Start{start})
+		decided := errors.Is(start.Refused, topic.ErrClosed) // the catalog has no such import
+		if decided == errors.Is(err, catalog.ErrUnavailable) {
+			t.Errorf("the refusal is %v, and the error %v", start.Refused, err)
+		}
+		return decided
+	})
+}

@@ -2,14 +2,18 @@ package broker
 
 import (
 	"context"
+	"errors"
+	"iter"
 	"net"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/limittest"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -70,5 +74,69 @@ func TestTimeLimitOfAFollowersPoll(t *testing.T) {
 		defer b.tips.hold("chain")()
 		_, err := b.tips.get(t.Context(), "chain", 0, func(ctx context.Context) (tip, error) { return tip{}, wakeup.Sleep(ctx, c.Takes) })
 		return err == nil
+	})
+}
+
+// movingOwner does not have its shard until a given time. Then it responds with errArrived.
+type movingOwner struct {
+	*remoteOwner
+	until   time.Time
+	arrived bool
+}
+
+var errArrived = errors.New("the request has reached the shard")
+
+func (o *movingOwner) DeletePrefix(context.Context, string, Caller, PrefixDelete) (PrefixDeleted, error) {
+	if time.Now().Before(o.until) {
+		return PrefixDeleted{}, nil
+	}
+	return PrefixDeleted{}, errArrived
+}
+
+func (o *movingOwner) Read(context.Context, string, Caller, RemoteRead) (Upstream, error) {
+	if time.Now().Before(o.until) {
+		return nil, localtier.ErrNotOwner
+	}
+	o.arrived = true
+	return nil, errArrived
+}
+
+func TestTimeLimitOfAPrefixDeletesWaitForOwners(t *testing.T) {
+	limittest.Limit{Usual: 8 * time.Second, Trips: 16, Requests: 4}.Check(t, func(t *testing.T, c *limittest.Case) bool {
+		b := forwardingBroker(t, c)
+		owner := &movingOwner{remoteOwner: b.peers.remote.(*remoteOwner), until: time.Now().Add(c.Takes)}
+		b.peers.remote, b.trimmer = owner, struct{ Trimmer }{}
+		_, err := b.As(Caller{}).deleteWholePrefix(t.Context(), PrefixDelete{Prefix: "logs/"})
+		if errors.Is(err, errArrived) {
+			return true
+		}
+		if _, unreachable := errors.AsType[*UnreachableError](err); !unreachable {
+			t.Errorf("got %v, want an unreachable owner", err)
+		}
+		return false
+	})
+}
+
+func (o *movingOwner) Chain(ctx context.Context, _ segment.Chain) (catalog.ChainRow, error) {
+	rows, err := o.Chains(ctx)
+	return rows[0], err
+}
+
+type nothingPublished struct{ Reader }
+
+func (nothingPublished) ScanWithin(context.Context, segment.Chain, segment.Seq, coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
+	return func(func(coldload.ShardRow, error) bool) {}
+}
+
+func TestTimeLimitOfAPrefixReadsWaitForOwners(t *testing.T) {
+	limittest.Limit{Usual: 8 * time.Second, Trips: 16, Requests: 4}.Check(t, func(t *testing.T, c *limittest.Case) bool {
+		b := forwardingBroker(t, c)
+		owner := &movingOwner{remoteOwner: b.peers.remote.(*remoteOwner), until: time.Now().Add(c.Takes)}
+		b.peers.remote, b.catalog, b.reader = owner, c.Catalog(owner), nothingPublished{}
+		r := &prefixRead{Session: b.As(Caller{}), chain: segment.Chain{Epoch: 1}}
+		if err := r.readRecent(t.Context()); err != nil || len(r.skipped) != 1 {
+			t.Errorf("skipped the shards %v: %v", r.skipped, err)
+		}
+		return owner.arrived
 	})
 }

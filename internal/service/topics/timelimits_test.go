@@ -1,11 +1,16 @@
 package topics
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/limittest"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -118,5 +123,55 @@ func TestTimeLimitOfTheSearchForAnEnd(t *testing.T) {
 		search := w.searchEnd(p)
 		<-search.done
 		return search.err == nil
+	})
+}
+
+func TestTimeLimitOfMarkingTopics(t *testing.T) {
+	sitetest.CheckLimit(t, 1, limittest.Limit{Usual: time.Minute, Trips: 16}, func(x *sitetest.Site, c *limittest.Case) bool {
+		w := startWithOrders(x)
+		c.Stall()
+		err := w.DeleteTopic(x.T.Context(), "orders")
+		if err == nil || errors.Is(err, ErrTopicDeleting) {
+			return true
+		}
+		x.Want(err, catalog.ErrUnavailable)
+		x.Must(w.DeleteTopic(x.T.Context(), "orders"))
+		return false
+	})
+}
+
+func TestTimeLimitOfABackgroundTask(t *testing.T) {
+	sitetest.CheckLimit(t, 1, limittest.Limit{Usual: time.Minute, Trips: 16}, func(x *sitetest.Site, c *limittest.Case) bool {
+		w := (&topicSite{Site: x}).start()
+		ctx, stop := context.WithCancel(x.T.Context())
+		defer stop()
+		attempts, done := 0, time.Now().Add(c.Takes)
+		w.repeat(ctx, time.Second, "wait", func(ctx context.Context) error {
+			attempts++
+			err := wakeup.Sleep(ctx, time.Until(done))
+			if err == nil {
+				stop()
+			}
+			return err
+		})
+		return attempts == 1
+	})
+}
+
+func TestTimeLimitOfAProducesWaitForItsEnd(t *testing.T) {
+	sitetest.CheckLimit(t, 1, limittest.Limit{Usual: 5 * time.Second}, func(x *sitetest.Site, c *limittest.Case) bool {
+		w := (&topicSite{Site: x}).start()
+		w.create("orders", 1)
+		p := sitetest.Must(w.openPartition(x.T.Context(), toRead, orders0))(x.T)
+		c.Stall()
+		err := w.For(w.caller).awaitEnd(x.T.Context(), p)
+		if err != nil {
+			x.Want(err, broker.ErrBusy)
+		}
+		time.Sleep(time.Second)
+		if !p.endLoaded() {
+			x.T.Error("the search did not continue")
+		}
+		return err == nil
 	})
 }
