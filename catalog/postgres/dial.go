@@ -40,6 +40,7 @@ type dialer struct {
 	response, ping atomic.Int64       // durations; tests shorten them
 	db             atomic.Pointer[DB] // its pools are reset when a connection times out
 	latency        *latency.Database
+	loginTimedOut  atomic.Pointer[time.Time] // see watchedLoginTimeout
 }
 
 func newDialer(connectTimeout, statementTimeout time.Duration) *dialer {
@@ -73,17 +74,18 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	// The driver bounds a login by connectTimeout itself, but not a cancel request.
-	return &timedConn{Conn: raw, dialer: d, next: d.connectTimeout + time.Second}, nil
+	// The driver bounds a login itself, but not a cancel request.
+	return &timedConn{Conn: raw, dialer: d, next: d.loginTimeout() + loginMargin}, nil
 }
 
 // timedConn closes itself when a read or write has made no progress for too long. It does not
 // use the socket's deadlines, which the driver needs for contexts.
 type timedConn struct {
 	net.Conn
-	dialer    *dialer
-	migrating bool
-	expired   atomic.Bool
+	dialer      *dialer
+	migrating   bool
+	expired     atomic.Bool
+	established atomic.Bool // false for a login, a probe and a cancel request
 	// committing forbids cancel requests. Every pooled connection has it; see refuseCommitCancels.
 	committing *atomic.Bool
 	link       *link // nil unless the watchdog covers the connection
@@ -150,12 +152,13 @@ func (c *timedConn) restartTimer() {
 	}
 }
 
-// expire also discards the other connections, which lead to the same server.
+// expire also discards the other connections, which lead to the same server. A new socket
+// is no reason for that, because an overloaded server is slowest at starting a process.
 func (c *timedConn) expire() {
 	if c.expired.Swap(true) {
 		return
 	}
-	if d := c.dialer.db.Load(); d != nil {
+	if d := c.dialer.db.Load(); d != nil && c.established.Load() {
 		d.pool.Reset()
 		if d.appendPool != nil {
 			d.appendPool.Reset()

@@ -66,6 +66,9 @@ func attachLink(login *pgx.ConnConfig, dialer *dialer, overdue func(*link)) {
 		}
 		if timed, ok := c.(*timedConn); ok {
 			timed.link = l
+			if l.backend.Load() == nil {
+				timed.next = login.ConnectTimeout + loginMargin
+			}
 			context.AfterFunc(l.closed, timed.expire)
 		}
 		return c, err

@@ -12,11 +12,13 @@ import (
 
 // relay is a TCP proxy that does not pool.
 type relay struct {
-	dsn      string
-	ownPID   atomic.Bool  // announce a process ID of its own, as managed proxies do
-	accepted atomic.Int64 // connections
-	silentTo atomic.Int64 // connections up to this one carry nothing more, and stay open
-	delay    atomic.Int64 // a duration, in each direction
+	dsn       string
+	ownPID    atomic.Bool  // announce a process ID of its own, as managed proxies do
+	accepted  atomic.Int64 // connections
+	silentTo  atomic.Int64 // connections up to this one carry nothing more, and stay open
+	silentOne atomic.Int64 // so does this one
+	delay     atomic.Int64 // a duration, in each direction
+	startup   atomic.Int64 // a duration, before a new connection's first response
 }
 
 func (r *relay) silence() { r.silentTo.Store(r.accepted.Load()) }
@@ -41,7 +43,10 @@ func newRelay(t *testing.T, dsn string) *relay {
 			}
 			defer func() { _ = server.Close() }()
 			n := r.accepted.Add(1)
-			running.Go(func() { r.carry(n, client, server) })
+			running.Go(func() {
+				time.Sleep(time.Duration(r.startup.Load()))
+				r.carry(n, client, server)
+			})
 			running.Go(func() { r.carry(n, server, client) })
 		}
 	})
@@ -56,7 +61,7 @@ func (r *relay) carry(number int64, to, from net.Conn) {
 	const backendKeyData = "K\x00\x00\x00\x0c"
 	for buf := make([]byte, 64<<10); ; {
 		n, err := from.Read(buf)
-		if number <= r.silentTo.Load() {
+		if number <= r.silentTo.Load() || number == r.silentOne.Load() {
 			return
 		}
 		time.Sleep(time.Duration(r.delay.Load()))

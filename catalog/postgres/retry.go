@@ -83,6 +83,9 @@ func (d *DB) run(ctx context.Context, verb, begin string, fn func(*tx) error) er
 			d.reconnectIfStalled()
 			wait = away.next(goneFirst, stallPoll)
 			again = away.spent <= d.goneFor
+		case slowLogin(err): // the open connections may be all that works
+			d.dialer.loginTimedOut.Store(new(time.Now()))
+			wait, again = away.next(goneFirst, failoverWait), away.spent <= d.goneFor
 		case gone(err):
 			longest := goneWait
 			if !serverFull(err) {

@@ -57,6 +57,7 @@ func newWatchdog(config *pgxpool.Config, dialer *dialer, logger *slog.Logger) *w
 		if e := w.preferred.Load(); e != nil {
 			e.tryFirst(login)
 		}
+		login.ConnectTimeout = dialer.watchedLoginTimeout()
 		attachLink(login, dialer, w.suspect)
 		return nil
 	}
@@ -65,6 +66,7 @@ func newWatchdog(config *pgxpool.Config, dialer *dialer, logger *slog.Logger) *w
 			return err
 		}
 		socketOf(c).link.backend.Store(backendOf(c))
+		socketOf(c).established.Store(true)
 		return nil
 	}
 	return w
