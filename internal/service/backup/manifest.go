@@ -26,11 +26,11 @@ type Manifest struct {
 	Damaged       []Damage
 }
 
-// Damage is an object that was corrupt or missing in the source.
+// Damage is an object that was corrupt in the source.
 type Damage struct {
 	Key    string `json:"key"`
 	Reason string `json:"reason"`
-	// Replaced means that the snapshot has another copy. Otherwise it lacks the object.
+	// Replaced means that the snapshot has another copy. Otherwise it has the corrupt bytes, or lacks the object.
 	Replaced bool `json:"replaced"`
 }
 

@@ -55,3 +55,9 @@ func (s *Snapshot) Find(bucket int, key string) (Object, bool) {
 	}
 	return s.Objects[i], true
 }
+
+// Parsed returns the fields of the object's key. They are zero if this release does not know its form.
+func (o Object) Parsed() segment.Key {
+	key, _ := segment.ParseKey(o.Key)
+	return key
+}
