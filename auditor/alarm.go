@@ -25,6 +25,7 @@ const OutcomeLost = "lost objects told"
 // rests on a look at the refs and then at every bucket. K29: gone below live_from is
 // what a trim does, gone above it is a loss.
 func (a *Auditor) alarm(ctx context.Context, d catalog.Duty, met error) {
+	a.repairs.watch(met)
 	key := missingKey(met)
 	if key == "" || ctx.Err() != nil || a.alarmed(key) {
 		return

@@ -72,6 +72,7 @@ type Auditor struct {
 	relay    *relayexpiry.Expirer // used only by the sweep duty
 
 	versioning versioning
+	repairs    repairs
 	cleaner    *cleaner.Cleaner
 
 	appliedGrace atomic.Int64 // the read grace that applyShorterGrace last ran for

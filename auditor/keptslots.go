@@ -232,6 +232,7 @@ func (a *Auditor) meetNeed(ctx context.Context, slot segment.Key, need slotNeed)
 	r, err := settler.Drain(ctx, slot.Chain, slot.ID, a.ID+"/"+slot.String()) // not another job's lease
 	a.moved(string(catalog.DutySettle), &r)
 	if err == nil && len(r.Failures) > 0 {
+		a.repairs.watch(r.Failures[0].Err)
 		return fmt.Errorf("settle stream %q: %w", r.Failures[0].Stream, r.Failures[0].Err)
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
@@ -30,6 +31,7 @@ type damagedTier struct {
 	*audittest.Tier
 	auditor                 *auditor.Auditor
 	unreadable, undeletable []string
+	uploads                 time.Duration // advances the modification times, which Tamper leaves unchanged
 }
 
 type deniedReads struct {
@@ -42,6 +44,12 @@ func (d deniedReads) Get(ctx context.Context, key string, r objstore.Range, ifMa
 		return nil, objstore.Info{}, &objstore.Error{Op: "get", Key: key, Kind: objstore.ErrDenied}
 	}
 	return d.Driver.Get(ctx, key, r, ifMatch)
+}
+
+func (d deniedReads) Head(ctx context.Context, key string) (objstore.Info, error) {
+	info, err := d.Driver.Head(ctx, key)
+	info.Modified = info.Modified.Add(d.x.uploads)
+	return info, err
 }
 
 func newDamagedTier(tier *audittest.Tier) *damagedTier {
@@ -131,6 +139,9 @@ func (x *damagedTier) wantRemedy(key string) {
 	x.T.Helper()
 	e, err := (&check.Explainer{Catalog: x.DB, Classes: x.Classes}).Key(x.Ctx(), key)
 	x.Must(err)
+	if why := strings.Join(e.Why, "\n"); !strings.Contains(why, "kept: this one") {
+		x.T.Errorf("explain does not list the slot as kept: %s", why)
+	}
 	situation, advice := check.IsDamaged, []string{"restore", "accept-loss " + key, lostrows.CopyDir + "/"}
 	if len(x.unreadable) > 0 { // only for the auditor
 		situation, advice = check.OwesSettle, []string{objstore.ErrDenied.Error()}
@@ -278,4 +289,28 @@ func TestNoSlotIsPassedBeforeTheUpgrade(t *testing.T) {
 	x.Must(formatlevel.Upgrade(x.Ctx(), x.DB))
 	x.ignoreFailures(4)
 	x.wantSlots(damaged)
+}
+
+func TestRepairIsRecordedAndEndsTheBackoff(t *testing.T) {
+	x := newDamagedTier(newTier(t))
+	key := x.slot("bad")
+	x.slot("good")
+	x.flip(key)
+	x.ignoreFailures(6)
+	m := x.Markers(catalog.DutySettle)[0]
+	x.Must(x.DB.Postpone(x.Ctx(), m.MarkerRef, 24*time.Hour, m.LastError))
+	for want := range 2 { // the first upload is still corrupt
+		if want == 1 {
+			x.flip(key)
+		}
+		x.uploads++
+		x.ignoreFailures(1)
+		events, err := x.DB.AuditRows(x.Ctx(), 0, 1000)
+		x.Must(err)
+		events = slices.DeleteFunc(events, func(e catalog.AuditRow) bool { return e.Kind != lostrows.RepairedEvent })
+		if len(events) != want {
+			t.Fatalf("want %d repairs, got %+v", want, events)
+		}
+		x.wantMarkers(catalog.DutySettle, 1-want)
+	}
 }

@@ -149,6 +149,7 @@ func (a *Auditor) finish(ctx context.Context) (Summary, error) {
 	} else {
 		a.ledger.debts(&owed)
 		a.lookAtLost(ctx)
+		a.checkRepairs(ctx)
 	}
 	a.mu.Lock()
 	for _, key := range slices.Sorted(maps.Keys(a.failures)) {

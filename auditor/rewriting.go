@@ -69,7 +69,7 @@ func (a *Auditor) rewriteOne(ctx context.Context, m catalog.Marker) error {
 	case len(r.Failures) > 0:
 		a.alarms(ctx, m.Duty, r.Failures)
 		f := r.Failures[0]
-		return fmt.Errorf("%s of %s: %s failed, first stream %q: %w", name, m.ID, printable.Count(len(r.Failures), "member"), f.Stream, f.Err)
+		return fmt.Errorf("%s of %s: could not compact %s, starting with %q: %w", name, m.ID, printable.Count(len(r.Failures), "stream"), f.Stream, f.Err)
 	}
 	a.ledger.outcome(name, "rewritten", false)
 	return nil

@@ -69,6 +69,7 @@ func (a *Auditor) keepLease(ctx context.Context) {
 		a.forgetFinishedTasks(bound)
 		a.lookAtLost(bound)
 		a.watchVersioning(bound)
+		a.checkRepairs(bound)
 		cancel()
 		a.forget()
 		if a.awaitRenewal(ctx, err != nil) != nil {

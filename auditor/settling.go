@@ -99,7 +99,7 @@ func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending 
 		if len(r.Failures) > 0 {
 			a.alarms(ctx, catalog.DutySettle, r.Failures)
 			f := r.Failures[0]
-			err := fmt.Errorf("settle %s: %s failed, first stream %q: %w", chain, printable.Count(len(r.Failures), "member"), f.Stream, f.Err)
+			err := fmt.Errorf("settle %s: could not compact %s, starting with %q: %w", chain, printable.Count(len(r.Failures), "stream"), f.Stream, f.Err)
 			if !onlyKeptSlots(r.Failures) {
 				return worked + r.Resolved + r.Outputs, err
 			}

@@ -137,14 +137,14 @@ func (f *KeyFacts) damagedIs(e *Explanation) bool {
 	}
 	switch {
 	case !f.exists():
-		e.is(IsMissing, "it is missing, and %s of %s need it", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
+		e.is(IsMissing, "it is missing, and is needed for %s of %s", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
 		e.next("Strandline never deletes a referenced object: check for a lifecycle rule or another user of the bucket")
 	case !f.sound() && f.unread():
-		e.is(IsUnreadable, "its bytes could not be read, and %s of %s need it", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
+		e.is(IsUnreadable, "its bytes could not be read, and it is needed for %s of %s", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
 		f.unreadNext(e)
 		return true
 	case !f.sound():
-		e.is(IsDamaged, "it is corrupt, and %s of %s need it", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
+		e.is(IsDamaged, "it is corrupt, and is needed for %s of %s", printable.Count(int(f.LiveRows), "live row"), printable.Count(f.Streams, "stream"))
 	default:
 		for _, r := range f.Refs {
 			if r.Trouble != "" {

@@ -19,12 +19,15 @@ func (f *KeyFacts) slotIs(e *Explanation) {
 		}
 		return
 	}
-	deleted := slotRange(1, c.Trimmed)
+	deleted, inUse := slotRange(1, c.Trimmed), slotRange(c.Rewritten, c.AbsorbedEnd)
+	if f.kept {
+		inUse += "; kept: this one"
+	}
 	if f.kept && id < c.Trimmed {
 		deleted += ", except this one"
 	}
-	e.why("this is slot %d of chain %s; slots deleted: %s; marked for deletion: %s; no longer needed: %s; kept: %s", id, c.Chain,
-		deleted, slotRange(c.Trimmed, c.Condemned), slotRange(c.Condemned, c.Rewritten), slotRange(c.Rewritten, c.AbsorbedEnd))
+	e.why("this is slot %d of chain %s; slots deleted: %s; marked for deletion: %s; no longer needed: %s; after those: %s", id, c.Chain,
+		deleted, slotRange(c.Trimmed, c.Condemned), slotRange(c.Condemned, c.Rewritten), inUse)
 	if s := f.Slot; s != nil {
 		e.why("absorbed as segment %s, rows %s of the chain, written under term %d by owner %s, sealed %s", s.UUID, s.rows(), s.Term, s.Owner, relative(f.Now, s.Sealed))
 	}
@@ -95,7 +98,7 @@ func (f *KeyFacts) trimmedIs(e *Explanation) {
 
 // keptIs explains a slot that its chain's cursors pass.
 func (f *KeyFacts) keptIs(e *Explanation) {
-	e.why("it is an exception: it could not be compacted or deleted, so the slots around it are deleted without it")
+	e.why("it is kept because it could not be compacted or deleted; the other slots are deleted as usual")
 	switch {
 	case f.marker(catalog.DutySettle) != nil:
 		f.standingIs(e)
@@ -109,7 +112,7 @@ func (f *KeyFacts) keptIs(e *Explanation) {
 		e.next("before you accept a loss, check each writer's --dir for a valid copy: writer/%s", lostrows.CopyPath(f.key))
 	}
 	if check := f.marker(catalog.DutyTrimCheck); check != nil {
-		e.next("its own trim-check: %s", check.when(f.Now))
+		e.next("the next check of whether it can be deleted: %s", check.when(f.Now))
 	}
 }
 

@@ -41,7 +41,7 @@ func (t *Trimmer) excludeKept(ctx context.Context, at place, look *strayLook) er
 	plan, err := t.cat.DueSlots(ctx, at.chain, trimBatch)
 	for _, id := range plan.Kept {
 		if key := segment.SlotKey(at.chain, id); look.seen[key] {
-			t.keep(at, look, key, "it could not be compacted or deleted, and has its own trim-check")
+			t.keep(at, look, key, "it could not be compacted or deleted, and is checked for deletion separately")
 		}
 	}
 	return err

@@ -141,7 +141,7 @@ func asked(err error) error {
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Errorf("%w; the server does not use TLS: use an http:// URL", err)
 	case errors.Is(err, client.ErrUnknown):
-		return fmt.Errorf("%w; check with cat before retrying", err)
+		return fmt.Errorf("%w; check whether it took effect before retrying", err)
 	case errors.Is(err, client.ErrIncomplete):
 		return fmt.Errorf("%w; see strandline status, or omit --owner to accept that", err)
 	case errors.Is(err, client.ErrUnreachable):

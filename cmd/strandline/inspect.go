@@ -7,11 +7,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/internal/storage/relayobject"
 	"github.com/strandline/strandline/objstore"
@@ -94,10 +96,10 @@ func (a *app) inspectFile(path string, list int) (err error) {
 		}
 		return a.show(d, d.Problem)
 	}
-	return a.showObject(info.Size(), list, func(n int64) ([]byte, error) {
-		tail := make([]byte, min(n, info.Size()))
-		_, err := f.ReadAt(tail, info.Size()-int64(len(tail)))
-		return tail, err
+	return a.showObject(info.Size(), list, func(offset, n int64) ([]byte, error) {
+		part := make([]byte, n)
+		_, err := f.ReadAt(part, offset)
+		return part, err
 	})
 }
 
@@ -130,9 +132,9 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 		if rows {
 			return a.printObjectRows(ctx, b, store, key)
 		}
-		return a.showObject(info.Size, list, func(n int64) ([]byte, error) {
-			tail, _, err := store.ReadSuffix(ctx, key, n)
-			return tail, err
+		return a.showObject(info.Size, list, func(offset, n int64) ([]byte, error) {
+			part, _, err := store.ReadRange(ctx, key, offset, n)
+			return part, err
 		})
 	case segment.KeyMirror:
 		return a.printText(mirrorKeyInfo{Key: key, Kind: k.Kind.String(), Bytes: info.Size})
@@ -174,11 +176,11 @@ func (k mirrorKeyInfo) Text() string {
 	return fmt.Sprintf("%s is an encryption key for mirrored rows (%d bytes). Its contents are secret and are not shown.\n", k.Key, k.Bytes)
 }
 
-// showObject reads as much of an object's end as its footer needs.
-func (a *app) showObject(size int64, list int, tail func(n int64) ([]byte, error)) error {
+// showObject reads as much of an object's end as its footer needs, and then verifies its chunks.
+func (a *app) showObject(size int64, list int, read objread.RangeReader) error {
 	n := int64(segment.TailBytes)
 	for {
-		b, err := tail(n)
+		b, err := read(max(size-n, 0), min(n, size))
 		if err != nil {
 			return err
 		}
@@ -186,9 +188,26 @@ func (a *app) showObject(size int64, list int, tail func(n int64) ([]byte, error
 		if err != nil {
 			return err
 		}
-		if need == 0 {
-			return a.show(d, d.Problem)
+		if need > 0 {
+			n = need
+			continue
 		}
-		n = need
+		if d.Problem == "" {
+			d.Problem, err = chunkProblem(b, size, read)
+		}
+		return firstOf(a.show(d, d.Problem), err)
 	}
+}
+
+// chunkProblem describes the first corrupt chunk of an object with a valid footer, or returns "".
+func chunkProblem(tail []byte, size int64, read objread.RangeReader) (string, error) {
+	footer, _, err := segment.OpenTail(tail, size)
+	if err == nil {
+		err = objread.VerifyChunks(footer, read)
+	}
+	if !objread.IsDamaged(err) {
+		return "", err
+	}
+	problem, _, _ := strings.Cut(err.Error(), "; nothing was changed") // the rest recommends this command
+	return problem, nil
 }

@@ -3,11 +3,13 @@ package health
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
@@ -78,14 +80,25 @@ func (l *AlarmLog) recent(ctx context.Context, cat catalog.Inspector, now time.T
 	if last > alarmsWithin && len(rows) > 0 && now.Sub(rows[0].Time) < alarmWindow {
 		earlier, err = l.upTo(ctx, cat, last-alarmsWithin)
 	}
-	return addAlarms(append([]Alarm{}, earlier...), rows), err
+	all := addAlarms(append([]Alarm{}, earlier...), rows)
+	return all[max(0, len(all)-alarmsShown):], err
 }
 
+// addAlarms keeps more alarms than are shown, because a repair can clear the latest ones.
 func addAlarms(out []Alarm, rows []catalog.AuditRow) []Alarm {
 	for _, r := range rows {
+		if r.Kind == lostrows.RepairedEvent {
+			out = slices.DeleteFunc(out, func(al Alarm) bool { return al.reportsDamageOf(r.Subject) })
+		}
 		if slices.Contains(alarming(), r.Kind) {
 			out = append(out, Alarm{r.Time.UTC(), r.Kind, r.Subject, r.Detail})
 		}
 	}
-	return out[max(0, len(out)-alarmsShown):]
+	return out[max(0, len(out)-alarmsWithin):]
+}
+
+// reportsDamageOf also searches the detail, because the subject of a compaction's alarm can be its output.
+func (al Alarm) reportsDamageOf(key string) bool {
+	named := al.Subject == key || strings.Contains(al.Detail, key+" ") || strings.Contains(al.Detail, key+":")
+	return named && (al.Kind == "corruption" || al.Kind == "lost")
 }

@@ -68,3 +68,17 @@ func TestRoutineEventsDisplaceNoAlarm(t *testing.T) {
 		}
 	}
 }
+
+func TestRepairClearsOnlyEarlierAlarmsOfItsObject(t *testing.T) {
+	t.Parallel()
+	got := addAlarms(nil, []catalog.AuditRow{
+		{Kind: "corruption", Subject: "pack/1", Detail: "corrupt seg/1 at offset 2"},
+		{Kind: "corruption", Subject: "seg/12", Detail: "corrupt seg/12 at offset 2"},
+		{Kind: "lost", Subject: "seg/1"},
+		{Kind: "repaired", Subject: "seg/1"},
+		{Kind: "corruption", Subject: "seg/1", Detail: "again"},
+	})
+	if len(got) != 2 || got[0].Subject != "seg/12" || got[1].Detail != "again" {
+		t.Error(got)
+	}
+}

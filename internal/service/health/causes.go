@@ -30,9 +30,6 @@ var (
 	}
 )
 
-// timeoutSeconds is the latency from which a measurement may be a wait without a response.
-const timeoutSeconds = 2.5
-
 const keepRunning = "Leave the writers running; they recover by themselves."
 
 func (dep dependency) slowFor(d Dependencies) bool { return dep.seconds(d) >= dep.limitSeconds }
@@ -63,10 +60,10 @@ func (st *Status) slownessOf(dep dependency) slowness {
 
 func (s slowness) problem() Problem {
 	state, who := "slow", strings.Join(s.processes, ", ")
-	if s.worstSeconds >= timeoutSeconds {
-		state = "slow or unreachable"
-	}
 	took := LatencyText(s.worstSeconds) + " per " + s.unit
+	if s.worstSeconds >= latency.MayBeUnanswered.Seconds() {
+		state, took = "slow or unreachable", "waited "+LatencyText(s.worstSeconds)+" for a response"
+	}
 	if s.shared {
 		return Problem{fmt.Sprintf("The %s is %s: %s, as measured by %s.", s.name, state, took, who), "Fix this first: " + s.check + ". " + keepRunning}
 	}

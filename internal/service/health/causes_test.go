@@ -2,12 +2,14 @@ package health
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -99,5 +101,32 @@ func TestSlownessIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 	}
 	if text := out.String(); strings.Count(text, "WARN") != 1 || strings.Count(text, "dependency=database") != 2 {
 		t.Error(text)
+	}
+}
+
+func TestRunningWriterWithoutHeartbeatsOrShardsIsReported(t *testing.T) {
+	t.Parallel()
+	for run, want := range map[string]int{"same": 2, "another": 0} {
+		st := recommended()
+		st.Time = time.Now()
+		var record volumes.Record
+		record.ID, record.Address, record.Run = "volume", "cut-off", "same"
+		st.addVolumes([]volumes.Record{record})
+		if !slices.Contains(st.WriterAddresses(), "cut-off") {
+			t.Fatal("the writer is not queried")
+		}
+		st.AddLiveness(Dependencies{}, map[string]Liveness{"a": {"a", Dependencies{CatalogSeconds: 0.001}}, "cut-off": {run, Dependencies{CatalogSeconds: 97}}})
+		if verdict := judged(t, st).Verdict(); strings.Count(verdict, "cut-off") != want || strings.Contains(verdict, "per round trip") {
+			t.Errorf("%s process: %s", run, verdict)
+		}
+	}
+}
+
+func TestKeptSlotIsOneProblem(t *testing.T) {
+	t.Parallel()
+	st, failure := recommended(), lostrows.ErrKept.Error()
+	st.Stalls, st.Markers = []Stall{{Duty: "settle", Reason: failure}}, map[string]Markers{"settle": {LastError: failure}}
+	if verdict := judged(t, st).Verdict(); strings.Count(verdict, failure) != 1 || strings.Contains(verdict, "no progress") {
+		t.Error(verdict)
 	}
 }

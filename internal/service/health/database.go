@@ -62,7 +62,7 @@ func (st *Status) databaseProblems() (out []Problem) {
 			what += ", with " + printable.Count(s.Waiting, "commit") + " waiting"
 		}
 		out = append(out, Problem{
-			what + ". Heartbeats, leases, readiness and background jobs are not judged meanwhile.",
+			what + ". Heartbeats, leases, readiness and background jobs are not checked until commits resume.",
 			"Fix this first: " + standby.Advice + ". Then check the status again.",
 		})
 	}

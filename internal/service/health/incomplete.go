@@ -54,10 +54,11 @@ func (st *Status) incompleteProblems() []Problem {
 	if st.Incomplete == nil {
 		return nil
 	}
-	return []Problem{{
-		"This status is incomplete, so there may be other problems: " + st.Incomplete.Reason,
-		"Check again once the database and the bucket respond promptly. For one writer's own view, run: strandline status --server URL",
-	}}
+	next := "Check again once the database and the bucket respond promptly."
+	if !st.fromServer {
+		next += " For one writer's own view, run: strandline status --server URL"
+	}
+	return []Problem{{"This status is incomplete, so there may be other problems: " + st.Incomplete.Reason, next}}
 }
 
 // CanCountObjects reports whether a listing of the buckets can be expected to finish.

@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -28,6 +29,9 @@ func (st *Status) WriterAddresses() []string {
 	for _, m := range st.Members {
 		addresses[m.Address] = true
 	}
+	for address := range st.absent {
+		addresses[address] = true
+	}
 	delete(addresses, "")
 	return sorted(addresses)
 }
@@ -35,14 +39,19 @@ func (st *Status) WriterAddresses() []string {
 // AddLiveness records the measurements of this process, and of the writers that responded, by address.
 // For the other writers, a recent heartbeat supplies them.
 func (st *Status) AddLiveness(own Dependencies, responses map[string]Liveness) {
-	st.alive = responses
+	st.alive = maps.Clone(responses)
+	for address := range st.absent {
+		if !st.runsWhileAbsent(address) && !slices.ContainsFunc(st.Chains, func(c Chain) bool { return !c.Closed && c.Address == address }) {
+			delete(st.alive, address) // the address may now belong to another deployment
+		}
+	}
 	byAddress := map[string]Dependencies{}
 	for _, m := range st.Members {
 		if m.State != memberSilent {
 			byAddress[m.Address] = dependenciesAt(m.Address, m.latency)
 		}
 	}
-	for address, l := range responses {
+	for address, l := range st.alive {
 		l.Dependencies.Address = address
 		byAddress[address] = l.Dependencies
 	}
@@ -50,6 +59,24 @@ func (st *Status) AddLiveness(own Dependencies, responses map[string]Liveness) {
 	byAddress[own.Address] = own
 	maps.DeleteFunc(byAddress, func(address string, d Dependencies) bool { return d == Dependencies{Address: address} })
 	st.Dependencies = slices.SortedFunc(maps.Values(byAddress), func(a, b Dependencies) int { return cmp.Compare(a.Address, b.Address) })
+}
+
+// runsWhileAbsent reports whether a writer responded although it has neither shards nor a recent heartbeat.
+func (st *Status) runsWhileAbsent(address string) bool {
+	run, absent := st.absent[address]
+	return absent && st.alive[address].Run == run
+}
+
+func (st *Status) absentProblems() (out []Problem) {
+	for _, address := range sorted(st.absent) {
+		if st.runsWhileAbsent(address) && !st.databaseImpaired() {
+			out = append(out, Problem{
+				fmt.Sprintf("The writer at %s is running, but its heartbeats do not reach the catalog, so it gets no shards.", address),
+				"Check its log and its connection to the catalog.",
+			})
+		}
+	}
+	return out
 }
 
 func (st *Status) slowAt(dep dependency, address string) bool {
@@ -80,7 +107,7 @@ func (st *Status) clearRunningWriters() {
 	}
 	// A volume that is not listed must be kept, so leaving one out is safe.
 	st.Volumes = slices.DeleteFunc(st.Volumes, func(v Volume) bool {
-		return v.presumedLeft() && (inUse[v.ID] || st.waitsForDatabase(v.Address))
+		return v.presumedLeft() && (inUse[v.ID] || st.runsWhileAbsent(v.Address) || st.waitsForDatabase(v.Address))
 	})
 	maps.DeleteFunc(st.WithoutKafka, func(address string, _ []segment.Shard) bool { return st.waitsForDatabase(address) })
 	st.clearLapsedLeases()

@@ -164,7 +164,7 @@ func (st *Status) memberProblems() (out []Problem) {
 }
 
 func (m Member) slowProblem() Problem {
-	progress := "has handed over its shards"
+	progress := "has no shards"
 	if len(m.Shards) > 0 {
 		progress = "is handing over " + ShardList(m.Shards)
 	}

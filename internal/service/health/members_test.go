@@ -23,7 +23,7 @@ func TestSlowWriterIsReportedWithoutARestart(t *testing.T) {
 	if !st.Members[0].Slow || st.Members[1].Slow || len(problems) != 1 {
 		t.Fatalf("%+v with problems %v", st.Members, problems)
 	}
-	if p := problems[0]; !strings.Contains(p.What, "at a has handed over") || strings.Contains(strings.ToLower(p.Next), "restart") {
+	if p := problems[0]; !strings.Contains(p.What, "at a has no shards") || strings.Contains(strings.ToLower(p.Next), "restart") {
 		t.Error(p)
 	}
 }

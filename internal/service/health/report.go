@@ -56,6 +56,7 @@ type Process struct {
 
 // Report completes a status and judges it. notReady is the process's readiness error, or nil.
 func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Report, err error) {
+	st.fromServer = p.Address != nil
 	st.adoptWritersStall()
 	if p.Left != nil && st.Incomplete == nil {
 		st.Left, err = p.Left(ctx)
@@ -80,7 +81,7 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 	out.Problems = append(out.Problems, st.quarantineProblems()...)
 	add := func(what, next string) { out.Problems = append(out.Problems, Problem{what, next}) }
 	if notReady != nil && !st.CommitsStalled() {
-		add("This server is not ready: "+notReady.Error(), "Fix the cause, then run: strandline ready")
+		add("This server is not ready: "+notReady.Error(), checkReadiness)
 	}
 	if p.RewritingHeld != nil {
 		if st.RewritingHeld = p.RewritingHeld(); st.RewritingHeld != "" {

@@ -166,12 +166,18 @@ func (st *Status) mergeStalls(own *auditor.Summary) {
 
 func (st *Status) stallProblems() (out []Problem) {
 	for _, s := range st.Stalls {
+		if namesKeptSlot(s.Reason) && namesKeptSlot(st.Markers[s.Duty].LastError) {
+			continue // auditorProblems reports it
+		}
 		out = append(out, s.problem())
 	}
 	return out
 }
 
 func (s Stall) problem() Problem {
+	if namesKeptSlot(s.Reason) {
+		return keptSlotProblem(s.Reason)
+	}
 	if s.Duty != "" {
 		return Problem{fmt.Sprintf("The %s job is making no progress: %s", s.Duty, s.Reason), "Check the auditor's log, then run: strandline doctor"}
 	}

@@ -100,10 +100,12 @@ type Status struct {
 	KafkaBrokers map[int32][]string `json:"-"`
 
 	alive        map[string]Liveness // by address
-	reached      bool                // a read of the catalog has succeeded
-	needToken    []string            // addresses in Silent
-	staticShards []segment.Shard     // leased to writers that are not automatic
-	canFailOver  bool                // the catalog is PostgreSQL
+	absent       map[string]string   // by address, the runs of automatic writers that left the members without a clean stop
+	fromServer   bool
+	reached      bool            // a read of the catalog has succeeded
+	needToken    []string        // addresses in Silent
+	staticShards []segment.Shard // leased to writers that are not automatic
+	canFailOver  bool            // the catalog is PostgreSQL
 	level        formatlevel.Level
 }
 

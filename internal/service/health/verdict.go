@@ -18,8 +18,11 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// alarmWindow is how long an alarm affects the verdict. Alarms are never cleared.
+// alarmWindow is how long an alarm affects the verdict, unless its object is repaired.
 const alarmWindow = 24 * time.Hour
+
+// checkReadiness follows a readiness error, which itself says whether any action is needed.
+const checkReadiness = "To see whether it has recovered, run: strandline ready"
 
 // overdueAfter is the delay at which due work indicates a backlog rather than a burst.
 func overdueAfter(duty string) time.Duration {
@@ -36,7 +39,7 @@ type Problem struct {
 }
 
 func (st *Status) problems() []Problem {
-	return slices.Concat(st.databaseProblems(), st.incompleteProblems(), st.strandedProblems(), st.forcedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.entryProblems(), st.auditorProblems())
+	return slices.Concat(st.databaseProblems(), st.incompleteProblems(), st.strandedProblems(), st.forcedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.absentProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.entryProblems(), st.auditorProblems())
 }
 
 // Verdict is the first paragraph of status.
@@ -199,7 +202,7 @@ func (st *Status) ownerProblems() (out []Problem) {
 		out = append(out, Problem{fmt.Sprintf("Cannot query the writer at %s: %s", address, st.Silent[address]), next})
 	}
 	for _, address := range sorted(st.NotReady) {
-		out = append(out, Problem{fmt.Sprintf("The writer at %s reports: %s", address, st.NotReady[address]), "Fix the cause, then run: strandline ready --server " + address})
+		out = append(out, Problem{fmt.Sprintf("The writer at %s reports: %s", address, st.NotReady[address]), checkReadiness + " --server " + address})
 	}
 	for _, address := range sorted(st.WithoutKafka) {
 		out = append(out, Problem{
@@ -274,11 +277,8 @@ func (st *Status) auditorProblems() (out []Problem) {
 				fmt.Sprintf("The %s job is overdue: %s", duty, strings.TrimPrefix(m.LastError, retries.OverduePrefix)),
 				"Check the auditor's log, then run: strandline fsck",
 			})
-		case strings.Contains(m.LastError, lostrows.ErrKept.Error()):
-			out = append(out, Problem{
-				"A slot cannot be read, so it is kept while the others are compacted: " + m.LastError,
-				"If access is denied, correct the permissions. Otherwise restore the object, or mark its rows lost with strandline accept-loss. For the affected rows, run: strandline fsck",
-			})
+		case namesKeptSlot(m.LastError):
+			out = append(out, keptSlotProblem(m.LastError))
 		case retries.IsFailure(m.LastError):
 			out = append(out, Problem{fmt.Sprintf("The %s job is failing: %s", duty, m.LastError), "Check the auditor's log, then run: strandline fsck"})
 		case st.Auditors > 0 && m.Oldest != nil && st.Time.Sub(*m.Oldest) > overdueAfter(duty):
@@ -289,6 +289,15 @@ func (st *Status) auditorProblems() (out []Problem) {
 		}
 	}
 	return out
+}
+
+func namesKeptSlot(failure string) bool { return strings.Contains(failure, lostrows.ErrKept.Error()) }
+
+func keptSlotProblem(failure string) Problem {
+	return Problem{
+		"A slot cannot be read, so it is kept while the others are compacted: " + failure,
+		"If access is denied, correct the permissions. Otherwise restore the object, or mark its rows lost with strandline accept-loss. For the affected rows, run: strandline fsck",
+	}
 }
 
 func (st *Status) quarantineProblems() (out []Problem) {

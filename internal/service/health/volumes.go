@@ -33,6 +33,7 @@ type Volume struct {
 
 // addVolumes judges records, listed newest first, and names the members' volumes.
 func (st *Status) addVolumes(records []volumes.Record) {
+	st.absent = map[string]string{}
 	for i, r := range records {
 		v := Volume{ID: r.ID, Address: r.Address, Dir: r.Dir}
 		v.Replaced = slices.ContainsFunc(records[:i], func(newer volumes.Record) bool { return newer.Address == r.Address })
@@ -51,6 +52,10 @@ func (st *Status) addVolumes(records []volumes.Record) {
 		v.SafeToDelete, v.Replaced = v.Verdict == volumes.Safe, v.Replaced && v.Verdict != volumes.InUse
 		v.WriterDead = r.Verdict == "" && v.Verdict != volumes.InUse && !v.Replaced && !st.recentlyActive(r)
 		st.Volumes = append(st.Volumes, v)
+		isMember := slices.ContainsFunc(st.Members, func(m Member) bool { return m.Address == r.Address })
+		if v.WriterDead && r.Run != "" && !isMember {
+			st.absent[r.Address] = r.Run
+		}
 	}
 	slices.SortStableFunc(st.Volumes, func(a, b Volume) int { return cmp.Compare(a.Address, b.Address) })
 }

@@ -115,7 +115,7 @@ func (g *Guard) replaced() bool { return g.incarnations() != g.scanned.Load() }
 
 // Start compares the witness once, and fails only if the catalog is stale.
 func (g *Guard) Start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, g.delays().ForBoth(patience))
 	defer cancel()
 	err := g.pollWitness(ctx, time.Now())
 	if IsStale(err) {
@@ -305,7 +305,7 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 	} else if g.trustTime() > trustFor {
 		g.rereadWitness() // a short pause would have gone unnoticed
 	}
-	bounded, cancel := context.WithTimeout(ctx, g.delays().ForCatalog(patience))
+	bounded, cancel := context.WithTimeout(ctx, g.delays().ForBoth(patience))
 	defer cancel()
 	switch err := g.scan(bounded, time.Now(), s.has); {
 	case err == nil, IsStale(err):

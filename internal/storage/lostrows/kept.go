@@ -21,6 +21,9 @@ var (
 	ErrNeedsUpgrade = errors.New("later slots cannot be deleted until you repair this one or run strandline upgrade")
 )
 
+// RepairedEvent records that a corrupt or missing object was verified to be valid again. Its subject is the key.
+const RepairedEvent = "repaired"
+
 // CopyDir is where a writer saves its copies of kept slots, within its directory.
 const CopyDir = "kept"
 
