@@ -58,7 +58,7 @@ func (r *repairs) watch(failure error) {
 	}
 }
 
-func (r *repairs) take() []*damagedObject {
+func (r *repairs) dequeue() []*damagedObject {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := min(len(r.queue), maxLostLooks)
@@ -82,7 +82,7 @@ func (a *Auditor) checkRepairs(ctx context.Context) {
 	if a.cfg.DryRun {
 		return
 	}
-	for _, o := range a.repairs.take() {
+	for _, o := range a.repairs.dequeue() {
 		finished, err := a.checkRepair(ctx, o)
 		if err != nil {
 			a.Logger.Debug("could not verify a damaged object", "key", o.key.String(), "error", err)

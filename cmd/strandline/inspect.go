@@ -37,7 +37,7 @@ func (a *app) inspectCommand() *cobra.Command {
 				if rows {
 					return usage("--rows takes a key in the bucket, but %s is a file", args[0])
 				}
-				return a.inspectFile(args[0], list)
+				return a.inspectFile(cmd.Context(), args[0], list)
 			} else if relayobject.IsKey(args[0]) {
 				return usage("%s is a relay object, which is encrypted and cannot be inspected; use strandline explain", args[0])
 			} else if _, keyErr := segment.ParseKey(args[0]); keyErr != nil {
@@ -72,7 +72,7 @@ func (a *app) printText(d interface{ Text() string }) error {
 
 // inspectFile tells the two kinds of file apart by name and header: a segment has
 // one, an object has its footer at the end.
-func (a *app) inspectFile(path string, list int) (err error) {
+func (a *app) inspectFile(ctx context.Context, path string, list int) (err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (a *app) inspectFile(path string, list int) (err error) {
 		}
 		return a.show(d, d.Problem)
 	}
-	return a.showObject(info.Size(), list, func(offset, n int64) ([]byte, error) {
+	return a.showObject(ctx, info.Size(), list, func(offset, n int64) ([]byte, error) {
 		part := make([]byte, n)
 		_, err := f.ReadAt(part, offset)
 		return part, err
@@ -132,7 +132,7 @@ func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string
 		if rows {
 			return a.printObjectRows(ctx, b, store, key)
 		}
-		return a.showObject(info.Size, list, func(offset, n int64) ([]byte, error) {
+		return a.showObject(ctx, info.Size, list, func(offset, n int64) ([]byte, error) {
 			part, _, err := store.ReadRange(ctx, key, offset, n)
 			return part, err
 		})
@@ -177,7 +177,7 @@ func (k mirrorKeyInfo) Text() string {
 }
 
 // showObject reads as much of an object's end as its footer needs, and then verifies its chunks.
-func (a *app) showObject(size int64, list int, read objread.RangeReader) error {
+func (a *app) showObject(ctx context.Context, size int64, list int, read objread.RangeReader) error {
 	n := int64(segment.TailBytes)
 	for {
 		b, err := read(max(size-n, 0), min(n, size))
@@ -193,21 +193,31 @@ func (a *app) showObject(size int64, list int, read objread.RangeReader) error {
 			continue
 		}
 		if d.Problem == "" {
-			d.Problem, err = chunkProblem(b, size, read)
+			d.Problem, err = chunkProblem(ctx, loadedTail{b, size}, read)
 		}
 		return firstOf(a.show(d, d.Problem), err)
 	}
 }
 
 // chunkProblem describes the first corrupt chunk of an object with a valid footer, or returns "".
-func chunkProblem(tail []byte, size int64, read objread.RangeReader) (string, error) {
-	footer, _, err := segment.OpenTail(tail, size)
+func chunkProblem(ctx context.Context, end loadedTail, read objread.RangeReader) (string, error) {
+	tail, err := objread.Footer(ctx, end, objread.Object{TailBytes: int64(len(end.bytes))})
 	if err == nil {
-		err = objread.VerifyChunks(footer, read)
+		err = objread.VerifyChunks(tail.Footer, read)
 	}
 	if !objread.IsDamaged(err) {
 		return "", err
 	}
 	problem, _, _ := strings.Cut(err.Error(), "; nothing was changed") // the rest recommends this command
 	return problem, nil
+}
+
+// loadedTail is an objread.Store for the end of a file or object that has been read already.
+type loadedTail struct {
+	bytes []byte
+	size  int64
+}
+
+func (t loadedTail) ReadSuffix(context.Context, string, int64) ([]byte, objstore.Info, error) {
+	return t.bytes, objstore.Info{Size: t.size}, nil
 }
