@@ -187,7 +187,7 @@ func examples() map[string][]string {
 			`strandline accept-loss "$KEY" orders --yes`,
 			"strandline accept-loss --mirror --dry-run",
 		},
-		"migrate-bucket": {"strandline migrate-bucket --to s3://logs/prod"},
+		"migrate-bucket": {"strandline migrate-bucket --live --to s3://logs/prod", "strandline migrate-bucket --to s3://logs/prod"},
 		"doctor":         {"strandline doctor --store standard=s3://logs/prod"},
 		"inspect": {
 			`strandline inspect "$KEY"`,

@@ -1,26 +1,35 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"math"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/service/bucketmove"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 )
 
 func (a *app) migrateBucketCommand() *cobra.Command {
 	var (
-		backend backendFlags
-		checks  proving
-		to      string
+		backend      backendFlags
+		checks       proving
+		to           string
+		live, cancel bool
 	)
 	cmd := &cobra.Command{
 		Use:   "migrate-bucket",
-		Short: "Move the local directory bucket to S3",
-		Long: "Stop every process first. The command renames the bucket's directory to NAME.migrated, copies its objects to an empty " +
-			"bucket or prefix, and verifies each copy. It deletes nothing, and running it again resumes it.\n\n" +
-			"Afterwards, pass the new --store to every command. Positions and the catalog do not change.",
+		Short: "Move the bucket to another store",
+		Long: "With --live, the command copies the first standard bucket to an empty bucket, prefix or directory while the deployment runs. " +
+			"It then asks you to stop every process, closes the old bucket and copies the last changes.\n\n" +
+			"Without --live, it moves a stopped deployment's directory to S3, and renames the directory to NAME.migrated.\n\n" +
+			"It verifies the copies and deletes nothing from the old bucket. Running it again resumes it. " +
+			"Afterwards, pass the new --store to every command. Positions, offsets and the catalog do not change.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := a.loggerFrom(slog.LevelWarn)
@@ -32,14 +41,29 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			done, err := node.MigrateBucket(cmd.Context(), cfg, to)
+			if cancel {
+				return a.cancelBucketMove(cmd.Context(), cfg)
+			}
+			if memlimit.Current() == 0 {
+				memlimit.Heap(objcopy.HeapLimit).Apply()
+				defer memlimit.Heap(math.MaxInt64).Apply()
+			}
+			move := bucketmove.Directory
+			if live {
+				move = bucketmove.Live
+			}
+			notify := func(message string) { _, _ = fmt.Fprintln(a.err, message) }
+			done, err := move(cmd.Context(), cfg, to, bucketmove.Options{
+				Notify:   notify,
+				Progress: func(p objcopy.Progress) { notify("Copied " + p.String()) },
+			})
 			if err != nil {
 				return err
 			}
 			if a.json {
 				return a.printJSON(done)
 			}
-			location := fmt.Sprintf("--store 'standard=%s'", to)
+			location := "--store '" + strings.Join(bucketmove.StoresAfter(cfg.Stores, to), "' --store '") + "'"
 			if backend.dir == "" && backend.catalog == "" {
 				location = "--dir " + node.DefaultDir() + " " + location
 			}
@@ -50,6 +74,20 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 	}
 	backend.register(cmd.Flags())
 	checks.register(cmd.Flags())
-	cmd.Flags().StringVar(&to, "to", "", "the new bucket, as an s3:// or minio:// URL")
+	cmd.Flags().StringVar(&to, "to", "", "the new bucket, as an s3:// or minio:// URL; with --live, also file://")
+	cmd.Flags().BoolVar(&live, "live", false, "copy from any store while the deployment runs, and finish once it has stopped")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "reopen the old bucket after an interrupted --live move has closed it")
 	return cmd
+}
+
+func (a *app) cancelBucketMove(ctx context.Context, cfg node.Config) error {
+	name, err := bucketmove.Cancel(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return a.printJSON(map[string]string{"bucket": name})
+	}
+	_, err = fmt.Fprintf(a.out, "%s is open. Stop any migrate-bucket that still runs, and delete its incomplete copy.\n", name)
+	return err
 }

@@ -74,7 +74,7 @@ func (c *Config) checkPrimary(ctx context.Context, n *Node) error {
 		if err := witness.New(n.Catalog, n.Classes).Check(ctx); err != nil {
 			return err
 		}
-		if err := errors.Join(n.refuseOtherCopy(ctx), n.refuseOutdated(ctx)); err != nil {
+		if err := errors.Join(n.refuseOtherCopy(ctx), n.RefuseOutdated(ctx)); err != nil {
 			return err
 		}
 	}

@@ -127,7 +127,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		return n, err
 	}
 	if c.Check != nil && !m.readsOnly() { // repair commands have no Check, and must open any bucket
-		if err := n.refuseOutdated(ctx); err != nil {
+		if err := n.RefuseOutdated(ctx); err != nil {
 			return n, err
 		}
 	}

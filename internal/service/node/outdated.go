@@ -33,9 +33,9 @@ func (n *Node) outdatedLimit() time.Duration {
 	return d.ForCatalog(outdatedTime) + outdatedSteps*d.ForBucket(0)
 }
 
-// refuseOutdated fails if the first standard bucket is a copy from before the catalog's last
+// RefuseOutdated fails if the first standard bucket is a copy from before the catalog's last
 // changes. An inconclusive check passes, because a writer must restart during an outage.
-func (n *Node) refuseOutdated(ctx context.Context) error {
+func (n *Node) RefuseOutdated(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, n.outdatedLimit())
 	defer cancel()
 	store := n.Classes[string(segment.ClassStandard)].First()
@@ -68,7 +68,7 @@ func (n *Node) refuseOtherCopy(ctx context.Context) error {
 				check.ErrNotMine, generation, set.First().Name(), stamp.Generation, advice.Store)
 		}
 	}
-	if err != nil { // as in refuseOutdated, an inconclusive check passes
+	if err != nil { // as in RefuseOutdated, an inconclusive check passes
 		n.log().Debug("could not compare the generations of the catalog and the bucket", "error", err)
 	}
 	return nil

@@ -81,7 +81,7 @@ func outdatedNode(t *testing.T, c *limittest.Case) (*Node, *slowGets) {
 func TestASlowOutdatedBucketIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := outdatedNode(t, &limittest.Case{Delays: latency.Delays{Bucket: 5 * time.Second}})
-		if err := n.refuseOutdated(t.Context()); !errors.Is(err, check.ErrNotMine) {
+		if err := n.RefuseOutdated(t.Context()); !errors.Is(err, check.ErrNotMine) {
 			t.Errorf("got %v, want ErrNotMine", err)
 		}
 	})
@@ -92,7 +92,7 @@ func TestTimeLimitOfTheCheckForAnOutdatedBucket(t *testing.T) {
 		n, bucket := outdatedNode(t, c)
 		bucket.delay = 0
 		c.Stall()
-		err := n.refuseOutdated(t.Context())
+		err := n.RefuseOutdated(t.Context())
 		if errors.Is(err, check.ErrNotMine) {
 			return true
 		}
