@@ -173,7 +173,7 @@ func (r *abortRound) findCopies(ctx context.Context, s *shardPass, copied map[st
 	}
 	// Objects have the bucket's time, and the catalog's clock may be or have been ahead of that.
 	earliest := r.started.Add(-r.copyWindow() - max(r.timing.Now.Sub(r.Clock()), 0) - clockCorrection)
-	objects, err := s.listCopies(ctx, streams, packs)
+	objects, err := s.listCopies(ctx, streams, packs, r.Cleaned)
 	for i := 0; i < len(objects) && err == nil; i++ {
 		o := &objects[i]
 		if o.Modified.Sub(r.Cleaned) > r.copyWindow() || o.Modified.Before(earliest) {

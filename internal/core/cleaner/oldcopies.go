@@ -38,7 +38,11 @@ func (s *copySearch) run(ctx context.Context) error {
 	}
 	streams, packs := map[string]bool{}, map[string]bool{}
 	var newest time.Time
+	oldest := s.timing.Now
 	for name, e := range s.byName {
+		if first := e.Tombstones[0].Cleaned; first.Before(oldest) {
+			oldest = first
+		}
 		g := e.Tombstones[e.groups-1]
 		if streams[segment.StreamPrefix(name)] = true; g.Cleaned.After(newest) {
 			newest = g.Cleaned
@@ -47,7 +51,7 @@ func (s *copySearch) run(ctx context.Context) error {
 			packs[segment.PackChainPrefix(r.Chain)] = true
 		}
 	}
-	objects, err := s.listCopies(ctx, streams, packs)
+	objects, err := s.listCopies(ctx, streams, packs, oldest)
 	if err == nil {
 		err = s.checkKeptSlots(ctx)
 	}
@@ -84,7 +88,7 @@ func (s *shardPass) mayHold(key, stream string) bool {
 }
 
 // listCopies returns the objects under the prefixes of some streams and packs, in order.
-func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bool) (objects []objstore.Info, _ error) {
+func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bool, cleaned time.Time) (objects []objstore.Info, _ error) {
 	set, err := s.Classes.Set(string(segment.ClassStandard))
 	if err != nil {
 		return nil, err
@@ -109,6 +113,9 @@ func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bo
 			}
 			objects = append(objects, o)
 		}
+	}
+	if err := backdateMoved(ctx, set.First(), objects, cleaned, s.copyWindow()); err != nil {
+		return nil, err
 	}
 	slices.SortFunc(objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
 	return slices.DeleteFunc(objects, func(o objstore.Info) bool {
