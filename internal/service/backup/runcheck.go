@@ -48,6 +48,11 @@ func (c *recordChecker) Close() error {
 
 // sourceFooter returns an object's footer. It makes no request if first is the whole object.
 func (r *Runner) sourceFooter(ctx context.Context, o snapshot.Object, first []byte) (*segment.Footer, error) {
+	return footerAt(ctx, r.source.Store(o), o.Key, o, first)
+}
+
+// footerAt is sourceFooter for an object that is stored under any key.
+func footerAt(ctx context.Context, store *objstore.Store, key string, o snapshot.Object, first []byte) (*segment.Footer, error) {
 	identity := objread.StoredAt(o.Parsed())
 	if int64(len(first)) == o.Size {
 		footer, _, err := segment.OpenTail(first, o.Size)
@@ -59,7 +64,7 @@ func (r *Runner) sourceFooter(ctx context.Context, o snapshot.Object, first []by
 		}
 		return footer, corruptSource(err)
 	}
-	tail, err := objread.Footer(ctx, r.source.Store(o), objread.Object{Key: o.Key, Identity: identity})
+	tail, err := objread.Footer(ctx, store, objread.Object{Key: key, Identity: identity})
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, objcopy.ErrGone
 	}

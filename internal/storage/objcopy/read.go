@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"sync"
 
 	"github.com/strandline/strandline/objstore"
@@ -92,21 +93,30 @@ func (c *Copier) readPieces(ctx context.Context, store *objstore.Store, want obj
 }
 
 // Checksum reads one version of an object and returns its CRC-32C. The object is named as in Job.Source.
-func (c *Copier) Checksum(ctx context.Context, store *objstore.Store, object objstore.Info) (sum uint32, err error) {
+func (c *Copier) Checksum(ctx context.Context, store *objstore.Store, object objstore.Info) (uint32, error) {
+	sum := crc32.New(castagnoli)
+	err := c.Download(ctx, store, object, sum)
+	return sum.Sum32(), err
+}
+
+// Download writes one version of an object to w. The object is named as in Job.Source.
+func (c *Copier) Download(ctx context.Context, store *objstore.Store, object objstore.Info, w io.Writer) error {
 	release, err := c.reserve(ctx, min(object.Size, readAhead*pieceSize))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer release()
 	if object.Size <= wholeLimit {
 		body, _, err := readWhole(ctx, store, object)
-		return crc32.Checksum(body, castagnoli), err
+		if err == nil {
+			_, err = w.Write(body)
+		}
+		return err
 	}
-	err = c.readPieces(ctx, store, object, func(_ objstore.Info, piece []byte) error {
-		sum = crc32.Update(sum, castagnoli, piece)
-		return nil
+	return c.readPieces(ctx, store, object, func(_ objstore.Info, piece []byte) error {
+		_, err := w.Write(piece)
+		return err
 	})
-	return sum, err
 }
 
 // reserve waits for memory. A request above the budget runs alone.

@@ -1,0 +1,57 @@
+package backup
+
+import (
+	"context"
+	"io"
+	"strings"
+	"sync"
+
+	"github.com/strandline/strandline/internal/service/snapshot"
+	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// copyReader reads a backup's copies, with the checks that they passed when they were stored.
+type copyReader struct {
+	from     *objstore.Store
+	copier   *objcopy.Copier
+	decoding sync.Mutex // see copyPass
+}
+
+func (d *Destination) newCopyReader(w Work) *copyReader {
+	return &copyReader{from: d.Store, copier: objcopy.New(objcopy.Options{Concurrency: w.Concurrency, Meter: w.Meter})}
+}
+
+func (r *copyReader) checker(ctx context.Context, o snapshot.Object) io.WriteCloser {
+	if !hasFooter(o) {
+		return &recordChecker{object: o, decoding: &r.decoding}
+	}
+	return &chunkChecker{readFooter: func(first []byte) (*segment.Footer, error) { return footerAt(ctx, r.from, DataKey(o), o, first) }}
+}
+
+// wasCorrupt reports whether a copy was stored despite its damage, for the rows that are still readable.
+// Its manifest lists it as damaged.
+func wasCorrupt(o snapshot.Object) bool { return strings.Contains(o.ETag, corruptSuffix) }
+
+func (r *copyReader) verify(ctx context.Context, o snapshot.Object) error {
+	stored := objstore.Info{Key: DataKey(o), Size: o.Size}
+	if wasCorrupt(o) {
+		return r.copier.Download(ctx, r.from, stored, io.Discard)
+	}
+	checker := r.checker(ctx, o)
+	if err := r.copier.Download(ctx, r.from, stored, checker); err != nil {
+		return err
+	}
+	return checker.Close()
+}
+
+// copyTo stores an object under its original key.
+func (r *copyReader) copyTo(ctx context.Context, o snapshot.Object, to *objstore.Store) error {
+	job := objcopy.Job{From: r.from, To: to, Source: objstore.Info{Key: DataKey(o), Size: o.Size}, Key: o.Key}
+	if !wasCorrupt(o) {
+		job.Inspect = func(objstore.Info) io.WriteCloser { return r.checker(ctx, o) }
+	}
+	_, err := r.copier.Copy(ctx, job)
+	return err
+}
