@@ -17,6 +17,7 @@ const (
 	codeNotCoordinator                     int16 = 16
 	codeInvalidTopic                       int16 = 17
 	codeNotEnoughReplicas                  int16 = 19
+	codeNotEnoughReplicasAfterAppend       int16 = 20
 	codeInvalidRequiredAcks                int16 = 21
 	codeIllegalGeneration                  int16 = 22
 	codeInconsistentGroupProtocol          int16 = 23

@@ -69,6 +69,8 @@ type conn struct {
 	offsets      offsetQueue
 	slowCommit   slowCommit
 	gaps         sequenceGaps
+	notEnqueued  failedBatches // used by the reader
+	notAcked     failedBatches // used in the order of responses
 	lookups      repeatedLookups
 }
 

@@ -146,7 +146,11 @@ func produceCode(err error) int16 {
 
 // retriable reports whether producers send a batch again after a code from produceCode.
 func retriable(code int16) bool {
-	return code == codeNotLeaderOrFollower || code == codeUnknownTopicOrPartition || code == codeUnknownTopicID || code == codeNotEnoughReplicas || code == codeKafkaStorageError
+	return code == codeNotLeaderOrFollower || code == codeUnknownTopicOrPartition || code == codeUnknownTopicID || lacksReplicas(code) || code == codeKafkaStorageError
+}
+
+func lacksReplicas(code int16) bool {
+	return code == codeNotEnoughReplicas || code == codeNotEnoughReplicasAfterAppend
 }
 
 // readCode keeps a consumer at its offset after any failure to read. Clients report lost rows, and
@@ -273,7 +277,7 @@ func (s *Server) report(key kmsg.Key, topicName string, code int16, err error) i
 	if code != codeNone {
 		s.stats.errors.add(PartitionError{key.Name(), code})
 	}
-	if code == codeKafkaStorageError || code == codeUnknownServerError || code == codeNotEnoughReplicas || code == codeCorruptMessage {
+	if code == codeKafkaStorageError || code == codeUnknownServerError || lacksReplicas(code) || code == codeCorruptMessage {
 		s.warn("a Kafka request failed", "request", key.Name(), "topic", topicName, "error", err)
 	}
 	return code

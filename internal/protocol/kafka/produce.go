@@ -68,6 +68,7 @@ type producedPartition struct {
 	framed   bool   // the data is one batch
 	first    bool   // the first batch of an idempotent producer's epoch
 	inTxn    bool   // the batch is transactional
+	sequence sequenceRange
 	pending  topic.Pending
 	err      error
 }
@@ -182,8 +183,13 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 		}
 		for j := range t.partitions {
 			p := &t.partitions[j]
-			if p.first, p.err = p.span == nil && startsEpoch(p.data), refusal; p.err == nil {
+			p.first, p.sequence = p.span == nil && startsEpoch(p.data), sequenceOf(t, p)
+			p.err = cmp.Or(refusal, c.notEnqueued.check(p.sequence))
+			if p.err == nil {
 				p.err = c.server.enqueueBatch(ctx, session, req, t, p)
+			}
+			if !c.notEnqueued.note(p) {
+				stalled = p.closeError(t.name)
 			}
 			c.rehoming.noteBatch(p.span == nil && hasProducer(p.data), req.acks)
 			p.bytes, p.data, p.span = len(p.data), nil, nil
@@ -290,7 +296,10 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 	for _, t := range req.topics {
 		out := kmsg.ProduceResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, p := range t.partitions {
-			part := c.server.awaitBatch(ctx, t.name, &p)
+			part := c.server.awaitBatch(ctx, t.name, &p, &c.notAcked)
+			if !c.notAcked.note(&p) {
+				c.closeNow(p.closeError(t.name))
+			}
 			if part.ErrorCode == codeInvalidTxnState && p.inTxn && h.version >= abortableProduce {
 				part.ErrorCode = codeTransactionAbortable
 			}
@@ -313,19 +322,22 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 }
 
 // awaitBatch sets p.err.
-func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPartition) kmsg.ProduceResponseTopicPartition {
+func (s *Server) awaitBatch(ctx context.Context, topicName string, p *producedPartition, earlier *failedBatches) kmsg.ProduceResponseTopicPartition {
 	part := kmsg.NewProduceResponseTopicPartition()
 	part.Partition, part.LogAppendTime, part.LogStartOffset = p.index, -1, -1
 	if p.err == nil {
 		part.BaseOffset, p.err = p.pending.Wait(ctx)
 		s.countProduced(topicName, p)
 	}
+	if errors.Is(p.err, topic.ErrSequenceGap) && !errors.Is(p.err, topic.ErrUncertain) {
+		p.err = cmp.Or(earlier.check(p.sequence), p.err)
+	}
 	if p.err == nil {
 		part.LogAppendTime = records.Millis(p.pending.Time())
 		s.stats.produced.Add(int64(p.records))
 	} else {
 		part.BaseOffset, part.ErrorMessage = -1, errorMessage(s.stack.Broker.ExplainTimeout(p.err))
-		part.ErrorCode = s.report(kmsg.Produce, topicName, produceCode(p.err), p.err)
+		part.ErrorCode = s.report(kmsg.Produce, topicName, p.code(), p.err)
 	}
 	if refused, ok := errors.AsType[*topics.RecordError](p.err); ok {
 		for n, i := range refused.Records {
