@@ -25,11 +25,12 @@ type boundKey struct{ topicID, stream string }
 
 // AddPartitions adds all partitions or none, and begins a transaction if necessary. It returns an error or
 // nil for each partition. If the whole request fails, the results may be missing.
-func (s *Session) AddPartitions(ctx context.Context, from txn.Identity, partitions []topics.Partition) ([]error, error) {
+func (s *Session) AddPartitions(ctx context.Context, from txn.Identity, partitions []topics.Partition) (_ []error, err error) {
 	grant, err := s.checkID(from.ID, toProduce)
 	if err != nil {
 		return nil, err
 	}
+	defer func() { s.attempts.noteAdd(from, s.conn, err) }()
 	keys, results, err := s.checkPartitions(ctx, grant, partitions)
 	if err != nil || cmp.Or(results...) != nil {
 		for i := range results {
@@ -119,13 +120,14 @@ func (c *Coordinator) lowerBounds(ctx context.Context, keys []boundKey) (map[bou
 }
 
 // AddOffsets adds a group, and begins a transaction if necessary.
-func (s *Session) AddOffsets(ctx context.Context, from txn.Identity, group string) error {
+func (s *Session) AddOffsets(ctx context.Context, from txn.Identity, group string) (err error) {
 	if _, err := s.checkID(from.ID, toProduce); err != nil {
 		return err
 	}
 	if err := s.groups.For(s.caller).AuthorizeCommit(group); err != nil {
 		return err
 	}
+	defer func() { s.attempts.noteAdd(from, s.conn, err) }()
 	return s.add(ctx, from, func(p *txn.Producer) bool {
 		if slices.ContainsFunc(p.Groups, func(g []byte) bool { return string(g) == group }) {
 			changed := !p.GroupRepeated

@@ -52,6 +52,7 @@ type Coordinator struct {
 	used        atomic.Bool // the deployment is known to have transactions
 	enabled     atomic.Bool // see enable
 	enabling    turn
+	attempts    attempts
 	stopped     atomic.Bool
 	checked     [txn.Lanes]catalog.Session // see fenceAllLost
 

@@ -15,6 +15,7 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 	if err != nil {
 		return err
 	}
+	var ended txn.Number
 	r := &request{id: from.ID, commits: commit, producerID: from.ProducerID, apply: func(b *batch, p *txn.Producer) error {
 		if b.pruned[from.ID] { // success cannot be verified, and any other error would fail a restored Flink job
 			return fmt.Errorf("transactional ID %q has finished, and later IDs have replaced it: %w", from.ID, txn.ErrFenced)
@@ -22,6 +23,7 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 		if err := s.checkSender(b, p, from, commit); err != nil {
 			return b.refuseEnd(p, from, err)
 		}
+		ended = p.Number
 		return s.end(b, p, grant, commit)
 	}}
 	if err := s.submit(ctx, r); err != nil {
@@ -30,6 +32,7 @@ func (s *Session) End(ctx context.Context, from txn.Identity, commit bool) error
 	if !commit {
 		return nil
 	}
+	s.attempts.noteCommit(from, s.conn, ended)
 	return s.broker.Parts().Cuts.Await(ctx, r.head)
 }
 
@@ -64,6 +67,9 @@ func (s *Session) end(b *batch, p *txn.Producer, grant broker.Grant, commit bool
 	}
 	if !admitted {
 		return ErrOldConnection
+	}
+	if !commit && s.attempts.failedToBegin(p) {
+		return nil
 	}
 	if p.State != txn.Ongoing {
 		kind := txn.ErrState
