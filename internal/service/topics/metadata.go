@@ -3,6 +3,7 @@ package topics
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -185,7 +186,10 @@ func (s *Service) directoryFor(ctx context.Context, q MetadataQuery) (d *Directo
 	switch {
 	case err == nil:
 		return d, nil
-	case ctx.Err() == nil && (broker.IsOutage(err) || lookup.Err() != nil):
+	case errors.Is(ctx.Err(), context.Canceled): // the catalog is not at fault
+		return last, err
+	case broker.IsOutage(err) || lookup.Err() != nil:
+		// This includes the request's own deadline. librdkafka reports a topic with an error as unknown.
 		s.outage.set()
 		return last, err
 	}

@@ -1,6 +1,8 @@
 package topics
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,5 +26,21 @@ func TestWaitingMetadataFollowsAReshard(t *testing.T) {
 		synctest.Wait()
 		w.broker.Serve(x.start().Log, x.Newest())
 		<-done
+	})
+}
+
+func TestMetadataKeepsKnownTopicsAfterItsDeadline(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.create("orders", 4)
+		if _, err := w.Directory(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 0)
+		defer cancel()
+		m, err := w.Metadata(ctx, MetadataQuery{Topics: []string{"orders", "unlisted"}})
+		if err != nil || len(m.Topics[0].Leaders) != 4 || !errors.Is(m.Topics[1].Err, context.DeadlineExceeded) {
+			t.Fatalf("%+v, %v", m.Topics, err)
+		}
 	})
 }
