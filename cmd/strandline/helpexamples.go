@@ -26,6 +26,11 @@ func examples() map[string][]string {
 			"strandline reader --http 127.0.0.1:8421",
 			"strandline reader --catalog postgres://db/logs --store standard=s3://logs/prod",
 		},
+		"backup": {"strandline backup run --to s3://vault/prod --every 1m"},
+		"backup run": {
+			"strandline backup run --to file:///mnt/vault",
+			"strandline backup run --store standard=s3://logs/prod --to s3://vault/prod --every 1m",
+		},
 		"cache": {"strandline cache --cache-dir ./cache --cache-bytes 50GiB --store standard=s3://logs/prod"},
 		"append": {
 			"echo hello | strandline append orders --ack shared",

@@ -151,5 +151,6 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	p.observeTransactions(ctx, s, src)
 	src.observeStores(s)
 	src.observeCache(s)
+	src.observeBackup(s)
 	return nil
 }

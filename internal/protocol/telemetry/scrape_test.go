@@ -199,6 +199,7 @@ func everything(t *testing.T, now time.Time) Sources {
 		Latency: func() latency.Report {
 			return latency.Report{Catalog: time.Millisecond, Bucket: time.Second}
 		},
+		Backup: func() BackupStats { return BackupStats{Succeeded: 1} },
 		Cache: func() instance.Stats {
 			return instance.Stats{Bytes: 1, Max: 2, Hits: 3, Unkept: 5, WriteErrors: 2}
 		},

@@ -62,6 +62,7 @@ type Sources struct {
 	// Stores are all that this process asks. Several around one bucket are one store.
 	Stores func() []*objstore.Store
 	Cache  func() instance.Stats
+	Backup func() BackupStats
 }
 
 // Shards is what is read of a writer; a *localtier.Writer is one.

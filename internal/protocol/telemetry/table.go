@@ -61,6 +61,7 @@ const (
 	Auditor = "auditor"
 	Reader  = "reader"
 	Cache   = "cache"
+	Backup  = "backup"
 )
 
 // Table is every metric of this project, in the order of the documents. Go's and the
@@ -87,7 +88,7 @@ func (m *Metric) Optional() bool { return m.optional || m.eventual }
 
 func ownTable() []Group {
 	return []Group{
-		{Title: "Process", From: []string{Up, Writer, Auditor, Reader, Cache}, Metrics: []Metric{
+		{Title: "Process", From: []string{Up, Writer, Auditor, Reader, Cache, Backup}, Metrics: []Metric{
 			{Name: "strandline_build_info", Kind: Gauge, Unit: None, Labels: []string{"command", "version", "go_version"}, Help: "Always 1. The labels identify the command and build."},
 			{Name: "strandline_start_time_seconds", Kind: Gauge, Unit: Seconds, Labels: []string{"address"}, Help: "When the process started, as Unix time. With the label, it identifies the source of a scrape through a load balancer."},
 			{Name: "strandline_ready", Kind: Gauge, Unit: None, Help: "1 while /readyz succeeds, otherwise 0."},

@@ -3,7 +3,7 @@ package telemetry
 // outsideTable is what a process asks of others: stores, catalog, object cache.
 func outsideTable() []Group {
 	return []Group{
-		{Title: "Object stores", From: []string{Up, Writer, Auditor, Reader, Cache}, Metrics: storeTable()},
+		{Title: "Object stores", From: []string{Up, Writer, Auditor, Reader, Cache, Backup}, Metrics: storeTable()},
 		{Title: "Catalog", From: []string{Up, Writer, Auditor, Reader}, Metrics: []Metric{
 			{Name: "strandline_catalog_verb_seconds", Kind: Histogram, Unit: Seconds, Labels: []string{"verb", "outcome"}, Help: "Duration of catalog operations by name and outcome (ok or the error kind; newer means an unsupported schema version).", made: recorded},
 			{Name: "strandline_catalog_stale", Kind: Gauge, Unit: None, Help: "1 while this process finds that the catalog has lost commits."},
@@ -14,6 +14,7 @@ func outsideTable() []Group {
 		}},
 		{Title: "Object cache client", From: []string{Up, Writer, Auditor, Reader}, Metrics: clientTable()},
 		{Title: "Object cache instance", From: []string{Cache}, Metrics: instanceTable()},
+		{Title: "Backup", From: []string{Backup}, Metrics: backupTable()},
 	}
 }
 

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/objstore"
+)
+
+func backupSources(t *tier, to *objstore.Store, runner *backup.Runner) telemetry.Sources {
+	return telemetry.Sources{
+		Ready:  func() error { return nil },
+		Stores: func() []*objstore.Store { return append(slices.Clone(t.Stores()), to) },
+		Backup: func() telemetry.BackupStats {
+			s := runner.Stats()
+			return telemetry.BackupStats{
+				Succeeded: s.Succeeded, Failed: s.Failed, CopiedObjects: s.CopiedObjects, CopiedBytes: s.CopiedBytes,
+				Began: s.Newest.Began, Objects: s.Newest.Objects, Damaged: len(s.Newest.Damaged), Bytes: s.Newest.Bytes,
+			}
+		},
+	}
+}
+
+// serveBackupMetrics serves until t is closed. Its probes succeed while rounds fail, so that the age of the snapshot is still scraped.
+func (a *app) serveBackupMetrics(ctx context.Context, t *tier, address string, sources telemetry.Sources, log *slog.Logger) error {
+	watch := telemetryFlags{interval: telemetry.DefaultInterval}
+	if err := watch.start(ctx, telemetry.Backup, t, log); err != nil {
+		return err
+	}
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return fmt.Errorf("serve metrics: %w; use another --metrics-listen", err)
+	}
+	t.watch.Watch(sources)
+	t.watch.SetAddress(withHostName(listener.Addr().String()))
+	routes := http.NewServeMux()
+	routes.Handle("GET /metrics", t.watch.Metrics())
+	for _, probe := range []string{"GET /healthz", "GET /readyz"} {
+		routes.HandleFunc(probe, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	}
+	server := httpapi.NewServer(routes, log)
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			log.Error("metrics are no longer served; restart the backup", "error", err)
+		}
+	}()
+	t.OnClose(func() error {
+		err := server.Close()
+		<-stopped
+		return err
+	})
+	a.sayListening("http", listener.Addr())
+	return nil
+}
