@@ -229,3 +229,30 @@ func TestTimeLimitOfTheMirrorBeforeAnUpload(t *testing.T) {
 		return p.owner.Status()[0].MirrorFallbacks == before
 	})
 }
+
+func TestTimeLimitOfSilenceWithoutAFailedProbe(t *testing.T) {
+	t.Parallel()
+	checkPairLimit(t, AckShared, limittest.Limit{Usual: 10 * time.Second, Trips: 16, Margin: 2 * time.Second}, func(p limitPair) bool {
+		p.owner.auto.halt(p.Context())
+		time.Sleep(p.Takes)
+		return p.standby.Term(0) == 0
+	})
+}
+
+func TestTimeLimitOfAShardsLease(t *testing.T) {
+	t.Parallel()
+	limittest.Limit{Usual: 5 * time.Minute}.Check(t, func(t *testing.T, c *limittest.Case) bool {
+		w := newWorld(t, 1)
+		cat := &awayCatalog{Catalog: w.cat}
+		a := w.open("a", func(o *Options) { o.Catalog, o.Config.LeaseTime = cat, 0 })
+		cat.away.Store(true)
+		time.Sleep(c.Takes)
+		err := w.append(a, "s", AckLocal, "row")
+		if !errors.Is(err, ErrLeaseLost) {
+			noError(t, err)
+		}
+		cat.away.Store(false)
+		w.mustClose(a)
+		return err == nil
+	})
+}

@@ -151,3 +151,18 @@ func TestTimeLimitOfACommitsWaitForTheStandby(t *testing.T) {
 	run(t, w.primary.DSN(), "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
 	w.is(<-result, catalog.ErrAmbiguous)
 }
+
+func TestTimeLimitOfABlockingTransaction(t *testing.T) {
+	t.Parallel()
+	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
+	d := openWith(t, Options{DSN: dsn, LockTimeout: time.Minute})
+	for marks, limit := range map[string]time.Duration{markCurrent: 2 * time.Second, markCurrent + ";" + markSlow: 6 * time.Second} {
+		holder, began := must(pgx.Connect(ctx, dsn)), time.Now()
+		must(holder.Exec(ctx, "BEGIN;"+marks+";SET idle_in_transaction_session_timeout = 0;"+lockAuditors+" IN SHARE MODE"))
+		must(d.RegisterAuditor(ctx, "a", time.Minute))
+		if held := time.Since(began); held < limit || held > limit+8*time.Second { // with room for a busy machine
+			t.Errorf("the session was ended after %v, want %v", held, limit)
+		}
+		_ = holder.Close(ctx)
+	}
+}

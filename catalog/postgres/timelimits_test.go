@@ -65,3 +65,21 @@ func TestTimeLimitOfWaitsForAConnection(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeLimitOfALogin(t *testing.T) {
+	responded := errors.New("the server has responded")
+	limittest.Limit{Usual: 3 * time.Second, Trips: 8}.Check(t, func(t *testing.T, c *limittest.Case) bool {
+		config := connConfig{Config: must(pgxpool.ParseConfig("host=127.0.0.1 sslmode=disable")), dialer: measuredDialer(c)}
+		login := config.login()
+		login.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			select {
+			case <-time.After(c.Takes):
+				return nil, responded
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+		_, err := pgx.ConnectConfig(t.Context(), login)
+		return errors.Is(err, responded)
+	})
+}

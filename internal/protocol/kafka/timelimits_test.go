@@ -30,3 +30,18 @@ func TestTimeoutMessageNamesTheSlowDependency(t *testing.T) {
 		t.Errorf("code %d: %s", got.ErrorCode, *got.ErrorMessage)
 	}
 }
+
+func TestTimeLimitOfCommitsBetweenHeartbeats(t *testing.T) {
+	for session, l := range map[time.Duration]limittest.Limit{
+		45 * time.Second: {Usual: 5 * time.Second, Trips: 16, Requests: 4},
+		6 * time.Second:  {Usual: 3 * time.Second},
+	} {
+		l.Check(t, func(_ *testing.T, c *limittest.Case) bool {
+			q := offsetQueue{session: session}
+			defer q.wait()
+			commit := func() { time.Sleep(c.Takes / 2) }
+			q.run(c.Delays, commit)
+			return q.run(c.Delays, commit)
+		})
+	}
+}

@@ -38,6 +38,8 @@ type zones struct {
 	// These take the number of a request.
 	onPut, onGet func(int64) bucketFault
 
+	putTime, getTime time.Duration
+
 	objects    sync.Map
 	puts, gets atomic.Int64
 	clients    sync.WaitGroup
@@ -48,7 +50,7 @@ func always(f bucketFault) func(int64) bucketFault { return func(int64) bucketFa
 
 func inZones(t *testing.T, run func(*testing.T, *zones)) {
 	synctest.Test(t, func(t *testing.T) {
-		z := &zones{t: t, onPut: always(bucketWorks), onGet: always(bucketWorks)}
+		z := &zones{t: t, onPut: always(bucketWorks), onGet: always(bucketWorks), putTime: 75 * time.Millisecond, getTime: 37 * time.Millisecond}
 		for i := range z.writers {
 			z.restart(i, 256<<20)
 		}
@@ -75,7 +77,7 @@ func (z *zones) Put(ctx context.Context, key string, body io.ReadSeeker, size in
 		z.t.Errorf("an object of %d bytes is too small, incomplete or not encrypted: %v", size, err)
 	}
 	z.objects.Store(key, data)
-	return objstore.Info{}, z.onPut(z.puts.Add(1)).apply(ctx, 75*time.Millisecond)
+	return objstore.Info{}, z.onPut(z.puts.Add(1)).apply(ctx, z.putTime)
 }
 
 func (z *zones) Get(ctx context.Context, key string, r objstore.Range, _ string) (io.ReadCloser, objstore.Info, error) {
@@ -88,7 +90,7 @@ func (z *zones) Get(ctx context.Context, key string, r objstore.Range, _ string)
 	case bucketTruncates:
 		data = data[:len(data)/2]
 	}
-	return io.NopCloser(bytes.NewReader(data)), objstore.Info{}, fault.apply(ctx, 37*time.Millisecond)
+	return io.NopCloser(bytes.NewReader(data)), objstore.Info{}, fault.apply(ctx, z.getTime)
 }
 
 func (z *zones) bytesBy(route Route) (n int64) {
