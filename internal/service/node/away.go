@@ -51,6 +51,8 @@ type away struct {
 	end  context.CancelFunc
 	work sync.WaitGroup // the probe in flight
 
+	checked atomic.Pointer[Node] // what the latest probe has measured; see storeForChecks
+
 	here    atomic.Bool
 	mu      sync.Mutex // all below; here is set under it, too
 	met     []metFunc
@@ -142,7 +144,8 @@ func (a *away) look(looking chan struct{}) {
 	if a.primary {
 		limit = deferredLimit
 	}
-	ctx, cancel := context.WithTimeoutCause(a.life, limit, errAway)
+	a.checked.Store(nil)
+	ctx, cancel := withGrowingLimit(a.life, func() time.Duration { return a.extend(limit) })
 	defer cancel()
 	err := a.meet(ctx)
 	outage := errors.Is(err, objstore.ErrUnavailable)
@@ -337,18 +340,18 @@ func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw, primary st
 		return a, nil
 	}
 	a.hold = func(ctx context.Context, d objstore.Driver) (objstore.Capabilities, error) {
-		return c.held(ctx, n, class, d)
+		store, err := a.storeForChecks(n.Catalog, d)
+		if err != nil {
+			return objstore.Capabilities{}, err
+		}
+		return c.held(ctx, n, class, store)
 	}
 	a.say(slog.LevelWarn, "a bucket is unreachable; continuing with the others and copying to it when it returns", err)
 	return a, nil
 }
 
 // held runs the startup checks: the bucket must belong to this deployment and be usable.
-func (c *Config) held(ctx context.Context, n *Node, class string, d objstore.Driver) (objstore.Capabilities, error) {
-	store, err := objstore.New(d, objstore.Config{Attempts: 1})
-	if err != nil {
-		return objstore.Capabilities{}, err
-	}
+func (c *Config) held(ctx context.Context, n *Node, class string, store *objstore.Store) (_ objstore.Capabilities, err error) {
 	classes := objstore.Classes{class: {store}}
 	if err := check.Verify(ctx, n.Catalog, classes); err != nil {
 		return objstore.Capabilities{}, err

@@ -43,7 +43,7 @@ func (c *Config) deferChecks(n *Node, class string, a *away) {
 	cat := n.Catalog
 	a.primary, a.err, a.next = true, primaryError(a.Name(), a.err), time.Now().Add(deferredEvery)
 	a.hold = func(ctx context.Context, d objstore.Driver) (objstore.Capabilities, error) {
-		store, err := objstore.New(d, objstore.Config{Attempts: 1})
+		store, err := a.storeForChecks(cat, d)
 		if err != nil {
 			return objstore.Capabilities{}, err
 		}
@@ -65,7 +65,7 @@ func (a *away) pauseToRetry(ctx context.Context, d time.Duration) error {
 
 // checkPrimary makes the checks of Open and Bootstrap on a node that has one bucket.
 func (c *Config) checkPrimary(ctx context.Context, n *Node) error {
-	first, cancel := context.WithTimeoutCause(ctx, awayPatience, errAway)
+	first, cancel := withGrowingLimit(ctx, func() time.Duration { return n.measuredDelays().ForBoth(awayPatience) })
 	defer cancel()
 	if err := check.Verify(first, n.Catalog, n.Classes); err != nil {
 		return err

@@ -2,15 +2,12 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
-	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -26,10 +23,7 @@ const (
 
 // outdatedLimit grows with the delays that the preceding check of the bucket's identity has measured.
 func (n *Node) outdatedLimit() time.Duration {
-	d := latency.Delays{Bucket: n.Classes[string(segment.ClassStandard)].First().Delay()}
-	if database, ok := unwrap.Find[latency.Delayed](n.Direct); ok {
-		d.Catalog = database.Delay()
-	}
+	d := n.measuredDelays()
 	return d.ForCatalog(outdatedTime) + outdatedSteps*d.ForBucket(0)
 }
 
@@ -41,7 +35,7 @@ func (n *Node) RefuseOutdated(ctx context.Context) error {
 	store := n.Classes[string(segment.ClassStandard)].First()
 	evidence, err := n.outdated(ctx, store)
 	if err != nil {
-		n.log().Debug("could not check whether the bucket is an outdated copy", "error", err)
+		n.log().Warn("skipped the check that the bucket is not an outdated copy; if the bucket was moved or restored, restart to repeat it", "store", store.Name(), "error", err)
 	}
 	if evidence == "" {
 		return nil
@@ -69,7 +63,7 @@ func (n *Node) refuseOtherCopy(ctx context.Context) error {
 		}
 	}
 	if err != nil { // as in RefuseOutdated, an inconclusive check passes
-		n.log().Debug("could not compare the generations of the catalog and the bucket", "error", err)
+		n.log().Warn("skipped the check that the catalog was rebuilt from this bucket; if the bucket has other copies, restart to repeat it", "store", set.First().Name(), "error", err)
 	}
 	return nil
 }
@@ -118,16 +112,12 @@ func (n *Node) missingLastSlot(ctx context.Context, store *objstore.Store) (stri
 	if err != nil {
 		return "", err
 	}
+	var keys []string
 	for _, row := range chains {
 		if classes[row.Epoch] != segment.ClassStandard || row.AbsorbedEnd <= max(row.Condemned, 1) {
 			continue
 		}
-		key := segment.SlotKey(row.Chain, row.AbsorbedEnd-1)
-		if _, err := store.Head(ctx, key); errors.Is(err, objstore.ErrNotFound) {
-			return key, nil
-		} else if err != nil {
-			return "", err
-		}
+		keys = append(keys, segment.SlotKey(row.Chain, row.AbsorbedEnd-1))
 	}
-	return "", nil
+	return anyMissing(ctx, store, keys)
 }

@@ -90,6 +90,8 @@ func TestASlowOutdatedBucketIsRefused(t *testing.T) {
 func TestTimeLimitOfTheCheckForAnOutdatedBucket(t *testing.T) {
 	limittest.Limit{Usual: 10 * time.Second, Trips: 16, Requests: 32}.Check(t, func(t *testing.T, c *limittest.Case) bool {
 		n, bucket := outdatedNode(t, c)
+		var log strings.Builder
+		n.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		bucket.delay = 0
 		c.Stall()
 		err := n.RefuseOutdated(t.Context())
@@ -97,6 +99,9 @@ func TestTimeLimitOfTheCheckForAnOutdatedBucket(t *testing.T) {
 			return true
 		}
 		noError(t, err)
+		if !strings.Contains(log.String(), "level=WARN") {
+			t.Error("the check was skipped without a warning")
+		}
 		return false
 	})
 }
