@@ -27,6 +27,10 @@ func examples() map[string][]string {
 			"strandline reader --catalog postgres://db/logs --store standard=s3://logs/prod",
 		},
 		"backup": {"strandline backup run --to s3://vault/prod --every 1m"},
+		"backup undelete": {
+			"strandline backup undelete s3://vault/prod --at 2h --topic orders --bootstrap-server writer:9092",
+			"strandline backup undelete s3://vault/prod --at 2h --stream audit --as audit-copy",
+		},
 		"backup run": {
 			"strandline backup run --to file:///mnt/vault",
 			"strandline backup run --store standard=s3://logs/prod --to s3://vault/prod --every 1m",

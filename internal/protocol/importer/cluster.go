@@ -30,8 +30,9 @@ const (
 // cluster is the source or the target.
 type cluster struct {
 	*kafkaclient.Cluster
-	id   string
-	conn kafkaclient.Connection
+	id    string
+	conn  kafkaclient.Connection
+	alias alias
 }
 
 func newCluster(name string, conn kafkaclient.Connection) (*cluster, error) {

@@ -47,7 +47,7 @@ func (c *cluster) commits(ctx context.Context, groups []string, topics topicSet,
 	partitions := 1
 	if how == thorough {
 		for name, t := range topics {
-			wanted := kmsg.OffsetFetchRequestGroupTopic{Topic: name}
+			wanted := kmsg.OffsetFetchRequestGroupTopic{Topic: c.alias.inCluster(name)}
 			for index := range t.source.partitions {
 				wanted.Partitions = append(wanted.Partitions, index)
 			}
@@ -68,6 +68,9 @@ func (c *cluster) commits(ctx context.Context, groups []string, topics topicSet,
 			return errors.New("the cluster cannot report offsets that are pending in a transaction; upgrade it to Kafka 2.5 or later")
 		}
 		for _, g := range resp.Groups {
+			for i := range g.Topics {
+				g.Topics[i].Topic = c.alias.inRun(g.Topics[i].Topic)
+			}
 			found, err := commitsIn(g, topics)
 			out.set(g.Group, found, err)
 		}

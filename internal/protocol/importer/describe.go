@@ -54,7 +54,7 @@ func (c *cluster) layouts(ctx context.Context, names []string) results[layout] {
 	return batch[layout]{what: "describing the topic", send: func(ctx context.Context, page []string, out results[layout]) error {
 		req := kmsg.NewPtrMetadataRequest()
 		for _, name := range page {
-			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+			req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(c.alias.inCluster(name))})
 		}
 		resp, err := req.RequestWith(ctx, c.Client)
 		if err != nil {
@@ -68,7 +68,7 @@ func (c *cluster) layouts(ctx context.Context, names []string) results[layout] {
 					l.factor = factor
 				}
 			}
-			out.set(text(t.Topic), l, unlessAbsent(codeError(t.ErrorCode, nil)))
+			out.set(c.alias.inRun(text(t.Topic)), l, unlessAbsent(codeError(t.ErrorCode, nil)))
 		}
 		return nil
 	}}.run(ctx, c, names)
@@ -86,7 +86,7 @@ func (c *cluster) configs(ctx context.Context, names []string, only ...string) r
 	return batch[configs]{what: "reading the topic's configs", send: func(ctx context.Context, page []string, out results[configs]) error {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		for _, name := range page {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: only})
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: c.alias.inCluster(name), ConfigNames: only})
 		}
 		resp, err := req.RequestWith(ctx, c.Client)
 		if err != nil {
@@ -94,14 +94,14 @@ func (c *cluster) configs(ctx context.Context, names []string, only ...string) r
 		}
 		for _, r := range resp.Resources {
 			if r.ErrorCode != 0 {
-				out.set(r.ResourceName, nil, unlessAbsent(codeError(r.ErrorCode, r.ErrorMessage)))
+				out.set(c.alias.inRun(r.ResourceName), nil, unlessAbsent(codeError(r.ErrorCode, r.ErrorMessage)))
 				continue
 			}
 			found := configs{}
 			for _, config := range r.Configs {
 				found.add(config.Name, config.Value, config.Source)
 			}
-			out.set(r.ResourceName, found, nil)
+			out.set(c.alias.inRun(r.ResourceName), found, nil)
 		}
 		return nil
 	}}.run(ctx, c, names)
@@ -148,7 +148,7 @@ func (c *cluster) offsets(ctx context.Context, topics topicSet, at boundary) res
 		req.IsolationLevel = at.isolation
 		found := map[string][]int64{}
 		for _, name := range page {
-			t := kmsg.ListOffsetsRequestTopic{Topic: name}
+			t := kmsg.ListOffsetsRequestTopic{Topic: c.alias.inCluster(name)}
 			for index := range topics[name].source.partitions {
 				p := kmsg.NewListOffsetsRequestTopicPartition()
 				p.Partition, p.Timestamp = index, at.timestamp
@@ -161,6 +161,7 @@ func (c *cluster) offsets(ctx context.Context, topics topicSet, at boundary) res
 			return err
 		}
 		for _, t := range resp.Topics {
+			t.Topic = c.alias.inRun(t.Topic)
 			for _, p := range t.Partitions {
 				if p.ErrorCode != 0 {
 					out.set(t.Topic, nil, codeError(p.ErrorCode, nil))

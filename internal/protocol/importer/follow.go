@@ -187,7 +187,9 @@ func (r *run) startCopying(t *topicPair) {
 		r.report(Changed, t.name, fmt.Sprintf("changed to match the source: %s", strings.Join(changes, ", ")))
 	}
 	r.copying[t.name] = t
-	r.copier.Add(t.copySpec(r.defaults))
+	spec := t.copySpec(r.defaults)
+	spec.SourceName = r.source.alias.inCluster(t.name)
+	r.copier.Add(spec)
 }
 
 // copySpec allows for what either cluster removes, because overrides can make their configs differ.

@@ -121,6 +121,9 @@ func (r *run) reportProgress(ctx context.Context, caughtUp func(failed []string)
 		wakeup.Poll{Every: r.Tick}.Repeat(ctx, func() {
 			topics := r.copier.Progress()
 			r.warnOfWaiting(topics)
+			if r.restoring {
+				omitGaps(topics)
+			}
 			p := m.add(newSample(time.Now(), topics))
 			announced = min(announced, p.Partitions)
 			failed := r.failures.names()

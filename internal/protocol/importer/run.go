@@ -39,6 +39,7 @@ type run struct {
 	target target
 	copier *logcopy.Copier // nil unless records are copied
 
+	restoring   bool // see Restore
 	checkpoints checkpoints
 	failures    failures
 	uncompared  int64 // the offsets that Verify found in only one cluster's range
@@ -170,6 +171,9 @@ func (c *cluster) sourcePrefix() string { return url.PathEscape(c.id) + "/" }
 
 // sourceOf identifies a topic by its cluster's ID and its own, as Kafka's tools print them.
 func (c *cluster) sourceOf(l layout) string {
+	if c.alias.sourceID != "" {
+		return c.alias.sourceID
+	}
 	return c.sourcePrefix() + base64.RawURLEncoding.EncodeToString(l.id[:])
 }
 

@@ -22,6 +22,8 @@ type Connection struct {
 	Servers []string
 	TLS     *tls.Config    // nil without TLS
 	SASL    sasl.Mechanism // nil without SASL
+	// Dial replaces the network, for a server in this process. It may be nil.
+	Dial dialFunc
 
 	anyHostName          bool   // whether a trusted certificate is accepted for any host
 	file, encodingAdvice string // for errors

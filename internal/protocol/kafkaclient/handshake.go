@@ -20,6 +20,9 @@ func (e handshakeError) Error() string { return "TLS handshake: " + e.error.Erro
 func (e handshakeError) Unwrap() error { return e.error }
 
 func (c Connection) dialer(timeout time.Duration) dialFunc {
+	if c.Dial != nil {
+		return c.Dial
+	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()

@@ -1,6 +1,7 @@
 package logcopy
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ import (
 // Topic is a topic that exists in both clusters.
 type Topic struct {
 	Name       string
+	SourceName string // if it differs from Name
 	Partitions int32
 	SourceID   [16]byte         // zero before Kafka 2.8
 	State      importwire.State // as read from the target
@@ -153,6 +155,10 @@ func (t *topicCopy) listPartitions() []*partition {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.partitions
+}
+
+func (t Topic) sourceKey(index int32) partitionKey {
+	return partitionKey{cmp.Or(t.SourceName, t.Name), index}
 }
 
 func (t *topicCopy) config() Topic {

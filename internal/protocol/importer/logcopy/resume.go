@@ -14,11 +14,11 @@ const seamOffsets = 16
 
 func (s *session) connect(ctx context.Context) (err error) {
 	spec := s.topic.config()
-	if s.target, err = s.findLeader(ctx, s.copier.target.cluster, s.targetID, ErrTargetDeleted); err != nil {
+	if s.target, err = s.findLeader(ctx, s.copier.target.cluster, route{partitionKey: s.key, id: s.targetID}, ErrTargetDeleted); err != nil {
 		return err
 	}
 	s.targetID = s.target.id
-	if s.source, err = s.findLeader(ctx, s.copier.source, spec.SourceID, ErrSourceChanged); err != nil {
+	if s.source, err = s.findLeader(ctx, s.copier.source, route{partitionKey: spec.sourceKey(s.key.index), id: spec.SourceID}, ErrSourceChanged); err != nil {
 		return err
 	}
 	s.source.compacted = spec.Compacted
@@ -27,8 +27,8 @@ func (s *session) connect(ctx context.Context) (err error) {
 }
 
 // findLeader returns an error of the kind gone if the topic with that ID no longer exists.
-func (s *session) findLeader(ctx context.Context, c *cluster, id [16]byte, gone error) (*leader, error) {
-	l := s.copier.newLeader(c, route{partitionKey: s.key, id: id}, gone)
+func (s *session) findLeader(ctx context.Context, c *cluster, partition route, gone error) (*leader, error) {
+	l := s.copier.newLeader(c, partition, gone)
 	return l, l.locate(ctx)
 }
 

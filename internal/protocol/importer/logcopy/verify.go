@@ -28,7 +28,7 @@ func (c *Copier) Verify(ctx context.Context, spec Topic, index int32) (Verdict, 
 	spec.DeleteRetention = 0 // it may have been changed since, so any tombstone can have expired
 	logs := logPair{spec: spec, found: differences{}, onFetch: func() {}}
 	key := partitionKey{spec.Name, index}
-	logs.source = c.newLeader(c.source, route{partitionKey: key, id: spec.SourceID}, ErrSourceChanged)
+	logs.source = c.newLeader(c.source, route{partitionKey: spec.sourceKey(index), id: spec.SourceID}, ErrSourceChanged)
 	logs.target = c.newLeader(c.target.cluster, route{partitionKey: key}, ErrTargetDeleted)
 	logs.source.compacted = spec.Compacted
 	logs = logs.patient()

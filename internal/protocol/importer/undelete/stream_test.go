@@ -1,0 +1,109 @@
+package undelete
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/protocol/importer"
+	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/segment"
+)
+
+func (s *site) append(name string, rows ...segment.Row) {
+	must(s.http.Append(s.ctx, name, rows, client.AppendOptions{ExactTimes: true}))
+}
+
+func (s *site) wantRows(name string, want ...segment.Row) {
+	s.Helper()
+	var got []segment.Row
+	for row, err := range s.http.Rows(s.ctx, name, client.ReadOptions{Owner: true}) {
+		got = append(got, must(row, err).Row)
+	}
+	if !slices.EqualFunc(got, want, sameRow) {
+		s.Fatalf("%s has %d rows, which differ from the %d wanted", name, len(got), len(want))
+	}
+}
+
+func TestDeletedStreamReturns(t *testing.T) {
+	s := newSite(t)
+	rows := []segment.Row{{Payload: []byte("a\n\xff")}, {Time: -5, Txn: []byte{0, 1}}, {Time: 7, Payload: []byte("c")}}
+	s.append("log", rows...)
+	s.append("log2", rows[2])
+	before := s.snapshot()
+	must(s.http.Delete(s.ctx, "log"))
+	s.snapshot()
+	o := s.options("log", "")
+	_, err := Stream(s.ctx, s.http, o)
+	s.wantError(err, ErrNotInSnapshot, "--snapshot "+before.ID)
+	o.Choice.At = before.Finished
+	for _, copied := range []int64{3, 0} {
+		if got := must(Stream(s.ctx, s.http, o)); got.Rows != 3 || got.CopiedRows != copied {
+			t.Fatalf("got %+v", got)
+		}
+		s.wantRows("log", rows...)
+	}
+	for as, kind := range map[string]error{"log2": ErrTargetInUse, "k/orders/0": ErrPartition} {
+		o.As = as
+		_, err = Stream(s.ctx, s.http, o)
+		s.wantError(err, kind, as)
+	}
+	s.wantRows("log2", rows[2])
+	if left := must(s.http.Cursors(s.ctx, "")); len(left) > 0 {
+		t.Errorf("cursors remain: %v", left)
+	}
+}
+
+func TestInterruptedStreamKeepsItsSnapshot(t *testing.T) {
+	s := newSlowSite(t)
+	rows := slices.Repeat([]segment.Row{{Time: 1, Payload: make([]byte, batchBytes/16)}}, 20)
+	s.append("log", rows...)
+	s.snapshot()
+	o := s.options("log", "copy")
+	for _, step := range []string{"Reading", "Copying", "progress"} {
+		if _, err := Stream(s.killAt(&o, step), s.http, o); err == nil || !strings.Contains(err.Error(), "interrupted") {
+			t.Fatalf("not interrupted at %q: %v", step, err)
+		}
+	}
+	must(s.http.Delete(s.ctx, "log"))
+	s.snapshot()
+	if got := must(Stream(s.ctx, s.http, o)); got.CopiedRows != 5 {
+		t.Fatalf("got %+v", got)
+	}
+	s.wantRows("copy", rows...)
+}
+
+func TestStreamCopyStopsAtAnotherProducer(t *testing.T) {
+	s := newSlowSite(t)
+	s.append("log", segment.Row{Time: 1})
+	s.snapshot()
+	o, other := s.options("log", "copy"), segment.Row{Time: 2}
+	o.Report = func(e importer.Event) {
+		if e.Message == "Copying the rows." {
+			s.append("copy", other)
+		}
+	}
+	_, err := Stream(s.ctx, s.http, o)
+	s.wantError(err, client.ErrCondition, "copy")
+	s.wantRows("copy", other)
+}
+
+func TestDamagedSnapshotIsRefused(t *testing.T) {
+	s := newSlowSite(t)
+	s.createTopic("orders", 1)
+	s.produce(s.kafka(), "orders", 0, "a")
+	s.append("log", segment.Row{Time: 1})
+	for _, o := range s.snapshot().Objects {
+		if holdsRows(o) {
+			must(s.vault.Delete(s.ctx, []string{backup.DataKey(o)}))
+		}
+	}
+	_, err := Stream(s.ctx, s.http, s.options("log", "copy"))
+	s.wantError(err, backup.ErrDamaged, "another snapshot")
+	_, err = Topic(s.ctx, s.conn, s.options("orders", "copy"))
+	s.wantError(err, backup.ErrDamaged, "another snapshot")
+	if all := must(s.http.Topics(s.ctx)); len(all) != 1 {
+		t.Errorf("the target has %v", all)
+	}
+}

@@ -1,0 +1,150 @@
+package undelete
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/importwire"
+	"github.com/strandline/strandline/internal/protocol/importer"
+	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/service/snapshot"
+	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// Topic copies a topic's committed records with their offsets, its configs and its groups' offsets.
+// Producers are refused until the copy is complete and verified.
+func Topic(ctx context.Context, target kafkaclient.Connection, o Options) (*Result, error) {
+	j := topicJob{newJob(o), target}
+	result, err := j.run(ctx)
+	return result, j.explain(ctx, "topic", err)
+}
+
+type topicJob struct {
+	*job
+	target kafkaclient.Connection
+}
+
+func (j topicJob) run(ctx context.Context) (*Result, error) {
+	existing, err := importer.Inspect(ctx, j.target, j.As)
+	if err != nil {
+		return nil, err
+	}
+	earlier, isCopy := parseOrigin(existing.Import.Source)
+	switch {
+	case existing.Import.Phase == importwire.Abandoned:
+		return nil, j.inUse("is an abandoned copy")
+	case !isCopy && existing.Import.Phase != "":
+		return nil, j.inUse("is an import from another cluster")
+	case !isCopy && existing.Used():
+		return nil, j.inUse("has or had other records")
+	}
+	from, err := j.choose(ctx, earlier)
+	if err != nil {
+		return nil, err
+	}
+	if existing.Import.Phase == importwire.Finished {
+		return j.confirm(ctx, from)
+	}
+	m, err := j.load(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	saved, err := j.find(ctx, m)
+	switch {
+	case err != nil:
+		return nil, err
+	case saved.partitions == 0:
+		return nil, j.suggestSnapshot(ctx, m, j.isIn)
+	case len(existing.Ends) > saved.partitions:
+		return nil, j.inUse(fmt.Sprintf("has %d partitions instead of %d", len(existing.Ends), saved.partitions))
+	}
+	result := j.result(m.Entry())
+	result.OffsetGap = j.gap()
+	part := selection{manifest: m, filter: backup.Filter{Prefixes: []string{saved.streams}}, leaveGap: j.gap() > 0}
+	return result, j.withIndex(ctx, part, func(x *index) error { return j.copy(ctx, x, from, result) })
+}
+
+// gap keeps new records from reusing the offsets that the topic issued after the snapshot. A new name has issued none.
+func (j topicJob) gap() int64 {
+	if j.As == j.Name {
+		return topic.LossGap
+	}
+	return 0
+}
+
+// confirm is for a copy that an earlier run has finished.
+func (j topicJob) confirm(ctx context.Context, from origin) (*Result, error) {
+	entries, err := j.Backup.Entries(ctx)
+	if err != nil {
+		return nil, err
+	}
+	result := j.result(backup.Entry{ID: from.snapshot})
+	if i := slices.IndexFunc(entries, func(e backup.Entry) bool { return e.ID == from.snapshot }); i >= 0 {
+		result.Time = entries[i].Began
+	}
+	result.AlreadyRestored, result.OffsetGap = true, j.gap()
+	return result, importer.ConfirmFinished(ctx, j.target, j.As, from.String())
+}
+
+// savedTopic is zero unless a snapshot has the whole topic.
+type savedTopic struct {
+	streams    string // the prefix of its partitions
+	partitions int
+}
+
+// find reads no data object, so it is cheap enough to search a backup with.
+func (j topicJob) find(ctx context.Context, m *backup.Manifest) (saved savedTopic, err error) {
+	records := *m
+	records.Objects = slices.DeleteFunc(slices.Clone(m.Objects), holdsRows)
+	err = j.withIndex(ctx, selection{manifest: &records}, func(x *index) error {
+		var d topics.Definition
+		_, err := statetable.Load(ctx, catalog.StateOf(x.Catalog), topic.TopicKeys+j.Name, &d)
+		if whole := !d.Deleting && d.Import.Phase != importwire.Copying; whole && d.Partitions > 0 {
+			saved = savedTopic{x.prefix.Streams(j.Name), int(d.Partitions)}
+		}
+		return err
+	})
+	return saved, err
+}
+
+func holdsRows(o snapshot.Object) bool {
+	k, err := segment.ParseKey(o.Key)
+	return err == nil && (k.Kind == segment.KeySlot || k.Kind == segment.KeyStream || k.Kind == segment.KeyPack)
+}
+
+func (j topicJob) isIn(ctx context.Context, m *backup.Manifest) (bool, error) {
+	saved, err := j.find(ctx, m)
+	return saved.partitions > 0, err
+}
+
+func (j topicJob) copy(ctx context.Context, x *index, from origin, result *Result) error {
+	if err := x.checkComplete(); err != nil {
+		return err
+	}
+	j.warnOfDoubts(x)
+	if !x.leaveGap && len(x.report.OffsetGaps) > 0 {
+		j.warn("the snapshot does not show where every partition ended, so some may skip 2^32 offsets before their new records")
+	}
+	source, err := x.serveKafka(ctx)
+	if err != nil {
+		return fmt.Errorf("open snapshot %s: %w", from.snapshot, err)
+	}
+	restored, err := importer.Restore(ctx, importer.RestoreOptions{
+		Source: source, Target: j.target, Topic: j.Name, As: j.As, SourceID: from.String(), Report: j.Report, Tick: j.Tick,
+	})
+	if err != nil {
+		return err
+	}
+	result.Groups = restored.Groups
+	for i, next := range restored.Ends {
+		end := next - j.gap()
+		result.Partitions = append(result.Partitions, Partition{Partition: i, Start: min(restored.Starts[i], end), End: end, Next: next})
+	}
+	return nil
+}
