@@ -1,0 +1,40 @@
+package main
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/internal/protocol/telemetry"
+)
+
+func TestBackupRun(t *testing.T) {
+	dir, vault := t.TempDir(), "file://"+filepath.Join(t.TempDir(), "vault")
+	up := startUp(t, dir)
+	cli(t, "row\n", "append", "s", "--server", up.url, "--ack", "shared").want(t, exitOK)
+	run := func(args ...string) result {
+		return cli(t, "", append([]string{"backup", "run", "--dir", dir}, args...)...)
+	}
+	run().want(t, exitUsage, "--to")
+	run("--to", "vault").want(t, exitUsage, "--to")
+	run("--to", vault, "--every", "-1s").want(t, exitUsage, "--every")
+	run("--to", "file://"+dir+"/bucket/vault").want(t, exitFailed, "inside the source")
+	run("--to", "file://"+dir+"/bucket").want(t, exitFailed, "wrong destination")
+	run("--to", vault).want(t, exitOK, "Saved snapshot")
+	run("--to", vault, "--json").want(t, exitOK, `"copied_bytes"`)
+
+	service := serve(t, "backup", "run", "--dir", dir, "--to", vault, "--every", "1h", "--metrics-listen", "127.0.0.1:0")
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		families := scraped(t, service.url)
+		began, _ := seriesOf(families, "strandline_backup_newest_snapshot_timestamp_seconds")
+		missing := missingOf(telemetry.Backup, families)
+		if began > 0 && len(missing) == 0 {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("the newest snapshot began at %v, and %v are missing", began, missing)
+		}
+	}
+	service.end(t)
+	up.end(t)
+}
