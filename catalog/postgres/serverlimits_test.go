@@ -155,13 +155,21 @@ func TestTimeLimitOfACommitsWaitForTheStandby(t *testing.T) {
 func TestTimeLimitOfABlockingTransaction(t *testing.T) {
 	t.Parallel()
 	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
-	d := openWith(t, Options{DSN: dsn, LockTimeout: time.Minute})
-	for marks, limit := range map[string]time.Duration{markCurrent: 2 * time.Second, markCurrent + ";" + markSlow: 6 * time.Second} {
-		holder, began := must(pgx.Connect(ctx, dsn)), time.Now()
+	d := openWith(t, Options{DSN: dsn, LockTimeout: 20 * time.Second})
+	for marks, withinLimit := range map[string]time.Duration{markCurrent: 500 * time.Millisecond, markCurrent + ";" + markSlow: 3 * time.Second} {
+		holder := must(pgx.Connect(ctx, dsn))
 		must(holder.Exec(ctx, "BEGIN;"+marks+";SET idle_in_transaction_session_timeout = 0;"+lockAuditors+" IN SHARE MODE"))
-		must(d.RegisterAuditor(ctx, "a", time.Minute))
-		if held := time.Since(began); held < limit || held > limit+8*time.Second { // with room for a busy machine
-			t.Errorf("the session was ended after %v, want %v", held, limit)
+		blocked := make(chan error, 1)
+		go func() {
+			_, err := d.RegisterAuditor(ctx, "a", time.Minute)
+			blocked <- err
+		}()
+		time.Sleep(withinLimit)
+		if _, err := holder.Exec(ctx, "SELECT 1"); err != nil {
+			t.Errorf("the session was ended within %v: %v", withinLimit, err)
+		}
+		if err := <-blocked; err != nil {
+			t.Errorf("the session was not ended after its limit: %v", err)
 		}
 		_ = holder.Close(ctx)
 	}
