@@ -9,5 +9,5 @@ func (a *app) backupCommand() *cobra.Command {
 		Long: "A backup is a series of snapshots in another bucket or directory. Each snapshot restores a consistent deployment, " +
 			"including its topics, groups, users and settings. The catalog needs no backup of its own.",
 	}
-	return parentCommand(cmd, a.backupRunCommand(), a.backupUndeleteCommand())
+	return parentCommand(cmd, a.backupRunCommand(), a.backupListCommand(), a.backupVerifyCommand(), a.backupPruneCommand(), a.backupRestoreCommand(), a.backupUndeleteCommand())
 }

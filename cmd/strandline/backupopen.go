@@ -45,8 +45,9 @@ func (a *app) withBackup(ctx context.Context, url string, mode node.Mode, use fu
 // backupWork prints the steps of a command, and the time left in a long one.
 func (a *app) backupWork() backup.Work {
 	return backup.Work{
-		Progress: stepPrinter(a.err),
-		Meter:    objcopy.NewMeter(time.Now, func(p objcopy.Progress) { fmt.Fprintf(a.err, "  %s\n", p) }),
+		LimitHeap: true,
+		Progress:  stepPrinter(a.err),
+		Meter:     objcopy.NewMeter(time.Now, func(p objcopy.Progress) { fmt.Fprintf(a.err, "  %s\n", p) }),
 	}
 }
 

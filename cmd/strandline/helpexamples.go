@@ -187,6 +187,19 @@ func examples() map[string][]string {
 			"strandline explain orders last --read",
 			`strandline explain "$KEY"`,
 		},
+		"backup list": {"strandline backup list s3://vault/prod"},
+		"backup verify": {
+			"strandline backup verify s3://vault/prod",
+			"strandline backup verify s3://vault/prod --at 2h --deep",
+		},
+		"backup prune": {
+			"strandline backup prune s3://vault/prod --keep 7d --dry-run",
+			"strandline backup prune s3://vault/prod --keep 7d",
+		},
+		"backup restore": {
+			"strandline backup restore s3://vault/prod --store standard=s3://new --catalog postgres://db/new",
+			"strandline backup restore s3://vault/prod --at 2h --dir ./restored",
+		},
 		"rebuild": {
 			`strandline rebuild --dry-run`,
 			`strandline rebuild --dir strandline-data --yes`,

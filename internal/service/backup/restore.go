@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/internal/storage/streambatch"
@@ -25,6 +27,17 @@ type Work struct {
 	Progress func(step string, done, total int)
 	// Meter counts the objects that are copied or read.
 	Meter *objcopy.Meter
+	// LimitHeap lets the operation set the process's memory limit while it copies, unless there is one.
+	LimitHeap bool
+}
+
+// limitHeap applies only to the copy, because a rebuild's memory grows with the number of objects.
+func (w Work) limitHeap() (lift func()) {
+	if !w.LimitHeap || memlimit.Current() != 0 {
+		return func() {}
+	}
+	memlimit.Heap(objcopy.HeapLimit).Apply()
+	return memlimit.Heap(math.MaxInt64).Apply
 }
 
 func (w Work) announce(step string) {

@@ -53,9 +53,8 @@ func TestRestoreHasTheChosenMoment(t *testing.T) {
 
 func TestRestoreContinuesAfterEachWrite(t *testing.T) {
 	onRestoreSite(t, func(s *restoreSite) {
-		got(catalog.StateOf(s.Catalog).UpdateState(s.Context(),
-			catalog.StateChange{Key: topic.PrefixKey, Value: []byte("topics/")},
-			catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"partitions":1}`)}))
+		got(topic.RecordPrefix(s.Context(), s.Catalog, ""))
+		got(catalog.StateOf(s.Catalog).UpdateState(s.Context(), catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"partitions":1}`)}))
 		s.write("a", "b")
 		s.wantErr(journal.New(s.Direct, s.Classes).WriteCheckpoint(s.Context()), nil)
 		s.backUp()
