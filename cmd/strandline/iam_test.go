@@ -28,7 +28,7 @@ func assumeRole(t *testing.T, s *realstore.Server, bucket, role string) *minio.C
 		t.Fatal(err)
 	}
 	session, err := credentials.NewSTSAssumeRole(s.URL, credentials.STSAssumeRoleOptions{
-		AccessKey: s.AccessKey, SecretKey: s.SecretKey, Policy: strings.NewReplacer("BUCKET", bucket, "PREFIX", "logs").Replace(policy.String()),
+		AccessKey: s.AccessKey, SecretKey: s.SecretKey, Policy: strings.NewReplacer("BUCKET", bucket, "PREFIX", "logs", "VAULT", bucket, "FOLDER", "vault").Replace(policy.String()),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -50,6 +50,7 @@ func assumeRole(t *testing.T, s *realstore.Server, bucket, role string) *minio.C
 func TestIAMPolicies(t *testing.T) {
 	s := realstore.Own(t, realstore.KindMinio, false)
 	t.Run("allow the life cycle", func(t *testing.T) { lifeCycleUnderPolicies(t, s) })
+	t.Run("allow a backup and its restore", func(t *testing.T) { backupUnderPolicies(t, s) })
 	t.Run("restart with uploads denied", func(t *testing.T) { restartWithUploadsDenied(t, s) })
 	t.Run("denied commands start with the fix", func(t *testing.T) { deniedCommands(t, s) })
 	bucket := s.NewBucket(t)
@@ -57,9 +58,13 @@ func TestIAMPolicies(t *testing.T) {
 		"reader":  {},
 		"writer":  {"put logs/seg/x", "put logs/meta/strandline", "put logs/relay/x"},
 		"auditor": {"put logs/seg/x", "delete logs/seg/x", "put logs/obj/x", "delete logs/obj/x", "delete logs/relay/x"},
+
+		"backup-run":     {"put vault/data/x"},
+		"backup-prune":   {"delete vault/data/x"},
+		"backup-restore": {"put logs/seg/x", "put logs/obj/x", "put logs/meta/strandline", "put logs/relay/x"},
 	} {
 		c := assumeRole(t, s, bucket, role)
-		for _, key := range []string{"logs/seg/x", "logs/obj/x", "logs/meta/strandline", "logs/relay/x", "other/seg/x"} {
+		for _, key := range []string{"logs/seg/x", "logs/obj/x", "logs/meta/strandline", "logs/relay/x", "other/seg/x", "vault/data/x"} {
 			_, put := c.PutObject(t.Context(), bucket, key, strings.NewReader("x"), 1, minio.PutObjectOptions{})
 			deleted := c.RemoveObject(t.Context(), bucket, key, minio.RemoveObjectOptions{})
 			for action, err := range map[string]error{"put " + key: put, "delete " + key: deleted} {
@@ -123,6 +128,27 @@ func lifeCycleUnderPolicies(t *testing.T, s *realstore.Server) {
 	as("reader", "cat", "small").want(t, exitOK, "one\ntwo\n")
 	as("reader", "status")
 	as("reader", "fsck", "--deep")
+}
+
+func backupUnderPolicies(t *testing.T, s *realstore.Server) {
+	bucket, options := s.NewBucket(t), "?path-style=true&endpoint="+s.URL
+	store, vault := "standard=s3://"+bucket+"/logs"+options, "s3://"+bucket+"/vault"+options
+	assumeRole(t, s, bucket, "writer")
+	appendOnce(t, "one", "--dir", t.TempDir(), "--store", store)
+	assumeRole(t, s, bucket, "backup-run")
+	cli(t, "", "backup", "run", "--store", store, "--to", vault).want(t, exitOK)
+	assumeRole(t, s, bucket, "backup-prune")
+	cli(t, "", "backup", "prune", vault, "--keep", "7d").want(t, exitOK)
+
+	owner, err := minio.New(s.Endpoint, &minio.Options{Creds: credentials.NewStaticV4(s.AccessKey, s.SecretKey, ""), Region: "us-east-1"})
+	stopOnError(t, err)
+	for o := range owner.ListObjects(t.Context(), bucket, minio.ListObjectsOptions{Prefix: "logs/", Recursive: true}) {
+		stopOnError(t, owner.RemoveObject(t.Context(), bucket, o.Key, minio.RemoveObjectOptions{}))
+	}
+	assumeRole(t, s, bucket, "backup-restore")
+	dir := t.TempDir()
+	cli(t, "", "backup", "restore", vault, "--dir", dir, "--store", store).want(t, exitOK)
+	cli(t, "", "cat", "Orders", "--dir", dir, "--store", store).want(t, exitOK, "one\n")
 }
 
 func restartWithUploadsDenied(t *testing.T, s *realstore.Server) {
