@@ -443,6 +443,25 @@ groups:
         annotations:
           summary: '{{ $value }} slot copies of shard {{ $labels.shard }} are missing from the bucket set.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinecopiesowed
+      # The timestamp is 0 before the first snapshot. The range keeps the alert firing after the process is gone.
+      - alert: StrandlineBackupStale
+        expr: >-
+          time() - max by (job, namespace) (max_over_time(strandline_backup_newest_snapshot_timestamp_seconds[1d])) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The backup has no recent snapshot.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebackupstale
+      - alert: StrandlineBackupSourceDamaged
+        expr: >-
+          strandline_backup_damaged_objects > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The backup found {{ $value }} corrupt objects in the source bucket.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebackupsourcedamaged
       - alert: StrandlineCacheDamage
         expr: >-
           increase(strandline_object_cache_damage_total[15m]) > 0

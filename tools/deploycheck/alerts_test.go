@@ -42,6 +42,14 @@ var stories = map[string]story{
 		[]string{`strandline_shards_waiting{instance="w"} 2` + constant},
 		[]string{`strandline_shards_waiting{instance="w"} 0` + constant},
 	},
+	"StrandlineBackupStale": {
+		[]string{newestSnapshot("b", "600"+constant)},
+		[]string{newestSnapshot("b", "0+30"+constant)},
+	},
+	"StrandlineBackupSourceDamaged": {
+		[]string{`strandline_backup_damaged_objects{instance="b"} 1` + constant},
+		[]string{`strandline_backup_damaged_objects{instance="b"} 0` + constant},
+	},
 	"StrandlineFailoverRepeated": {
 		[]string{`strandline_shard_failovers_total{instance="w"} 0+1` + constant, `strandline_writers_live{instance="w"} 2` + constant},
 		[]string{`strandline_shard_failovers_total{instance="w"} 9` + constant, `strandline_writers_live{instance="w"} 2` + constant},

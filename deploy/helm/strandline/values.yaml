@@ -92,6 +92,20 @@ schemaRegistry:
   url: "" # such as https://USER:PASSWORD@registry:8081. Credentials make the settings file a Secret
   caSecret: "" # an existing secret whose key ca.crt has the registry's private CA
 
+# A continuous backup and its daily prune; see docs/guides/backup.md.
+backup:
+  enabled: false
+  to: "" # required: the destination, such as s3://vault/prod?region=eu-west-1
+  every: 1m # in s, m or h. StrandlineBackupStale allows three intervals, and at least 15 minutes
+  keep: 7d # in h or d
+  pruneSchedule: "17 3 * * *" # in UTC
+  suspendPrune: false # set it during a restore
+  caSecret: "" # an existing secret whose key ca.crt has the stores' private CAs, for URLs with ca=/etc/strandline/tls/ca.crt
+  # Each needs an existing secret with variables such as AWS_ACCESS_KEY_ID, or an existing account, that no other pod uses.
+  # Both also accept resources, tmpSize, env, podAnnotations, podLabels, nodeSelector, tolerations and affinity.
+  run: {envSecret: "", serviceAccountName: ""}
+  prune: {envSecret: "", serviceAccountName: ""}
+
 # Admits only Strandline's pods and these peers, except to kafka.external and to a kafka.entry that is not ClusterIP.
 networkPolicy:
   enabled: false
