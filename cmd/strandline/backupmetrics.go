@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/telemetry"
@@ -15,12 +15,27 @@ import (
 	"github.com/strandline/strandline/objstore"
 )
 
-func backupSources(t *tier, to *objstore.Store, runner *backup.Runner) telemetry.Sources {
+type runningBackup struct {
+	runner *backup.Runner
+	stores []*objstore.Store
+}
+
+// backupSources reports no snapshot until the buckets are open.
+func backupSources(running *atomic.Pointer[runningBackup]) telemetry.Sources {
 	return telemetry.Sources{
-		Ready:  func() error { return nil },
-		Stores: func() []*objstore.Store { return append(slices.Clone(t.Stores()), to) },
+		Ready: func() error { return nil },
+		Stores: func() []*objstore.Store {
+			if b := running.Load(); b != nil {
+				return b.stores
+			}
+			return nil
+		},
 		Backup: func() telemetry.BackupStats {
-			s := runner.Stats()
+			b := running.Load()
+			if b == nil {
+				return telemetry.BackupStats{}
+			}
+			s := b.runner.Stats()
 			return telemetry.BackupStats{
 				Succeeded: s.Succeeded, Failed: s.Failed, CopiedObjects: s.CopiedObjects, CopiedBytes: s.CopiedBytes,
 				Began: s.Newest.Began, Objects: s.Newest.Objects, Damaged: len(s.Newest.Damaged), Bytes: s.Newest.Bytes,

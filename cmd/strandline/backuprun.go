@@ -8,15 +8,18 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/objstore"
 )
 
 type backupRunFlags struct {
@@ -67,8 +70,26 @@ func (f *backupRunFlags) validate() error {
 	return nil
 }
 
-// open adds the source and the destination to t, which closes them.
-func (f *backupRunFlags) open(ctx context.Context, t *tier) (opts backup.RunOptions, _ error) {
+// openWhenReachable waits for the end of an outage if --every is set. The caller closes the node.
+func (f *backupRunFlags) openWhenReachable(ctx context.Context, log *slog.Logger) (n *node.Node, opts backup.RunOptions, err error) {
+	err = context.Canceled // if no attempt starts
+	poll := wakeup.Poll{AtOnce: true, Every: min(f.every, time.Minute), Logger: log, Warning: "a bucket is unreachable, and the backup waits for it"}
+	poll.Run(ctx, func(ctx context.Context) error {
+		n = &node.Node{}
+		opts, err = f.open(ctx, n)
+		if err != nil {
+			err = errors.Join(err, n.Close())
+		}
+		if f.every > 0 && errors.Is(err, objstore.ErrUnavailable) {
+			return err
+		}
+		return wakeup.ErrStop
+	})
+	return n, opts, err
+}
+
+// open adds the source and the destination to n, which closes them.
+func (f *backupRunFlags) open(ctx context.Context, n *node.Node) (opts backup.RunOptions, _ error) {
 	if len(f.source.Stores) == 0 {
 		if err := f.source.Complete(); err != nil {
 			return opts, err
@@ -78,17 +99,20 @@ func (f *backupRunFlags) open(ctx context.Context, t *tier) (opts backup.RunOpti
 	if err != nil {
 		return opts, err
 	}
-	if err := t.OpenBuckets(ctx, specs, node.ModeRead); err != nil {
+	if err := n.OpenBuckets(ctx, specs, node.ModeRead); err != nil {
 		return opts, fmt.Errorf("open the source: %w; check --store or --dir", err)
 	}
 	const class = "backup"
 	vault := &node.Node{}
-	t.OnClose(vault.Close)
+	n.OnClose(vault.Close)
 	err = vault.OpenBuckets(ctx, []node.ClassSpec{{Class: class, URLs: []string{f.to}}}, node.ModeCreate)
-	if err != nil {
-		return opts, &exitError{code: exitCode(err), err: errors.New("open the destination: " + strings.ReplaceAll(err.Error(), "--store", "--to"))}
+	if err != nil && exitCode(err) == exitUsage {
+		return opts, usage("%s", strings.ReplaceAll(err.Error(), "--store", "--to"))
 	}
-	return backup.RunOptions{Source: t.Classes, To: vault.Classes[class].First()}, nil
+	if err != nil {
+		return opts, fmt.Errorf("open the destination: %w; check --to", err)
+	}
+	return backup.RunOptions{Source: n.Classes, To: vault.Classes[class].First()}, nil
 }
 
 func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
@@ -104,10 +128,17 @@ func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
 	}
 	t := &tier{Node: &node.Node{}}
 	defer func() { err = closing(err, t) }()
-	opts, err := f.open(ctx, t)
+	var running atomic.Pointer[runningBackup]
+	if f.metricsListen != "" {
+		if err := a.serveBackupMetrics(ctx, t, f.metricsListen, backupSources(&running), log); err != nil {
+			return err
+		}
+	}
+	buckets, opts, err := f.openWhenReachable(ctx, log)
 	if err != nil {
 		return err
 	}
+	t.OnClose(buckets.Close)
 	opts.Log, opts.Progress = log, a.backupRunProgress(f, log)
 	runner, err := backup.NewRunner(opts)
 	if err != nil {
@@ -116,11 +147,7 @@ func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
 	if f.every == 0 {
 		return a.backUpOnce(ctx, runner)
 	}
-	if f.metricsListen != "" {
-		if err := a.serveBackupMetrics(ctx, t, f.metricsListen, backupSources(t, opts.To, runner), log); err != nil {
-			return err
-		}
-	}
+	running.Store(&runningBackup{runner, append(buckets.Stores(), opts.To)})
 	surviveHangups()
 	return runner.Every(ctx, f.every, func(m *backup.Manifest) {
 		if err := a.printSavedSnapshot(m); err != nil {

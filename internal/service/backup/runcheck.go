@@ -46,6 +46,16 @@ func (c *recordChecker) Close() error {
 	return corruptSource(snapshot.CheckRecord(c.object, c.body.Bytes()))
 }
 
+// receivedEnd is the last bytes of an object, as an objread.Store.
+type receivedEnd struct {
+	bytes []byte
+	size  int64
+}
+
+func (e receivedEnd) ReadSuffix(_ context.Context, _ string, n int64) ([]byte, objstore.Info, error) {
+	return e.bytes[max(int64(len(e.bytes))-n, 0):], objstore.Info{Size: e.size}, nil
+}
+
 // sourceFooter returns an object's footer. It makes no request if first is the whole object.
 func (r *Runner) sourceFooter(ctx context.Context, o snapshot.Object, first []byte) (*segment.Footer, error) {
 	return footerAt(ctx, r.source.Store(o), o.Key, o, first)
@@ -53,18 +63,11 @@ func (r *Runner) sourceFooter(ctx context.Context, o snapshot.Object, first []by
 
 // footerAt is sourceFooter for an object that is stored under any key.
 func footerAt(ctx context.Context, store *objstore.Store, key string, o snapshot.Object, first []byte) (*segment.Footer, error) {
-	identity := objread.StoredAt(o.Parsed())
+	var from objread.Store = store
 	if int64(len(first)) == o.Size {
-		footer, _, err := segment.OpenTail(first, o.Size)
-		if err == nil && footer == nil {
-			err = &segment.CorruptionError{Reason: "it has no footer"}
-		}
-		if err == nil {
-			err = identity.Check(footer)
-		}
-		return footer, corruptSource(err)
+		from = receivedEnd{first, o.Size}
 	}
-	tail, err := objread.Footer(ctx, store, objread.Object{Key: key, Identity: identity})
+	tail, err := objread.Footer(ctx, from, objread.Object{Key: key, Identity: objread.StoredAt(o.Parsed())})
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, objcopy.ErrGone
 	}
@@ -112,8 +115,9 @@ func (c *chunkChecker) Write(piece []byte) (int, error) {
 
 // Close verifies the footer that was copied, which another request may have returned.
 func (c *chunkChecker) Close() error {
-	footer, _, err := segment.OpenTail(c.tail, c.offset+int64(len(c.tail)))
-	if err != nil || footer == nil {
+	length := int64(len(c.tail))
+	_, err := objread.Footer(context.Background(), receivedEnd{c.tail, c.offset + length}, objread.Object{TailBytes: length})
+	if err != nil {
 		return fmt.Errorf("%w: it does not end with a valid footer", errCorruptSource)
 	}
 	return nil
