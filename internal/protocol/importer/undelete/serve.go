@@ -3,6 +3,7 @@ package undelete
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
@@ -41,7 +42,7 @@ func (x *index) serveHTTP(ctx context.Context) (*client.Client, error) {
 
 // serveKafka serves the snapshot until the index is closed. Only a writer can lead partitions. The
 // services' background work is not started, because it would apply retention.bytes during the copy.
-func (x *index) serveKafka(ctx context.Context) (kafkaclient.Connection, error) {
+func (x *index) serveKafka(ctx context.Context, onDamage func(error)) (kafkaclient.Connection, error) {
 	b, err := x.openWriter(ctx)
 	if err != nil {
 		return kafkaclient.Connection{}, err
@@ -50,7 +51,7 @@ func (x *index) serveKafka(ctx context.Context) (kafkaclient.Connection, error) 
 	if err := services.Topics.Enable(ctx, topics.Options{Advertise: snapshotAddress, NoAutoCreate: true}); err != nil {
 		return kafkaclient.Connection{}, err
 	}
-	server := kafka.NewServer(services, kafka.Options{Logger: x.Logger, Memory: memlimit.NewPool(listenerBytes)})
+	server := kafka.NewServer(services, kafka.Options{Logger: slog.New(damageWatch{x.Logger.Handler(), onDamage}), Memory: memlimit.NewPool(listenerBytes)})
 	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan error, 1)

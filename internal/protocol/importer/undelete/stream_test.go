@@ -1,6 +1,8 @@
 package undelete
 
 import (
+	"crypto/rand"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/protocol/importer"
 	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -57,10 +60,11 @@ func TestDeletedStreamReturns(t *testing.T) {
 
 func TestInterruptedStreamKeepsItsSnapshot(t *testing.T) {
 	s := newSlowSite(t)
-	rows := slices.Repeat([]segment.Row{{Time: 1, Payload: make([]byte, batchBytes/16)}}, 20)
+	rows := slices.Repeat([]segment.Row{{Time: 1, Payload: []byte("x")}}, 20)
 	s.append("log", rows...)
 	s.snapshot()
 	o := s.options("log", "copy")
+	o.batchBytes = 16 * rowOverhead
 	for _, step := range []string{"Reading", "Copying", "progress"} {
 		if _, err := Stream(s.killAt(&o, step), s.http, o); err == nil || !strings.Contains(err.Error(), "interrupted") {
 			t.Fatalf("not interrupted at %q: %v", step, err)
@@ -105,5 +109,38 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 	s.wantError(err, backup.ErrDamaged, "another snapshot")
 	if all := must(s.http.Topics(s.ctx)); len(all) != 1 {
 		t.Errorf("the target has %v", all)
+	}
+}
+
+// The damage is too far from the objects' ends for the rebuild to see it.
+func TestCorruptChunkEndsTheCopy(t *testing.T) {
+	s := newSlowSite(t)
+	noise := make([]byte, 600<<10)
+	must(rand.Read(noise))
+	for _, name := range []string{"first", "last"} {
+		s.createTopic(name, 1)
+		s.append("k/"+name+"/0", segment.Row{Time: 1, Payload: noise})
+		check(s.http.Flush(s.ctx))
+	}
+	s.produce(s.kafka(), "first", 0, "intact")
+	check(s.http.Flush(s.ctx))
+	s.append("log", segment.Row{Time: 1, Payload: noise})
+	for _, o := range s.snapshot().Objects {
+		if o.Size < int64(len(noise)) {
+			continue
+		}
+		key := backup.DataKey(o)
+		body, _, err := s.vault.CountedDriver().Get(s.ctx, key, objstore.Range{}, "")
+		stored := must(io.ReadAll(must(body, err)))
+		check(body.Close())
+		stored[2000]++
+		must(s.vault.Delete(s.ctx, []string{key}))
+		must(s.vault.PutOnce(s.ctx, key, stored, nil))
+	}
+	_, err := Stream(s.ctx, s.http, s.options("log", "copy"))
+	s.wantError(err, backup.ErrDamaged, "--deep")
+	for _, name := range []string{"first", "last"} {
+		_, err = Topic(s.ctx, s.conn, s.options(name, name+"-copy"))
+		s.wantError(err, backup.ErrDamaged, "--deep")
 	}
 }

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// batchBytes keeps an append below the server's limit in every encoding.
-	batchBytes = 8 << 20
+	// defaultBatchBytes keeps an append below the server's limit in every encoding.
+	defaultBatchBytes = 8 << 20
 	// rowOverhead covers a row's framing, and limits the rows of an append.
 	rowOverhead = 128
 	// noRows is the condition of an append to a stream without live rows.
@@ -40,6 +40,9 @@ func (j streamJob) copy(ctx context.Context, saved savedStream, from origin, res
 	defer stop()
 	out := appender{streamJob: j, from: from, last: noRows, total: saved.rows, result: result}
 	for row, err := range saved.source.Rows(ctx, j.Name, client.ReadOptions{}) {
+		if errors.Is(err, client.ErrDamage) {
+			return corruptRows(from.snapshot, err)
+		}
 		if err != nil {
 			return fmt.Errorf("read snapshot %s: %w", from.snapshot, err)
 		}
@@ -86,7 +89,7 @@ type appender struct {
 
 func (a *appender) add(ctx context.Context, row segment.Row) error {
 	size := len(row.Payload) + len(row.Txn) + rowOverhead
-	if len(a.batch) > 0 && a.batchSize+size > batchBytes {
+	if len(a.batch) > 0 && a.batchSize+size > a.batchBytes {
 		if err := a.flush(ctx); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package undelete
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -131,7 +132,9 @@ func (j topicJob) copy(ctx context.Context, x *index, from origin, result *Resul
 	if !x.leaveGap && len(x.report.OffsetGaps) > 0 {
 		j.warn("the snapshot does not show where every partition ended, so some may skip 2^32 offsets before their new records")
 	}
-	source, err := x.serveKafka(ctx)
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	source, err := x.serveKafka(ctx, func(cause error) { stop(corruptRows(from.snapshot, cause)) })
 	if err != nil {
 		return fmt.Errorf("open snapshot %s: %w", from.snapshot, err)
 	}
@@ -139,7 +142,7 @@ func (j topicJob) copy(ctx context.Context, x *index, from origin, result *Resul
 		Source: source, Target: j.target, Topic: j.Name, As: j.As, SourceID: from.String(), Report: j.Report, Tick: j.Tick,
 	})
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	result.Groups = restored.Groups
 	for i, next := range restored.Ends {

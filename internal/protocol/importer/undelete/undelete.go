@@ -33,6 +33,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Tick is as in importer.Options.
 	Tick time.Duration
+
+	batchBytes int // of one append to a stream
 }
 
 // Result is a complete copy.
@@ -66,6 +68,7 @@ type job struct{ Options }
 
 func newJob(o Options) *job {
 	o.As, o.Logger = cmp.Or(o.As, o.Name), cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.batchBytes = cmp.Or(o.batchBytes, defaultBatchBytes)
 	return &job{o}
 }
 
