@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -44,9 +45,9 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 			if cancel {
 				return a.cancelBucketMove(cmd.Context(), cfg)
 			}
-			if memlimit.Current() == 0 {
+			if current := memlimit.Current(); current == 0 || current > objcopy.HeapLimit {
 				memlimit.Heap(objcopy.HeapLimit).Apply()
-				defer memlimit.Heap(math.MaxInt64).Apply()
+				defer cmp.Or(current, math.MaxInt64).Apply()
 			}
 			move := bucketmove.Directory
 			if live {
@@ -67,7 +68,7 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 			if backend.dir == "" && backend.catalog == "" {
 				location = "--dir " + node.DefaultDir() + " " + location
 			}
-			_, err = fmt.Fprintf(a.out, "Migration complete: copied %s (%s).\nFrom now on, pass %s\nOnce strandline fsck passes, delete %s.\n",
+			_, err = fmt.Fprintf(a.out, "Migration complete: copied %s (%s).\nFrom now on, pass %s\nOnce strandline fsck --deep passes, delete %s.\n",
 				countOf(done.Objects, "object"), bytesText(done.Bytes), location, done.Previous)
 			return err
 		},

@@ -248,9 +248,9 @@ func (m *move) explain(err error) error {
 	case err == nil, errors.Is(err, errSuperseded):
 		return err
 	case m.from.stage == stageClosed:
-		return fmt.Errorf("%w; the old bucket is closed: run the command again with --to '%s', or reopen it with migrate-bucket --cancel", err, m.from.peer)
+		return fmt.Errorf("%w; the old bucket is closed: run the command again with the same --to (%s), or reopen it with migrate-bucket --cancel", err, m.from.peer)
 	case m.from.stage == stageMoved:
-		return fmt.Errorf("%w; the deployment has moved: run the command again with --to '%s' to finish", err, m.from.peer)
+		return fmt.Errorf("%w; the deployment has moved: run the command again with the same --to (%s) to finish", err, m.from.peer)
 	}
 	return fmt.Errorf("%w; the deployment has not moved: fix the cause and run the command again", err)
 }

@@ -104,6 +104,23 @@ func TestGarbledCopyIsNotTrustedLater(t *testing.T) {
 	})
 }
 
+func TestCopyThatWasNotReadBackIsNotTrustedLater(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.Put("kept", []byte("x"))
+		f.garbled = "kept"
+		f.hook = func(string) error {
+			if f.contents(f.target)["kept"] == "" {
+				return nil
+			}
+			f.hook, f.garbled = noHook, ""
+			return objstore.ErrDenied
+		}
+		_, err := f.move()
+		wantError(t, err, objstore.ErrDenied)
+		f.finish()
+	})
+}
+
 func TestEarlierRunLeavesTheNewBucketAlone(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		f.on[whenClosed] = func() {

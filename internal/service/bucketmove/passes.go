@@ -25,6 +25,8 @@ const (
 	// ownerCheckEvery bounds how long a run keeps copying after another has taken over.
 	ownerCheckEvery = time.Second
 	deleteBatch     = 1000
+	// cleanupTime bounds the deletion of unverified copies after a failure or an interrupt.
+	cleanupTime = 10 * time.Second
 )
 
 // pairing is a hash of a key and its versions in both buckets.
@@ -199,10 +201,10 @@ func (p *passes) copyAll(ctx context.Context, source listing) error {
 		p.result.Bytes += job.Source.Size
 		return nil
 	})
-	if errors.Is(err, objcopy.ErrDiffers) { // the next run would trust their metadata
-		return errors.Join(err, p.deleteCopies(ctx, unverified))
-	}
-	return err
+	// The next run would trust their metadata.
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+	defer cancel()
+	return errors.Join(err, p.deleteCopies(cleanup, unverified))
 }
 
 // abortUploads frees the parts that an interrupted run left in the new bucket.
