@@ -30,6 +30,8 @@ type Config struct {
 	// SSE requests server-side encryption of every upload: "AES256" or "aws:kms". If it is empty,
 	// the bucket's default applies. SSEKMSKeyID optionally selects the key for "aws:kms".
 	SSE, SSEKMSKeyID string
+
+	profile string // the shared profile that the URL names; it overrides the environment's credentials
 }
 
 // form is never changed.
@@ -38,7 +40,7 @@ var form = s3wire.URLForm{
 	Keys: "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
 }
 
-// ParseURL reads minio://host:port/bucket/prefix?tls=&region=&ca=&sse=&sse-kms-key-id=&parts=equal&range-copy=false&concurrency=N.
+// ParseURL reads minio://host:port/bucket/prefix?tls=&region=&ca=&sse=&sse-kms-key-id=&profile=&parts=equal&range-copy=false&concurrency=N.
 // TLS is on unless tls=false. Credentials have no place in a URL and are refused there.
 func ParseURL(s string) (Config, error) {
 	cfg := Config{TLS: true, PathStyle: true}
@@ -63,13 +65,15 @@ func (c *Config) option(name, value string) (err error) {
 		c.SSE = value
 	case "sse-kms-key-id":
 		c.SSEKMSKeyID = value
+	case "profile":
+		c.profile = value
 	case "ca":
 		c.CAFile = value
 	default:
 		if known, err := c.Limits.Option(name, value); known {
 			return err
 		}
-		return fmt.Errorf("unknown option %q: tls, region, ca, sse, sse-kms-key-id, %s are known", name, s3wire.LimitOptions)
+		return fmt.Errorf("unknown option %q: tls, region, ca, sse, sse-kms-key-id, profile, %s are known", name, s3wire.LimitOptions)
 	}
 	return nil
 }

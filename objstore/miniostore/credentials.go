@@ -98,6 +98,9 @@ type way struct {
 // ways lists the places that are set up, in the order of the AWS tools, with MinIO's own
 // variables after AWS's.
 func (c *chain) ways() []way {
+	if name := c.store.profile; name != "" {
+		return []way{{name: fmt.Sprintf("the profile %q", name), provider: &credentials.FileAWSCredentials{Profile: name}}}
+	}
 	var out []way
 	add := func(w way) { out = append(out, w) }
 	if set("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY") || set("AWS_ACCESS_KEY", "AWS_SECRET_KEY") {
@@ -218,7 +221,7 @@ func failure(w way, status int, err error) error {
 	case status == 0 && (strings.HasPrefix(err.Error(), "profile ") || strings.HasPrefix(err.Error(), "cached SSO token ")):
 		return &s3wire.SourceError{Source: w.name, Kind: objstore.ErrDenied, Detail: err.Error()}
 	case strings.HasPrefix(err.Error(), "section ") && strings.HasSuffix(err.Error(), " does not exist"):
-		return &s3wire.SourceError{Source: w.name, Kind: objstore.ErrDenied, Detail: "there is no such profile", Next: "correct AWS_PROFILE, or add it to ~/.aws/credentials"}
+		return &s3wire.SourceError{Source: w.name, Kind: objstore.ErrDenied, Detail: "there is no such profile", Next: "correct AWS_PROFILE or the URL's profile, or add it to ~/.aws/credentials"}
 	case strings.HasPrefix(err.Error(), "uri host is not a loopback address"):
 		return &s3wire.SourceError{
 			Source: w.name, Kind: objstore.ErrDenied, Detail: "AWS_CONTAINER_CREDENTIALS_FULL_URI is not on this host",

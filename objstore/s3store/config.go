@@ -33,6 +33,8 @@ type Config struct {
 	// SSE requests server-side encryption of every upload: "AES256" or "aws:kms". If it is empty,
 	// the bucket's default applies. SSEKMSKeyID optionally selects the key for "aws:kms".
 	SSE, SSEKMSKeyID string
+
+	profile string // the shared profile that the URL names; it overrides the environment's credentials
 }
 
 const keys = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
@@ -40,7 +42,7 @@ const keys = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 // form is never changed.
 var form = s3wire.URLForm{Scheme: "s3", Want: "want s3://BUCKET/PREFIX?region=&endpoint=&path-style=", Keys: keys}
 
-// ParseURL reads s3://bucket/prefix?region=&endpoint=&path-style=&ca=&sse=&sse-kms-key-id=&parts=equal&range-copy=false&concurrency=N.
+// ParseURL reads s3://bucket/prefix?region=&endpoint=&path-style=&ca=&sse=&sse-kms-key-id=&profile=&parts=equal&range-copy=false&concurrency=N.
 // Credentials have no place in a URL and are refused there.
 func ParseURL(s string) (Config, error) {
 	var cfg Config
@@ -66,13 +68,15 @@ func (c *Config) option(name, value string) (err error) {
 		c.SSE = value
 	case "sse-kms-key-id":
 		c.SSEKMSKeyID = value
+	case "profile":
+		c.profile = value
 	case "ca":
 		c.CAFile = value
 	default:
 		if known, err := c.Limits.Option(name, value); known {
 			return err
 		}
-		return fmt.Errorf("unknown option %q: region, endpoint, path-style, ca, sse, sse-kms-key-id, %s are known", name, s3wire.LimitOptions)
+		return fmt.Errorf("unknown option %q: region, endpoint, path-style, ca, sse, sse-kms-key-id, profile, %s are known", name, s3wire.LimitOptions)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package s3store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,9 @@ func (c Config) load(ctx context.Context) (aws.Config, error) {
 	if c.Region != "" {
 		options = append(options, config.WithRegion(c.Region))
 	}
+	if c.profile != "" {
+		options = append(options, config.WithSharedConfigProfile(c.profile))
+	}
 	if c.AccessKey != "" {
 		options = append(options, config.WithCredentialsProvider(
 			credentials.NewStaticCredentialsProvider(c.AccessKey, c.SecretKey, c.SessionToken)))
@@ -45,12 +49,17 @@ func (c Config) load(ctx context.Context) (aws.Config, error) {
 		unreadable config.SharedConfigLoadError
 	)
 	switch {
+	case err == nil && c.profile != "" && c.chainOf(cfg).isMachineRole():
+		return aws.Config{}, openError(objstore.ErrDenied, &s3wire.SourceError{
+			Source: fmt.Sprintf("the profile %q", c.profile), Kind: objstore.ErrDenied,
+			Detail: "it has no credentials", Next: "complete it, or remove profile from the URL",
+		})
 	case err == nil:
 		return cfg, nil
 	case errors.As(err, &absent):
 		return aws.Config{}, openError(objstore.ErrDenied, &s3wire.SourceError{
 			Source: fmt.Sprintf("the profile %q", absent.Profile), Kind: objstore.ErrDenied,
-			Detail: "there is no such profile", Next: "correct AWS_PROFILE, or add it to ~/.aws/credentials",
+			Detail: "there is no such profile", Next: "correct AWS_PROFILE or the URL's profile, or add it to ~/.aws/credentials",
 		})
 	case errors.As(err, &unreadable):
 		// Its own text may quote a line of the file.
@@ -76,12 +85,23 @@ type source struct {
 type chain struct {
 	aws.CredentialsProvider
 	last atomic.Pointer[aws.Credentials] // of the cache, whose end is ahead of the real one
+
+	profile string // for messages
+}
+
+func (c Config) chainOf(loaded aws.Config) *chain {
+	return &chain{CredentialsProvider: loaded.Credentials, profile: cmp.Or(c.profile, profile())}
+}
+
+func (c *chain) isMachineRole() bool {
+	origin := c.origin()
+	return origin == aws.CredentialSourceIMDS || origin == aws.CredentialSourceHTTP
 }
 
 func newSource(cfg Config, loaded aws.Config, files *s3wire.Files) *source {
 	s := &source{cfg: cfg, files: files}
 	s.loaded.Store(&time.Time{})
-	s.chain.Store(&chain{CredentialsProvider: loaded.Credentials})
+	s.chain.Store(s.cfg.chainOf(loaded))
 	return s
 }
 
@@ -104,8 +124,8 @@ func (s *source) reload(ctx context.Context) {
 	}
 	if loaded, err := s.cfg.load(context.WithoutCancel(ctx)); err == nil {
 		// Without a profile the SDK falls back to the machine's role, which is another identity.
-		next := &chain{CredentialsProvider: loaded.Credentials}
-		if origin := next.origin(); origin != aws.CredentialSourceIMDS && origin != aws.CredentialSourceHTTP {
+		next := s.cfg.chainOf(loaded)
+		if !next.isMachineRole() {
 			s.chain.Store(next)
 		}
 	}
@@ -140,7 +160,7 @@ func (s *source) renew(ctx context.Context, used s3wire.Signer) error {
 			if err != nil {
 				return err
 			}
-			s.chain.Store(&chain{CredentialsProvider: loaded.Credentials})
+			s.chain.Store(s.cfg.chainOf(loaded))
 		}
 		v, err := s.Retrieve(ctx)
 		if err != nil {
@@ -179,7 +199,7 @@ func (c *chain) name() string {
 	case aws.CredentialSourceEnvVarsSTSWebIDToken:
 		return "the web identity of AWS_WEB_IDENTITY_TOKEN_FILE"
 	default:
-		return fmt.Sprintf("the profile %q", profile())
+		return fmt.Sprintf("the profile %q", c.profile)
 	}
 }
 
