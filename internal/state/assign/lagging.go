@@ -25,6 +25,7 @@ const (
 type lag struct {
 	keptUpAt, slowerAt time.Duration
 	notAloneAt         time.Duration // see comparison.alone
+	quickFrom          time.Duration // quickLagAfter does not apply while a shared delay may be ending
 	lagging            bool
 	episodes           int
 }
@@ -35,6 +36,7 @@ type comparison struct {
 	onlyUploads bool // nothing else makes it slower
 	uploadAge   time.Duration
 	alone       bool // its catalog is slow, and theirs is evidently not
+	othersSlow  bool // their catalog is slow
 }
 
 // lasted reports whether the member has been slower for long enough.
@@ -43,10 +45,14 @@ func (l *lag) lasted(c comparison, clock time.Duration) bool {
 	if c.onlyUploads && c.uploadAge >= slowerFor {
 		return false // the bucket may have recovered for all since its last upload
 	}
-	return slowerFor >= lagAfter || clock-l.notAloneAt >= quickLagAfter
+	slowAlone := clock >= l.quickFrom && clock-l.notAloneAt >= quickLagAfter
+	return slowerFor >= lagAfter || slowAlone
 }
 
 func (l *lag) note(c comparison, clock time.Duration) {
+	if c.othersSlow {
+		l.quickFrom = clock + lagAfter
+	}
 	if !c.alone {
 		l.notAloneAt = clock
 	}
@@ -125,6 +131,7 @@ func (g *planning) compareSpeed() {
 		slower:      g.Slower,
 		onlyUploads: !g.halfOfOthers(func(m Member) bool { return g.self.catalogSlowerThan(m) || g.self.readsSlowerThan(m) }),
 		uploadAge:   g.self.UploadAge,
+		othersSlow:  g.halfOfOthers(func(m Member) bool { return m.Latency.CatalogSlow() }),
 		alone:       g.catalogDelayed && g.halfOfOthers(func(m Member) bool { return m.punctual() && g.self.catalogSlowerThan(m) }),
 	}, g.clock)
 	g.Lagging = g.lag.lagging
