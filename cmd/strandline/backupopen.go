@@ -21,8 +21,11 @@ func (a *app) withBackup(ctx context.Context, url string, mode node.Mode, use fu
 		return usage("%q is not the URL of a backup; use file:///absolute/dir, s3://bucket/prefix or minio://host:port/bucket/prefix", objstore.Shown(url))
 	}
 	driver, err := node.OpenDriver(ctx, url, mode)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return fmt.Errorf("%w: %s does not exist; pass the URL that backup run has as --to", backup.ErrNoBackup, objstore.Shown(url))
+	}
 	if err != nil {
-		return fmt.Errorf("open the backup %s: %w", objstore.Shown(url), err)
+		return &exitError{code: exitCode(err), err: errors.New("open the backup: " + strings.ReplaceAll(err.Error(), "--store", "URL"))}
 	}
 	defer func() { err = errors.Join(err, driver.Close()) }()
 	store, err := objstore.New(driver, objstore.Config{})

@@ -134,7 +134,9 @@ func (o restoreOutput) Text() string {
 	if o.ExpiryHeld {
 		b.WriteString("No rows expire until you check strandline retention ls and strandline topology show, and run strandline retention confirm.\n")
 	}
-	if o.KeptAs != "" {
+	if o.KeptAs != "" && o.Resumed {
+		fmt.Fprintf(&b, "The previous catalog is kept as %s. If an interrupted run replaced one, that has the same name with an earlier time.\n", o.KeptAs)
+	} else if o.KeptAs != "" {
 		fmt.Fprintf(&b, "The previous catalog is kept as %s.\n", o.KeptAs)
 	}
 	if o.Deployment == o.Snapshot.Deployment {

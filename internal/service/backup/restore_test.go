@@ -53,10 +53,8 @@ func TestRestoreHasTheChosenMoment(t *testing.T) {
 
 func TestRestoreContinuesAfterEachWrite(t *testing.T) {
 	onRestoreSite(t, func(s *restoreSite) {
-		got(topic.RecordPrefix(s.Context(), s.Catalog, ""))
-		got(catalog.StateOf(s.Catalog).UpdateState(s.Context(), catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"partitions":1}`)}))
+		s.createTopic()
 		s.write("a", "b")
-		s.wantErr(journal.New(s.Direct, s.Classes).WriteCheckpoint(s.Context()), nil)
 		s.backUp()
 		for i := 2; ; i++ {
 			store := emptyStore("new")
@@ -74,9 +72,7 @@ func TestRestoreContinuesAfterEachWrite(t *testing.T) {
 				s.wantErr(err, nil)
 			}
 			s.wantRows(h, s.rows)
-			if gaps := got(topic.LossesOf(s.Context(), catalog.StateOf(h.catalog), "topics/orders/0")); len(gaps) == 0 {
-				s.Fatalf("after a crash at write %d, offsets would be reused", i/2)
-			}
+			s.wantOffsetGap(h)
 			if !crashed() {
 				return
 			}
@@ -139,6 +135,7 @@ func TestRestoreOverwritesNothing(t *testing.T) {
 
 func TestRestoreWithTheSurvivingCatalog(t *testing.T) {
 	onRestoreSite(t, func(s *restoreSite) {
+		s.createTopic()
 		s.write("kept", "deleted")
 		m, rows := s.backUp(), s.rows["kept"]
 		s.remove("deleted")
@@ -159,6 +156,7 @@ func TestRestoreWithTheSurvivingCatalog(t *testing.T) {
 
 		r := got(s.restore(h, req))
 		s.wantRows(h, map[string][]string{"kept": rows})
+		s.wantOffsetGap(h)
 		if deleted, _ := s.read(h, "deleted"); len(deleted) > 0 || r.Deployment != m.Deployment || !r.Lossy() {
 			s.Errorf("%d deleted rows returned: %+v", len(deleted), r.Report)
 		}
@@ -210,4 +208,36 @@ func TestRestoreIntoAnotherNumberOfReplicas(t *testing.T) {
 			s.wantRows(h, s.rows)
 		}
 	}, emptyStore("replica"))
+}
+
+func (s *restoreSite) createTopic() {
+	got(topic.RecordPrefix(s.Context(), s.Catalog, ""))
+	got(catalog.StateOf(s.Catalog).UpdateState(s.Context(), catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"partitions":1}`)}))
+	s.wantErr(journal.New(s.Direct, s.Classes).WriteCheckpoint(s.Context()), nil)
+}
+
+func (s *restoreSite) wantOffsetGap(h *newHome) {
+	s.Helper()
+	if gaps := got(topic.LossesOf(s.Context(), catalog.StateOf(h.catalog), "topics/orders/0")); len(gaps) == 0 {
+		s.Fatal("the original's later offsets would be reused")
+	}
+}
+
+// A view has no record of a restore, so this is also an ordinary rebuild after the loss of mirrored rows.
+func TestReservedOffsetsSurviveAnInterruptedRebuild(t *testing.T) {
+	onRestoreSite(t, func(s *restoreSite) {
+		s.createTopic()
+		m := s.backUp()
+		for write, failed := 1, true; failed; write++ {
+			view := got(s.vault.OpenView(m, backup.Filter{}))
+			s.wantErr(backup.ReserveOffsets(s.Context(), view.Classes), nil)
+			failing, _ := crashAtWrite(view.Classes["standard"].First(), write, false)
+			h := homeIn(failing)
+			_, err := rebuild.Run(s.Context(), h.rebuildOptions())
+			failed = err != nil
+			got(view.Rebuild(s.Context(), h.rebuildOptions()))
+			s.wantOffsetGap(h)
+			s.wantErr(view.Close(), nil)
+		}
+	})
 }

@@ -35,7 +35,7 @@ type previousMirror struct {
 // mayLackMirroredRows reports whether acknowledged rows may have been only in commits that the
 // previous catalog has lost.
 func (r *run) mayLackMirroredRows() bool {
-	if r.mirror.current && len(r.mirror.unverified) == 0 {
+	if r.mirror.current && len(r.mirror.unverified) == 0 && !r.fromBackup {
 		return false
 	}
 	// The key of a mirrored row stays in the bucket until the row is published.

@@ -72,6 +72,11 @@ func (r *run) readPrevious(ctx context.Context) error {
 	if r.mirror.table != nil && errors.Is(err, catalog.ErrUnavailable) { // with mirroring, only it has the last commits of transactions
 		return fmt.Errorf("read the previous catalog: %w; run the rebuild again, or drop that catalog to rebuild without it", err)
 	}
+	// A catalog that an interrupted rebuild left without a checkpoint can pass the witness check. Its empty
+	// mirror says nothing about the rows of the catalog before it.
+	if leftByRebuild := err != nil && r.buckets[0].stamp.Rebuilding != ""; leftByRebuild && r.mirror.table == nil {
+		r.mirror.current = false
+	}
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		r.notes = append(r.notes, fmt.Sprintf("The previous catalog was not used: %s.", causeOf(err)))
 	}
