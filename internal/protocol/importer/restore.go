@@ -74,9 +74,14 @@ type RestoreOptions struct {
 	Topic, As      string // the names in the source and in the target
 	// SourceID is stored in the target's topic. Only a run with the same ID can continue the copy.
 	SourceID string
-	Report   func(Event)
-	Tick     time.Duration
+	// RefuseEmpty makes a topic without records ErrEmpty.
+	RefuseEmpty bool
+	Report      func(Event)
+	Tick        time.Duration
 }
+
+// ErrEmpty means that the topic has no records in the source. The target is unchanged.
+var ErrEmpty = errors.New("the topic is empty")
 
 // Restored is a topic that Restore has opened.
 type Restored struct {
@@ -106,10 +111,10 @@ func Restore(ctx context.Context, o RestoreOptions) (_ Restored, err error) {
 	if r.copier, err = logcopy.Open(o.Source.Options(), o.Target.Options()); err != nil {
 		return Restored{}, err
 	}
-	return r.restore(ctx, o.As)
+	return r.restore(ctx, o.As, o.RefuseEmpty)
 }
 
-func (r *run) restore(ctx context.Context, name string) (Restored, error) {
+func (r *run) restore(ctx context.Context, name string, refuseEmpty bool) (Restored, error) {
 	described := r.source.layouts(ctx, r.Topics)[name]
 	if described.err != nil {
 		return Restored{}, described.err
@@ -120,6 +125,10 @@ func (r *run) restore(ctx context.Context, name string) (Restored, error) {
 	starts := r.source.offsets(ctx, topics, logStart)[name]
 	if err := cmp.Or(err, frozen.ends[name].err, starts.err); err != nil {
 		return Restored{}, err
+	}
+	onlyGaps := func(start, end int64) bool { return (end-start)%topic.LossGap == 0 }
+	if refuseEmpty && slices.EqualFunc(starts.value, frozen.ends[name].value, onlyGaps) {
+		return Restored{}, ErrEmpty
 	}
 	groups := groupsOf(name, frozen.commits)
 	if err := r.target.refuseActive(ctx, name, groups); err != nil {

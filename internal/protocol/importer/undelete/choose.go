@@ -33,10 +33,10 @@ func parseOrigin(text string) (origin, bool) {
 func digest(text string) string { return fmt.Sprintf("%.6x", sha256.Sum256([]byte(text))) }
 
 // choose returns the origin of this run. It must agree with that of a copy that the target already has.
-func (j *job) choose(ctx context.Context, earlier origin) (origin, error) {
+func (j *job) choose(ctx context.Context, earlier origin, resuming bool) (origin, error) {
 	request := cmp.Or(j.Choice.ID, j.Choice.AtText, j.Choice.At.UTC().String())
 	wanted := origin{earlier.snapshot, digest(j.Name), digest(request)}
-	if wanted == earlier {
+	if resuming && wanted == earlier {
 		return earlier, nil
 	}
 	m, err := j.Backup.Choose(ctx, j.Choice)
@@ -56,7 +56,11 @@ func (j *job) choose(ctx context.Context, earlier origin) (origin, error) {
 }
 
 func (j *job) inUse(reason string) error {
-	return fmt.Errorf("%w: %q in the running deployment %s; choose another name with --as, or stop its clients and delete it first", ErrTargetInUse, j.As, reason)
+	return fmt.Errorf("%w: %q in the running deployment %s; choose another name with --as. To reuse this name, stop its clients and delete it, which permanently deletes its current rows", ErrTargetInUse, j.As, reason)
+}
+
+func nothingToRestore(from origin, reason string) error {
+	return fmt.Errorf("%w: in snapshot %s, %s; if that is from after the mistake, choose an earlier time with --at (see strandline events and strandline backup list)", ErrNothingToRestore, from.snapshot, reason)
 }
 
 func (j *job) load(ctx context.Context, from origin) (*backup.Manifest, error) {
@@ -67,7 +71,7 @@ func (j *job) load(ctx context.Context, from origin) (*backup.Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	j.step("Reading snapshot %s.", describe(m.Entry()))
+	j.step("Reading snapshot %s. Suspend strandline backup prune until this ends.", describe(m.Entry()))
 	return m, nil
 }
 

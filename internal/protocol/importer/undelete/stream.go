@@ -27,7 +27,7 @@ func (j streamJob) run(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	from, err := j.choose(ctx, earlier)
+	from, err := j.choose(ctx, earlier, true)
 	if err != nil {
 		return nil, err
 	}

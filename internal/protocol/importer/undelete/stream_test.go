@@ -52,6 +52,8 @@ func TestDeletedStreamReturns(t *testing.T) {
 		_, err = Stream(s.ctx, s.http, o)
 		s.wantError(err, kind, as)
 	}
+	_, err = Stream(s.ctx, s.http, s.options("log2", ""))
+	s.wantError(err, ErrNothingToRestore, "--at")
 	s.wantRows("log2", rows[2])
 	if left := must(s.http.Cursors(s.ctx, "")); len(left) > 0 {
 		t.Errorf("cursors remain: %v", left)

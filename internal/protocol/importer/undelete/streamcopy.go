@@ -39,6 +39,7 @@ func (j streamJob) copy(ctx context.Context, saved savedStream, from origin, res
 	nextStored, stop := iter.Pull2(j.storedRows(ctx, 0))
 	defer stop()
 	out := appender{streamJob: j, from: from, last: noRows, total: saved.rows, result: result}
+	originals := j.As == j.Name // copies have other positions
 	for row, err := range saved.source.Rows(ctx, j.Name, client.ReadOptions{}) {
 		if errors.Is(err, client.ErrDamage) {
 			return corruptRows(from.snapshot, err)
@@ -58,10 +59,14 @@ func (j streamJob) copy(ctx context.Context, saved savedStream, from origin, res
 			return j.inUse("has another row at position " + stored.Position() + " (if it is an unfinished copy, pass its --snapshot)")
 		default:
 			out.last = stored.Position()
+			originals = originals && stored.Pos() == row.Pos()
 			result.Rows++
 		}
 	}
 	result.AlreadyRestored = len(out.batch) == 0
+	if result.AlreadyRestored && originals {
+		return nothingToRestore(from, "the stream has only rows that it still has")
+	}
 	if result.AlreadyRestored {
 		return nil
 	}

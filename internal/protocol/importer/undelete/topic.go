@@ -3,8 +3,10 @@ package undelete
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/importwire"
@@ -45,7 +47,7 @@ func (j topicJob) run(ctx context.Context) (*Result, error) {
 	case !isCopy && existing.Used():
 		return nil, j.inUse("has or had other records")
 	}
-	from, err := j.choose(ctx, earlier)
+	from, err := j.choose(ctx, earlier, mayBeRerun(existing.Import, time.Now()))
 	if err != nil {
 		return nil, err
 	}
@@ -69,6 +71,11 @@ func (j topicJob) run(ctx context.Context) (*Result, error) {
 	result.OffsetGap = j.gap()
 	part := selection{manifest: m, filter: backup.Filter{Prefixes: []string{saved.streams}}, leaveGap: j.gap() > 0}
 	return result, j.withIndex(ctx, part, func(x *index) error { return j.copy(ctx, x, from, result) })
+}
+
+// mayBeRerun is false for a copy that finished long ago. The same --at then stands for another mistake.
+func mayBeRerun(earlier importwire.State, now time.Time) bool {
+	return earlier.Phase == importwire.Copying || now.Sub(earlier.Started) < time.Hour
 }
 
 // gap keeps new records from reusing the offsets that the topic issued after the snapshot. A new name has issued none.
@@ -140,7 +147,11 @@ func (j topicJob) copy(ctx context.Context, x *index, from origin, result *Resul
 	}
 	restored, err := importer.Restore(ctx, importer.RestoreOptions{
 		Source: source, Target: j.target, Topic: j.Name, As: j.As, SourceID: from.String(), Report: j.Report, Tick: j.Tick,
+		RefuseEmpty: j.Choice.ID == "",
 	})
+	if errors.Is(err, importer.ErrEmpty) {
+		return nothingToRestore(from, "the topic is empty (--snapshot restores it anyway)")
+	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}

@@ -118,6 +118,10 @@ func TestInterruptedTopicKeepsItsSnapshot(t *testing.T) {
 			t.Fatalf("got %+v", got)
 		}
 	}
+	state := must(importer.Inspect(s.ctx, s.conn, "orders")).Import
+	earlier, _ := parseOrigin(state.Source)
+	_, nextDay := newJob(o).choose(s.ctx, earlier, mayBeRerun(state, time.Now().Add(24*time.Hour)))
+	s.wantError(nextDay, ErrTargetInUse, first.ID)
 	s.produce(s.kafka(), "orders", 0, "b")
 	o.Choice.ID = unfinished.ID
 	_, err := Topic(s.ctx, s.conn, o)
@@ -149,6 +153,7 @@ func TestTopicRefusals(t *testing.T) {
 	}
 	refuse("orders", "", ErrTargetInUse, "--as")
 	refuse("orders", "wide", ErrTargetInUse, "2 partitions")
+	refuse("wide", "", ErrNothingToRestore, "--at")
 	refuse("typo", "", ErrNotInSnapshot, "check the name")
 
 	s.createTopic("empty", 1)

@@ -14,9 +14,10 @@ import (
 
 // The kinds of refusals.
 var (
-	ErrNotInSnapshot = errors.New("not in the snapshot")
-	ErrTargetInUse   = errors.New("the name is in use")
-	ErrPartition     = errors.New("the stream is a Kafka partition")
+	ErrNotInSnapshot    = errors.New("not in the snapshot")
+	ErrTargetInUse      = errors.New("the name is in use")
+	ErrNothingToRestore = errors.New("nothing to restore")
+	ErrPartition        = errors.New("the stream is a Kafka partition")
 )
 
 // Options describe one copy.
