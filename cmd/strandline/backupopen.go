@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -48,7 +49,7 @@ func (a *app) withBackup(ctx context.Context, url string, mode node.Mode, use fu
 // backupWork prints the steps of a command, and the time left in a long one.
 func (a *app) backupWork() backup.Work {
 	return backup.Work{
-		LimitHeap: true,
+		LimitHeap: a.out == os.Stdout && os.Getenv("GOMEMLIMIT") == "", // see limitImportMemory
 		Progress:  stepPrinter(a.err),
 		Meter:     objcopy.NewMeter(time.Now, func(p objcopy.Progress) { fmt.Fprintf(a.err, "  %s\n", p) }),
 	}

@@ -49,7 +49,10 @@ func (o pruneOutput) Text() string {
 	if o.DryRun {
 		verb = "Dry run: nothing was changed. A prune would delete"
 	}
-	fmt.Fprintf(&b, "%s %s and %s (%s).\n", verb, countOf(o.DeletedSnapshots, "snapshot"), countOf(o.DeletedObjects+o.AbortedUploads, "object"), bytesText(o.DeletedBytes))
+	fmt.Fprintf(&b, "%s %s and %s (%s).\n", verb, countOf(o.DeletedSnapshots, "snapshot"), countOf(o.DeletedObjects, "object"), bytesText(o.DeletedBytes))
+	if o.AbortedUploads > 0 {
+		fmt.Fprintf(&b, "That does not count the parts of %s.\n", countOf(o.AbortedUploads, "abandoned upload"))
+	}
 	if o.KeptSnapshots > 0 {
 		fmt.Fprintf(&b, "Kept %s, from %s to %s.\n", countOf(o.KeptSnapshots, "snapshot"), o.Oldest.Format(time.RFC3339), o.Newest.Format(time.RFC3339))
 	}

@@ -95,7 +95,7 @@ func (a *app) restoreSnapshot(ctx context.Context, d *backup.Destination, f *res
 		if resumed {
 			verb = "Continuing the restore of"
 		}
-		fmt.Fprintf(a.err, "%s %s\n", verb, momentText(m))
+		fmt.Fprintf(a.err, "%s %s. Suspend prunes of this backup until the restore ends.\n", verb, momentText(m))
 	}
 	restored, err := d.RestoreInto(ctx, cfg, f.request)
 	if errors.Is(err, backup.ErrDamaged) || exitCode(err) == exitDamage { // here that code promises a working deployment
@@ -120,10 +120,6 @@ func (o restoreOutput) Text() string {
 	fmt.Fprintf(&b, "Restored snapshot %s.\nIt has everything that was uploaded before %s, and nothing from after %s.\n",
 		o.Snapshot.ID, o.Snapshot.Began.Format(snapshotTimeLayout), finishedText(o.Snapshot.Finished))
 	writeLabelled(&b, "Not restored intact", o.Skipped, func(d *rebuild.Damaged) string { return d.Key + ": " + d.Reason })
-	if o.Report == nil {
-		fmt.Fprintf(&b, "An earlier run had already finished. For its findings, run strandline backup verify --snapshot %s.\n", o.Snapshot.ID)
-		return b.String()
-	}
 	if len(o.Only) > 0 {
 		fmt.Fprintf(&b, "Only the streams that start with %s were restored. Reads of others may fail.\n", printable.Text(strings.Join(o.Only, " or ")))
 	} else {

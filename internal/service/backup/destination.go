@@ -78,7 +78,7 @@ func (d *Destination) Entries(ctx context.Context) ([]Entry, error) {
 			return nil, fmt.Errorf("list the snapshots in %s: %w", d.Store.Name(), err)
 		}
 		if e, ok := parseEntry(info.Key); ok {
-			entries = append(entries, e)
+			entries = append(entries, e.storedAt(info.Modified))
 		}
 	}
 	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.ID, b.ID) })

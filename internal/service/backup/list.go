@@ -68,6 +68,18 @@ func (d *Destination) Choose(ctx context.Context, c Choice) (*Manifest, error) {
 		ErrNoSnapshot, d.Store.Name(), c.At.UTC().Format(time.RFC3339), entries[0].Began.Format(time.RFC3339))
 }
 
+// clockSlack is the difference between a process's clock and the store's that is taken as normal.
+const clockSlack = time.Minute
+
+// storedAt dates an entry by the store if its ID is from the future. IDs keep their order, so one round
+// with a fast clock moves all later ones. The estimate is early, so that Choose reads the exact times.
+func (e Entry) storedAt(modified time.Time) Entry {
+	if !modified.IsZero() && e.Began.Sub(modified) > clockSlack {
+		e.Began = modified.UTC().Add(-clockSlack)
+	}
+	return e
+}
+
 // restorable lists the snapshots that no prune has expired, oldest first.
 func (d *Destination) restorable(ctx context.Context) ([]Entry, error) {
 	expired, err := d.expiredBases(ctx)

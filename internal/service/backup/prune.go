@@ -127,7 +127,7 @@ func (p *prune) listManifests(ctx context.Context) (entries []Entry, _ error) {
 		if !valid {
 			return fmt.Errorf("%w: %q in %s may be a snapshot; use the strandline version that wrote it, or move it away", segment.ErrUnknownKey, info.Key, p.from.Store.Name())
 		}
-		entries = append(entries, e)
+		entries = append(entries, e.storedAt(info.Modified))
 		return nil
 	})
 	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.ID, b.ID) })

@@ -139,5 +139,16 @@ func TestPruneDistrustsAFastClock(t *testing.T) {
 		if pruned := got(s.vault.Prune(s.Context(), o)); pruned.DeletedSnapshots > 0 {
 			s.Errorf("pruned %+v", pruned)
 		}
+
+		for range 3 {
+			time.Sleep(5 * time.Hour)
+			later := s.backUp()
+			if chosen := got(s.vault.Choose(s.Context(), backup.Choice{At: later.Finished})); chosen.ID != later.ID {
+				s.Errorf("chose %s, want %s", chosen.ID, later.ID)
+			}
+		}
+		if pruned := got(s.vault.Prune(s.Context(), o)); pruned.KeptSnapshots != 1 {
+			s.Errorf("with IDs from the future, pruned %+v", pruned)
+		}
 	})
 }

@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
@@ -27,17 +29,18 @@ type Work struct {
 	Progress func(step string, done, total int)
 	// Meter counts the objects that are copied or read.
 	Meter *objcopy.Meter
-	// LimitHeap lets the operation set the process's memory limit while it copies, unless there is one.
+	// LimitHeap lets the operation set the process's memory limit while it copies, unless there is a lower one.
 	LimitHeap bool
 }
 
 // limitHeap applies only to the copy, because a rebuild's memory grows with the number of objects.
 func (w Work) limitHeap() (lift func()) {
-	if !w.LimitHeap || memlimit.Current() != 0 {
+	current := cmp.Or(memlimit.Current(), math.MaxInt64)
+	if !w.LimitHeap || current <= objcopy.HeapLimit {
 		return func() {}
 	}
 	memlimit.Heap(objcopy.HeapLimit).Apply()
-	return memlimit.Heap(math.MaxInt64).Apply
+	return current.Apply
 }
 
 func (w Work) announce(step string) {
@@ -83,13 +86,12 @@ type Restored struct {
 	Skipped []rebuild.Damaged `json:"not_restored,omitempty"`
 	// KeptAs is where RestoreInto left the catalog that it replaced.
 	KeptAs string `json:"previous_catalog,omitempty"`
-	// Report is nil if an interrupted run had already finished the rebuild.
 	*rebuild.Report
 }
 
 // Lossy reports whether rows or records of the snapshot may be missing.
 func (r *Restored) Lossy() bool {
-	return len(r.Skipped) > 0 || r.Report != nil && (r.Incomplete() || r.ExpiryHeld)
+	return len(r.Skipped) > 0 || r.Incomplete() || r.ExpiryHeld
 }
 
 // restore is one run of Restore.
@@ -134,16 +136,36 @@ func (r *restore) rebuildCatalog(ctx context.Context) error {
 	if err := r.readStage(ctx); err != nil {
 		return err
 	}
-	if err := r.checkCatalog(ctx); err != nil || r.stage == stageRebuilt {
+	if err := r.checkCatalog(ctx); err != nil {
 		return err
 	}
-	report, err := r.target.Rebuild(ctx)
+	run := r.target.Rebuild
+	if r.stage == stageRebuilt {
+		run = r.repeatReport
+	}
+	report, err := run(ctx)
 	if err != nil {
 		return fmt.Errorf("%w; the objects are copied, so run the same command again to continue", err)
 	}
 	r.Filter.Narrow(report)
 	r.result.Report = report
 	return r.noteUnmatchedPrefixes(ctx)
+}
+
+// repeatReport finds the losses of a run that was killed after its rebuild. It only reads, since the deployment may be running.
+func (r *restore) repeatReport(ctx context.Context) (*rebuild.Report, error) {
+	report, err := rebuild.Run(ctx, rebuild.Options{
+		Classes: r.target.Classes, DryRun: true, Concurrency: r.Concurrency, Progress: r.Progress,
+		Now: func() time.Time { return r.record.Snapshot.Finished }, NewID: r.target.NewID,
+	})
+	if err != nil {
+		return nil, err
+	}
+	// These fields describe a further rebuild.
+	report.DryRun, report.InDoubt, report.OffsetGaps = false, nil, nil
+	report.Generation, report.Epoch = report.Generation-1, max(report.Epoch, 1)-1
+	report.Notes = []string{"An earlier run had already finished. To list the transactions that it undid, run strandline backup verify --json --snapshot " + r.record.Snapshot.ID + "."}
+	return report, nil
 }
 
 func (r *restore) noteUnmatchedPrefixes(ctx context.Context) error {

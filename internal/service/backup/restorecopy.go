@@ -62,7 +62,20 @@ func (r *restore) copySnapshot(ctx context.Context) error {
 	if err := r.checkCopied(ctx, places); err != nil {
 		return err
 	}
+	if err := r.markLostTrims(ctx); err != nil {
+		return err
+	}
 	return r.markCopied(ctx)
+}
+
+// markLostTrims makes the rebuild treat an omitted trim record as corrupt. Nothing else shows that it existed.
+func (r *restore) markLostTrims(ctx context.Context) error {
+	for _, d := range r.record.Skipped {
+		if strings.HasPrefix(strings.TrimPrefix(d.Key, DataPrefix), segment.TrimsPrefix) {
+			return putUnlessExists(ctx, r.home, rebuild.LostTrimsKey, []byte("The restore omitted a trim record.\n"))
+		}
+	}
+	return nil
 }
 
 func (r *restore) loadSnapshot(ctx context.Context) (*Manifest, error) {
@@ -119,7 +132,7 @@ func (r *restore) findPending(ctx context.Context, places placement) (pending []
 			}
 			o := places[store][info.Key]
 			copied := o != nil && o.Size == info.Size
-			own := copied || info.Key == rebuild.RestoreKey || info.Key == unusedMirrorKey() || info.Key == segment.StampKey()
+			own := copied || slices.Contains([]string{rebuild.RestoreKey, rebuild.LostTrimsKey, unusedMirrorKey(), segment.StampKey()}, info.Key)
 			if !started || !own {
 				return nil, fmt.Errorf("%w: %s holds other objects, such as %q; choose an empty prefix for --store, or a new --dir", ErrTargetInUse, store.Name(), info.Key)
 			}

@@ -138,13 +138,15 @@ func (r *restore) writeRecord(ctx context.Context) error {
 	return nil
 }
 
-// deleteRecord does not fail the restore if that would lose the rebuild's report.
+// deleteRecord does not fail the restore because that would lose the rebuild's report.
 func (r *restore) deleteRecord(ctx context.Context) error {
-	err := deleteKeys(ctx, r.home, []string{rebuild.RestoreKey})
-	if err == nil || r.result.Report == nil {
-		return err
+	err := deleteKeys(ctx, r.home, []string{rebuild.LostTrimsKey})
+	if err == nil {
+		err = deleteKeys(ctx, r.home, []string{rebuild.RestoreKey})
 	}
-	r.result.Notes = append(r.result.Notes, fmt.Sprintf("The restore is complete, but left %s behind (%v). Run the same command again to delete it.", rebuild.RestoreKey, err))
+	if err != nil {
+		r.result.Notes = append(r.result.Notes, fmt.Sprintf("The restore is complete, but left %s behind (%v). Run the same command again to delete it.", rebuild.RestoreKey, err))
+	}
 	return nil
 }
 

@@ -7,6 +7,9 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -71,6 +74,41 @@ func TestDamagedManifestIsListedAndNotSkipped(t *testing.T) {
 				s.Errorf("listed %+v", listed)
 			}
 			repair()
+		}
+	})
+}
+
+func TestRestoreWithoutATrimRecordHoldsExpiry(t *testing.T) {
+	onRestoreSite(t, func(s *restoreSite) {
+		s.write("a")
+		got(s.Classes["standard"].First().PutOnce(s.Context(), segment.TrimKey(segment.Chain{Epoch: 1}, 1), []byte("corrupt"), nil))
+		view, h := got(s.vault.OpenView(s.backUp(), backup.Filter{})), homeIn(emptyStore("new"))
+		if r := got(s.restore(h, backup.RestoreRequest{})); !r.ExpiryHeld || len(s.keys(h.store(), rebuild.RestoreKey)) > 0 {
+			s.Errorf("restored %+v", r.Report)
+		}
+		_, err := view.Rebuild(s.Context(), homeIn().rebuildOptions())
+		s.wantErr(err, backup.ErrDamaged)
+		s.wantErr(view.Close(), nil)
+	})
+}
+
+func TestRestoreKilledAfterItsRebuildStillReportsLosses(t *testing.T) {
+	onRestoreSite(t, func(s *restoreSite) {
+		s.write("a")
+		s.backUp()
+		s.write("later")
+		h := homeIn(storeOn(faultstore.Wrap(emptyStore("new").Driver(), func(c faultstore.Call) (f faultstore.Fault) {
+			if c.Op == objstore.OpDelete {
+				f.Kind = faultstore.NotApplied
+			}
+			return f
+		})))
+		h.catalog = s.Direct
+		first := got(s.restore(h, backup.RestoreRequest{KeepID: true}))
+		rebuilt := h.catalog
+		again := got(s.restore(h, backup.RestoreRequest{KeepID: true}))
+		if !again.Lossy() || again.Epoch != first.Epoch || h.catalog != rebuilt {
+			s.Errorf("first %+v, and then %+v", first.Report, again.Report)
 		}
 	})
 }

@@ -70,7 +70,7 @@ func (v *View) Rebuild(ctx context.Context, o rebuild.Options) (*rebuild.Report,
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot %s: %w", v.manifest.ID, err)
 	}
-	for _, damaged := range report.Damaged {
+	for _, damaged := range slices.Concat(report.Damaged, v.manifest.lostInSource()) {
 		if !storesRows(damaged.Key) {
 			return nil, fmt.Errorf("%w: %s in snapshot %s: %s; use another snapshot", ErrDamaged, damaged.Key, v.manifest.ID, damaged.Reason)
 		}

@@ -16,6 +16,9 @@ import (
 // RestoreKey exists in the first bucket from the start of a restore to its end.
 const RestoreKey = segment.MetaPrefix + "restore"
 
+// LostTrimsKey exists alongside RestoreKey if the restore had to omit a record under trims/.
+const LostTrimsKey = RestoreKey + "-lost-trims"
+
 // refuseUnfinishedCopy relies on a restore writing the deployment ID object after all others.
 func (r *run) refuseUnfinishedCopy(ctx context.Context) error {
 	home := r.buckets[0]

@@ -28,6 +28,7 @@ func (r *run) list(ctx context.Context) error {
 				return fmt.Errorf("list %s: %w", b.Name(), err)
 			}
 			r.fromBackup = r.fromBackup || info.Key == RestoreKey
+			r.links.lostTrims = r.links.lostTrims || info.Key == LostTrimsKey
 			if k, err := segment.ParseKey(info.Key); err == nil {
 				r.addKey(b, k, &info)
 				r.report.Objects++
