@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,6 +61,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Streams":           {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Streams(ctx, StreamQuery{}, nil)) }},
 		"SetProtection":     {NamesStreams, access.Admin, func(s *Session) error { return s.SetProtection(ctx, rule.Prefix, true) }},
 		"ProtectedPrefixes": {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.ProtectedPrefixes(ctx)) }},
+		"Usage":             {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Usage(ctx, health.UsageQuery{})) }},
 		"Rules":             {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Rules(ctx)) }},
 		"DeletePrefix":      {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
 		"Flush":             {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
