@@ -16,7 +16,6 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
@@ -123,9 +122,7 @@ func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	if memlimit.Current() == 0 {
-		memlimit.Heap(objcopy.HeapLimit).Apply()
-	}
+	a.limitImportMemory()
 	t := &tier{Node: &node.Node{}}
 	defer func() { err = closing(err, t) }()
 	var running atomic.Pointer[runningBackup]
@@ -186,7 +183,7 @@ func (a *app) printSavedSnapshot(m *backup.Manifest) error {
 		if damage.Replaced {
 			outcome = "The snapshot has an earlier copy."
 		}
-		fmt.Fprintf(a.out, "%s is %s. %s\n", damage.Key, printable.Text(damage.Reason), outcome)
+		fmt.Fprintf(a.out, "%s is corrupt. %s Cause: %s\n", damage.Key, outcome, printable.Text(damage.Reason))
 	}
 	_, err := fmt.Fprintf(a.out, "Saved snapshot %s as of %s: %s (%s). Copied %s (%s).\n", m.ID, m.Began.UTC().Format(time.RFC3339),
 		countOf(len(m.Objects), "object"), bytesText(m.Bytes()), countOf(m.CopiedObjects, "object"), bytesText(m.CopiedBytes))

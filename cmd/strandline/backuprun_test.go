@@ -1,7 +1,12 @@
 package main
 
 import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,4 +42,32 @@ func TestBackupRun(t *testing.T) {
 	}
 	service.end(t)
 	up.end(t)
+}
+
+func TestPeriodicBackupStartsDuringAnOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the driver's retries")
+	}
+	t.Setenv("AWS_ACCESS_KEY_ID", "test")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
+	var logged lockedBuffer
+	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !strings.Contains(logged.String(), "unreachable") {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = w.Write([]byte("<ListBucketResult><Name>logs</Name><KeyCount>0</KeyCount><IsTruncated>false</IsTruncated></ListBucketResult>"))
+	}))
+	defer store.Close()
+	f := backupRunFlags{to: "file://" + t.TempDir(), every: time.Millisecond}
+	f.source.Stores = []string{"standard=s3://logs?region=us-east-1&endpoint=" + store.URL}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	buckets, _, err := f.openWhenReachable(ctx, slog.New(slog.NewTextHandler(&logged, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := buckets.Close(); err != nil {
+		t.Fatal(err)
+	}
 }
