@@ -39,6 +39,9 @@ func publish(x *sitetest.Site, streams ...string) {
 // changeEvents lists the events that name a principal or a loss, with their times.
 func changeEvents(x *sitetest.Site) (events []string) {
 	for _, e := range sitetest.Must(x.Cat.AuditRows(x.T.Context(), 0, 0))(x.T) {
+		if e.Kind == "rebuild" { // each rebuild adds its own
+			continue
+		}
 		if e.Kind == catalog.AuditLoss || strings.Contains(e.Detail, " by token root") || strings.Contains(e.Detail, " by local user ") {
 			events = append(events, fmt.Sprintln(e.Time.UnixNano(), e.Kind, e.Subject, e.Detail))
 		}
