@@ -33,7 +33,12 @@ type scenario struct {
 const (
 	millionStreams = "streams-1m"
 	churnedStreams = "churn"
+	largeBackup    = "backup-100k"
 )
+
+func (s scenario) onRequest() bool { return s.name == millionStreams || s.hasLongTimeout() }
+
+func (s scenario) hasLongTimeout() bool { return s.name == churnedStreams || s.name == largeBackup }
 
 func scenarios() []scenario {
 	return []scenario{
@@ -71,6 +76,14 @@ func scenarios() []scenario {
 		{"key-field", 4, keyFieldOnPostgres},
 		{"streams", 4, manyStreams(100_000)},
 		{"rebuild", 4, rebuildCatalog},
+		{"backup-copy-large", 1, withVault(backupLargeObjects)},
+		{"backup-copy-small", 4, withVault(backupSmallObjects)},
+		{"backup-age", 1, withVault(backupAge)},
+		{"backup-latency", 4, onDisk(nil, backupLatency)},
+		{"backup-bytes", 1, withVault(backupBytes)},
+		{"backup-10k", 4, backupManyObjects(10_000)},
+		{"backup-100k-dir", 4, inDirectories(backupManyObjects(100_000))},
+		{largeBackup, 4, backupManyObjects(100_000)},
 		{millionStreams, 4, manyStreams(1_000_000)},
 		{churnedStreams, 4, streamChurn},
 		{"slatedb-latency", 1, peerLatency},
@@ -83,7 +96,7 @@ func scenarios() []scenario {
 func selectScenarios(list string) ([]scenario, error) {
 	all := scenarios()
 	if list == "" {
-		return slices.DeleteFunc(all, func(s scenario) bool { return s.name == millionStreams || s.name == churnedStreams }), nil
+		return slices.DeleteFunc(all, scenario.onRequest), nil
 	}
 	return matching("-rows", list, all)
 }
@@ -122,13 +135,13 @@ type s3Bench struct {
 func runS3(ctx context.Context, args []string) (err error) {
 	b := &s3Bench{profile: faultproxy.S3Profile(), out: os.Stdout}
 	fs := flag.NewFlagSet("figures s3", flag.ExitOnError)
-	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+" and "+churnedStreams+"): "+fmt.Sprint(scenarios()))
+	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+", "+churnedStreams+" and "+largeBackup+"): "+fmt.Sprint(scenarios()))
 	dir := fs.String("dir", os.TempDir(), "directory for buckets, catalogs and writers; the mirror scenarios keep only the bucket there, and the rest in TMPDIR")
 	fs.StringVar(&b.binary, "binary", "bin/strandline", "the binary to measure")
 	fs.Float64Var(&b.scale, "scale", 1, "factor on sizes and durations; the targets apply at 1")
 	fs.Float64Var(&b.profile.Jitter, "jitter", 0, "mean extra latency as a fraction of the fixed latency")
 	fs.Int64Var(&b.profile.BytesPerSecond, "rate", b.profile.BytesPerSecond, "bytes per second and connection; the targets apply at the default")
-	fs.DurationVar(&b.timeout, "timeout", 0, "time limit per scenario (default 15m, or 2h with "+churnedStreams+")")
+	fs.DurationVar(&b.timeout, "timeout", 0, "time limit per scenario (default 15m, or 2h with "+churnedStreams+" or "+largeBackup+")")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -139,7 +152,7 @@ func runS3(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(selected, func(s scenario) bool { return s.name == churnedStreams }) {
+	if slices.ContainsFunc(selected, scenario.hasLongTimeout) {
 		b.timeout = cmp.Or(b.timeout, 2*time.Hour)
 	}
 	b.timeout = cmp.Or(b.timeout, 15*time.Minute)

@@ -6,12 +6,13 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 func TestSelectScenarios(t *testing.T) {
-	for list, want := range map[string]int{"": len(scenarios()) - 2, "*": len(scenarios()), "idle,shared-*": 4, "streams": 1, "idle,typo": 0, "[": 0} {
+	for list, want := range map[string]int{"": len(scenarios()) - 3, "*": len(scenarios()), "idle,shared-*": 4, "streams": 1, "idle,typo": 0, "[": 0} {
 		if got, err := selectScenarios(list); len(got) != want || (err != nil) != (want == 0) {
 			t.Errorf("%q selects %d scenarios, want %d; error %v", list, len(got), want, err)
 		}
@@ -27,5 +28,15 @@ func TestRowVerdictAndPrice(t *testing.T) {
 	b.row("baseline", 1, "s", target{}, nil)
 	if text := out.String(); b.met != 1 || b.missed != 2 || !strings.Contains(text, " 414.72\n") || !strings.Contains(text, " 0.288*\n") {
 		t.Errorf("%d met and %d missed:\n%s", b.met, b.missed, text)
+	}
+}
+
+func TestGreatestAge(t *testing.T) {
+	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
+	saved := []savedSnapshot{{Began: at(1), Finished: at(2)}, {Began: at(61), Finished: at(81)}}
+	for end, want := range map[int64]time.Duration{100: 80 * time.Second, 261: 200 * time.Second} {
+		if got := greatestAge(saved, at(0), at(end)); got != want {
+			t.Errorf("until second %d, the greatest age is %v, want %v", end, got, want)
+		}
 	}
 }

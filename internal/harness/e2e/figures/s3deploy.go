@@ -28,6 +28,7 @@ type deployment struct {
 	*s3Bench
 	dir, bucket, catalog string
 	disks                string // holds the writers' directories; deleted at the end
+	directories          string // if set, the buckets are directories in this one
 	created              bool
 	shards               int
 	proxy                *faultproxy.Proxy
@@ -81,9 +82,16 @@ func (d *deployment) command(ctx context.Context, args ...string) *exec.Cmd {
 		cmd.Env = d.env()
 		return cmd
 	}
-	cmd.Env = d.env("STRANDLINE_CATALOG="+d.catalog,
-		"STRANDLINE_STORE=standard=s3://"+d.bucket+"?region=us-east-1&path-style=true&endpoint=http://"+d.proxy.Endpoint())
+	cmd.Env = d.env("STRANDLINE_CATALOG="+d.catalog, "STRANDLINE_STORE=standard="+d.storeURL(d.bucket))
 	return cmd
+}
+
+// storeURL takes a bucket's name, with an optional prefix.
+func (d *deployment) storeURL(path string) string {
+	if d.directories != "" {
+		return "file://" + filepath.Join(d.directories, path)
+	}
+	return "s3://" + path + "?region=us-east-1&path-style=true&endpoint=http://" + d.proxy.Endpoint()
 }
 
 // prepare runs a command that is not measured.
