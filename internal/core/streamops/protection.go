@@ -17,8 +17,8 @@ var ErrProtected = errors.New("deletion protection is on")
 // ProtectionConfig is the name of a topic config, and of its default for the cluster.
 const ProtectionConfig = "deletion.protection"
 
-// repartitionSuffix ends the names of the topics in which Kafka Streams keeps intermediate records.
-const repartitionSuffix = "-repartition"
+// RepartitionSuffix ends the names of the topics in which Kafka Streams keeps intermediate records.
+const RepartitionSuffix = "-repartition"
 
 // Protection decides which deletes are refused. Each request reads it from the catalog once, before
 // its first change. The later steps do not check again, so a deletion that has begun is completed.
@@ -69,7 +69,7 @@ func (p Protection) CheckTopic(t TopicProtection) error {
 func (p Protection) CheckRecords(t TopicProtection, partition int32) error {
 	// Kafka Streams has no other retention for these topics. A protection of all topics therefore
 	// leaves its requests alone, or they would grow forever.
-	intermediate := strings.HasSuffix(t.Name, repartitionSuffix)
+	intermediate := strings.HasSuffix(t.Name, RepartitionSuffix)
 	if intermediate {
 		t.Defaults = topic.Defaults{}
 	}

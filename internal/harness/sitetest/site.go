@@ -45,6 +45,8 @@ type Site struct {
 	started int
 	// NextDir, if set, is the Dir of a stopped writer, on which the next one starts.
 	NextDir string
+	// SegmentAge, if set, applies to the writers that start later.
+	SegmentAge time.Duration
 	// Queries counts the catalog calls that are made with a context from Counted.
 	Queries atomic.Int64
 	// Gets counts the reads of the bucket with such a context.
@@ -174,6 +176,7 @@ func (x *Site) Start(serve func(*node.Node, *localtier.Writer, catalog.Topology)
 	w.Dir, x.NextDir = n.Dir, ""
 	o := n.WriterOptions(top)
 	o.Shards, o.Steal, o.Address, o.Config.MinFreeDisk = shards, true, fmt.Sprintf("http://writer-%d.invalid", x.started), 1
+	o.Config.WAL.SegmentAge = cmp.Or(x.SegmentAge, o.Config.WAL.SegmentAge)
 	o.Cut = func(localtier.Step) error {
 		if w.dead.Load() {
 			return catalog.ErrUnavailable

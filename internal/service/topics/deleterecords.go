@@ -41,6 +41,8 @@ type partitionDelete struct {
 	view    partitionView
 	// latest is the end offset when appends were first paused. A restarted request keeps later records.
 	latest *int64
+	// limit replaces Before if later records must stay for now. The request then fails after its trim.
+	limit *int64
 	// keep is the first position to keep. It is zero if the records are deleted already.
 	keep segment.Pos
 }
@@ -48,6 +50,8 @@ type partitionDelete struct {
 // offset returns the first offset to keep.
 func (d *partitionDelete) offset() int64 {
 	switch {
+	case d.limit != nil:
+		return *d.limit
 	case d.Before != Latest:
 		return d.Before
 	case d.latest != nil:
@@ -115,6 +119,7 @@ func (s *Session) DeleteRecords(ctx context.Context, p Partition, before int64) 
 // It fills in the results.
 func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletion) {
 	all := s.openDeletes(ctx, requests)
+	s.awaitConsumers(ctx, all)
 	all.each(ctx, readView)
 	s.inSession(ctx, where(active(all), (*partitionDelete).needsAllRows), s.includeUnpublished)
 	for _, d := range all {
@@ -130,6 +135,9 @@ func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletio
 		d.open.forgetLosses()
 		if d.Start, err = s.start(ctx, d.open, &d.view); err == nil {
 			d.noteFinal()
+		}
+		if err == nil && d.limit != nil {
+			return errResultsUnpublished
 		}
 		return err
 	})

@@ -34,6 +34,7 @@ type partition struct {
 	transactional   atomic.Bool // it is known to have rows of transactions
 	importJournaled atomic.Bool // see journalImports
 	deleted         atomic.Pointer[finalDelete]
+	postponed       atomic.Pointer[postponedDelete]
 	live            atomic.Pointer[liveRows]
 	startLease      atomic.Pointer[broker.ReadLease] // under which first was confirmed; see loadNeighbours
 	bookmarkLimit   int

@@ -105,16 +105,11 @@ func readCutLog(ctx context.Context, cat catalog.Catalog) (*cutLog, error) {
 		log = &cutLog{} // start again with a full cut
 	}
 	log.version, log.age = r.Version, page.Now.Sub(r.Updated).Abs()
-	open := map[segment.Chain]segment.Seq{}
+	var open map[segment.Chain]segment.Seq
 	if len(log.Last.Mirrored) > 0 {
-		rows, err := cat.Chains(ctx)
+		open, err = readOpenEnds(ctx, cat)
 		if err != nil {
 			return nil, err
-		}
-		for i := range rows {
-			if !rows[i].Closed {
-				open[rows[i].Chain] = rows[i].NextSeq
-			}
 		}
 	}
 	switch {
