@@ -22,6 +22,7 @@
 //	streams_test.go, connect_test.go
 //	                   Kafka Streams, Kafka Connect and Debezium
 //	compacted_test.go  their server, and the replay of a compacted topic
+//	backup*_test.go    Kafka Streams on the restore of a destroyed deployment
 //	tools_test.go      Apache Kafka's command-line tools
 //	migration*_test.go the steps of docs/guides/coming-from-kafka.md and mirrormaker.md
 //	suite_test.go      franz-go's tests, as listed in testdata/franz-go.txt

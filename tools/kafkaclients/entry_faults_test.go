@@ -85,9 +85,13 @@ func (f *fleet) kill(i int) {
 
 // awaitOwners waits until n writers lead all partitions. It asks the listener whose brokers are writers.
 func (f *fleet) awaitOwners(n int) {
-	broker := openFranz(f.t, endpoint{Address: f.writers[0].listener}).SeedBrokers()[0]
-	await(f.t, fmt.Sprint("give the shards to ", n, " writers"), func() bool {
-		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(f.t.Context(), broker)
+	awaitLeaders(f.t, endpoint{Address: f.writers[0].listener}, n)
+}
+
+func awaitLeaders(t *testing.T, e endpoint, n int) {
+	broker := openFranz(t, e).SeedBrokers()[0]
+	await(t, fmt.Sprint("give the shards to ", n, " writers"), func() bool {
+		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), broker)
 		if err != nil {
 			return false
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 )
 
@@ -198,6 +199,7 @@ func (s *server) launch(t *testing.T) {
 func command(args ...string) *exec.Cmd {
 	cmd := exec.Command(binary, args...)
 	cmd.Env, cmd.Dir = []string{"HOME=" + filepath.Dir(binary)}, filepath.Dir(binary)
+	cmd.Env = append(cmd.Env, "AWS_ACCESS_KEY_ID="+realstore.AccessKey, "AWS_SECRET_ACCESS_KEY="+realstore.SecretKey, "AWS_EC2_METADATA_DISABLED=true")
 	return cmd
 }
 

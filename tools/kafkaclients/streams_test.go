@@ -31,10 +31,14 @@ func (c *clicks) click() {
 	for i := range 600 {
 		name, millis := fmt.Sprint("user", i%clickUsers), firstMillis+int64(i)*250
 		records = append(records, record{Key: fmt.Append(nil, "page", i%7), Value: []byte(name), Millis: millis})
-		c.counts["count "+name]++
-		c.counts[fmt.Sprint("window ", name, " ", millis-millis%60_000)]++
+		c.count(name, millis)
 	}
 	c.send("clicks", records)
+}
+
+func (c *clicks) count(name string, millis int64) {
+	c.counts["count "+name]++
+	c.counts[fmt.Sprint("window ", name, " ", millis-millis%60_000)]++
 }
 
 // move gives every nth user a region, or none for nil.
