@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,6 +42,16 @@ func (s *site) with(args ...string) []string {
 func (s *site) cli(args ...string) string {
 	s.t.Helper()
 	return strandline(s.t, s.with(args...)...)
+}
+
+// requireUndamaged accepts exit code 1 without an error message, which means that only an auditor's work is pending.
+func (s *site) requireUndamaged() {
+	report, err := command(s.with("fsck")...).Output()
+	exit, exited := errors.AsType[*exec.ExitError](err)
+	pending := exited && exit.ExitCode() == 1 && len(exit.Stderr) == 0
+	if err != nil && !pending {
+		s.t.Errorf("fsck: %v\n%s", err, report)
+	}
 }
 
 // addWriter returns the writer's endpoint for a superuser.

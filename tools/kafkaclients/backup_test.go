@@ -58,6 +58,7 @@ func TestStreamsResumesFromABackup(t *testing.T) {
 	strandline(t, "backup", "verify", backupURL, "--deep")
 	t.Log(restored.cli("backup", "restore", backupURL))
 	app.connect(restored.addWriter())
+	restored.cli("mirror", "enable", "--yes")
 	app.expectSurvivingClicks(required, input.outcomes())
 	app.start() // with the restored user and ACLs, and without its local state
 	app.move(2, []byte("south"))
@@ -70,7 +71,7 @@ func TestStreamsResumesFromABackup(t *testing.T) {
 		t.Error("the application restored no state from its changelogs")
 	}
 	cannotChange(t, job{endpoint: app.login, Topic: "regions", Records: numbered(1)})
-	restored.cli("fsck")
+	restored.requireUndamaged()
 }
 
 // clickFeed keeps producing transactions with one click per user, and aborts every third.
