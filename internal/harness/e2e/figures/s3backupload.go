@@ -115,7 +115,7 @@ func backupLatency(ctx context.Context, d *durable) error {
 	}
 	d.proxy.SetProfile(d.profile)
 	period := func(p99s *[]float64) error {
-		appends := d.appends(ctx, w, client.AckMirrored, batch{10, 1000}, scattered(max(d.scaled(seconds), 3)*rate, rate))
+		appends := d.appends(ctx, w, client.AckMirrored, batch{10, 1000}, scattered(seconds*rate, rate))
 		err := runPaced(ctx, appends)
 		*p99s = append(*p99s, p99(appends.millis))
 		return err
@@ -123,7 +123,7 @@ func backupLatency(ctx context.Context, d *durable) error {
 	var without, with []float64
 	var copied int64
 	alternate := withVault(func(ctx context.Context, v *vault) error {
-		for range pairs {
+		for range max(d.scaled(pairs), 2) {
 			if err := period(&without); err != nil {
 				return err
 			}
