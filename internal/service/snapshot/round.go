@@ -34,7 +34,7 @@ func (r *round) run(ctx context.Context) error {
 		r.readHeads, r.listRecords,
 		r.listSlotsAgain,
 		r.checkUnchanged,
-		r.dropDeletedData,
+		r.dropDeletedData, r.checkIdentity,
 		r.checkSettings,
 	}
 	for _, step := range steps {
@@ -126,6 +126,11 @@ func (r *round) checkUnchanged(ctx context.Context) error {
 	if !slices.Equal(epochs, r.epochs) {
 		return unstable("the epochs changed")
 	}
+	return nil
+}
+
+// checkIdentity follows the last listing. Otherwise the data of a bucket that was just emptied would be dropped as garbage.
+func (r *round) checkIdentity(ctx context.Context) error {
 	stamp, err := r.readStamps(ctx)
 	if err != nil {
 		return err
