@@ -41,6 +41,7 @@ type checker struct {
 	mirror   mirrorModel
 	topics   topicModel
 	txns     transactionModel
+	backups  backupModel
 	changes  uint64
 
 	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
@@ -75,7 +76,7 @@ func newChecker(s *Sim) *checker {
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
 		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, burnedIn: map[string]int{}, lost: map[string]*content{}, promised: newPromises(),
-		carriedClaims: map[string][]assign.Claim{},
+		carriedClaims: map[string][]assign.Claim{}, backups: newBackupModel(),
 	}
 }
 
@@ -151,9 +152,12 @@ func (k *checker) afterRequest(c *call) {
 	if c.op != objstore.OpPut && c.op != objstore.OpComplete {
 		return
 	}
-	if c.bucket == k.sim.mem {
+	switch c.bucket {
+	case k.sim.mem:
 		k.written(c.p, c.object)
-	} else {
+	case k.sim.vault:
+		k.savedInVault(c.object)
+	default:
 		k.copied(c.bucket, c.object)
 	}
 }

@@ -24,7 +24,8 @@ const (
 type cleanLoad struct {
 	// keys is how many are in use at a time. One is retired in each keyPeriod, so that many end with a tombstone.
 	keys       int
-	tombstones int // a percentage
+	fixedKeys  bool // none is retired
+	tombstones int  // a percentage
 
 	deleteRetention, minLag, maxLag time.Duration
 	dirtyRatio                      float64
@@ -103,7 +104,11 @@ func (p *process) policyOf(name string, life int) string {
 
 // addKey gives a record a key, and may make it a tombstone, which has its payload in a header.
 func (s *Sim) addKey(rng *rand.Rand, r *record, sent *topic.Record) {
-	r.key = fmt.Sprint("key ", int(time.Since(s.trace.began)/keyPeriod)+rng.IntN(s.cfg.clean.keys))
+	retired := int(time.Since(s.trace.began) / keyPeriod)
+	if s.cfg.clean.fixedKeys {
+		retired = 0
+	}
+	r.key = fmt.Sprint("key ", retired+rng.IntN(s.cfg.clean.keys))
 	if sent.Key = []byte(r.key); s.cfg.Hooks.Key != nil {
 		sent.Key = s.cfg.Hooks.Key(sent.Key)
 	}

@@ -65,6 +65,8 @@ type Config struct {
 
 	// script replaces the random processes and events, unless it is nil.
 	script func(*script)
+	// endsWithScript skips the usual end of a run, so the script may destroy the deployment.
+	endsWithScript bool
 	// auto: writers share the shards among themselves.
 	auto     bool
 	incident incident // nil: none
@@ -78,6 +80,7 @@ type Config struct {
 	clean   cleanLoad
 	txns    transactionLoad
 	imports importLoad
+	backups backupLoad
 	// deletes: their clients are deleteCallers.
 	deletes bool
 	forgets bool // GCMaxAge is short in every seed
@@ -159,6 +162,8 @@ type Hooks struct {
 	UnconfirmedReads bool
 	// NoJournal leaves changes out of the recovery journal.
 	NoJournal bool
+	// NoRoundLimit lets the listings of a backup take any time.
+	NoRoundLimit bool
 	// Skip names guards that the catalog does not ask.
 	Skip map[memory.Guard]bool
 }

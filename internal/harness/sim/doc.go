@@ -58,6 +58,8 @@
 //	                 abandoned.go how Flink finds the open ones; intruder.go a token for other IDs
 //	imports.go       runs with imports; importsource.go their sources; importer.go their importers;
 //	                 checkimports.go I15; coverimports.go what they reach
+//	backup.go        runs with backups; backupmodel.go the ledger of their rounds; backuprestore.go their restores;
+//	                 checkbackup.go and checkbackuptopics.go the rules; scriptbackup.go and scriptbackuptopics.go scenarios
 //	event.go         what befalls the world; loss.go what is lost, and given up
 //	rollback.go      a catalog that lost its last commits; rebase.go what is known of it then;
 //	                 rebuild.go the real rebuild; promises.go what must survive both

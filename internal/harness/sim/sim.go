@@ -22,6 +22,7 @@ type Sim struct {
 	rng     *rand.Rand // the scheduler's own
 	mem     *bucket    // the one that decides
 	buckets []*bucket  // of the set, that one first
+	vault   *bucket    // the destination of backups
 	cat     *memory.Catalog
 	db      *database // serves cat to the processes
 	model   *model
@@ -132,8 +133,9 @@ func Run(cfg Config) Result {
 		}
 		s.stop()
 	}
-	if !s.check.broken() {
+	if !s.check.broken() && !cfg.endsWithScript {
 		s.settleAll()
+		s.finishBackups()
 	}
 	return s.result()
 }
@@ -159,7 +161,7 @@ func (s *Sim) build() {
 	for i := range max(1, s.cfg.Buckets) {
 		s.buckets = append(s.buckets, s.newBucket(i))
 	}
-	s.mem = s.buckets[0]
+	s.mem, s.vault = s.buckets[0], s.newVault()
 	s.cat = memory.New(memory.Options{Clock: s.databaseNow, Skip: s.cfg.Hooks.Skip})
 	s.db = &database{Catalog: s.cat, hooks: &s.cfg.Hooks}
 	for i := range s.cfg.Writers {
@@ -284,6 +286,7 @@ func (s *Sim) start() {
 	if s.cfg.hasImports() {
 		s.startImports()
 	}
+	s.startBackups()
 }
 
 // begin starts a process of a role.
@@ -305,6 +308,8 @@ func (s *Sim) begin(name string) {
 	case 'a':
 		s.auditing.Add(1)
 		run = p.runAuditor
+	case 'b':
+		p.external, run = true, p.runBackup
 	case 'f':
 		run = p.runFollower
 	case 'c':

@@ -113,9 +113,10 @@ func (t *topicServer) createTopic(ctx context.Context, name string) error {
 	before := k.topicNow(name)
 	configs := t.p.sim.cfg.clean.configs(t.p.policyOf(name, before.life))
 	configs = t.p.withImport(configs, name, before.life)
-	_, err := t.topics().CreateTopic(ctx, topics.NewTopic{Name: name, Partitions: int32(len(partitionsOf(name))), Configs: configs})
+	created, err := t.topics().CreateTopic(ctx, topics.NewTopic{Name: name, Partitions: int32(len(partitionsOf(name))), Configs: configs})
 	if err == nil {
 		k.topicDeleted(name, before.life-1)
+		k.topicCreated(name, created.ID)
 	}
 	return err
 }

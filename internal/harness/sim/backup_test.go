@@ -1,0 +1,71 @@
+package sim_test
+
+import (
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/internal/harness/sim"
+)
+
+var backupSeeds = flag.Uint64("backupseeds", 26, "how many seeds TestBackups runs, starting at -from")
+
+// withBackups is the run of a seed in TestSim, with backups. One in 13 has HTTP clients instead.
+func withBackups(n uint64) sim.Config {
+	if n%13 == 2 {
+		return sim.Default(n).WithProbes().WithBackups()
+	}
+	return ordinary(n).WithBackups()
+}
+
+func TestBackups(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restores hundreds of snapshots")
+	}
+	coverage := sim.Coverage{}
+	for n := *from; n < *from+*backupSeeds; n++ {
+		if !selected(n) {
+			continue
+		}
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			cfg := withBackups(n)
+			if *show {
+				cfg.Trace = os.Stdout
+			}
+			if *logs {
+				cfg.Log = slog.New(slog.NewTextHandler(os.Stdout, nil))
+			}
+			r := run(t, cfg)
+			if err := r.Err(); err != nil {
+				t.Errorf("%v\nagain: go test ./internal/harness/sim -run 'TestBackups$' -from=%d -backupseeds=1 -show", err, n)
+			}
+			coverage.Add(r.Coverage)
+		})
+	}
+	for _, what := range coverage.Names() {
+		if strings.HasPrefix(what, "restored ") {
+			t.Logf("%7d  %s", coverage[what], what)
+		}
+	}
+	if *backupSeeds < 26 || *onlyTopics || *onlyClean || *onlyTxns || *onlyImports || *onlyRecommended {
+		return
+	}
+	for _, what := range coverage.Missing([]string{
+		"restored a snapshot of several epochs", "restored a snapshot of a rebuilt deployment", "restored a row that was uploaded during the round",
+		"restored a committed transaction", "restored a hidden record", "restored the replacement of a cleaned record", "restored a recreated topic",
+	}) {
+		t.Errorf("no seed %s", what)
+	}
+}
+
+func TestOneSeedOneRunWithBackups(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs seeds twice")
+	}
+	for n := *from; n < *from+uint64(max(*replays, 1)); n++ {
+		replay(t, withBackups(n))
+	}
+}
