@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/segment"
 )
@@ -92,6 +93,9 @@ func keyOf(args ...any) string {
 func aboutOf(a any) string {
 	switch a := a.(type) {
 	case string:
+		if strings.HasPrefix(a, statetable.SessionBeats) {
+			return statetable.SessionBeats // a random UUID follows
+		}
 		return a
 	case catalog.Acquire:
 		return fmt.Sprintf("%s term %d resume %t steal %t", a.Chain, a.Expect, a.Resume, a.Steal)
