@@ -107,22 +107,11 @@ func (r *restoredSite) checkOwnRecords(stream string, life int) {
 		if e == nil || e.life == life {
 			continue
 		}
-		if life == unknownLife && r.precedesCreation(e) {
-			r.count("a record of a topic whose creation was not acknowledged", true)
-			continue
-		}
 		if !r.check.excused(exemptInherited, e.inherited()) {
 			r.violated(ruleBackupTopics, "%q at %s of %q belongs to life %d of its topic, but life %d is restored", short(e.payload), e.pos, stream, e.life, life)
 			return
 		}
 	}
-}
-
-// precedesCreation reports whether a record was sent before its topic's creation was acknowledged. Only
-// that acknowledgement promises that the bucket has the topic.
-func (r *restoredSite) precedesCreation(e *entry) bool {
-	at, acknowledged := r.check.backups.created[topicLife{e.batch.Topic, e.life}]
-	return !acknowledged || e.attempted.Before(at)
 }
 
 // checkOffsetsUnused stops at the original's first later gap, beyond which both can issue the same offsets.
