@@ -44,7 +44,7 @@ func (s *Session) importInto(ctx context.Context, open *partition, span topic.Im
 	if open.unclaimed() {
 		return nil, cmp.Or(s.claimPartitions(ctx, open), topic.ErrClosed)
 	}
-	if err := s.journalImports(ctx, open); err != nil {
+	if err := s.journalTopics(ctx, open); err != nil {
 		return nil, err
 	}
 	return open.enqueueImport(ctx, s.storable(ctx, span))

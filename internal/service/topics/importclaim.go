@@ -111,22 +111,21 @@ func (s *Service) storeClaims(ctx context.Context, unused map[string][]*partitio
 	})
 }
 
-func (p *partition) mayLackImportEntry() bool {
-	rec := p.record.Load()
-	return rec != nil && rec.Import.Phase != "" && !p.importJournaled.Load()
+func (p *partition) mayLackEntry() bool {
+	return p.record.Load() != nil && !p.topicJournaled.Load()
 }
 
-// journalImports completes a claim or a final phase whose request, on any writer, failed between its
-// commit and its journal entry. It precedes appends, because a rebuild without that entry would confuse
-// imported and produced records. One query serves all open partitions.
-func (s *Service) journalImports(ctx context.Context, needed *partition) error {
-	if !needed.mayLackImportEntry() {
+// journalTopics completes a creation, a claim or a final phase whose request, on any writer, failed between
+// its commit and its journal entry. It precedes appends, because a rebuild without that entry would lack the
+// topic, or confuse imported and produced records. One query serves all open partitions.
+func (s *Service) journalTopics(ctx context.Context, needed *partition) error {
+	if !needed.mayLackEntry() {
 		return nil
 	}
 	covered, keys := []*partition{needed}, map[string]bool{topic.TopicKeys + needed.topic: true}
 	s.mu.Lock()
 	for _, p := range s.partitions {
-		if p.mayLackImportEntry() {
+		if p.mayLackEntry() {
 			covered, keys[topic.TopicKeys+p.topic] = append(covered, p), true
 		}
 	}
@@ -135,7 +134,7 @@ func (s *Service) journalImports(ctx context.Context, needed *partition) error {
 		return err
 	}
 	for _, p := range covered {
-		p.importJournaled.Store(true)
+		p.topicJournaled.Store(true)
 	}
 	return nil
 }

@@ -30,14 +30,14 @@ type partition struct {
 	record atomic.Pointer[Definition] // set once, and replaced only for new defaults
 	closed atomic.Bool
 
-	wasEmpty        atomic.Bool // it was viewed before its stream's first row
-	transactional   atomic.Bool // it is known to have rows of transactions
-	importJournaled atomic.Bool // see journalImports
-	deleted         atomic.Pointer[finalDelete]
-	postponed       atomic.Pointer[postponedDelete]
-	live            atomic.Pointer[liveRows]
-	startLease      atomic.Pointer[broker.ReadLease] // under which first was confirmed; see loadNeighbours
-	bookmarkLimit   int
+	wasEmpty       atomic.Bool // it was viewed before its stream's first row
+	transactional  atomic.Bool // it is known to have rows of transactions
+	topicJournaled atomic.Bool // see journalTopics
+	deleted        atomic.Pointer[finalDelete]
+	postponed      atomic.Pointer[postponedDelete]
+	live           atomic.Pointer[liveRows]
+	startLease     atomic.Pointer[broker.ReadLease] // under which first was confirmed; see loadNeighbours
+	bookmarkLimit  int
 
 	viewed, startChecked, loadStarted instant
 	refused                           atomic.Pointer[int64] // the last offset whose read was slow and could not be detached

@@ -64,7 +64,7 @@ func (s *Session) produce(ctx context.Context, grant broker.Grant, p Produce) (t
 	for {
 		open, err := s.openProduced(ctx, &p)
 		if err == nil {
-			err = s.journalImports(ctx, open)
+			err = s.journalTopics(ctx, open)
 		}
 		if err == nil && p.Retries {
 			err = s.awaitEnd(ctx, open)
