@@ -95,7 +95,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	}
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
-		"CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
+		"AwaitFinal", "CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
 		"CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Owner", "ShardOrigin", "StoppedAtTransaction",
