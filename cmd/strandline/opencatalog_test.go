@@ -89,12 +89,12 @@ func TestPostgresProcesses(t *testing.T) {
 			t.Fatalf("append: %v\n%s", err, out)
 		}
 	}
-	for end := time.Now().Add(30 * time.Second); !settled(t, run("status", "--json", "--log-level", "error")); {
+	for end := time.Now().Add(30 * time.Second); !settled(t, run("status", "--json")); {
 		if time.Now().After(end) {
 			t.Fatalf("the auditor settles nothing\n%s", a.log)
 		}
 	}
-	if got := run("cat", "one", "--log-level", "error"); got != want.String() {
+	if got := run("cat", "one"); got != want.String() {
 		t.Errorf("cat: %d bytes, not %d", len(got), want.Len())
 	}
 	run("rm", "two")
