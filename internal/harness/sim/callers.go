@@ -109,6 +109,9 @@ func (c *httpClient) outcome(what string, r *reply, codes ...string) string {
 // append sends rows once, or retries them with a key or as a producer.
 func (c *httpClient) append() {
 	s := c.p.sim
+	if s.slowRunIsEnding() {
+		return
+	}
 	c.stream = streamNames[c.rng.IntN(3)/2]
 	ack := s.drawAck(c.rng)
 	path, header, tries := "rows?ack="+string(ack), http.Header{"Content-Type": {"text/plain"}}, 5

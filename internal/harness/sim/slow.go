@@ -58,6 +58,10 @@ func Slow(seed uint64) Config {
 
 func (c *Config) isSlow() bool { return c.slow != slowness{} }
 
+// slowRunIsEnding stops the HTTP appends. Every run ends with a crash and a takeover, which would be a
+// second fault if it dropped an unacknowledged row that a follower has seen.
+func (s *Sim) slowRunIsEnding() bool { return s.cfg.isSlow() && time.Until(s.end) < 5*time.Second }
+
 // catalogDelay is that of one call. As in PostgreSQL, a change takes two round trips.
 func (s slowness) catalogDelay(mutates bool) time.Duration {
 	if mutates {
