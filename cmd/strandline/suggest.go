@@ -33,6 +33,7 @@ func suggestions(cmd *cobra.Command, word string) []string {
 	}
 	cmd.SuggestionsMinimumDistance = 2 // cobra applies its default only to its own error message
 	return slices.DeleteFunc(cmd.SuggestionsFor(word), func(name string) bool {
-		return name == "rm" || name == "delete" || name == "trim" || name == "accept-loss" || cmd.Name() == "retention" && name == "set"
+		setsRetention := cmd.Name() == "retention" && name == "set"
+		return setsRetention || slices.Contains([]string{"rm", "delete", "trim", "accept-loss", "prune"}, name)
 	})
 }
