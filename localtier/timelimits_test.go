@@ -68,6 +68,14 @@ func (p limitPair) haltLoops() {
 	p.owner.auto.halt(p.Context())
 }
 
+// slackRounding is by how much the slack exceeds 16 round trips, because it is raised to the next second.
+func (p limitPair) slackRounding() time.Duration {
+	if p.Delays.Catalog == 0 {
+		return 0
+	}
+	return time.Second
+}
+
 func (p limitPair) ownerServes() bool {
 	_, _, err := p.owner.Local(p.Context(), "s")
 	return err == nil
@@ -100,7 +108,7 @@ func TestTimeLimitOfSilenceWithAFailedProbe(t *testing.T) {
 	checkPairLimit(t, AckShared, limittest.Limit{Usual: 1250 * time.Millisecond, Trips: 16, Margin: time.Second}, func(p limitPair) bool {
 		p.routes.Store("* a", refused)
 		p.owner.noCatalog.Store(true)
-		time.Sleep(p.Takes)
+		time.Sleep(p.Takes + p.slackRounding())
 		return p.standby.Term(0) == 0
 	})
 }
@@ -234,7 +242,7 @@ func TestTimeLimitOfSilenceWithoutAFailedProbe(t *testing.T) {
 	t.Parallel()
 	checkPairLimit(t, AckShared, limittest.Limit{Usual: 10 * time.Second, Trips: 16, Margin: 2 * time.Second}, func(p limitPair) bool {
 		p.owner.auto.halt(p.Context())
-		time.Sleep(p.Takes)
+		time.Sleep(p.Takes + p.slackRounding())
 		return p.standby.Term(0) == 0
 	})
 }
