@@ -165,10 +165,10 @@ func TestGameOutagesCountOnce(t *testing.T) {
 
 func TestGameTrend(t *testing.T) {
 	r := resource{percent: 25, noise: 10}
-	if _, _, level := r.trend([]int64{100, 90, 110, 105, 900, 100}); !level {
+	if !r.level(trend([]int64{100, 90, 110, 105, 900, 100})) {
 		t.Error("a spike counts as a leak")
 	}
-	if _, _, level := r.trend([]int64{100, 115, 130, 145, 160, 175}); level {
+	if r.level(trend([]int64{100, 115, 130, 145, 160, 175})) {
 		t.Error("steady growth counts as level")
 	}
 }

@@ -86,10 +86,13 @@ func (g *gameDay) soak(d time.Duration, events []gameEvent) {
 	usage := g.sampleUsage()
 	g.clients.Go(g.dumpDuringLongPauses)
 	rounds := dealer{rng: rand.New(rand.NewPCG(g.seed, 0)), events: events, brokers: g.brokers}
-	for time.Until(end) > min(g.scaled(longestRound), d/2) {
-		g.soakRound(rounds.deal())
-		g.rereadIfDue()
-		g.sleep(g.scaled(between(rounds.rng, 0, 20*time.Second)))
+	if d < g.scaled(shortestJudged) {
+		g.playUntil(end.Add(-min(g.scaled(longestRound), d/2)), &rounds)
+	} else {
+		g.playUntil(usage.began.Add(g.scaled(warmUp)), &rounds)
+		earlier := usage.rest()
+		g.playUntil(end.Add(-poolsEmptyAfter-g.scaled(restSamples*restInterval)), &rounds)
+		usage.compareRests(earlier, usage.rest())
 	}
 	g.sleep(time.Until(end))
 	g.event("the final check begins")
@@ -101,6 +104,15 @@ func (g *gameDay) soak(d time.Duration, events []gameEvent) {
 	g.app.reread()
 	g.clients.Wait()
 	g.must(g.site.primary.SaveLog(g.site.newLog("postgres") + ".txt"))
+}
+
+// playUntil begins rounds until the given time.
+func (g *gameDay) playUntil(last time.Time, rounds *dealer) {
+	for time.Now().Before(last) {
+		g.soakRound(rounds.deal())
+		g.rereadIfDue()
+		g.sleep(g.scaled(between(rounds.rng, 0, 20*time.Second)))
+	}
 }
 
 func (g *gameDay) soakRound(plays []play) {

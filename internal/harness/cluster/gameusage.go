@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +22,8 @@ const (
 	warmUp = 40 * time.Minute
 	// leastSamples after the warm-up are needed for a verdict.
 	leastSamples = 10
+	// shortestJudged is the shortest soak that is checked for leaks.
+	shortestJudged = warmUp + 2*leastSamples*sampleInterval
 	// samplesPerProfile spaces the saved profiles, whose difference locates a leak.
 	samplesPerProfile = 10
 
@@ -76,25 +77,20 @@ func numberAfter(text []byte, label string, into *int64) error {
 }
 
 func (u *usage) sampleHost(h *host, saveProfiles bool) error {
-	p := h.process()
-	stacks, err := h.get(goroutineProfile)
+	f, stacks, err := h.footprint()
 	if err != nil {
 		return err
 	}
-	allocations, heapErr := u.fetch(20*time.Second, http.MethodGet, h.url+"/debug/pprof/heap?debug=1&gc=1", nil)
-	status, statusErr := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
-	files, filesErr := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID()))
-	var goroutines, heapBytes, residentKiB int64
-	err = cmp.Or(heapErr, statusErr, filesErr, numberAfter(stacks, "total", &goroutines),
-		numberAfter(allocations, "# HeapAlloc =", &heapBytes), numberAfter(status, "RssAnon:", &residentKiB))
+	allocations, err := u.fetch(20*time.Second, http.MethodGet, h.url+"/debug/pprof/heap?debug=1&gc=1", nil)
 	if err != nil {
 		return err
 	}
-	u.event("SAMPLE %s: %d KiB resident, %d KiB of heap, %d goroutines, %d descriptors", h.name, residentKiB, heapBytes>>10, goroutines, len(files))
-	u.note(resource{h.name, "KiB resident", 25, 16 << 10}, residentKiB)
+	var heapBytes int64
+	if err := numberAfter(allocations, "# HeapAlloc =", &heapBytes); err != nil {
+		return err
+	}
+	u.event("SAMPLE %s: %d KiB resident, %d KiB of heap, %d goroutines, %d descriptors", h.name, f.residentKiB, heapBytes>>10, f.goroutines, f.descriptors)
 	u.note(resource{h.name, "KiB of heap", 10, 4 << 10}, heapBytes>>10)
-	u.note(resource{h.name, "goroutines", 25, 10}, goroutines)
-	u.note(resource{h.name, "descriptors", 25, 8}, int64(len(files)))
 	if saveProfiles {
 		u.saveProfile(h, "goroutines.txt", stacks)
 		u.saveProfile(h, "heap.txt", allocations)
@@ -115,16 +111,30 @@ func listAtLeast[K ~string](least int64, values map[K]int64) string {
 	return strings.TrimPrefix(fmt.Sprint(large), "map")
 }
 
-// trend compares the medians of the two halves of a series, which the spikes of single events do not affect.
-func (r resource) trend(samples []int64) (earlier, later int64, level bool) {
-	median := func(part []int64) int64 { return slices.Sorted(slices.Values(part))[len(part)/2] }
-	earlier, later = median(samples[:len(samples)/2]), median(samples[len(samples)/2:])
-	return earlier, later, later-earlier <= max(earlier*r.percent/100, r.noise)
+// trend returns the medians of the two halves of a series, which the spikes of single events do not affect.
+func trend(samples []int64) (earlier, later int64) {
+	return medianSample(samples[:len(samples)/2]), medianSample(samples[len(samples)/2:])
+}
+
+func medianSample(samples []int64) int64 {
+	return slices.Sorted(slices.Values(samples))[len(samples)/2]
+}
+
+func (r resource) level(earlier, later int64) bool {
+	return later-earlier <= max(earlier*r.percent/100, r.noise)
+}
+
+func (u *usage) compare(r resource, earlier, later int64) {
+	if !r.level(earlier, later) {
+		u.complain("leak: %s grew from %d to %d %s", r.owner, earlier, later, r.unit)
+		return
+	}
+	u.event("LEVEL %s: from %d to %d %s", r.owner, earlier, later, r.unit)
 }
 
 // judge must be called after the sampling has stopped. Each of the owners must have enough samples.
 func (u *usage) judge(owners ...string) {
-	if needed := u.scaled(warmUp + 2*leastSamples*sampleInterval); time.Since(u.began) < needed {
+	if needed := u.scaled(shortestJudged); time.Since(u.began) < needed {
 		u.event("LEVEL: not judged, because that needs a run of %v", needed)
 		return
 	}
@@ -135,11 +145,8 @@ func (u *usage) judge(owners ...string) {
 			continue
 		}
 		judged[r.owner] = true
-		if earlier, later, level := r.trend(u.samples[r]); level {
-			u.event("LEVEL %s: from %d to %d %s", r.owner, earlier, later, r.unit)
-		} else {
-			u.complain("leak: %s grew from %d to %d %s", r.owner, earlier, later, r.unit)
-		}
+		earlier, later := trend(u.samples[r])
+		u.compare(r, earlier, later)
 	}
 	for _, owner := range owners {
 		if !judged[owner] {
