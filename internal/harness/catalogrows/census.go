@@ -41,7 +41,7 @@ func (c *Census) Check(run Run) map[Kind]error {
 	findings := map[Kind]error{}
 	for k, rows := range c.Rows {
 		if !k.known() {
-			findings[k] = fmt.Errorf("%d rows are of the unknown kind %q; add it to package catalogrows and to docs/guides/deployment.md", len(rows), k)
+			findings[k] = fmt.Errorf("%d rows are of the unknown kind %q; add it to package catalogrows and to docs/internals/catalog-rows.md", len(rows), k)
 		}
 	}
 	for k, b := range history {

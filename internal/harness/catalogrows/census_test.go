@@ -75,11 +75,11 @@ func TestEveryStateFamilyHasAKind(t *testing.T) {
 // documentedBounds reads the tables of the manual whose first column has kinds. The second has their bound.
 func documentedBounds(t *testing.T) map[Kind]string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/guides/deployment.md")
+	page, err := os.ReadFile("../../../docs/internals/catalog-rows.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "### History in the catalog\n")
+	_, section, _ := strings.Cut(string(page), "# History in the catalog\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	quoted := regexp.MustCompile("`([^`]+)`")
 	bounds := map[Kind]string{}
@@ -99,17 +99,17 @@ func TestManualStatesTheCheckedBounds(t *testing.T) {
 	documented := documentedBounds(t)
 	for k, b := range history {
 		if documented[k] != b.String() {
-			t.Errorf("deployment.md bounds %q by %q, but the check by %q", k, documented[k], b)
+			t.Errorf("catalog-rows.md bounds %q by %q, but the check by %q", k, documented[k], b)
 		}
 	}
 	for _, k := range LiveKinds() {
 		if documented[k] == "" {
-			t.Errorf("deployment.md does not say what bounds the live kind %q", k)
+			t.Errorf("catalog-rows.md does not say what bounds the live kind %q", k)
 		}
 	}
 	for k := range documented {
 		if !k.known() {
-			t.Errorf("deployment.md lists %q, which the check does not know", k)
+			t.Errorf("catalog-rows.md lists %q, which the check does not know", k)
 		}
 	}
 }

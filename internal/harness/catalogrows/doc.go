@@ -4,5 +4,5 @@
 // History has a bound in time or number, which Census.Check verifies. Every other kind is live: it follows the
 // data and the clients, so the soak requires it to stay level. A row of no known kind is a finding.
 //
-// A test compares the kinds and their bounds with "History in the catalog" in docs/guides/deployment.md.
+// A test compares the kinds and their bounds with "History in the catalog" in docs/internals/catalog-rows.md.
 package catalogrows

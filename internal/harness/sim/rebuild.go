@@ -109,7 +109,7 @@ func (p *process) awaitAuditors(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// endWait establishes what docs/guides/catalog-disasters.md assumes after the wait: auditors that were frozen
+// endWait establishes what docs/reference/rebuild.md assumes after the wait: auditors that were frozen
 // during it have lost their credentials, and no abandoned delete is still in flight.
 func (s *Sim) endWait() {
 	s.recovery.waited = false

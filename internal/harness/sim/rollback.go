@@ -98,7 +98,7 @@ func (s *Sim) armFailover(c *call) {
 	}
 }
 
-// failoverPause is how long reads rely on their last check of the catalog. docs/guides/catalog-disasters.md assumes
+// failoverPause is how long reads rely on their last check of the catalog. docs/reference/rebuild.md assumes
 // that a failover which loses commits takes longer.
 const failoverPause = 500 * time.Millisecond
 
