@@ -41,7 +41,7 @@ func (a *app) salvageCommand() *cobra.Command {
 		Use:   "salvage [DIRECTORY]",
 		Short: "Append quarantined rows to their streams again",
 		Long: whatQuarantineIs + "\n\nSalvaged rows get new positions and keep their timestamp, transaction and payload. Running salvage again after an " +
-			"error is safe. It can duplicate rows that a client has resent without their original producer or key. The manual's recovery page lists all cases.\n\n" +
+			"error is safe. It can duplicate rows that a client has resent without their original producer or key. docs/reference/unpublished-rows.md lists all cases.\n\n" +
 			"Salvage skips and lists rows of a stream that was deleted, or trimmed past them, after they were written, and " +
 			"appends that a retry with the same producer or key has already stored. It also skips the rows of a compacted partition that has newer records, and those of Kafka transactions whose commit is not proven.\n\n" +
 			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
