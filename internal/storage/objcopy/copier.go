@@ -111,12 +111,31 @@ func Each[T any](ctx context.Context, limit int, items iter.Seq[T], do func(cont
 		return nil
 	}
 	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(cmp.Or(limit, DefaultConcurrency))
+	// Workers are reused because each new goroutine must grow its stack for the S3 client.
+	queue := make(chan T)
+	work := func(item T) error {
+		for more := true; more; item, more = <-queue {
+			if err := do(running, item); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	unstarted := cmp.Or(limit, DefaultConcurrency)
 	for item := range items {
 		if running.Err() != nil {
 			break
 		}
-		group.Go(func() error { return do(running, item) })
+		if unstarted != 0 {
+			unstarted--
+			group.Go(func() error { return work(item) })
+			continue
+		}
+		select {
+		case queue <- item:
+		case <-running.Done():
+		}
 	}
+	close(queue)
 	return cmp.Or(group.Wait(), ctx.Err())
 }

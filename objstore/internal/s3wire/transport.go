@@ -22,8 +22,8 @@ import (
 const (
 	// DefaultConcurrency is how many connections to one store are kept ready. With
 	// the 10 or 16 of the libraries' own transports, a burst of 64 reads closes and
-	// reopens most of them every time.
-	DefaultConcurrency = 64
+	// reopens most of them every time. A backup or a restore has 256 requests in flight.
+	DefaultConcurrency = 256
 
 	dialTimeout = 5 * time.Second
 	// responseHeaderTimeout bounds a store that took the request and says nothing.
