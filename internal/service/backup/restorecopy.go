@@ -26,7 +26,7 @@ type placedObject struct {
 	to *objstore.Store
 }
 
-// copySnapshot writes nothing until the buckets, the catalog and the backup's listing have passed their checks.
+// copySnapshot copies nothing until the buckets, the catalog and the backup's listing have passed their checks.
 func (r *restore) copySnapshot(ctx context.Context) error {
 	if r.stage != stageCopying {
 		r.reportStart()
@@ -149,23 +149,27 @@ func (r *restore) checkBeforeCopy(ctx context.Context, pending []placedObject) e
 	if err := r.checkCatalog(ctx); err != nil {
 		return err
 	}
+	var checks []func() error
 	if !r.SkipDamaged {
-		objects := make([]snapshot.Object, len(pending))
-		for i, p := range pending {
-			objects[i] = *p.Object
-		}
-		damaged, err := r.from.checkSizes(ctx, objects, r.Work)
-		if err != nil {
-			return err
-		}
-		if len(damaged) > 0 {
-			return r.damagedCopy(damaged[0])
-		}
+		checks = append(checks, func() error { return r.checkBackupHas(ctx, pending) })
 	}
-	if r.target.CheckBuckets == nil {
-		return nil
+	if r.target.CheckBuckets != nil {
+		checks = append(checks, func() error { return r.target.CheckBuckets(ctx) })
 	}
-	return r.target.CheckBuckets(ctx)
+	// Neither cancels the other, so that the bucket check deletes its test object.
+	return objcopy.Each(ctx, r.Concurrency, slices.Values(checks), func(_ context.Context, check func() error) error { return check() })
+}
+
+func (r *restore) checkBackupHas(ctx context.Context, pending []placedObject) error {
+	objects := make([]snapshot.Object, len(pending))
+	for i, p := range pending {
+		objects[i] = *p.Object
+	}
+	damaged, err := r.from.checkSizes(ctx, objects, r.Work)
+	if err != nil || len(damaged) == 0 {
+		return err
+	}
+	return r.damagedCopy(damaged[0])
 }
 
 func (r *restore) damagedCopy(d rebuild.Damaged) error {

@@ -10,10 +10,15 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/storage/footercache"
 	"github.com/strandline/strandline/objstore"
 )
+
+// footerCacheBytes is small because the temporary directory can be in memory.
+const footerCacheBytes = 256 << 20
 
 // RestoreInto restores into the buckets and the catalog of a configuration.
 func (d *Destination) RestoreInto(ctx context.Context, cfg node.Config, req RestoreRequest) (_ *Restored, err error) {
@@ -29,20 +34,40 @@ func (d *Destination) RestoreInto(ctx context.Context, cfg node.Config, req Rest
 	if err := d.refuseOverlappingTarget(n.Classes); err != nil {
 		return nil, err
 	}
+	return d.restoreIntoBuckets(ctx, cfg, n.Classes, req)
+}
+
+// cacheFooters spares the rebuild a GET for each object that was copied. A restore also works without a temporary directory.
+func cacheFooters(buckets objstore.Classes) (_ objstore.Classes, release func()) {
+	cache, err := footercache.Open(footerCacheBytes)
+	if err != nil {
+		return buckets, func() {}
+	}
+	release = func() { _ = cache.Close() } // its contents are discarded
+	cached, err := cache.Wrap(buckets, memlimit.Current().Store())
+	if err != nil {
+		return buckets, release
+	}
+	return cached, release
+}
+
+func (d *Destination) restoreIntoBuckets(ctx context.Context, cfg node.Config, buckets objstore.Classes, req RestoreRequest) (*Restored, error) {
+	cached, release := cacheFooters(buckets)
+	defer release()
 	var rebuilt node.Rebuilt
 	target := RestoreTarget{
-		Classes: n.Classes, NewID: uuid.New,
+		Classes: cached, NewID: uuid.New,
 		WithCatalog: func(ctx context.Context, use func(catalog.Catalog) error) error { return withCatalog(ctx, &cfg, use) },
 		RefuseLive: func(ctx context.Context, cat catalog.Catalog) error {
 			return rebuild.RefuseLiveCatalog(ctx, rebuild.Options{Previous: cat, Wait: wakeup.Sleep, Probes: node.LiveProbes(), Progress: req.Progress})
 		},
 		Rebuild: func(ctx context.Context) (_ *rebuild.Report, err error) {
-			rebuilt, err = node.Rebuild(ctx, cfg, rebuild.Options{Progress: req.Progress, Concurrency: req.Concurrency})
+			rebuilt, err = node.Rebuild(ctx, cfg, rebuild.Options{Classes: cached, Progress: req.Progress, Concurrency: req.Concurrency})
 			return rebuilt.Report, err
 		},
 	}
 	if checkBuckets := cfg.Check; checkBuckets != nil {
-		target.CheckBuckets = func(ctx context.Context) error { return checkBuckets(ctx, n.Classes, nil) }
+		target.CheckBuckets = func(ctx context.Context) error { return checkBuckets(ctx, buckets, nil) }
 		cfg.Check = nil // the rebuild need not repeat it
 	}
 	restored, err := d.Restore(ctx, target, req)

@@ -55,15 +55,18 @@ type Rebuilt struct {
 }
 
 // Rebuild replaces the catalog of c with one built from its buckets. It takes DryRun, Wait and
-// Progress from o.
+// Progress from o, and Classes if the caller has already opened the buckets.
 func Rebuild(ctx context.Context, c Config, o rebuild.Options) (out Rebuilt, err error) {
 	mode := ModeWrite
 	if o.DryRun {
 		mode = ModeRead
 	}
-	n, err := OpenWithoutCatalog(ctx, c, mode)
-	if err != nil {
-		return out, err
+	n := &Node{Classes: o.Classes}
+	if o.Classes == nil {
+		n, err = OpenWithoutCatalog(ctx, c, mode)
+		if err != nil {
+			return out, err
+		}
 	}
 	defer func() { err = errors.Join(err, n.Close()) }()
 	// A dry run needs no catalog.
