@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -21,6 +20,7 @@ func (a *app) withBackup(ctx context.Context, url string, mode node.Mode, use fu
 	if !strings.Contains(url, "://") {
 		return usage("%q is not the URL of a backup; use file:///absolute/dir, s3://bucket/prefix or minio://host:port/bucket/prefix", objstore.Shown(url))
 	}
+	defer a.limitBatchMemory()()
 	driver, err := node.OpenDriver(ctx, url, mode)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("%w: %s does not exist; pass the URL that backup run has as --to", backup.ErrNoBackup, objstore.Shown(url))
@@ -49,9 +49,8 @@ func (a *app) withBackup(ctx context.Context, url string, mode node.Mode, use fu
 // backupWork prints the steps of a command, and the time left in a long one.
 func (a *app) backupWork() backup.Work {
 	return backup.Work{
-		LimitHeap: a.out == os.Stdout && os.Getenv("GOMEMLIMIT") == "", // see limitImportMemory
-		Progress:  stepPrinter(a.err),
-		Meter:     objcopy.NewMeter(time.Now, func(p objcopy.Progress) { fmt.Fprintf(a.err, "  %s\n", p) }),
+		Progress: stepPrinter(a.err),
+		Meter:    objcopy.NewMeter(time.Now, func(p objcopy.Progress) { fmt.Fprintf(a.err, "  %s\n", p) }),
 	}
 }
 

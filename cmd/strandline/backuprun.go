@@ -122,7 +122,7 @@ func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	a.limitImportMemory()
+	defer a.limitBatchMemory()()
 	t := &tier{Node: &node.Node{}}
 	defer func() { err = closing(err, t) }()
 	var running atomic.Pointer[runningBackup]

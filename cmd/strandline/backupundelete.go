@@ -118,7 +118,6 @@ func (a *app) runUndelete(cmd *cobra.Command, url string, f *undeleteFlags) erro
 	if o.Logger, err = a.loggerFrom(slog.LevelWarn); err != nil {
 		return err
 	}
-	a.limitImportMemory()
 	// Events are text on stderr, so that stdout has only the result.
 	progress := newImportOutput(&app{streams: streams{out: a.err, err: a.err}})
 	o.Report = progress.print

@@ -14,6 +14,9 @@ import (
 const (
 	memoryLimitFlag = "memory-limit"
 	minMemoryLimit  = 128 << 20
+
+	// batchHeap leaves the rest of 256 MiB for the executable and SQLite.
+	batchHeap memlimit.Heap = 168 << 20
 )
 
 // applyContainerLimit does nothing if GOMEMLIMIT is set or no cgroup limit can be read.
@@ -33,6 +36,18 @@ func applyMemoryFlag(flags *pflag.FlagSet) {
 			memlimit.Of(int64(*limit)).Apply()
 		}
 	}
+}
+
+// maySetMemoryLimit is false under GOMEMLIMIT, and if servers in the same process would size their buffers by the limit.
+func (a *app) maySetMemoryLimit() bool { return a.out == os.Stdout && os.Getenv("GOMEMLIMIT") == "" }
+
+// limitBatchMemory keeps a command that lists a whole bucket within 256 MiB, as long as its data fits.
+// It must run before the command opens a catalog.
+func (a *app) limitBatchMemory() (lift func()) {
+	if !a.maySetMemoryLimit() {
+		return func() {}
+	}
+	return batchHeap.Target()
 }
 
 // logMemoryLimit reports the limit from which a server sizes its buffers.

@@ -87,6 +87,7 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags, catalogSource string
 			return context.Cause(ctx)
 		}
 	}
+	defer a.limitBatchMemory()()
 	out, err := node.Rebuild(ctx, cfg, o)
 	if err != nil {
 		if exitCode(err) == exitDamage { // here that code promises a working catalog

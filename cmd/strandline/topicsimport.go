@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -111,8 +110,7 @@ func (a *app) runImport(ctx context.Context, f importFlags, o importer.Options) 
 
 // limitImportMemory keeps GOMEMLIMIT, and a container's lower limit.
 func (a *app) limitImportMemory() {
-	ownsProcess := a.out == os.Stdout // servers in the same process would size their buffers by the limit
-	if !ownsProcess || os.Getenv("GOMEMLIMIT") != "" {
+	if !a.maySetMemoryLimit() {
 		return
 	}
 	if current := memlimit.Current(); current == 0 || current > importHeap {

@@ -71,8 +71,8 @@ type object struct {
 	absent    bool
 	corrupt   bool // it has no usable footer
 	byRebuild bool // a closing fence written by a rebuild
-	used      int  // chosen pieces
 	keep      bool // it may hold the only copy of rows that were not recovered
+	used      int  // chosen pieces
 }
 
 // piece is a chunk of an object, or lost rows if object is nil. It has every row of its

@@ -311,6 +311,14 @@ func (r *run) applyState(rec *journal.Record) {
 	}
 }
 
+// sharedKey returns an equal string that shares its memory with the listing, or with other spans.
+func (r *run) sharedKey(key string) string {
+	if o := r.objects[key]; o != nil {
+		return o.key
+	}
+	return unique.Make(key).Value()
+}
+
 func (r *run) applyChains(rec *journal.Record) {
 	for i := range rec.Chains {
 		r.chain(rec.Chains[i].Chain).learn(&rec.Chains[i])
@@ -331,7 +339,7 @@ func (r *run) applyChains(rec *journal.Record) {
 	for i := range rec.Spans {
 		s := &rec.Spans[i]
 		t := r.track(s.Stream, s.Chain)
-		t.spans = append(t.spans, span{s.First, s.Last, s.Rows, s.Prev, unique.Make(s.Key).Value(), s.Accepted})
+		t.spans = append(t.spans, span{s.First, s.Last, s.Rows, s.Prev, r.sharedKey(s.Key), s.Accepted})
 		t.chain.highestSeq = max(t.chain.highestSeq, s.Last)
 	}
 	for i := range rec.CutGaps {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 )
 
 const (
@@ -116,6 +118,9 @@ func backupManyObjects(objects int) func(context.Context, *deployment) error {
 		if err := v.unchangedRound(ctx); err != nil {
 			return err
 		}
+		if err := v.verifyAndPrune(ctx); err != nil {
+			return err
+		}
 		c, err = v.restore(ctx, n)
 		if err != nil {
 			return err
@@ -123,6 +128,17 @@ func backupManyObjects(objects int) func(context.Context, *deployment) error {
 		v.row("restore, memory", c.peakMiB(), "MiB", atMost(backupMiB), c)
 		return nil
 	})
+}
+
+func (v *vault) verifyAndPrune(ctx context.Context) error {
+	for _, args := range [][]string{{"verify"}, {"verify", "--deep"}, {"prune", "--keep", "7d"}} {
+		c, err := v.run(v.command(ctx, slices.Concat([]string{"backup"}, args, []string{v.backupURL()})...))
+		if err != nil {
+			return err
+		}
+		v.row(strings.Join(args, " ")+", memory", c.peakMiB(), "MiB", atMost(backupMiB), c)
+	}
+	return nil
 }
 
 func (v *vault) unchangedRound(ctx context.Context) error {
