@@ -16,7 +16,7 @@ const (
 	minMemoryLimit  = 128 << 20
 
 	// batchHeap leaves the rest of 256 MiB for the executable and SQLite.
-	batchHeap memlimit.Heap = 168 << 20
+	batchHeap memlimit.Heap = 160 << 20
 )
 
 // applyContainerLimit does nothing if GOMEMLIMIT is set or no cgroup limit can be read.
