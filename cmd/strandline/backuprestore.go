@@ -95,7 +95,7 @@ func (a *app) restoreSnapshot(ctx context.Context, d *backup.Destination, f *res
 		if resumed {
 			verb = "Continuing the restore of"
 		}
-		fmt.Fprintf(a.err, "%s %s. Suspend prunes of this backup until the restore ends.\n", verb, momentText(m))
+		fmt.Fprintf(a.err, "%s %s.\n%s\n", verb, momentText(m), d.PruneAdvice(ctx, m.ID))
 	}
 	restored, err := d.RestoreInto(ctx, cfg, f.request)
 	if errors.Is(err, backup.ErrDamaged) || exitCode(err) == exitDamage { // here that code promises a working deployment

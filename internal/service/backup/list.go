@@ -58,11 +58,11 @@ func (d *Destination) Choose(ctx context.Context, c Choice) (*Manifest, error) {
 		}
 		m, err := d.Load(ctx, e)
 		if err != nil || !tooLate(m.Finished) {
-			return m, err
+			return m, d.ExplainFailure(ctx, e.ID, err)
 		}
 	}
 	if c.ID != "" {
-		return nil, fmt.Errorf("%w: %s has no snapshot %q; see strandline backup list", ErrNoSnapshot, d.Store.Name(), c.ID)
+		return nil, fmt.Errorf("%w: %s has no snapshot %q, or a prune has deleted it; see strandline backup list", ErrNoSnapshot, d.Store.Name(), c.ID)
 	}
 	return nil, fmt.Errorf("%w: none in %s had finished by %s, and the oldest began at %s; see strandline backup list",
 		ErrNoSnapshot, d.Store.Name(), c.At.UTC().Format(time.RFC3339), entries[0].Began.Format(time.RFC3339))
@@ -126,10 +126,6 @@ const summariesAtOnce = 8
 
 // List describes the snapshots, oldest first. It reads only their manifests.
 func (d *Destination) List(ctx context.Context) ([]Listed, error) {
-	expired, err := d.expiredBases(ctx)
-	if err != nil {
-		return nil, err
-	}
 	entries, err := d.Entries(ctx)
 	if err != nil {
 		return nil, err
@@ -155,5 +151,9 @@ func (d *Destination) List(ctx context.Context) ([]Listed, error) {
 			listed[i].Error = fmt.Sprintf("its full manifest %s is missing or unreadable; use another snapshot", Entry{ID: e.Base}.Key())
 		}
 	}
-	return slices.DeleteFunc(listed, func(l Listed) bool { return expired[l.ID] }), nil
+	remaining, err := d.restorable(ctx) // a prune may have run meanwhile
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(listed, func(l Listed) bool { return wasPruned(remaining, l.ID) }), nil
 }

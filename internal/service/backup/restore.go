@@ -109,7 +109,7 @@ type restore struct {
 }
 
 // Restore copies a snapshot into empty buckets and rebuilds the catalog. After a failure at any point,
-// the same call continues with the same snapshot.
+// the same call continues with the same snapshot, unless the error is ErrPruned.
 func (d *Destination) Restore(ctx context.Context, target RestoreTarget, req RestoreRequest) (*Restored, error) {
 	standard, err := target.Classes.Set(string(segment.ClassStandard))
 	if err != nil {
@@ -118,7 +118,7 @@ func (d *Destination) Restore(ctx context.Context, target RestoreTarget, req Res
 	r := &restore{RestoreRequest: req, from: d, target: target, home: standard.First()}
 	for _, step := range []func(context.Context) error{r.readRecord, r.readStage, r.copySnapshot, r.rebuildCatalog, r.deleteRecord} {
 		if err := step(ctx); err != nil {
-			return nil, err
+			return nil, r.explainFailure(ctx, err)
 		}
 	}
 	r.result.Snapshot, r.result.Skipped = r.record.Snapshot, r.record.Skipped

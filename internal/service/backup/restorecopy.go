@@ -205,6 +205,11 @@ func (r *restore) copyObjects(ctx context.Context, pending []placedObject) error
 		if err != nil {
 			return fmt.Errorf("%w; run the same command again to continue", err)
 		}
+		if damage != "" {
+			if err := r.from.checkNotPruned(ctx, r.record.Snapshot.ID); err != nil {
+				return err
+			}
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		return r.count(p, damage)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/check"
@@ -33,6 +34,14 @@ type restoreRecord struct {
 	Choice     string            `json:"choice"`
 	Filter     Filter            `json:"filter"`
 	Skipped    []rebuild.Damaged `json:"skipped,omitempty"`
+}
+
+func (r *restoreRecord) bucketURLs() (urls []string) {
+	for _, bucket := range r.Buckets {
+		_, url, _ := strings.Cut(bucket, "=")
+		urls = append(urls, url)
+	}
+	return urls
 }
 
 // restoreStage is how far a restore has come, by the target's deployment ID object.

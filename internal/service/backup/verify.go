@@ -46,7 +46,7 @@ func (d *Destination) Verify(ctx context.Context, m *Manifest, o VerifyOptions) 
 	}
 	damaged, err := checkCopies(ctx, m.Objects, o.Work)
 	if err != nil {
-		return nil, err
+		return nil, d.ExplainFailure(ctx, m.ID, err)
 	}
 	classes, err := d.snapshotStores(m, Filter{}, nil) // a dry run writes nothing, so it needs no spool
 	if err != nil {
@@ -56,6 +56,9 @@ func (d *Destination) Verify(ctx context.Context, m *Manifest, o VerifyOptions) 
 		Classes: classes, DryRun: true, Concurrency: o.Concurrency, Progress: o.Progress,
 		Now: func() time.Time { return m.Finished }, NewID: uuid.New,
 	})
+	if err := d.checkNotPruned(ctx, m.ID); err != nil {
+		return nil, err
+	}
 	if err != nil && len(damaged) > 0 {
 		return nil, fmt.Errorf("%w: snapshot %s needs %s, but %s: %w", ErrDamaged, m.ID, damaged[0].Key, damaged[0].Reason, err)
 	}

@@ -23,6 +23,7 @@ const viewSpoolBytes = 4 << 30
 type View struct {
 	Classes objstore.Classes
 
+	from     *Destination
 	manifest *Manifest
 	filter   Filter
 	spool    *overlay.Spool
@@ -38,7 +39,7 @@ func (d *Destination) OpenView(m *Manifest, f Filter) (*View, error) {
 	if err != nil {
 		return nil, errors.Join(err, spool.Close())
 	}
-	return &View{Classes: classes, manifest: m, filter: f, spool: spool}, nil
+	return &View{Classes: classes, from: d, manifest: m, filter: f, spool: spool}, nil
 }
 
 func (d *Destination) snapshotStores(m *Manifest, f Filter, spool *overlay.Spool) (objstore.Classes, error) {
@@ -67,6 +68,10 @@ func (v *View) Close() error { return v.spool.Close() }
 func (v *View) Rebuild(ctx context.Context, o rebuild.Options) (*rebuild.Report, error) {
 	o.Classes = v.Classes
 	report, err := rebuild.Run(ctx, o)
+	// A rebuild tolerates unreadable objects, so after a prune it can succeed without their rows.
+	if err := v.from.checkNotPruned(ctx, v.manifest.ID); err != nil {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot %s: %w", v.manifest.ID, err)
 	}

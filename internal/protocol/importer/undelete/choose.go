@@ -66,12 +66,13 @@ func nothingToRestore(from origin, reason string) error {
 func (j *job) load(ctx context.Context, from origin) (*backup.Manifest, error) {
 	m, err := j.Backup.Choose(ctx, backup.Choice{ID: from.snapshot})
 	if errors.Is(err, backup.ErrNoSnapshot) {
-		return nil, j.inUse(fmt.Sprintf("is an unfinished copy from snapshot %s, which this backup no longer has", from.snapshot))
+		absent := j.inUse(fmt.Sprintf("is an unfinished copy from snapshot %s, which this backup does not have", from.snapshot))
+		return nil, j.Backup.ExplainFailure(ctx, from.snapshot, absent)
 	}
 	if err != nil {
 		return nil, err
 	}
-	j.step("Reading snapshot %s. Suspend strandline backup prune until this ends.", describe(m.Entry()))
+	j.step("Reading snapshot %s. %s", describe(m.Entry()), j.Backup.PruneAdvice(ctx, m.ID))
 	return m, nil
 }
 
@@ -95,7 +96,7 @@ func (j *job) suggestSnapshot(ctx context.Context, chosen *backup.Manifest, has 
 			found, err = has(ctx, m)
 		}
 		switch {
-		case errors.Is(err, backup.ErrNoSnapshot): // it was pruned
+		case errors.Is(err, backup.ErrNoSnapshot), errors.Is(err, backup.ErrPruned):
 		case errors.Is(err, backup.ErrDamaged):
 			j.warn("skipped snapshot %s: %v", e.ID, err)
 		case err != nil:

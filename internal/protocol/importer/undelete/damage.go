@@ -15,7 +15,9 @@ func corruptRows(snapshot string, cause error) error {
 		backup.ErrDamaged, snapshot, cause)
 }
 
-// damageWatch is the log of the snapshot's Kafka server. Kafka's protocol reports damage as a storage
+func isDamage(err error) bool { return topics.Unreadable(err) || segment.IsStructural(err) }
+
+// damageWatch takes damage out of the log of the snapshot's server. Kafka's protocol reports damage as a storage
 // error, which clients retry, so only the log shows that waiting cannot help.
 type damageWatch struct {
 	slog.Handler

@@ -48,10 +48,14 @@ func (j *job) withIndex(ctx context.Context, s selection, use func(*index) error
 	x := &index{Node: &node.Node{Dir: dir, Logger: j.Logger}, selection: s}
 	x.OnClose(func() error { return os.RemoveAll(dir) })
 	defer func() { err = errors.Join(err, x.Close()) }()
-	if err := x.build(ctx, j.Backup); err != nil {
+	err = j.Backup.ExplainFailure(ctx, s.manifest.ID, x.build(ctx, j.Backup))
+	if errors.Is(err, backup.ErrPruned) {
+		return err
+	}
+	if err != nil {
 		return fmt.Errorf("index snapshot %s in %s: %w", s.manifest.ID, os.TempDir(), err)
 	}
-	return use(x)
+	return j.Backup.ExplainFailure(ctx, s.manifest.ID, use(x))
 }
 
 func (x *index) build(ctx context.Context, from *backup.Destination) error {

@@ -36,7 +36,9 @@ func (x *index) serveHTTP(ctx context.Context) (*client.Client, error) {
 	if err := b.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	transport := inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: b, Logger: x.Logger})}
+	// The client gets the same error, and its caller decides whether that is damage or a prune.
+	log := slog.New(damageWatch{x.Logger.Handler(), func(error) {}})
+	transport := inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: b, Logger: log})}
 	return client.New(client.Config{URL: "http://" + snapshotAddress, HTTP: &http.Client{Transport: transport}, Encoding: client.Identity})
 }
 

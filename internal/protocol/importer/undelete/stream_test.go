@@ -141,6 +141,7 @@ func TestCorruptChunkEndsTheCopy(t *testing.T) {
 	}
 	_, err := Stream(s.ctx, s.http, s.options("log", "copy"))
 	s.wantError(err, backup.ErrDamaged, "--deep")
+	s.wantError(err, backup.ErrDamaged, segment.SegPrefix)
 	for _, name := range []string{"first", "last"} {
 		_, err = Topic(s.ctx, s.conn, s.options(name, name+"-copy"))
 		s.wantError(err, backup.ErrDamaged, "--deep")

@@ -92,6 +92,9 @@ func (j *job) explain(ctx context.Context, kind string, err error) error {
 	if ctx.Err() != nil && !errors.Is(err, ErrNotInSnapshot) {
 		err = errors.New("interrupted; run the same command again to continue")
 	}
+	if errors.Is(err, backup.ErrPruned) {
+		err = fmt.Errorf("%w\nIf the copy to %q had started, it is incomplete: delete that %s first, or choose another name with --as", err, j.As, kind)
+	}
 	return fmt.Errorf("restore %s %q: %w", kind, j.Name, err)
 }
 
