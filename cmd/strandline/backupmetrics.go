@@ -39,6 +39,7 @@ func backupSources(running *atomic.Pointer[runningBackup]) telemetry.Sources {
 			return telemetry.BackupStats{
 				Succeeded: s.Succeeded, Failed: s.Failed, CopiedObjects: s.CopiedObjects, CopiedBytes: s.CopiedBytes,
 				Began: s.Newest.Began, Objects: s.Newest.Objects, Damaged: len(s.Newest.Damaged), Bytes: s.Newest.Bytes,
+				LastPrune: s.LastPrune,
 			}
 		},
 	}

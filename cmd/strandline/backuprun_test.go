@@ -32,12 +32,13 @@ func TestBackupRun(t *testing.T) {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		families := scraped(t, service.url)
 		began, _ := seriesOf(families, "strandline_backup_newest_snapshot_timestamp_seconds")
+		pruned, _ := seriesOf(families, "strandline_backup_last_prune_timestamp_seconds")
 		missing := missingOf(telemetry.Backup, families)
-		if began > 0 && len(missing) == 0 {
+		if began > 0 && pruned > 0 && len(missing) == 0 {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the newest snapshot began at %v, and %v are missing", began, missing)
+			t.Fatalf("the newest snapshot began at %v, the last prune was at %v, and %v are missing", began, pruned, missing)
 		}
 	}
 	service.end(t)

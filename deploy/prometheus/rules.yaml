@@ -453,6 +453,17 @@ groups:
         annotations:
           summary: 'The backup has no recent snapshot.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebackupstale
+      # Both timestamps advance only with a round, so a long interval or a stopped backup does not fire this.
+      - alert: StrandlineBackupPruneOverdue
+        expr: >-
+          max by (job, namespace) (max_over_time(strandline_backup_newest_snapshot_timestamp_seconds[1d]))
+          - max by (job, namespace) (max_over_time(strandline_backup_last_prune_timestamp_seconds[1d]) > 0) > 36 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'No prune of the backup has finished for 36 hours, so deleted data can remain past its deadline.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebackuppruneoverdue
       - alert: StrandlineBackupSourceDamaged
         expr: >-
           strandline_backup_damaged_objects > 0

@@ -46,6 +46,10 @@ var stories = map[string]story{
 		[]string{newestSnapshot("b", "600"+constant)},
 		[]string{newestSnapshot("b", "0+30"+constant)},
 	},
+	"StrandlineBackupPruneOverdue": {
+		[]string{newestSnapshot("b", "130000+30"+constant), lastPrune("b", "1"+constant)},
+		[]string{newestSnapshot("b", "86400+30"+constant), lastPrune("b", "1"+constant)},
+	},
 	"StrandlineBackupSourceDamaged": {
 		[]string{`strandline_backup_damaged_objects{instance="b"} 1` + constant},
 		[]string{`strandline_backup_damaged_objects{instance="b"} 0` + constant},

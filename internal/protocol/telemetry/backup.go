@@ -6,6 +6,7 @@ import "time"
 type BackupStats struct {
 	Succeeded, Failed          int64
 	CopiedObjects, CopiedBytes int64
+	LastPrune                  time.Time // zero if unknown
 
 	Began            time.Time // zero if no snapshot is known
 	Objects, Damaged int
@@ -15,6 +16,7 @@ type BackupStats struct {
 func backupTable() []Metric {
 	return []Metric{
 		{Name: "strandline_backup_newest_snapshot_timestamp_seconds", Kind: Gauge, Unit: Seconds, Help: "When the newest snapshot began, as Unix time, or 0 if none is known. After a restart it is read from the destination."},
+		{Name: "strandline_backup_last_prune_timestamp_seconds", Kind: Gauge, Unit: Seconds, Help: "When a prune last finished or, if none has, when the oldest snapshot began, as Unix time. It is read after each successful round, and is 0 before the first."},
 		{Name: "strandline_backup_rounds_total", Kind: Counter, Unit: None, Labels: []string{"outcome"}, Help: "Backup rounds by outcome (ok, failed)."},
 		{Name: "strandline_backup_copied_objects_total", Kind: Counter, Unit: None, Help: "Objects copied to the destination."},
 		{Name: "strandline_backup_copied_bytes_total", Kind: Counter, Unit: Bytes, Help: "Bytes transferred to the destination, without those that it copied from its own objects."},
@@ -30,6 +32,7 @@ func (src *Sources) observeBackup(s sink) {
 	}
 	stats := src.Backup()
 	s.put("strandline_backup_newest_snapshot_timestamp_seconds", float64(max(stats.Began.Unix(), 0)))
+	s.put("strandline_backup_last_prune_timestamp_seconds", float64(max(stats.LastPrune.Unix(), 0)))
 	s.put("strandline_backup_rounds_total", float64(stats.Succeeded), "ok")
 	s.put("strandline_backup_rounds_total", float64(stats.Failed), "failed")
 	s.put("strandline_backup_copied_objects_total", float64(stats.CopiedObjects))

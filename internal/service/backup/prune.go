@@ -87,6 +87,9 @@ func (d *Destination) Prune(ctx context.Context, o PruneOptions) (*Pruned, error
 	if err := p.abortUploads(ctx); err != nil {
 		p.result.Notes = append(p.result.Notes, fmt.Sprintf("Unfinished uploads were not deleted: %v.", err))
 	}
+	if err := p.recordSuccess(ctx); err != nil {
+		p.result.Notes = append(p.result.Notes, fmt.Sprintf("The time of this prune was not recorded, so StrandlineBackupPruneOverdue may fire: %v.", err))
+	}
 	p.noteVersioning(ctx)
 	return &p.result, context.Cause(ctx)
 }

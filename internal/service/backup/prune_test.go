@@ -87,7 +87,8 @@ func TestPruneRemovesDeletedRowsDespiteCrashes(t *testing.T) {
 		}
 		time.Sleep(backup.MaxRound)
 		got(s.vault.Prune(s.Context(), keepFor(time.Hour)))
-		if left := append(s.keys(s.vault.Store, backup.SnapshotsPrefix), s.keys(s.vault.Store, "expired/")...); len(left) != 1 || s.verifyAll() != 1 {
+		left := append(s.keys(s.vault.Store, backup.SnapshotsPrefix), s.keys(s.vault.Store, "expired/")...)
+		if !slices.Equal(left[1:], []string{"expired/last-prune"}) || s.verifyAll() != 1 {
 			s.Errorf("the backup has %q", left)
 		}
 	})

@@ -109,6 +109,7 @@ func (r *Runner) Every(ctx context.Context, interval time.Duration, saved func(*
 			return wakeup.ErrStop
 		}
 		if err == nil {
+			r.stats.setLastPrune(r.lastPrune(ctx))
 			saved(m)
 		}
 		return err

@@ -1,6 +1,9 @@
 package backup
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // RunStats describes the work of a Runner.
 type RunStats struct {
@@ -8,6 +11,8 @@ type RunStats struct {
 	Newest                     Summary
 	Succeeded, Failed          int64 // rounds
 	CopiedObjects, CopiedBytes int64
+	// LastPrune is when a prune last finished or, if none has, when the oldest snapshot began. Only Every sets it.
+	LastPrune time.Time
 }
 
 type runStats struct {
@@ -43,4 +48,10 @@ func (s *runStats) setNewest(newest Summary) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.Newest = newest
+}
+
+func (s *runStats) setLastPrune(finished time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.LastPrune = finished
 }
