@@ -29,7 +29,8 @@ func (l *fileList) Replace(paths []string) error {
 func (a *app) inputPaths(files fileList) (paths []string, _ error) {
 	seen := map[string]bool{}
 	for _, path := range files {
-		if path == "" || path == "-" && seen[path] {
+		repeatsStdin := path == "-" && seen[path]
+		if path == "" || repeatsStdin {
 			continue
 		}
 		if err := checkInputFile(path); err != nil {
@@ -62,7 +63,8 @@ func (a *app) ignoresInput(paths []string) bool {
 	}
 	for _, path := range paths {
 		named, err := os.Stat(path)
-		if path == "-" || err == nil && os.SameFile(info, named) {
+		sameFile := err == nil && os.SameFile(info, named)
+		if path == "-" || sameFile {
 			return false
 		}
 	}

@@ -146,10 +146,11 @@ func (ap *appender) take(ctx context.Context, c chunk) error {
 			break
 		}
 	}
+	exceedsOneAppend := batch.count > httpapi.MaxRows || batch.bytes+frameRowBytes*(batch.count-1) > maxLineBytes
 	switch {
 	case single && c.err != nil:
 		return c.err
-	case single && (batch.count > httpapi.MaxRows || batch.bytes+frameRowBytes*(batch.count-1) > maxLineBytes):
+	case single && exceedsOneAppend:
 		return tooMuch()
 	case single:
 		ap.whole = batch // appendFiles sends it after the last file

@@ -98,7 +98,8 @@ func (r *flagReview) checkService() {
 func (r *flagReview) checkCommand(args []string) {
 	switch pathOf(r.cmd) {
 	case "cat", "tail", "scan", "consume":
-		printsText := r.cmd.Flags().Changed("format") && (r.value("format") == "lines" || r.value("format") == "raw")
+		textFormat := r.value("format") == "lines" || r.value("format") == "raw"
+		printsText := r.cmd.Flags().Changed("format") && textFormat
 		r.ignoredIf(printsText && r.on("json"), "with --format "+r.value("format"), "json")
 	case "explain":
 		r.ignoredIf(len(args) == 1, "on an object; give STREAM and POS, or use fsck --deep", "read")

@@ -91,7 +91,8 @@ func (k *checker) roundBegins() {
 	}
 	k.noteSafeCommits()
 	for _, t := range k.txns.all {
-		inBucket := t.inBucket || t.acknowledged && !k.sim.cfg.mirror
+		ackedByBucket := t.acknowledged && !k.sim.cfg.mirror
+		inBucket := t.inBucket || ackedByBucket
 		start.committed[t] = t.committed() && inBucket
 	}
 	k.backups.starts[now] = start

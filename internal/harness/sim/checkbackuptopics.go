@@ -170,7 +170,8 @@ func (r *restoredSite) checkWhole(t *transaction, offsets restoredOffsets, needs
 		}
 	}
 	from := r.check.txns.byName[string(offsets[t.offset].Metadata)]
-	if needsOffset && (from == nil || from.order < t.order) {
+	lacksOffset := from == nil || from.order < t.order
+	if needsOffset && lacksOffset {
 		r.violated(ruleBackupAtomic, "%s is committed without its offset in %q", t.name, streamOf(t.offset.Partition))
 	}
 }
@@ -178,7 +179,10 @@ func (r *restoredSite) checkWhole(t *transaction, offsets restoredOffsets, needs
 // accountsFor reports whether a record is restored, deleted or rightly cleaned.
 func (r *restoredSite) accountsFor(record *record) bool {
 	for _, e := range r.check.topics.entries[record.stream] {
-		if e.record == record && (r.has[e.id()] || r.end.dead[e.id()] || r.mayOmit(e)) {
+		if e.record != record {
+			continue
+		}
+		if r.has[e.id()] || r.end.dead[e.id()] || r.mayOmit(e) {
 			return true
 		}
 	}

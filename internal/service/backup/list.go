@@ -147,7 +147,9 @@ func (d *Destination) List(ctx context.Context) ([]Listed, error) {
 		return nil, err
 	}
 	for i, e := range entries {
-		if base := byID[e.Base]; e.Base != "" && (base == nil || base.Error != "") {
+		base := byID[e.Base]
+		baseReadable := base != nil && base.Error == ""
+		if e.Base != "" && !baseReadable {
 			listed[i].Error = fmt.Sprintf("its full manifest %s is missing or unreadable; use another snapshot", Entry{ID: e.Base}.Key())
 		}
 	}

@@ -29,7 +29,7 @@ func (damageWatch) Enabled(_ context.Context, level slog.Level) bool { return le
 func (w damageWatch) Handle(ctx context.Context, r slog.Record) error {
 	for attr := range r.Attrs {
 		err, isError := attr.Value.Any().(error)
-		if isError && (topics.Unreadable(err) || segment.IsStructural(err)) {
+		if isError && isDamage(err) {
 			w.found(err)
 			return nil
 		}

@@ -73,7 +73,7 @@ func (j topicJob) run(ctx context.Context) (*Result, error) {
 	return result, j.withIndex(ctx, part, func(x *index) error { return j.copy(ctx, x, from, result) })
 }
 
-// mayBeRerun is false for a copy that finished long ago. The same --at then stands for another mistake.
+// mayBeRerun is false for a copy that finished long ago. A run with the same --at is then a new request, and chooses its snapshot again.
 func mayBeRerun(earlier importwire.State, now time.Time) bool {
 	return earlier.Phase == importwire.Copying || now.Sub(earlier.Started) < time.Hour
 }
@@ -113,7 +113,8 @@ func (j topicJob) find(ctx context.Context, m *backup.Manifest) (saved savedTopi
 	err = j.withIndex(ctx, selection{manifest: &records}, func(x *index) error {
 		var d topics.Definition
 		_, err := statetable.Load(ctx, catalog.StateOf(x.Catalog), topic.TopicKeys+j.Name, &d)
-		if whole := !d.Deleting && d.Import.Phase != importwire.Copying; whole && d.Partitions > 0 {
+		whole := !d.Deleting && d.Import.Phase != importwire.Copying
+		if whole && d.Partitions > 0 {
 			saved = savedTopic{x.prefix.Streams(j.Name), int(d.Partitions)}
 		}
 		return err
@@ -123,7 +124,8 @@ func (j topicJob) find(ctx context.Context, m *backup.Manifest) (saved savedTopi
 
 func holdsRows(o snapshot.Object) bool {
 	k, err := segment.ParseKey(o.Key)
-	return err == nil && (k.Kind == segment.KeySlot || k.Kind == segment.KeyStream || k.Kind == segment.KeyPack)
+	isData := k.Kind == segment.KeySlot || k.Kind == segment.KeyStream || k.Kind == segment.KeyPack
+	return err == nil && isData
 }
 
 func (j topicJob) isIn(ctx context.Context, m *backup.Manifest) (bool, error) {

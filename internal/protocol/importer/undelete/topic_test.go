@@ -180,7 +180,8 @@ func FuzzOrigin(f *testing.F) {
 	f.Add("undelete:::")
 	f.Fuzz(func(t *testing.T, text string) {
 		o, valid := parseOrigin(text)
-		if valid == (o == origin{}) || valid && o.String() != text {
+		changesText := valid && o.String() != text
+		if valid == (o == origin{}) || changesText {
 			t.Fatalf("%q gives %+v, %t", text, o, valid)
 		}
 	})
