@@ -3,14 +3,20 @@ package memlimit
 import (
 	"cmp"
 	"math"
+	"os"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 )
 
+// targetPercent lets a small heap use the room below its target, so that it is collected less often.
+const targetPercent = 400
+
 // target is a soft limit that follows the live heap.
 type target struct {
 	least, most Heap
+	percent     int // the collector's setting before the target
 
 	mu      sync.Mutex
 	stopped bool
@@ -21,6 +27,10 @@ type target struct {
 // It never exceeds the current limit, which stop restores.
 func (h Heap) Target() (stop func()) {
 	t := &target{least: h, most: cmp.Or(Current(), math.MaxInt64)}
+	t.percent = debug.SetGCPercent(targetPercent)
+	if os.Getenv("GOGC") != "" {
+		debug.SetGCPercent(t.percent)
+	}
 	t.adjust()
 	return t.stop
 }
@@ -48,6 +58,7 @@ func (t *target) stop() {
 	defer t.mu.Unlock()
 	t.stopped = true
 	t.most.Apply()
+	debug.SetGCPercent(t.percent)
 }
 
 // liveHeap returns the memory that counts against the limit and that a collection cannot free.
