@@ -1,16 +1,13 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/internal/storage/streambatch"
@@ -29,18 +26,6 @@ type Work struct {
 	Progress func(step string, done, total int)
 	// Meter counts the objects that are copied or read.
 	Meter *objcopy.Meter
-	// LimitHeap lets the operation set the process's memory limit while it copies, unless there is a lower one.
-	LimitHeap bool
-}
-
-// limitHeap applies only to the copy, because a rebuild's memory grows with the number of objects.
-func (w Work) limitHeap() (lift func()) {
-	current := cmp.Or(memlimit.Current(), math.MaxInt64)
-	if !w.LimitHeap || current <= objcopy.HeapLimit {
-		return func() {}
-	}
-	memlimit.Heap(objcopy.HeapLimit).Apply()
-	return current.Apply
 }
 
 func (w Work) announce(step string) {

@@ -197,7 +197,6 @@ func (r *restore) copyObjects(ctx context.Context, pending []placedObject) error
 	}
 	r.announce(fmt.Sprintf("Copying %s (%s)", printable.Count(len(pending), "object"), printable.Bytes(size)))
 	r.Meter.Start(int64(len(pending)), size)
-	defer r.limitHeap()()
 	reader := r.from.newCopyReader(r.Work)
 	var mu sync.Mutex
 	copyOne := func(ctx context.Context, p placedObject) error {

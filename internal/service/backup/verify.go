@@ -121,7 +121,6 @@ func (d *Destination) checkSizes(ctx context.Context, objects []snapshot.Object,
 // checkContents reads every copy as a restore would.
 func (d *Destination) checkContents(ctx context.Context, objects []snapshot.Object, w Work) ([]rebuild.Damaged, error) {
 	w.Meter.Start(int64(len(objects)), (&snapshot.Snapshot{Objects: objects}).Bytes())
-	defer w.limitHeap()()
 	reader := d.newCopyReader(w)
 	return findDamaged(ctx, objects, w, func(ctx context.Context, o snapshot.Object) error {
 		defer w.Meter.Advance(1, o.Size)
