@@ -74,7 +74,7 @@ const snapshotTimeLayout = "2006-01-02T15:04:05.000Z"
 
 // momentText names a snapshot and its time.
 func momentText(m backup.Moment) string {
-	return fmt.Sprintf("snapshot %s, taken at %s", m.ID, m.Began.UTC().Format(snapshotTimeLayout))
+	return fmt.Sprintf("snapshot %s, finished at %s", m.ID, finishedText(m.Finished))
 }
 
 // finishedText rounds up, so that the text selects the same snapshot as a value of --at.

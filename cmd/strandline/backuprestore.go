@@ -117,8 +117,12 @@ type restoreOutput struct {
 
 func (o restoreOutput) Text() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Restored snapshot %s.\nIt has everything that was uploaded before %s, and nothing from after %s.\n",
-		o.Snapshot.ID, o.Snapshot.Began.Format(snapshotTimeLayout), finishedText(o.Snapshot.Finished))
+	subject := "It has"
+	if o.Lossy() || len(o.Only) > 0 {
+		subject = "With the exceptions below, it has"
+	}
+	fmt.Fprintf(&b, "Restored snapshot %s.\n%s everything that was uploaded before %s, and nothing from after %s.\n",
+		o.Snapshot.ID, subject, o.Snapshot.Began.Format(snapshotTimeLayout), finishedText(o.Snapshot.Finished))
 	writeLabelled(&b, "Not restored intact", o.Skipped, func(d *rebuild.Damaged) string { return d.Key + ": " + d.Reason })
 	if len(o.Only) > 0 {
 		fmt.Fprintf(&b, "Only the streams that start with %s were restored. Reads of others may fail.\n", printable.Text(strings.Join(o.Only, " or ")))
@@ -127,6 +131,9 @@ func (o restoreOutput) Text() string {
 	}
 	writeSnapshotFindings(&b, *o.Report)
 	rebuildOutput{node.Rebuilt{Report: o.Report}}.writeInDoubt(&b)
+	if o.Resumed && len(o.OffsetGaps) > 0 {
+		b.WriteString("Each interrupted run may have added another gap of the same size.\n")
+	}
 	if o.ExpiryHeld {
 		b.WriteString("No rows expire until you check strandline retention ls and strandline topology show, and run strandline retention confirm.\n")
 	}

@@ -13,10 +13,13 @@ func TestBackupIsListedVerifiedRestoredAndPruned(t *testing.T) {
 	onVault := func(command string, args ...string) result {
 		return cli(t, "", with([]string{"backup", command, vault}, args...)...)
 	}
-	cli(t, "", "backup", "run", "--store", site.store, "--to", vault).want(t, exitOK)
+	saved := cli(t, "", "backup", "run", "--store", site.store, "--to", vault)
+	saved.want(t, exitOK)
+	cli(t, "", "backup", "run", "--store", site.store, "--to", "file://"+dir).want(t, exitFailed, "other files")
 	var list snapshotList
 	stopOnError(t, json.Unmarshal([]byte(onVault("list", "--json").out), &list))
 	id, finished := list.Snapshots[0].ID, finishedText(list.Snapshots[0].Finished)
+	saved.want(t, exitOK, finished)
 	onVault("list").want(t, exitOK, id, finished)
 	onVault("verify", "--deep", "--at", finished).want(t, exitOK, id, "2 rows")
 	onVault("verify", "--at", "1h").want(t, exitFailed, "backup list")
@@ -37,5 +40,5 @@ func TestBackupIsListedVerifiedRestoredAndPruned(t *testing.T) {
 	onVault("verify").want(t, exitDamage, "data/seg/")
 	onVault("prune", "--keep", "7d").want(t, exitDamage, "--force")
 	onVault("restore", "--dir", dir+"/rest").want(t, exitFailed, "data/seg/", "--skip-damaged")
-	onVault("restore", "--dir", dir+"/rest", "--skip-damaged").want(t, exitDamage, "data/seg/")
+	onVault("restore", "--dir", dir+"/rest", "--skip-damaged").want(t, exitDamage, "data/seg/", "exceptions")
 }

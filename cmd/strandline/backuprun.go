@@ -101,6 +101,9 @@ func (f *backupRunFlags) open(ctx context.Context, n *node.Node) (opts backup.Ru
 	if err := n.OpenBuckets(ctx, specs, node.ModeRead); err != nil {
 		return opts, fmt.Errorf("open the source: %w; check --store or --dir", err)
 	}
+	if err := backup.CheckDirectory(f.to); err != nil {
+		return opts, err
+	}
 	const class = "backup"
 	vault := &node.Node{}
 	n.OnClose(vault.Close)
@@ -185,7 +188,7 @@ func (a *app) printSavedSnapshot(m *backup.Manifest) error {
 		}
 		fmt.Fprintf(a.out, "%s is corrupt. %s Cause: %s\n", damage.Key, outcome, printable.Text(damage.Reason))
 	}
-	_, err := fmt.Fprintf(a.out, "Saved snapshot %s as of %s: %s (%s). Copied %s (%s).\n", m.ID, m.Began.UTC().Format(time.RFC3339),
+	_, err := fmt.Fprintf(a.out, "Saved snapshot %s, finished at %s: %s (%s). Copied %s (%s).\n", m.ID, finishedText(m.Finished),
 		countOf(len(m.Objects), "object"), bytesText(m.Bytes()), countOf(m.CopiedObjects, "object"), bytesText(m.CopiedBytes))
 	return err
 }

@@ -33,8 +33,8 @@ func (a alias) inRun(name string) string {
 
 // Existing is a topic in the target. The zero value is one that does not exist.
 type Existing struct {
-	Import importwire.State
-	Ends   []int64 // by partition
+	Import       importwire.State
+	Starts, Ends []int64 // by partition
 }
 
 // Used reports whether the topic has or had records.
@@ -53,9 +53,10 @@ func Inspect(ctx context.Context, conn kafkaclient.Connection, name string) (Exi
 	if found.err != nil || !found.value.exists() {
 		return Existing{}, found.err
 	}
-	ends := c.offsets(ctx, topicSet{name: {source: side{layout: found.value}}}, highWatermark)[name]
+	topics := topicSet{name: {source: side{layout: found.value}}}
+	starts, ends := c.offsets(ctx, topics, logStart)[name], c.offsets(ctx, topics, highWatermark)[name]
 	state := c.states(ctx, []string{name})[name]
-	return Existing{state.value.State, ends.value}, cmp.Or(ends.err, state.err)
+	return Existing{state.value.State, starts.value, ends.value}, cmp.Or(starts.err, ends.err, state.err)
 }
 
 // ConfirmFinished repeats the opening of a topic, which an interrupted run may have saved only in the catalog.

@@ -144,7 +144,11 @@ func (d *Destination) readManifest(ctx context.Context, e Entry, decode func([]b
 	var damage error
 	for range 2 {
 		body, _, err := d.Store.ReadAll(ctx, e.Key(), maxManifestBytes)
-		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrCorrupt) {
+		if errors.Is(err, objstore.ErrCorrupt) {
+			damage = objstore.ErrCorrupt // without the driver's advice, which is for a deployment's bucket
+			continue
+		}
+		if errors.Is(err, objstore.ErrNotFound) {
 			damage = err
 			continue
 		}

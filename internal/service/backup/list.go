@@ -50,7 +50,8 @@ func (d *Destination) Choose(ctx context.Context, c Choice) (*Manifest, error) {
 	if len(entries) == 0 {
 		return nil, fmt.Errorf("%w: no backup to %s has finished; run strandline backup run", ErrNoSnapshot, d.Store.Name())
 	}
-	tooLate := func(t time.Time) bool { return !c.At.IsZero() && t.After(c.At) }
+	hasTime := !c.At.IsZero() || c.AtText != ""
+	tooLate := func(t time.Time) bool { return hasTime && t.After(c.At) }
 	for _, e := range slices.Backward(entries) {
 		otherID := c.ID != "" && c.ID != e.ID
 		if otherID || tooLate(e.Began) {

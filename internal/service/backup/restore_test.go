@@ -35,6 +35,8 @@ func TestRestoreHasTheChosenMoment(t *testing.T) {
 		h := homeIn(emptyStore("new"))
 		_, err := s.restore(h, backup.RestoreRequest{Choice: backup.Choice{At: first.Finished.Add(-1)}})
 		s.wantErr(err, backup.ErrNoSnapshot)
+		_, err = s.restore(h, backup.RestoreRequest{Choice: backup.Choice{AtText: "0001-01-01T00:00:00Z"}})
+		s.wantErr(err, backup.ErrNoSnapshot)
 		r := got(s.restore(h, backup.RestoreRequest{Choice: backup.Choice{At: first.Finished}}))
 		if r.Snapshot.ID != first.ID || !r.Verified || r.Lossy() || len(r.Notes) > 0 {
 			s.Fatalf("restored %+v: %+v", r, r.Report)
@@ -233,8 +235,13 @@ func TestReservedOffsetsSurviveAnInterruptedRebuild(t *testing.T) {
 			s.wantErr(backup.ReserveOffsets(s.Context(), view.Classes), nil)
 			failing, _ := crashAtWrite(view.Classes["standard"].First(), write, false)
 			h := homeIn(failing)
-			_, err := rebuild.Run(s.Context(), h.rebuildOptions())
-			failed = err != nil
+			intact := view.Classes
+			view.Classes = h.classes
+			_, err := view.Rebuild(s.Context(), h.rebuildOptions())
+			view.Classes, failed = intact, err != nil
+			if failed && strings.Contains(err.Error(), "deployment is down") {
+				s.Errorf("a view reports an outage: %v", err)
+			}
 			got(view.Rebuild(s.Context(), h.rebuildOptions()))
 			s.wantOffsetGap(h)
 			s.wantErr(view.Close(), nil)

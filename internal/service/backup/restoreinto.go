@@ -95,7 +95,7 @@ func (d *Destination) refuseOverlappingTarget(classes objstore.Classes) error {
 	for _, set := range classes {
 		for _, store := range set {
 			for _, other := range earlier {
-				if a, b := store.Name(), other.Name(); a == b || isBelow(a, b) || isBelow(b, a) {
+				if a, b := store.Name(), other.Name(); locate(a) == locate(b) || isBelow(a, b) || isBelow(b, a) {
 					return fmt.Errorf("%w: %s overlaps %s; choose a separate prefix for --store, or another --dir", ErrTargetInUse, store.Name(), other.Name())
 				}
 			}

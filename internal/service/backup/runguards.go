@@ -28,14 +28,6 @@ func checkOutsideSource(source objstore.Classes, to *objstore.Store) error {
 	return nil
 }
 
-// isBelow compares the URLs of two stores. Their queries can name different servers.
-func isBelow(inner, outer string) bool {
-	innerPath, innerQuery, _ := strings.Cut(inner, "?")
-	outerPath, outerQuery, _ := strings.Cut(outer, "?")
-	rest, below := strings.CutPrefix(innerPath, strings.TrimSuffix(outerPath, "/")+"/")
-	return below && rest != "" && innerQuery == outerQuery
-}
-
 // open loads the newest readable snapshot, unless the runner still knows the destination.
 func (r *Runner) open(ctx context.Context) error {
 	if r.knowsDestination(ctx) {

@@ -66,7 +66,7 @@ func (v *View) Close() error { return v.spool.Close() }
 // Rebuild runs a rebuild on the view, and reports the losses of the selected streams. A damaged
 // record is ErrDamaged, because it may have held a delete or an abort.
 func (v *View) Rebuild(ctx context.Context, o rebuild.Options) (*rebuild.Report, error) {
-	o.Classes = v.Classes
+	o.Classes, o.Scratch = v.Classes, true
 	report, err := rebuild.Run(ctx, o)
 	// A rebuild tolerates unreadable objects, so after a prune it can succeed without their rows.
 	if err := v.from.checkNotPruned(ctx, v.manifest.ID); err != nil {

@@ -51,8 +51,17 @@ func requireEmpty(ctx context.Context, to *objstore.Store) error {
 }
 
 func notEmpty(to *objstore.Store, key string) error {
-	return fmt.Errorf("%w: %s already holds %s; pass an empty bucket or prefix as --to", check.ErrNotMine, to.Name(), key)
+	return notEmptyError{to.Name(), key}
 }
+
+// notEmptyError has the kind of check.ErrNotMine without its text, since the catalog is not at fault.
+type notEmptyError struct{ store, key string }
+
+func (e notEmptyError) Error() string {
+	return fmt.Sprintf("%s already holds %s; pass an empty bucket or prefix as --to", e.store, e.key)
+}
+
+func (notEmptyError) Unwrap() error { return check.ErrNotMine }
 
 // eachObject visits everything but relay objects and the temporary objects of bucket checks.
 func eachObject(ctx context.Context, store *objstore.Store, visit func(objstore.Info) error) error {

@@ -42,7 +42,8 @@ func Live(ctx context.Context, c node.Config, target string, o Options) (result 
 	err = withSource(ctx, c, func(m *move) error {
 		mode := node.ModeWrite
 		if m.from.stage == "" {
-			mode = node.ModeCreate
+			mode, m.Options = node.ModeCreate, o
+			m.notify("Checking the deployment and the new bucket.")
 			if err := checkDeployment(ctx, c); err != nil {
 				return err
 			}

@@ -44,7 +44,7 @@ func (m *move) findRunning(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if row != nil {
-		return fmt.Sprintf("the writer at %q to stop, or for its lease to end if it crashed", row.Address), nil
+		return fmt.Sprintf("the writer at %q to stop, or for its lease to end at %s if it crashed", row.Address, row.LeaseEnd.UTC().Format(time.RFC3339)), nil
 	}
 	epochs, err := m.catalog.Topologies(ctx)
 	if err != nil {

@@ -51,6 +51,8 @@ type Options struct {
 	Concurrency int
 	// DryRun only reads the buckets and reports.
 	DryRun bool
+	// Scratch means that Classes are a private view, so a failure affects no deployment.
+	Scratch bool
 	// IgnorePossibleLoss leaves streams readable that are not known to have had the missing rows.
 	IgnorePossibleLoss bool
 	// PrimaryLost lets a replica take the place of a primary bucket that is not given.
@@ -94,7 +96,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
-			if r.marked && !errors.Is(err, ErrSuperseded) {
+			if r.marked && !r.Scratch && !errors.Is(err, ErrSuperseded) {
 				err = fmt.Errorf("%w; the bucket is marked as rebuilding, so the deployment is down until a rebuild finishes", err)
 			}
 			return nil, err

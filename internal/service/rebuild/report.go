@@ -114,6 +114,24 @@ func (p *piece) acceptedLoss() Missing {
 	return m
 }
 
+// recoveredRows omits the gaps of topic.LossGap offsets that a copied topic stores as removed rows.
+func (s *stream) recoveredRows() uint64 {
+	var rows, sparse uint64 // sparse counts those of chunks with more rows than bytes
+	for _, t := range s.tracks {
+		for _, p := range t.chosen {
+			if p.object == nil {
+				continue
+			}
+			rows += p.Rows - p.deadRows
+			if p.Rows > uint64(p.raw) {
+				sparse += p.Rows - p.deadRows
+			}
+		}
+	}
+	gaps := min(sparse+topic.LossGap/2, rows) / topic.LossGap // the end of a gap can be in an ordinary chunk
+	return rows - gaps*topic.LossGap
+}
+
 func (r *run) finishReport() *Report {
 	rep, next := r.report, r.nextEpoch()
 	rep.DryRun, rep.Deployment, rep.Generation, rep.Epoch, rep.Shards = r.DryRun, r.deployment, r.generation, next.Epoch, next.Shards
@@ -122,11 +140,10 @@ func (r *run) finishReport() *Report {
 			continue
 		}
 		rep.Streams++
+		rep.Rows += s.recoveredRows()
 		for _, t := range s.tracks {
 			for _, p := range t.chosen {
-				if p.object != nil {
-					rep.Rows += p.Rows - p.deadRows
-				} else if p.accepted != nil {
+				if p.object == nil && p.accepted != nil {
 					rep.Accepted = append(rep.Accepted, p.acceptedLoss())
 				}
 			}

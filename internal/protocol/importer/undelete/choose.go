@@ -89,7 +89,8 @@ func (j *job) suggestSnapshot(ctx context.Context, chosen *backup.Manifest, has 
 	}
 	entries = slices.DeleteFunc(entries, func(e backup.Entry) bool { return e.ID == chosen.ID })
 	j.step("That snapshot lacks %q. Searching %s, newest first.", j.Name, printable.Count(len(entries), "other snapshot"))
-	for _, e := range slices.Backward(entries) {
+	for i, e := range slices.Backward(entries) {
+		j.step("Searching snapshot %s (%d of %d).", e.ID, len(entries)-i, len(entries))
 		found := false
 		m, err := j.Backup.Choose(ctx, backup.Choice{ID: e.ID})
 		if err == nil {

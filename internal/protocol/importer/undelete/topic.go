@@ -52,7 +52,7 @@ func (j topicJob) run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	if existing.Import.Phase == importwire.Finished {
-		return j.confirm(ctx, from)
+		return j.confirm(ctx, from, existing.Starts)
 	}
 	m, err := j.load(ctx, from)
 	if err != nil {
@@ -87,7 +87,10 @@ func (j topicJob) gap() int64 {
 }
 
 // confirm is for a copy that an earlier run has finished.
-func (j topicJob) confirm(ctx context.Context, from origin) (*Result, error) {
+func (j topicJob) confirm(ctx context.Context, from origin, starts []int64) (*Result, error) {
+	if err := j.checkNotTrimmed(ctx, from, starts); err != nil {
+		return nil, err
+	}
 	entries, err := j.Backup.Entries(ctx)
 	if err != nil {
 		return nil, err
