@@ -148,5 +148,15 @@ func (o restoreOutput) Text() string {
 		fmt.Fprintf(&b, "The new deployment ID is %s. Deletes and changes of access after the snapshot are undone.\n", o.Deployment)
 	}
 	b.WriteString("Start the writers on empty directories, restart Kafka clients, and start a backup to a new destination.\n")
+	if o.Incomplete() {
+		b.WriteString(missingRowsAdvice)
+	}
 	return b.String()
 }
+
+const missingRowsAdvice = `Reads stop at the missing rows. Kafka consumers get CORRUPT_MESSAGE ("Invalid message"), even if they had already read them. To continue:
+  1. Run strandline cat STREAM. Its error names the position POS after the missing rows.
+  2. Read on with strandline cat STREAM --from POS --ndjson. In a partition, note the first row's offset.
+  3. Stop each group that is stuck there, and run strandline groups reset GROUP --topic TOPIC:PARTITION --to-offset OFFSET.
+     If no row follows yet, use END from strandline topics describe TOPIC, before producers start.
+`

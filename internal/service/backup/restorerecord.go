@@ -149,7 +149,7 @@ func (r *restore) writeRecord(ctx context.Context) error {
 
 // deleteRecord does not fail the restore because that would lose the rebuild's report.
 func (r *restore) deleteRecord(ctx context.Context) error {
-	err := deleteKeys(ctx, r.home, []string{rebuild.LostTrimsKey})
+	err := deleteKeys(ctx, r.home, []string{rebuild.LostTrimsKey, rebuild.CurrentCatalogKey})
 	if err == nil {
 		err = deleteKeys(ctx, r.home, []string{rebuild.RestoreKey})
 	}

@@ -34,7 +34,8 @@ type Verification struct {
 	*rebuild.Report
 }
 
-// OK reports whether the snapshot is undamaged and known to be complete.
+// OK reports whether the snapshot is undamaged and known to be complete, apart from the rows
+// that the source had already marked as lost.
 func (v *Verification) OK() bool { return v.Verified && len(v.Damaged) == 0 }
 
 // Verify checks that every copy exists, and that a rebuild would find every row. Findings are not errors.
@@ -53,7 +54,7 @@ func (d *Destination) Verify(ctx context.Context, m *Manifest, o VerifyOptions) 
 		return nil, err
 	}
 	report, err := rebuild.Run(ctx, rebuild.Options{
-		Classes: classes, DryRun: true, Concurrency: o.Concurrency, Progress: o.Progress,
+		Classes: classes, DryRun: true, AcceptMarkedLosses: true, Concurrency: o.Concurrency, Progress: o.Progress,
 		Now: func() time.Time { return m.Finished }, NewID: uuid.New,
 	})
 	if err := d.checkNotPruned(ctx, m.ID); err != nil {
@@ -73,8 +74,15 @@ func (d *Destination) Verify(ctx context.Context, m *Manifest, o VerifyOptions) 
 	}
 	others := slices.DeleteFunc(report.Damaged, func(o rebuild.Damaged) bool { return known[o.Key] })
 	report.Damaged = sortDamaged(slices.Concat(damaged, m.lostInSource(), others))
+	report.AcceptDamage(m.lacksIntact)
 	report.Verified = report.Verified && len(report.Damaged) == 0
 	return &Verification{Snapshot: m.Moment(), Deep: o.Deep, Report: report}, nil
+}
+
+// lacksIntact reports whether an object was missing or damaged in the source, so that the backup is not at fault.
+func (m *Manifest) lacksIntact(key string) bool {
+	copied := slices.ContainsFunc(m.Objects, func(o snapshot.Object) bool { return o.Key == key })
+	return !copied || slices.ContainsFunc(m.lostInSource(), func(d rebuild.Damaged) bool { return d.Key == key })
 }
 
 // lostInSource returns the damaged objects of which the snapshot has no other copy.

@@ -18,6 +18,7 @@
 //	verify.go    find the rows that no object holds
 //	count.go     the same where the journal does not describe the rows
 //	suspects.go  mark the streams that such rows may belong to
+//	markedlost.go tell earlier losses from new ones, to verify a backup
 //	transactions.go, txnoffsets.go, doubts.go
 //	             restore Kafka transactions and their offsets, and list those that are undone
 //	rows.go      turn the result into catalog rows

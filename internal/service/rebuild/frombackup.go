@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,6 +21,58 @@ const RestoreKey = segment.MetaPrefix + "restore"
 
 // LostTrimsKey exists alongside RestoreKey if the restore had to omit a record under trims/.
 const LostTrimsKey = RestoreKey + "-lost-trims"
+
+// CurrentCatalogKey exists alongside RestoreKey if the surviving catalog was current. It holds that catalog's witness.
+// A rebuild makes the catalog stale, so a repeated one would otherwise prefer the snapshot and undo later changes.
+const CurrentCatalogKey = RestoreKey + "-catalog"
+
+// recordCurrentCatalog does nothing outside a restore.
+func (r *run) recordCurrentCatalog(ctx context.Context) error {
+	home := r.buckets[0]
+	_, err := home.Head(ctx, RestoreKey)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	mark, err := r.previousWitness(ctx)
+	if err != nil || mark == nil {
+		return err
+	}
+	_, err = home.PutOnce(ctx, CurrentCatalogKey, mark, nil)
+	if errors.Is(err, objstore.ErrExists) {
+		return nil
+	}
+	return err
+}
+
+// recallCurrentCatalog recognises a catalog that only an interrupted run of this restore made stale.
+func (r *run) recallCurrentCatalog(ctx context.Context) error {
+	home := r.buckets[0]
+	if r.previousCurrent || home.stamp.Rebuilding == "" {
+		return nil
+	}
+	recorded, _, err := home.ReadAll(ctx, CurrentCatalogKey, catalog.MaxStateValue)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", CurrentCatalogKey, err)
+	}
+	mark, err := r.previousWitness(ctx)
+	r.previousCurrent = mark != nil && bytes.Equal(mark, recorded)
+	return err
+}
+
+// previousWitness returns nil if the previous catalog has none.
+func (r *run) previousWitness(ctx context.Context) ([]byte, error) {
+	stored, err := catalog.StateOf(r.Previous).GetState(ctx, witness.StateKey)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, fmt.Errorf("read the previous catalog: %w", err)
+	}
+	return stored.Value, nil
+}
 
 // refuseUnfinishedCopy relies on a restore writing the deployment ID object after all others.
 func (r *run) refuseUnfinishedCopy(ctx context.Context) error {

@@ -55,6 +55,8 @@ type Options struct {
 	Scratch bool
 	// IgnorePossibleLoss leaves streams readable that are not known to have had the missing rows.
 	IgnorePossibleLoss bool
+	// AcceptMarkedLosses reports the rows that an earlier rebuild marked as lost in Accepted instead of Missing.
+	AcceptMarkedLosses bool
 	// PrimaryLost lets a replica take the place of a primary bucket that is not given.
 	PrimaryLost bool
 	// Progress is called often, by one goroutine at a time. total is 0 if unknown. It may be nil.

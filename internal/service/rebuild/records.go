@@ -264,6 +264,7 @@ func (r *run) applyEntry(e journalEntry) error {
 	r.links.add(e)
 	if complete && (e.checkpoint() || journal.IsExport(e[0].Key)) {
 		r.startListing()
+		clear(r.state) // a restored bucket lacks the entries that deleted the records which this one omits
 	}
 	var events []journal.Event
 	for _, rec := range e {

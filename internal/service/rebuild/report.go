@@ -40,7 +40,8 @@ type Report struct {
 	// OffsetGaps lists where Kafka offsets skip because rows may be missing. Notes describes them too.
 	OffsetGaps []topic.ListedGap `json:"offset_gaps,omitempty"`
 
-	lossesKnown bool // no row is missing apart from those in Missing
+	lossesKnown bool          // no row is missing apart from those in Missing
+	marked      *markedLosses // nil without Options.AcceptMarkedLosses
 }
 
 // Missing is a range of a shard in which rows could not be recovered.
@@ -163,5 +164,8 @@ func (r *run) finishReport() *Report {
 		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.First, b.First))
 	})
 	r.reportOffsetGaps(&rep)
+	if r.AcceptMarkedLosses {
+		r.acceptMarkedLosses(&rep)
+	}
 	return &rep
 }

@@ -115,7 +115,7 @@ func (r *run) checkPrevious(ctx context.Context) error {
 			check.ErrNotMine, r.buckets[0].Name(), r.deployment, s.Deployment)
 	}
 	r.previousCurrent = witness.New(r.Previous, r.Classes).Check(ctx) == nil
-	return nil
+	return r.recallCurrentCatalog(ctx)
 }
 
 // writeStamp replaces the stamp that this run last read or wrote.
@@ -150,9 +150,14 @@ func (r *run) checkCurrent(ctx context.Context) error {
 
 // stopOldProcesses makes every existing catalog stale. No process can start until finishStamps.
 func (r *run) stopOldProcesses(ctx context.Context) (err error) {
-	id := r.rebuildID()
+	id, mayBeRestore := r.rebuildID(), r.buckets[0].stamp.Rebuilding != ""
 	for _, b := range r.buckets {
 		if err := r.writeStamp(ctx, b, id); err != nil {
+			return err
+		}
+	}
+	if mayBeRestore && r.previousCurrent {
+		if err := r.recordCurrentCatalog(ctx); err != nil {
 			return err
 		}
 	}

@@ -325,6 +325,34 @@ func TestRebuildOrdersResetsAndTransactionalOffsets(t *testing.T) {
 	}
 }
 
+func TestRestoredBucketDoesNotBringBackDeletedOffsets(t *testing.T) {
+	t.Parallel()
+	onTxnSite(t, false, func(s *txnSite) {
+		s.committed(7)
+		s.stop()
+		s.checkpoint()
+		store, inSnapshot := s.Classes["standard"].First(), map[string]bool{}
+		for info, err := range store.List(s.ctx, "", "") {
+			s.ok(err)
+			inSnapshot[info.Key] = true
+		}
+		s.committed(8)
+		s.committed(9)
+		s.stop()
+		s.reset(-1)
+		for info, err := range store.List(s.ctx, "", "") {
+			s.ok(err)
+			if !inSnapshot[info.Key] {
+				must(store.Delete(s.ctx, []string{info.Key}))
+			}
+		}
+		s.rebuild(s.withPrevious)
+		if stored, err := catalog.StateOf(s.Catalog).GetState(s.ctx, offsetsKey); !errors.Is(err, catalog.ErrNotFound) {
+			s.Errorf("the deleted offsets are %s (%v)", stored.Value, err)
+		}
+	})
+}
+
 func TestLostCutsNeverRevealAnAbort(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []string{"one", "two", "journal"} {

@@ -66,6 +66,9 @@ func (r *run) restoreOffsets(entries []journalEntry, o *outcomes) error {
 			g.commit(waiting[0].State)
 			waiting = waiting[1:]
 		}
+		if err := g.dropDeleted(e); err != nil {
+			return err
+		}
 		if err := e.decode(g.replay); err != nil {
 			return err
 		}
@@ -86,6 +89,21 @@ func (r *run) restoreOffsets(entries []journalEntry, o *outcomes) error {
 		}
 	}
 	return nil
+}
+
+// dropDeleted removes the records that a complete export omits. A restored bucket lacks their deletions.
+func (g groupOffsets) dropDeleted(e journalEntry) error {
+	if !journal.IsExport(e[0].Key) || !e.complete() {
+		return nil
+	}
+	listed := map[string]bool{}
+	err := e.decode(func(rec *journal.Record) {
+		for _, s := range slices.Concat(rec.State, rec.Offsets) {
+			listed[string(s.Key)] = true
+		}
+	})
+	maps.DeleteFunc(g.records, func(key string, _ topic.Commits) bool { return !listed[key] })
+	return err
 }
 
 // held returns the offsets so far, unless they are those of another topic of the same name.

@@ -13,6 +13,9 @@ import (
 
 // verify finds missing rows and marks them lost, so that a read fails instead of skipping them.
 func (r *run) verify() {
+	if r.AcceptMarkedLosses {
+		r.report.marked = r.findMarkedLosses()
+	}
 	estimates := r.takeEstimates()
 	for _, c := range r.ordered {
 		if _, c.unverified = r.state[unverifiedKey(c)]; c.unverified {
