@@ -55,6 +55,7 @@ func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segme
 			bounds: b, left: b.rows(), times: b.times(), only: b.Streams,
 		}
 		if sc.only != nil {
+			sc.spans, _ = sc.only.(selection.Spans)
 			sc.selectedRefs = int(r.share() / selectedRefBytes)
 		}
 		if err := sc.told(ctx, sc.run(ctx)); err != nil && !sc.over {
@@ -86,6 +87,7 @@ type scan struct {
 	times  timeRange // other rows are omitted
 
 	only         selection.Streams // nil: all streams
+	spans        selection.Spans   // only, if it implements that
 	selectedRefs int               // see maxRefs
 
 	trims   catalog.Trims

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -45,7 +46,7 @@ func (m *merge) expand(ctx context.Context) error {
 	}
 	var wanted []*catalog.Ref
 	for i := range refs {
-		if ref := &refs[i]; m.wants(ref.Stream, ref.Last, ref.MinTime, ref.MaxTime) {
+		if ref := &refs[i]; m.wants(spanOf(ref)) {
 			wanted = append(wanted, ref)
 		}
 	}
@@ -72,7 +73,7 @@ func (m *merge) enqueue(ps []piece) {
 	var runBytes int64
 	for i := range ps {
 		p := &ps[i]
-		if p.first() > m.st.end || !m.wants(p.ref.Stream, p.last(), p.chunk.MinTime, p.chunk.MaxTime) {
+		if p.first() > m.st.end || !m.wants(p.span()) {
 			continue
 		}
 		if runBytes += p.chunk.Stored; at == 0 || m.bounds.paged() || runBytes > segment.ChunkReadTarget/2 {
@@ -84,8 +85,16 @@ func (m *merge) enqueue(ps []piece) {
 
 // wants reports whether a ref or chunk has to be read. In slots and around accepted losses,
 // rows that are not shown are read too, because a missing seq has a meaning there.
-func (m *merge) wants(stream string, last segment.Seq, minTime, maxTime int64) bool {
-	return last >= m.next && (m.st.dense || last >= m.trims[stream] && (m.times.overlaps(minTime, maxTime) || len(m.st.lost) > 0))
+func (m *merge) wants(s selection.Span) bool {
+	switch {
+	case s.Last < m.next:
+		return false
+	case m.st.dense:
+		return true
+	case s.Last < m.trims[s.Stream], m.spans != nil && !m.spans.Wants(s):
+		return false
+	}
+	return m.times.overlaps(s.MinTime, s.MaxTime) || len(m.st.lost) > 0
 }
 
 func (m *merge) firstRef() segment.Seq {
@@ -133,6 +142,9 @@ func (m *merge) start(ctx context.Context, w *wave) {
 	cfg := &m.reader.cfg
 	w.first, w.groups = w.cursors[0].at, coalesce(pieces, m.gapBytes(), min(cfg.FetchBytes, scanFetchBytes))
 	m.fillGaps(w)
+	if m.spans != nil {
+		w.groups = splitAtGaps(w.groups, m.spans.GapBytes())
+	}
 	w.errs = make([]error, len(w.groups))
 	m.waves = append(m.waves, w)
 	w.done.Go(func() {

@@ -73,6 +73,10 @@ func (sc *scan) keep(st *stretch, kept *byFirst, page []catalog.Ref) {
 		if page[i].First > st.end || sc.only != nil && !sc.only.Has(page[i].Stream) {
 			continue
 		}
+		if sc.spans != nil && page[i].Kind == catalog.RefLost {
+			sc.spans.Lost(spanOf(&page[i]))
+			continue
+		}
 		heap.Push(kept, page[i])
 		if len(*kept) > sc.maxRefs() && (*kept)[0].First > sc.next {
 			st.end = (*kept)[0].First - 1

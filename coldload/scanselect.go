@@ -1,9 +1,13 @@
 package coldload
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/selection"
 )
 
 // selectedRefBytes is about what a ref costs while it is merged.
@@ -41,4 +45,29 @@ func (sc *scan) eachStream(ctx context.Context, f func(*catalog.Stream)) error {
 			return nil
 		}
 	}
+}
+
+func spanOf(ref *catalog.Ref) selection.Span {
+	return selection.Span{Stream: ref.Stream, First: ref.First, Last: ref.Last, MinTime: ref.MinTime, MaxTime: ref.MaxTime}
+}
+
+func (p *piece) span() selection.Span {
+	return selection.Span{Stream: p.ref.Stream, First: p.first(), Last: p.last(), MinTime: p.chunk.MinTime, MaxTime: p.chunk.MaxTime}
+}
+
+// splitAtGaps splits the ranges of which more than a tenth is unwanted, at gaps longer than gapBytes.
+func splitAtGaps(groups []group, gapBytes int64) (split []group) {
+	for _, g := range groups {
+		unwanted := g.length
+		for i := range g.pieces {
+			unwanted -= g.pieces[i].chunk.Stored
+		}
+		if unwanted <= g.length/10 {
+			split = append(split, g)
+			continue
+		}
+		slices.SortFunc(g.pieces, func(a, b piece) int { return cmp.Compare(a.chunk.Offset, b.chunk.Offset) })
+		split = append(split, coalesce(g.pieces, gapBytes, math.MaxInt64)...)
+	}
+	return split
 }

@@ -76,6 +76,8 @@ type prefixRead struct {
 	skipped     []segment.Shard // whose owner could not be asked
 	unreachable []string        // those owners
 
+	resumer Resumer // nil except in ResumePrefix
+
 	commits commitFilter
 	held    map[string]bool // the streams that have ended at an open transaction
 	// relayed has each stream's last row from the chain's owner; see readOwner.
@@ -243,6 +245,9 @@ func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) erro
 func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
 	b := r.times
 	b.To.Seq, b.Streams = to, r
+	if r.resumer != nil {
+		b.Streams, b.PublishedOnly = r.resumer, true
+	}
 	return r.deliverStored(ctx, Origin{}, func() iter.Seq2[coldload.ShardRow, error] {
 		return r.reader.ScanWithin(ctx, r.chain, r.next, b)
 	})
@@ -280,6 +285,9 @@ func (r *prefixRead) deliver(ctx context.Context, rows iter.Seq2[Row, error]) er
 		if outcome == txn.Open {
 			r.held[row.Stream] = true
 			r.stoppedAtOpen.Store(true)
+			if r.resumer != nil {
+				r.resumer.Undecided(row.Stream, row.Seq)
+			}
 		}
 		if outcome != txn.Committed {
 			continue

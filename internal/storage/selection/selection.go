@@ -17,3 +17,23 @@ type Streams interface {
 	// row's epoch as the scan knows it, or 0. An error ends the scan.
 	Advance(stream string, row segment.Pos, live segment.Seq) error
 }
+
+// Span describes the rows of a ref or chunk. All bounds are inclusive.
+type Span struct {
+	Stream           string
+	First, Last      segment.Seq
+	MinTime, MaxTime int64
+}
+
+// Spans is a selection that needs only some rows of its streams. The scan yields all rows of the
+// chunks that it downloads.
+type Spans interface {
+	Streams
+	// Wants reports whether to download a span. It is called before any later row is yielded.
+	Wants(Span) bool
+	// Lost receives the rows that were accepted as lost, instead of the scan ending there. It is
+	// called before any later row is yielded, and may be called again for the same span.
+	Lost(Span)
+	// GapBytes is the longest run of unwanted bytes that is worth downloading to save a GET.
+	GapBytes() int64
+}

@@ -1,0 +1,24 @@
+package broker
+
+import (
+	"context"
+	"iter"
+
+	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/segment"
+)
+
+// Resumer keeps a position for each stream of a read, and is responsible for detecting trims.
+type Resumer interface {
+	selection.Spans
+	// Undecided receives the row at which an open Kafka transaction ends a stream.
+	Undecided(stream string, row segment.Seq)
+}
+
+// ResumePrefix is ReadPrefix for the published rows of one chain that a Resumer selects. Both seqs are inclusive.
+func (s *Session) ResumePrefix(ctx context.Context, resumer Resumer, c segment.Chain, from, to segment.Seq) iter.Seq2[Row, error] {
+	return s.prefixRows(PrefixRead{}, func(r *prefixRead) error {
+		r.resumer, r.chain, r.next = resumer, c, from
+		return r.readBucket(ctx, to)
+	})
+}
