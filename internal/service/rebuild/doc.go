@@ -23,6 +23,7 @@
 //	             restore Kafka transactions and their offsets, and list those that are undone
 //	rows.go      turn the result into catalog rows
 //	load.go      fill the catalog and open a new epoch
+//	forreading.go fill a temporary catalog instead, for reads of a running deployment
 //
 // A rebuild deletes no data. After a failure at any point, run it again. Of two concurrent
 // rebuilds, the one that started later wins and the other fails.

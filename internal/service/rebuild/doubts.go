@@ -58,10 +58,8 @@ func (d doubts) addIssued() {
 	}
 }
 
-// findDoubts returns them in order.
-func (r *run) findDoubts(ctx context.Context, o *outcomes) ([]InDoubt, error) {
-	d, prefix := doubts{o.view(o.chosen), o.view(o.newest), map[txn.Number]InDoubt{}}, topic.Prefix(r.state[topic.PrefixKey])
-	d.addIssued()
+// addListed adds the transactions that cuts list as open.
+func (d doubts) addListed(o *outcomes, prefix topic.Prefix) error {
 	// An incremental cut leaves the partitions of unchanged transactions to earlier ones.
 	earlier := slices.DeleteFunc(slices.Clone(o.earlier), func(c *storedCut) bool {
 		return !slices.ContainsFunc((&txn.Heads{Lanes: c.Heads}).Running(), func(r txn.Running) bool { return d.chosen.Of(r.Number) == txn.Open })
@@ -78,8 +76,18 @@ func (r *run) findDoubts(ctx context.Context, o *outcomes) ([]InDoubt, error) {
 			}
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
+	}
+	return nil
+}
+
+// findDoubts returns them in order.
+func (r *run) findDoubts(ctx context.Context, o *outcomes) ([]InDoubt, error) {
+	d, prefix := doubts{o.view(o.chosen), o.view(o.newest), map[txn.Number]InDoubt{}}, topic.Prefix(r.state[topic.PrefixKey])
+	d.addIssued()
+	if err := d.addListed(o, prefix); err != nil {
+		return nil, err
 	}
 	err := each(ctx, min(r.Concurrency, cutReads), groupCuts(r.chunksAfter(o.chosen.Starts, prefix)), func(ctx context.Context, chunks []cut) error {
 		return r.scanChunks(ctx, chunks, d)

@@ -130,9 +130,9 @@ func (r *run) bucketNames(class segment.Class) (names []string) {
 	return names
 }
 
-// nextEpoch is the epoch to open. It is zero if the deployment never had one.
+// nextEpoch is the epoch to open. It is zero if the deployment never had one, and with ForReading.
 func (r *run) nextEpoch() catalog.Topology {
-	if len(r.epochs) == 0 {
+	if len(r.epochs) == 0 || r.ForReading {
 		return catalog.Topology{}
 	}
 	t := r.epochs[len(r.epochs)-1]

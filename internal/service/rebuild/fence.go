@@ -207,7 +207,7 @@ func (o *object) owner(otherwise segment.UUID) segment.UUID {
 	return otherwise
 }
 
-// putFence adds the fence to c.slots, and to the bucket unless this is a dry run.
+// putFence adds the fence to c.slots, and to the bucket unless the run only reads.
 func (r *run) putFence(ctx context.Context, c *chain, id segment.ID) error {
 	r.mu.Lock()
 	name, now := r.NewID(), r.Now().UnixNano()
@@ -241,11 +241,12 @@ func (r *run) putFence(ctx context.Context, c *chain, id segment.ID) error {
 	}
 	o := c.newSlot(id)
 	o.slot, o.size, o.byRebuild, o.copies = footer.Slot, int64(body.Len()), true, o.copies[:1]
-	if !r.DryRun {
+	if r.writesBuckets() {
 		if _, err := c.set.First().PutOnce(ctx, o.key, body.Bytes(), bundle.Meta()); err != nil {
 			return err
 		}
 	}
-	c.slots[id] = o
+	before := c.row
+	c.slots[id], c.beforeFence = o, &before
 	return nil
 }

@@ -183,7 +183,8 @@ type chain struct {
 	unverified bool
 	openEnded  bool // its last seq represents the unknown number of rows of a corrupt slot
 
-	mirrorFault string // why mirrored rows could not be published
+	beforeFence *catalog.ChainRow // nil unless this run closed the chain
+	mirrorFault string            // why mirrored rows could not be published
 }
 
 func (c *contents) chain(id segment.Chain) *chain {

@@ -51,6 +51,9 @@ type Options struct {
 	Concurrency int
 	// DryRun only reads the buckets and reports.
 	DryRun bool
+	// ForReading fills a catalog for reading a snapshot of the buckets, and writes nothing to them. Shards and
+	// undecided transactions stay open, so tokens and offsets are those of the deployment. Previous is ignored.
+	ForReading bool
 	// Scratch means that Classes are a private view, so a failure affects no deployment.
 	Scratch bool
 	// IgnorePossibleLoss leaves streams readable that are not known to have had the missing rows.
@@ -90,7 +93,10 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	o.Concurrency = cmp.Or(o.Concurrency, defaultConcurrency)
 	r := &run{Options: o, promoted: map[segment.Class]string{}, survivors: map[segment.Chain][]savedHole{}}
 	steps := []func(context.Context) error{r.readStamps, r.checkPrimaries, r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror}
-	if !o.DryRun {
+	if o.ForReading {
+		r.Previous = nil
+		steps = []func(context.Context) error{r.readStamps, r.checkPrimaries, r.reconstruct, r.loadForReading}
+	} else if !o.DryRun {
 		steps = []func(context.Context) error{
 			r.readStamps, r.checkPrimaries, r.refuseLive, r.stopOldProcesses,
 			r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps,
@@ -106,6 +112,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	return r.finishReport(), nil
 }
+
+func (r *run) writesBuckets() bool { return !r.DryRun && !r.ForReading }
 
 // reconstruct derives the catalog's contents in memory.
 func (r *run) reconstruct(ctx context.Context) error {

@@ -59,6 +59,9 @@ func (r *run) readStamps(ctx context.Context) error {
 	}
 	r.generation, r.lastEntry = max(r.generation, mark.Generation)+1, mark.Entry()
 	r.unfinishedFrom = r.firstGeneration()
+	if r.ForReading { // it starts no generation
+		r.generation, r.mark = r.generation-1, mark
+	}
 	if home := r.buckets[0]; home.etag == "" && mark == (witness.Mark{}) {
 		// Without its stamp, only another record shows that this is the right bucket.
 		if _, err := home.Head(ctx, segment.TopologyKey(1)); errors.Is(err, objstore.ErrNotFound) {
@@ -138,7 +141,7 @@ func lostRace(err error) bool {
 
 // checkCurrent fails if another rebuild has started.
 func (r *run) checkCurrent(ctx context.Context) error {
-	if r.DryRun {
+	if !r.writesBuckets() {
 		return nil
 	}
 	info, err := r.buckets[0].Head(ctx, segment.StampKey())

@@ -40,6 +40,9 @@ func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
 
 // offsetGaps returns the gaps that this rebuild leaves.
 func (r *run) offsetGaps() (gaps []topic.OffsetGap) {
+	if r.ForReading {
+		return nil
+	}
 	// After a restore, even a surviving catalog may not have registered the last slots of its lost bucket.
 	catalogKnowsEnds := r.mirror.current && !r.fromBackup
 	if r.mayLackMirroredRows() && !catalogKnowsEnds {

@@ -48,6 +48,9 @@ func (r *run) restoreTransactions(ctx context.Context) error {
 		return err
 	}
 	o := r.chooseCut(cuts)
+	if r.ForReading {
+		return r.keepTransactionsOpen(o)
+	}
 	for _, rec := range o.chosen.entry {
 		if rec.bucket == nil && !slices.Contains(r.unsaved, rec.name) {
 			r.unsaved = append(r.unsaved, rec.name)
@@ -223,6 +226,16 @@ func (r *run) mayUndo(o *outcomes, l txn.Lane, doubts []InDoubt) bool {
 	return r.mayLackMirroredRows() && !stoppedCleanly
 }
 
+func (r *run) restoreRanges(o *outcomes, ranges []txn.Range) {
+	for _, kept := range ranges {
+		change := kept.Put()
+		r.state[change.Key] = change.Value
+		if !kept.Void {
+			r.state[o.hidden[kept.Last].AbortKey()] = o.hidden[kept.Last].Abort
+		}
+	}
+}
+
 // restoreLanes restores no transactional ID, which fences every producer.
 func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
 	var seen txn.Number
@@ -232,11 +245,7 @@ func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
 	view := o.view(o.chosen)
 	for l, head := range view.Lanes {
 		u := txn.NewUpdate(nil, txn.Head{Lane: txn.Lane(l), Serial: head.Serial, Next: head.Next, Aborts: head.Aborts, Forgotten: head.Forgotten, Forgets: head.Forgets}, r.Now())
-		for _, kept := range view.Ranges[l] {
-			if u.Add(kept.Put()); !kept.Void {
-				r.state[o.hidden[kept.Last].AbortKey()] = o.hidden[kept.Last].Abort
-			}
-		}
+		r.restoreRanges(o, view.Ranges[l])
 		for _, open := range head.Open {
 			u.Hide(txn.Range{First: open.Number, Last: open.Number, Void: true})
 		}

@@ -1,0 +1,127 @@
+package rebuild
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/segment"
+)
+
+// A catalog for reading describes a deployment that keeps running. It must decide nothing that the
+// deployment can still decide differently: the end of a shard, a term, or a transaction's outcome.
+
+// loadForReading is load without any write to the buckets.
+func (r *run) loadForReading(ctx context.Context) error {
+	r.progress("Creating the catalog", 0, 0)
+	for _, c := range r.ordered {
+		c.removeFence()
+		c.finish(r.Now(), r.generation)
+	}
+	r.keepEpochOpen()
+	cat, err := r.Create(ctx)
+	if err != nil {
+		return err
+	}
+	steps := []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadRows, r.loadSettings, r.loadTopics}
+	for _, step := range steps {
+		if err := step(ctx, cat); err != nil {
+			return fmt.Errorf("fill the temporary catalog: %w", err)
+		}
+	}
+	if r.mark == (witness.Mark{}) {
+		return nil
+	}
+	return witness.Adopt(ctx, cat, r.mark)
+}
+
+// removeFence undoes the fence that closeChain added in memory. Lost rows before it stay lost.
+func (c *chain) removeFence() {
+	was, row := c.beforeFence, &c.row
+	if was == nil {
+		return
+	}
+	// With a rebuild's term that has not begun, catalog.CheckToken accepts every later term and finds no fork.
+	c.terms[row.Term] = catalog.TermRow{Chain: c.Chain, Term: row.Term, Owner: catalog.RebuildOwner()}
+	row.AbsorbedEnd--
+	row.Condemned, row.Trimmed = min(row.Condemned, row.AbsorbedEnd), min(row.Trimmed, row.AbsorbedEnd)
+	row.Term, row.LastTerm, row.LastUUID, row.Owner, row.Closed = was.Term, was.LastTerm, was.LastUUID, was.Owner, false
+	for _, t := range c.terms {
+		if t.First != 0 { // a head does not record the term of its last slot
+			row.LastTerm = max(row.LastTerm, t.Term)
+		}
+	}
+	c.history = slices.DeleteFunc(c.history, func(s catalog.LoadSlot) bool { return s.ID == row.AbsorbedEnd })
+}
+
+// keepEpochOpen marks the epoch that can still get rows, so that no reader moves past it during a reshard.
+func (r *run) keepEpochOpen() {
+	var current segment.Epoch
+	for i := range r.epochs {
+		if e := r.epochs[i].Epoch; r.hasOpened(e) {
+			current = e
+		}
+	}
+	for _, c := range r.ordered {
+		switch {
+		case c.Epoch < current:
+			c.row.Closed = true
+		case c.Epoch == current:
+			c.top.State = catalog.TopologyOpen
+		default:
+			c.top.State = catalog.TopologyOpening
+		}
+	}
+}
+
+// hasOpened reports whether the bucket shows that all epochs before e have ended.
+func (r *run) hasOpened(e segment.Epoch) bool {
+	saved := catalog.EpochIn(r.settings.Epochs, e)
+	recorded := saved != nil && saved.State != catalog.TopologyOpening
+	hasSlots := slices.ContainsFunc(r.ordered, func(c *chain) bool { return c.Epoch == e && c.row.AbsorbedEnd > 1 })
+	earlierOpen := slices.ContainsFunc(r.ordered, func(c *chain) bool { return c.Epoch < e && !c.row.Closed })
+	return recorded || hasSlots || !earlierOpen
+}
+
+// keepTransactionsOpen stores the outcomes of the chosen cut. Every transaction that it had not decided is open.
+func (r *run) keepTransactionsOpen(o *outcomes) error {
+	view := o.view(o.chosen)
+	undecided := doubts{chosen: view, newest: view, found: map[txn.Number]InDoubt{}}
+	prefix := topic.Prefix(r.state[topic.PrefixKey])
+	if err := undecided.addListed(o, prefix); err != nil {
+		return err
+	}
+	for l := range txn.Lane(txn.Lanes) {
+		was := &view.Lanes[l]
+		head := txn.Head{Lane: l, Serial: was.Serial, Next: was.Next, Open: was.Open, Aborts: was.Aborts, Forgotten: was.Forgotten, Forgets: was.Forgets}
+		change := head.Put()
+		r.state[change.Key] = change.Value
+		r.restoreRanges(o, view.Ranges[l])
+	}
+	for _, open := range view.Running() {
+		record, err := json.Marshal(producerOf(open, undecided.found[open.Number].Partitions, prefix))
+		if err != nil {
+			return err
+		}
+		r.state[txn.ProducerKey(open.ID)] = record
+	}
+	return nil
+}
+
+// producerOf tells readers in which partitions to look for an open transaction. A cut does not record where its rows start.
+func producerOf(open txn.Running, streams []string, prefix topic.Prefix) txn.Producer {
+	p := txn.Producer{Identity: txn.Identity{ID: open.ID}, State: txn.Ongoing, Number: open.Number, Started: open.Started}
+	for _, stream := range streams {
+		name, partition, _ := prefix.Parse(stream)
+		if len(p.Topics) == 0 || p.Topics[len(p.Topics)-1].Name != name {
+			p.Topics = append(p.Topics, txn.Topic{Name: name, After: map[int32]segment.Pos{}})
+		}
+		p.Topics[len(p.Topics)-1].After[partition] = segment.Pos{}
+	}
+	return p
+}
