@@ -47,7 +47,15 @@ type Options struct {
 	ReadOnly bool
 	// Logger receives background events. The default is to discard them.
 	Logger *slog.Logger
+	// Credentials supplies the keys of the buckets; see StaticCredentials. Keys, region and endpoint are
+	// then not looked up in the environment, in ~/.aws or in instance metadata.
+	Credentials CredentialsFunc
+	// Metrics receives the server's metrics until Close. For Prometheus, use prommetrics.New(registry).
+	Metrics Metrics
 }
+
+// Metrics is a registry for metrics, as package prommetrics returns it. The zero value is none.
+type Metrics = stack.Metrics
 
 // closeTimeout limits how long a closing writer uploads.
 const closeTimeout = 30 * time.Second
@@ -56,6 +64,8 @@ const closeTimeout = 30 * time.Second
 type DB struct {
 	node   *node.Node
 	broker *broker.Broker
+	stack  *stack.Stack
+	meter  stack.Meter
 	client *client.Client
 	writer atomic.Pointer[localtier.Writer] // of the current epoch; nil if the DB is read-only
 
@@ -83,6 +93,7 @@ func Open(ctx context.Context, o Options) (*DB, error) {
 
 func (o Options) config() (node.Config, error) {
 	cfg := node.Config{Dir: o.Dir, Catalog: o.Catalog, CatalogSchema: o.CatalogSchema, MaxConns: node.DefaultMaxConns, Logger: o.Logger, Patient: true}
+	cfg.Credentials = node.Credentials(o.Credentials)
 	switch {
 	case o.Dir == "" && !o.ReadOnly:
 		return cfg, errors.New("set Options.Dir to a directory for the local log")
@@ -118,6 +129,10 @@ func (db *DB) open(ctx context.Context, o Options) error {
 		return err
 	}
 	db.node = n
+	db.meter, err = stack.StartMetrics(db.life, o.Metrics, n)
+	if err != nil {
+		return err
+	}
 	role := broker.RoleWriter
 	if o.ReadOnly {
 		role = broker.RoleReader
@@ -128,6 +143,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	}); err != nil {
 		return err
 	}
+	db.stack = stack.New(db.broker)
 	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
 	db.client, err = client.New(client.Config{
 		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db, routes}}, Encoding: client.Identity,
@@ -157,9 +173,8 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	if err != nil {
 		return err
 	}
-	aud, err := n.NewAuditor(node.AuditorConfig{
-		Room: node.RewriteRoomOf(n, &localtier.Config{MinFreeDisk: localtier.DefaultMinFreeDisk}, n.Logger),
-	})
+	room := node.RewriteRoomOf(n, &localtier.Config{MinFreeDisk: localtier.DefaultMinFreeDisk}, n.Logger)
+	aud, err := n.NewAuditor(node.AuditorConfig{Room: room, Around: db.meter.Duty})
 	if err != nil {
 		return err
 	}
@@ -175,8 +190,9 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	if err := epochs.Start(ctx, top); err != nil {
 		return err
 	}
+	db.meter.WatchWriter(stack.Writing{Writer: db.writer.Load, Auditor: aud, Room: room})
 	db.run("writer", epochs.Run)
-	db.run("topics", stack.New(db.broker).Run)
+	db.run("topics", db.stack.Run)
 	db.run("auditor", func(ctx context.Context) error {
 		defer volumes.BeginAuditor(ctx, n, aud.ID)(context.WithoutCancel(ctx))
 		return aud.Run(ctx)

@@ -33,6 +33,12 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 		if err != nil {
 			return err
 		}
+		if r.options.Offset != nil {
+			all.From, err = r.db.stack.Topics.For(s).StartAtOffset(ctx, r.stream, *r.options.Offset)
+			if err != nil {
+				return err
+			}
+		}
 		r.rest = &all
 	}
 	var last segment.Token
@@ -47,14 +53,18 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 		if err != nil {
 			return err
 		}
-		last = row.Token()
-		if len(row.Txn) > 0 {
-			row.Txn = appendedTxn(ctx, s, r.stream, row.Row)
-		}
 		if !row.Owned {
 			row.Row = row.Clone()
 		}
-		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Row}, nil)
+		var kafka *KafkaRecord
+		if topic.Marked(row.Txn) {
+			kafka, row.Txn, err = s.PrefixCache().Fields(ctx, s.State(), r.stream, row.Row)
+			if err != nil {
+				return err
+			}
+		}
+		last = row.Token()
+		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Row, Kafka: kafka}, nil)
 		if r.done || r.rest.Limit == 1 {
 			r.incomplete = false
 			break
@@ -62,15 +72,6 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 		r.rest.Limit = max(r.rest.Limit-1, 0)
 	}
 	return nil
-}
-
-// appendedTxn returns a row's transaction ID without the attributes of a topic, as the client does.
-func appendedTxn(ctx context.Context, s *broker.Session, stream string, row segment.Row) []byte {
-	s.Expose(ctx, stream, &row)
-	if record, ok := topic.FromExplicit(row); ok {
-		return record.Txn
-	}
-	return row.Txn
 }
 
 // needsOwner reports whether the read must end with client.ErrIncomplete.

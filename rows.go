@@ -19,6 +19,8 @@ type (
 	Record = segment.Row
 	// Row is a stored Record with its Stream and Position.
 	Row = client.Row
+	// KafkaRecord is Row.Kafka: the Offset, Key and Headers of a topic's record, and whether it is a Tombstone.
+	KafkaRecord = segment.KafkaRecord
 	// AppendOptions set the acknowledgement mode and idempotency key of an append.
 	AppendOptions = client.AppendOptions
 	// ReadOptions select rows. The zero value reads a whole stream.

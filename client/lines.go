@@ -95,6 +95,7 @@ type wireLine struct {
 	Error   json.RawMessage `json:"error"`
 	End     bool            `json:"end"`
 	Open    bool            `json:"open_transaction"`
+	wireKafka
 }
 
 // next is the next row, errAlive, errEnd, a *Problem that the server ended the body with,
@@ -146,6 +147,9 @@ func (l *lines) row(w *wireLine) (Row, error) {
 	}
 	if w.Payload != nil {
 		r.Payload = []byte(*w.Payload)
+	}
+	if w.Offset != nil {
+		r.Kafka = w.record(*w.Offset, r.Time)
 	}
 	if w.Seq == 0 || w.Epoch == 0 {
 		return r, fmt.Errorf("%w: %s: a row without a position", ErrAnswer, l.a.server)

@@ -16,8 +16,8 @@ import (
 // that is interrupted ends with ErrCut.
 func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) iter.Seq2[Row, error] {
 	op := "read prefix " + strconv.Quote(prefix)
-	if o.From != "" || o.After != "" || o.To != "" || o.Follow || o.Tail != 0 {
-		return failing(fmt.Errorf("%s: %w: From, After, To, Follow and Tail apply to one stream", op, ErrConfig))
+	if o.From != "" || o.After != "" || o.To != "" || o.Follow || o.Tail != 0 || o.Offset != nil {
+		return failing(fmt.Errorf("%s: %w: From, After, Offset, To, Follow and Tail apply to one stream", op, ErrConfig))
 	}
 	if err := o.Validate(); err != nil {
 		return failing(fmt.Errorf("%s: %w", op, err))

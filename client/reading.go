@@ -52,8 +52,11 @@ func (r *reading) run(ctx context.Context) error {
 			}
 			return cmp.Or(r.checkComplete(p.origin), err)
 		}
+		if p, ok := errors.AsType[*Problem](err); ok && errors.Is(p, ErrUnpublished) && r.toOwner(p.origin, p.Server) {
+			continue // it may have the offset
+		}
 		if err != nil {
-			return err
+			return explainOffsetRefusal(err)
 		}
 		from := originOf(a.header)
 		if r.toOwner(from, a.server) {
@@ -119,7 +122,7 @@ func (r *reading) pinStart(a *answer) {
 }
 
 func (r *reading) startAt(name, position string) {
-	for _, old := range []string{"tail", "from", "after"} {
+	for _, old := range []string{"tail", "from", "after", offsetParameter} {
 		r.q.query.Del(old)
 	}
 	if position != "" {
@@ -205,6 +208,7 @@ func (r *reading) ask() {
 	if r.last.Seq > 0 && !r.pulls {
 		r.q.query.Del("from")
 		r.q.query.Del("tail")
+		r.q.query.Del(offsetParameter)
 		r.q.query.Set("after", r.last.Position())
 	}
 }
@@ -275,7 +279,7 @@ func (r *reading) take(row Row) error {
 		return fmt.Errorf("%w: row %s of %q after row %s", ErrOrder, row.Pos(), row.Stream, r.last.Pos())
 	}
 	r.last, r.moved = row, true
-	r.last.Row.Txn, r.last.Row.Payload = nil, nil
+	r.last.Row.Txn, r.last.Row.Payload, r.last.Kafka = nil, nil, nil
 	if t := time.Unix(0, row.Time); t.Before(r.since) || !r.until.IsZero() && !t.Before(r.until) {
 		return nil
 	}

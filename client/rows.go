@@ -20,6 +20,8 @@ type Row struct {
 	// no history can be without it.
 	Term segment.Term
 	segment.Row
+	// Kafka has the offset, key and headers of a row of a topic's partition. It is nil in other streams.
+	Kafka *segment.KafkaRecord `json:",omitempty"`
 }
 
 // Pos is the row's position.
@@ -54,6 +56,10 @@ type ReadOptions struct {
 	// Tail starts at the last Tail rows that the other options select; Limit counts from there.
 	// It applies to streams only.
 	Tail int
+	// Offset starts a topic's partition at the first record from this Kafka offset on, instead of From,
+	// After or Tail. The read fails with ErrTrimmed if the offset was deleted. Beyond the partition's
+	// next offset it fails with ErrInvalid, or with ErrUnpublished if only the shard's owner can tell.
+	Offset *int64
 }
 
 // FromNow as ReadOptions.From starts after the last row of the stream that the server has.
@@ -85,6 +91,9 @@ func (c *Client) Rows(ctx context.Context, stream string, o ReadOptions) iter.Se
 // ShardRows yields a chain's rows, all streams in the shard's order; else as Rows does. Epoch 0
 // is the server's. Rows of trimmed and of reserved streams are left out.
 func (c *Client) ShardRows(ctx context.Context, chain segment.Chain, o ReadOptions) iter.Seq2[Row, error] {
+	if o.Offset != nil {
+		return failing(fmt.Errorf("read shard %d: %w: Offset applies to one partition", chain.Shard, ErrConfig))
+	}
 	return c.read(ctx, call{
 		op: fmt.Sprintf("read shard %d", chain.Shard), method: http.MethodGet,
 		path: shardPath(chain) + "/rows", query: epochOf(chain), place: "read/" + chainPlace(chain),
@@ -129,6 +138,9 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 			o.Limit = o.Tail // a resumed read must not run on into newer rows
 		}
 	}
+	if o.Offset != nil {
+		q.query.Set(offsetParameter, strconv.FormatInt(*o.Offset, 10))
+	}
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}
@@ -146,6 +158,10 @@ func (o *ReadOptions) Validate() error {
 	switch {
 	case o.From != "" && o.After != "":
 		return fmt.Errorf("%w: use From or After, not both", ErrConfig)
+	case o.Offset != nil && (o.From != "" || o.After != "" || o.Tail != 0):
+		return fmt.Errorf("%w: Offset cannot be used with From, After or Tail", ErrConfig)
+	case o.Offset != nil && *o.Offset < 0:
+		return fmt.Errorf("%w: Offset %d is negative", ErrConfig, *o.Offset)
 	case o.Follow && o.To != "":
 		return fmt.Errorf("%w: To cannot be used with Follow", ErrConfig)
 	case o.Follow && !o.Until.IsZero():

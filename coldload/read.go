@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -52,6 +53,8 @@ type Reader struct {
 	spooled atomic.Int64 // bytes in temporary files
 
 	frameGets *semaphore.Weighted // see frameGetBytes
+
+	topicPrefix topic.PrefixCache
 }
 
 // New wires a Reader.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
 )
 
@@ -21,6 +22,8 @@ type Config struct {
 	// AccessKey, SecretKey and, for temporary ones, SessionToken are taken as they are.
 	// All empty: the first of the ways in credentials.go that is set up here.
 	AccessKey, SecretKey, SessionToken string
+	// Credentials, if set, is the only source of keys. No profile or machine role is looked up.
+	Credentials objstore.CredentialSource
 
 	TLS       bool          // ParseURL sets it unless the URL says tls=false
 	PathStyle bool          // buckets as paths; otherwise decided by the endpoint's name

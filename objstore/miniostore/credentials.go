@@ -32,19 +32,28 @@ const ways = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (with AWS_SESSION_TOKE
 type source struct {
 	credentials *credentials.Credentials
 	client      *http.Client
-	renewing    sync.Mutex    // held while credentials are renewed, so that they are once
-	files       *s3wire.Files // nil if the keys were given in Config
+	renewing    sync.Mutex       // held while credentials are renewed, so that they are once
+	files       *s3wire.Files    // nil if the keys were given in Config
+	supplied    *s3wire.Supplied // nil without Config.Credentials
 }
 
 // newSource finds the way that is set up here and fetches credentials once.
 func newSource(ctx context.Context, cfg Config) (*source, error) {
 	s := &source{client: sourceClient(cfg.CAFile)}
+	if cfg.Credentials != nil && (cfg.profile != "" || cfg.AccessKey != "") {
+		return nil, openError(objstore.ErrInvalid, s3wire.ErrTwoSources)
+	}
 	if cfg.AccessKey != "" {
 		s.credentials = credentials.NewStaticV4(cfg.AccessKey, cfg.SecretKey, cfg.SessionToken)
 		return s, nil
 	}
-	s.files = s3wire.SharedFiles()
-	s.credentials = credentials.New(&chain{store: cfg, client: s.client})
+	if cfg.Credentials != nil {
+		s.supplied = s3wire.NewSupplied(cfg.Credentials)
+		s.credentials = credentials.New(suppliedProvider{s.supplied})
+	} else {
+		s.files = s3wire.SharedFiles()
+		s.credentials = credentials.New(&chain{store: cfg, client: s.client})
+	}
 	_, err := s.credentials.GetWithContext(&credentials.CredContext{Context: ctx, Client: s.client})
 	var failed *s3wire.SourceError
 	switch {
@@ -58,6 +67,9 @@ func newSource(ctx context.Context, cfg Config) (*source, error) {
 
 // renew is an s3wire.Renew.
 func (s *source) renew(ctx context.Context, used s3wire.Signer) error {
+	if s.supplied != nil {
+		return s.supplied.Renew(ctx, used)
+	}
 	s.renewing.Lock()
 	defer s.renewing.Unlock()
 	cc := &credentials.CredContext{Context: ctx, Client: s.client}

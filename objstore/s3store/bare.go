@@ -35,7 +35,7 @@ func OpenBare(ctx context.Context, cfg Config, defaults bool) (*Bare, error) {
 	if err != nil {
 		return nil, openError(objstore.ErrInvalid, err)
 	}
-	loaded, err := cfg.load(ctx)
+	loaded, _, err := cfg.resolve(ctx)
 	if err != nil {
 		return nil, err
 	}

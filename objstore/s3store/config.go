@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
 )
 
@@ -25,6 +26,9 @@ type Config struct {
 	// All empty: the SDK's chain (environment, web identity, shared files, SSO, container,
 	// instance).
 	AccessKey, SecretKey, SessionToken string
+	// Credentials, if set, is the only source of keys. No profile or machine role is looked up, and
+	// Region and Endpoint do not come from the environment.
+	Credentials objstore.CredentialSource
 
 	PathStyle bool          // buckets as paths instead of host names
 	CAFile    string        // PEM certificates to trust beside the system's; "": those of AWS_CA_BUNDLE, if set

@@ -60,23 +60,15 @@ func Dial(ctx context.Context, cfg Config) (*Driver, error) {
 	if err != nil {
 		return nil, openError(objstore.ErrInvalid, err)
 	}
-	var files *s3wire.Files
-	if cfg.AccessKey == "" {
-		files = s3wire.SharedFiles()
-	}
-	loaded, err := cfg.load(ctx)
+	loaded, wire, err := cfg.resolve(ctx)
 	if err != nil {
 		return nil, err
 	}
-	source := newSource(cfg, loaded, files)
-	loaded.Credentials = source
 	// Without any, each call would fail with a text about instance metadata.
-	if _, err := source.Retrieve(ctx); err != nil {
+	if _, err := loaded.Credentials.Retrieve(ctx); err != nil {
 		return nil, openError(kindOf(err), err)
 	}
-	transport, err := s3wire.NewTransport(s3wire.Options{
-		Concurrency: cfg.Limits.Concurrency, CAFile: cfg.CAFile, Renew: source.renew, Files: files,
-	})
+	transport, err := s3wire.NewTransport(wire)
 	if err != nil {
 		return nil, openError(objstore.ErrInvalid, err)
 	}

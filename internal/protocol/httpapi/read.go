@@ -59,6 +59,9 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = cmp.Or(b.parseOffset(r), b.parseSearch(r))
 	}
+	if err == nil {
+		err = s.startAtOffset(w, r, session, &b)
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return

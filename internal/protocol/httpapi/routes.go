@@ -88,7 +88,7 @@ func (s *server) table() []route {
 	return s.without([]route{
 		named(appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn")),
 		named(appends("/v1/rows", s.appendMany, "ack", "key_field", "format", "time_field", "txn")),
-		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "contains")),
+		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains")),
 		filtered(rows("GET", "/v1/rows", s.reading(s.readPrefix).ServeHTTP, "prefix", "since", "until", "format", "limit", "published", "shard", "from")),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force")),
 		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "if_last", "force")),

@@ -303,7 +303,7 @@ func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Contex
 			case m == ModeCold && c.Stream != "":
 				driver, err = c.openPrefetching(ctx, n, spec.Class, raw)
 			default:
-				driver, err = OpenDriver(ctx, raw, m)
+				driver, err = c.Credentials.OpenDriver(ctx, raw, m)
 			}
 			return err
 		})
@@ -323,11 +323,11 @@ func (c *Config) openOrAway(ctx context.Context, n *Node, class, raw, primary st
 	}
 	patience := time.AfterFunc(limit, func() { cancel(errAway) })
 	defer patience.Stop()
-	driver, err := OpenDriver(opening, raw, ModeCold)
+	driver, err := c.Credentials.OpenDriver(opening, raw, ModeCold)
 	if !errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil {
 		return driver, err
 	}
-	dialled, derr := dial(ctx, raw)
+	dialled, derr := c.Credentials.dial(ctx, raw)
 	if derr != nil {
 		return nil, errors.Join(err, derr)
 	}
@@ -363,7 +363,7 @@ func (c *Config) held(ctx context.Context, n *Node, class string, store *objstor
 }
 
 // dial makes the driver of a bucket that does not respond.
-func dial(ctx context.Context, raw string) (objstore.Driver, error) {
+func (c Credentials) dial(ctx context.Context, raw string) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
 		return nil, Usagef("%s: %q is not a URL", advice.Store, objstore.Shown(raw))
@@ -374,12 +374,14 @@ func dial(ctx context.Context, raw string) (objstore.Driver, error) {
 		if err != nil {
 			return nil, Usagef("%s: %w", advice.Store, err)
 		}
+		cfg.Credentials = c.sourceFor(raw)
 		return miniostore.Dial(ctx, cfg)
 	case "s3":
 		cfg, err := s3store.ParseURL(raw)
 		if err != nil {
 			return nil, Usagef("%s: %w", advice.Store, err)
 		}
+		cfg.Credentials = c.sourceFor(raw)
 		return s3store.Dial(ctx, cfg)
 	default: // a directory cannot be temporarily unreachable
 		return nil, errAway

@@ -25,7 +25,7 @@ func (c *Config) openCatalogFor(ctx context.Context, specs []ClassSpec, m Mode) 
 	}
 	again := *c
 	again.Logger = nil // the warnings are logged already
-	bucket, err := claimedBucket(ctx, specs)
+	bucket, err := c.claimedBucket(ctx, specs)
 	if errors.Is(err, objstore.ErrUnavailable) {
 		return nil, err
 	}
@@ -41,8 +41,8 @@ func (c *Config) openCatalogFor(ctx context.Context, specs []ClassSpec, m Mode) 
 }
 
 // claimedBucket returns the name of the first standard bucket if it has a deployment ID object.
-func claimedBucket(ctx context.Context, specs []ClassSpec) (name string, err error) {
-	var n Node
+func (c *Config) claimedBucket(ctx context.Context, specs []ClassSpec) (name string, err error) {
+	n := Node{Credentials: c.Credentials}
 	defer func() { err = errors.Join(err, n.Close()) }()
 	for _, spec := range specs {
 		if spec.Class != string(segment.ClassStandard) {

@@ -29,6 +29,9 @@ type Node struct {
 	Reads   objstore.Classes // for cold reads: the same buckets, perhaps through the object cache
 	Dir     string           // empty if the process has no data directory
 
+	// Credentials are those of the buckets that OpenBuckets opens. They may be nil.
+	Credentials Credentials
+
 	// Deployment is the ID that the catalog and the buckets share. Only Open sets it.
 	Deployment segment.UUID
 

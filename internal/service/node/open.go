@@ -25,6 +25,8 @@ type Config struct {
 	Stores   []string // each CLASS=URL[,URL…]
 	Catalog  string   // see CatalogURLs
 	MaxConns int      // limit on PostgreSQL connections
+	// Credentials, if set, replace those of the environment for all Stores.
+	Credentials Credentials
 	// MaxConnsSet means that the user chose MaxConns. The default is lower behind a pooler.
 	MaxConnsSet bool
 	// CatalogSchema is the PostgreSQL schema; empty is the default.
@@ -69,7 +71,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		return nil, err
 	}
 	c.Opening = cmp.Or(c.Opening, &Opening{})
-	n := &Node{opening: c.Opening, heap: memlimit.Current(), Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger}
+	n := &Node{opening: c.Opening, heap: memlimit.Current(), Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger, Credentials: c.Credentials}
 	defer func() {
 		if errors.Is(err, check.ErrNoDeployment) {
 			err = c.explainMissing(ctx, err)

@@ -59,7 +59,9 @@ func (n *Node) OpenBuckets(ctx context.Context, specs []ClassSpec, m Mode) error
 		n.Classes = objstore.Classes{}
 	}
 	for _, spec := range specs {
-		open := func(ctx context.Context, i int) (objstore.Driver, error) { return OpenDriver(ctx, spec.URLs[i], m) }
+		open := func(ctx context.Context, i int) (objstore.Driver, error) {
+			return n.Credentials.OpenDriver(ctx, spec.URLs[i], m)
+		}
 		if err := openClass(ctx, n, spec, open); err != nil {
 			return err
 		}
@@ -110,6 +112,11 @@ func storeConfig(d objstore.Driver) objstore.Config {
 
 // OpenDriver opens the bucket at a URL; see StoreURLs.
 func OpenDriver(ctx context.Context, raw string, m Mode) (objstore.Driver, error) {
+	return Credentials(nil).OpenDriver(ctx, raw, m)
+}
+
+// OpenDriver opens the bucket at a URL with these credentials.
+func (c Credentials) OpenDriver(ctx context.Context, raw string, m Mode) (objstore.Driver, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
 		return nil, Usagef("%s: %q is not a URL", advice.Store, objstore.Shown(raw))
@@ -125,12 +132,14 @@ func OpenDriver(ctx context.Context, raw string, m Mode) (objstore.Driver, error
 		if err != nil {
 			return nil, Usagef("%s: %w", advice.Store, err)
 		}
+		cfg.Credentials = c.sourceFor(raw)
 		return miniostore.Open(ctx, cfg)
 	case "s3":
 		cfg, err := s3store.ParseURL(raw)
 		if err != nil {
 			return nil, Usagef("%s: %w", advice.Store, err)
 		}
+		cfg.Credentials = c.sourceFor(raw)
 		return s3store.Open(ctx, cfg)
 	default:
 		return nil, Usagef("%s %q: the scheme must be file, minio or s3", advice.Store, objstore.Shown(raw))

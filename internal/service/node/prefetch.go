@@ -128,9 +128,9 @@ func (p *prefetcher) Close() error {
 
 // openPrefetching is OpenDriver for the only bucket of a class.
 func (c *Config) openPrefetching(ctx context.Context, n *Node, class, raw string) (objstore.Driver, error) {
-	d, err := dial(ctx, raw)
+	d, err := c.Credentials.dial(ctx, raw)
 	if errors.Is(err, errAway) { // not a remote store
-		return OpenDriver(ctx, raw, ModeCold)
+		return c.Credentials.OpenDriver(ctx, raw, ModeCold)
 	}
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (c *Config) openPrefetching(ctx context.Context, n *Node, class, raw string
 	}
 	closeErr := p.Close()
 	if closeErr == nil && errors.Is(err, objstore.ErrUnavailable) && ctx.Err() == nil && time.Since(start)+objstore.RetryAfter(err) < reopenWithin {
-		return OpenDriver(ctx, raw, ModeCold)
+		return c.Credentials.OpenDriver(ctx, raw, ModeCold)
 	}
 	return nil, errors.Join(fmt.Errorf("opening %s: %w", d.Name(), err), closeErr)
 }

@@ -38,7 +38,7 @@ func OpenWithoutCatalog(ctx context.Context, c Config, m Mode) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{Dir: c.Dir, Logger: c.Logger}
+	n := &Node{Dir: c.Dir, Logger: c.Logger, Credentials: c.Credentials}
 	if err := n.OpenBuckets(ctx, specs, m); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}

@@ -20,16 +20,22 @@ func (r *partitionRead) skipLeadingGap(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	name, _, _ := r.broker.PrefixCache().Get().Parse(r.stream)
-	deleted, err := topic.Lag(ctx, r.broker.State(), name, r.offset, topic.End{Next: first, Skipped: r.end.Skipped})
+	deleted, err := r.deletedBetween(ctx, &r.partitionView, r.offset, first)
 	if err != nil {
 		return err
 	}
-	if deleted > 0 || first > r.end.Next {
+	if deleted || first > r.end.Next {
 		return r.outOfRange(r.offset)
 	}
 	r.offset = max(r.offset, first)
 	return nil
+}
+
+// deletedBetween reports whether any offset from one up to the partition's first belonged to a record.
+func (s *Service) deletedBetween(ctx context.Context, v *partitionView, offset, first int64) (bool, error) {
+	name, _, _ := s.broker.PrefixCache().Get().Parse(v.stream)
+	deleted, err := topic.Lag(ctx, s.broker.State(), name, offset, topic.End{Next: first, Skipped: v.end.Skipped})
+	return deleted > 0, err
 }
 
 // checkImportedStart explains the missing offsets of a consumer that was waiting in an empty partition

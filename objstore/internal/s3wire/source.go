@@ -31,7 +31,11 @@ type SourceError struct {
 	Kind   error  // objstore.ErrDenied or objstore.ErrUnavailable
 	Detail string
 	Next   string // what to do
+
+	cause error // of a program's own source; never printed
 }
+
+func (e *SourceError) Unwrap() error { return e.cause }
 
 func (e *SourceError) Error() string {
 	s := "credentials from " + e.Source + ": " + e.Detail
