@@ -1,0 +1,74 @@
+package exportsource
+
+import (
+	"context"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/segment"
+)
+
+// forgottenAmong returns the known streams that the catalog has forgotten, whether or not their names are
+// in use again, each with a position after its last row.
+func (r *run) forgottenAmong(ctx context.Context, horizon forgotten.Horizon, known []string) (map[string]segment.Pos, error) {
+	gone := map[string]segment.Pos{}
+	var suspects []string
+	for _, name := range known {
+		last, end, st := r.cursor.Known[name], horizon.End(name), r.streams[name]
+		switch {
+		case st == nil && last.Less(end):
+			gone[name] = end
+		case st == nil: // a rebuild omits expired streams without raising the horizon
+			gone[name] = last.Next()
+		case last.Less(end) && last.Less(st.Last):
+			suspects = append(suspects, name)
+		}
+	}
+	fromStart := func(string) segment.Pos { return segment.Pos{} }
+	return gone, r.eachFirstRef(ctx, suspects, fromStart, func(name string, first *catalog.Ref) {
+		recreated := first != nil && first.PrevLast == segment.Pos{} && r.cursor.Known[name].Less(first.FirstPos())
+		if recreated {
+			gone[name] = slices.MinFunc([]segment.Pos{horizon.End(name), first.FirstPos()}, segment.Pos.Compare)
+		}
+	})
+}
+
+// forgottenRows finds the chain's losses among forgotten streams. Many names share a horizon, so only
+// a row that an earlier listing saw is certain.
+func (c *chainRead) forgottenRows(gone map[string]segment.Pos) (losses []Loss) {
+	for name, end := range gone {
+		from := c.from(name)
+		if c.seqOf(end) <= from || segment.ShardOf(name, c.shards) != c.row.Shard {
+			continue
+		}
+		certainty := Possible
+		if seen := c.seqOf(c.cursor.Known[name]); from <= seen && seen < c.end {
+			certainty = Certain
+		}
+		losses = append(losses, c.loss(name, from, c.seqOf(end)-1, causeForgotten, certainty))
+	}
+	return losses
+}
+
+// unnamedRows covers the streams that appeared and vanished between two listings. lasts is from the
+// horizon, which has a stream only in the chain where it ended.
+func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq) []Loss {
+	var end segment.Seq
+	for chain, last := range lasts {
+		if chain == c.row.Chain || chain.Epoch > c.row.Epoch {
+			end = max(end, c.seqOf(segment.Pos{Epoch: chain.Epoch, Seq: last + 1}))
+		}
+	}
+	if c.row.Rebuilt() { // a rebuild finds no trace of a stream whose rows have all expired
+		end = max(end, c.row.WatermarkSeq+1)
+	}
+	if end <= c.at.Listed {
+		return nil
+	}
+	certainty := Unattributed
+	if c.query.Prefix == "" || c.row.WatermarkSeq >= c.at.Listed {
+		certainty = Possible
+	}
+	return []Loss{c.loss("", c.at.Listed, end-1, causeForgotten, certainty)}
+}

@@ -1,0 +1,109 @@
+package exportsource
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+var (
+	// ErrNoTopic means that a first read found neither the topic nor rows of it.
+	ErrNoTopic = errors.New("no such topic")
+	// ErrDiverged means that a cursor belongs to another history, such as the one before a restore.
+	ErrDiverged = errors.New("the export has rows that this deployment does not have")
+)
+
+// readBytes bounds a scan's chunks, and separately its refs. It leaves room for a file's buffers within 256 MiB.
+const readBytes = 40 << 20
+
+// Query selects rows. Only Until may differ between the reads of one Cursor.
+type Query struct {
+	Prefix       string
+	Topic        string    // overrides Prefix
+	Since, Until time.Time // as in coldload.Bounds
+	Part         int       // from 1 to Split.Parts
+	Split        *Split    // nil selects all parts
+}
+
+// Row is a row to export.
+type Row struct {
+	Stream  string
+	Pos     segment.Pos
+	Time    int64  // Unix nanoseconds
+	Payload []byte // nil only for a tombstone
+
+	// These are set for the partitions of topics. A nil key or header value is null.
+	Partition int32
+	Offset    int64
+	Key       []byte
+	Headers   []topic.Header
+}
+
+// Handler receives a read's output, on the caller's goroutine. An error ends the read.
+type Handler struct {
+	// Row must not keep its argument. The cursor already includes the row, and may be saved during the call.
+	Row func(*Row) error
+	// Lost is called before the cursor passes rows that can no longer be exported.
+	Lost func([]Loss) error
+	// Progress counts sequence numbers, including those of other streams. It may be nil.
+	Progress func(done, total uint64)
+}
+
+// Result describes what a read left for a later one.
+type Result struct {
+	Streams     int             // how many are selected
+	Undecided   []string        // the streams that ended at an open transaction
+	Unpublished []segment.Shard // the shards that may have rows which are not uploaded yet
+}
+
+// Source reads one deployment.
+type Source struct {
+	catalog catalog.Catalog
+	broker  *broker.Broker
+}
+
+// New returns a Source that only reads from n.
+func New(n *node.Node) (*Source, error) {
+	b, err := broker.New(n, broker.RoleCommand, broker.Options{Reads: coldload.Config{MemoryBytes: readBytes}})
+	if err != nil {
+		return nil, err
+	}
+	return &Source{catalog: n.Catalog, broker: b}, nil
+}
+
+// Read delivers the selected rows that were published before it began and that c does not have, and
+// adds them to c. After an error, continue from a saved cursor.
+func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Result, error) {
+	first := len(c.Chains) == 0
+	r, err := s.begin(ctx, q, c)
+	if err != nil {
+		return Result{}, err
+	}
+	r.handler = h
+	result := Result{Streams: len(r.streams)}
+	origins, err := r.session.Incomplete(ctx)
+	if err != nil {
+		return result, err
+	}
+	for _, o := range origins {
+		result.Unpublished = append(result.Unpublished, o.Chain.Shard)
+	}
+	if !first {
+		if err := r.reportLosses(ctx); err != nil {
+			return result, err
+		}
+	}
+	r.recordListing()
+	err = r.readChains(ctx)
+	result.Undecided = slices.Sorted(maps.Keys(r.undecided))
+	return result, err
+}

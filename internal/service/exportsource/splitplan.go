@@ -1,0 +1,141 @@
+package exportsource
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// stripeChunks is the least length of a stripe. Two parts download the chunk at its end.
+	stripeChunks = 6
+	// openings is how many gaps a split leaves between its ranges, besides those between parts.
+	openings = 256
+)
+
+// streamSize sums up a stream's refs.
+type streamSize struct {
+	name          string
+	rows, seqs    uint64
+	bytes, chunks int64
+	last          segment.Pos
+}
+
+// NewSplit divides the query's current rows evenly. It reads only the catalog.
+func (s *Source) NewSplit(ctx context.Context, q Query, parts int) (*Split, error) {
+	if parts < 1 {
+		return nil, fmt.Errorf("cannot export in %d parts; check --part", parts)
+	}
+	q.Split = nil
+	r, err := s.begin(ctx, q, &Cursor{})
+	if err != nil {
+		return nil, err
+	}
+	sizes := map[string]*streamSize{}
+	for _, c := range r.chains {
+		if err := c.measure(ctx, sizes); err != nil {
+			return nil, err
+		}
+	}
+	byName := func(a, b *streamSize) int { return cmp.Compare(a.name, b.name) }
+	return planSplit(slices.SortedFunc(maps.Values(sizes), byName), parts), nil
+}
+
+// measure adds the chain's refs to sizes. A concurrent compaction can only affect the balance.
+func (c *chainRead) measure(ctx context.Context, sizes map[string]*streamSize) error {
+	for from := c.start(); from < c.end; {
+		refs, err := c.catalog.ChainRefs(ctx, c.row.Chain, from, catalog.MaxPage)
+		if err != nil || len(refs) == 0 {
+			return err
+		}
+		for i := range refs {
+			ref := &refs[i]
+			if !c.Has(ref.Stream) || ref.Dead(c.liveFrom(ref.Stream)) || ref.MaxTime < c.minTime {
+				continue
+			}
+			if sizes[ref.Stream] == nil {
+				sizes[ref.Stream] = &streamSize{name: ref.Stream}
+			}
+			sizes[ref.Stream].add(ref)
+		}
+		from = refs[len(refs)-1].Last + 1
+	}
+	return nil
+}
+
+func (s *streamSize) add(ref *catalog.Ref) {
+	before := ref.First - 1
+	if s.last.Epoch == ref.Epoch {
+		before = s.last.Seq
+	}
+	s.seqs += uint64(ref.Last - before)
+	s.rows += ref.Rows
+	s.bytes += ref.Bytes
+	s.chunks += int64(ref.Chunks)
+	s.last = ref.LastPos()
+}
+
+// stripeWidth returns 0 for a stream that is too small to divide. It allows for the chunks that compaction will make.
+func (s *streamSize) stripeWidth() segment.Seq {
+	stripes := min(s.chunks, s.bytes/segment.ChunkReadTarget) / stripeChunks
+	if stripes < 2 {
+		return 0
+	}
+	return segment.Seq(s.seqs/uint64(stripes) + 1)
+}
+
+// planSplit takes streams in the order of their names.
+func planSplit(streams []*streamSize, parts int) *Split {
+	split := &Split{Parts: parts, Stripes: map[string]segment.Seq{}}
+	var total, unstriped, before uint64
+	for _, s := range streams {
+		total += s.rows
+	}
+	var whole []*streamSize
+	for _, s := range streams {
+		large := s.rows > total/uint64(2*parts)
+		if width := s.stripeWidth(); large && width != 0 {
+			split.Stripes[s.name] = width
+			continue
+		}
+		whole = append(whole, s)
+		unstriped += s.rows
+	}
+	opens := groupStarts(whole)
+	for i, s := range whole {
+		middle := (float64(before) + float64(s.rows)/2) / float64(max(unstriped, 1))
+		part := min(1+int(middle*float64(parts)), parts)
+		before += s.rows
+		if last := len(split.Ranges) - 1; last >= 0 && split.Ranges[last].Part == part && !opens[i] {
+			split.Ranges[last].Last = s.name
+		} else {
+			split.Ranges = append(split.Ranges, nameRange{First: s.name, Last: s.name, Part: part})
+		}
+	}
+	return split
+}
+
+// groupStarts returns the indexes of the names that differ earliest from their predecessor. Names that
+// grow with time, such as logs/web/2027-01-02, are added there, and must not all go to one part.
+func groupStarts(streams []*streamSize) map[int]bool {
+	common := make([]int, len(streams))
+	var indexes []int
+	for i := 1; i < len(streams); i++ {
+		a, b := streams[i-1].name, streams[i].name
+		for common[i] < min(len(a), len(b)) && a[common[i]] == b[common[i]] {
+			common[i]++
+		}
+		indexes = append(indexes, i)
+	}
+	slices.SortStableFunc(indexes, func(i, j int) int { return cmp.Compare(common[i], common[j]) })
+	starts := map[int]bool{}
+	for _, i := range indexes[:min(len(indexes), openings)] {
+		starts[i] = true
+	}
+	return starts
+}
