@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/protocol/inproc"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
 )
 
 // embeddedHost names the DB in the client's errors. It is never resolved.
@@ -25,7 +25,7 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := db.admit(r.Method != http.MethodGet && r.Method != http.MethodHead); err != nil {
 		return nil, client.NotSent(err)
 	}
-	return inproc.Transport{Shutdown: db.life, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return httpapi.InProcess{Shutdown: db.life, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer db.requests.Done()
 		db.refresh(r.Context())
 		t.routes.ServeHTTP(w, r)

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
 )
 
@@ -64,7 +65,7 @@ func (b *backendFlags) config() (node.Config, error) {
 	return node.Config{
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
 		CatalogSchema: b.schema, FullFsync: b.fullFsync, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
-		Check: b.prove, Cache: cache, Patient: b.patient, Logger: b.cache.log, Stream: b.stream,
+		Check: b.prove, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream,
 	}, err
 }
 
@@ -117,6 +118,18 @@ func (c *throughCache) config() (objcache.Config, error) {
 	}
 	cfg.Token, cfg.Transport = caller.token, caller.transport
 	return cfg, nil
+}
+
+// cacheFunc returns nil if no cache is configured.
+func cacheFunc(cfg objcache.Config) node.CacheFunc {
+	if len(cfg.Instances) == 0 {
+		return nil
+	}
+	return func(inner objstore.Driver, reads bool) node.CachedDriver {
+		side := cfg
+		side.Reads = reads
+		return objcache.Wrap(inner, side)
+	}
 }
 
 // openCold opens a deployment for a command that prints rows: of the cache only what goes

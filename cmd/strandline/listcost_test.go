@@ -17,7 +17,6 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/inproc"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/objstore/faultproxy"
 )
@@ -56,7 +55,7 @@ func TestStreamsCostWhatTheyShow(t *testing.T) {
 	parts := broker.Parts{Catalog: cat}
 	b := parts.New(broker.RoleCommand, broker.Options{})
 	b.Serve(nil, catalog.Topology{Epoch: 1, Shards: 1})
-	c, err := client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: b})}}})
+	c, err := client.New(client.Config{URL: "http://catalog", HTTP: &http.Client{Transport: httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: b})}}})
 	stopOnError(t, err)
 	for prefix, matches := range map[string]int{"": 4500, "s2": 1000, "s234": 10, "s2345": 1, "a": 0, "t": 0} {
 		for _, asJSON := range []bool{false, true} {

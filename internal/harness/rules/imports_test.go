@@ -30,7 +30,7 @@ func TestServingLayers(t *testing.T) {
 		"internal/service/groups":       wire,
 		"internal/service/lag":          wire,
 		"internal/service/transactions": wire,
-		"internal/protocol/httpapi":     {module + "/internal/service/node", module + "/internal/service/backlog", module + "/internal/state/assign"},
+		"internal/protocol/httpapi":     {module + "/internal/service/node", module + "/internal/state/assign"},
 		"internal/protocol/kafka":       {"net/http", module + "/internal/service/node", module + "/internal/protocol/httpapi"},
 		"internal/protocol/otlp":        {module + "/internal/service/node", module + "/internal/protocol/httpapi", module + "/coldload", module + "/catalog"},
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/backlog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/node"
@@ -137,7 +136,7 @@ type Hooks struct {
 	// Reshard runs in place of r.Run.
 	Reshard func(ctx context.Context, r *node.Reshard, c node.Change) error
 	// Backlog changes which closed chains a consumer of c reads.
-	Backlog func(p *backlog.Plan, c segment.Chain)
+	Backlog func(p *broker.BacklogPlan, c segment.Chain)
 	// Broker changes what a writer's broker is built on.
 	Broker func(*broker.Parts, *httpapi.Remote)
 	// Writer wraps the writer below a broker.

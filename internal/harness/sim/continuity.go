@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/powercut"
-	"github.com/strandline/strandline/internal/service/backlog"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -83,7 +83,7 @@ func (s *Sim) retryLastAppends(ctx context.Context, w *localtier.Writer) {
 
 // checkBacklog compares the chains that a consumer of c reads with the streams' histories.
 func (s *Sim) checkBacklog(rows []catalog.ChainRow, c segment.Chain, shards uint32) {
-	plan := backlog.For(rows, c)
+	plan := broker.PlanBacklog(rows, c)
 	if edit := s.cfg.Hooks.Backlog; edit != nil {
 		edit(&plan, c)
 	}

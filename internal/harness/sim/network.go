@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/inproc"
+	"github.com/strandline/strandline/internal/protocol/httpapi"
 )
 
 // A request's arrival is a step of its receiver. Each part of the response is a step of its sender.
@@ -141,7 +141,7 @@ func (c *conn) serve(ctx context.Context, r *http.Request, routes bool) {
 		}
 		c.to.handler.ServeHTTP(w, r)
 	})
-	resp, err := inproc.Transport{Handler: handler}.RoundTrip(r.WithContext(ctx))
+	resp, err := httpapi.InProcess{Handler: handler}.RoundTrip(r.WithContext(ctx))
 	if err == nil {
 		c.transmit(received{response: resp})
 		_, err = io.Copy(c, resp.Body)

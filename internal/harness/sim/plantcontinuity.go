@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/backlog"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -42,10 +42,10 @@ func continuityPlants() []Plant {
 				return c
 			},
 		}),
-		plant("consumer keeps to its shard number", ruleBacklog, Hooks{Backlog: func(p *backlog.Plan, c segment.Chain) {
+		plant("consumer keeps to its shard number", ruleBacklog, Hooks{Backlog: func(p *broker.BacklogPlan, c segment.Chain) {
 			p.Chains = slices.DeleteFunc(p.Chains, func(row catalog.ChainRow) bool { return row.Shard != c.Shard })
 		}}),
-		plant("consumer reads the newest epoch first", ruleBacklog, Hooks{Backlog: func(p *backlog.Plan, _ segment.Chain) {
+		plant("consumer reads the newest epoch first", ruleBacklog, Hooks{Backlog: func(p *broker.BacklogPlan, _ segment.Chain) {
 			slices.Reverse(p.Chains)
 		}}).in(scripted(rowsInTwoClosedEpochs)),
 	}

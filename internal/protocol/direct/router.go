@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/inproc"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 )
@@ -30,7 +29,7 @@ type Router struct {
 }
 
 func (r *Router) local() http.RoundTripper {
-	return inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: r.Session.Broker})}
+	return httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: r.Session.Broker})}
 }
 
 // Local returns a client that uses only the catalog and bucket.

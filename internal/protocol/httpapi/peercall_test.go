@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/inproc"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
@@ -51,7 +50,7 @@ func TestIdentify(t *testing.T) {
 	t.Parallel()
 	d := setup{}.deps()
 	d.Run = "run-1"
-	p := &Remote{Transport: inproc.Transport{Handler: Handler(d)}}
+	p := &Remote{Transport: InProcess{Handler: Handler(d)}}
 	if run, err := p.Identify(t.Context(), "http://b/"); run != d.Run || err != nil {
 		t.Errorf("%q, %v", run, err)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/backlog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -33,7 +32,7 @@ func (e *epoch) checkBareAck(ctx context.Context, c segment.Chain, name string, 
 		return err
 	}
 	for _, row := range plan.Chains {
-		cursor, _, exists := backlog.Cursor(&row, name)
+		cursor, _, exists := cursorInChain(&row, name)
 		// If the old row is already acknowledged, this may still be a retry of that request.
 		if exists && seq < row.NextSeq && (seq > cursor || !delivered) {
 			return fmt.Errorf("%w: seq %d is ambiguous: consumer %q reads shard %d in epochs %d and %d; nothing was acknowledged: give the row's token, or its epoch with --epoch (HTTP: ?epoch=)",

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/backlog"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -22,9 +21,9 @@ import (
 // drainLease is how long a closed chain stays with the shard that last pulled from it.
 const drainLease = 30 * time.Second
 
-func (e *epoch) backlogOf(ctx context.Context, c segment.Chain) (backlog.Plan, error) {
+func (e *epoch) backlogOf(ctx context.Context, c segment.Chain) (BacklogPlan, error) {
 	rows, err := e.catalog.Chains(ctx)
-	return backlog.For(rows, c), err
+	return PlanBacklog(rows, c), err
 }
 
 // spansEpochs reports whether earlier epochs are part of a consumer request.
@@ -125,7 +124,7 @@ func (e *epoch) createFromOldest(ctx context.Context, c segment.Chain, name stri
 // where it would block retention. It follows the removal from c.
 func (e *epoch) removeFromBacklog(ctx context.Context, c segment.Chain, name string) (removed bool, err error) {
 	has := func(row catalog.ChainRow) bool {
-		_, _, exists := backlog.Cursor(&row, name)
+		_, _, exists := cursorInChain(&row, name)
 		return exists
 	}
 	plan, err := e.backlogOf(ctx, c)

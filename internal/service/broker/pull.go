@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/backlog"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -161,7 +160,7 @@ func (p *consumerPull) pullBacklog(ctx context.Context) (finished bool, err erro
 // pullClosed sends a closed chain's unread rows, unless another shard is delivering them.
 func (p *consumerPull) pullClosed(ctx context.Context, closed *catalog.ChainRow) (finished bool, err error) {
 	k := localtier.ConsumerStatus{Name: p.name}
-	if k.Cursor, k.Lag, _ = backlog.Cursor(closed, k.Name); k.Lag == 0 {
+	if k.Cursor, k.Lag, _ = cursorInChain(closed, k.Name); k.Lag == 0 {
 		return true, nil
 	}
 	if claimed, err := p.claimDrain(ctx, closed.Chain, k.Name, p.chain.Shard); !claimed || err != nil {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
-	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
@@ -271,8 +270,8 @@ func (a *away) Abort(ctx context.Context, key, id string) error {
 // awayOf returns a Store's bucket if it was unreachable at startup, also through the object cache.
 func awayOf(s *objstore.Store) (*away, bool) {
 	d := s.Driver()
-	if cached, is := d.(*objcache.Driver); is {
-		if inner, is := cached.Driver.(unclosed); is {
+	if cached, is := d.(CachedDriver); is {
+		if inner, is := cached.Uncached().(unclosed); is {
 			d = inner.Driver
 		}
 	}

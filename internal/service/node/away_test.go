@@ -225,7 +225,10 @@ func TestAwayBucketIsCachedOnceMet(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	if err := tr.useCache(ctx, objcache.Config{Instances: []string{instance.URL}}); err != nil {
+	cache := func(inner objstore.Driver, reads bool) CachedDriver {
+		return objcache.Wrap(inner, objcache.Config{Instances: []string{instance.URL}, Cacheable: Immutable, Reads: reads})
+	}
+	if err := tr.useCache(ctx, cache); err != nil {
 		t.Fatal(err)
 	}
 	read := func() error {

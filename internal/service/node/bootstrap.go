@@ -5,10 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/dustin/go-humanize/english"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/packing"
@@ -76,7 +75,7 @@ func (n *Node) ensureEpoch(ctx context.Context, shards uint32) (catalog.Topology
 	if len(tops) > 0 {
 		top := Newest(tops)
 		if shards != 0 && shards != top.Shards {
-			return top, Usagef("--shards %d: this deployment has %s; change that with strandline topology set", shards, english.Plural(int(top.Shards), "shard", ""))
+			return top, Usagef("--shards %d: this deployment has %s; change that with strandline topology set", shards, printable.Count(top.Shards, "shard"))
 		}
 		if isDeferred(n.Classes[string(top.Class)]) {
 			return top, nil // see checkPrimary

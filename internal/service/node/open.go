@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/objstore"
 )
@@ -39,8 +38,8 @@ type Config struct {
 	SQLiteCacheBytes int64
 	// Check runs before anything is written to the buckets. It may be nil. See BucketCheck.
 	Check CheckFunc
-	// Cache is used if it lists instances.
-	Cache objcache.Config
+	// Cache may be nil.
+	Cache CacheFunc
 	// Patient lets a service that writes start while replica buckets are unreachable. With ModeCreate
 	// and a Check, it also lets a writer restart without the buckets that its Dir last used.
 	Patient bool

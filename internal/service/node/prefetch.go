@@ -152,7 +152,7 @@ func (c *Config) openPrefetching(ctx context.Context, n *Node, class, raw string
 func (c *Config) startupGets(ctx context.Context, cat catalog.Catalog, class segment.Class) []getRequest {
 	stamp := getRequest{segment.StampKey(), objstore.Whole}
 	gets := []getRequest{stamp}
-	if len(c.Cache.Instances) > 0 {
+	if c.Cache != nil {
 		gets = append(gets, stamp) // for useCache
 	}
 	if class == segment.ClassStandard {

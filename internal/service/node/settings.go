@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -14,8 +13,8 @@ import (
 func bare(d objstore.Driver) objstore.Driver {
 	for {
 		switch w := d.(type) {
-		case *objcache.Driver:
-			d = w.Driver
+		case CachedDriver:
+			d = w.Uncached()
 		case unclosed:
 			d = w.Driver
 		case *unverified:

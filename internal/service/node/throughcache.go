@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/strandline/strandline/check"
-	"github.com/strandline/strandline/internal/service/objcache"
-	"github.com/strandline/strandline/internal/service/objcache/wire"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,19 +27,31 @@ func Immutable(key string) bool {
 	}
 }
 
+// CacheFunc puts the object cache in front of a driver. Unless reads is set, only deletes go through it.
+// The command supplies it, so that the embedded library does not link the cache's client.
+type CacheFunc func(inner objstore.Driver, reads bool) CachedDriver
+
+// CachedDriver is a driver that uses the object cache once it knows its BucketID.
+type CachedDriver interface {
+	objstore.Driver
+	Know(bucket string)
+	Uncached() objstore.Driver
+	LogStats()
+}
+
 // useCache puts the cache before a tier's buckets: its duties only delete through it and see
 // the bucket itself; cold reads may be answered by it.
-func (n *Node) useCache(ctx context.Context, cfg objcache.Config) (err error) {
-	if len(cfg.Instances) == 0 {
+func (n *Node) useCache(ctx context.Context, cache CacheFunc) (err error) {
+	if cache == nil {
 		return nil
 	}
-	cfg.Cacheable = Immutable
 	duties, reads := objstore.Classes{}, objstore.Classes{}
 	for class, set := range n.Classes {
 		for _, store := range set {
 			// One that is away has its name in its stamp: until it is met, nothing of it is cached.
-			if cfg.Bucket = ""; !isAway(store) {
-				if cfg.Bucket, err = BucketID(ctx, store, class, len(set) == 1); err != nil {
+			bucket := ""
+			if !isAway(store) {
+				if bucket, err = BucketID(ctx, store, class, len(set) == 1); err != nil {
 					return err
 				}
 			}
@@ -46,12 +59,15 @@ func (n *Node) useCache(ctx context.Context, cfg objcache.Config) (err error) {
 				reads bool
 				into  objstore.Classes
 			}{{false, duties}, {true, reads}} {
-				cfg.Reads = side.reads
-				wrapped, err := n.cachedStore(store, cfg)
+				driver := cache(unclosed{store.Driver()}, side.reads)
+				if bucket != "" {
+					driver.Know(bucket)
+				}
+				wrapped, err := n.cachedStore(store, driver)
 				if err != nil {
 					return err
 				}
-				if cfg.Bucket == "" {
+				if bucket == "" {
 					if err := cachedOnceMet(ctx, store, wrapped, class, len(set) == 1); err != nil {
 						return err
 					}
@@ -66,8 +82,7 @@ func (n *Node) useCache(ctx context.Context, cfg objcache.Config) (err error) {
 
 // cachedStore is a Store around the same driver, through the cache. The tier closes it before
 // the driver.
-func (n *Node) cachedStore(inner *objstore.Store, cfg objcache.Config) (*objstore.Store, error) {
-	driver := objcache.Wrap(unclosed{inner.Driver()}, cfg)
+func (n *Node) cachedStore(inner *objstore.Store, driver CachedDriver) (*objstore.Store, error) {
 	store, err := objstore.New(driver, storeConfig(inner.Driver()))
 	if err != nil {
 		return nil, errors.Join(err, driver.Close())
@@ -75,9 +90,7 @@ func (n *Node) cachedStore(inner *objstore.Store, cfg objcache.Config) (*objstor
 	store.Narrow(inner.Capabilities())
 	n.OnClose(func() error {
 		err := store.Close()
-		if s := driver.Stats(); cfg.Logger != nil && s != (objcache.Stats{}) {
-			cfg.Logger.Info("through the object cache", "store", store.Name(), "reads", cfg.Reads, "stats", s)
-		}
+		driver.LogStats()
 		return err
 	})
 	return store, nil
@@ -89,7 +102,7 @@ func cachedOnceMet(ctx context.Context, inner, wrapped *objstore.Store, class st
 	if !is {
 		return nil
 	}
-	driver, _ := wrapped.Driver().(*objcache.Driver) // cachedStore made it
+	driver, _ := wrapped.Driver().(CachedDriver) // cachedStore made it
 	return a.onceMet(ctx, func(ctx context.Context, d objstore.Driver, can objstore.Capabilities) error {
 		plain, err := objstore.New(d, objstore.Config{Attempts: 1}) // not through away, which is not met yet
 		if err != nil {
@@ -121,5 +134,19 @@ func BucketID(ctx context.Context, store *objstore.Store, class string, alone bo
 	case string(stamp.Class) != class:
 		return "", fmt.Errorf("the deployment ID object of %s: %w: it serves class %q, but is given as %q; check --store", store.Name(), check.ErrNotMine, stamp.Class, class)
 	}
-	return wire.Bucket(stamp.Deployment.String(), class, put, store.Name(), alone), nil
+	return bucketID(stamp.Deployment.String(), class, put, store.Name(), alone), nil
+}
+
+// bucketID names a bucket to an instance: by the stamp that stands in it and when that was
+// put there, since each process may reach it by another URL. A copy of a deployment has the
+// stamp, too, but put there later: its deletes must not come to the original's objects.
+//
+// Buckets of one set share a stamp, and a copied directory keeps its times; there the store's
+// name is part of the identity, and has to be the same everywhere.
+func bucketID(deployment, class string, stamped time.Time, name string, alone bool) string {
+	id := deployment + "/" + class + "/" + strconv.FormatInt(stamped.Unix(), 10) // drivers agree on seconds
+	if !alone || strings.HasPrefix(name, "file:") {
+		id += "/" + name
+	}
+	return id
 }

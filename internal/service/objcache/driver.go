@@ -144,3 +144,13 @@ func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
 	}
 	return objstore.Settings{}, &objstore.Error{Op: "settings", Key: d.Name(), Kind: objstore.ErrUnsupported}
 }
+
+// Uncached returns the inner driver.
+func (d *Driver) Uncached() objstore.Driver { return d.Driver }
+
+// LogStats logs the counters, unless the cache was never used.
+func (d *Driver) LogStats() {
+	if s := d.Stats(); s != (Stats{}) {
+		d.cfg.Logger.Info("through the object cache", "store", d.Name(), "reads", d.cfg.Reads, "stats", s)
+	}
+}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/inproc"
 	"github.com/strandline/strandline/internal/protocol/kafka"
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -38,7 +37,7 @@ func (x *index) serveHTTP(ctx context.Context) (*client.Client, error) {
 	}
 	// The client gets the same error, and its caller decides whether that is damage or a prune.
 	log := slog.New(damageWatch{x.Logger.Handler(), func(error) {}})
-	transport := inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: b, Logger: log})}
+	transport := httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: b, Logger: log})}
 	return client.New(client.Config{URL: "http://" + snapshotAddress, HTTP: &http.Client{Transport: transport}, Encoding: client.Identity})
 }
 

@@ -19,7 +19,6 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/importer"
-	"github.com/strandline/strandline/internal/protocol/inproc"
 	"github.com/strandline/strandline/internal/protocol/kafka"
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 	"github.com/strandline/strandline/internal/service/backup"
@@ -74,7 +73,7 @@ func newSite(t *testing.T) *site {
 	s := &site{T: t, ctx: t.Context(), node: n, conn: kafkaclient.Connection{Servers: []string{l.Addr().String()}}}
 	s.vault = must(objstore.New(memstore.New(memstore.Options{}), objstore.Config{}))
 	s.admin = kadm.NewClient(s.kafka())
-	transport := inproc.Transport{Handler: httpapi.Handler(httpapi.Deps{Broker: b, Logger: n.Logger})}
+	transport := httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: b, Logger: n.Logger})}
 	s.http = must(client.New(client.Config{URL: "http://localhost", HTTP: &http.Client{Transport: transport}}))
 	return s
 }

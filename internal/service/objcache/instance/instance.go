@@ -74,7 +74,7 @@ type Cache struct {
 	closed  bool
 }
 
-// Open takes the directory and what is left in it. buckets are by wire.Bucket.
+// Open takes the directory and what is left in it. buckets are by node.BucketID.
 func Open(cfg Config, buckets map[string]*objstore.Store) (*Cache, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {

@@ -1,4 +1,4 @@
-package backlog
+package broker
 
 import (
 	"slices"
@@ -8,8 +8,13 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Plan has the closed chains that precede one shard.
-type Plan struct {
+// BacklogPlan has the closed chains that precede one shard. Its consumers read them first.
+//
+// A stream's shard is one hash modulo each epoch's shard count. Chains are therefore connected by
+// streams, directly or through the epochs between them, only if their shard numbers agree modulo
+// the greatest common divisor of those counts. Reading all connected chains, oldest epoch first,
+// delivers every stream in order.
+type BacklogPlan struct {
 	// Chains are in reading order. Within an epoch, the shard's own number comes first.
 	Chains []catalog.ChainRow
 
@@ -18,14 +23,14 @@ type Plan struct {
 	modulus map[segment.Epoch]segment.Shard
 }
 
-// For plans chain c from all chain rows, sorted by epoch and shard. A shard that c's epoch no
+// PlanBacklog plans chain c from all chain rows, sorted by epoch and shard. A shard that c's epoch no
 // longer has is planned from the last epoch that had it.
-func For(rows []catalog.ChainRow, c segment.Chain) Plan {
+func PlanBacklog(rows []catalog.ChainRow, c segment.Chain) BacklogPlan {
 	epochs := map[segment.Epoch][]catalog.ChainRow{}
 	for i := range rows {
 		epochs[rows[i].Epoch] = append(epochs[rows[i].Epoch], rows[i])
 	}
-	p := Plan{shard: c.Shard, open: epochs[c.Epoch], modulus: map[segment.Epoch]segment.Shard{}}
+	p := BacklogPlan{shard: c.Shard, open: epochs[c.Epoch], modulus: map[segment.Epoch]segment.Shard{}}
 	var modulus segment.Shard
 	for e := c.Epoch; e > 0; e-- {
 		count := segment.Shard(len(epochs[e]))
@@ -56,8 +61,8 @@ func gcd(a, b segment.Shard) segment.Shard {
 	return a
 }
 
-// Cursor returns a consumer's cursor in a chain and the number of rows after it.
-func Cursor(row *catalog.ChainRow, name string) (cursor segment.Seq, lag uint64, exists bool) {
+// cursorInChain returns a consumer's cursor in a chain and the number of rows after it.
+func cursorInChain(row *catalog.ChainRow, name string) (cursor segment.Seq, lag uint64, exists bool) {
 	i, exists := slices.BinarySearchFunc(row.Consumers, name, func(k segment.Consumer, name string) int { return strings.Compare(k.Name, name) })
 	if !exists {
 		return 0, 0, false
@@ -68,10 +73,10 @@ func Cursor(row *catalog.ChainRow, name string) (cursor segment.Seq, lag uint64,
 
 // Lag counts a consumer's unread rows. A chain that precedes several shards counts for one of
 // them, so that the shards' lags add up.
-func (p *Plan) Lag(name string) (total uint64) {
+func (p *BacklogPlan) Lag(name string) (total uint64) {
 	for i := range p.Chains {
 		row := &p.Chains[i]
-		_, lag, _ := Cursor(row, name)
+		_, lag, _ := cursorInChain(row, name)
 		if lag == 0 {
 			continue
 		}
@@ -88,10 +93,10 @@ func (p *Plan) Lag(name string) (total uint64) {
 }
 
 // OtherReaders lists the other open shards that have the consumer and follow one of p.Chains.
-func (p *Plan) OtherReaders(c segment.Chain, name string) (shards []segment.Shard) {
+func (p *BacklogPlan) OtherReaders(c segment.Chain, name string) (shards []segment.Shard) {
 	for i := range p.open {
 		row, m := &p.open[i], p.modulus[c.Epoch]
-		if _, _, exists := Cursor(row, name); exists && row.Shard != p.shard && row.Shard%m == c.Shard%m {
+		if _, _, exists := cursorInChain(row, name); exists && row.Shard != p.shard && row.Shard%m == c.Shard%m {
 			shards = append(shards, row.Shard)
 		}
 	}

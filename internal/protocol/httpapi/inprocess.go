@@ -1,4 +1,4 @@
-package inproc
+package httpapi
 
 import (
 	"cmp"
@@ -9,15 +9,15 @@ import (
 	"sync"
 )
 
-// Transport is an http.RoundTripper that calls a handler.
-type Transport struct {
+// InProcess is an http.RoundTripper that calls a handler without a socket. The client reads while the handler still writes.
+type InProcess struct {
 	Handler http.Handler
 	// Shutdown, if set, interrupts all requests when it ends.
 	Shutdown context.Context
 }
 
 // RoundTrip returns once the handler has sent its header. Closing the body cancels the handler.
-func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t InProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(r.Context())
 	served := r.WithContext(ctx)
 	if served.Body == nil {
@@ -44,7 +44,7 @@ func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // serve turns http.ErrAbortHandler into a truncated response, as a server does.
-func (t Transport) serve(w http.ResponseWriter, r *http.Request) (err error) {
+func (t InProcess) serve(w http.ResponseWriter, r *http.Request) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			if cause, _ := p.(error); !errors.Is(cause, http.ErrAbortHandler) {
