@@ -45,7 +45,8 @@ type Options struct {
 	Shards int
 	// ReadOnly reads published rows from the bucket and changes nothing.
 	ReadOnly bool
-	// Logger receives background events. The default is to discard them.
+	// Logger receives background events, and warnings about reads that may omit rows. The default
+	// discards all but those about an earlier epoch, which go to slog.Default.
 	Logger *slog.Logger
 	// Credentials supplies the keys of the buckets; see StaticCredentials. Keys, region and endpoint are
 	// then not looked up in the environment, in ~/.aws or in instance metadata.
@@ -70,6 +71,7 @@ type DB struct {
 	writer atomic.Pointer[localtier.Writer] // of the current epoch; nil if the DB is read-only
 
 	producers producerPool
+	warnings  readWarnings
 
 	life       context.Context // its cause is the error of all later calls
 	cancel     context.CancelCauseFunc
@@ -112,6 +114,7 @@ func (o Options) config() (node.Config, error) {
 }
 
 func (db *DB) open(ctx context.Context, o Options) error {
+	db.warnings.log = o.Logger
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	cfg, err := o.config()
 	if err != nil {
@@ -147,6 +150,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
 	db.client, err = client.New(client.Config{
 		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db, routes}}, Encoding: client.Identity,
+		OnEpochWarning: db.warnings.earlierEpoch, OnOpenTransaction: db.warnings.openTransaction, OnIncomplete: db.warnings.unpublished,
 	})
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"strconv"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
@@ -39,6 +40,13 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 				return err
 			}
 		}
+		warning, err := s.CheckStreamEpoch(ctx, r.stream, all.BareStart())
+		if err != nil {
+			return err
+		}
+		if warning != "" {
+			r.db.warnings.earlierEpoch(r.op(), warning)
+		}
 		r.rest = &all
 	}
 	var last segment.Token
@@ -71,8 +79,16 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 		}
 		r.rest.Limit = max(r.rest.Limit-1, 0)
 	}
+	if s.StoppedAtTransaction() {
+		r.db.warnings.openTransaction(r.op())
+	}
+	if r.incomplete && !r.options.Owner {
+		r.db.warnings.unpublished(r.op())
+	}
 	return nil
 }
+
+func (r *reading) op() string { return "read " + strconv.Quote(r.stream) }
 
 // needsOwner reports whether the read must end with client.ErrIncomplete.
 func (r *reading) needsOwner() bool { return r.options.Owner && r.incomplete }

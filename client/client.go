@@ -83,6 +83,10 @@ type Config struct {
 	// OnOpenTransaction is called, like OnIncomplete, when a read stopped at an open Kafka transaction,
 	// so that later acknowledged rows may be missing.
 	OnOpenTransaction func(op string)
+	// OnEpochWarning is called, like OnIncomplete, when a seq or shard without an epoch could also
+	// mean live rows from before a reshard or rebuild, which the call omits. The warning names their
+	// epoch. The default logs it once per op to Logger, or without one to slog.Default.
+	OnEpochWarning func(op, warning string)
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that may
 	// be incomplete, are warnings. Default: none.
 	Logger *slog.Logger
@@ -103,6 +107,7 @@ type Client struct {
 	// reached says that some server answered once.
 	reached          atomic.Bool
 	warnedIncomplete atomic.Bool
+	warnedOpen       atomic.Bool
 
 	forwarding   forwarding
 	checkedPaths checkedPaths
@@ -158,6 +163,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.CompressFrom == 0 {
 		c.CompressFrom = DefaultCompressFrom
+	}
+	if c.OnEpochWarning == nil {
+		c.OnEpochWarning = logEpochWarnings(c.Logger)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

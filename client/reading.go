@@ -71,6 +71,7 @@ func (r *reading) run(ctx context.Context) error {
 			}
 		}
 		r.pinStart(a)
+		r.pinEpoch(a)
 		r.moved = false
 		if err = r.deliver(ctx, a); r.restartAtFork(err) {
 			continue

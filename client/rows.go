@@ -37,7 +37,7 @@ func (r *Row) Position() string {
 }
 
 // ReadOptions of one read. A position is a seq of the server's epoch, EPOCH.SEQ, or a token as
-// Row.Position and Appended give it.
+// Row.Position and Appended give it. After a reshard, see Config.OnEpochWarning.
 type ReadOptions struct {
 	From  string // the first row; empty: the first that is live
 	After string // the row before the first; instead of From

@@ -48,7 +48,13 @@ func (c *Client) AbortTransaction(ctx context.Context, id string, number uint64)
 }
 
 func (c *Client) reportOpenTransaction(q *call, in *lines) {
-	if (in.open || in.a.header.Get("Strandline-Open-Transaction") == "true") && c.cfg.OnOpenTransaction != nil {
+	if !in.open && in.a.header.Get("Strandline-Open-Transaction") != "true" {
+		return
+	}
+	if !c.warnedOpen.Swap(true) {
+		c.log.Warn("recent rows may be missing: the read stopped at an open Kafka transaction", "op", q.op)
+	}
+	if c.cfg.OnOpenTransaction != nil {
 		c.cfg.OnOpenTransaction(q.op)
 	}
 }

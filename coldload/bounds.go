@@ -1,9 +1,11 @@
 package coldload
 
 import (
+	"fmt"
 	"math"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/segment"
@@ -30,6 +32,14 @@ type Bounds struct {
 	Watcher *records.Watcher
 	// Streams limits a scan to some streams. It too is for Strandline's own servers.
 	Streams selection.Streams
+}
+
+// checkEnd refuses an end without an epoch, which would precede every row of a stream.
+func (b Bounds) checkEnd(stream string) error {
+	if b.To.Epoch == 0 && b.To.Seq != 0 {
+		return fmt.Errorf("read stream %q: %w: the end at seq %d has no epoch; set its Epoch, which starts at 1", stream, catalog.ErrInvalid, b.To.Seq)
+	}
+	return nil
 }
 
 // MinTime is Since as a row timestamp, clamped to the range that timestamps can have.

@@ -97,6 +97,10 @@ func (r *Reader) Rows(ctx context.Context, stream string, from, to segment.Pos) 
 // RowsWithin is Rows with a row limit and a time bound.
 func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos, b Bounds) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
+		if err := b.checkEnd(stream); err != nil {
+			yield(Row{}, err)
+			return
+		}
 		defer r.begin()()
 		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), times: b.times(), yield: yield}
 		rd.fromStart, rd.watcher, rd.publishedOnly = from == segment.Pos{}, b.Watcher, b.PublishedOnly

@@ -18,6 +18,9 @@ import (
 // stream's last row. The search runs backwards and counts rows from refs and chunk tables, so
 // without a time bound its cost depends on n, not on the length of the stream.
 func (r *Reader) TailStart(ctx context.Context, stream string, from segment.Pos, b Bounds, n int) (start segment.Pos, rows int, err error) {
+	if err := b.checkEnd(stream); err != nil {
+		return start, 0, err
+	}
 	for range r.cfg.Replans {
 		s := tailSearch{reader: r, stream: stream, from: from, bounds: b, want: n, gaps: b.Watcher.IfGaps()}
 		if err = s.run(ctx); !errors.Is(err, mirror.ErrAbsorbed) && (!s.started || !isGone(err) && !isTrimmed(err)) {

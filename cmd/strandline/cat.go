@@ -30,7 +30,8 @@ func (a *app) catCommand() *cobra.Command {
 		Short: "Print a stream's rows, one per line",
 		Long: whereRowsComeFrom + "\n\n" +
 			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
-			" diverged from that position after a takeover.\n\n" +
+			" diverged from that position after a takeover. SEQ is in the newest epoch: if it could mean live rows of an earlier one, " +
+			"cat warns, or exits 2 if the newest epoch has no such row.\n\n" +
 			"--since and --until filter by row timestamp; timestamps need not be in order. --tail takes the last rows that match, " +
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
 			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.\n\n" +
@@ -116,6 +117,11 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 	if err != nil {
 		return err
 	}
+	warning, err := via.Session.CheckStreamEpoch(ctx, stream, want.BareStart())
+	if err != nil {
+		return err
+	}
+	a.warnEpoch(warning)
 	if !r.since.IsZero() && !r.fromEnd && want.From == (segment.Pos{}) {
 		if want.From, err = beginSince(ctx, t.Catalog, stream, r.since); err != nil {
 			return err
@@ -125,8 +131,12 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 		doing: "cat " + stream, origins: direct.OfStream(stream),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return via.Session.Read(ctx, stream, want) },
 		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-			if o.From != client.FromNow && o.After == "" && want.Token == nil && want.From != (segment.Pos{}) {
+			// An ambiguous seq stays bare, because the owner can tell whether it exists.
+			if warning == "" && o.From != client.FromNow && o.After == "" && want.Token == nil && want.From != (segment.Pos{}) {
 				o.From = want.From.String()
+			}
+			if want.BareTo.Seq != 0 {
+				o.To = want.To.String()
 			}
 			return c.Rows(ctx, stream, o)
 		},

@@ -191,6 +191,10 @@ func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d direct
 	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
 	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
 	if r.backend.cold() || origin.Complete() || err != nil && !absent || n > 0 && n == r.limit {
+		stoppedAtLimit := n > 0 && n == r.limit && !r.fromEnd
+		if err == nil && !origin.Complete() && !stoppedAtLimit {
+			fmt.Fprintf(a.err, "strandline: note: the writer of shard %d may have rows that are not uploaded yet; to include them, name it with --server\n", origin.Chain.Shard)
+		}
 		if via.Session.StoppedAtTransaction() {
 			a.warnIncomplete(errStoppedAtTransaction)
 		}

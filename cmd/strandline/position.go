@@ -54,5 +54,6 @@ func (r *readFlags) rangeIn(tops []catalog.Topology, epoch segment.Epoch) (broke
 	}
 	return broker.Range{
 		From: from.Pos, Token: from.Token, To: to.Pos, Limit: r.limit, Since: r.since, Until: r.until, FromEnd: r.fromEnd, Tail: r.tail,
+		BareFrom: from.BareSeq(), BareTo: to.BareSeq(),
 	}, err
 }

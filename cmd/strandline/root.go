@@ -37,6 +37,7 @@ type app struct {
 	defaultServer    bool   // see chooseServer
 	unusableServer   string // see chooseServer
 	warnedIncomplete atomic.Bool
+	warnedEpoch      atomic.Bool
 	hint             *topicHint // may be nil
 
 	opening atomic.Pointer[node.Opening] // of the latest node; see explainTimeout

@@ -21,7 +21,8 @@ func (a *app) scanCommand() *cobra.Command {
 		Short: "Print the rows of all streams in a shard, in order",
 		Long: "Prints one row per line: the stream, a tab and the payload. " + whereRowsComeFrom + "\n\n" +
 			"A position is a sequence number or a token. --from with a token exits 1 if the log diverged after a takeover, and prints" +
-			" where to resume. --since and --until filter by row timestamp. --follow ends when the epoch closes.",
+			" where to resume. --since and --until filter by row timestamp. --follow ends when the epoch closes.\n\n" +
+			"A scan reads one epoch. Without --epoch, it warns if an earlier one has live rows.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			shard, err := parseShard(args[0])
@@ -55,13 +56,19 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 	if err != nil {
 		return err
 	}
+	given := broker.ShardRef{Shard: chain.Shard, Epoch: chain.Epoch}
 	chain.Epoch = via.Session.Epoch()
-	if uint32(chain.Shard) >= via.Session.Shards() {
-		return usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, chain.Epoch, via.Session.Shards()-1)
-	}
 	want, err := r.rangeIn(nil, chain.Epoch)
 	if err != nil {
 		return err
+	}
+	warning, err := via.Session.CheckShardEpoch(ctx, given, want)
+	if err != nil {
+		return err
+	}
+	a.warnEpoch(warning)
+	if uint32(chain.Shard) >= via.Session.Shards() {
+		return usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, chain.Epoch, via.Session.Shards()-1)
 	}
 	for _, p := range []segment.Pos{want.From, want.To} {
 		if p != (segment.Pos{}) && p.Epoch != chain.Epoch {

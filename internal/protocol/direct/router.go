@@ -26,6 +26,8 @@ type Router struct {
 	Explain   func(error) error             // adds the next step to a failed call
 	TokenHint string                        // how the user supplies a token
 	Patience  time.Duration                 // of the clients from Local and Reader
+	// OnEpochWarning is that of the client from Local.
+	OnEpochWarning func(op, warning string)
 }
 
 func (r *Router) local() http.RoundTripper {
@@ -36,6 +38,7 @@ func (r *Router) local() http.RoundTripper {
 func (r *Router) Local() (*client.Client, error) {
 	return client.New(client.Config{
 		URL: localURL, HTTP: &http.Client{Transport: r.local()}, Patience: r.Patience, PartitionTxn: httpapi.ExplicitTxn,
+		OnEpochWarning: r.OnEpochWarning,
 	})
 }
 

@@ -79,6 +79,9 @@ func (s *server) putConsumer(w http.ResponseWriter, r *http.Request, session *br
 	if err != nil {
 		return err
 	}
+	if after.Bare && ref.Epoch == 0 {
+		noteAssumedEpoch(w, after.Epoch, got.Warning)
+	}
 	reply(w, http.StatusOK, MadeConsumer{ConsumerOut: consumerOut(ref.Shard, got.ConsumerStatus), Stood: got.Existed, Clamped: got.Clamped})
 	return nil
 }

@@ -46,6 +46,9 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		rows.Limit, err = limitOf(q.Get("limit"), defaultPull, MaxPull)
 	}
+	if err == nil {
+		err = checkStreamEpoch(w, r, session, rows)
+	}
 	wait, waitErr := waitOf(r)
 	if err = cmp.Or(err, waitErr); err != nil {
 		s.fail(w, r, err)
@@ -91,6 +94,9 @@ func (s *server) resetCursor(w http.ResponseWriter, r *http.Request) (out cursor
 		if to, err = broker.ParsePosition("to", text, session.Epoch()); err != nil {
 			return out, fmt.Errorf("%w; or use start or end", err)
 		}
+	}
+	if err := checkStreamEpoch(w, r, session, broker.Range{BareFrom: to.BareSeq()}); err != nil {
+		return out, err
 	}
 	out.CursorID = cursorOf(r)
 	out.Next, err = session.ResetCursor(r.Context(), out.CursorID, to)

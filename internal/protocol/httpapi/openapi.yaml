@@ -743,7 +743,10 @@ paths:
       responses:
         "200":
           description: The cursor's next position.
-          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/requestId"}
+            Strandline-Assumed-Epoch: {$ref: "#/components/headers/assumedEpoch"}
+            Strandline-Epoch-Warning: {$ref: "#/components/headers/epochWarning"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
         default: {$ref: "#/components/responses/problem"}
@@ -1173,6 +1176,12 @@ components:
       scheme: basic
       description: The token as the password, with any user name. Refused in a browser's cross-site requests.
   headers:
+    assumedEpoch:
+      description: The epoch of a sequence number or shard that the request gave without one.
+      schema: {type: string, pattern: "^[0-9]+$"}
+    epochWarning:
+      description: Present if that number or shard could also mean an earlier epoch, so that live rows may be missing. The text names the epoch and how to request it.
+      schema: {type: string}
     assumedZone:
       description: Present if a time in the request had no zone.
       schema: {type: string, enum: [UTC]}
@@ -1324,6 +1333,8 @@ components:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
         Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
+        Strandline-Assumed-Epoch: {$ref: "#/components/headers/assumedEpoch"}
+        Strandline-Epoch-Warning: {$ref: "#/components/headers/epochWarning"}
         Strandline-Resume:
           description: When following with tail or from=now, the query parameter to use instead when reconnecting before the first row.
           schema: {type: string}
@@ -1352,7 +1363,10 @@ components:
         text/event-stream: {schema: {type: string}}
     consumer:
       description: The consumer's current state.
-      headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+      headers:
+        X-Request-Id: {$ref: "#/components/headers/requestId"}
+        Strandline-Assumed-Epoch: {$ref: "#/components/headers/assumedEpoch"}
+        Strandline-Epoch-Warning: {$ref: "#/components/headers/epochWarning"}
       content:
         application/json: {schema: {$ref: "#/components/schemas/Consumer"}}
     ready:

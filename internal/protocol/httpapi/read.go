@@ -62,6 +62,9 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = s.startAtOffset(w, r, session, &b)
 	}
+	if err == nil {
+		err = checkStreamEpoch(w, r, session, b.Range)
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return

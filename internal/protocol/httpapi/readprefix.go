@@ -40,6 +40,9 @@ func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *bro
 	if err != nil || b.From.Seq == 0 || b.Token != nil {
 		return fmt.Errorf("%w: a read by prefix has no position; use since, or read one stream", broker.ErrInvalid)
 	}
+	if err := checkShardEpoch(w, r, session, broker.ShardRef{Shard: segment.Shard(shard)}, b.Range); err != nil {
+		return err
+	}
 	origin, rows := session.ReadPrefixOwned(r.Context(), q, segment.Chain{Epoch: b.From.Epoch, Shard: segment.Shard(shard)}, b.From.Seq)
 	setOrigin(w, origin)
 	s.sendRows(w, r, session, b.format, rows)

@@ -101,6 +101,7 @@ type Broker struct {
 
 	deployment  segment.UUID
 	shardCounts shardCounts
+	earlier     earlierEpochs
 	tips        tips
 	mirrorTails mirrorTails
 	feeds       feeds

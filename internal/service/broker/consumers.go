@@ -97,6 +97,8 @@ type Created struct {
 	Existed bool
 	// Clamped means that it starts elsewhere than requested, because that position has no row yet or has expired.
 	Clamped bool
+	// Warning is set if its start could also mean an earlier epoch.
+	Warning string
 }
 
 // CreateConsumer creates a consumer that starts after a position, or at the oldest row if that is zero.
@@ -123,6 +125,9 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 	case !out.Existed && after.Seq == 0 && s.spansEpochs(ref):
 		out.ConsumerStatus, err = s.createFromOldest(ctx, c, name)
 	case !out.Existed && after.Seq != 0:
+		if out.Warning, err = s.checkConsumerEpoch(ctx, ref, after); err != nil {
+			return out, err
+		}
 		var deleted segment.Seq
 		if deleted, err = s.deletedThrough(ctx, c); err == nil {
 			out.ConsumerStatus, err = s.writer.CreateConsumer(ctx, c.Shard, name, max(after.Seq, deleted))
@@ -143,6 +148,19 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 	out.Clamped = !out.Existed && after.Seq != 0 && out.Cursor != after.Seq
 	err = s.addBacklog(ctx, ref, &out.ConsumerStatus)
 	return out, err
+}
+
+// checkConsumerEpoch is CheckShardEpoch for the start of a new consumer, which cannot be in a closed chain.
+func (s *Session) checkConsumerEpoch(ctx context.Context, ref ShardRef, after Position) (warning string, err error) {
+	const advice = "; to consume an earlier epoch, create the consumer without a position and acknowledge in that epoch"
+	warning, err = s.CheckShardEpoch(ctx, ref, Range{From: after.Pos, BareFrom: BareSeq{Pos: after.BareSeq().Pos, After: true}})
+	if err != nil {
+		return "", fmt.Errorf("%w%s", err, advice)
+	}
+	if warning != "" {
+		warning += advice
+	}
+	return warning, nil
 }
 
 // deletedThrough returns the seq before the oldest live row of a chain that this process owns.

@@ -23,7 +23,17 @@ func (s *Session) Explain(ctx context.Context, q Question) (*check.Explanation, 
 	if err := s.Authorize(access.View); err != nil {
 		return nil, err
 	}
-	return s.inspector.Explain(ctx, q)
+	e, err := s.inspector.Explain(ctx, q)
+	if err != nil || e.Row == nil {
+		return e, err
+	}
+	if at, notPosition := ParsePosition("POS", q.Pos, e.Row.Epoch); notPosition == nil {
+		var warning string
+		if warning, err = s.CheckStreamEpoch(ctx, q.Stream, BareSeq{Pos: at.BareSeq().Pos, End: true}); warning != "" {
+			e.Next = append(e.Next, "Here "+warning+".")
+		}
+	}
+	return e, err
 }
 
 func (n nodeInspector) Explain(ctx context.Context, q Question) (*check.Explanation, error) {

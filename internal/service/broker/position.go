@@ -70,6 +70,8 @@ type Range struct {
 	// FromEnd starts Tail rows before the end of a stream.
 	FromEnd bool
 	Tail    int
+	// BareFrom and BareTo are the bounds that were given without an epoch; see CheckStreamEpoch.
+	BareFrom, BareTo BareSeq
 
 	watcher *records.Watcher // may be nil
 }
@@ -81,6 +83,7 @@ func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error
 	if err != nil {
 		return r, err
 	}
+	bare := first.BareSeq()
 	if after != "" {
 		if from != "" {
 			return r, fmt.Errorf("%w: use from or after, not both", ErrInvalid)
@@ -91,13 +94,15 @@ func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error
 		if first.Seq == math.MaxUint64 {
 			return r, fmt.Errorf("%w: after=%d: no position can follow it", ErrInvalid, first.Seq)
 		}
+		bare = first.BareSeq()
+		bare.After = first.Bare
 		first.Pos = first.Next()
 	}
 	last, err := ParsePosition("to", to, epoch)
 	if err == nil && to != "" && after == "" && last.Less(first.Pos) {
 		err = fmt.Errorf("%w: to=%d is before from=%d", ErrInvalid, last.Seq, first.Seq)
 	}
-	return Range{From: first.Pos, To: last.Pos, Token: first.Token}, err
+	return Range{From: first.Pos, To: last.Pos, Token: first.Token, BareFrom: bare, BareTo: last.BareSeq()}, err
 }
 
 func (r *Range) bounds() coldload.Bounds {

@@ -33,12 +33,26 @@ func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin,
 		return Origin{}, failed(err)
 	}
 	origin, _ := s.chainOrigin(ctx, c, r.To)
+	src := s.shardSource(c)
+	if origin.Term != 0 && src.Local != nil {
+		src.handedOver = s.handoverCheck(ctx, origin, r.To.Seq)
+	}
 	return origin, s.completeRows(ctx, r, func(r Range) iter.Seq2[Row, error] {
-		rows := coldload.Checked(s.shardSource(c).RowsWithin(ctx, c, r.From.Seq, r.bounds()), r.Token, func(tok segment.Token) error {
+		rows := coldload.Checked(src.RowsWithin(ctx, c, r.From.Seq, r.bounds()), r.Token, func(tok segment.Token) error {
 			return s.reader.CheckShard(ctx, c.Shard, tok)
 		})
 		return withTerms(rows, origin.termIn)
 	})
+}
+
+// handoverCheck returns a function that reports whether the bucket has the rows that this owner has
+// now, up to a seq; 0 is no bound.
+func (e *epoch) handoverCheck(ctx context.Context, o Origin, to segment.Seq) func() bool {
+	_, end, err := e.writer.LocalShard(ctx, o.Chain.Shard)
+	if to != 0 && to < end {
+		end = to + 1
+	}
+	return func() bool { return err == nil && e.publishedUpTo(ctx, o.Chain, o.Term, end) }
 }
 
 func (r *Range) checkWithin(c segment.Chain) error {
@@ -80,6 +94,9 @@ type ShardSource struct {
 	Local   ShardLog // nil reads only published rows
 	Cold    ShardScanner
 	Catalog ShardCatalog
+
+	// handedOver, if set, must hold for the bucket to complete a read after Local has lost the shard.
+	handedOver func() bool
 }
 
 // RowsWithin yields a chain's rows in order, each once, or ends with an error. It reads from the
@@ -129,7 +146,11 @@ func (r *shardRead) run(ctx context.Context) error {
 				return nil
 			}
 		case errors.Is(err, localtier.ErrNotOwner):
-			return r.readBucket(ctx, 0)
+			complete := r.handedOver == nil || r.handedOver()
+			if err := r.readBucket(ctx, 0); err != nil || complete {
+				return err
+			}
+			return err
 		default:
 			return err
 		}

@@ -115,7 +115,7 @@ func (r *streamRead) run(ctx context.Context) error {
 		case r.peers != nil && Moved(err):
 			r.owned = false
 			// The shard may have been handed over during this read, which publishes its rows.
-			published := r.publishedUpTo(ctx, end)
+			published := r.publishedUpTo(ctx, r.ChainOf(r.stream), r.origin.termIn(r.number), end)
 			if err := r.readBucket(ctx, r.bounds); err != nil || r.done {
 				return err
 			}
@@ -151,20 +151,19 @@ func (r *streamRead) localEnd(ctx context.Context) segment.Seq {
 
 // publishedUpTo reports whether the bucket has this writer's rows before end, which is 0 if the
 // shard had already moved. After a takeover, other rows can have their positions.
-func (r *streamRead) publishedUpTo(ctx context.Context, end segment.Seq) bool {
-	chain, term := r.ChainOf(r.stream), r.origin.termIn(r.number)
+func (b *Broker) publishedUpTo(ctx context.Context, chain segment.Chain, term segment.Term, end segment.Seq) bool {
 	if end == 1 || end == 0 && term == 0 {
 		return true
 	}
-	row, err := r.catalog.Chain(ctx, chain)
+	row, err := b.catalog.Chain(ctx, chain)
 	if err != nil || term == 0 || row.Term == term {
 		return err == nil && row.NextSeq >= end
 	}
 	if end == 0 {
-		clean, err := stranded.CleanTerms(ctx, statetable.Of(r.catalog), chain)
+		clean, err := stranded.CleanTerms(ctx, statetable.Of(b.catalog), chain)
 		return err == nil && slices.Contains(clean, term)
 	}
-	terms, err := r.catalog.Terms(ctx, chain)
+	terms, err := b.catalog.Terms(ctx, chain)
 	return err == nil && slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term <= term && t.LastSeq+1 >= end })
 }
 
@@ -277,6 +276,9 @@ func (r *streamRead) emit(row *Row) bool {
 // each row in place, because a chain of iterators would cost as much as reading the row.
 func (r *streamRead) readDisk(ctx context.Context, trims *trimFilter) error {
 	to := r.bounds.To
+	if r.next.Epoch > r.number { // a reshard has begun, and all of this writer's rows precede the read
+		return nil
+	}
 	if to != (segment.Pos{}) && (to.Epoch < r.number || to.Less(r.next)) {
 		return nil
 	}

@@ -22,6 +22,8 @@ export const rowSize = (part) => (typeof part === "string" ? part.length : 8 + s
 
 export const isPartial = (headers) => headers.get("Strandline-Served-By") === "non_owner_cold_load" && !headers.has("Strandline-Complete");
 
+const epochWarning = (headers) => headers.get("Strandline-Epoch-Warning");
+
 // Compares two positions of the form EPOCH.SEQ.
 export function precedes(a, b) {
   const [[epochA, seqA], [epochB, seqB]] = [a, b].map((text) => text.split(".").map(Number));
@@ -49,6 +51,7 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
   for (let start = after ? { after } : { from: from === "start" ? null : from }; start; ) {
     let epoch, term;
     const onHeaders = (headers) => {
+      page.epochWarning ??= epochWarning(headers);
       [page.partial, epoch, term] = [isPartial(headers), Number(headers.get("Strandline-Epoch")), headers.get("Strandline-Term")];
     };
     try {
@@ -72,16 +75,18 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
 // Returns a range as NDJSON, or throws if any of its rows could be missing. open is as for readPage.
 export async function readRange(api, name, range, progress) {
   const parts = [], lines = [];
-  let rows = 0, size = 0, partial, open;
+  let rows = 0, size = 0, partial, open, ambiguous;
+  const onHeaders = (headers) => ([partial, ambiguous] = [isPartial(headers), epochWarning(headers)]);
   const encoder = new TextEncoder();
-  for await (const row of api.lines(rowsPath(name), range, (headers) => (partial = isPartial(headers)), (marker) => (open = marker.open_transaction))) {
-    if (partial) break;
+  for await (const row of api.lines(rowsPath(name), range, onHeaders, (marker) => (open = marker.open_transaction))) {
+    if (partial || ambiguous) break;
     lines.push(encoder.encode(`${stringify(row)}\n`));
     if ((size += lines.at(-1).length) > MAX_DOWNLOAD) throw new Error(`the range exceeds ${bytes(MAX_DOWNLOAD)}; narrow it, or use strandline cat`);
     if (++rows % BLOB_ROWS) continue;
     parts.push(new Blob(lines.splice(0)));
     progress(rows);
   }
+  if (ambiguous) throw new Error(ambiguous);
   if (partial) throw new Error("the stream's writer was not reached, and may have more rows; end the range at an uploaded position");
   return { rows, open, blob: new Blob([...parts, ...lines], { type: "application/x-ndjson" }) };
 }

@@ -1,0 +1,41 @@
+package httpapi
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// assumedEpochHeader is the epoch of a seq or shard that was given without one.
+	assumedEpochHeader = "Strandline-Assumed-Epoch"
+	// epochWarningHeader reports that the request could also mean an earlier epoch.
+	epochWarningHeader = "Strandline-Epoch-Warning"
+)
+
+func checkStreamEpoch(w http.ResponseWriter, r *http.Request, session *broker.Session, rows broker.Range) error {
+	if rows.BareFrom.Seq == 0 && rows.BareTo.Seq == 0 {
+		return nil
+	}
+	warning, err := session.CheckStreamEpoch(r.Context(), r.PathValue("stream"), rows.BareStart())
+	noteAssumedEpoch(w, session.Epoch(), warning)
+	return err
+}
+
+func checkShardEpoch(w http.ResponseWriter, r *http.Request, session *broker.Session, ref broker.ShardRef, rows broker.Range) error {
+	if ref.Epoch != 0 || rows.NamesEpoch() {
+		return nil
+	}
+	warning, err := session.CheckShardEpoch(r.Context(), ref, rows)
+	noteAssumedEpoch(w, session.Epoch(), warning)
+	return err
+}
+
+func noteAssumedEpoch(w http.ResponseWriter, epoch segment.Epoch, warning string) {
+	w.Header().Set(assumedEpochHeader, strconv.FormatUint(uint64(epoch), 10))
+	if warning != "" {
+		w.Header().Set(epochWarningHeader, warning)
+	}
+}

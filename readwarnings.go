@@ -1,0 +1,36 @@
+package strandline
+
+import (
+	"cmp"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+)
+
+// readWarnings logs why a successful read may have omitted live rows. It does not repeat itself
+// for a program that polls.
+type readWarnings struct {
+	log *slog.Logger // may be nil
+
+	epochOps                      sync.Map
+	warnedOpen, warnedUnpublished atomic.Bool
+}
+
+// earlierEpoch is logged even without a logger, because no later read returns those rows.
+func (w *readWarnings) earlierEpoch(op, warning string) {
+	if _, repeated := w.epochOps.LoadOrStore(op, true); !repeated {
+		cmp.Or(w.log, slog.Default()).Warn("rows may be missing", "op", op, "reason", warning)
+	}
+}
+
+func (w *readWarnings) openTransaction(op string) {
+	if w.log != nil && !w.warnedOpen.Swap(true) {
+		w.log.Warn("recent rows may be missing: the read stopped at an open Kafka transaction", "op", op)
+	}
+}
+
+func (w *readWarnings) unpublished(op string) {
+	if w.log != nil && !w.warnedUnpublished.Swap(true) {
+		w.log.Warn("recent rows may be missing: a writer may have rows that are not uploaded yet", "op", op)
+	}
+}
