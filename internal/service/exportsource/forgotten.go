@@ -60,7 +60,7 @@ func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq) []Loss {
 			end = max(end, c.seqOf(segment.Pos{Epoch: chain.Epoch, Seq: last + 1}))
 		}
 	}
-	if c.row.Rebuilt() { // a rebuild finds no trace of a stream whose rows have all expired
+	if c.rebuilt() { // a rebuild finds no trace of a stream whose rows have all expired
 		end = max(end, c.row.WatermarkSeq+1)
 	}
 	if end <= c.at.Listed {

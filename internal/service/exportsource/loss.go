@@ -73,12 +73,12 @@ func (r *run) reportLosses(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	gone, err := r.forgottenAmong(ctx, horizon, slices.Sorted(maps.Keys(r.cursor.Known)))
+	r.gone, err = r.forgottenAmong(ctx, horizon, slices.Sorted(maps.Keys(r.cursor.Known)))
 	if err != nil {
 		return err
 	}
 	lasts := horizon.Lasts()
-	if r.query.Topic != "" && len(r.cursor.Known) > 0 && len(gone) == 0 {
+	if r.query.Topic != "" && len(r.cursor.Known) > 0 && len(r.gone) == 0 {
 		lasts = nil // a topic's streams are forgotten only after the topic is deleted
 	}
 	var losses []Loss
@@ -87,7 +87,7 @@ func (r *run) reportLosses(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		losses = append(losses, slices.Concat(trimmed, c.forgottenRows(gone), c.unnamedRows(lasts))...)
+		losses = append(losses, slices.Concat(trimmed, c.forgottenRows(r.gone), c.unnamedRows(lasts))...)
 	}
 	return r.report(losses)
 }
@@ -141,6 +141,8 @@ func (r *run) refresh(ctx context.Context, names []string) (map[string]segment.P
 	}
 	return gone, nil
 }
+
+func (c *chainRead) rebuilt() bool { return c.indexed || c.row.Rebuilt() }
 
 func (c *chainRead) liveFrom(stream string) segment.Pos {
 	return catalog.EffectiveLiveFrom(c.streams[stream].LiveFrom, c.row.Chain, c.row.WatermarkSeq)
@@ -217,7 +219,7 @@ func (c *chainRead) lastRemoved(st *catalog.Stream, first *catalog.Ref) (segment
 		}
 	}
 	seq := c.seqOf(last)
-	estimated := c.row.Rebuilt() && seq == c.row.WatermarkSeq // a rebuild links to the shard's last expired row
+	estimated := c.rebuilt() && seq == bound // a rebuild may know only where the removed rows end
 	if seq > bound || estimated {
 		return bound, Possible
 	}

@@ -18,6 +18,7 @@ import (
 
 // run is one call of Read.
 type run struct {
+	indexed          bool
 	catalog          catalog.Catalog
 	session          *broker.Session
 	query            Query
@@ -28,6 +29,7 @@ type run struct {
 
 	chains      []*chainRead               // by epoch and shard
 	streams     map[string]*catalog.Stream // the selected ones
+	gone        map[string]segment.Pos     // see forgottenAmong
 	undecided   map[string]bool
 	done, total uint64 // done includes all of the current chain
 }
@@ -39,7 +41,7 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	}
 	times := coldload.Bounds{Since: q.Since, Until: q.Until}
 	r := &run{
-		catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
+		indexed: s.Indexed, catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
 		streams: map[string]*catalog.Stream{}, undecided: map[string]bool{},
 	}
 	rows, err := s.catalog.Chains(ctx)
@@ -162,6 +164,11 @@ func (r *run) recordListing() {
 		}
 	}
 	for name, st := range r.streams {
+		_, postponed := known[name]
+		_, recreated := r.gone[name]
+		if postponed && recreated {
+			continue
+		}
 		if !st.Last.Less(st.LiveFrom) {
 			known[name] = st.Last
 		}

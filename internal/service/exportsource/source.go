@@ -67,6 +67,9 @@ type Result struct {
 
 // Source reads one deployment.
 type Source struct {
+	// Indexed must be set if the catalog is an index of a bucket or backup, which knows less about expired rows.
+	Indexed bool
+
 	catalog catalog.Catalog
 	broker  *broker.Broker
 }
