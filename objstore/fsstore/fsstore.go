@@ -29,6 +29,8 @@ const (
 type Options struct {
 	Create bool             // make the directory, with parents, if it is missing
 	Clock  func() time.Time // for Info.Modified and the age of leftovers; default time.Now
+	// NoRepair keeps Open from deleting leftovers and from creating the directories that a copy lacks.
+	NoRepair bool
 }
 
 // Driver is an open directory. It is safe for concurrent use.
@@ -36,6 +38,7 @@ type Driver struct {
 	root   string
 	anchor string // a path that exists as long as the bucket is mounted
 	clock  func() time.Time
+	repair bool // see Options.NoRepair
 	// at is called before each step of a write with the step's name; tests let it
 	// fail or kill the process there. It is set before the Driver is shared.
 	at func(step string) error
@@ -61,7 +64,7 @@ func Open(dir string, opts Options) (*Driver, error) {
 	if err != nil {
 		return nil, fsError("open", dir, err)
 	}
-	d := &Driver{root: root, anchor: filepath.Join(root, tmpDir), clock: opts.Clock, at: func(string) error { return nil }, durable: map[string]identity{}}
+	d := &Driver{root: root, anchor: filepath.Join(root, tmpDir), clock: opts.Clock, repair: !opts.NoRepair, at: func(string) error { return nil }, durable: map[string]identity{}}
 	if d.clock == nil {
 		d.clock = time.Now
 	}
@@ -117,7 +120,10 @@ func (d *Driver) restoreLayout(absent string) error {
 	if err != nil || i < 0 || d.partOfAnotherBucket(page.Objects[i].Key) {
 		return d.missing("the directory holds no bucket (no " + absent + ")")
 	}
-	if err = d.layOut(true); errors.Is(err, objstore.ErrDenied) {
+	if d.repair {
+		err = d.layOut(true)
+	}
+	if !d.repair || errors.Is(err, objstore.ErrDenied) {
 		d.anchor = d.objectPath(page.Objects[i].Key)
 		return nil
 	}
@@ -156,7 +162,7 @@ func makeDurable(path string) error {
 // sweep removes what crashed writes left in @tmp.
 func (d *Driver) sweep() error {
 	tmp := filepath.Join(d.root, tmpDir)
-	if d.anchor != tmp {
+	if d.anchor != tmp || !d.repair {
 		return nil // a read-only copy
 	}
 	entries, err := os.ReadDir(tmp)

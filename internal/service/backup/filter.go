@@ -14,17 +14,18 @@ type Filter struct {
 	Streams  []string `json:"streams,omitempty"`
 }
 
-func (f Filter) selectsAll() bool { return len(f.Prefixes)+len(f.Streams) == 0 }
+// SelectsAll reports whether f is the zero value.
+func (f Filter) SelectsAll() bool { return len(f.Prefixes)+len(f.Streams) == 0 }
 
 // Has reports whether a stream is selected.
 func (f Filter) Has(stream string) bool {
 	startsWith := func(prefix string) bool { return strings.HasPrefix(stream, prefix) }
-	return f.selectsAll() || slices.Contains(f.Streams, stream) || slices.ContainsFunc(f.Prefixes, startsWith)
+	return f.SelectsAll() || slices.Contains(f.Streams, stream) || slices.ContainsFunc(f.Prefixes, startsWith)
 }
 
-// needs is false only if the key shows that an object holds nothing but rows of another user stream.
-func (f Filter) needs(key string) bool {
-	if f.selectsAll() {
+// Needs is false only if the key shows that an object holds nothing but rows of another user stream.
+func (f Filter) Needs(key string) bool {
+	if f.SelectsAll() {
 		return true
 	}
 	k, err := segment.ParseKey(key)
@@ -40,7 +41,7 @@ func (f Filter) needs(key string) bool {
 
 // Narrow drops the losses of other streams from a report.
 func (f Filter) Narrow(report *rebuild.Report) {
-	if !f.selectsAll() {
+	if !f.SelectsAll() {
 		report.KeepLossesOf(f.Has)
 	}
 }

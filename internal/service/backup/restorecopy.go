@@ -49,7 +49,7 @@ func (r *restore) copySnapshot(ctx context.Context) error {
 		return err
 	}
 	r.reportStart()
-	r.record.Skipped = slices.DeleteFunc(m.lostInSource(), func(d rebuild.Damaged) bool { return !r.Filter.needs(d.Key) })
+	r.record.Skipped = slices.DeleteFunc(m.lostInSource(), func(d rebuild.Damaged) bool { return !r.Filter.Needs(d.Key) })
 	if err := r.writeRecord(ctx); err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (r *restore) place(m *Manifest) (placement, error) {
 		o := &m.Objects[i]
 		objects := places[targets[o.Bucket]]
 		best := objects[o.Key] == nil || wasCorrupt(*objects[o.Key])
-		if best && o.Key != segment.StampKey() && r.Filter.needs(o.Key) {
+		if best && o.Key != segment.StampKey() && r.Filter.Needs(o.Key) {
 			objects[o.Key] = o
 		}
 	}

@@ -49,12 +49,12 @@ func (d *Destination) Verify(ctx context.Context, m *Manifest, o VerifyOptions) 
 	if err != nil {
 		return nil, d.ExplainFailure(ctx, m.ID, err)
 	}
-	classes, err := d.snapshotStores(m, Filter{}, nil) // a dry run writes nothing, so it needs no spool
+	view, err := m.OpenView(d.Copies(), snapshot.ViewOptions{NoWrites: true})
 	if err != nil {
 		return nil, err
 	}
 	report, err := rebuild.Run(ctx, rebuild.Options{
-		Classes: classes, DryRun: true, AcceptMarkedLosses: true, Concurrency: o.Concurrency, Progress: o.Progress,
+		Classes: view.Classes, DryRun: true, AcceptMarkedLosses: true, Concurrency: o.Concurrency, Progress: o.Progress,
 		Now: func() time.Time { return m.Finished }, NewID: uuid.New,
 	})
 	if err := d.checkNotPruned(ctx, m.ID); err != nil {

@@ -6,62 +6,36 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/service/snapshot"
 	"github.com/strandline/strandline/internal/storage/overlay"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
-// viewSpoolBytes is far more than the fences, heads and checkpoint that a rebuild writes.
-const viewSpoolBytes = 4 << 30
-
-// View shows a snapshot as the buckets that it was taken from. Writes go to a temporary file, so the
-// backup never changes. An object whose copy is missing or truncated reads as corrupt, never as absent.
+// View shows a snapshot in a backup, which it never changes.
 type View struct {
-	Classes objstore.Classes
+	*snapshot.View
 
 	from     *Destination
 	manifest *Manifest
 	filter   Filter
-	spool    *overlay.Spool
 }
 
 // OpenView returns the view of the objects that the selected streams need.
 func (d *Destination) OpenView(m *Manifest, f Filter) (*View, error) {
-	spool, err := overlay.OpenSpool("", viewSpoolBytes)
-	if err != nil {
-		return nil, fmt.Errorf("create a temporary file: %w; set TMPDIR to a writable directory", err)
-	}
-	classes, err := d.snapshotStores(m, f, spool)
-	if err != nil {
-		return nil, errors.Join(err, spool.Close())
-	}
-	return &View{Classes: classes, from: d, manifest: m, filter: f, spool: spool}, nil
+	return d.OpenViewOn(d.Copies(), m, f, snapshot.ViewOptions{})
 }
 
-func (d *Destination) snapshotStores(m *Manifest, f Filter, spool *overlay.Spool) (objstore.Classes, error) {
-	classes := objstore.Classes{}
-	for i, b := range m.Buckets {
-		source := &viewBucket{copies: d.Store.CountedDriver(), name: b.Name}
-		for j := range m.Objects {
-			if o := &m.Objects[j]; o.Bucket == i && f.needs(o.Key) {
-				source.objects = append(source.objects, o)
-			}
-		}
-		store, err := objstore.New(overlay.New(source, spool, overlay.Options{}), objstore.Config{})
-		if err != nil {
-			return nil, err
-		}
-		classes[b.Class] = append(classes[b.Class], store)
+// OpenViewOn is OpenView for a caller that wraps d.Copies.
+func (d *Destination) OpenViewOn(contents snapshot.Contents, m *Manifest, f Filter, o snapshot.ViewOptions) (*View, error) {
+	o.Shows = f.Needs
+	view, err := m.OpenView(contents, o)
+	if err != nil {
+		return nil, err
 	}
-	return classes, nil
+	return &View{View: view, from: d, manifest: m, filter: f}, nil
 }
-
-// Close discards the writes.
-func (v *View) Close() error { return v.spool.Close() }
 
 // Rebuild runs a rebuild on the view, and reports the losses of the selected streams. A damaged
 // record is ErrDamaged, because it may have held a delete or an abort.
@@ -76,7 +50,7 @@ func (v *View) Rebuild(ctx context.Context, o rebuild.Options) (*rebuild.Report,
 		return nil, fmt.Errorf("read snapshot %s: %w", v.manifest.ID, err)
 	}
 	for _, damaged := range slices.Concat(report.Damaged, v.manifest.lostInSource()) {
-		if !storesRows(damaged.Key) {
+		if !snapshot.StoresRows(damaged.Key) {
 			return nil, fmt.Errorf("%w: %s in snapshot %s: %s; use another snapshot", ErrDamaged, damaged.Key, v.manifest.ID, damaged.Reason)
 		}
 	}
@@ -84,37 +58,13 @@ func (v *View) Rebuild(ctx context.Context, o rebuild.Options) (*rebuild.Report,
 	return report, nil
 }
 
-func storesRows(key string) bool {
-	return strings.HasPrefix(key, segment.SegPrefix) || strings.HasPrefix(key, segment.ObjPrefix) || strings.HasPrefix(key, segment.PackPrefix)
-}
+// Copies reads the backup's objects. One whose copy is missing or truncated reads as corrupt, never as absent.
+func (d *Destination) Copies() snapshot.Contents { return copies{d.Store.CountedDriver()} }
 
-// viewBucket is the overlay.Source of one bucket in a snapshot.
-type viewBucket struct {
-	copies  overlay.Source
-	name    string
-	objects []*snapshot.Object // sorted by key
-}
+type copies struct{ driver overlay.Source }
 
-func (b *viewBucket) search(key string) (int, bool) {
-	return slices.BinarySearchFunc(b.objects, key, func(o *snapshot.Object, key string) int { return strings.Compare(o.Key, key) })
-}
-
-func (b *viewBucket) Get(ctx context.Context, key string, r objstore.Range, ifMatch string) (io.ReadCloser, objstore.Info, error) {
-	fail := func(kind error) (io.ReadCloser, objstore.Info, error) {
-		return nil, objstore.Info{}, &objstore.Error{Op: string(objstore.OpGet), Key: key, Kind: kind}
-	}
-	i, found := b.search(key)
-	if !found {
-		return fail(objstore.ErrNotFound)
-	}
-	o := b.objects[i]
-	if ifMatch != "" && ifMatch != o.ETag {
-		return fail(objstore.ErrPrecondition)
-	}
-	if _, _, err := r.Resolve(o.Size); err != nil {
-		return fail(err)
-	}
-	body, info, getErr := b.copies.Get(ctx, DataKey(*o), r, "")
+func (c copies) Get(ctx context.Context, o *snapshot.Object, r objstore.Range) (io.ReadCloser, objstore.Info, error) {
+	body, info, getErr := c.driver.Get(ctx, DataKey(*o), r, "")
 	info, err := asOriginal(o, info, getErr)
 	if err != nil && getErr == nil {
 		return nil, info, errors.Join(err, body.Close())
@@ -122,14 +72,12 @@ func (b *viewBucket) Get(ctx context.Context, key string, r objstore.Range, ifMa
 	return body, info, err
 }
 
-func (b *viewBucket) Head(ctx context.Context, key string) (objstore.Info, error) {
-	i, found := b.search(key)
-	if !found {
-		return objstore.Info{}, &objstore.Error{Op: string(objstore.OpHead), Key: key, Kind: objstore.ErrNotFound}
-	}
-	info, err := b.copies.Head(ctx, DataKey(*b.objects[i]))
-	return asOriginal(b.objects[i], info, err)
+func (c copies) Head(ctx context.Context, o *snapshot.Object) (objstore.Info, error) {
+	info, err := c.driver.Head(ctx, DataKey(*o))
+	return asOriginal(o, info, err)
 }
+
+func (c copies) Capabilities(int) objstore.Capabilities { return c.driver.Capabilities() }
 
 // asOriginal translates the result of a request for an object's copy.
 func asOriginal(o *snapshot.Object, info objstore.Info, err error) (objstore.Info, error) {
@@ -141,25 +89,3 @@ func asOriginal(o *snapshot.Object, info objstore.Info, err error) (objstore.Inf
 	info.Key, info.ETag = o.Key, o.ETag
 	return info, err
 }
-
-// List uses the first key of the next page as its token.
-func (b *viewBucket) List(_ context.Context, prefix, _, token string, limit int) (page objstore.Page, _ error) {
-	first, _ := b.search(max(prefix, token))
-	for _, o := range b.objects[first:] {
-		if !strings.HasPrefix(o.Key, prefix) {
-			break
-		}
-		if limit > 0 && len(page.Objects) == limit {
-			page.Next = o.Key
-			break
-		}
-		page.Objects = append(page.Objects, objstore.Info{Key: o.Key, Size: o.Size, ETag: o.ETag})
-	}
-	return page, nil
-}
-
-func (*viewBucket) ListUploads(context.Context, string) ([]objstore.Upload, error) { return nil, nil }
-
-func (b *viewBucket) Capabilities() objstore.Capabilities { return b.copies.Capabilities() }
-
-func (b *viewBucket) Name() string { return b.name }

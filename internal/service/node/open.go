@@ -62,6 +62,7 @@ const (
 	ModeCold               // likewise, and of a class with several buckets some may be away
 	ModeWrite              // changes the catalog or the bucket; the deployment must stand
 	ModeCreate             // founds the deployment if there is none
+	ModeIndex              // like ModeRead, and a directory bucket is not even tidied
 )
 
 // Open opens catalog and stores and holds their stamps against each other (03 §0).

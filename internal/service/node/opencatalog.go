@@ -51,7 +51,7 @@ func (c *Config) OpenCatalog(ctx context.Context, m Mode) (catalog.Catalog, erro
 }
 
 // readsOnly: this mode changes nothing.
-func (m Mode) readsOnly() bool { return m == ModeRead || m == ModeCold }
+func (m Mode) readsOnly() bool { return m == ModeRead || m == ModeCold || m == ModeIndex }
 
 func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error) {
 	u, err := url.Parse(c.Catalog)

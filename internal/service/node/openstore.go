@@ -126,7 +126,7 @@ func (c Credentials) OpenDriver(ctx context.Context, raw string, m Mode) (objsto
 		if u.Host != "" || u.Path == "" {
 			return nil, Usagef("%s %q: use file:///absolute/dir", advice.Store, objstore.Shown(raw))
 		}
-		return fsstore.Open(u.Path, fsstore.Options{Create: m == ModeCreate})
+		return fsstore.Open(u.Path, fsstore.Options{Create: m == ModeCreate, NoRepair: m == ModeIndex})
 	case "minio":
 		cfg, err := miniostore.ParseURL(raw)
 		if err != nil {

@@ -17,6 +17,9 @@ import (
 
 const lostRecordNote = "A record of deletions or settings is missing or corrupt. Deleted rows may have returned: repeat recent trims and deletes, and check retention and graces."
 
+// LostRecord reports whether this rebuild found that a record of deletions or settings is missing or corrupt.
+func (r *Report) LostRecord() bool { return slices.Contains(r.Notes, lostRecordNote) }
+
 // journalLinks is what the records show about each other.
 type journalLinks struct {
 	// base is the newest complete checkpoint or export. It replaces every entry up to itself.

@@ -105,9 +105,16 @@ func (t *tail) corrupt(c *segment.Chunk) bool {
 	return b != nil && xxhash.Sum64(b) != c.Sum
 }
 
+func (r *run) readFooter(ctx context.Context, store *objstore.Store, o objread.Object) (objread.Tail, error) {
+	if r.ReadFooter != nil {
+		return r.ReadFooter(ctx, store, o)
+	}
+	return objread.Footer(ctx, store, o)
+}
+
 // readTail returns a tail together with an error if only some of its chunks are corrupt.
-func readTail(ctx context.Context, store *objstore.Store, key string, k segment.Key) (*tail, error) {
-	read, err := objread.Footer(ctx, store, objread.Object{Key: key, Identity: objread.StoredAt(k)})
+func (r *run) readTail(ctx context.Context, store *objstore.Store, key string, k segment.Key) (*tail, error) {
+	read, err := r.readFooter(ctx, store, objread.Object{Key: key, Identity: objread.StoredAt(k)})
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +138,7 @@ func (r *run) readObject(ctx context.Context, o *object) error {
 	err = objread.Any(ctx, o.copies, func(store *objstore.Store) error {
 		var t *tail
 		err := objread.Confirm(func() (err error) {
-			t, err = readTail(ctx, store, o.key, k)
+			t, err = r.readTail(ctx, store, o.key, k)
 			return err
 		})
 		if objread.StateOf(err) == objread.Unreachable {

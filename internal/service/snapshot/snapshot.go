@@ -3,6 +3,7 @@ package snapshot
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/internal/state/witness"
@@ -60,4 +61,9 @@ func (s *Snapshot) Find(bucket int, key string) (Object, bool) {
 func (o Object) Parsed() segment.Key {
 	key, _ := segment.ParseKey(o.Key)
 	return key
+}
+
+// StoresRows reports whether a key is that of a slot, a stream object or a pack.
+func StoresRows(key string) bool {
+	return strings.HasPrefix(key, segment.SegPrefix) || strings.HasPrefix(key, segment.ObjPrefix) || strings.HasPrefix(key, segment.PackPrefix)
 }

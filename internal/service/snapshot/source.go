@@ -44,6 +44,8 @@ type Options struct {
 	Now     func() time.Time
 	// Concurrency can lower the number of reads in flight. With 1 their order is fixed.
 	Concurrency int
+	// Listed, if set, gets the number of objects so far in each listing.
+	Listed func(objects int)
 }
 
 // Source takes snapshots of one deployment, one at a time.
@@ -121,6 +123,9 @@ func (s *Source) list(ctx context.Context, prefixes ...string) ([]Object, error)
 				}
 				if _, err := segment.ParseKey(info.Key); err == nil {
 					objects = append(objects, Object{bucket, info.Key, info.Size, info.ETag})
+				}
+				if s.opts.Listed != nil {
+					s.opts.Listed(len(objects))
 				}
 			}
 		}

@@ -6,5 +6,7 @@
 // same ETag and size, and only once per listing. So the result is what a read at the time of that
 // listing would have returned, and a second read that confirms damage reaches the bucket.
 //
+// Versions is for work that reads the footers of several snapshots, and so needs no listing.
+//
 // If the file is full, closed or corrupt, reads go to the bucket. Cached reads have no metadata.
 package footercache
