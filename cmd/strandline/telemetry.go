@@ -11,10 +11,7 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/protocol/telemetry"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -75,15 +72,7 @@ func (t *tier) watched() telemetry.Sources {
 
 // audited adds what an auditor has.
 func (t *tier) audited(src telemetry.Sources, aud *auditor.Auditor) telemetry.Sources {
-	src.Auditor, src.Chains = aud.Summary, t.Catalog.Chains
-	src.Transactions = func(ctx context.Context) (*txn.Heads, error) { return txn.ReadHeads(ctx, catalog.StateOf(t.Catalog)) }
-	src.LostCommits = func(ctx context.Context) (bool, error) {
-		evidence, err := lostcommits.ReadEvidence(ctx, t.Catalog)
-		return evidence != nil, err
-	}
-	src.Stranded = func(ctx context.Context) ([]stranded.Failover, error) {
-		return stranded.List(ctx, catalog.StateOf(t.Catalog))
-	}
+	src.AddAuditor(t.Catalog, aud)
 	return src
 }
 

@@ -26,6 +26,9 @@ type Config struct {
 	Interval time.Duration
 	Logger   *slog.Logger     // nil: none
 	Now      func() time.Time // nil: time.Now
+
+	// embedded leaves pushes, and the metrics of Go and the process, to the program that embeds the library.
+	embedded bool
 }
 
 // Validate reports all faults at once. A password in the URL would be printed by whoever
@@ -61,6 +64,9 @@ type endpoints struct {
 }
 
 func (c Config) endpoints() endpoints {
+	if c.embedded {
+		return endpoints{}
+	}
 	if c.OTLP != "" {
 		return fromURL(c.OTLP)
 	}

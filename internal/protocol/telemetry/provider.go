@@ -114,7 +114,9 @@ func (p *Provider) resource(ctx context.Context) *resource.Resource {
 
 // readers are the scrape, always, and the push where it goes somewhere.
 func (p *Provider) readers(ctx context.Context, where endpoints) ([]sdkmetric.Reader, error) {
-	p.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	if !p.cfg.embedded {
+		p.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	}
 	scrape, err := otelprom.New(
 		otelprom.WithRegisterer(p.reg), otelprom.WithoutScopeInfo(), otelprom.WithoutTargetInfo(), otelprom.WithProducer(countedProducer{p}),
 		otelprom.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithoutSuffixes),

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/service/lag"
 	"github.com/strandline/strandline/internal/service/objcache/instance"
 	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -63,6 +64,19 @@ type Sources struct {
 	Stores func() []*objstore.Store
 	Cache  func() instance.Stats
 	Backup func() BackupStats
+}
+
+// AddAuditor adds the sources of a process that runs an auditor.
+func (src *Sources) AddAuditor(cat catalog.Catalog, aud *auditor.Auditor) {
+	src.Auditor, src.Chains = aud.Summary, cat.Chains
+	src.Transactions = func(ctx context.Context) (*txn.Heads, error) { return txn.ReadHeads(ctx, catalog.StateOf(cat)) }
+	src.LostCommits = func(ctx context.Context) (bool, error) {
+		evidence, err := lostcommits.ReadEvidence(ctx, cat)
+		return evidence != nil, err
+	}
+	src.Stranded = func(ctx context.Context) ([]stranded.Failover, error) {
+		return stranded.List(ctx, catalog.StateOf(cat))
+	}
 }
 
 // Shards is what is read of a writer; a *localtier.Writer is one.
