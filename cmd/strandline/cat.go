@@ -32,6 +32,8 @@ func (a *app) catCommand() *cobra.Command {
 			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
 			" diverged from that position after a takeover. SEQ is in the newest epoch: if it could mean live rows of an earlier one, " +
 			"cat warns, or exits 2 if the newest epoch has no such row.\n\n" +
+			"--ndjson prints each row's token, and --after resumes after it, also across a reshard. --offset starts a partition at a Kafka offset, " +
+			"or at the next record if compaction removed that one. Both exit 1 if the next rows were deleted.\n\n" +
 			"--since and --until filter by row timestamp; timestamps need not be in order. --tail takes the last rows that match, " +
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
 			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.\n\n" +
@@ -39,6 +41,7 @@ func (a *app) catCommand() *cobra.Command {
 			"It takes --since, --until and --limit.",
 	}
 	cmd.Flags().IntVar(&r.tail, "tail", 0, "start this many rows before the end")
+	cmd.Flags().Var(&r.offset, "offset", "start a topic's partition at this Kafka offset")
 	return a.addCatPrefix(a.streamReadCommand(cmd, &r, "tail"), &r)
 }
 
@@ -122,7 +125,10 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 		return err
 	}
 	a.warnEpoch(warning)
-	if !r.since.IsZero() && !r.fromEnd && want.From == (segment.Pos{}) {
+	if err := r.seekOffset(ctx, via.Session, stream, &want); err != nil {
+		return err
+	}
+	if !r.since.IsZero() && r.offset.value == nil && !r.fromEnd && want.From == (segment.Pos{}) {
 		if want.From, err = beginSince(ctx, t.Catalog, stream, r.since); err != nil {
 			return err
 		}
@@ -152,7 +158,7 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 
 // printRows returns the last position and the number of rows printed. What was read before an
 // error is printed before the error.
-func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last segment.Pos, n int, _ error) {
+func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last coldload.Row, n int, _ error) {
 	out := r.printer(a)
 	verbatim := out.verbatim()
 	for row, err := range rows {
@@ -162,12 +168,13 @@ func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, e
 		if verbatim {
 			err = out.payload(row.Payload)
 		} else {
-			err = out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row})
+			err = out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row})
 		}
 		if err != nil {
 			return last, n, err
 		}
-		last, n = segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, n+1
+		last.Epoch, last.Term, last.Seq = row.Epoch, row.Term, row.Seq
+		n++
 	}
 	return last, n, out.flush()
 }

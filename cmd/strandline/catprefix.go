@@ -30,8 +30,8 @@ func (a *app) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Command {
 }
 
 func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err error) {
-	if r.from != "" || r.to != "" || r.follow || cmd.Flags().Changed("tail") {
-		return usage("--from, --to, --tail and --follow apply to one stream; with --prefix, use --since and --until")
+	if r.from != "" || r.after != "" || r.offset.value != nil || r.to != "" || r.follow || cmd.Flags().Changed("tail") {
+		return usage("--from, --after, --offset, --to, --tail and --follow apply to one stream; with --prefix, use --since and --until")
 	}
 	if err := r.check(a, cmd.Flags()); err != nil {
 		return err

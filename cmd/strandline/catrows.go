@@ -33,6 +33,8 @@ type readFlags struct {
 	backend backendFlags
 
 	from, to, sinceText   string
+	after                 string
+	offset                offsetFlag
 	ndjson                bool
 	follow, owner         bool
 	untilText, formatText string
@@ -50,6 +52,7 @@ func (r *readFlags) register(f *pflag.FlagSet) {
 	r.backend.cache.register(f)
 	r.clientFlags.register(f, "", "read from these comma-separated writer or reader URLs instead of the bucket")
 	f.StringVar(&r.from, "from", "", "first position to read (inclusive)")
+	f.StringVar(&r.after, "after", "", "resume after the row with this token, as printed by --ndjson")
 	f.StringVar(&r.to, "to", "", "last position to read (inclusive)")
 	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m or 7d, a date, or a time such as 2026-01-02T15:04:05Z")
 	f.StringVar(&r.untilText, "until", "", "only rows before this time, written as for --since")
@@ -62,7 +65,7 @@ func (r *readFlags) registerOutput(f *pflag.FlagSet) {
 	f.IntVar(&r.limit, "limit", 0, "stop after this many rows")
 	f.StringVar(&r.formatText, "format", string(rowformat.Lines), "lines, raw (no separators), json (compacted payloads), envelope (same as --ndjson) or otlp-json")
 	f.BoolVarP(&r.follow, "follow", "f", false, "keep waiting for new rows")
-	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload")
+	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload, token")
 }
 
 func (r *readFlags) check(a *app, f *pflag.FlagSet) (err error) {
@@ -75,6 +78,9 @@ func (r *readFlags) check(a *app, f *pflag.FlagSet) (err error) {
 		return usage("--owner requires --server or a data directory")
 	case f.Changed("limit") && r.limit < 1:
 		return usage("--limit %d: use a number of rows from 1", r.limit)
+	}
+	if err := r.checkStart(f.Changed("tail")); err != nil {
+		return err
 	}
 	if r.since, err = a.moment("--since", r.sinceText); err != nil {
 		return err
@@ -177,13 +183,14 @@ type directRead struct {
 }
 
 // readDirect prints the published rows straight from the bucket, which is fastest, and then asks
-// the owner for the rest. The owner serves all of a follow, and of a read relative to the end.
+// the owner for the rest. The owner serves all of a follow, and of a read relative to the end
+// or from an offset that the bucket lacks.
 func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d directRead) error {
 	c, err := a.readClient(via, &r.backend, d.origins)
 	if err != nil {
 		return err
 	}
-	if r.follow || r.fromEnd && !r.backend.cold() {
+	if r.follow || r.offset.value != nil || r.fromEnd && !r.backend.cold() {
 		return a.copyRows(c, r, d.rest)
 	}
 	origin, rows := d.bucket()
@@ -202,7 +209,7 @@ func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d direct
 	}
 	return a.copyRows(c, r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 		if n > 0 {
-			o.From, o.After, o.Limit = "", last.String(), max(o.Limit-n, 0)
+			o.From, o.After, o.Limit = "", tokenOf(&last), max(o.Limit-n, 0)
 		}
 		return d.rest(c, o)
 	})
@@ -226,19 +233,19 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 
 func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
-	o.From, o.To = r.start(), r.to
+	o.From, o.After, o.Offset, o.To = r.start(), r.after, r.offset.value, r.to
 	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {
 		return err
 	}
 	if r.fromEnd && r.tail == 0 {
-		o.From = client.FromNow
+		o.From, o.After = client.FromNow, ""
 	}
 	out := r.printer(a)
 	for row, err := range rows(c, o) {
 		if err != nil {
 			return firstOf(asked(err), out.flush())
 		}
-		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
+		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row}); err != nil {
 			return err
 		}
 		if r.follow { // somebody watches
@@ -280,7 +287,12 @@ func newPayloadPrinter(a *app, ndjson bool) *rowPrinter {
 	return p
 }
 
-func (p *rowPrinter) row(stream string, row *coldload.Row) error { return p.withToken("", stream, row) }
+func (p *rowPrinter) row(stream string, row *coldload.Row) error {
+	if p.enc != nil {
+		return p.withToken(tokenOf(row), stream, row)
+	}
+	return p.withToken("", stream, row)
+}
 
 func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 	if p.enc != nil {

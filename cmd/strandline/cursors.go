@@ -65,7 +65,7 @@ func (a *app) consumeCommand() *cobra.Command {
 // batch prints rows and flushes them. It returns how many are known to be written.
 func (p *rowPrinter) batch(rows []client.Row) (n int, err error) {
 	for _, row := range rows {
-		if err = p.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Row: row.Row}); err != nil {
+		if err = p.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row}); err != nil {
 			break
 		}
 		n++

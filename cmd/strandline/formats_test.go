@@ -66,7 +66,7 @@ func TestInputAndOutputFormats(t *testing.T) {
 	export.want(t, exitOK, `"ts":"1970-01-01T00:00:00Z","txn":"t1"`)
 	served(export.out, "append piped --format envelope").want(t, exitOK, "5 rows")
 	post("/v1/streams/posted/rows", "application/x-ndjson", export.out)
-	position := regexp.MustCompile(`"stream".*"seq":\d+`)
+	position := regexp.MustCompile(`"stream".*"seq":\d+|"token":"[^"]+"`)
 	for _, stream := range []string{"piped", "posted"} {
 		copied := served("", "cat --ndjson "+stream)
 		copied.out = position.ReplaceAllString(copied.out, "")

@@ -46,6 +46,8 @@ func examples() map[string][]string {
 		"cat": {
 			"strandline cat orders",
 			"strandline cat orders --from 100 --to 200 --ndjson",
+			"strandline cat orders --after e1.t3.4711 --ndjson",
+			"strandline cat topics/orders/0 --offset 4000 --limit 100",
 			"strandline cat orders --since 7d --until 1d --limit 100",
 			"strandline cat --prefix logs/ --since 1h --ndjson",
 			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",

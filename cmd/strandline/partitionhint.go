@@ -45,7 +45,7 @@ func (h *topicHint) checkPartition(found topics.Namesake) {
 // first record. A token shows that it once had records, and a follow must not seem to have ended.
 func (a *app) readEmptyPartition(r *readFlags, err error) bool {
 	_, notToken := segment.ParseToken(r.from)
-	if a.hint == nil || r.follow || notToken == nil {
+	if a.hint == nil || r.follow || r.after != "" || notToken == nil {
 		return false
 	}
 	noStream := errors.Is(err, client.ErrNoStream) || errors.Is(err, catalog.ErrNotFound)

@@ -52,8 +52,17 @@ func (r *readFlags) rangeIn(tops []catalog.Topology, epoch segment.Epoch) (broke
 	if err == nil && r.to != "" && to.Less(from.Pos) {
 		err = usage("--to %s is before --from %s; swap them", to.Pos, from.Pos)
 	}
-	return broker.Range{
+	want := broker.Range{
 		From: from.Pos, Token: from.Token, To: to.Pos, Limit: r.limit, Since: r.since, Until: r.until, FromEnd: r.fromEnd, Tail: r.tail,
 		BareFrom: from.BareSeq(), BareTo: to.BareSeq(),
-	}, err
+	}
+	if err != nil || r.after == "" {
+		return want, err
+	}
+	after, err := broker.ParseRange("", r.after, "", epoch)
+	if err == nil && len(tops) > 0 && catalog.EpochIn(tops, after.From.Epoch) == nil {
+		err = usage("--after %s: there is no epoch %d; see strandline topology show", r.after, after.From.Epoch)
+	}
+	want.From, want.Token, want.BareFrom = after.From, after.Token, after.BareFrom
+	return want, err
 }
