@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -56,6 +57,9 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 		}
 		p := httpapi.ClientError(err)
 		temporary := errors.Is(p, client.ErrUnavailable) && p.Durable == nil
+		if errors.Is(err, bucketindex.ErrOutdated) {
+			return op.failed(outdatedError{p}, false)
+		}
 		// The cause can be any error, such as ErrClosed, so its kind does not show an interruption.
 		interrupted := errors.Is(err, context.Cause(ctx))
 		uncertain = uncertain || op.changes && (temporary || interrupted) && !broker.Rejected(err)

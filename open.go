@@ -45,6 +45,16 @@ type Options struct {
 	Shards int
 	// ReadOnly reads published rows from the bucket and changes nothing.
 	ReadOnly bool
+	// NoCatalog, with ReadOnly, needs only read access to the buckets, and ignores Catalog. Open indexes them into
+	// a temporary catalog, at one GET per object. The DB then shows a fixed moment: see DB.AsOf.
+	NoCatalog bool
+	// Backup, with ReadOnly, is the URL of a backup to read in the same way, instead of Dir or Stores.
+	Backup string
+	// At selects the newest snapshot in Backup that had finished by then. The default is the newest.
+	At time.Time
+	// Prefix, with NoCatalog or Backup, limits the DB to the streams that start with it. Open then skips
+	// the objects of other streams, and tolerates damage to them.
+	Prefix string
 	// Logger receives background events, and warnings about reads that may omit rows. The default
 	// discards all but those about an earlier epoch, which go to slog.Default.
 	Logger *slog.Logger
@@ -71,6 +81,7 @@ type DB struct {
 	writer atomic.Pointer[localtier.Writer] // of the current epoch; nil if the DB is read-only
 
 	producers producerPool
+	index     *fixedIndex // nil if the DB uses the catalog
 	warnings  readWarnings
 
 	life       context.Context // its cause is the error of all later calls
@@ -96,11 +107,15 @@ func Open(ctx context.Context, o Options) (*DB, error) {
 func (o Options) config() (node.Config, error) {
 	cfg := node.Config{Dir: o.Dir, Catalog: o.Catalog, CatalogSchema: o.CatalogSchema, MaxConns: node.DefaultMaxConns, Logger: o.Logger, Patient: true}
 	cfg.Credentials = node.Credentials(o.Credentials)
+	if err := o.checkIndexOptions(); err != nil {
+		return cfg, err
+	}
 	switch {
+	case o.indexed():
 	case o.Dir == "" && !o.ReadOnly:
 		return cfg, errors.New("set Options.Dir to a directory for the local log")
 	case o.Dir == "" && (len(o.Stores) == 0 || o.Catalog == ""):
-		return cfg, errors.New("set Options.Dir, or both Options.Stores and Options.Catalog")
+		return cfg, errors.New("set Options.Dir, or both Options.Stores and Options.Catalog; to read the bucket alone, set Options.NoCatalog")
 	case o.Shards < 0 || o.Shards > catalog.MaxShards:
 		return cfg, fmt.Errorf("invalid Options.Shards %d: use 1 to %d, or 0 for the default", o.Shards, catalog.MaxShards)
 	}
@@ -127,7 +142,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	// A driver may renew its credentials under the context it was opened with.
 	opening, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
-	n, err := node.Open(opening, cfg, mode)
+	n, err := db.openNode(opening, &o, cfg, mode)
 	if err != nil {
 		return err
 	}

@@ -119,7 +119,7 @@ func (db *DB) append(ctx context.Context, stream string, rows []Record, o *Appen
 // Adjacent recent rows share an allocation. To keep only a few of many, keep their Clone.
 func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
-		op, err := operation{name: "read", stream: stream}, o.Validate()
+		op, err := operation{name: "read", stream: stream}, cmp.Or(o.Validate(), db.index.checkRead(stream, o.Follow || o.Owner))
 		if stream == "" {
 			err = fmt.Errorf("%w: a stream name is required", client.ErrConfig)
 		}

@@ -22,6 +22,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Host != embeddedHost {
 		return nil, client.NotSent(fmt.Errorf("%w: the writer at %s has this shard; use package client to reach it", client.ErrNotOwner, r.URL.Host))
 	}
+	if err := db.index.checkRequest(r); err != nil {
+		return nil, client.NotSent(err)
+	}
 	if err := db.admit(r.Method != http.MethodGet && r.Method != http.MethodHead); err != nil {
 		return nil, client.NotSent(err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -35,6 +36,8 @@ type backendFlags struct {
 	patient bool
 	// stream is the one that the command is about to read from the bucket, if any.
 	stream string
+	// source is registered only by the commands that can read without the catalog.
+	source readSource
 }
 
 func (b *backendFlags) register(f *pflag.FlagSet) {
@@ -47,11 +50,12 @@ func (b *backendFlags) register(f *pflag.FlagSet) {
 }
 
 // cold reports whether reads use only the catalog and bucket, and ask no writer.
-func (b *backendFlags) cold() bool { return len(b.stores) > 0 && b.catalog != "" }
+func (b *backendFlags) cold() bool { return b.source.indexed() || len(b.stores) > 0 && b.catalog != "" }
 
 // tier is an opened deployment with its telemetry.
 type tier struct {
 	*node.Node
+	index *bucketindex.Index // nil unless the catalog is a temporary one
 
 	watch *telemetry.Provider // nil: a command that serves nothing
 	pool  func() catalog.Pool // of the catalog's connections; nil: it has none
@@ -70,6 +74,9 @@ func (b *backendFlags) config() (node.Config, error) {
 }
 
 func (b *backendFlags) open(ctx context.Context, a *app, m node.Mode) (*tier, error) {
+	if b.source.indexed() {
+		return a.openIndex(ctx, b)
+	}
 	return b.openWith(ctx, a, m, node.Open)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -12,31 +11,16 @@ import (
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/storage/objcopy"
-	"github.com/strandline/strandline/objstore"
 )
 
 // withBackup opens the backup at a URL for the duration of use.
 func (a *app) withBackup(ctx context.Context, url string, mode node.Mode, use func(*backup.Destination) error) (err error) {
-	if !strings.Contains(url, "://") {
-		return usage("%q is not the URL of a backup; use file:///absolute/dir, s3://bucket/prefix or minio://host:port/bucket/prefix", objstore.Shown(url))
-	}
 	defer a.limitBatchMemory()()
-	driver, err := node.OpenDriver(ctx, url, mode)
-	if errors.Is(err, objstore.ErrNotFound) {
-		return fmt.Errorf("%w: %s does not exist; pass the URL that backup run has as --to", backup.ErrNoBackup, objstore.Shown(url))
-	}
-	if err != nil {
-		return &exitError{code: exitCode(err), err: errors.New("open the backup: " + strings.ReplaceAll(err.Error(), "--store", "URL"))}
-	}
-	defer func() { err = errors.Join(err, driver.Close()) }()
-	store, err := objstore.New(driver, objstore.Config{})
+	d, err := backup.OpenURL(ctx, url, nil, mode)
 	if err != nil {
 		return err
 	}
-	d, err := backup.Open(ctx, store)
-	if err != nil {
-		return err
-	}
+	defer func() { err = errors.Join(err, d.Store.Close()) }()
 	err = use(d)
 	_, hasCode := errors.AsType[*exitError](err)
 	damaged := errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrUnverified)

@@ -82,6 +82,6 @@ func writeLabelled[T any](b *strings.Builder, label string, items []T, text func
 		fmt.Fprintf(b, "%s: %s\n", label, printable.Text(text(&items[i])))
 	}
 	if len(items) > maxListed {
-		fmt.Fprintf(b, "%s: %d more, which strandline backup verify --json lists\n", label, len(items)-maxListed)
+		fmt.Fprintf(b, "%s: %d more, which backup verify or fsck lists with --json\n", label, len(items)-maxListed)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -15,6 +16,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -28,7 +30,7 @@ func (a *app) catCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cat [STREAM]",
 		Short: "Print a stream's rows, one per line",
-		Long: whereRowsComeFrom + "\n\n" +
+		Long: whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
 			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
 			" diverged from that position after a takeover. SEQ is in the newest epoch: if it could mean live rows of an earlier one, " +
 			"cat warns, or exits 2 if the newest epoch has no such row.\n\n" +
@@ -99,6 +101,7 @@ func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag strin
 		if !r.follow && (r.backend.cold() || !r.fromEnd) { // the owner serves a tail, if it is known
 			r.backend.stream = args[0]
 		}
+		r.backend.source.only.Streams = args
 		t, err := a.openCold(cmd.Context(), &r.backend)
 		if err != nil {
 			return err
@@ -199,10 +202,19 @@ func firstOf(err, then error) error {
 }
 
 // closing keeps the first error when a tier is closed on the way out.
-func closing(err error, t *tier) error { return firstOf(err, t.Close()) }
+func closing(err error, t *tier) error {
+	readerLeft := t.index != nil && errors.Is(err, syscall.EPIPE) && !errors.Is(err, objstore.ErrUnavailable)
+	if readerLeft {
+		err = &exitError{code: exitBrokenPipe}
+	}
+	return firstOf(err, t.Close())
+}
 
 // noSuchStream is what the catalog's "not found" means to whoever named a stream.
 func (a *app) noSuchStream(name string) error {
+	if a.asOf != "" {
+		return fmt.Errorf("%q: no such stream as of %s; see strandline streams", name, a.asOf)
+	}
 	if a.hint != nil && a.hint.shown.Load() {
 		return fmt.Errorf("%q: no such stream", name)
 	}

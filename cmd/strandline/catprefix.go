@@ -44,6 +44,7 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 	if r.server != "" {
 		return a.readFrom(r, rows)
 	}
+	r.backend.source.selectPrefix(prefix)
 	t, err := a.openCold(ctx, &r.backend)
 	if err != nil {
 		return err

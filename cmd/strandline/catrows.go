@@ -50,6 +50,7 @@ type readFlags struct {
 func (r *readFlags) register(f *pflag.FlagSet) {
 	r.backend.register(f)
 	r.backend.cache.register(f)
+	r.backend.source.register(f)
 	r.clientFlags.register(f, "", "read from these comma-separated writer or reader URLs instead of the bucket")
 	f.StringVar(&r.from, "from", "", "first position to read (inclusive)")
 	f.StringVar(&r.after, "after", "", "resume after the row with this token, as printed by --ndjson")

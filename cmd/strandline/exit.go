@@ -8,7 +8,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/localtier"
@@ -61,6 +63,8 @@ var byKind = []struct {
 	{localtier.ErrLeftover, exitFenced}, // what a fenced writer's directory meets at its next start
 	{wal.ErrLocked, exitFenced},
 	{catalog.ErrFenced, exitFenced},
+	{bucketindex.ErrIncomplete, exitDamage},
+	{backup.ErrDamaged, exitDamage},
 	{coldload.ErrLost, exitDamage},
 	{coldload.ErrCorrupt, exitDamage},
 	{segment.ErrCorrupt, exitDamage},

@@ -35,10 +35,13 @@ func (a *app) fsckCommand() *cobra.Command {
 			"  damage      rows are missing or corrupt (exit 3)\n" +
 			"  unreadable  the bucket responds, but reads of some objects fail (exit 5)\n\n" +
 			"Rows marked lost with accept-loss are listed but do not affect the verdict. If the bucket or catalog is unreachable, " +
-			"fsck exits 5 without a verdict.",
+			"fsck exits 5 without a verdict.\n\n" +
+			"With --no-catalog or --backup, it checks that a rebuild would find every row, as backup verify does, and exits 3 if not. It does not look for garbage.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
+			case b.source.indexed():
+				return a.fsckWithoutCatalog(cmd.Context(), &b, cfg.Deep)
 			case cfg.Sample < 0:
 				return usage("--sample %d: use 1 for all, or N for one object in N", cfg.Sample)
 			case noFooters && (cfg.Deep || cfg.Sample > 1):
@@ -51,6 +54,7 @@ func (a *app) fsckCommand() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	f := cmd.Flags()
+	b.source.register(f)
 	f.BoolVar(&cfg.Deep, "deep", false, "download and verify all live data and all published segments")
 	f.BoolVar(&cfg.Settled, "settled", false, "also fail on any pending task, upload or unreferenced object; use after auditor --once")
 	f.IntVar(&cfg.Sample, "sample", 1, "read only one in N objects; all are still checked for existence")

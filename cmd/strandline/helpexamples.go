@@ -50,6 +50,7 @@ func examples() map[string][]string {
 			"strandline cat topics/orders/0 --offset 4000 --limit 100",
 			"strandline cat orders --since 7d --until 1d --limit 100",
 			"strandline cat --prefix logs/ --since 1h --ndjson",
+			"strandline cat orders --no-catalog",
 			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",
 		},
 		"tail": {
@@ -180,6 +181,7 @@ func examples() map[string][]string {
 		"fsck": {
 			"strandline fsck",
 			"strandline fsck --deep --sample 10",
+			"strandline fsck --no-catalog",
 		},
 		"events": {
 			"strandline events --limit 20",

@@ -66,6 +66,10 @@ func groupOfFlag(cmd *cobra.Command, name string) flagGroup {
 			return groupLocation
 		}
 		return groupCommon
+	case "no-catalog", "backup", "at":
+		if cmd.Flag("no-catalog") != nil {
+			return groupLocation
+		}
 	case "cors-origin", "token-file", "token-from", "tls-cert", "tls-key", "tls-client-ca", "ca", "client-cert", "client-key", "allow-plain-token", "allow-remote":
 		return groupSecurity
 	case "catalog-max-conns", "catalog-schema", "object-cache-instances":

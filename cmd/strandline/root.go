@@ -40,6 +40,9 @@ type app struct {
 	warnedEpoch      atomic.Bool
 	hint             *topicHint // may be nil
 
+	// asOf is the moment of a read without the catalog, or empty.
+	asOf string
+
 	opening atomic.Pointer[node.Opening] // of the latest node; see explainTimeout
 }
 
@@ -58,7 +61,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	}
 	var silent *exitError
 	if !errors.As(err, &silent) || silent.err != nil {
-		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(adviceFor(cmd, a.explainTimeout(err).Error())+permissionAdvice(err)))
+		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(adviceFor(cmd, a.explainTimeout(err).Error())+permissionAdvice(err)+noCatalogAdvice(cmd, err)))
 	}
 	return exitCode(err)
 }
@@ -84,6 +87,9 @@ func (a *app) root() *cobra.Command {
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 {
 			return unknownCommand(cmd, cmd.Flags().Arg(0))
+		}
+		if refusal := refuseReadSource(cmd, err); refusal != nil {
+			return refusal
 		}
 		return usage("%w; see %s --help", settings.FlagError(err), cmd.CommandPath())
 	})

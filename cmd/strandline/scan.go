@@ -19,7 +19,7 @@ func (a *app) scanCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "scan SHARD",
 		Short: "Print the rows of all streams in a shard, in order",
-		Long: "Prints one row per line: the stream, a tab and the payload. " + whereRowsComeFrom + "\n\n" +
+		Long: "Prints one row per line: the stream, a tab and the payload. " + whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
 			"A position is a sequence number or a token. --from with a token exits 1 if the log diverged after a takeover, and prints" +
 			" where to resume. --since and --until filter by row timestamp. --follow ends when the epoch closes.\n\n" +
 			"A scan reads one epoch. Without --epoch, it warns if an earlier one has live rows.",

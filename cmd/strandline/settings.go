@@ -79,7 +79,11 @@ func (a *app) configure(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return usage("%w", err)
 	}
-	if err := a.chooseServer(cmd); err != nil {
+	indexed, err := a.chooseReadSource(cmd)
+	if err == nil && !indexed {
+		err = a.chooseServer(cmd)
+	}
+	if err != nil {
 		return err
 	}
 	return a.checkDirOverride(cmd)

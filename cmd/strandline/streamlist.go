@@ -21,6 +21,7 @@ func (a *app) listStreams(ctx context.Context, c *client.Client, o client.ListOp
 			return err
 		}
 		line := lineOfListed(&s.Stream)
+		line.AsOf = a.asOf
 		if o.Details {
 			line.StreamDetails = &s.Details
 		}

@@ -23,6 +23,7 @@ type streamLine struct {
 	Unpublished           positionOut `json:"unpublished,omitzero"` // the last acknowledged row, if it is after Last
 	Deleted               bool        `json:"deleted"`
 	Created               string      `json:"created"`
+	AsOf                  string      `json:"as_of,omitempty"` // without the catalog
 	*client.StreamDetails             // with --long
 }
 
@@ -48,7 +49,7 @@ func (a *app) streamsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "streams",
 		Short: "List streams with their first and last positions",
-		Long: whereRowsComeFrom + "\n\n" +
+		Long: whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
 			"The table omits deleted and emptied streams unless --all is given. --json includes them unless --live is given.\n\n" +
 			"With --long, sizes are after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
 			"The last write is an arrival time, not a row timestamp.",
@@ -57,6 +58,7 @@ func (a *app) streamsCommand() *cobra.Command {
 			if all && live {
 				return usage("use either --all or --live")
 			}
+			b.source.selectPrefix(prefix)
 			o := client.ListOptions{Prefix: prefix, Details: long, Live: live || !all && !a.json}
 			return a.withReader(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
 				return a.listStreams(cmd.Context(), c, o)
@@ -64,6 +66,7 @@ func (a *app) streamsCommand() *cobra.Command {
 		},
 	}
 	b.register(cmd.Flags())
+	b.source.register(cmd.Flags())
 	from.register(cmd.Flags(), "", askServer)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "list only streams whose name starts with this prefix")
 	cmd.Flags().BoolVar(&all, "all", false, "include deleted and emptied streams (the default with --json)")

@@ -68,7 +68,7 @@ const (
 // Open opens catalog and stores and holds their stamps against each other (03 §0).
 func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := c.Complete(); err != nil {
-		return nil, err
+		return nil, c.withoutCatalog(err)
 	}
 	c.Opening = cmp.Or(c.Opening, &Opening{})
 	n := &Node{opening: c.Opening, heap: memlimit.Current(), Dir: c.Dir, Classes: objstore.Classes{}, Logger: c.Logger, Credentials: c.Credentials}
@@ -92,7 +92,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		n.Catalog, err = c.openCatalogFor(ctx, specs, m)
 		return err
 	}); err != nil {
-		return nil, err
+		return nil, c.withoutCatalog(err)
 	}
 	n.OnClose(n.Catalog.Close)
 	c.Opening.publish(n)
