@@ -57,6 +57,11 @@ func examples() map[string][]string {
 			"strandline tail orders -n 100",
 			"strandline tail -f orders --server http://127.0.0.1:8420 --owner",
 		},
+		"export": {
+			"strandline export --prefix logs/ --to out/",
+			"strandline export --topic orders --to s3://lake/orders",
+			"strandline export --prefix logs/ --to s3://lake/logs --part 2/8 --format ndjson",
+		},
 		"scan": {
 			"strandline scan 0",
 			"strandline scan 0 --from 100 --follow",

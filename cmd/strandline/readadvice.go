@@ -8,7 +8,7 @@ import (
 )
 
 // readCommands are run by people who may not operate the deployment, and may have the wrong catalog.
-var readCommands = []string{"cat", "tail", "scan", "streams", "consume", "du", "events"}
+var readCommands = []string{"cat", "tail", "scan", "export", "streams", "consume", "du", "events"}
 
 // rebuildAdvice matches the clause of an error that tells an operator to rebuild. It works on the text,
 // because the error may come from a server of any release.

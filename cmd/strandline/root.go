@@ -98,7 +98,7 @@ func (a *app) root() *cobra.Command {
 	f.StringVar(&a.config, "config", "", "YAML settings file; flags and STRANDLINE_* variables override it")
 	f.StringVar(&a.logLevel, "log-level", "info", "log level: debug, info, warn or error")
 	addGroup(root, "Run servers", a.upCommand(), a.writerCommand(), a.auditorCommand(), a.readerCommand(), a.cacheCommand())
-	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.tailCommand(), a.scanCommand(), a.streamsCommand(), a.topicsCommand(), a.groupsCommand(), a.transactionsCommand(), a.consumeCommand(), a.cursorsCommand(), a.consumersCommand())
+	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.tailCommand(), a.scanCommand(), a.exportCommand(), a.streamsCommand(), a.topicsCommand(), a.groupsCommand(), a.transactionsCommand(), a.consumeCommand(), a.cursorsCommand(), a.consumersCommand())
 	addGroup(root, "Delete data", a.retentionCommand(), a.trimCommand(), a.rmCommand())
 	addGroup(root, "Configure", a.topologyCommand(), a.mirrorCommand(), a.minAckCommand(), a.catalogFailoverCommand(), a.upgradeCommand(), a.graceCommand(), a.migrateBucketCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
 	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.duCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())

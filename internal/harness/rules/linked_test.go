@@ -11,9 +11,10 @@ import (
 // maxLibraryPackages keeps a program that embeds the library small and quick to build.
 const maxLibraryPackages = 330
 
-// serverOnly are the modules for gRPC, OTLP and schemas, which the embedded library cannot use.
+// serverOnly are the modules for gRPC, OTLP, schemas and Parquet, which the embedded library cannot use.
 var serverOnly = []string{
 	"github.com/bufbuild/protocompile",
+	"github.com/parquet-go",
 	"github.com/twmb/avro",
 	"go.opentelemetry.io",
 	"google.golang.org/grpc",

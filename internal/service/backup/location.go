@@ -85,3 +85,11 @@ func CheckDirectory(to string) error {
 	}
 	return nil
 }
+
+// OwnerKey is the object that marks the root of a backup.
+const OwnerKey = ownerKey
+
+// IsWithin reports whether the store named inner is the one named outer, or has a prefix inside it.
+func IsWithin(inner, outer string) bool {
+	return locate(inner) == locate(outer) || isBelow(inner, outer)
+}

@@ -1,0 +1,198 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/protocol/direct"
+	"github.com/strandline/strandline/internal/service/export"
+	"github.com/strandline/strandline/internal/service/exportsource"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/objstore"
+)
+
+type exportFlags struct {
+	backend         backendFlags
+	caller          callerFlags
+	options         export.Options
+	to, part, until string
+}
+
+func (a *app) exportCommand() *cobra.Command {
+	var f exportFlags
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Write streams or a topic to Parquet or NDJSON files, each row once",
+		Long: "The destination is the checkpoint: the same command continues after an interruption, and a later run adds only new rows. " +
+			"The first run fixes the deployment, the selection, the format, --since and the number of parts. --until may change.\n\n" +
+			"The columns are stream, position, time and payload. --topic adds partition, offset, key and headers. " +
+			"Aborted and undecided records are left out.\n\n" +
+			"Only uploaded rows are exported. With a data directory, the running writer is first asked to upload the rest. " +
+			"Deletes and purges do not reach exported files.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.runExport(cmd, &f) },
+	}
+	flags, o := cmd.Flags(), &f.options
+	f.backend.register(flags)
+	f.caller.register(flags)
+	flags.StringVar(&o.Prefix, "prefix", "", "export the streams whose name starts with this text; '' selects all")
+	flags.StringVar(&o.Topic, "topic", "", "export this Kafka topic, instead of --prefix")
+	flags.StringVar(&f.to, "to", "", "the destination: a directory, s3://bucket/prefix or minio://host:port/bucket/prefix")
+	flags.StringVar((*string)(&o.Format), "format", string(export.Parquet), "parquet or ndjson")
+	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; all parts need the same --to")
+	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
+	flags.StringVar(&f.until, "until", "", "leave rows at or after this time to a later run: a date, a time, or a duration such as 1h before now")
+	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired or were deleted before they were exported")
+	flags.StringVar((*string)(&o.MissingFile), "missing-file", "", "if an interrupted run's last file is missing: moved counts its rows as exported, and lost exports them again")
+	return cmd
+}
+
+func (f *exportFlags) check(a *app, cmd *cobra.Command) (err error) {
+	o := &f.options
+	byPrefix := a.typed(cmd, "prefix") // other commands have a setting of this name
+	if byPrefix == (o.Topic != "") {
+		return usage("pass either --prefix or --topic on the command line; --prefix '' selects all streams")
+	}
+	if !byPrefix {
+		o.Prefix = ""
+	}
+	if f.to == "" || f.to == "-" {
+		return usage("--to needs a directory, s3://bucket/prefix or minio://host:port/bucket/prefix; to print rows, use strandline cat")
+	}
+	part, parts, _ := strings.Cut(f.part, "/")
+	o.Part, err = strconv.Atoi(part)
+	if err == nil {
+		o.Parts, err = strconv.Atoi(parts)
+	}
+	if err != nil {
+		return usage("--part %q: use I/N, such as 2/8", f.part)
+	}
+	o.Since, err = a.moment("--since", o.SinceText)
+	if err != nil {
+		return err
+	}
+	o.Until, err = a.moment("--until", f.until)
+	return firstOf(err, o.Validate())
+}
+
+func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
+	if err := f.check(a, cmd); err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	defer a.limitBatchMemory()()
+	t, err := a.openCold(ctx, &f.backend)
+	if err != nil {
+		return err
+	}
+	defer func() { err = closing(err, t) }()
+	to, err := export.Open(ctx, f.to, t.Node)
+	if _, invalid := errors.AsType[*node.UsageError](err); invalid {
+		return usage("%s", strings.ReplaceAll(err.Error(), "--store", "--to"))
+	}
+	if err != nil {
+		return fmt.Errorf("open --to: %w", err)
+	}
+	uploaded := !f.backend.cold() && a.flushWriters(ctx, t, &f.caller)
+	from, err := exportsource.New(t.Node)
+	if err != nil {
+		return err
+	}
+	o := f.options
+	o.Deployment, o.Progress = t.Deployment, a.exportProgress()
+	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
+	report, err := export.Run(ctx, from, to, o)
+	if err != nil {
+		return explainExportError(fmt.Errorf("export to %s: %w", to.Name(), err))
+	}
+	if !uploaded && len(report.Source.Unpublished) > 0 {
+		fmt.Fprintln(a.err, "strandline: note: a writer may have rows that are not uploaded yet; a later run adds them")
+	}
+	return a.printExport(to.Name(), report)
+}
+
+// flushWriters reports whether every writer has uploaded the rows that it had acknowledged.
+func (a *app) flushWriters(ctx context.Context, t *tier, caller *callerFlags) bool {
+	ctx, cancel := context.WithTimeout(ctx, commandPatience)
+	defer cancel()
+	via, err := a.routeIn(ctx, t, caller, 0)
+	if err != nil {
+		return false
+	}
+	origins, err := direct.OfAllShards(ctx, via.Session)
+	uploaded := err == nil
+	asked := map[string]bool{}
+	for _, o := range origins {
+		if o.Published || asked[o.Owner] {
+			continue
+		}
+		if !o.Leased || o.Owner == "" {
+			uploaded = false
+			continue
+		}
+		asked[o.Owner] = true
+		_, err := via.Admin(ctx, o.Owner, func(c *client.Client) error { return c.Flush(ctx) })
+		if err != nil {
+			a.warnIncomplete(fmt.Errorf("the writer at %s did not upload its recent rows: %w", o.Owner, err))
+			uploaded = false
+		}
+	}
+	return uploaded && len(asked) > 0
+}
+
+func explainExportError(err error) error {
+	switch {
+	case errors.Is(err, export.ErrRowsLost):
+		return fmt.Errorf("%w, as listed above; to continue without them, pass --skip-expired", err)
+	case errors.Is(err, export.ErrBusy):
+		return &exitError{code: exitUnavailable, err: fmt.Errorf("%w; let it finish, or give each process its own --part", err)}
+	case errors.Is(err, export.ErrDamaged):
+		return &exitError{code: exitDamage, err: err}
+	case errors.Is(err, syscall.ENOSPC):
+		return fmt.Errorf("%w; free some space, and run the same command to continue", err)
+	case errors.Is(err, objstore.ErrUnavailable), errors.Is(err, objstore.ErrAmbiguous):
+		return fmt.Errorf("%w; run the same command to continue", err)
+	}
+	return err
+}
+
+func (a *app) exportProgress() func(done, total uint64) {
+	const interval = 5 * time.Second
+	start, printed := time.Now(), time.Now()
+	return func(done, total uint64) {
+		if done == 0 || done >= total || time.Since(printed) < interval {
+			return
+		}
+		printed = time.Now()
+		share := float64(done) / float64(total)
+		left := time.Duration(float64(time.Since(start)) * (1 - share) / share)
+		fmt.Fprintf(a.err, "Exported %d%%, about %s left\n", int(100*share), left.Round(time.Second))
+	}
+}
+
+func (a *app) printExport(to string, r export.Report) error {
+	if open := r.Source.Undecided; len(open) > 0 {
+		fmt.Fprintf(a.err, "strandline: note: stopped at an open transaction in %s, such as %q; a later run continues there\n", countOf(len(open), "stream"), open[0])
+	}
+	if r.Source.Streams == 0 && r.TotalRows == 0 {
+		fmt.Fprintln(a.err, "strandline: note: no stream with uploaded rows was selected; see strandline streams")
+	}
+	if a.json {
+		return a.printJSON(r)
+	}
+	added := "No new rows for " + to
+	if r.Rows > 0 {
+		added = fmt.Sprintf("Exported %s in %s (%s) to %s", countOf(r.Rows, "row"), countOf(len(r.Files), "file"), bytesText(r.Bytes), to)
+	}
+	_, err := fmt.Fprintf(a.out, "%s. Total so far: %s in %s.\n", added, countOf(r.TotalRows, "row"), countOf(r.TotalFiles, "file"))
+	return written(err)
+}

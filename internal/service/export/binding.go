@@ -1,0 +1,91 @@
+package export
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/strandline/strandline/internal/service/exportsource"
+	"github.com/strandline/strandline/internal/service/node"
+)
+
+const bindingName = stateDir + "export"
+
+// anyPartFile matches the data files and checkpoints of every export.
+var anyPartFile = regexp.MustCompile(`^(` + stateDir + `)?` + partPrefix + `\d+-of-\d+(-\d+\.(parquet|ndjson)|\.checkpoint|\.started)$`)
+
+// binding is what all parts and runs of a destination must agree on. It never changes.
+type binding struct {
+	ID         string              `json:"id"`
+	Deployment string              `json:"deployment"`
+	Prefix     string              `json:"prefix,omitempty"`
+	Topic      string              `json:"topic,omitempty"`
+	Format     Format              `json:"format"`
+	Since      time.Time           `json:"since,omitzero"`
+	SinceText  string              `json:"since_text,omitempty"`
+	Parts      int                 `json:"parts"`
+	Split      *exportsource.Split `json:"split,omitempty"`
+}
+
+func (b binding) valid() bool {
+	hasSplit := b.Split != nil && b.Split.Parts == b.Parts
+	return b.ID != "" && b.Format.valid() && (b.Parts == 1 && b.Split == nil || b.Parts > 1 && hasSplit)
+}
+
+func (b binding) query(o Options) exportsource.Query {
+	return exportsource.Query{Prefix: b.Prefix, Topic: b.Topic, Since: b.Since, Until: o.Until, Part: o.Part, Split: b.Split}
+}
+
+// bind returns the destination's binding, which the first process creates.
+func bind(ctx context.Context, from Source, to Destination, o Options) (binding, error) {
+	wanted := binding{
+		ID: rand.Text(), Deployment: o.Deployment.String(), Prefix: o.Prefix, Topic: o.Topic,
+		Format: o.Format, Since: o.Since.UTC(), SinceText: o.SinceText, Parts: o.Parts,
+	}
+	stored, _, err := readOrCreate(ctx, to, bindingName, anyPartFile.MatchString, func() (binding, error) {
+		if !o.Until.IsZero() && o.Until.Before(o.Since) {
+			return wanted, node.Usagef("--until is before --since; swap them")
+		}
+		// This also keeps a misspelled topic from claiming the destination.
+		split, err := from.NewSplit(ctx, wanted.query(o), o.Parts)
+		if o.Parts > 1 {
+			wanted.Split = split
+		}
+		return wanted, err
+	})
+	if err != nil {
+		return stored, err
+	}
+	if difference := stored.differenceFrom(wanted); difference != "" {
+		return stored, fmt.Errorf("%w: it holds an export %s; use the same, or pass an empty --to", ErrWrongDestination, difference)
+	}
+	return stored, nil
+}
+
+// differenceFrom describes the first setting of b that another run does not share.
+func (b binding) differenceFrom(other binding) string {
+	sameSelection := b.Topic == other.Topic && b.Prefix == other.Prefix
+	// A relative time keeps the meaning that it had in the first run.
+	sameSince := b.Since.Equal(other.Since) || b.SinceText != "" && b.SinceText == other.SinceText
+	switch {
+	case b.Deployment != other.Deployment:
+		return "of the deployment " + b.Deployment + ", not " + other.Deployment
+	case !sameSelection && b.Topic != "":
+		return fmt.Sprintf("with --topic %q", b.Topic)
+	case !sameSelection:
+		return fmt.Sprintf("with --prefix %q", b.Prefix)
+	case b.Format != other.Format:
+		return "with --format " + string(b.Format)
+	case b.Parts != other.Parts && b.Parts == 1:
+		return "without --part"
+	case b.Parts != other.Parts:
+		return fmt.Sprintf("with --part I/%d", b.Parts)
+	case !sameSince && b.Since.IsZero():
+		return "without --since"
+	case !sameSince:
+		return "with --since " + b.Since.Format(time.RFC3339Nano)
+	}
+	return ""
+}

@@ -1,0 +1,97 @@
+package export
+
+import (
+	"context"
+	"errors"
+
+	"github.com/strandline/strandline/objstore"
+)
+
+// maxRecordBytes is far more than the cursors of a million streams take.
+const maxRecordBytes = 1 << 30
+
+// bucket stages a file as an unfinished multipart upload, and publishes it by completing the upload.
+type bucket struct {
+	store     *objstore.Store
+	partBytes int
+}
+
+func openBucket(driver objstore.Driver) (*bucket, error) {
+	store, err := objstore.New(driver, objstore.Config{})
+	return &bucket{store: store, partBytes: max(uploadPartBytes, int(driver.Capabilities().MinPart))}, err
+}
+
+func (b *bucket) Name() string { return b.store.Name() }
+
+// lock does nothing, because the store checks the condition of each write.
+func (b *bucket) lock(string) (func(), error) { return func() {}, nil }
+
+// outcome translates the definite responses that the protocol acts on.
+func outcome(err error) error {
+	switch {
+	case errors.Is(err, objstore.ErrAmbiguous):
+		return err
+	case errors.Is(err, objstore.ErrExists), errors.Is(err, objstore.ErrPrecondition):
+		return errChanged
+	case errors.Is(err, objstore.ErrNotFound):
+		return errors.Join(errAbsent, err)
+	}
+	return err
+}
+
+func (b *bucket) read(ctx context.Context, name string) ([]byte, string, error) {
+	body, info, err := b.store.ReadAll(ctx, name, maxRecordBytes)
+	return body, info.ETag, outcome(err)
+}
+
+func (b *bucket) write(ctx context.Context, name string, body []byte, version string) (string, error) {
+	info, err := b.store.PutIfMatch(ctx, name, body, version)
+	return info.ETag, outcome(err)
+}
+
+func (b *bucket) size(ctx context.Context, name string) (int64, error) {
+	info, err := b.store.Head(ctx, name)
+	return info.Size, outcome(err)
+}
+
+func (b *bucket) find(ctx context.Context, match func(string) bool) (string, error) {
+	for _, prefix := range []string{partPrefix, stateDir} {
+		for info, err := range b.store.List(ctx, prefix, "") {
+			if err != nil || match(info.Key) {
+				return info.Key, err
+			}
+		}
+	}
+	return "", nil
+}
+
+func (b *bucket) publish(ctx context.Context, name string, file staged) error {
+	condition := objstore.PutOptions{IfNoneMatch: b.store.Capabilities().ConditionalComplete}
+	err := retry(ctx, func(ctx context.Context) error {
+		_, err := b.store.Driver().Complete(ctx, name, file.ID, file.uploadParts(), condition)
+		return err
+	})
+	// After these responses the upload can never be completed.
+	if errors.Is(err, objstore.ErrInvalid) || errors.Is(err, objstore.ErrConflict) {
+		return errors.Join(errAbsent, err)
+	}
+	return outcome(err)
+}
+
+func (b *bucket) stagedIDs(ctx context.Context, name string) (ids []string, _ error) {
+	prefix := name // MinIO lists uploads only by their full key
+	if b.store.Capabilities().DirectoryPrefix {
+		prefix = ""
+	}
+	uploads, err := b.store.ListUploads(ctx, prefix)
+	for _, u := range uploads {
+		if u.Key == name {
+			ids = append(ids, u.ID)
+		}
+	}
+	return ids, err
+}
+
+func (b *bucket) discard(ctx context.Context, name, id string) error {
+	return b.store.Abort(ctx, name, id)
+}

@@ -1,0 +1,85 @@
+package export
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/strandline/strandline/objstore"
+)
+
+// stateDir holds everything but the data files. Spark and pyarrow skip names that start with an underscore.
+const stateDir = "_strandline/"
+
+var (
+	// ErrWrongDestination means that a destination belongs to another export, a deployment or a backup.
+	ErrWrongDestination = errors.New("wrong destination")
+	// ErrBusy means that two processes ran the same part, and that this one stopped.
+	ErrBusy = errors.New("another process is exporting the same part")
+	// ErrDamaged means that the destination's records no longer show which rows were exported.
+	ErrDamaged = errors.New("the export's checkpoint is damaged")
+	// ErrMissingFile means that an interrupted run's last file is gone; see Options.MissingFile.
+	ErrMissingFile = errors.New("an interrupted export's last file is missing")
+	// ErrRowsLost means that rows were deleted before they were exported; see Options.SkipExpired.
+	ErrRowsLost = errors.New("rows expired or were deleted before they were exported")
+
+	errAbsent  = errors.New("does not exist")
+	errChanged = errors.New("changed by another process")
+)
+
+// Destination is a directory or a bucket prefix. A change is durable when its method returns nil,
+// and may or may not have happened after an error.
+type Destination interface {
+	// Name has no credentials.
+	Name() string
+
+	// lock excludes other processes from a part, where write alone cannot. It fails with ErrBusy.
+	lock(part string) (unlock func(), err error)
+	// read returns a record and its version, or errAbsent.
+	read(ctx context.Context, name string) (body []byte, version string, err error)
+	// write replaces a version of a record, or creates the record if version is empty. It fails with errChanged.
+	write(ctx context.Context, name string, body []byte, version string) (newVersion string, err error)
+	// size returns a file's length, or errAbsent.
+	size(ctx context.Context, name string) (int64, error)
+	// find returns the name of any data file or record that matches, or "".
+	find(ctx context.Context, match func(name string) bool) (string, error)
+
+	// stage starts a data file.
+	stage(ctx context.Context, name string) (stagingWriter, error)
+	// publish makes a staged file visible, and never replaces a data file.
+	// It fails with errAbsent if the staged file is gone, and with errChanged if the name is taken.
+	publish(ctx context.Context, name string, file staged) error
+	// stagedIDs lists the attempts to write one data file.
+	stagedIDs(ctx context.Context, name string) ([]string, error)
+	// discard deletes a staged file, if it exists.
+	discard(ctx context.Context, name, id string) error
+}
+
+// stagingWriter is a data file that is being written. It ends in a successful finish, or in abort.
+type stagingWriter interface {
+	io.Writer
+	finish() (staged, error)
+	// abort deletes the file if it can. Otherwise the next run does.
+	abort()
+}
+
+// staged is a complete, durable file that readers cannot see yet.
+type staged struct {
+	ID    string       `json:"id"`
+	Size  int64        `json:"size"`
+	Parts []uploadPart `json:"parts,omitempty"`
+}
+
+// uploadPart is the stored form of objstore.Part.
+type uploadPart struct {
+	ETag string `json:"etag"`
+	Size int64  `json:"size"`
+}
+
+func (s staged) uploadParts() []objstore.Part {
+	parts := make([]objstore.Part, len(s.Parts))
+	for i, p := range s.Parts {
+		parts[i] = objstore.Part{Number: i + 1, ETag: p.ETag, Size: p.Size}
+	}
+	return parts
+}

@@ -1,0 +1,227 @@
+package export
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/strandline/strandline/internal/base/flock"
+)
+
+// directory keeps plain files, unlike a file:// bucket. It needs flock, rename and fsync.
+type directory struct{ root string }
+
+func openDirectory(root string) (*directory, error) {
+	d := &directory{root}
+	return d, makeDurableDir(d.path(stateDir))
+}
+
+func makeDurableDir(dir string) error {
+	_, err := os.Stat(dir)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	parent := filepath.Dir(dir)
+	if err := makeDurableDir(parent); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	return syncDir(parent)
+}
+
+func syncDir(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// sync makes the data files' names durable first, and then the records that describe them.
+func (d *directory) sync() error {
+	if err := syncDir(d.root); err != nil {
+		return err
+	}
+	return syncDir(d.path(stateDir))
+}
+
+func (d *directory) Name() string { return d.root }
+
+func (d *directory) path(name string) string { return filepath.Join(d.root, name) }
+
+func (d *directory) lock(part string) (func(), error) {
+	f, err := os.OpenFile(d.path(stateDir+part+".lock"), os.O_CREATE|os.O_RDWR, 0o666)
+	if err != nil {
+		return nil, err
+	}
+	unlock := func() { _ = f.Close() } // nothing was written
+	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		unlock()
+		return nil, ErrBusy
+	}
+	if err == nil {
+		err = d.sync() // a killed process may have left a rename that a power cut would undo
+	}
+	if err != nil {
+		unlock()
+		return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
+	}
+	return unlock, nil
+}
+
+func contentVersion(body []byte) string {
+	sum := sha256.Sum256(body)
+	return string(sum[:])
+}
+
+func (d *directory) read(_ context.Context, name string) ([]byte, string, error) {
+	body, err := os.ReadFile(d.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, "", errAbsent
+	}
+	return body, contentVersion(body), err
+}
+
+func (d *directory) write(ctx context.Context, name string, body []byte, version string) (string, error) {
+	// A part's lock covers its own records, but all parts try to create the binding.
+	if name == bindingName {
+		unlock, err := flock.Lock(d.path(name + ".lock"))
+		if err != nil {
+			return "", err
+		}
+		defer unlock()
+	}
+	_, current, err := d.read(ctx, name)
+	if err != nil && !errors.Is(err, errAbsent) {
+		return "", err
+	}
+	if current != version {
+		return "", errChanged
+	}
+	f, err := os.Create(d.path(name + ".tmp"))
+	if err != nil {
+		return "", err
+	}
+	_, err = f.Write(body)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
+		return "", errors.Join(err, os.Remove(f.Name()))
+	}
+	if err := os.Rename(f.Name(), d.path(name)); err != nil {
+		return "", err
+	}
+	return contentVersion(body), syncDir(d.path(stateDir))
+}
+
+func (d *directory) size(_ context.Context, name string) (int64, error) {
+	info, err := os.Stat(d.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, errAbsent
+	}
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+func (d *directory) find(_ context.Context, match func(string) bool) (string, error) {
+	for _, dir := range []string{"", stateDir} {
+		entries, err := os.ReadDir(d.path(dir))
+		if err != nil {
+			return "", err
+		}
+		for _, e := range entries {
+			if match(dir + e.Name()) {
+				return dir + e.Name(), nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// stagedPrefix drops the extension, so that no pattern for data files matches a staged one.
+func stagedPrefix(name string) string { return strings.TrimSuffix(name, filepath.Ext(name)) + ".tmp-" }
+
+func (d *directory) stagedPath(name, id string) string {
+	return d.path(stateDir + stagedPrefix(name) + filepath.Base(id))
+}
+
+func (d *directory) stage(_ context.Context, name string) (stagingWriter, error) {
+	id := rand.Text()
+	f, err := os.OpenFile(d.stagedPath(name, id), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+	if err != nil {
+		return nil, err
+	}
+	return &stagingFile{file: f, staged: staged{ID: id}}, nil
+}
+
+func (d *directory) publish(ctx context.Context, name string, file staged) error {
+	_, err := d.size(ctx, name)
+	if err == nil {
+		return errChanged
+	}
+	if !errors.Is(err, errAbsent) {
+		return err
+	}
+	from := d.stagedPath(name, file.ID)
+	info, err := os.Stat(from)
+	truncated := err == nil && info.Size() != file.Size
+	if truncated || errors.Is(err, fs.ErrNotExist) {
+		return errAbsent
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(from, d.path(name)); err != nil {
+		return err
+	}
+	return d.sync()
+}
+
+func (d *directory) stagedIDs(_ context.Context, name string) (ids []string, _ error) {
+	entries, err := os.ReadDir(d.path(stateDir))
+	for _, e := range entries {
+		if id, ok := strings.CutPrefix(e.Name(), stagedPrefix(name)); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids, err
+}
+
+func (d *directory) discard(_ context.Context, name, id string) error {
+	err := os.Remove(d.stagedPath(name, id))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+type stagingFile struct {
+	file   *os.File
+	staged staged
+}
+
+func (f *stagingFile) Write(p []byte) (int, error) {
+	n, err := f.file.Write(p)
+	f.staged.Size += int64(n)
+	return n, err
+}
+
+func (f *stagingFile) finish() (staged, error) {
+	return f.staged, errors.Join(f.file.Sync(), f.file.Close(), syncDir(filepath.Dir(f.file.Name())))
+}
+
+func (f *stagingFile) abort() {
+	_ = f.file.Close()
+	_ = os.Remove(f.file.Name())
+}
