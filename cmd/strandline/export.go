@@ -37,12 +37,13 @@ func (a *app) exportCommand() *cobra.Command {
 			"The columns are stream, position, time and payload. --topic adds partition, offset, key and headers. " +
 			"Aborted and undecided records are left out.\n\n" +
 			"Only uploaded rows are exported. With a data directory, the running writer is first asked to upload the rest. " +
-			"Deletes and purges do not reach exported files.",
+			"Deletes and purges do not reach exported files.\n\n" + withoutCatalogHelp,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runExport(cmd, &f) },
 	}
 	flags, o := cmd.Flags(), &f.options
 	f.backend.register(flags)
+	f.backend.source.register(flags)
 	f.caller.register(flags)
 	flags.StringVar(&o.Prefix, "prefix", "", "export the streams whose name starts with this text; '' selects all")
 	flags.StringVar(&o.Topic, "topic", "", "export this Kafka topic, instead of --prefix")
@@ -64,6 +65,9 @@ func (f *exportFlags) check(a *app, cmd *cobra.Command) (err error) {
 	}
 	if !byPrefix {
 		o.Prefix = ""
+	}
+	if o.MissingFile != "" && !a.typed(cmd, "missing-file") {
+		return usage("--missing-file describes one file, so it must be on the command line; remove the setting")
 	}
 	if f.to == "" || f.to == "-" {
 		return usage("--to needs a directory, s3://bucket/prefix or minio://host:port/bucket/prefix; to print rows, use strandline cat")
@@ -90,6 +94,7 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	}
 	ctx := cmd.Context()
 	defer a.limitBatchMemory()()
+	f.backend.source.selectPrefix(f.options.Prefix)
 	t, err := a.openCold(ctx, &f.backend)
 	if err != nil {
 		return err
@@ -107,14 +112,18 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	if err != nil {
 		return err
 	}
+	from.Indexed = f.backend.source.indexed()
 	o := f.options
 	o.Deployment, o.Progress = t.Deployment, a.exportProgress()
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
 	report, err := export.Run(ctx, from, to, o)
+	if a.json && errors.Is(err, export.ErrRowsLost) {
+		err = errors.Join(err, a.printJSON(report))
+	}
 	if err != nil {
 		return explainExportError(fmt.Errorf("export to %s: %w", to.Name(), err))
 	}
-	if !uploaded && len(report.Source.Unpublished) > 0 {
+	if !uploaded && !from.Indexed && len(report.Source.Unpublished) > 0 {
 		fmt.Fprintln(a.err, "strandline: note: a writer may have rows that are not uploaded yet; a later run adds them")
 	}
 	return a.printExport(to.Name(), report)
