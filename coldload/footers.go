@@ -134,6 +134,11 @@ func footerBatch(refs []catalog.Ref, n int) int {
 
 // loadFooters reads the footers that refs need, in parallel.
 func (r *Reader) loadFooters(ctx context.Context, refs []*catalog.Ref) footerSet {
+	return r.loadFootersWith(ctx, refs, tailBytesOf)
+}
+
+// loadFootersWith takes the length of each object's first read.
+func (r *Reader) loadFootersWith(ctx context.Context, refs []*catalog.Ref, tailBytes func(*catalog.Ref) int64) footerSet {
 	set := footerSet{}
 	var distinct []*catalog.Ref
 	for _, ref := range refs {
@@ -143,7 +148,7 @@ func (r *Reader) loadFooters(ctx context.Context, refs []*catalog.Ref) footerSet
 	}
 	inParallel(len(distinct), r.smallGets(), func(i int) {
 		res := set[distinct[i].Key]
-		res.footer, _, res.err = r.footer(ctx, distinct[i], nil, tailBytesOf(distinct[i]))
+		res.footer, _, res.err = r.footer(ctx, distinct[i], nil, tailBytes(distinct[i]))
 	})
 	return set
 }

@@ -47,6 +47,16 @@ func (sc *scan) eachStream(ctx context.Context, f func(*catalog.Stream)) error {
 	}
 }
 
+// tailBytes is the first read of a footer. A selection that allows no unwanted bytes takes a second GET
+// instead of guessing generously.
+func (sc *scan) tailBytes(ref *catalog.Ref) int64 {
+	const shortTailBytes = 1 << 10
+	if sc.spans != nil && sc.spans.GapBytes() == 0 && ref.Kind != catalog.RefStream {
+		return shortTailBytes
+	}
+	return tailBytesOf(ref)
+}
+
 func spanOf(ref *catalog.Ref) selection.Span {
 	return selection.Span{Stream: ref.Stream, First: ref.First, Last: ref.Last, MinTime: ref.MinTime, MaxTime: ref.MaxTime}
 }

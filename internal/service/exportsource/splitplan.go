@@ -13,17 +13,17 @@ import (
 
 const (
 	// stripeChunks is the least length of a stripe. Two parts download the chunk at its end.
-	stripeChunks = 6
+	stripeChunks = 4
 	// openings is how many gaps a split leaves between its ranges, besides those between parts.
 	openings = 256
 )
 
 // streamSize sums up a stream's refs.
 type streamSize struct {
-	name          string
-	rows, seqs    uint64
-	bytes, chunks int64
-	last          segment.Pos
+	name                string
+	rows, seqs          uint64
+	raw, stored, chunks int64
+	last                segment.Pos
 }
 
 // NewSplit divides the query's current rows evenly. It reads only the catalog.
@@ -75,14 +75,19 @@ func (s *streamSize) add(ref *catalog.Ref) {
 	}
 	s.seqs += uint64(ref.Last - before)
 	s.rows += ref.Rows
-	s.bytes += ref.Bytes
+	s.raw += ref.Bytes
+	s.stored += ref.Stored
 	s.chunks += int64(ref.Chunks)
 	s.last = ref.LastPos()
 }
 
 // stripeWidth returns 0 for a stream that is too small to divide. It allows for the chunks that compaction will make.
-func (s *streamSize) stripeWidth() segment.Seq {
-	stripes := min(s.chunks, s.bytes/segment.ChunkReadTarget) / stripeChunks
+func (s *streamSize) stripeWidth(parts int64) segment.Seq {
+	compacted := max(s.stored/segment.ChunkReadTarget, s.raw/segment.ChunkStoredTarget)
+	stripes := min(s.chunks, compacted) / stripeChunks
+	if stripes > parts { // the same number for each part, and longer ones where there is a choice
+		stripes = parts * max(1, stripes/parts/4)
+	}
 	if stripes < 2 {
 		return 0
 	}
@@ -99,7 +104,7 @@ func planSplit(streams []*streamSize, parts int) *Split {
 	var whole []*streamSize
 	for _, s := range streams {
 		large := s.rows > total/uint64(2*parts)
-		if width := s.stripeWidth(); large && width != 0 {
+		if width := s.stripeWidth(int64(parts)); large && width != 0 {
 			split.Stripes[s.name] = width
 			continue
 		}

@@ -1,0 +1,93 @@
+package exportsource
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/segment"
+)
+
+func (s *site) wantLosses(j *job, want string) {
+	s.T.Helper()
+	var got []string
+	for _, l := range j.losses {
+		got = append(got, fmt.Sprintf("%s %d-%d %s", cmp.Or(l.Stream, "?"), l.First.Seq, l.Last.Seq, l.Certainty))
+	}
+	if strings.Join(got, ", ") != want {
+		s.T.Errorf("the losses are %q, want %q", got, want)
+	}
+}
+
+func TestLosses(t *testing.T) {
+	for name, c := range map[string]struct {
+		streams string // each gets a row after row 1 was exported
+		remove  func(*site)
+		rows    int
+		losses  string
+	}{
+		"other streams expired":   {"b b", (*site).expire, 0, ""},
+		"expired":                 {"a b", (*site).expire, 0, "a 2-2 certain"},
+		"new stream expired":      {"b a2", (*site).expire, 0, "a2 2-3 certain"},
+		"trimmed to the next row": {"b a", func(s *site) { s.trim("a", segment.Pos{Epoch: 1, Seq: 3}) }, 1, ""},
+		"trimmed":                 {"a b a", func(s *site) { s.trim("a", segment.Pos{Epoch: 1, Seq: 3}) }, 1, "a 2-2 certain"},
+		"deleted":                 {"a", func(s *site) { s.delete("a") }, 0, "a 2-2 certain"},
+		"forgotten after export":  {"b", func(s *site) { s.forget("a") }, 0, ""},
+		"forgotten":               {"a", func(s *site) { s.forget("a") }, 0, "? 2-2 unattributed, a 2-2 possible"},
+		"never listed":            {"a2", func(s *site) { s.forget("a2") }, 0, "? 2-2 unattributed"},
+		"recreated":               {"a", func(s *site) { s.forget("a"); s.publish("a") }, 1, "? 2-2 unattributed, a 2-2 possible"},
+		"compacted by key": {"a a", func(s *site) {
+			s.Audit()
+			tier := tiertest.Tier{T: s.T, Catalog: s.Cat, Store: s.Reads}
+			tier.Clean(tiertest.Cleaning{Streams: []string{"a"}, Dead: func(r *segment.Row) bool { return r.Seq < 3 }})
+		}, 1, ""},
+		"accepted as lost": {"a a2 a", func(s *site) {
+			refs := sitetest.Must(s.Cat.Plan(s.T.Context(), catalog.PlanRequest{Stream: "a"}))(s.T).Refs
+			sitetest.Must(s.Cat.AcceptLoss(s.T.Context(), refs[1].Key, "a"))(s.T)
+		}, 1, "a 2-4 certain"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, 1, func(s *site) {
+				j := &job{Query: Query{Prefix: "a"}}
+				s.publish("a")
+				s.wantRows(j, 1)
+				s.publish(strings.Fields(c.streams)...)
+				c.remove(s)
+				s.wantRows(j, c.rows)
+				s.wantRows(j, 0)
+				s.wantLosses(j, c.losses)
+			})
+		})
+	}
+}
+
+func TestRowsAfterUntilAreLostOnlyForARunThatWantsThem(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		j := &job{Query: Query{Until: time.Unix(0, 5)}}
+		s.add("a", segment.Row{Time: 1}, segment.Row{Time: 9})
+		s.add("b", segment.Row{Time: 1})
+		s.flush()
+		s.wantRows(j, 2)
+		s.expire()
+		s.wantRows(j, 0)
+		s.wantLosses(j, "")
+		j.Until = time.Time{}
+		s.wantRows(j, 0)
+		s.wantLosses(j, "a 2-2 certain")
+	})
+}
+
+func TestCursorOfAnotherHistoryIsRefused(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		s.publish("a")
+		s.writer.Stop()
+		s.Rebuild(false)
+		ahead := &Cursor{Chains: []*chainCursor{{Epoch: 1, Next: 9, Listed: 9}}}
+		s.Want(sitetest.ErrOf(s.source().Read(s.T.Context(), Query{}, ahead, Handler{})), ErrDiverged)
+	})
+}
