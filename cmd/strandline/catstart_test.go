@@ -24,15 +24,15 @@ func TestCatAfterAndOffset(t *testing.T) {
 		for _, read := range []string{cat, "tail topics/t/0", "scan 0", "cat --prefix topics/"} {
 			var first httpapi.Line
 			stopOnError(t, json.Unmarshal([]byte(run(read+" --ndjson --limit 1"+target).out), &first))
-			run(cat+"--after="+first.Token+target).wantOut(t, "b\nc\n")
+			run(cat+"--after="+first.Token+target).wantOut(t, "b c")
 		}
-		run("scan 0 --after 1.2"+target).wantOut(t, "topics/t/0\tc\n")
-		run(cat+"--after 1.1 --follow --limit 1"+target).wantOut(t, "b\n")
+		run("scan 0 --after 1.2"+target).wantOut(t, "topics/t/0 c")
+		run(cat+"--after 1.1 --follow --limit 1"+target).wantOut(t, "b")
 		run(cat+"--after 1.3"+target).wantOut(t, "")
 		run(cat+"--after 9.1"+target).want(t, exitUsage, "epoch 9")
-		run(cat+"--offset 1"+target).wantOut(t, "b\nc\n")
-		run(cat+"--offset 1 --to 1.2"+target).wantOut(t, "b\n")
-		run(cat+"--offset 2 --follow --limit 1"+target).wantOut(t, "c\n")
+		run(cat+"--offset 1"+target).wantOut(t, "b c")
+		run(cat+"--offset 1 --to 1.2"+target).wantOut(t, "b")
+		run(cat+"--offset 2 --follow --limit 1"+target).wantOut(t, "c")
 		run(cat+"--offset 3"+target).wantOut(t, "")
 		run("cat topics/t/1 --offset 0"+target).wantOut(t, "")
 		run("cat plain --offset 0"+target).want(t, exitUsage, "not a Kafka partition")
@@ -40,12 +40,12 @@ func TestCatAfterAndOffset(t *testing.T) {
 	run("trim topics/t/0 1.3 --yes"+server).want(t, exitOK)
 	run("append topics/t/0 --ack local"+server).want(t, exitOK)
 	for _, target := range []string{server, local} {
-		run(cat+"--offset 2"+target).wantOut(t, "c\na\nb\nc\n")
-		run(cat+"--offset 5"+target).wantOut(t, "c\n")
+		run(cat+"--offset 2"+target).wantOut(t, "c a b c")
+		run(cat+"--offset 5"+target).wantOut(t, "c")
 		run(cat+"--offset 7"+target).want(t, exitUsage, "next offset, 6")
 		run(cat+"--offset 1"+target).want(t, exitFailed, "first offset, 2")
 		run(cat+"--after 1.1"+target).want(t, exitFailed, "1.3")
-		run(cat+"--after 1.2"+target).wantOut(t, "c\na\nb\nc\n")
+		run(cat+"--after 1.2"+target).wantOut(t, "c a b c")
 	}
 	for _, flags := range []string{"--after x", "--after 1.1 --from 1", "--offset -1", "--offset 0 --tail 1", "--offset 0 --after 1.1"} {
 		run(cat+flags+server).want(t, exitUsage, strings.Fields(flags)[0])
