@@ -104,6 +104,10 @@ paths:
           in: query
           description: In a Kafka partition, start at the first live record with at least this offset. Excludes from, after, to, tail and follow.
           schema: {type: integer, minimum: 0}
+        - name: from_offset
+          in: query
+          description: Like offset, but fails if the offset was deleted or is beyond the partition's next offset. Works with to and follow. Excludes from, after, tail and offset.
+          schema: {type: integer, minimum: 0}
         - name: contains
           in: query
           description: 'Return only rows whose payload, key, headers or decoded text contain this text, ignoring case. limit counts matches. The response covers about 2 s of searching, and ends with {"end":true,"searched":{rows, more, last, after, offset, undecoded, reason}}. While more is true, continue with after. Excludes follow and other formats.'
