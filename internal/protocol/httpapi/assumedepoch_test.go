@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -42,6 +43,11 @@ func (s *site) wantEpochCases(cases ...epochCase) {
 
 func TestRequestsWithoutAnEpoch(t *testing.T) {
 	s := newSite(t, 1)
+	s.served = serverOf(setup{
+		Writer: s.writer, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: 1,
+		Streams: streamops.New(s.cat, s.classes, s.reader),
+	})
+	s.routes.Store(new(s.served.handler()))
 	s.append("s", "1", "2", "3", "4", "5", "6")
 	s.wantEpochCases(epochCase{request: "GET streams/s/rows?from=5", rows: 2}, epochCase{request: "GET shards/0/rows", rows: 6})
 	s.reshard(3) // stays empty
