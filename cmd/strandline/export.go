@@ -176,8 +176,11 @@ func explainExportError(err error) error {
 
 func (a *app) exportProgress() func(done, total uint64) {
 	const interval = 5 * time.Second
-	start, printed := time.Now(), time.Now()
+	var start, printed time.Time
 	return func(done, total uint64) {
+		if start.IsZero() { // the planning before the first call says nothing about the rate
+			start, printed = time.Now(), time.Now()
+		}
 		if done == 0 || done >= total || time.Since(printed) < interval {
 			return
 		}
