@@ -245,3 +245,13 @@ func TestGameFsckAllowsOnlyPendingObjects(t *testing.T) {
 		}
 	}
 }
+
+func TestASlowTakeoverIsJudgedByItsStart(t *testing.T) {
+	began := time.UnixMilli(0x01a2d5b7971c)
+	logged := began.Add(27 * time.Second)
+	for owner, want := range map[string]time.Time{"01a2d5b7-971c-7d93-a5c4-a22f8e91a0b6": began, "": logged} {
+		if got := takeoverStart(owner, logged); !got.Equal(want) {
+			t.Errorf("the takeover by %q began at %v, want %v", owner, got, want)
+		}
+	}
+}

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/strandline/strandline/internal/service/health"
 )
 
@@ -130,18 +132,23 @@ func (s *strandlinePlatform) readLogs(o *outcome) {
 		files, err := filepath.Glob(s.site.Dir("logs/*-" + h.name + ".log"))
 		s.must(err)
 		for _, file := range files {
+			owners := map[string]string{} // by chain
 			for line := range bytes.Lines(s.newLines(file)) {
 				var entry struct {
-					Time      time.Time
-					Msg, From string
+					Time         time.Time
+					Msg, From    string
+					Chain, Owner string
 				}
 				if json.Unmarshal(line, &entry) != nil {
 					continue // the command line, or a crash that the supervisor reports
 				}
 				o.serverLog = append(o.serverLog, fmt.Sprintf("%s %s %s", clockTime(entry.Time), h.name, line))
+				if entry.Msg == "shard is serving" {
+					owners[entry.Chain] = entry.Owner
+				}
 				if strings.HasPrefix(entry.Msg, "took over the shard") {
 					o.failovers++
-					s.judgeFailover(entry.Time, entry.From, h)
+					s.judgeFailover(takeoverStart(owners[entry.Chain], entry.Time), entry.From, h)
 				}
 			}
 		}
@@ -156,6 +163,16 @@ func (s *strandlinePlatform) newLines(path string) []byte {
 	text = text[:bytes.LastIndexByte(text, '\n')+1]
 	s.logRead[path] += int64(len(text))
 	return text
+}
+
+// takeoverStart returns the time in the new owner's ID. A takeover is logged when it ends, which on
+// a slow bucket is long after the decision.
+func takeoverStart(owner string, logged time.Time) time.Time {
+	id, err := uuid.Parse(owner)
+	if err != nil || id.Version() != 7 {
+		return logged
+	}
+	return time.Unix(id.Time().UnixTime())
 }
 
 // judgeFailover requires that an event impaired the former owner, either just before the failover or

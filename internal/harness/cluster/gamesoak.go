@@ -91,7 +91,7 @@ func (g *gameDay) soak(d time.Duration, events []gameEvent) {
 	} else {
 		g.playUntil(usage.began.Add(g.scaled(warmUp)), &rounds)
 		earlier := usage.rest()
-		g.playUntil(end.Add(-poolsEmptyAfter-g.scaled(restSamples*restInterval)), &rounds)
+		g.playUntil(end.Add(-poolsEmptyAfter-g.scaled(restSamples*restInterval+longestRound)), &rounds)
 		usage.compareRests(earlier, usage.rest())
 	}
 	g.sleep(time.Until(end))
