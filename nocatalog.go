@@ -19,12 +19,24 @@ import (
 )
 
 // ErrOutdated means that an auditor or a prune deleted an object after Open indexed it. No row is lost:
-// open the DB again, and continue with ReadOptions.After. Such an error is also client.ErrUnavailable.
+// open the DB again, and continue with ReadOptions.After. Such an error is also client.ErrUnavailable,
+// which is all that DB.Client reports.
 var ErrOutdated = bucketindex.ErrOutdated
 
 type outdatedError struct{ error }
 
 func (e outdatedError) Unwrap() []error { return []error{e.error, ErrOutdated} }
+
+// explainOutdated adds the position at which a read can continue.
+func (r *reading) explainOutdated(err error) error {
+	if !errors.Is(err, ErrOutdated) {
+		return err
+	}
+	if r.rest == nil || r.rest.From.Seq == 0 {
+		return fmt.Errorf("%w; open the DB again, and repeat the read", err)
+	}
+	return fmt.Errorf("%w; open the DB again, and read from %s", err, r.rest.From)
+}
 
 // AsOf returns the moment of a DB that was opened with Options.NoCatalog or Options.Backup, and otherwise
 // the zero time. Reads include the rows uploaded, and the deletes acknowledged, before then.
@@ -92,6 +104,14 @@ func logProgress(log *slog.Logger) func(step string, done, total int) {
 type fixedIndex struct {
 	asOf   time.Time
 	prefix string
+}
+
+// patience is that of DB.Client. 0 is the default.
+func (x *fixedIndex) patience() time.Duration {
+	if x == nil {
+		return 0
+	}
+	return bucketindex.ClientPatience
 }
 
 // checkRead takes a stream or a prefix.

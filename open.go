@@ -164,7 +164,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	db.stack = stack.New(db.broker)
 	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
 	db.client, err = client.New(client.Config{
-		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db, routes}}, Encoding: client.Identity,
+		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: db.transportTo(routes)}, Encoding: client.Identity, Patience: db.index.patience(),
 		OnEpochWarning: db.warnings.earlierEpoch, OnOpenTransaction: db.warnings.openTransaction, OnIncomplete: db.warnings.unpublished,
 	})
 	if err != nil {

@@ -132,7 +132,7 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 			err = op.failed(client.ErrIncomplete, false)
 		}
 		if err != nil && !r.done {
-			yield(Row{}, err)
+			yield(Row{}, r.explainOutdated(err))
 		}
 	}
 }

@@ -17,6 +17,13 @@ type transport struct {
 	routes http.Handler
 }
 
+func (db *DB) transportTo(routes http.Handler) http.RoundTripper {
+	if db.index != nil {
+		return httpapi.NoRetry{RoundTripper: transport{db, routes}}
+	}
+	return transport{db, routes}
+}
+
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	db := t.db
 	if r.URL.Host != embeddedHost {

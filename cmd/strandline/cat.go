@@ -164,9 +164,10 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last coldload.Row, n int, _ error) {
 	out := r.printer(a)
 	verbatim := out.verbatim()
+	var lastStream string
 	for row, err := range rows {
 		if err != nil {
-			return last, n, fmt.Errorf("%s: %w", doing, firstOf(err, out.flush()))
+			return last, n, fmt.Errorf("%s: %w", doing, firstOf(r.explainOutdated(err, lastStream, &last), out.flush()))
 		}
 		if verbatim {
 			err = out.payload(row.Payload)
@@ -177,6 +178,7 @@ func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, e
 			return last, n, err
 		}
 		last.Epoch, last.Term, last.Seq = row.Epoch, row.Term, row.Seq
+		lastStream = row.Stream
 		n++
 	}
 	return last, n, out.flush()

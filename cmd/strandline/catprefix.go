@@ -37,7 +37,7 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 		return err
 	}
 	ctx := cmd.Context()
-	r.streams = true
+	r.streams, r.byPrefix = true, true
 	rows := func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 		return c.PrefixRows(ctx, prefix, o)
 	}

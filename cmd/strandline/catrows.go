@@ -40,11 +40,12 @@ type readFlags struct {
 	untilText, formatText string
 	limit, tail           int
 
-	fromEnd bool // start tail rows before the end
-	format  rowformat.Format
-	until   time.Time
-	since   time.Time // by sinceText; zero: all
-	streams bool      // the rows are of many streams, and say of which
+	fromEnd  bool // start tail rows before the end
+	format   rowformat.Format
+	until    time.Time
+	since    time.Time // by sinceText; zero: all
+	streams  bool      // the rows are of many streams, and say of which
+	byPrefix bool      // and they have no common order
 }
 
 func (r *readFlags) register(f *pflag.FlagSet) {

@@ -2,13 +2,16 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 )
 
@@ -109,10 +112,27 @@ func refuseReadSource(cmd *cobra.Command, flagErr error) error {
 		unknown.GetSpecifiedName(), pathOf(cmd))
 }
 
-// noCatalogAdvice is for a command that failed for lack of the catalog, and could do without.
-func noCatalogAdvice(cmd *cobra.Command, err error) string {
-	if cmd == nil || cmd.Flag("no-catalog") == nil || !errors.Is(err, node.ErrNoCatalog) {
-		return ""
+// explainOutdated tells the user how to continue after the last row that was printed.
+func (r *readFlags) explainOutdated(err error, stream string, last *coldload.Row) error {
+	switch {
+	case !errors.Is(err, bucketindex.ErrOutdated):
+		return err
+	case last.Seq == 0:
+		return fmt.Errorf("%w; no row was printed, so run the command again", err)
+	case r.byPrefix:
+		return fmt.Errorf("%w; the output ends at %s of %q; run the command again, or use strandline export, which resumes", err, tokenOf(last), stream)
 	}
-	return "\nTo read the bucket without its catalog, use --no-catalog."
+	return fmt.Errorf("%w; to continue, run the command again with --after %s", err, tokenOf(last))
+}
+
+// noCatalogAdvice returns a line to add to a command's error, or "".
+func (a *app) noCatalogAdvice(cmd *cobra.Command, err error) string {
+	canDoWithout := cmd != nil && cmd.Flag("no-catalog") != nil
+	switch {
+	case canDoWithout && errors.Is(err, node.ErrNoCatalog):
+		return "\nTo read the bucket without its catalog, use --no-catalog."
+	case a.asOf != "" && strings.Contains(err.Error(), "there is no epoch"):
+		return "\nThe position may be newer than this read, which shows the deployment as of " + a.asOf + "."
+	}
+	return ""
 }

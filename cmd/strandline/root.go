@@ -61,7 +61,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	}
 	var silent *exitError
 	if !errors.As(err, &silent) || silent.err != nil {
-		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(adviceFor(cmd, a.explainTimeout(err).Error())+permissionAdvice(err)+noCatalogAdvice(cmd, err)))
+		fmt.Fprintf(s.err, "strandline: %s\n", printable.Text(adviceFor(cmd, a.explainTimeout(err).Error())+permissionAdvice(err)+a.noCatalogAdvice(cmd, err)))
 	}
 	return exitCode(err)
 }

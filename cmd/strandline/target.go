@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/settings"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -57,9 +58,13 @@ func (a *app) routeIn(ctx context.Context, t *tier, caller *callerFlags, epoch s
 		return nil, err
 	}
 	b.Serve(nil, top)
+	patience := followPatience
+	if t.index != nil {
+		patience = bucketindex.ClientPatience
+	}
 	return &route{tier: t, tops: tops, Router: &direct.Router{
 		Session: b.As(broker.Caller{}), Caller: func() (client.Config, error) { return a.clientConfig(caller) },
-		Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: followPatience,
+		Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: patience, FixedSnapshot: t.index != nil,
 		OnEpochWarning: func(_, warning string) { a.warnEpoch(warning) },
 	}}, nil
 }

@@ -26,12 +26,18 @@ type Router struct {
 	Explain   func(error) error             // adds the next step to a failed call
 	TokenHint string                        // how the user supplies a token
 	Patience  time.Duration                 // of the clients from Local and Reader
+	// FixedSnapshot means that the catalog never changes; see httpapi.NoRetry.
+	FixedSnapshot bool
 	// OnEpochWarning is that of the client from Local.
 	OnEpochWarning func(op, warning string)
 }
 
 func (r *Router) local() http.RoundTripper {
-	return httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: r.Session.Broker})}
+	routes := httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: r.Session.Broker})}
+	if r.FixedSnapshot {
+		return httpapi.NoRetry{RoundTripper: routes}
+	}
+	return routes
 }
 
 // Local returns a client that uses only the catalog and bucket.

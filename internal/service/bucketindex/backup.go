@@ -77,7 +77,7 @@ func (c *prunableCopies) Get(ctx context.Context, o *snapshot.Object, r objstore
 		err = c.from.ExplainFailure(ctx, c.id, err)
 	}
 	if errors.Is(err, backup.ErrPruned) {
-		err = outdated(o, "a prune deleted snapshot "+c.id+", so read another one from this position")
+		err = outdated(o, "a prune deleted snapshot "+c.id)
 	}
 	return body, info, err
 }

@@ -25,6 +25,10 @@ var (
 	ErrOutdated = errors.New("the object was deleted after it was indexed")
 )
 
+// ClientPatience is for a client that reads an index in the same process. It is short because the
+// stores have already retried, and waiting cannot end ErrOutdated.
+const ClientPatience = time.Millisecond
+
 // Options configure an index. All are optional.
 type Options struct {
 	// Filter selects the streams that will be read. Others may read as lost.

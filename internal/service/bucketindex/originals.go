@@ -61,7 +61,7 @@ func (c *originals) Get(ctx context.Context, o *snapshot.Object, r objstore.Rang
 		return body, info, err
 	}
 	if c.indexed.Load() {
-		return nil, objstore.Info{}, outdated(o, "start the read again from this position")
+		return nil, objstore.Info{}, outdated(o, "its live rows are in newer objects")
 	}
 	c.changed.Store(true)
 	return nil, objstore.Info{}, &objstore.Error{Op: string(objstore.OpGet), Key: o.Key, Kind: objstore.ErrNotFound}
@@ -81,6 +81,6 @@ func infoOf(o *snapshot.Object) objstore.Info {
 }
 
 // outdated is not objstore.ErrNotFound, which a reader would report as lost rows.
-func outdated(o *snapshot.Object, nextStep string) error {
-	return &objstore.Error{Op: string(objstore.OpGet), Key: o.Key, Kind: objstore.ErrUnavailable, Err: fmt.Errorf("%w; %s", ErrOutdated, nextStep)}
+func outdated(o *snapshot.Object, reason string) error {
+	return &objstore.Error{Op: string(objstore.OpGet), Key: o.Key, Kind: objstore.ErrUnavailable, Err: fmt.Errorf("%w; %s", ErrOutdated, reason)}
 }
