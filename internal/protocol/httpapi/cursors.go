@@ -95,8 +95,12 @@ func (s *server) resetCursor(w http.ResponseWriter, r *http.Request) (out cursor
 			return out, fmt.Errorf("%w; or use start or end", err)
 		}
 	}
-	if err := checkStreamEpoch(w, r, session, broker.Range{BareFrom: to.BareSeq()}); err != nil {
-		return out, err
+	if to.Bare {
+		warning, err := session.CheckResetEpoch(r.Context(), r.PathValue("stream"), to.BareSeq())
+		if err != nil {
+			return out, err
+		}
+		noteAssumedEpoch(w, to.Epoch, warning)
 	}
 	out.CursorID = cursorOf(r)
 	out.Next, err = session.ResetCursor(r.Context(), out.CursorID, to)

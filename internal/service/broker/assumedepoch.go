@@ -63,10 +63,25 @@ func (r *Range) NamesEpoch() bool {
 }
 
 // CheckStreamEpoch returns a warning or ErrInvalid if a bare seq could mean a stream's live rows in
-// an earlier epoch. It leaves all other errors to the request itself.
+// an earlier epoch.
 func (s *Session) CheckStreamEpoch(ctx context.Context, stream string, seq BareSeq) (warning string, _ error) {
-	if seq.Epoch <= 1 || !s.mayRead(stream) {
+	return s.checkStreamEpoch(ctx, access.View, stream, seq)
+}
+
+// CheckResetEpoch is CheckStreamEpoch for ResetCursor, whose caller needs no right to read.
+func (s *Session) CheckResetEpoch(ctx context.Context, stream string, seq BareSeq) (warning string, _ error) {
+	return s.checkStreamEpoch(ctx, access.Admin, stream, seq)
+}
+
+func (s *Session) checkStreamEpoch(ctx context.Context, scope, stream string, seq BareSeq) (warning string, _ error) {
+	if err := s.AuthorizeStream(scope, stream); err != nil {
+		return "", err
+	}
+	if seq.Epoch <= 1 {
 		return "", nil
+	}
+	if err := CheckReadable(stream); err != nil {
+		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochCheckTime)
 	defer cancel()
@@ -78,17 +93,13 @@ func (s *Session) CheckStreamEpoch(ctx context.Context, stream string, seq BareS
 	})
 }
 
-func (s *Session) mayRead(stream string) bool {
-	return s.AuthorizeStream(access.View, stream) == nil && CheckReadable(stream) == nil
-}
-
 // CheckShardEpoch is CheckStreamEpoch for a range of a shard, if neither names an epoch.
 func (s *Session) CheckShardEpoch(ctx context.Context, ref ShardRef, r Range) (warning string, _ error) {
-	if ref.Epoch != 0 || r.NamesEpoch() || s.number <= 1 {
-		return "", nil
-	}
 	if err := s.Authorize(access.View); err != nil {
 		return "", err
+	}
+	if ref.Epoch != 0 || r.NamesEpoch() || s.number <= 1 {
+		return "", nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, epochCheckTime)
 	defer cancel()

@@ -66,6 +66,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"DeletePrefix":      {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
 		"Flush":             {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
 		"ReadPrefix":        {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
+		"ResumePrefix":      {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ResumePrefix(ctx, nil, segment.Chain{}, 1, 1)) }},
 		"ReadPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
 			return readErr(s.ReadPrefixOwned(ctx, PrefixRead{}, segment.Chain{}, 1))
 		}},
@@ -86,6 +87,10 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"OwnEntry":       {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnEntry()) }},
 		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnShards()) }},
 		"Explain":        {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Explain(ctx, Question{})) }},
+
+		"CheckStreamEpoch": {NamesStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.CheckStreamEpoch(ctx, other, BareSeq{})) }},
+		"CheckResetEpoch":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.CheckResetEpoch(ctx, other, BareSeq{})) }},
+		"CheckShardEpoch":  {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.CheckShardEpoch(ctx, ref, Range{})) }},
 
 		"PublishShards":    {TakesPrefix, access.Admin, func(s *Session) error { return s.PublishShards(ctx, nil) }},
 		"AbortTransaction": {SpansStreams, access.Admin, func(s *Session) error { return s.AbortTransaction(ctx, "id", 1) }},
