@@ -20,6 +20,7 @@ const vaultNumber = 8
 type backupLoad struct {
 	processes int
 	pace      time.Duration // the longest pause between two rounds of a process
+	reads     bool          // see WithBucketReads
 }
 
 func (c *Config) backsUp() bool { return c.backups.processes > 0 }
@@ -47,17 +48,22 @@ func (s *Sim) startBackups() {
 	for i := range s.cfg.backups.processes {
 		s.begin(fmt.Sprint("b", i+1))
 	}
+	if s.cfg.backups.reads {
+		s.begin("n1")
+	}
 }
 
-// backupStore has no practical timeout, so that a stalled round continues.
+// backupStoreConfig has no practical timeout, so that a stalled round continues.
+func (p *process) backupStoreConfig() objstore.Config {
+	return objstore.Config{Attempts: 3, Concurrency: 1, CallTimeout: 24 * time.Hour, TotalTimeout: 24 * time.Hour, Jitter: p.jitter}
+}
+
 func (p *process) backupStore(b *bucket) (*objstore.Store, error) {
-	return objstore.New(p.sim.cfg.Hooks.requests(p.name, &stepStore{Driver: b, p: p, bucket: b}), objstore.Config{
-		Attempts: 3, Concurrency: 1, CallTimeout: 24 * time.Hour, TotalTimeout: 24 * time.Hour, Jitter: p.jitter,
-	})
+	return objstore.New(p.sim.cfg.Hooks.requests(p.name, &stepStore{Driver: b, p: p, bucket: b}), p.backupStoreConfig())
 }
 
-// newBackup wires the real runner. It calls before ahead of each request.
-func (p *process) newBackup(before func(*call)) (*backup.Runner, error) {
+// backupSource opens the buckets for reading. It calls before ahead of each request of the process.
+func (p *process) backupSource(before func(*call)) (objstore.Classes, error) {
 	s := p.sim
 	p.intercept = func(c *call) {
 		s.check.backupMaySend(c)
@@ -71,12 +77,21 @@ func (p *process) newBackup(before func(*call)) (*backup.Runner, error) {
 		}
 		source = append(source, store)
 	}
-	to, err := p.backupStore(s.vault)
+	return objstore.Classes{string(segment.ClassStandard): source}, nil
+}
+
+// newBackup wires the real runner. It calls before ahead of each request.
+func (p *process) newBackup(before func(*call)) (*backup.Runner, error) {
+	source, err := p.backupSource(before)
+	if err != nil {
+		return nil, err
+	}
+	to, err := p.backupStore(p.sim.vault)
 	if err != nil {
 		return nil, err
 	}
 	return backup.NewRunner(backup.RunOptions{
-		Source: objstore.Classes{string(segment.ClassStandard): source}, To: to, Concurrency: 1, Log: p.log(),
+		Source: source, To: to, Concurrency: 1, Log: p.log(),
 		Now: p.backupClock(), NewID: func() segment.UUID { return p.newUUID("snapshot") },
 	})
 }
@@ -96,20 +111,27 @@ func (p *process) backupClock() func() time.Time {
 	}
 }
 
-// runBackup pauses before some listings, so that other work happens between the steps of a round.
+func drawPause(rng *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(1 + rng.Int64N(int64(limit)))
+}
+
+// pauseBeforeListings lets other work happen between some steps of a round.
+func (p *process) pauseBeforeListings(rng *rand.Rand) func(*call) {
+	return func(c *call) {
+		if c.op == objstore.OpList && rng.IntN(16) == 0 {
+			p.pause(p.ctx, drawPause(rng, min(p.sim.cfg.ReadGrace/4, 15*time.Second)))
+		}
+	}
+}
+
 func (p *process) runBackup() {
 	s, rng := p.sim, p.rand("backup", 0)
-	upTo := func(limit time.Duration) time.Duration { return time.Duration(1 + rng.Int64N(int64(limit))) }
-	runner, err := p.newBackup(func(c *call) {
-		if c.op == objstore.OpList && rng.IntN(16) == 0 {
-			p.pause(p.ctx, upTo(min(s.cfg.ReadGrace/4, 15*time.Second)))
-		}
-	})
+	runner, err := p.newBackup(p.pauseBeforeListings(rng))
 	if err != nil {
 		s.check.violated(ruleStart, "%s: %v", p.name, err)
 		return
 	}
-	for p.pause(p.ctx, upTo(s.cfg.backups.pace)) {
+	for p.pause(p.ctx, drawPause(rng, s.cfg.backups.pace)) {
 		_, err := runner.Round(p.ctx)
 		p.log().Info("backup round", "error", err)
 		permanent := errors.Is(err, backup.ErrSourceRefused) || errors.Is(err, backup.ErrWrongDestination) || errors.Is(err, backup.ErrDamaged)
@@ -147,6 +169,10 @@ func (s *Sim) finishBackups() {
 	}
 	if err := s.calmly(s.takeLastSnapshot); err != nil {
 		s.check.violated(ruleBackupRuns, "a round without faults: %v", err)
+	}
+	if s.cfg.backups.reads {
+		s.readBucketsAtRest()
+		s.check.checkBucketReads()
 	}
 	s.restoreSnapshots()
 }

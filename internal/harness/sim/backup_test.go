@@ -13,12 +13,12 @@ import (
 
 var backupSeeds = flag.Uint64("backupseeds", 26, "how many seeds TestBackups runs, starting at -from")
 
-// withBackups is the run of a seed in TestSim, with backups. One in 13 has HTTP clients instead.
+// withBackups is the run of a seed in TestSim, with backups and reads without the catalog. One in 13 has HTTP clients instead.
 func withBackups(n uint64) sim.Config {
 	if n%13 == 2 {
-		return sim.Default(n).WithProbes().WithBackups()
+		return sim.Default(n).WithProbes().WithBackups().WithBucketReads()
 	}
-	return ordinary(n).WithBackups()
+	return ordinary(n).WithBackups().WithBucketReads()
 }
 
 func TestBackups(t *testing.T) {
@@ -46,16 +46,21 @@ func TestBackups(t *testing.T) {
 		})
 	}
 	for _, what := range coverage.Names() {
-		if strings.HasPrefix(what, "restored ") {
+		if strings.HasPrefix(what, "restored ") || strings.HasPrefix(what, "indexed ") {
 			t.Logf("%7d  %s", coverage[what], what)
 		}
 	}
 	if *backupSeeds < 26 || *onlyTopics || *onlyClean || *onlyTxns || *onlyImports || *onlyRecommended {
 		return
 	}
+	if done, failed := coverage["indexed and read during faults"], coverage["indexed in vain"]; done < 2*int(*backupSeeds) || done < failed {
+		t.Errorf("only %d reads without the catalog succeeded, and %d failed", done, failed)
+	}
 	for _, what := range coverage.Missing([]string{
 		"restored a snapshot of several epochs", "restored a snapshot of a rebuilt deployment", "restored a row that was uploaded during the round",
 		"restored a committed transaction", "restored a hidden record", "restored the replacement of a cleaned record", "restored a recreated topic",
+		"indexed a stream with a filter", "indexed new rows after a token", "indexed new rows in a later epoch",
+		"indexed a row that is aborted", "indexed an open row that commits later",
 	}) {
 		t.Errorf("no seed %s", what)
 	}

@@ -22,10 +22,13 @@ type backupModel struct {
 	journalLost bool
 	// prunedBefore is the oldest snapshot that a prune kept.
 	prunedBefore time.Time
+
+	reads    []*bucketRead          // those that succeeded
+	furthest map[string]*bucketRead // by stream; the next read resumes after it
 }
 
 func newBackupModel() backupModel {
-	return backupModel{starts: map[int64]*roundStart{}, ends: map[string]*roundEnd{}, created: map[topicLife]time.Time{}}
+	return backupModel{starts: map[int64]*roundStart{}, ends: map[string]*roundEnd{}, created: map[topicLife]time.Time{}, furthest: map[string]*bucketRead{}}
 }
 
 // rowID identifies a row even if a takeover reuses its position.
@@ -59,7 +62,11 @@ type roundEnd struct {
 	removed map[*record]bool
 	marked  map[string]int // see topicModel
 	intact  bool           // the source has lost no object
+
+	committed map[*transaction]bool // even if a catalog has since lost the commit
 }
+
+func (e *roundEnd) isLive(stream string, row got) bool { return slices.Contains(e.live[stream], row) }
 
 // backupMaySend checks that a backup only reads the source, and only adds to the destination.
 func (k *checker) backupMaySend(c *call) {
@@ -146,13 +153,20 @@ func (k *checker) savedInVault(key string) {
 	if !isNewManifest || !k.sim.vault.stands(key) {
 		return
 	}
+	k.backups.ends[key] = k.roundEnds()
+}
+
+func (k *checker) roundEnds() *roundEnd {
 	end := &roundEnd{
-		live: map[string][]got{}, dead: map[rowID]bool{}, cleaned: map[*entry]bool{},
+		live: map[string][]got{}, dead: map[rowID]bool{}, cleaned: map[*entry]bool{}, committed: map[*transaction]bool{},
 		removed: k.removedRecords(), marked: maps.Clone(k.topics.marked), intact: len(k.lost) == 0,
 	}
 	k.sim.cat.View(func(v memory.View) { k.noteLiveRows(v, end) })
 	k.noteCleanedRows(end)
-	k.backups.ends[key] = end
+	for _, t := range k.txns.all {
+		end.committed[t] = t.decision != nil
+	}
+	return end
 }
 
 func (k *checker) noteLiveRows(current memory.View, end *roundEnd) {

@@ -20,15 +20,21 @@ import (
 
 // restoredSite is the deployment that one snapshot restores. Its calls are not steps, and have no faults.
 type restoredSite struct {
-	check   *checker
-	id      string
+	snapshotView
 	objects []snapshot.Object
-	start   *roundStart
-	end     *roundEnd
 
 	catalog *memory.Catalog
 	classes objstore.Classes
 	result  *backup.Restored
+}
+
+// snapshotView is the rows that were read from a snapshot, and the ledger to compare them with.
+type snapshotView struct {
+	check *checker
+	id    string
+	verb  string // starts the names of its coverage counters
+	start *roundStart
+	end   *roundEnd
 
 	outcomes *txn.View
 	rows     map[string][]restoredRow // by stream
@@ -75,8 +81,11 @@ func (s *Sim) restoreSnapshot(ctx context.Context, vault *backup.Destination, e 
 	}
 	ledger := &s.check.backups
 	r := &restoredSite{
-		check: s.check, id: e.ID, objects: m.Objects, start: ledger.starts[m.Began.UnixNano()], end: ledger.ends[e.Key()],
-		catalog: memory.New(memory.Options{}), rows: map[string][]restoredRow{}, has: map[rowID]bool{},
+		objects: m.Objects, catalog: memory.New(memory.Options{}),
+		snapshotView: snapshotView{
+			check: s.check, id: e.ID, verb: "restored", start: ledger.starts[m.Began.UnixNano()], end: ledger.ends[e.Key()],
+			rows: map[string][]restoredRow{}, has: map[rowID]bool{},
+		},
 	}
 	if r.start == nil {
 		return fmt.Errorf("no round began at %s", m.Began)
@@ -137,8 +146,9 @@ func (r *restoredSite) readAll(ctx context.Context) error {
 	return nil
 }
 
-func (r *restoredSite) readStream(ctx context.Context, reader *coldload.Reader, stream string) error {
-	entries := r.check.entriesByID(stream)
+func (r *snapshotView) readStream(ctx context.Context, reader *coldload.Reader, stream string) error {
+	var entries map[rowID]*entry
+	r.check.update(func() { entries = r.check.entriesByID(stream) })
 	for row, err := range reader.Rows(ctx, stream, segment.Pos{}, segment.Pos{}) {
 		if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted) {
 			return nil

@@ -16,13 +16,13 @@ const (
 	ruleBackupOffsets Rule = "backup offsets" // partitions continue after all offsets of the original and of groups
 )
 
-func (r *restoredSite) violated(rule Rule, format string, args ...any) {
+func (r *snapshotView) violated(rule Rule, format string, args ...any) {
 	r.check.violated(rule, "snapshot %s: %s", r.id, fmt.Sprintf(format, args...))
 }
 
-func (r *restoredSite) count(what string, is bool) {
+func (r *snapshotView) count(what string, is bool) {
 	if s := r.check.sim; is {
-		s.cover.hitLocked(s, "restored "+what)
+		s.cover.hitLocked(s, r.verb+" "+what)
 	}
 }
 
@@ -54,7 +54,7 @@ func (r *restoredSite) compare(ctx context.Context) error {
 }
 
 // checkReturned checks that each row was appended, and was not deleted before the round.
-func (r *restoredSite) checkReturned(stream string) {
+func (r *snapshotView) checkReturned(stream string) {
 	for _, row := range r.rows[stream] {
 		record := r.check.model.byPayload[row.payload]
 		if record == nil || record.stream != stream {
@@ -68,7 +68,7 @@ func (r *restoredSite) checkReturned(stream string) {
 	}
 }
 
-func (r *restoredSite) wasRemoved(record *record) bool {
+func (r *snapshotView) wasRemoved(record *record) bool {
 	k := r.check
 	if !r.start.removed[record] || !r.end.removed[record] { // a request in flight can store it in the next topic
 		return false
@@ -78,7 +78,7 @@ func (r *restoredSite) wasRemoved(record *record) bool {
 }
 
 // checkComplete requires the rows that were uploaded before the round, and all before the last restored one.
-func (r *restoredSite) checkComplete(stream string) {
+func (r *snapshotView) checkComplete(stream string) {
 	rows, entries := r.rows[stream], r.check.entriesByID(stream)
 	for _, row := range r.end.live[stream] {
 		id := rowID{stream, row}
@@ -93,7 +93,7 @@ func (r *restoredSite) checkComplete(stream string) {
 }
 
 // mayOmit reports whether a record was cleaned, and the restore has what made it obsolete.
-func (r *restoredSite) mayOmit(e *entry) bool {
+func (r *snapshotView) mayOmit(e *entry) bool {
 	if e == nil || !r.end.cleaned[e] {
 		return false
 	}

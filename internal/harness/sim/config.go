@@ -163,6 +163,8 @@ type Hooks struct {
 	NoJournal bool
 	// NoRoundLimit lets the listings of a backup take any time.
 	NoRoundLimit bool
+	// Index changes the temporary catalog of a read that uses only the buckets.
+	Index func(context.Context, catalog.StateStore) error
 	// Skip names guards that the catalog does not ask.
 	Skip map[memory.Guard]bool
 }

@@ -15,14 +15,7 @@ import (
 // backupPlants remove each step of a round, or move it after the others.
 func backupPlants() []Plant {
 	plant := func(name string, rule Rule, tune func(*Config), wrap func(*stepStore) objstore.Driver) Plant {
-		return Plant{Name: "backup: " + name, Rules: []Rule{rule}, tune: tune, plant: func(cfg *Config) {
-			cfg.Hooks.Requests = func(name string, d objstore.Driver) objstore.Driver {
-				if steps, ok := d.(*stepStore); ok && name[0] == 'b' {
-					return wrap(steps)
-				}
-				return d
-			}
-		}}
+		return Plant{Name: "backup: " + name, Rules: []Rule{rule}, tune: tune, plant: wrapBackupRequests(wrap)}
 	}
 	random := func(cfg *Config) {
 		*cfg = cfg.WithBackups()
@@ -43,6 +36,17 @@ func backupPlants() []Plant {
 		{Name: "backup: no time limit", Rules: []Rule{ruleBackupRows}, tune: interrupted(stepSlots, stalledRound), plant: func(cfg *Config) {
 			cfg.Hooks.NoRoundLimit = true
 		}},
+	}
+}
+
+func wrapBackupRequests(wrap func(*stepStore) objstore.Driver) func(*Config) {
+	return func(cfg *Config) {
+		cfg.Hooks.Requests = func(name string, d objstore.Driver) objstore.Driver {
+			if steps, ok := d.(*stepStore); ok && name[0] == 'b' {
+				return wrap(steps)
+			}
+			return d
+		}
 	}
 }
 

@@ -36,7 +36,8 @@ type backupScript struct {
 	step    roundStep
 	ctx     context.Context
 	runner  *backup.Runner
-	pending func() // the work for the current round
+	reader  *bucketReader // replaces runner, if it is set
+	pending func()        // the work for the current round
 }
 
 // interrupted tunes a run to follow such a script, and then to restore its snapshots.
@@ -46,6 +47,10 @@ func interrupted(step roundStep, actions func(*backupScript)) func(*Config) {
 			p := s.spawn("b1")
 			b := &backupScript{script: s, step: step, ctx: p.ctx}
 			b.runner = b.newRunner(p, b.interrupt)
+			if s.cfg.backups.reads {
+				b.playAsReader(p, actions)
+				return
+			}
 			actions(b)
 			if !s.check.broken() {
 				s.restoreSnapshots()
@@ -82,6 +87,11 @@ func (s *backupScript) snapshot() {
 		return
 	}
 	time.Sleep(time.Millisecond)
+	if s.reader != nil {
+		err := s.reader.readAll()
+		s.expect(err == nil, ruleIndexRuns, "a read without faults: %v", err)
+		return
+	}
 	_, err := s.runner.Round(s.ctx)
 	s.expect(err == nil, ruleBackupRuns, "a round without faults: %v", err)
 }

@@ -51,7 +51,9 @@ func (s *backupScript) recreateTopic(c *topicClient) {
 }
 
 // transact writes some batches and an offset in one transaction.
-func (s *backupScript) transact(c *topicClient, commit bool) {
+func (s *backupScript) transact(c *topicClient, commit bool) { s.transactAround(c, commit, func() {}) }
+
+func (s *backupScript) transactAround(c *topicClient, commit bool, whileOpen func()) {
 	p := newTransactor(c)
 	t := p.begin()
 	s.expect(t != nil, ruleScript, "no transaction began")
@@ -62,6 +64,7 @@ func (s *backupScript) transact(c *topicClient, commit bool) {
 		s.must(p.write(t))
 	}
 	s.must(p.sendOwnOffset(t))
+	whileOpen()
 	s.expect(p.end(t, commit), ruleScript, "%s did not end", t.name)
 }
 

@@ -310,6 +310,8 @@ func (s *Sim) begin(name string) {
 		run = p.runAuditor
 	case 'b':
 		p.external, run = true, p.runBackup
+	case 'n':
+		p.external, run = true, p.runBucketReader
 	case 'f':
 		run = p.runFollower
 	case 'c':

@@ -79,6 +79,8 @@ func scenarios() []scenario {
 		{"key-field", 4, keyFieldOnPostgres},
 		{"streams", 4, manyStreams(100_000)},
 		{"rebuild", 4, rebuildCatalog},
+		{"index", 4, indexSpeed},
+		{"index-100k-dir", 4, inDirectories(indexMemory)},
 		{"backup-copy-large", 1, withVault(backupLargeObjects)},
 		{"backup-copy-small", 4, withVault(backupSmallObjects)},
 		{"backup-age", 1, withVault(backupAge)},
