@@ -78,6 +78,9 @@ func (b *builder) build(ctx context.Context, f backup.Filter) (*Index, error) {
 
 func (b *builder) attempt(ctx context.Context, f backup.Filter) (_ *Index, err error) {
 	b.taken, err = b.source.Take(ctx)
+	if errors.Is(err, catalog.ErrRolledBack) { // a rebuild is running; this reader has no catalog that could be stale
+		return nil, fmt.Errorf("%w: %s", objstore.ErrUnavailable, err.Error())
+	}
 	if errors.Is(err, snapshot.ErrUnstable) {
 		return nil, fmt.Errorf("%w: %w", objstore.ErrUnavailable, err)
 	}
