@@ -53,7 +53,8 @@ func TestBackups(t *testing.T) {
 	if *backupSeeds < 26 || *onlyTopics || *onlyClean || *onlyTxns || *onlyImports || *onlyRecommended {
 		return
 	}
-	if done, failed := coverage["indexed and read during faults"], coverage["indexed in vain"]; done < 2*int(*backupSeeds) || done < failed {
+	// Failures have no limit, because every attempt during an outage or a rebuild is one.
+	if done, failed := coverage["indexed and read during faults"], coverage["indexed in vain"]; done < 3*int(*backupSeeds) {
 		t.Errorf("only %d reads without the catalog succeeded, and %d failed", done, failed)
 	}
 	for _, what := range coverage.Missing([]string{
