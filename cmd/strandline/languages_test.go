@@ -22,14 +22,14 @@ import (
 
 var markedFile = regexp.MustCompile("(?ms)^<!-- file: (\\S+) -->\n```\\w+\n(.*?)^```")
 
-// exampleDir is a directory with the files of docs/guides/languages.md.
+// exampleDir is a directory with the files of a guide.
 type exampleDir struct {
 	dir string
 	env []string
 }
 
 // newExamples skips the test unless the probe command succeeds.
-func newExamples(t *testing.T, probe ...string) *exampleDir {
+func newExamples(t *testing.T, guide string, probe ...string) *exampleDir {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("needs " + probe[0])
@@ -37,7 +37,7 @@ func newExamples(t *testing.T, probe ...string) *exampleDir {
 	if err := exec.CommandContext(t.Context(), probe[0], probe[1:]...).Run(); err != nil {
 		t.Skipf("%q failed: %v; .ci/run shows what to install", probe, err)
 	}
-	page, err := os.ReadFile("../../docs/guides/languages.md")
+	page, err := os.ReadFile("../../docs/guides/" + guide)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func TestLanguageExamples(t *testing.T) {
 	for program, ext := range map[string]string{"python3": ".py", "node": ".mjs"} {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
-			e, keys := newExamples(t, program, "--version"), newKeyring(t, "app append,read")
+			e, keys := newExamples(t, "languages.md", program, "--version"), newKeyring(t, "app append,read")
 			up := startUp(t, t.TempDir(), "--shards", "1", "--token-file", keys.file)
 			address, acked := lossyProxy(t, up.url)
 			e.env = append(e.env, "STRANDLINE_SERVER="+address, "STRANDLINE_TOKEN="+keys.tokens["app"])
@@ -143,7 +143,7 @@ func TestLanguageExamples(t *testing.T) {
 
 func TestDuckDBExample(t *testing.T) {
 	t.Parallel()
-	e := newExamples(t, "python3", "-c", "import duckdb")
+	e := newExamples(t, "languages.md", "python3", "-c", "import duckdb")
 	up := startUp(t, t.TempDir(), "--shards", "2")
 	const events = `{"to":"shop/a","id":1,"total":30}` + "\n" + `{"to":"shop/b","id":2,"total":12}` + "\n" + `{"to":"other","id":3,"total":1}`
 	for _, ack := range []string{"shared", "local"} {

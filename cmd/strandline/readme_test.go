@@ -134,6 +134,9 @@ func runScenario(t *testing.T, script string) {
 	if strings.Contains(script, "kcat ") {
 		installed(t, "kcat")
 	}
+	if strings.Contains(script, "jq ") {
+		installed(t, "jq")
+	}
 	if strings.Contains(script, "openssl ") {
 		installed(t, "openssl")
 	}
