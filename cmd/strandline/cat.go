@@ -89,7 +89,7 @@ func (r *readFlags) checkTail(flag string, given bool) error {
 func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag string) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if err := firstOf(r.check(a, cmd.Flags()), r.checkTail(tailFlag, cmd.Flags().Changed(tailFlag))); err != nil {
+		if err := firstOf(r.check(a, cmd), r.checkTail(tailFlag, cmd.Flags().Changed(tailFlag))); err != nil {
 			return err
 		}
 		if err := segment.CheckStream(args[0]); err != nil && !strings.HasPrefix(args[0], "~") {

@@ -33,7 +33,7 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 	if r.from != "" || r.after != "" || r.offset.value != nil || r.to != "" || r.follow || cmd.Flags().Changed("tail") {
 		return usage("--from, --after, --offset, --to, --tail and --follow apply to one stream; with --prefix, use --since and --until")
 	}
-	if err := r.check(a, cmd.Flags()); err != nil {
+	if err := r.check(a, cmd); err != nil {
 		return err
 	}
 	ctx := cmd.Context()

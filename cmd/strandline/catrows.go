@@ -11,6 +11,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
@@ -70,7 +71,9 @@ func (r *readFlags) registerOutput(f *pflag.FlagSet) {
 	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload, token")
 }
 
-func (r *readFlags) check(a *app, f *pflag.FlagSet) (err error) {
+func (r *readFlags) check(a *app, cmd *cobra.Command) (err error) {
+	f := cmd.Flags()
+	r.ignoreInheritedAfter(a, cmd)
 	switch {
 	case r.follow && r.to != "":
 		return usage("--follow and --to cannot be used together")

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/spf13/cobra"
+
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -30,6 +32,15 @@ func (f *offsetFlag) Set(text string) error {
 	}
 	f.value = &offset
 	return nil
+}
+
+// ignoreInheritedAfter keeps a setting for the consumers' flag of the same name from shortening a read.
+func (r *readFlags) ignoreInheritedAfter(a *app, cmd *cobra.Command) {
+	if r.after == "" || a.typed(cmd, "after") {
+		return
+	}
+	a.warnf("ignoring --after from %s; to resume a read, pass it on the command line", a.inheritedFrom(cmd, "after"))
+	r.after = ""
 }
 
 // checkStart validates --after, and allows only one flag to choose the first row.

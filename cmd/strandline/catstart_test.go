@@ -1,66 +1,130 @@
 package main
 
 import (
-	"encoding/json"
+	"crypto/rand"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline"
+	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/state/witness"
 )
 
-func TestCatAfterAndOffset(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	up := startUp(t, dir, "--shards", "1", "--kafka", "127.0.0.1:0")
-	run := func(line string) result { return cli(t, "a\nb\nc\n", strings.Fields(line)...) }
-	server, local := " --server "+up.url, " --dir "+dir
-	bucket := " --catalog sqlite://" + dir + "/catalog.db --store standard=file://" + dir + "/bucket"
-	const cat = "cat topics/t/0 "
-	run("topics create t --partitions 2"+server).want(t, exitOK)
-	run("append topics/t/0 --ack shared"+server).want(t, exitOK)
-	for _, target := range []string{server, local, bucket} {
-		for _, read := range []string{cat, "tail topics/t/0", "scan 0", "cat --prefix topics/"} {
-			var first httpapi.Line
-			stopOnError(t, json.Unmarshal([]byte(run(read+" --ndjson --limit 1"+target).out), &first))
-			run(cat+"--after="+first.Token+target).wantOut(t, "b c")
-		}
-		run("scan 0 --after 1.2"+target).wantOut(t, "topics/t/0 c")
-		run(cat+"--after 1.1 --follow --limit 1"+target).wantOut(t, "b")
-		run(cat+"--after 1.3"+target).wantOut(t, "")
-		run(cat+"--after 9.1"+target).want(t, exitUsage, "epoch 9")
-		run(cat+"--offset 1"+target).wantOut(t, "b c")
-		run(cat+"--offset 1 --to 1.2"+target).wantOut(t, "b")
-		run(cat+"--offset 2 --follow --limit 1"+target).wantOut(t, "c")
-		run(cat+"--offset 3"+target).wantOut(t, "")
-		run("cat topics/t/1 --offset 0"+target).wantOut(t, "")
-		run("cat plain --offset 0"+target).want(t, exitUsage, "not a Kafka partition")
-	}
-	run("trim topics/t/0 1.3 --yes"+server).want(t, exitOK)
-	run("append topics/t/0 --ack local"+server).want(t, exitOK)
-	for _, target := range []string{server, local} {
-		run(cat+"--offset 2"+target).wantOut(t, "c a b c")
-		run(cat+"--offset 5"+target).wantOut(t, "c")
-		run(cat+"--offset 7"+target).want(t, exitUsage, "next offset, 6")
-		run(cat+"--offset 1"+target).want(t, exitFailed, "first offset, 2")
-		run(cat+"--after 1.1"+target).want(t, exitFailed, "1.3")
-		run(cat+"--after 1.2"+target).wantOut(t, "c a b c")
-	}
-	for _, flags := range []string{"--after x", "--after 1.1 --from 1", "--offset -1", "--offset 0 --tail 1", "--offset 0 --after 1.1"} {
-		run(cat+flags+server).want(t, exitUsage, strings.Fields(flags)[0])
-	}
-	run("cat --prefix t --after 1.1"+server).want(t, exitUsage, "--after")
-	run("cat --prefix t --offset 0"+server).want(t, exitUsage, "--offset")
+// depthProxy measures the longest sequence of requests that each start after the previous response.
+type depthProxy struct {
+	next http.Handler
+	// together requests must arrive before any is served, so that speed does not affect the result.
+	together int
+	arrived  chan struct{}
+
+	mu               sync.Mutex
+	requests         []string
+	responded, depth int
 }
 
-func TestCatOffsetNeedsANewServer(t *testing.T) {
+func (p *depthProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	depth := p.responded + 1
+	p.depth = max(p.depth, depth)
+	if p.requests = append(p.requests, r.URL.RequestURI()); len(p.requests) == p.together {
+		close(p.arrived)
+	}
+	p.mu.Unlock()
+	select {
+	case <-p.arrived:
+	case <-time.After(20 * time.Second):
+	}
+	p.mu.Lock()
+	p.responded = max(p.responded, depth)
+	p.mu.Unlock()
+	p.next.ServeHTTP(w, r)
+}
+
+func TestColdCatSendsItsChecksTogether(t *testing.T) {
 	t.Parallel()
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/problem+json")
-		w.WriteHeader(http.StatusBadRequest)
-		_, _ = w.Write([]byte(`{"status":400,"code":"invalid-request","detail":"no such parameter \"from_offset\""}`))
+	server := realstore.Minio(t)
+	bucket := server.NewBucket(t)
+	storeAt := func(bucket, endpoint string) string {
+		return "standard=s3://" + bucket + "?region=us-east-1&path-style=true&endpoint=" + endpoint
+	}
+	const rowBytes = 1 << 10
+	// write appends several chunks of incompressible rows, so that a read needs a footer once they are settled.
+	write := func(dir, bucket string) {
+		db, err := strandline.Open(t.Context(), strandline.Options{Dir: dir, Stores: []string{storeAt(bucket, server.URL)}, Shards: 2})
+		stopOnError(t, err)
+		for range 12 {
+			rows := make([][]byte, 256)
+			for i := range rows {
+				rows[i] = make([]byte, rowBytes)
+				_, _ = rand.Read(rows[i])
+			}
+			_, err = db.Append(t.Context(), "s", rows...)
+			stopOnError(t, err)
+		}
+		stopOnError(t, db.Close())
+	}
+	catFirst := func(dir, store string) result {
+		return cli(t, "", "cat", "s", "--limit", "1", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"), "--store", store)
+	}
+	dir, stale, other := t.TempDir(), t.TempDir(), t.TempDir()
+	write(dir, bucket)
+	stopOnError(t, os.CopyFS(stale, os.DirFS(dir)))
+	write(dir, bucket)
+	cli(t, "", "auditor", "--once", "--settle-age", "0s", "--dir", dir, "--store", storeAt(bucket, server.URL)).want(t, exitOK)
+	write(other, server.NewBucket(t))
+
+	upstream, err := url.Parse(server.URL)
+	stopOnError(t, err)
+	direct := httputil.NewSingleHostReverseProxy(upstream)
+	// The guard repeats its checks after a slow catalog call, so a busy machine gets several attempts.
+	for attempt := 1; ; attempt++ {
+		// The listing, the deployment ID, the witness, the chain's head and its next slot.
+		p := &depthProxy{next: direct, together: 5, arrived: make(chan struct{})}
+		proxy := httptest.NewServer(p)
+		r := catFirst(dir, storeAt(bucket, proxy.URL))
+		proxy.Close()
+		if r.want(t, exitOK); len(r.out) != rowBytes+1 {
+			t.Fatalf("cat printed %d bytes, want one row", len(r.out))
+		}
+		if p.depth <= 3 && len(p.requests) <= p.together+2 {
+			t.Logf("%d requests, %d in sequence", len(p.requests), p.depth)
+			break
+		}
+		if attempt == 5 {
+			t.Fatalf("%d sequential requests, want at most 3: the checks, one footer and one chunk:\n%s", p.depth, strings.Join(p.requests, "\n"))
+		}
+	}
+
+	// Without the witness, only the chain's head and next slot show that a catalog is stale.
+	noWitness := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, witness.Key) {
+			direct.ServeHTTP(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusNotFound)
+		_, _ = io.WriteString(w, "<Error><Code>NoSuchKey</Code></Error>")
 	}))
-	defer old.Close()
-	cli(t, "", "cat", "topics/t/0", "--offset", "1", "--server", old.URL).want(t, exitUsage, "0.6.0")
+	defer noWitness.Close()
+	catFirst(dir, storeAt(bucket, noWitness.URL)).want(t, exitOK)
+
+	for name, r := range map[string]result{
+		"a stale catalog":              catFirst(stale, storeAt(bucket, server.URL)),
+		"a stale chain":                catFirst(stale, storeAt(bucket, noWitness.URL)),
+		"another deployment's catalog": catFirst(other, storeAt(bucket, server.URL)),
+		"a missing bucket":             catFirst(dir, storeAt(bucket+"-missing", server.URL)),
+	} {
+		if r.code == exitOK || r.out != "" {
+			t.Errorf("with %s, cat printed %d bytes and exited with %d: %s", name, len(r.out), r.code, r.err)
+		}
+		t.Logf("%s: %s", name, r.err)
+	}
 }

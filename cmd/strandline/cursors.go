@@ -35,7 +35,7 @@ func (a *app) consumeCommand() *cobra.Command {
 		if *name == "" {
 			return usage("--name is required: it names the cursor that remembers the position")
 		}
-		if err := firstOf(r.check(a, cmd.Flags()), streamops.CursorID{Stream: stream, Name: *name}.Check()); err != nil {
+		if err := firstOf(r.check(a, cmd), streamops.CursorID{Stream: stream, Name: *name}.Check()); err != nil {
 			return err
 		}
 		if r.follow {

@@ -29,7 +29,7 @@ func (a *app) scanCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := r.check(a, cmd.Flags()); err != nil {
+			if err := r.check(a, cmd); err != nil {
 				return err
 			}
 			chain := segment.Chain{Epoch: segment.Epoch(epoch), Shard: shard}

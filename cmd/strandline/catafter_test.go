@@ -1,0 +1,75 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/internal/protocol/httpapi"
+)
+
+func TestCatAfterAndOffset(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	up := startUp(t, dir, "--shards", "1", "--kafka", "127.0.0.1:0")
+	run := func(line string) result { return cli(t, "a\nb\nc\n", strings.Fields(line)...) }
+	server, local := " --server "+up.url, " --dir "+dir
+	bucket := " --catalog sqlite://" + dir + "/catalog.db --store standard=file://" + dir + "/bucket"
+	const cat = "cat topics/t/0 "
+	run("topics create t --partitions 2"+server).want(t, exitOK)
+	run("append topics/t/0 --ack shared"+server).want(t, exitOK)
+	for _, target := range []string{server, local, bucket} {
+		for _, read := range []string{cat, "tail topics/t/0", "scan 0", "cat --prefix topics/"} {
+			var first httpapi.Line
+			stopOnError(t, json.Unmarshal([]byte(run(read+" --ndjson --limit 1"+target).out), &first))
+			run(cat+"--after="+first.Token+target).wantOut(t, "b c")
+		}
+		run("scan 0 --after 1.2"+target).wantOut(t, "topics/t/0 c")
+		run(cat+"--after 1.1 --follow --limit 1"+target).wantOut(t, "b")
+		run(cat+"--after 1.3"+target).wantOut(t, "")
+		run(cat+"--after 9.1"+target).want(t, exitUsage, "epoch 9")
+		run(cat+"--offset 1"+target).wantOut(t, "b c")
+		run(cat+"--offset 1 --to 1.2"+target).wantOut(t, "b")
+		run(cat+"--offset 2 --follow --limit 1"+target).wantOut(t, "c")
+		run(cat+"--offset 3"+target).wantOut(t, "")
+		run("cat topics/t/1 --offset 0"+target).wantOut(t, "")
+		run("cat plain --offset 0"+target).want(t, exitUsage, "not a Kafka partition")
+	}
+	run("trim topics/t/0 1.3 --yes"+server).want(t, exitOK)
+	run("append topics/t/0 --ack local"+server).want(t, exitOK)
+	for _, target := range []string{server, local} {
+		run(cat+"--offset 2"+target).wantOut(t, "c a b c")
+		run(cat+"--offset 5"+target).wantOut(t, "c")
+		run(cat+"--offset 7"+target).want(t, exitUsage, "next offset, 6")
+		run(cat+"--offset 1"+target).want(t, exitFailed, "first offset, 2")
+		run(cat+"--after 1.1"+target).want(t, exitFailed, "1.3")
+		run(cat+"--after 1.2"+target).wantOut(t, "c a b c")
+	}
+	for _, flags := range []string{"--after x", "--after 1.1 --from 1", "--offset -1", "--offset 0 --tail 1", "--offset 0 --after 1.1"} {
+		run(cat+flags+server).want(t, exitUsage, strings.Fields(flags)[0])
+	}
+	run("cat --prefix t --after 1.1"+server).want(t, exitUsage, "--after")
+	run("cat --prefix t --offset 0"+server).want(t, exitUsage, "--offset")
+}
+
+func TestCatOffsetNeedsANewServer(t *testing.T) {
+	t.Parallel()
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = w.Write([]byte(`{"status":400,"code":"invalid-request","detail":"no such parameter \"from_offset\""}`))
+	}))
+	defer old.Close()
+	cli(t, "", "cat", "topics/t/0", "--offset", "1", "--server", old.URL).want(t, exitUsage, "0.6.0")
+}
+
+func TestAnInheritedAfterSkipsNoRows(t *testing.T) {
+	dir := t.TempDir()
+	cli(t, "a\nb\n", "append", "s", "--dir", dir).want(t, exitOK)
+	t.Setenv("STRANDLINE_AFTER", "1.1")
+	read := cli(t, "", "cat", "s", "--dir", dir)
+	read.wantOut(t, "a b")
+	read.want(t, exitOK, "ignoring --after")
+}
