@@ -6,13 +6,22 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
+
+// maxEpochWarnings bounds the log lines and memory of a program that reads many streams.
+const maxEpochWarnings = 100
 
 // logEpochWarnings is the default of Config.OnEpochWarning.
 func logEpochWarnings(log *slog.Logger) func(op, warning string) {
 	var logged sync.Map
+	var count atomic.Int32
 	return func(op, warning string) {
+		if count.Load() >= maxEpochWarnings {
+			return
+		}
 		if _, repeated := logged.LoadOrStore(op, true); !repeated {
+			count.Add(1)
 			cmp.Or(log, slog.Default()).Warn("rows may be missing", "op", op, "reason", warning)
 		}
 	}

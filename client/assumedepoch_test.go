@@ -3,10 +3,23 @@ package client
 import (
 	"log/slog"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 )
+
+func TestEpochWarningsAreBounded(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	warn := logEpochWarnings(slog.New(slog.NewTextHandler(&log, nil)))
+	for i := range 2 * maxEpochWarnings {
+		warn(strconv.Itoa(i), "use 1.5")
+	}
+	if lines := strings.Count(log.String(), "\n"); lines != maxEpochWarnings {
+		t.Errorf("%d lines were logged", lines)
+	}
+}
 
 func TestResumedReadKeepsItsEpoch(t *testing.T) {
 	t.Parallel()

@@ -85,7 +85,7 @@ type Config struct {
 	OnOpenTransaction func(op string)
 	// OnEpochWarning is called, like OnIncomplete, when a seq or shard without an epoch could also
 	// mean live rows from before a reshard or rebuild, which the call omits. The warning names their
-	// epoch. The default logs it once per op to Logger, or without one to slog.Default.
+	// epoch. The default logs it once per op, for 100 ops, to Logger, or without one to slog.Default.
 	OnEpochWarning func(op, warning string)
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that may
 	// be incomplete, are warnings. Default: none.

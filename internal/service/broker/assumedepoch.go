@@ -21,9 +21,13 @@ import (
 const (
 	// epochCheckTime bounds the check, because an owner can serve its rows without the catalog.
 	epochCheckTime = 2 * time.Second
+	// epochCheckPause follows a check that timed out, so that not every poll waits for a hung catalog.
+	epochCheckPause = 10 * time.Second
 	// maxNamedChains keeps a warning short enough for an HTTP header.
 	maxNamedChains = 8
 )
+
+var errEpochCheckTime = fmt.Errorf("check the earlier epochs: %w", context.DeadlineExceeded)
 
 // BareSeq is a seq that was given without an epoch. The zero value is none.
 type BareSeq struct {
@@ -83,7 +87,7 @@ func (s *Session) checkStreamEpoch(ctx context.Context, scope, stream string, se
 	if err := CheckReadable(stream); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, epochCheckTime)
+	ctx, cancel := context.WithTimeoutCause(ctx, epochCheckTime, errEpochCheckTime)
 	defer cancel()
 	return s.checkEpoch(ctx, assumedEpoch{
 		seq: seq, chain: segment.Chain{Epoch: seq.Epoch, Shard: s.ChainOf(stream).Shard},
@@ -101,7 +105,7 @@ func (s *Session) CheckShardEpoch(ctx context.Context, ref ShardRef, r Range) (w
 	if ref.Epoch != 0 || r.NamesEpoch() || s.number <= 1 {
 		return "", nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, epochCheckTime)
+	ctx, cancel := context.WithTimeoutCause(ctx, epochCheckTime, errEpochCheckTime)
 	defer cancel()
 	return s.checkEpoch(ctx, assumedEpoch{
 		seq: r.BareFrom, chain: s.Chain(ref),
@@ -141,11 +145,23 @@ func (a *assumedEpoch) String() string {
 	return fmt.Sprintf("seq %d means epoch %d", a.seq.Seq, a.chain.Epoch)
 }
 
+func (a *assumedEpoch) unchecked() string {
+	return fmt.Sprintf("%s, and the earlier epochs could not be checked for live rows: name the epoch, as in %s", a, a.explicit)
+}
+
 func (e *epoch) checkEpoch(ctx context.Context, a assumedEpoch) (warning string, _ error) {
+	if at := e.earlier.timedOut.Load(); at != nil && time.Since(*at) < epochCheckPause {
+		return a.unchecked(), nil
+	}
+	defer func() {
+		if errors.Is(context.Cause(ctx), errEpochCheckTime) {
+			e.earlier.timedOut.Store(new(time.Now()))
+		}
+	}()
 	spellings, issued, err := e.earlierMeanings(ctx, &a)
 	if err != nil {
 		e.opts.Logger.Debug("cannot check the earlier epochs", "err", err)
-		return fmt.Sprintf("%s, and the earlier epochs could not be checked for live rows: name the epoch, as in %s", &a, a.explicit), nil
+		return a.unchecked(), nil
 	}
 	if !issued {
 		return "", nil

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -16,6 +17,8 @@ const liveRowRetry = time.Minute
 // earlierEpochs caches what is known of closed chains, which can only lose rows. It spares a
 // poller a listing of all chains and a read of the bucket per request.
 type earlierEpochs struct {
+	timedOut atomic.Pointer[time.Time] // when a check last did
+
 	mu       sync.Mutex
 	before   segment.Epoch
 	chains   [][]catalog.ChainRow
