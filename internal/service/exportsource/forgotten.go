@@ -27,7 +27,8 @@ func (r *run) forgottenAmong(ctx context.Context, horizon forgotten.Horizon, kno
 	}
 	fromStart := func(string) segment.Pos { return segment.Pos{} }
 	return gone, r.eachFirstRef(ctx, suspects, fromStart, func(name string, first *catalog.Ref) {
-		recreated := first != nil && first.PrevLast == segment.Pos{} && r.cursor.Known[name].Less(first.FirstPos())
+		seen := r.cursor.Known[name]
+		recreated := first != nil && first.PrevLast.Less(seen) && seen.Less(first.FirstPos()) // its links skip that row
 		if recreated {
 			gone[name] = slices.MinFunc([]segment.Pos{horizon.End(name), first.FirstPos()}, segment.Pos.Compare)
 		}

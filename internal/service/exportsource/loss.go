@@ -63,7 +63,13 @@ func (r *run) report(losses []Loss) error {
 	if len(losses) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(losses, func(a, b Loss) int { return cmp.Compare(a.Stream, b.Stream) })
+	slices.SortStableFunc(losses, func(a, b Loss) int {
+		return cmp.Or(cmp.Compare(a.Stream, b.Stream), a.First.Compare(b.First), cmp.Compare(a.Certainty, b.Certainty))
+	})
+	// Two checks can find the same range. The more certain one sorts first.
+	losses = slices.CompactFunc(losses, func(a, b Loss) bool {
+		return a.Stream == b.Stream && a.Shard == b.Shard && a.First == b.First && a.Last == b.Last
+	})
 	return r.handler.Lost(losses)
 }
 
@@ -220,7 +226,10 @@ func (c *chainRead) lastRemoved(st *catalog.Stream, first *catalog.Ref) (segment
 	}
 	seq := c.seqOf(last)
 	estimated := c.rebuilt() && seq == bound // a rebuild may know only where the removed rows end
-	if seq > bound || estimated {
+	from := c.from(st.Name)
+	wasPending := from <= c.seqOf(c.cursor.Known[st.Name])
+	untraceable := c.rebuilt() && wasPending && seq < from && from <= c.row.WatermarkSeq
+	if seq > bound || estimated || untraceable {
 		return bound, Possible
 	}
 	return seq, Certain

@@ -82,6 +82,22 @@ func TestRowsAfterUntilAreLostOnlyForARunThatWantsThem(t *testing.T) {
 	})
 }
 
+func TestRebuildDoesNotHideTheExpiryOfListedRows(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		j := &job{onRow: func(*Row) error { return errKilled }}
+		s.publish("a", "a")
+		s.wantRows(j, 1)
+		s.expire()
+		s.writer.Stop()
+		s.Audit()
+		s.Rebuild(false)
+		s.start()
+		s.publish("a")
+		s.wantRows(j, 1)
+		s.wantLosses(j, "a 2-2 certain")
+	})
+}
+
 func TestCursorOfAnotherHistoryIsRefused(t *testing.T) {
 	onSite(t, 1, func(s *site) {
 		s.publish("a")

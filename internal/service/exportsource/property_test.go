@@ -120,7 +120,7 @@ func (h *history) remove() {
 
 // export runs a job. A disturbed run has a time bound, concurrent changes and kills.
 func (h *history) export(j *job, disturbed bool) {
-	j.Until = time.Time{}
+	j.Until, j.indexed = time.Time{}, h.random.IntN(4) == 0
 	if disturbed && h.random.IntN(2) == 0 {
 		j.Until = time.Unix(0, 3+h.random.Int64N(7))
 	}

@@ -125,7 +125,11 @@ func (r *run) listStreams(ctx context.Context) error {
 	var names []string
 	err := streamops.EachStream(ctx, r.catalog, r.query.Prefix, "", func(st *catalog.Stream) (bool, error) {
 		if r.selects(st.Name) {
-			r.streams[st.Name] = new(*st)
+			st = new(*st)
+			if seen := r.cursor.Known[st.Name]; st.Last.Less(seen) { // a rebuild does not find expired rows
+				st.Last = seen
+			}
+			r.streams[st.Name] = st
 			names = append(names, st.Name)
 		}
 		return true, nil

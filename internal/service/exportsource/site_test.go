@@ -10,7 +10,9 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -106,10 +108,11 @@ func (s *site) source() *Source { return sitetest.Must(New(s.Node(nil)))(s.T) }
 // job is an export whose cursor passes through JSON between its runs.
 type job struct {
 	Query
-	saved  []byte
-	losses []Loss
-	result Result
-	onRow  func(*Row) error // errKilled ends the run after that row
+	indexed bool // it reads without the catalog
+	saved   []byte
+	losses  []Loss
+	result  Result
+	onRow   func(*Row) error // errKilled ends the run after that row
 }
 
 func (s *site) run(j *job) (rows int) {
@@ -118,8 +121,16 @@ func (s *site) run(j *job) (rows int) {
 	if j.saved != nil {
 		s.Must(json.Unmarshal(j.saved, &c))
 	}
+	source := s.source()
+	if j.indexed {
+		create := func(context.Context) (catalog.Catalog, error) { return memory.New(memory.Options{}), nil }
+		index := sitetest.Must(bucketindex.OfBuckets(s.T.Context(), s.Classes, bucketindex.Options{Create: create}))(s.T)
+		defer func() { s.Must(index.Close()) }()
+		source = sitetest.Must(New(index.Node))(s.T)
+		source.Indexed = true
+	}
 	var err error
-	j.result, err = s.source().Read(s.Counted(), j.Query, &c, Handler{
+	j.result, err = source.Read(s.Counted(), j.Query, &c, Handler{
 		Row: func(r *Row) error {
 			rows++
 			if j.onRow == nil {

@@ -80,11 +80,11 @@ func TestPartsShareTheDownloadOfFooters(t *testing.T) {
 		t.Skip("uploads many slots")
 	}
 	onSite(t, 1, func(s *site) {
-		for range 20 {
-			s.fill(workload{"logs/%d", 24, 1, 32})
+		for range 8 {
+			s.fill(workload{"logs/%d", 100, 1, 48})
 		}
 		s.Audit() // interleaved streams get several chunks each
-		s.compareParts(20 * 24 * 32)
+		s.compareParts(8 * 100 * 48)
 	})
 }
 

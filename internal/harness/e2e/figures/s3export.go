@@ -55,9 +55,10 @@ func (e exportBench) fill(ctx context.Context) error {
 		return err
 	}
 	const format = "{\"key\":%q,\"text\":\"%s\"}\n"
+	burst := max(1, min(25, e.rows/e.streams)) // consecutive rows of one stream, which keep the appends few
 	input, i := make([]byte, 0, e.rows*smallRow), 0
 	for line := range bytes.Lines(textLines(e.rows, smallRow-len(fmt.Sprintf(format, streamName(0), "")))) {
-		input = fmt.Appendf(input, format, streamName(i%e.streams), bytes.TrimSpace(line))
+		input = fmt.Appendf(input, format, streamName(i/burst%e.streams), bytes.TrimSpace(line))
 		i++
 	}
 	cmd := e.command(ctx, "append", "--server", w.url, "--key-field", "key")
