@@ -228,7 +228,9 @@ func (c *chainRead) lastRemoved(st *catalog.Stream, first *catalog.Ref) (segment
 	estimated := c.rebuilt() && seq == bound // a rebuild may know only where the removed rows end
 	from := c.from(st.Name)
 	wasPending := from <= c.seqOf(c.cursor.Known[st.Name])
-	untraceable := c.rebuilt() && wasPending && seq < from && from <= c.row.WatermarkSeq
+	trimmed := from < c.seqOf(st.LiveFrom)
+	// The links of a rebuild skip the rows that are no longer in the bucket. unnamedRows covers the other cases.
+	untraceable := c.rebuilt() && seq < from && (wasPending || trimmed)
 	if seq > bound || estimated || untraceable {
 		return bound, Possible
 	}

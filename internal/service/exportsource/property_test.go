@@ -36,11 +36,12 @@ type history struct {
 }
 
 func TestEachRowIsExportedOnceOrReported(t *testing.T) {
-	seeds := uint64(12)
+	// In 58, an index has no link to deleted rows.
+	seeds := []uint64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 58}
 	if testing.Short() {
-		seeds = 4
+		seeds = seeds[:4]
 	}
-	for seed := range seeds {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onSite(t, 2, func(s *site) {
 				h := &history{site: s, random: rand.New(rand.NewPCG(seed, 0)), careful: seed%4 == 0}
