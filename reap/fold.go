@@ -36,13 +36,9 @@ func (t *Trimmer) Fold(ctx context.Context, chain segment.Chain) (FoldReport, er
 	if err != nil {
 		return FoldReport{}, err
 	}
-	j, err := t.openJournal(ctx, chain)
+	j, streams, more, err := t.readJournal(ctx, chain)
 	r := FoldReport{Records: len(j.records)}
 	if err != nil || len(j.records) == 0 {
-		return r, err
-	}
-	streams, more, err := j.merge(ctx, "")
-	if err != nil {
 		return r, err
 	}
 	replaced, loose := planFold(j.records, old)
@@ -67,6 +63,21 @@ func (t *Trimmer) Fold(ctx context.Context, chain segment.Chain) (FoldReport, er
 	deleted, err := t.rewriteJournal(ctx, j, streams, more)
 	r.Folded, r.Deleted = deleted, r.Deleted+deleted
 	return r, err
+}
+
+// readJournal lists a journal and makes its first merge. It starts again if a concurrent rewrite has deleted a listed record.
+func (t *Trimmer) readJournal(ctx context.Context, chain segment.Chain) (j *trimJournal, streams []segment.StreamTrim, more bool, err error) {
+	for range journalTries {
+		j, err = t.openJournal(ctx, chain)
+		if err != nil {
+			break
+		}
+		streams, more, err = j.merge(ctx, "")
+		if !errors.Is(err, objstore.ErrNotFound) {
+			break
+		}
+	}
+	return j, streams, more, err
 }
 
 // planFold is pure. replaced are the records before the newest snapshot that is older than a

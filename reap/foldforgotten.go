@@ -13,12 +13,8 @@ import (
 // EraseTrims rewrites a chain's trim records without those of forgotten streams. It is for the
 // auditor, which first removes those streams from the recovery journal.
 func EraseTrims(ctx context.Context, t *Trimmer, chain segment.Chain, h forgotten.Horizon, cat catalog.StreamGetter) error {
-	j, err := t.openJournal(ctx, chain)
+	j, streams, more, err := t.readJournal(ctx, chain)
 	if err != nil || len(j.records) == 0 {
-		return err
-	}
-	streams, more, err := j.merge(ctx, "")
-	if err != nil {
 		return err
 	}
 	j.filter = func(trims []segment.StreamTrim) ([]segment.StreamTrim, error) {
