@@ -3,6 +3,7 @@ package export
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"time"
@@ -27,6 +28,8 @@ type binding struct {
 	SinceText  string              `json:"since_text,omitempty"`
 	Parts      int                 `json:"parts"`
 	Split      *exportsource.Split `json:"split,omitempty"`
+	// Start is the cursor of a part that has saved none, so that it too reports the rows that expired since.
+	Start json.RawMessage `json:"start,omitempty"`
 }
 
 func (b binding) valid() bool {
@@ -50,16 +53,23 @@ func bind(ctx context.Context, from Source, to Destination, o Options) (binding,
 		}
 		// This also keeps a misspelled topic from claiming the destination.
 		split, err := from.NewSplit(ctx, wanted.query(o), o.Parts)
+		if err != nil {
+			return wanted, err
+		}
+		wanted.Start = split.Start
 		if o.Parts > 1 {
 			wanted.Split = split
 		}
-		return wanted, err
+		return wanted, nil
 	})
 	if err != nil {
 		return stored, err
 	}
 	if difference := stored.differenceFrom(wanted); difference != "" {
 		return stored, fmt.Errorf("%w: it holds an export %s; use the same, or pass an empty --to", ErrWrongDestination, difference)
+	}
+	if stored.ID == wanted.ID && o.Parts > 1 {
+		o.Warn(fmt.Sprintf("started a new export in %d parts; all parts must write to this same destination, or rows will be repeated and omitted", o.Parts))
 	}
 	return stored, nil
 }

@@ -65,7 +65,7 @@ func openLedger(ctx context.Context, to Destination, b binding, part int) (_ *le
 	marker := stateDir + l.part + ".started"
 	isLater := func(name string) bool { return name == marker || strings.HasPrefix(name, l.part+"-") }
 	l.state, l.version, err = readOrCreate(ctx, to, l.checkpointName(), isLater, func() (checkpoint, error) {
-		return checkpoint{Export: b.ID, Part: part}, nil
+		return checkpoint{Export: b.ID, Part: part, Cursor: b.Start}, nil
 	})
 	if err != nil {
 		return nil, err

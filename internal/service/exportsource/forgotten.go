@@ -3,8 +3,10 @@ package exportsource
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -54,7 +56,7 @@ func (c *chainRead) forgottenRows(gone map[string]segment.Pos) (losses []Loss) {
 
 // unnamedRows covers the streams that appeared and vanished between two listings. lasts is from the
 // horizon, which has a stream only in the chain where it ended.
-func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq) []Loss {
+func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq, expires bool) []Loss {
 	var end segment.Seq
 	for chain, last := range lasts {
 		if chain == c.row.Chain || chain.Epoch > c.row.Epoch {
@@ -68,8 +70,20 @@ func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq) []Loss {
 		return nil
 	}
 	certainty := Unattributed
-	if c.query.Prefix == "" || c.row.WatermarkSeq >= c.at.Listed {
+	if expires || c.query.Prefix == "" || c.row.WatermarkSeq >= c.at.Listed {
 		certainty = Possible
 	}
 	return []Loss{c.loss("", c.at.Listed, end-1, causeForgotten, certainty)}
+}
+
+// hasExpiryRule reports whether a retention rule may apply to a selected stream.
+func (r *run) hasExpiryRule(ctx context.Context) (bool, error) {
+	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(r.catalog))
+	for prefix, age := range rules {
+		overlaps := strings.HasPrefix(prefix, r.query.Prefix) || strings.HasPrefix(r.query.Prefix, prefix)
+		if overlaps && age != streamops.Forever {
+			return true, nil
+		}
+	}
+	return false, err
 }

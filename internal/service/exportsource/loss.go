@@ -87,13 +87,17 @@ func (r *run) reportLosses(ctx context.Context) error {
 	if r.query.Topic != "" && len(r.cursor.Known) > 0 && len(r.gone) == 0 {
 		lasts = nil // a topic's streams are forgotten only after the topic is deleted
 	}
+	expires, err := r.hasExpiryRule(ctx)
+	if err != nil {
+		return err
+	}
 	var losses []Loss
 	for _, c := range r.chains {
 		trimmed, err := c.trimmedRows(ctx, c.names)
 		if err != nil {
 			return err
 		}
-		losses = append(losses, slices.Concat(trimmed, c.forgottenRows(r.gone), c.unnamedRows(lasts))...)
+		losses = append(losses, slices.Concat(trimmed, c.forgottenRows(r.gone), c.unnamedRows(lasts, expires))...)
 	}
 	return r.report(losses)
 }
@@ -190,11 +194,21 @@ func (r *run) eachFirstRef(ctx context.Context, names []string, from func(string
 	return nil
 }
 
+// exactLosses is how many of a chain's losses are checked against the stored rows.
+const exactLosses = 32
+
 // trimmedRows finds the losses of streams that the catalog still has.
 func (c *chainRead) trimmedRows(ctx context.Context, names []string) (losses []Loss, err error) {
 	err = c.eachFirstRef(ctx, c.passed(names), c.liveFrom, func(name string, first *catalog.Ref) {
 		st := c.streams[name]
 		last, certainty := c.lastRemoved(st, first)
+		straddles := first != nil && c.seqOf(first.FirstPos()) <= last
+		// Once the export has a loss anyway, only the first few are worth a download.
+		if certainty == Possible && straddles && len(losses) < exactLosses {
+			if stored, known := c.lastStored(ctx, first, c.from(name), last); known {
+				last, certainty = stored, Certain
+			}
+		}
 		if last < c.from(name) {
 			return
 		}

@@ -31,16 +31,19 @@ func TestLosses(t *testing.T) {
 		rows    int
 		losses  string
 	}{
-		"other streams expired":   {"b b", (*site).expire, 0, ""},
-		"expired":                 {"a b", (*site).expire, 0, "a 2-2 certain"},
-		"new stream expired":      {"b a2", (*site).expire, 0, "a2 2-3 certain"},
-		"trimmed to the next row": {"b a", func(s *site) { s.trim("a", segment.Pos{Epoch: 1, Seq: 3}) }, 1, ""},
-		"trimmed":                 {"a b a", func(s *site) { s.trim("a", segment.Pos{Epoch: 1, Seq: 3}) }, 1, "a 2-2 certain"},
-		"deleted":                 {"a", func(s *site) { s.delete("a") }, 0, "a 2-2 certain"},
-		"forgotten after export":  {"b", func(s *site) { s.forget("a") }, 0, ""},
-		"forgotten":               {"a", func(s *site) { s.forget("a") }, 0, "? 2-2 unattributed, a 2-2 possible"},
-		"never listed":            {"a2", func(s *site) { s.forget("a2") }, 0, "? 2-2 unattributed"},
-		"recreated":               {"a", func(s *site) { s.forget("a"); s.publish("a") }, 1, "? 2-2 unattributed, a 2-2 possible"},
+		"other streams expired":              {"b b", (*site).expire, 0, ""},
+		"expired":                            {"a b", (*site).expire, 0, "a 2-2 certain"},
+		"new stream expired":                 {"b a2", (*site).expire, 0, "a2 2-3 certain"},
+		"trimmed to the next row":            {"b a", func(s *site) { s.trim("a", segment.Pos{Epoch: 1, Seq: 3}) }, 1, ""},
+		"trimmed":                            {"a b a", func(s *site) { s.trim("a", segment.Pos{Epoch: 1, Seq: 3}) }, 1, "a 2-2 certain"},
+		"deleted":                            {"a", func(s *site) { s.delete("a") }, 0, "a 2-2 certain"},
+		"forgotten after export":             {"b", func(s *site) { s.forget("a") }, 0, ""},
+		"forgotten":                          {"a", func(s *site) { s.forget("a") }, 0, "? 2-2 unattributed, a 2-2 possible"},
+		"never listed":                       {"a2", func(s *site) { s.forget("a2") }, 0, "? 2-2 unattributed"},
+		"recreated":                          {"a", func(s *site) { s.forget("a"); s.publish("a") }, 1, "? 2-2 unattributed, a 2-2 possible"},
+		"never listed, with a rule":          {"a2", func(s *site) { s.addRule("a"); s.forget("a2") }, 0, "? 2-2 possible"},
+		"compacted, trimmed to the next row": {"b a", func(s *site) { s.Audit(); s.trim("a", segment.Pos{Epoch: 1, Seq: 3}) }, 1, ""},
+		"compacted and trimmed":              {"a b a", func(s *site) { s.Audit(); s.trim("a", segment.Pos{Epoch: 1, Seq: 4}) }, 1, "a 2-2 certain"},
 		"compacted by key": {"a a", func(s *site) {
 			s.Audit()
 			tier := tiertest.Tier{T: s.T, Catalog: s.Cat, Store: s.Reads}
@@ -105,5 +108,34 @@ func TestCursorOfAnotherHistoryIsRefused(t *testing.T) {
 		s.Rebuild(false)
 		ahead := &Cursor{Chains: []*chainCursor{{Epoch: 1, Next: 9, Listed: 9}}}
 		s.Want(sitetest.ErrOf(s.source().Read(s.T.Context(), Query{}, ahead, Handler{})), ErrDiverged)
+	})
+}
+
+func TestLateFirstRunReportsOnlyRowsAfterSince(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		s.add("old", segment.Row{Time: 1})
+		s.add("new", segment.Row{Time: 9})
+		s.flush()
+		j := s.parts(Query{Since: time.Unix(0, 5)}, 1)[0]
+		s.expire()
+		s.wantRows(j, 0)
+		s.wantLosses(j, "new 1-2 certain")
+	})
+}
+
+func TestIndexDoesNotHideADelete(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		j := &job{indexed: true}
+		s.publish("a")
+		s.wantRows(j, 1)
+		s.publish("a", "b")
+		s.writer.Stop()
+		s.Reshard(2)
+		s.start()
+		s.delete("a")
+		s.publish("a")
+		s.Audit()
+		s.wantRows(j, 2)
+		s.wantLosses(j, "a 2-2 possible")
 	})
 }

@@ -36,20 +36,19 @@ type history struct {
 }
 
 func TestEachRowIsExportedOnceOrReported(t *testing.T) {
-	// In 58, an index has no link to deleted rows.
-	seeds := []uint64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 58}
+	seeds := uint64(12)
 	if testing.Short() {
-		seeds = seeds[:4]
+		seeds = 4
 	}
-	for _, seed := range seeds {
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onSite(t, 2, func(s *site) {
 				h := &history{site: s, random: rand.New(rand.NewPCG(seed, 0)), careful: seed%4 == 0}
+				s.addRule("a/")
 				h.write()
 				h.jobs = s.parts(Query{Prefix: "a/", Since: time.Unix(0, 2)}, 1+int(seed%3))
 				for _, j := range h.jobs {
 					j.Split.Stripes = map[string]segment.Seq{"a/0": 3}
-					h.export(j, true)
 				}
 				for range 40 {
 					h.step()
@@ -139,7 +138,7 @@ func (h *history) export(j *job, disturbed bool) {
 			return errKilled
 		case event == 1:
 			h.write()
-		case event == 2 && !h.careful && j.saved != nil:
+		case event == 2 && !h.careful:
 			h.remove()
 		}
 		return nil
@@ -166,12 +165,13 @@ func (h *history) verify() {
 		h.wantLosses(j, "")
 	}
 	for _, r := range h.rows {
-		reported := r.removed && slices.ContainsFunc(losses, r.in)
+		reported := r.removed && slices.ContainsFunc(losses, func(l Loss) bool { return l.Certainty != Unattributed && r.in(l) })
 		if h.jobs[0].wants(r) && !r.exported && !reported {
 			h.T.Errorf("row %+v is missing; the losses are %v", r, losses)
 		}
 	}
 	for _, l := range losses {
+		// The report is by range, so it can include rows of another part or an earlier Until.
 		happened := slices.ContainsFunc(h.rows, func(r *modelRow) bool { return r.removed && r.in(l) })
 		if h.careful || l.Certainty == Certain && !happened {
 			h.T.Errorf("false alarm: %v", l)

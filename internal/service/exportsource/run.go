@@ -18,6 +18,7 @@ import (
 
 // run is one call of Read.
 type run struct {
+	frames           *coldload.Reader
 	indexed          bool
 	catalog          catalog.Catalog
 	session          *broker.Session
@@ -41,7 +42,7 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	}
 	times := coldload.Bounds{Since: q.Since, Until: q.Until}
 	r := &run{
-		indexed: s.Indexed, catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
+		frames: s.frames, indexed: s.Indexed, catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
 		streams: map[string]*catalog.Stream{}, undecided: map[string]bool{},
 	}
 	rows, err := s.catalog.Chains(ctx)
@@ -173,9 +174,7 @@ func (r *run) recordListing() {
 		if postponed && recreated {
 			continue
 		}
-		if !st.Last.Less(st.LiveFrom) {
-			known[name] = st.Last
-		}
+		known[name] = st.Last
 	}
 	r.cursor.Known = known
 }

@@ -8,9 +8,11 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
@@ -166,7 +168,14 @@ func (s *site) parts(q Query, n int) (jobs []*job) {
 	split := sitetest.Must(s.source().NewSplit(s.T.Context(), q, n))(s.T)
 	s.Must(json.Unmarshal(sitetest.Must(json.Marshal(split))(s.T), &q.Split))
 	for q.Part = 1; q.Part <= n; q.Part++ {
-		jobs = append(jobs, &job{Query: q})
+		jobs = append(jobs, &job{Query: q, saved: split.Start})
 	}
 	return jobs
+}
+
+// addRule adds a retention rule that no row is old enough for.
+func (s *site) addRule(prefix string) {
+	n := s.Node(nil)
+	change := streamops.RuleChange{Prefix: prefix, Age: 100 * 365 * 24 * time.Hour}
+	s.Must(streamops.New(n.Catalog, n.Reads, nil).ChangeRule(s.T.Context(), change))
 }

@@ -72,6 +72,7 @@ type Source struct {
 
 	catalog catalog.Catalog
 	broker  *broker.Broker
+	frames  *coldload.Reader // for trimmed rows, which the broker hides
 }
 
 // New returns a Source that only reads from n.
@@ -80,7 +81,8 @@ func New(n *node.Node) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Source{catalog: n.Catalog, broker: b}, nil
+	frames, err := coldload.New(n.Catalog, n.Reads, coldload.Config{Footers: 1})
+	return &Source{catalog: n.Catalog, broker: b, frames: frames}, err
 }
 
 // Read delivers the selected rows that were published before it began and that c does not have, and
@@ -100,10 +102,14 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 	for _, o := range origins {
 		result.Unpublished = append(result.Unpublished, o.Chain.Shard)
 	}
-	if !first {
-		if err := r.reportLosses(ctx); err != nil {
-			return result, err
-		}
+	if first {
+		err = r.startCursor(ctx)
+	} else {
+		r.dropOtherParts()
+		err = r.reportLosses(ctx)
+	}
+	if err != nil {
+		return result, err
 	}
 	r.recordListing()
 	err = r.readChains(ctx)

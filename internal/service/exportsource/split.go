@@ -2,6 +2,7 @@ package exportsource
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,6 +22,9 @@ type Split struct {
 	Ranges []nameRange `json:"ranges,omitempty"`
 	// Stripes has the streams that are too large for one part. The parts take turns at so many seqs each.
 	Stripes map[string]segment.Seq `json:"stripes,omitempty"`
+
+	// Start is the JSON of the Cursor with which each part begins, however late. Only NewSplit sets it.
+	Start json.RawMessage `json:"-"`
 }
 
 type nameRange struct {

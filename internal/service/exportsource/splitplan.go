@@ -3,6 +3,7 @@ package exportsource
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,36 +37,40 @@ func (s *Source) NewSplit(ctx context.Context, q Query, parts int) (*Split, erro
 	if err != nil {
 		return nil, err
 	}
+	if err := r.startCursor(ctx); err != nil {
+		return nil, err
+	}
+	split := &Split{Parts: 1}
+	if parts > 1 {
+		sizes, err := r.measure(ctx)
+		if err != nil {
+			return nil, err
+		}
+		split = planSplit(sizes, parts)
+	}
+	split.Start, err = json.Marshal(r.cursor)
+	return split, err
+}
+
+// measure returns the streams' sizes by name. A concurrent compaction can only affect the balance.
+func (r *run) measure(ctx context.Context) ([]*streamSize, error) {
 	sizes := map[string]*streamSize{}
+	add := func(ref *catalog.Ref) {
+		if ref.MaxTime < r.minTime {
+			return
+		}
+		if sizes[ref.Stream] == nil {
+			sizes[ref.Stream] = &streamSize{name: ref.Stream}
+		}
+		sizes[ref.Stream].add(ref)
+	}
 	for _, c := range r.chains {
-		if err := c.measure(ctx, sizes); err != nil {
+		if err := c.eachRef(ctx, add); err != nil {
 			return nil, err
 		}
 	}
 	byName := func(a, b *streamSize) int { return cmp.Compare(a.name, b.name) }
-	return planSplit(slices.SortedFunc(maps.Values(sizes), byName), parts), nil
-}
-
-// measure adds the chain's refs to sizes. A concurrent compaction can only affect the balance.
-func (c *chainRead) measure(ctx context.Context, sizes map[string]*streamSize) error {
-	for from := c.start(); from < c.end; {
-		refs, err := c.catalog.ChainRefs(ctx, c.row.Chain, from, catalog.MaxPage)
-		if err != nil || len(refs) == 0 {
-			return err
-		}
-		for i := range refs {
-			ref := &refs[i]
-			if !c.Has(ref.Stream) || ref.Dead(c.liveFrom(ref.Stream)) || ref.MaxTime < c.minTime {
-				continue
-			}
-			if sizes[ref.Stream] == nil {
-				sizes[ref.Stream] = &streamSize{name: ref.Stream}
-			}
-			sizes[ref.Stream].add(ref)
-		}
-		from = refs[len(refs)-1].Last + 1
-	}
-	return nil
+	return slices.SortedFunc(maps.Values(sizes), byName), nil
 }
 
 func (s *streamSize) add(ref *catalog.Ref) {
