@@ -11,13 +11,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/export"
 	"github.com/strandline/strandline/internal/service/exportsource"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 type exportFlags struct {
@@ -94,8 +97,7 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	}
 	ctx := cmd.Context()
 	defer a.limitBatchMemory()()
-	f.backend.source.selectPrefix(f.options.Prefix)
-	t, err := a.openCold(ctx, &f.backend)
+	t, err := a.openExportSource(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -116,17 +118,60 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	o := f.options
 	o.Deployment, o.Progress = t.Deployment, a.exportProgress()
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
-	report, err := export.Run(ctx, from, to, o)
+	result, err := export.Run(ctx, from, to, o)
+	report := newExportReport(result, from.Indexed, uploaded)
 	if a.json && errors.Is(err, export.ErrRowsLost) {
 		err = errors.Join(err, a.printJSON(report))
 	}
 	if err != nil {
 		return explainExportError(fmt.Errorf("export to %s: %w", to.Name(), err))
 	}
-	if !uploaded && !from.Indexed && len(report.Source.Unpublished) > 0 {
+	if len(report.Unpublished) > 0 {
 		fmt.Fprintln(a.err, "strandline: note: a writer may have rows that are not uploaded yet; a later run adds them")
 	}
 	return a.printExport(to.Name(), report)
+}
+
+// openExportSource indexes only the selected streams, if it reads without the catalog.
+func (a *app) openExportSource(ctx context.Context, f *exportFlags) (*tier, error) {
+	open := func(prefix string) (*tier, error) {
+		f.backend.source.selectPrefix(prefix)
+		return a.openCold(ctx, &f.backend)
+	}
+	name := f.options.Topic
+	if name == "" || !f.backend.source.indexed() {
+		return open(f.options.Prefix)
+	}
+	t, err := open(topic.DefaultPrefix.Streams(name))
+	if err != nil {
+		return nil, err
+	}
+	// Only an index shows whether the deployment keeps its topics under another prefix.
+	prefix, err := topic.LoadPrefix(ctx, catalog.StateOf(t.Catalog))
+	if err == nil && (prefix == "" || prefix == topic.DefaultPrefix) {
+		return t, nil
+	}
+	if err := closing(err, t); err != nil {
+		return nil, err
+	}
+	return open(prefix.Streams(name))
+}
+
+// exportReport adds what a run left for a later one.
+type exportReport struct {
+	export.Report
+	Undecided   []string        `json:"undecided"`
+	Unpublished []segment.Shard `json:"unpublished"` // nil for an index, which knows nothing about writers
+}
+
+func newExportReport(r export.Report, indexed, uploaded bool) exportReport {
+	report := exportReport{Report: r, Undecided: append([]string{}, r.Source.Undecided...), Unpublished: []segment.Shard{}}
+	if indexed {
+		report.Unpublished = nil
+	} else if !uploaded {
+		report.Unpublished = append(report.Unpublished, r.Source.Unpublished...)
+	}
+	return report
 }
 
 // flushWriters reports whether every writer has uploaded the rows that it had acknowledged.
@@ -191,8 +236,8 @@ func (a *app) exportProgress() func(done, total uint64) {
 	}
 }
 
-func (a *app) printExport(to string, r export.Report) error {
-	if open := r.Source.Undecided; len(open) > 0 {
+func (a *app) printExport(to string, r exportReport) error {
+	if open := r.Undecided; len(open) > 0 {
 		fmt.Fprintf(a.err, "strandline: note: stopped at an open transaction in %s, such as %q; a later run continues there\n", countOf(len(open), "stream"), open[0])
 	}
 	if r.Source.Streams == 0 && r.TotalRows == 0 {

@@ -48,7 +48,7 @@ func TestExportAddsOnlyNewRows(t *testing.T) {
 	add("other", "x", "local")
 	add("logs/a", "1\n2", "local")
 	export("--dir", dir).want(t, exitOK, "2 rows")
-	export("--dir", dir, "--json").want(t, exitOK, "total_rows")
+	export("--dir", dir, "--json").want(t, exitOK, "total_rows", `"undecided"`, `"unpublished"`)
 	first := wantExported(t, out, "1 2")
 	if r := cli(t, "", "cat", "logs/a", "--after", first, "--dir", dir); r.out != "2\n" {
 		t.Errorf("cat --after %s: %+v", first, r)
@@ -73,6 +73,23 @@ func TestExportAddsOnlyNewRows(t *testing.T) {
 
 	for _, inside := range []string{dir + "/bucket/out", vault + "/out"} {
 		cli(t, "", "export", "--prefix", "", "--dir", dir, "--to", inside).want(t, exitFailed, "is inside")
+	}
+}
+
+func TestExportOfATopicUnderAnyPrefix(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs two servers and three indexes")
+	}
+	t.Parallel()
+	for _, prefix := range []string{"topics/", "k/"} {
+		dir, out := t.TempDir(), t.TempDir()
+		up := startUp(t, dir, "--shards", "1", "--kafka", "127.0.0.1:0", "--kafka-prefix", prefix)
+		cli(t, "", "topics", "create", "t", "--partitions", "1", "--server", up.url).want(t, exitOK)
+		cli(t, "1\n2\n3", "append", prefix+"t/0", "--ack", "shared", "--server", up.url).want(t, exitOK)
+		up.end(t)
+		cli(t, "", "export", "--topic", "t", "--no-catalog", "--dir", dir, "--to", out).want(t, exitOK)
+		wantExported(t, out, "1 2 3")
+		cli(t, "", "export", "--prefix", "", "--dir", dir, "--to", t.TempDir()).want(t, exitOK, "warning", "--topic")
 	}
 }
 

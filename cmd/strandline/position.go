@@ -5,8 +5,20 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/export"
 	"github.com/strandline/strandline/segment"
 )
+
+// positionFlag also accepts the spelling in exported files, which servers do not know.
+type positionFlag string
+
+func (p *positionFlag) String() string { return string(*p) }
+func (*positionFlag) Type() string     { return "string" }
+
+func (p *positionFlag) Set(text string) error {
+	*p = positionFlag(export.PlainPosition(text))
+	return nil
+}
 
 // position reads a position of one of the epochs. A bare seq is in the given one.
 func position(tops []catalog.Topology, epoch segment.Epoch, flag, text string) (broker.Position, error) {

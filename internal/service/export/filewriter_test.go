@@ -120,6 +120,7 @@ func TestEncodersDoNotAllocatePerRow(t *testing.T) {
 
 func FuzzNDJSON(f *testing.F) {
 	f.Add([]byte("\x00\x1f !\"\\\x7f"), int64(math.MinInt64))
+	f.Add([]byte("no escape\"#1234567\\]é€¢ܜ\x1f 12345678\n"), int64(0))
 	f.Add(bytes.Repeat([]byte("é€"), pieceBytes/4), int64(-1))
 	f.Add(bytes.Repeat([]byte{0xff}, pieceBytes+1), int64(math.MaxInt64))
 	f.Fuzz(func(t *testing.T, payload []byte, nanos int64) {

@@ -2,10 +2,11 @@ package export
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"io"
+	"math/bits"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -74,7 +75,7 @@ func (e *ndjsonEncoder) putRecord(row *exportsource.Row) {
 			e.put(",")
 		}
 		e.put(`{"key":"`)
-		e.buffer = appendEscaped(e.buffer, []byte(strings.ToValidUTF8(h.Key, "\uFFFD")))
+		e.buffer = appendEscaped(e.buffer, []byte(validText(h.Key)))
 		e.putValue(`","value":`, `,"value_base64":`, h.Value)
 		e.put("}")
 	}
@@ -83,12 +84,12 @@ func (e *ndjsonEncoder) putRecord(row *exportsource.Row) {
 
 // putValue sets the first field for UTF-8, the second for other bytes, and neither for nil.
 func (e *ndjsonEncoder) putValue(textField, base64Field string, value []byte) {
-	text, binary := value, []byte(nil)
+	text, other := value, []byte(nil)
 	if !utf8.Valid(value) {
-		text, binary = nil, value
+		text, other = nil, value
 	}
 	e.putField(textField, text, appendEscaped)
-	e.putField(base64Field, binary, base64.StdEncoding.AppendEncode)
+	e.putField(base64Field, other, base64.StdEncoding.AppendEncode)
 }
 
 func (e *ndjsonEncoder) putField(field string, value []byte, appendEncoded func(dst, src []byte) []byte) {
@@ -113,7 +114,20 @@ func appendEscaped(b, text []byte) []byte {
 	n := len(b)
 	b = slices.Grow(b, longestEscape*len(text))
 	b = b[:cap(b)]
-	for _, c := range text {
+	for i := 0; i < len(text); {
+		if i+8 <= len(text) {
+			word := binary.LittleEndian.Uint64(text[i:])
+			binary.LittleEndian.PutUint64(b[n:], word)
+			marks := markEscapes(word)
+			if marks == 0 {
+				i, n = i+8, n+8
+				continue
+			}
+			plain := bits.TrailingZeros64(marks) / 8
+			i, n = i+plain, n+plain
+		}
+		c := text[i]
+		i++
 		switch {
 		case c > '"' && c != '\\', c == ' ', c == '!':
 			b[n] = c
@@ -126,6 +140,13 @@ func appendEscaped(b, text []byte) []byte {
 		}
 	}
 	return b[:n]
+}
+
+// markEscapes sets a bit in the lowest byte that is a control character, quote or backslash, and in no lower one.
+func markEscapes(word uint64) uint64 {
+	const each = 0x0101010101010101
+	borrows := (word - each*' ') | ((word ^ each*'"') - each) | ((word ^ each*'\\') - each)
+	return borrows &^ word & (each * 0x80)
 }
 
 func (e *ndjsonEncoder) flush() {

@@ -41,7 +41,8 @@ type run struct {
 	file    *fileWriter // nil between files
 	report  Report
 
-	cannotClean bool // the store refuses to list or abort uploads
+	cannotClean   bool // the store refuses to list or abort uploads
+	warnedOfTopic bool
 }
 
 // Run adds the rows that the destination does not have yet. It is safe to repeat after any error.
@@ -173,7 +174,16 @@ func (r *run) noteLosses(losses []exportsource.Loss) (err error) {
 	return err
 }
 
+func (r *run) warnOfDroppedFields(row *exportsource.Row) {
+	hasKafkaFields := row.Offset != 0 || row.Key != nil || len(row.Headers) > 0
+	if hasKafkaFields && r.options.Topic == "" && !r.warnedOfTopic {
+		r.warnedOfTopic = true
+		r.options.Warn(fmt.Sprintf("--prefix leaves out the keys, offsets and headers of Kafka partitions such as %q; to keep them, export each topic with --topic", row.Stream))
+	}
+}
+
 func (r *run) addRow(ctx context.Context, row *exportsource.Row) error {
+	r.warnOfDroppedFields(row)
 	if r.file == nil {
 		out, err := r.ledger.to.stage(ctx, r.ledger.nextFile())
 		if err != nil {
