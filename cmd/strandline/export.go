@@ -120,7 +120,7 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
 	result, err := export.Run(ctx, from, to, o)
 	report := newExportReport(result, from.Indexed, uploaded)
-	if a.json && errors.Is(err, export.ErrRowsLost) {
+	if a.json && (errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)) {
 		err = errors.Join(err, a.printJSON(report))
 	}
 	if err != nil {
@@ -207,6 +207,8 @@ func explainExportError(err error) error {
 	switch {
 	case errors.Is(err, export.ErrRowsLost):
 		return fmt.Errorf("%w, as listed above; to continue without them, pass --skip-expired", err)
+	case errors.Is(err, export.ErrStale):
+		return fmt.Errorf("%w, as described above; export again to an empty --to, or pass --skip-expired to keep them and continue", err)
 	case errors.Is(err, export.ErrBusy):
 		return &exitError{code: exitUnavailable, err: fmt.Errorf("%w; let it finish, or give each process its own --part", err)}
 	case errors.Is(err, export.ErrDamaged):
@@ -241,7 +243,11 @@ func (a *app) printExport(to string, r exportReport) error {
 		fmt.Fprintf(a.err, "strandline: note: stopped at an open transaction in %s, such as %q; a later run continues there\n", countOf(len(open), "stream"), open[0])
 	}
 	if r.Source.Streams == 0 && r.TotalRows == 0 {
-		fmt.Fprintln(a.err, "strandline: note: no stream with uploaded rows was selected; see strandline streams")
+		note := "no stream with uploaded rows was selected; see strandline streams"
+		if r.Source.InOtherParts > 0 {
+			note = "all selected streams belong to other parts"
+		}
+		fmt.Fprintln(a.err, "strandline: note: "+note)
 	}
 	if a.json {
 		return a.printJSON(r)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"time"
@@ -13,6 +14,9 @@ import (
 )
 
 const bindingName = stateDir + "export"
+
+// errNoStream keeps a prefix that may be misspelled from claiming the destination.
+var errNoStream = errors.New("no stream has the prefix")
 
 // anyPartFile matches the data files and checkpoints of every export.
 var anyPartFile = regexp.MustCompile(`^(` + stateDir + `)?` + partPrefix + `\d+-of-\d+(-\d+\.(parquet|ndjson)|\.checkpoint|\.started)$`)
@@ -55,6 +59,9 @@ func bind(ctx context.Context, from Source, to Destination, o Options) (binding,
 		split, err := from.NewSplit(ctx, wanted.query(o), o.Parts)
 		if err != nil {
 			return wanted, err
+		}
+		if split.Empty && o.Prefix != "" {
+			return wanted, errNoStream
 		}
 		wanted.Start = split.Start
 		if o.Parts > 1 {

@@ -47,7 +47,7 @@ type Options struct {
 	// SinceText is Since as the user wrote it. A run with the first run's text uses the first run's time.
 	SinceText string
 
-	// SkipExpired continues after rows that were deleted before they were exported.
+	// SkipExpired continues after rows that were deleted before they were exported, and after ErrStale.
 	SkipExpired bool
 	MissingFile MissingFile
 

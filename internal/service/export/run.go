@@ -29,9 +29,10 @@ type Report struct {
 	TotalRows  int64 `json:"total_rows"`
 	TotalFiles int64 `json:"total_files"`
 	// Since is the time that the first run fixed.
-	Since   time.Time           `json:"since,omitzero"`
-	Expired []exportsource.Loss `json:"expired,omitempty"`
-	Source  exportsource.Result `json:"-"`
+	Since   time.Time            `json:"since,omitzero"`
+	Expired []exportsource.Loss  `json:"expired,omitempty"`
+	Stale   []exportsource.Stale `json:"stale,omitempty"`
+	Source  exportsource.Result  `json:"-"`
 }
 
 type run struct {
@@ -55,6 +56,10 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 		o.Warn = func(string) {}
 	}
 	b, err := bind(ctx, from, to, o)
+	if errors.Is(err, errNoStream) {
+		o.Warn(fmt.Sprintf("--prefix %q matches no stream, so no export was started; the destination still accepts another --prefix", o.Prefix))
+		return Report{Files: []string{}}, nil
+	}
 	if err != nil {
 		return Report{}, err
 	}
@@ -147,6 +152,7 @@ func (r *run) copyRows(ctx context.Context, from Source, q exportsource.Query) (
 	r.report.Source, err = from.Read(ctx, q, &r.cursor, exportsource.Handler{
 		Row:      func(row *exportsource.Row) error { return r.addRow(ctx, row) },
 		Lost:     r.noteLosses,
+		Stale:    r.noteStale,
 		Progress: r.options.Progress,
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/segment"
 )
@@ -140,6 +141,8 @@ func (c *chainRead) decode(row *coldload.ShardRow, out *Row) {
 		record, _ := topic.FromRow(row.Row)
 		out.Partition, out.Offset = partition, record.Offset
 		out.Key, out.Payload, out.Headers = record.Key, record.Value, record.Headers
+		c.noteTransaction(txn.Number(record.Transaction))
+		c.needTombstones()
 	} else if out.Payload == nil {
 		out.Payload = []byte{}
 	}

@@ -3,7 +3,9 @@ package exportsource
 import (
 	"cmp"
 	"slices"
+	"time"
 
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -14,6 +16,13 @@ type Cursor struct {
 	// Known has the last row of each stream in the latest listing, so that a stream can be named after
 	// the catalog has forgotten it.
 	Known map[string]segment.Pos `json:"known,omitempty"`
+
+	// TopicID distinguishes Query.Topic from other topics of its name.
+	TopicID string `json:"topic_id,omitempty"`
+	// CaughtUp is when the last complete read of Query.Topic began. It is zero until a record is exported.
+	CaughtUp time.Time `json:"caught_up,omitzero"`
+	// Lanes has the Kafka transactions with exported rows.
+	Lanes map[txn.Lane]*laneCursor `json:"lanes,omitempty"`
 }
 
 type chainCursor struct {

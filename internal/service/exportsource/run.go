@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,12 +28,15 @@ type run struct {
 	topics           topic.Prefix
 	cursor           *Cursor
 	handler          Handler
+	topic            topicState
+	outcomes         *txn.View // nil for plain streams
 
-	chains      []*chainRead               // by epoch and shard
-	streams     map[string]*catalog.Stream // the selected ones
-	gone        map[string]segment.Pos     // see forgottenAmong
-	undecided   map[string]bool
-	done, total uint64 // done includes all of the current chain
+	chains       []*chainRead               // by epoch and shard
+	streams      map[string]*catalog.Stream // the selected ones
+	gone         map[string]segment.Pos     // see forgottenAmong
+	inOtherParts int
+	undecided    map[string]bool
+	done, total  uint64 // done includes all of the current chain
 }
 
 // begin reads the chains before the streams, so that the listing has every stream with a row to read.
@@ -59,6 +63,9 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	s.broker.Serve(nil, tops[len(tops)-1])
 	r.session = s.broker.As(broker.Caller{})
 	if err := r.resolveTopic(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.loadTopic(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.addChains(rows, tops); err != nil {
@@ -132,6 +139,8 @@ func (r *run) listStreams(ctx context.Context) error {
 			}
 			r.streams[st.Name] = st
 			names = append(names, st.Name)
+		} else if r.matches(st.Name) {
+			r.inOtherParts++
 		}
 		return true, nil
 	})
@@ -150,10 +159,12 @@ func (r *run) listStreams(ctx context.Context) error {
 
 // selects takes a name that has the query's prefix.
 func (r *run) selects(name string) bool {
-	if strings.HasPrefix(name, "~") || r.query.Topic != "" && !r.topics.Has(name) {
-		return false
-	}
-	return r.query.Split.hasStream(r.query.Part, name)
+	return r.matches(name) && r.query.Split.hasStream(r.query.Part, name)
+}
+
+// matches is selects for all parts together.
+func (r *run) matches(name string) bool {
+	return !strings.HasPrefix(name, "~") && (r.query.Topic == "" || r.topics.Has(name))
 }
 
 // recordListing moves the cursor past the removed rows, and remembers the streams.
@@ -192,5 +203,6 @@ func (r *run) readChains(ctx context.Context) error {
 		}
 		c.progress(c.end)
 	}
+	r.noteCaughtUp()
 	return nil
 }

@@ -113,6 +113,7 @@ type job struct {
 	indexed bool // it reads without the catalog
 	saved   []byte
 	losses  []Loss
+	stale   []Stale
 	result  Result
 	onRow   func(*Row) error // errKilled ends the run after that row
 }
@@ -142,6 +143,10 @@ func (s *site) run(j *job) (rows int) {
 		},
 		Lost: func(losses []Loss) error {
 			j.losses = append(j.losses, losses...)
+			return nil
+		},
+		Stale: func(stale []Stale) error {
+			j.stale = append(j.stale, stale...)
 			return nil
 		},
 		Progress: func(done, total uint64) {

@@ -54,15 +54,18 @@ type Handler struct {
 	Row func(*Row) error
 	// Lost is called before the cursor passes rows that can no longer be exported.
 	Lost func([]Loss) error
+	// Stale is called before any row, if rows of earlier reads no longer match the deployment.
+	Stale func([]Stale) error
 	// Progress counts sequence numbers, including those of other streams. It may be nil.
 	Progress func(done, total uint64)
 }
 
 // Result describes what a read left for a later one.
 type Result struct {
-	Streams     int             // how many are selected
-	Undecided   []string        // the streams that ended at an open transaction
-	Unpublished []segment.Shard // the shards that may have rows which are not uploaded yet
+	Streams      int             // how many are selected
+	InOtherParts int             // how many the split leaves to other parts
+	Undecided    []string        // the streams that ended at an open transaction
+	Unpublished  []segment.Shard // the shards that may have rows which are not uploaded yet
 }
 
 // Source reads one deployment.
@@ -93,8 +96,11 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 	if err != nil {
 		return Result{}, err
 	}
+	if err := r.loadOutcomes(ctx, s.broker.Outcomes()); err != nil {
+		return Result{}, err
+	}
 	r.handler = h
-	result := Result{Streams: len(r.streams)}
+	result := Result{Streams: len(r.streams), InOtherParts: r.inOtherParts}
 	origins, err := r.session.Incomplete(ctx)
 	if err != nil {
 		return result, err
@@ -106,7 +112,7 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 		err = r.startCursor(ctx)
 	} else {
 		r.dropOtherParts()
-		err = r.reportLosses(ctx)
+		err = r.reportChanges(ctx)
 	}
 	if err != nil {
 		return result, err

@@ -25,6 +25,8 @@ type Split struct {
 
 	// Start is the JSON of the Cursor with which each part begins, however late. Only NewSplit sets it.
 	Start json.RawMessage `json:"-"`
+	// Empty means that NewSplit found no selected stream.
+	Empty bool `json:"-"`
 }
 
 type nameRange struct {

@@ -48,6 +48,10 @@ func (s *Source) NewSplit(ctx context.Context, q Query, parts int) (*Split, erro
 		}
 		split = planSplit(sizes, parts)
 	}
+	split.Empty = len(r.streams) == 0
+	if len(split.Stripes) > 0 { // a late part can have the tombstones for the records of another
+		r.needTombstones()
+	}
 	split.Start, err = json.Marshal(r.cursor)
 	return split, err
 }
