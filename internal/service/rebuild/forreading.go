@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
@@ -96,6 +97,11 @@ func (r *run) keepTransactionsOpen(o *outcomes) error {
 	if err := undecided.addListed(o, prefix); err != nil {
 		return err
 	}
+	var producers []txn.Producer
+	for _, open := range view.Running() {
+		producers = append(producers, producerOf(open, undecided.found[open.Number].Partitions, nil, prefix))
+	}
+	producers = append(producers, addPlaceholders(&view.Lanes[0], r.boundsAfter(o.chosen, prefix), prefix)...)
 	for l := range txn.Lane(txn.Lanes) {
 		was := &view.Lanes[l]
 		head := txn.Head{Lane: l, Serial: was.Serial, Next: was.Next, Open: was.Open, Aborts: was.Aborts, Forgotten: was.Forgotten, Forgets: was.Forgets}
@@ -103,25 +109,54 @@ func (r *run) keepTransactionsOpen(o *outcomes) error {
 		r.state[change.Key] = change.Value
 		r.restoreRanges(o, view.Ranges[l])
 	}
-	for _, open := range view.Running() {
-		record, err := json.Marshal(producerOf(open, undecided.found[open.Number].Partitions, prefix))
+	for _, p := range producers {
+		record, err := json.Marshal(p)
 		if err != nil {
 			return err
 		}
-		r.state[txn.ProducerKey(open.ID)] = record
+		r.state[txn.ProducerKey(p.ID)] = record
 	}
 	return nil
 }
 
-// producerOf tells readers in which partitions to look for an open transaction. A cut does not record where its rows start.
-func producerOf(open txn.Running, streams []string, prefix topic.Prefix) txn.Producer {
+// boundsAfter returns, for each partition that may have rows that are newer than a cut, a position before them.
+func (r *run) boundsAfter(c *storedCut, prefix topic.Prefix) map[string]segment.Pos {
+	bounds := map[string]segment.Pos{}
+	for _, chunk := range r.chunksAfter(c.Starts, prefix) {
+		stream, before := chunk.track.stream.name, segment.Pos{Epoch: chunk.track.chain.Epoch, Seq: chunk.First - 1}
+		bound, found := bounds[stream]
+		if prefix.Has(stream) && (!found || before.Less(bound)) {
+			bounds[stream] = before
+		}
+	}
+	return bounds
+}
+
+// placeholderPartitions keeps a record below catalog.MaxStateValue, even with one topic per partition.
+const placeholderPartitions = 2000
+
+// addPlaceholders lists open transactions in place of those that began, or added a partition, after the cut.
+// Only their rows identify the real ones. Readers check each row after a bound, so indexing need not read any.
+// No outcome changes, because every Number from head.Next on is already open.
+func addPlaceholders(head *txn.Head, bounds map[string]segment.Pos, prefix topic.Prefix) (added []txn.Producer) {
+	for streams := range slices.Chunk(slices.Sorted(maps.Keys(bounds)), placeholderPartitions) {
+		n := max(head.Next, txn.Lanes+txn.Number(head.Lane)) // zero is no transaction
+		open := txn.Running{Number: n, ID: fmt.Sprintf("(unknown transactions %d)", n)}
+		head.Open, head.Next = append(slices.Clip(head.Open), open), n+txn.Lanes
+		added = append(added, producerOf(open, streams, bounds, prefix))
+	}
+	return added
+}
+
+// producerOf tells readers where to look for an open transaction. They search all of a partition that has no bound.
+func producerOf(open txn.Running, streams []string, bounds map[string]segment.Pos, prefix topic.Prefix) txn.Producer {
 	p := txn.Producer{Identity: txn.Identity{ID: open.ID}, State: txn.Ongoing, Number: open.Number, Started: open.Started}
 	for _, stream := range streams {
 		name, partition, _ := prefix.Parse(stream)
 		if len(p.Topics) == 0 || p.Topics[len(p.Topics)-1].Name != name {
 			p.Topics = append(p.Topics, txn.Topic{Name: name, After: map[int32]segment.Pos{}})
 		}
-		p.Topics[len(p.Topics)-1].After[partition] = segment.Pos{}
+		p.Topics[len(p.Topics)-1].After[partition] = bounds[stream]
 	}
 	return p
 }

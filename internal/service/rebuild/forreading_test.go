@@ -13,6 +13,8 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -82,7 +84,8 @@ func TestReadResumesAfterAnOpenTransactionEnds(t *testing.T) {
 				s.Fatalf("%+v: the first read returned %v, want only %d", c, got, first)
 			}
 			located := must(txn.LocateOpen(s.ctx, index, must(txn.ReadHeads(s.ctx, catalog.StateOf(index)))))
-			if found := len(located) == 1 && located[0].Partitions() == 1; found != c.inCut {
+			isOpen := func(p txn.Producer) bool { return p.ID == "app" && p.Partitions() == 1 }
+			if slices.ContainsFunc(located, isOpen) != c.inCut {
 				s.Errorf("%+v: the open transactions are %+v", c, located)
 			}
 			if end := must(topic.Finder{Catalog: index, Classes: s.Classes, Prefix: topic.DefaultPrefix}.End(s.ctx, partition)); end.Next != 4 {
@@ -101,6 +104,59 @@ func TestReadResumesAfterAnOpenTransactionEnds(t *testing.T) {
 				from := token
 				if got := s.readCommitted(cat, &from); !slices.Equal(got, want) {
 					s.Errorf("%+v: the resumed read returned %v, want %v", c, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestTailEndsWhereAForwardReadDoes(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		then func(*txnSite)
+		rows int
+	}{
+		"none is open":        {func(*txnSite) {}, 6},
+		"in the cut":          {func(s *txnSite) { s.begin(); s.cut() }, 3},
+		"begun after the cut": {func(s *txnSite) { s.begin() }, 3},
+		"partition added after the cut": {func(s *txnSite) {
+			s.change(func(u *txn.Update) { u.Begin(&s.producer) })
+			s.cut()
+			s.send()
+		}, 3},
+	} {
+		onTxnSite(t, true, func(s *txnSite) {
+			for offset := range int64(3) {
+				s.committed(offset)
+			}
+			s.publish()
+			s.cut()
+			c.then(s)
+			for range 3 {
+				plain := topic.Batch{AckAll: true, Records: []topic.Record{{Value: []byte("v")}}}
+				must(must(s.open().Topics().Enqueue(s.ctx, partition, "", plain)).Wait(s.ctx))
+				s.publish()
+			}
+
+			index := s.forReading()
+			b := must(broker.New(&node.Node{Catalog: index, Direct: index, Classes: s.Classes, Reads: s.Classes}, broker.RoleReader, broker.Options{}))
+			s.ok(b.Refresh(s.ctx))
+			read := func(r broker.Range) (seqs []segment.Seq) {
+				_, rows := b.As(broker.Caller{}).Read(s.ctx, partition, r)
+				for row, err := range rows {
+					s.ok(err)
+					seqs = append(seqs, row.Token().Seq)
+				}
+				return seqs
+			}
+			all := read(broker.Range{})
+			if len(all) != c.rows {
+				s.Fatalf("%s: a forward read returned %v, want %d rows", name, all, c.rows)
+			}
+			for n := 1; n <= 7; n++ {
+				got, want := read(broker.Range{FromEnd: true, Tail: n}), all[max(len(all)-n, 0):]
+				if !slices.Equal(got, want) {
+					s.Errorf("%s: the last %d rows are %v, want %v", name, n, got, want)
 				}
 			}
 		})
