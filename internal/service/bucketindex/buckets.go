@@ -41,16 +41,20 @@ type builder struct {
 	opts   Options
 	dryRun bool // no catalog is needed
 
-	source  *snapshot.Source
-	records *keptRecords
-	cache   *footercache.Cache
-	footers *footercache.Versions
-	taken   *snapshot.Snapshot // by the latest attempt
+	source   *snapshot.Source
+	records  *keptRecords
+	cache    *footercache.Cache
+	footers  *footercache.Versions
+	taken    *snapshot.Snapshot // by the latest attempt
+	prefetch *prefetch          // nil except during a listing
 }
 
 func newBuilder(classes objstore.Classes, o Options) (_ *builder, err error) {
 	b := &builder{opts: o.withDefaults(), records: &keptRecords{}}
-	b.source, err = snapshot.NewSource(snapshot.Options{Classes: classes, Keeper: b.records, Now: b.opts.Now, Concurrency: o.Concurrency, Listed: b.showListed})
+	b.source, err = snapshot.NewSource(snapshot.Options{
+		Classes: classes, Keeper: b.records, Now: b.opts.Now, Concurrency: o.Concurrency,
+		Listed: b.showListed, FoundData: b.queueFooter,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +81,7 @@ func (b *builder) build(ctx context.Context, f backup.Filter) (*Index, error) {
 }
 
 func (b *builder) attempt(ctx context.Context, f backup.Filter) (_ *Index, err error) {
-	b.taken, err = b.source.Take(ctx)
+	b.taken, err = b.takeSnapshot(ctx, f)
 	if errors.Is(err, catalog.ErrRolledBack) { // a rebuild is running; this reader has no catalog that could be stale
 		return nil, fmt.Errorf("%w: %s", objstore.ErrUnavailable, err.Error())
 	}

@@ -27,7 +27,7 @@ func (x *Index) createTemporaryCatalog(ctx context.Context) (catalog.Catalog, er
 	if err != nil {
 		return nil, fmt.Errorf("create a temporary catalog: %w; set TMPDIR to a writable directory", err)
 	}
-x.Dir = dir
+	x.Dir = dir
 	x.OnClose(func() error { return os.RemoveAll(dir) })
 	lock, err := node.OpenDirLock(dir)
 	if err != nil {

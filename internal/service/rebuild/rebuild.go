@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -150,21 +150,9 @@ func (r *run) progress(step string, done, total int) {
 
 // each calls do for every item, at most limit at a time, and stops at the first error.
 func each[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
-	if limit == 1 {
-		for _, item := range items {
-			if err := do(ctx, item); err != nil {
-				return err
-			}
-		}
-		return nil
+	err := objcopy.Each(ctx, limit, slices.Values(items), do)
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
+		return errors.Join(err, cause)
 	}
-	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(limit)
-	for _, item := range items {
-		if running.Err() != nil {
-			break
-		}
-		g.Go(func() error { return do(running, item) })
-	}
-	return cmp.Or(g.Wait(), context.Cause(ctx))
+	return err
 }

@@ -75,7 +75,7 @@ func (r *round) readIdentity(ctx context.Context) error {
 
 // listData precedes the slots, because a later cleaning could remove a value whose replacement they lack.
 func (r *round) listData(ctx context.Context) (err error) {
-	r.data, err = r.list(ctx, segment.ObjPrefix, segment.PackPrefix)
+	r.data, err = r.listAndReport(ctx, r.opts.FoundData, segment.ObjPrefix, segment.PackPrefix)
 	return err
 }
 

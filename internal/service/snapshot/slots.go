@@ -35,7 +35,7 @@ func newestEpoch(slots []Object) segment.Epoch {
 func (r *round) addSkippedSlots(ctx context.Context) error {
 	var skipped []Object
 	for _, slot := range r.lateSlots {
-		if !r.isPrimary(slot.Bucket) {
+		if !r.IsPrimary(slot.Bucket) {
 			continue
 		}
 		key := slot.Parsed()

@@ -46,6 +46,9 @@ type Options struct {
 	Concurrency int
 	// Listed, if set, gets the number of objects so far in each listing.
 	Listed func(objects int)
+	// FoundData, if set, gets each stream object and pack as a round first lists it. The snapshot may
+	// still omit the object. It must not block, because a round has a time limit.
+	FoundData func(Object)
 }
 
 // Source takes snapshots of one deployment, one at a time.
@@ -93,7 +96,8 @@ func (s *Source) Take(ctx context.Context) (*Snapshot, error) {
 	}
 }
 
-func (s *Source) isPrimary(bucket int) bool {
+// IsPrimary reports whether a bucket is the first of its class.
+func (s *Source) IsPrimary(bucket int) bool {
 	return bucket == 0 || s.buckets[bucket-1].Class != s.buckets[bucket].Class
 }
 
@@ -103,7 +107,7 @@ func (s *Source) holds(bucket int, prefix string) bool {
 	case segment.JournalPrefix, rotatingWitnesses:
 		return bucket == 0
 	case segment.RWPrefix, segment.ProducersPrefix:
-		return s.isPrimary(bucket)
+		return s.IsPrimary(bucket)
 	}
 	return true
 }
@@ -111,6 +115,11 @@ func (s *Source) holds(bucket int, prefix string) bool {
 // list returns the sorted objects under some prefixes. Replicas are listed before their primary, which
 // gets each slot first.
 func (s *Source) list(ctx context.Context, prefixes ...string) ([]Object, error) {
+	return s.listAndReport(ctx, nil, prefixes...)
+}
+
+// listAndReport is list, and passes each object to found, which may be nil.
+func (s *Source) listAndReport(ctx context.Context, found func(Object), prefixes ...string) ([]Object, error) {
 	var objects []Object
 	for _, prefix := range prefixes {
 		for bucket, store := range slices.Backward(s.stores) {
@@ -121,8 +130,13 @@ func (s *Source) list(ctx context.Context, prefixes ...string) ([]Object, error)
 				if err != nil {
 					return nil, fmt.Errorf("list %s: %w", store.Name(), err)
 				}
-				if _, err := segment.ParseKey(info.Key); err == nil {
-					objects = append(objects, Object{bucket, info.Key, info.Size, info.ETag})
+				if _, err := segment.ParseKey(info.Key); err != nil {
+					continue
+				}
+				o := Object{bucket, info.Key, info.Size, info.ETag}
+				objects = append(objects, o)
+				if found != nil {
+					found(o)
 				}
 				if s.opts.Listed != nil {
 					s.opts.Listed(len(objects))
