@@ -96,7 +96,7 @@ func TestCredentialsAreNotPrinted(t *testing.T) {
 	keys := strandline.Credentials{AccessKey: "hidden", SecretKey: "hidden", SessionToken: "hidden"}
 	var out strings.Builder
 	fmt.Fprintf(&out, "%+v %#v", keys, &keys)
-	slog.New(slog.NewJSONHandler(&out, nil)).Info("opening", "keys", keys)
+	slog.New(slog.NewJSONHandler(&out, nil)).Info("opening", "keys", keys, "nested", []strandline.Credentials{keys})
 	if strings.Contains(out.String(), "hidden") {
 		t.Error(out.String())
 	}

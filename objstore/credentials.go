@@ -2,13 +2,14 @@ package objstore
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
 	"time"
 )
 
-// Credentials sign the requests to a bucket. Packages fmt and slog print a placeholder for them.
+// Credentials sign the requests to a bucket. Packages fmt, slog and json print a placeholder for them.
 type Credentials struct {
 	AccessKey, SecretKey string
 	// SessionToken is set for temporary credentials.
@@ -24,6 +25,9 @@ func (Credentials) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redact
 
 // LogValue implements slog.LogValuer.
 func (Credentials) LogValue() slog.Value { return slog.StringValue(redactedCredentials) }
+
+// MarshalJSON keeps the keys out of a logged struct that contains them.
+func (Credentials) MarshalJSON() ([]byte, error) { return json.Marshal(redactedCredentials) }
 
 // CredentialSource supplies a driver's credentials instead of the environment.
 type CredentialSource interface {

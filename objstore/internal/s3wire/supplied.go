@@ -51,24 +51,31 @@ func (s *Supplied) Get(ctx context.Context) (objstore.Credentials, error) {
 	if old.fresh() {
 		return old.keys, nil
 	}
-	if !s.fetching.TryAcquire(1) {
-		if old.valid() {
-			return old.keys, nil
+	if old.valid() {
+		if s.fetching.TryAcquire(1) {
+			go s.refresh(old)
 		}
-		if err := s.fetching.Acquire(ctx, 1); err != nil {
-			return objstore.Credentials{}, err
-		}
-	}
-	defer s.fetching.Release(1)
-	if newer := s.current.Load(); newer != old {
-		return newer.keys, nil
-	}
-	keys, err := s.fetch(ctx)
-	if err != nil && old.valid() {
-		s.keep(old.keys)
 		return old.keys, nil
 	}
-	return keys, err
+	if err := s.fetching.Acquire(ctx, 1); err != nil {
+		return objstore.Credentials{}, err
+	}
+	defer s.fetching.Release(1)
+	if newer := s.current.Load(); newer.valid() {
+		return newer.keys, nil
+	}
+	return s.fetch(ctx)
+}
+
+// refresh runs in the background, because minio-go holds up all requests while one gets its credentials.
+func (s *Supplied) refresh(old *suppliedKeys) {
+	defer s.fetching.Release(1)
+	if s.current.Load() != old {
+		return
+	}
+	if _, err := s.fetch(context.Background()); err != nil {
+		s.keep(old.keys)
+	}
 }
 
 // Renew implements the type Renew.

@@ -15,11 +15,13 @@ import (
 // hourlyKeys numbers its keys by its calls.
 type hourlyKeys struct {
 	calls int
+	takes time.Duration
 	err   error
 }
 
 func (h *hourlyKeys) Retrieve(context.Context) (objstore.Credentials, error) {
 	h.calls++
+	time.Sleep(h.takes)
 	return objstore.Credentials{AccessKey: strconv.Itoa(h.calls), SecretKey: "s", Expires: time.Now().Add(time.Hour)}, h.err
 }
 
@@ -31,6 +33,7 @@ func TestSuppliedCredentialsAreRefreshed(t *testing.T) {
 			t.Helper()
 			for range 3 {
 				got, err := s.Get(t.Context())
+				synctest.Wait()
 				if err != nil || got.AccessKey != key || source.calls != calls {
 					t.Fatalf("got key %q after %d calls, %v; want %q after %d", got.AccessKey, source.calls, err, key, calls)
 				}
@@ -38,6 +41,11 @@ func TestSuppliedCredentialsAreRefreshed(t *testing.T) {
 		}
 		want("1", 1)
 		time.Sleep(time.Hour - refreshAhead)
+		source.takes = time.Second
+		want("1", 2)
+		time.Sleep(source.takes)
+		synctest.Wait()
+		source.takes = 0
 		want("2", 2)
 		for range 2 {
 			if err := s.Renew(t.Context(), Signer{AccessKey: "2"}); err != nil {
