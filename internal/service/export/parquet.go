@@ -4,21 +4,19 @@ import (
 	"bufio"
 	"encoding/binary"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress/snappy"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
-	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/strandline/strandline/internal/service/exportsource"
 )
 
 // rowGroupBytes bounds the compressed pages that are held in memory.
-const rowGroupBytes = 12 << 20
-
-const parquetMagic = "PAR1"
+const rowGroupBytes = 16 << 20
 
 // The schemas use only what Spark reads: no nanoseconds, unsigned integers or version 2 encodings.
 type (
@@ -55,191 +53,143 @@ const (
 	keyColumn
 	headerKeyColumn
 	headerValueColumn
+	columnCount
 )
 
-// rowGroup describes the rows that are not written yet.
-type rowGroup struct {
-	rows    int64
-	streams []string // the dictionary
-	indexes map[string]int32
-	// Only positions and numbers are set. Bounds of other values could be of any size.
-	least, most exportsource.Row
+// fastSnappy writes standard Snappy blocks with a faster search than the library's default.
+type fastSnappy struct{ snappy.Codec }
+
+func (*fastSnappy) Encode(dst, src []byte) ([]byte, error) {
+	return s2.EncodeSnappy(dst[:cap(dst)], src), nil
 }
 
-func (g *rowGroup) add(row *exportsource.Row) {
-	least, most := &g.least, &g.most
-	if g.rows == 0 {
-		*least = exportsource.Row{Pos: row.Pos, Time: row.Time, Partition: row.Partition, Offset: row.Offset}
-		*most, g.indexes = *least, map[string]int32{}
-	}
-	g.rows++
-	if most.Pos.Less(row.Pos) {
-		most.Pos = row.Pos
-	} else if row.Pos.Less(least.Pos) {
-		least.Pos = row.Pos
-	}
-	least.Time, most.Time = min(least.Time, row.Time), max(most.Time, row.Time)
-	least.Offset, most.Offset = min(least.Offset, row.Offset), max(most.Offset, row.Offset)
-	least.Partition, most.Partition = min(least.Partition, row.Partition), max(most.Partition, row.Partition)
+// parquetEncoder writes whole columns, which needs no reflection and no allocation per row.
+type parquetEncoder struct {
+	out        io.Writer
+	buffer     *bufio.Writer // between writer and out
+	writer     *parquet.Writer
+	ofTopic    bool
+	groupStart int64 // the file's size before the open row group
+
+	columns [columnCount][]parquet.Value
+	text    []byte // the bytes of this batch's strings
 }
 
-func (g *rowGroup) indexOf(stream string) int32 {
-	index, known := g.indexes[stream]
-	if !known {
-		index = int32(len(g.streams))
-		g.indexes[stream], g.streams = index, append(g.streams, validText(stream))
+func newParquetEncoder(out io.Writer, ofTopic bool) *parquetEncoder {
+	schema := parquet.SchemaOf(streamSchema{})
+	if ofTopic {
+		schema = parquet.SchemaOf(topicSchema{})
 	}
-	return index
+	options := []parquet.WriterOption{
+		schema, parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
+		parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain), parquet.WriteBufferSize(0),
+	}
+	// The bounds of these columns would copy values of any size into the footer.
+	for _, column := range []string{"payload", "key", "headers.list.element.key", "headers.list.element.value"} {
+		options = append(options, parquet.SkipPageBounds(strings.Split(column, ".")...))
+	}
+	buffer := bufio.NewWriterSize(out, batchBytes)
+	return &parquetEncoder{out: out, buffer: buffer, writer: parquet.NewWriter(buffer, options...), ofTopic: ofTopic}
+}
+
+func (e *parquetEncoder) encode(rows []exportsource.Row) error {
+	e.text = e.text[:0]
+	var stream parquet.Value
+	for i := range rows {
+		row := &rows[i]
+		if i == 0 || row.Stream != rows[i-1].Stream {
+			stream = e.textValue(row.Stream)
+		}
+		e.put(streamColumn, stream)
+		e.text = appendPosition(e.text, row.Pos)
+		e.put(positionColumn, parquet.ByteArrayValue(e.text[len(e.text)-len(zeroPosition):]))
+		e.put(timeColumn, parquet.Int64Value(time.Unix(0, row.Time).UnixMicro()))
+		e.putNullable(payloadColumn, row.Payload, 0, 0)
+		if e.ofTopic {
+			e.putRecord(row)
+		}
+	}
+	return e.writeColumns()
+}
+
+func (e *parquetEncoder) put(column int, v parquet.Value) {
+	e.columns[column] = append(e.columns[column], v)
 }
 
 // validText replaces invalid UTF-8, for which readers would reject the whole file.
 func validText(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-func microseconds(nanos int64) int64 { return time.Unix(0, nanos).UnixMicro() }
-
-// parquetEncoder writes one page per column and batch.
-type parquetEncoder struct {
-	out     *bufio.Writer
-	size    int64
-	schema  *parquet.Schema
-	ofTopic bool
-
-	columns []column
-	indexes []int32 // of this batch's streams
-	group   rowGroup
-	written []format.RowGroup
+func (e *parquetEncoder) textValue(s string) parquet.Value {
+	start := len(e.text)
+	e.text = append(e.text, validText(s)...)
+	return parquet.ByteArrayValue(e.text[start:])
 }
 
-func newParquetEncoder(out io.Writer, ofTopic bool) *parquetEncoder {
-	e := &parquetEncoder{out: bufio.NewWriterSize(out, batchBytes), schema: parquet.SchemaOf(streamSchema{}), ofTopic: ofTopic}
-	if ofTopic {
-		e.schema = parquet.SchemaOf(topicSchema{})
+// putNullable adds a value, which has the definition level nullLevel if it is nil.
+func (e *parquetEncoder) putNullable(column int, value []byte, repetition, nullLevel int) {
+	if value == nil {
+		e.put(column, parquet.NullValue().Level(repetition, nullLevel, column))
+		return
 	}
-	for _, path := range e.schema.Columns() {
-		leaf, _ := e.schema.Lookup(path...)
-		e.columns = append(e.columns, column{leaf: leaf})
-	}
-	e.write([]byte(parquetMagic))
-	return e
-}
-
-func (e *parquetEncoder) write(pieces ...[]byte) {
-	for _, piece := range pieces {
-		_, _ = e.out.Write(piece) // Flush returns the error
-		e.size += int64(len(piece))
-	}
-}
-
-func (e *parquetEncoder) encode(rows []exportsource.Row) error {
-	e.indexes = e.indexes[:0]
-	positions := &e.columns[positionColumn]
-	var stream int32
-	for i := range rows {
-		row := &rows[i]
-		e.group.add(row)
-		if i == 0 || row.Stream != rows[i-1].Stream {
-			stream = e.group.indexOf(row.Stream)
-		}
-		e.indexes = append(e.indexes, stream)
-		positions.putInt32(int32(len(zeroPosition)))
-		positions.plain = appendPosition(positions.plain, row.Pos)
-		e.columns[timeColumn].putInt64(microseconds(row.Time))
-		e.columns[payloadColumn].putNullable(row.Payload)
-		if e.ofTopic {
-			e.putRecord(row)
-		}
-	}
-	return e.endPages(len(rows))
+	e.put(column, parquet.ByteArrayValue(value).Level(repetition, nullLevel+1, column))
 }
 
 func (e *parquetEncoder) putRecord(row *exportsource.Row) {
-	e.columns[partitionColumn].putInt32(row.Partition)
-	e.columns[offsetColumn].putInt64(row.Offset)
-	e.columns[keyColumn].putNullable(row.Key)
-	keys, values := &e.columns[headerKeyColumn], &e.columns[headerValueColumn]
+	e.put(partitionColumn, parquet.Int32Value(row.Partition))
+	e.put(offsetColumn, parquet.Int64Value(row.Offset))
+	e.putNullable(keyColumn, row.Key, 0, 0)
 	if len(row.Headers) == 0 {
-		keys.putEmptyList()
-		values.putEmptyList()
+		e.put(headerKeyColumn, parquet.NullValue())
+		e.put(headerValueColumn, parquet.NullValue())
 	}
 	for i, h := range row.Headers {
-		keys.putListElement(i, []byte(validText(h.Key)))
-		values.putListElement(i, h.Value)
+		repetition := min(i, 1)
+		e.put(headerKeyColumn, e.textValue(h.Key).Level(repetition, 1, headerKeyColumn))
+		e.putNullable(headerValueColumn, h.Value, repetition, 1)
 	}
 }
 
-func (e *parquetEncoder) endPages(rows int) (err error) {
-	streams := &e.columns[streamColumn]
-	streams.plain, err = parquet.RLEDictionary.EncodeInt32(streams.plain, e.indexes)
-	if err != nil {
-		return err
-	}
-	var held int64
-	for i := range e.columns {
-		c, encoding := &e.columns[i], format.Plain
-		if c == streams {
-			encoding = format.RLEDictionary
-		}
-		if err := c.endDataPage(rows, encoding); err != nil {
+func (e *parquetEncoder) writeColumns() error {
+	for i, column := range e.writer.ColumnWriters() {
+		if _, err := column.WriteRowValues(e.columns[i]); err != nil {
 			return err
 		}
-		held += c.metadata.TotalCompressedSize
+		e.columns[i] = e.columns[i][:0]
 	}
-	if held < rowGroupBytes {
+	if e.writer.Size()-e.groupStart < rowGroupBytes {
 		return nil
 	}
-	return e.writeGroup()
+	err := e.writer.Flush()
+	e.groupStart = e.writer.Size()
+	return err
 }
 
-// setBounds lets readers skip row groups.
-func (e *parquetEncoder) setBounds() {
-	least, most := &e.group.least, &e.group.most
-	e.columns[streamColumn].setBounds(parquet.ValueOf(slices.Min(e.group.streams)), parquet.ValueOf(slices.Max(e.group.streams)))
-	e.columns[positionColumn].setBounds(parquet.ByteArrayValue(appendPosition(nil, least.Pos)), parquet.ByteArrayValue(appendPosition(nil, most.Pos)))
-	e.columns[timeColumn].setBounds(parquet.Int64Value(microseconds(least.Time)), parquet.Int64Value(microseconds(most.Time)))
-	if e.ofTopic {
-		e.columns[partitionColumn].setBounds(parquet.Int32Value(least.Partition), parquet.Int32Value(most.Partition))
-		e.columns[offsetColumn].setBounds(parquet.Int64Value(least.Offset), parquet.Int64Value(most.Offset))
-	}
-}
-
-func (e *parquetEncoder) writeGroup() error {
-	if e.group.rows == 0 {
-		return nil
-	}
-	e.setBounds()
-	if err := e.columns[streamColumn].addDictionary(e.group.streams); err != nil {
-		return err
-	}
-	group := format.RowGroup{NumRows: e.group.rows, FileOffset: e.size, Ordinal: int16(len(e.written))}
-	for i := range e.columns {
-		pages, metadata := e.columns[i].endChunk(e.size)
-		e.write(pages...)
-		group.Columns = append(group.Columns, format.ColumnChunk{MetaData: metadata})
-		group.TotalByteSize += metadata.TotalUncompressedSize
-		group.TotalCompressedSize += metadata.TotalCompressedSize
-	}
-	e.written, e.group = append(e.written, group), rowGroup{}
-	return e.out.Flush()
-}
-
-// close adds the row groups to the library's footer for an empty file.
+// close writes the library's footer without its page index. That index gives a column without bounds
+// the empty string as each page's maximum, so a reader that trusts it would skip matching rows.
 func (e *parquetEncoder) close() error {
-	if err := e.writeGroup(); err != nil {
+	if err := e.writer.Flush(); err != nil {
 		return err
 	}
-	empty := parquet.NewWriter(io.Discard, e.schema)
-	if err := empty.Close(); err != nil {
+	if err := e.buffer.Flush(); err != nil {
 		return err
 	}
-	metadata := empty.File().Metadata()
-	metadata.RowGroups = e.written
-	for _, group := range e.written {
-		metadata.NumRows += group.NumRows
+	e.buffer.Reset(io.Discard)
+	if err := e.writer.Close(); err != nil {
+		return err
+	}
+	metadata := e.writer.File().Metadata()
+	for _, group := range metadata.RowGroups {
+		for i := range group.Columns {
+			chunk := &group.Columns[i]
+			chunk.ColumnIndexOffset, chunk.ColumnIndexLength = 0, 0
+			chunk.OffsetIndexOffset, chunk.OffsetIndexLength = 0, 0
+		}
 	}
 	footer, err := thrift.Marshal(new(thrift.CompactProtocol), metadata)
 	if err != nil {
 		return err
 	}
-	e.write(binary.LittleEndian.AppendUint32(footer, uint32(len(footer))), []byte(parquetMagic))
-	return e.out.Flush()
+	footer = binary.LittleEndian.AppendUint32(footer, uint32(len(footer)))
+	_, err = e.out.Write(append(footer, "PAR1"...))
+	return err
 }
