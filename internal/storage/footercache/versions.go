@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
 // Versions caches footers for a caller that knows each object's ETag. It keeps no chunks, so an
@@ -33,7 +32,7 @@ func (c *Cache) Versions() *Versions { return &Versions{cache: c, footers: map[v
 func (v *Versions) Footer(ctx context.Context, store *objstore.Store, o objread.Object, listed objstore.Info) (objread.Tail, error) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d", store.Name(), o.Key, listed.ETag, listed.Size))
 	id := versionID(sum[:])
-	if tail, ok := v.recall(id, listed); ok {
+	if tail, ok := v.recall(ctx, id, listed); ok {
 		return tail, o.Identity.Check(tail.Footer)
 	}
 	tail, err := objread.Footer(ctx, store, o)
@@ -44,7 +43,7 @@ func (v *Versions) Footer(ctx context.Context, store *objstore.Store, o objread.
 	return tail, err
 }
 
-func (v *Versions) recall(id versionID, listed objstore.Info) (_ objread.Tail, ok bool) {
+func (v *Versions) recall(ctx context.Context, id versionID, listed objstore.Info) (_ objread.Tail, ok bool) {
 	v.mu.Lock()
 	at, ok := v.footers[id]
 	v.mu.Unlock()
@@ -55,8 +54,18 @@ func (v *Versions) recall(id versionID, listed objstore.Info) (_ objread.Tail, o
 	if !ok {
 		return objread.Tail{}, false
 	}
-	footer, err := segment.ReadFooterSized(int64(len(data)), func(int64) ([]byte, int64, error) { return data, listed.Size, nil })
-	return objread.Tail{Footer: footer, Bytes: data, Info: listed}, err == nil
+	tail, err := objread.Footer(ctx, cachedTail{data, listed}, objread.Object{Key: listed.Key, TailBytes: int64(len(data))})
+	return tail, err == nil
+}
+
+// cachedTail is an objread.Store that has only the end of one object.
+type cachedTail struct {
+	data []byte
+	info objstore.Info
+}
+
+func (c cachedTail) ReadSuffix(context.Context, string, int64) ([]byte, objstore.Info, error) {
+	return c.data, c.info, nil
 }
 
 func (v *Versions) remember(id versionID, tail *objread.Tail) {
