@@ -93,7 +93,7 @@ func (db *DB) openIndex(ctx context.Context, o *Options, cfg node.Config) (*node
 func logProgress(log *slog.Logger) func(step string, done, total int) {
 	var logged time.Time
 	return func(step string, done, total int) {
-		if time.Since(logged) >= 5*time.Second {
+		if time.Since(logged) >= 5*time.Second || step == bucketindex.StepRestart {
 			logged = time.Now()
 			log.Info("indexing", "step", step, "done", done, "total", total)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/node"
@@ -46,13 +47,24 @@ func (a *app) verifySnapshot(ctx context.Context, d *backup.Destination, choice 
 	if err != nil {
 		return err
 	}
-	if err := a.printText(verificationOutput{v}); err != nil || v.OK() {
+	if err := a.printText(verificationOutput{v, verificationVerdict(v.OK())}); err != nil || v.OK() {
 		return err
 	}
 	return &exitError{code: exitDamage, err: fmt.Errorf("snapshot %s failed verification; check an older one with --snapshot or --at, and see docs/guides/restore.md", m.ID)}
 }
 
-type verificationOutput struct{ *backup.Verification }
+// verificationVerdict matches the exit code, as in fsck with the catalog.
+func verificationVerdict(ok bool) check.Verdict {
+	if ok {
+		return check.Clean
+	}
+	return check.Damage
+}
+
+type verificationOutput struct {
+	*backup.Verification
+	Verdict check.Verdict `json:"verdict"`
+}
 
 func (o verificationOutput) Text() string {
 	var b strings.Builder

@@ -128,6 +128,9 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 		return err
 	}
 	a.warnEpoch(warning)
+	if r.after != "" && warning == "" {
+		a.warnBeyondEnd(ctx, via, stream, want.From)
+	}
 	if err := r.seekOffset(ctx, via.Session, stream, &want); err != nil {
 		return err
 	}

@@ -37,6 +37,7 @@ func TestCatAfterAndOffset(t *testing.T) {
 		run("cat topics/t/1 --offset 0"+target).wantOut(t, "")
 		run("cat plain --offset 0"+target).want(t, exitUsage, "not a Kafka partition")
 	}
+	run(cat+"--offset 7 --no-catalog"+local).want(t, exitFailed, "later snapshot")
 	run("trim topics/t/0 1.3 --yes"+server).want(t, exitOK)
 	run("append topics/t/0 --ack local"+server).want(t, exitOK)
 	for _, target := range []string{server, local} {
@@ -67,9 +68,27 @@ func TestCatOffsetNeedsANewServer(t *testing.T) {
 
 func TestAnInheritedAfterSkipsNoRows(t *testing.T) {
 	dir := t.TempDir()
-	cli(t, "a\nb\n", "append", "s", "--dir", dir).want(t, exitOK)
+	appendAndUpload(t, dir, "a", "s")
+	appendAndUpload(t, dir, "b", "s")
 	t.Setenv("STRANDLINE_AFTER", "1.1")
 	read := cli(t, "", "cat", "s", "--dir", dir)
 	read.wantOut(t, "a b")
 	read.want(t, exitOK, "ignoring --after")
+}
+
+func TestResumeFailsOnlyIfUnreadRowsMayBeTrimmed(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	appendAndUpload(t, dir, "a", "s", "s", "other")
+	appendAndUpload(t, dir, "b", "s", "s")
+	run := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
+	run("cat s --after=").wantNot(t, "warning")
+	run("cat s --after 1.5").wantNot(t, "warning")
+	run("cat s --after 1.6").want(t, exitOK, "beyond the end")
+	run("trim s 1.4 --yes").want(t, exitOK)
+	run("cat s --after 1.2").wantOut(t, "b b")
+	run("cat s --after 1.1").want(t, exitFailed, "trimmed")
+	run("cat s --after 1.2 --no-catalog").want(t, exitFailed, "trimmed")
+	run("trim s 1.5 --yes").want(t, exitOK)
+	run("cat s --after 1.2").want(t, exitFailed, "trimmed")
 }

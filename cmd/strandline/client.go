@@ -65,6 +65,9 @@ var errStoppedAtTransaction = errors.New("the read stopped at an open Kafka tran
 
 // warnIncomplete prints its warning once per command.
 func (a *app) warnIncomplete(cause error) {
+	if a.asOf != "" && errors.Is(cause, errStoppedAtTransaction) {
+		cause = errors.New("the read stopped at a Kafka transaction that is open in this snapshot; read a later snapshot, or use the catalog")
+	}
 	if !a.warnedIncomplete.Swap(true) {
 		fmt.Fprintf(a.err, "strandline: warning: recent rows may be missing: %s\n", printable.Text(cause.Error()))
 	}

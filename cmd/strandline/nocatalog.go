@@ -84,10 +84,16 @@ func (a *app) chooseReadSource(cmd *cobra.Command) (indexed bool, _ error) {
 		return false, usage("--at selects a snapshot and needs --backup URL; to select rows by time, use --since and --until")
 	}
 	indexed = isSet("no-catalog") || isSet("backup")
-	if indexed {
-		resetFlags(cmd, "server", "owner", "follow", "catalog", "catalog-schema")
+	if !indexed {
+		return false, nil
 	}
-	return indexed, nil
+	for _, name := range []string{"follow", "owner"} { // ignoring these would omit wanted rows
+		if isSet(name) {
+			return false, usage("--%s from %s cannot be used with --no-catalog or --backup, which end at a fixed moment; pass --%[1]s=false", name, a.inheritedFrom(cmd, name))
+		}
+	}
+	resetFlags(cmd, "server", "catalog", "catalog-schema")
+	return true, nil
 }
 
 // resetFlags undoes the settings of some flags that are not lists.

@@ -14,23 +14,26 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/service/bucketindex"
 )
+
+// appendAndUpload publishes a slot with one row per listed stream.
+func appendAndUpload(t *testing.T, dir, payload string, streams ...string) {
+	db, err := strandline.Open(t.Context(), strandline.Options{Dir: dir, Shards: 1})
+	stopOnError(t, err)
+	for _, stream := range streams {
+		_, err := db.Append(t.Context(), stream, []byte(payload))
+		stopOnError(t, err)
+	}
+	stopOnError(t, db.Close())
+}
 
 // bucketAndBackup returns a data directory without its catalog, and a backup that lacks the last row of logs/a.
 func bucketAndBackup(t *testing.T) (dir, backupURL string) {
 	dir, backupURL = t.TempDir(), "file://"+t.TempDir()
-	write := func(payload string, streams ...string) {
-		db, err := strandline.Open(t.Context(), strandline.Options{Dir: dir, Shards: 1})
-		stopOnError(t, err)
-		for _, stream := range streams {
-			_, err := db.Append(t.Context(), stream, []byte(payload))
-			stopOnError(t, err)
-		}
-		stopOnError(t, db.Close())
-	}
-	write("one", "logs/a", "other")
+	appendAndUpload(t, dir, "one", "logs/a", "other")
 	cli(t, "", "backup", "run", "--dir", dir, "--to", backupURL).want(t, exitOK)
-	write("two", "logs/a")
+	appendAndUpload(t, dir, "two", "logs/a")
 	stopOnError(t, os.Remove(filepath.Join(dir, "catalog.db")))
 	return dir, backupURL
 }
@@ -155,5 +158,59 @@ func TestLibraryWithoutCatalog(t *testing.T) {
 		if _, err := strandline.Open(ctx, o); err == nil || !strings.Contains(err.Error(), "Options."+option) {
 			t.Errorf("got %v, want an error that names %s", err, option)
 		}
+	}
+}
+
+func TestMarkedLossFailsOnlyTheReadsAcrossIt(t *testing.T) {
+	t.Parallel()
+	dir, backupURL := t.TempDir(), "file://"+t.TempDir()
+	run := func(line string) result { return cli(t, "", strings.Fields(line)...) }
+	appendAndUpload(t, dir, "a", "s")
+	appendAndUpload(t, dir, "b", "s")
+	slots, err := filepath.Glob(filepath.Join(dir, "bucket", "seg", "*"))
+	stopOnError(t, err)
+	appendAndUpload(t, dir, "c", "s")
+	stopOnError(t, errors.Join(os.Remove(slots[len(slots)-1]), os.Remove(filepath.Join(dir, "catalog.db"))))
+	run("fsck --json --no-catalog --dir "+dir).want(t, exitDamage, `"verdict": "damage"`)
+	run("rebuild --yes --assume-stopped --dir "+dir).want(t, exitDamage)
+	run("backup run --to "+backupURL+" --dir "+dir).want(t, exitOK)
+	for _, source := range []string{" --no-catalog --dir " + dir, " --backup " + backupURL} {
+		run("cat s --from 1.3"+source).wantOut(t, "c")
+		run("cat s"+source).want(t, exitDamage, "lost")
+		run("scan 0 --epoch 1"+source).want(t, exitDamage, "lost")
+		run("streams"+source).want(t, exitOK)
+		run("fsck --deep --json"+source).want(t, exitOK, `"verdict": "clean"`)
+	}
+}
+
+func TestInheritedFollowAndOwnerNeedTheCatalog(t *testing.T) {
+	t.Setenv("STRANDLINE_NO_CATALOG", "true")
+	for _, variable := range []string{"STRANDLINE_FOLLOW", "STRANDLINE_OWNER"} {
+		t.Run(variable, func(t *testing.T) {
+			t.Setenv(variable, "true")
+			cli(t, "", "cat", "s", "--dir", t.TempDir()).want(t, exitUsage, variable, "--no-catalog")
+		})
+	}
+}
+
+func TestIndexProgressShowsEveryRestart(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	progress := indexProgress(&out)
+	progress(bucketindex.StepRestart, 0, 0)
+	progress(bucketindex.StepRestart, 0, 0)
+	if strings.Count(out.String(), "auditor") != 2 {
+		t.Errorf("the progress was %q", out.String())
+	}
+}
+
+func TestOpenTransactionNeedsALaterSnapshot(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	a := &app{asOf: "2026-05-01T12:00:00Z"}
+	a.err = &out
+	a.warnIncomplete(errStoppedAtTransaction)
+	if !strings.Contains(out.String(), "later snapshot") {
+		t.Errorf("the warning was %q", out.String())
 	}
 }

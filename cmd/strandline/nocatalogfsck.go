@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
@@ -36,13 +37,16 @@ func (a *app) verifyBuckets(ctx context.Context, b *backendFlags, deep bool) (er
 	if err != nil {
 		return fmt.Errorf("fsck could not finish, no verdict: %w", err)
 	}
-	if err := a.printText(bucketVerificationOutput{v}); err != nil || v.Verified {
+	if err := a.printText(bucketVerificationOutput{v, verificationVerdict(v.Verified)}); err != nil || v.Verified {
 		return err
 	}
 	return &exitError{code: exitDamage, err: errors.New("the bucket is damaged, or its completeness cannot be verified; run fsck with the catalog, and see docs/recovery.md")}
 }
 
-type bucketVerificationOutput struct{ *bucketindex.Verification }
+type bucketVerificationOutput struct {
+	*bucketindex.Verification
+	Verdict check.Verdict `json:"verdict"`
+}
 
 func (o bucketVerificationOutput) Text() string {
 	var b strings.Builder

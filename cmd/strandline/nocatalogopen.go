@@ -76,7 +76,7 @@ func indexProgress(w io.Writer) func(step string, done, total int) {
 		if step != current {
 			current, stepBegan = step, now
 		}
-		if now.Before(due) {
+		if now.Before(due) && step != bucketindex.StepRestart {
 			return
 		}
 		due = now.Add(2 * time.Second)
@@ -86,7 +86,7 @@ func indexProgress(w io.Writer) func(step string, done, total int) {
 		}
 		if done > 0 && total > 0 {
 			left := now.Sub(stepBegan) / time.Duration(done) * time.Duration(total-done)
-			line += fmt.Sprintf(" of %s, about %s left", countText(int64(total)), max(left.Round(time.Second), time.Second))
+			line += fmt.Sprintf(" of %s, about %s left in this step", countText(int64(total)), max(left.Round(time.Second), time.Second))
 		}
 		fmt.Fprintln(w, line)
 	}

@@ -68,7 +68,7 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 	}
 	a.warnEpoch(warning)
 	if uint32(chain.Shard) >= via.Session.Shards() {
-		return usage("shard %d: epoch %d has the shards 0 to %d", chain.Shard, chain.Epoch, via.Session.Shards()-1)
+		return usage("%s", broker.NoSuchShardText(chain, via.Session.Shards()))
 	}
 	for _, p := range []segment.Pos{want.From, want.To} {
 		if p != (segment.Pos{}) && p.Epoch != chain.Epoch {

@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"fmt"
 	"net/http"
 	"strconv"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
@@ -31,6 +33,14 @@ func checkShardEpoch(w http.ResponseWriter, r *http.Request, session *broker.Ses
 	warning, err := session.CheckShardEpoch(r.Context(), ref, rows)
 	noteAssumedEpoch(w, session.Epoch(), warning)
 	return err
+}
+
+// checkShardExists leaves the shards of other epochs to the read.
+func checkShardExists(session *broker.Session, c segment.Chain) error {
+	if c.Epoch != session.Epoch() || uint32(c.Shard) < session.Shards() {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", catalog.ErrNotFound, broker.NoSuchShardText(c, session.Shards()))
 }
 
 func noteAssumedEpoch(w http.ResponseWriter, epoch segment.Epoch, warning string) {

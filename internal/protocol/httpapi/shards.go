@@ -51,6 +51,9 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	if err := checkShardEpoch(w, r, session, ref, b.Range); err != nil {
 		return err
 	}
+	if err := checkShardExists(session, session.Chain(ref)); err != nil {
+		return err
+	}
 	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
 		s.follow(w, r, func(out broker.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })

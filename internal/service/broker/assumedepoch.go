@@ -127,6 +127,15 @@ func (s *Session) CheckShardEpoch(ctx context.Context, ref ShardRef, r Range) (w
 
 func epochOption(e segment.Epoch) string { return fmt.Sprintf("--epoch %d (HTTP: epoch=%[1]d)", e) }
 
+// NoSuchShardText explains that a chain is not among the shards of its epoch.
+func NoSuchShardText(c segment.Chain, shards uint32) string {
+	text := fmt.Sprintf("shard %d: epoch %d has the shards 0 to %d", c.Shard, c.Epoch, shards-1)
+	if c.Epoch > 1 {
+		text += "; for a shard of an earlier epoch, see strandline topology show, and use --epoch (HTTP: epoch=)"
+	}
+	return text
+}
+
 // assumedEpoch is a request that names no epoch.
 type assumedEpoch struct {
 	chain segment.Chain // what it is taken to mean
@@ -175,6 +184,8 @@ func (e *epoch) checkEpoch(ctx context.Context, a assumedEpoch) (warning string,
 		return fmt.Sprintf("%s, but an earlier epoch has live rows: %s", &a, advice), nil
 	case beyondEnd && last > 0: // a seq of an expired epoch skips the new rows
 		return fmt.Sprintf("%s, which has no such row yet: if the seq is from an earlier epoch, continue from %d.1", &a, a.chain.Epoch), nil
+	case 0 < last && last < a.seq.passed():
+		return fmt.Sprintf("%s, whose uploaded rows end at %d: if the seq is from an earlier epoch, continue from %d.1", &a, last, a.chain.Epoch), nil
 	}
 	return "", nil
 }
@@ -234,7 +245,7 @@ func (b *Broker) streamSpelling(ctx context.Context, stream string, seq BareSeq,
 	return later(meant, oldest).String(), nil
 }
 
-// endsBefore reports whether a chain is known to end before a start, and if so its last seq. Only
+// endsBefore reports whether a chain is known to end before a start, and its last visible seq. Only
 // the owner knows the end of a chain that may have unpublished rows.
 func (b *Broker) endsBefore(ctx context.Context, c segment.Chain, start BareSeq) (last segment.Seq, _ bool) {
 	if start.End || start.passed() == 0 {
@@ -245,11 +256,10 @@ func (b *Broker) endsBefore(ctx context.Context, c segment.Chain, start BareSeq)
 		last = max(next, 1) - 1
 		return last, err == nil && last < start.passed()
 	}
-	if origin, _ := b.chainOrigin(ctx, c, segment.Pos{}); !origin.Published {
-		return 0, false
-	}
+	origin, _ := b.chainOrigin(ctx, c, segment.Pos{})
 	row, err := b.catalog.Chain(ctx, c)
 	mayBeMirrored := row.Term > 0 && b.Mirrors(ctx)
 	last = max(row.NextSeq, 1) - 1
-	return last, err == nil && !mayBeMirrored && last < start.passed()
+	endIsKnown := err == nil && origin.Published && !origin.Indexed && !mayBeMirrored
+	return last, endIsKnown && last < start.passed()
 }

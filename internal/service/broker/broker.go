@@ -100,6 +100,7 @@ type Broker struct {
 	current atomic.Pointer[epoch]
 
 	deployment  segment.UUID
+	indexed     bool // see node.Node.Indexed
 	shardCounts shardCounts
 	earlier     earlierEpochs
 	tips        tips
@@ -140,6 +141,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 	o.Logger = cmp.Or(o.Logger, n.Logger)
 	b := parts.New(role, o)
 	b.deployment, b.witness, b.measure = n.Deployment, n.Witness, n.Latency
+	b.indexed = n.Indexed
 	return b, nil
 }
 

@@ -28,6 +28,8 @@ type Origin struct {
 	Published bool
 	// Mirrored means the same of a chain whose owner has a lease, and may take local rows later.
 	Mirrored bool
+	// Indexed means that the read shows a snapshot, so a position beyond its end may exist.
+	Indexed bool
 }
 
 // Complete reports whether a read includes every row that was acknowledged before it began.
@@ -110,9 +112,9 @@ func (b *Broker) chainOrigin(ctx context.Context, c segment.Chain, to segment.Po
 
 func (b *Broker) originOf(ctx context.Context, row *catalog.ChainRow) Origin {
 	if row.Closed {
-		return Origin{Chain: row.Chain, Published: true}
+		return Origin{Chain: row.Chain, Published: true, Indexed: b.indexed}
 	}
-	o := Origin{Chain: row.Chain, Owner: row.Address, Leased: time.Now().Before(row.LeaseEnd)}
+	o := Origin{Chain: row.Chain, Owner: row.Address, Leased: time.Now().Before(row.LeaseEnd), Indexed: b.indexed}
 	o.Published = !o.Leased && b.leftNoRows(ctx, row)
 	o.Mirrored = o.Leased && b.Mirrors(ctx) && b.leftNoRows(ctx, row)
 	return o

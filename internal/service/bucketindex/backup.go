@@ -59,7 +59,7 @@ func (b backupBuild) rebuild(ctx context.Context, view *backup.View, o rebuild.O
 			return nil, err
 		}
 	}
-	o.ForReading = b.forReading
+	o.ForReading, o.AcceptMarkedLosses = b.forReading, b.forReading
 	return view.Rebuild(ctx, o)
 }
 

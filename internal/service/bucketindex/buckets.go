@@ -71,7 +71,10 @@ func (b *builder) close() { _ = b.cache.Close() } // its contents are discarded
 func (b *builder) showListed(objects int) { b.opts.Progress("Listing objects", objects, 0) }
 
 func (b *builder) build(ctx context.Context, f backup.Filter) (*Index, error) {
-	for range maxAttempts {
+	for i := range maxAttempts {
+		if i > 0 {
+			b.opts.Progress(StepRestart, 0, 0)
+		}
 		x, err := b.attempt(ctx, f)
 		if !errors.Is(err, errChanged) {
 			return x, err

@@ -29,6 +29,9 @@ var (
 // stores have already retried, and waiting cannot end ErrOutdated.
 const ClientPatience = time.Millisecond
 
+// StepRestart is passed to Options.Progress once before each repeated attempt.
+const StepRestart = "Starting again, because an auditor deleted a listed object"
+
 // Options configure an index. All are optional.
 type Options struct {
 	// Filter selects the streams that will be read. Others may read as lost.
@@ -72,7 +75,7 @@ type Index struct {
 }
 
 func newIndex(s *snapshot.Snapshot, view *snapshot.View, o *Options) *Index {
-	n := &node.Node{Classes: view.Classes, Reads: view.Classes, Deployment: s.Deployment, Logger: o.Logger, Now: o.Now}
+	n := &node.Node{Classes: view.Classes, Reads: view.Classes, Deployment: s.Deployment, Indexed: true, Logger: o.Logger, Now: o.Now}
 	n.OnClose(view.Close)
 	return &Index{Node: n, AsOf: s.Began.UTC()}
 }
@@ -83,7 +86,7 @@ func (x *Index) rebuildOptions(o *Options) rebuild.Options {
 		create = x.createTemporaryCatalog
 	}
 	return rebuild.Options{
-		Classes: x.Classes, Scratch: true, ForReading: true,
+		Classes: x.Classes, Scratch: true, ForReading: true, AcceptMarkedLosses: true,
 		Now: o.Now, NewID: o.NewID, Concurrency: o.Concurrency, Progress: o.Progress,
 		Create: func(ctx context.Context) (catalog.Catalog, error) {
 			cat, err := create(ctx)

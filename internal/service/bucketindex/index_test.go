@@ -58,7 +58,11 @@ func TestIndexingRepeatsWithCachedFooters(t *testing.T) {
 		old, began := s.objectOf("old"), time.Now()
 		compact := sync.OnceFunc(s.compact)
 		o := only()
-		o.Progress = func(string, int, int) {
+		restarts := 0
+		o.Progress = func(step string, _, _ int) {
+			if step == bucketindex.StepRestart {
+				restarts++
+			}
 			if s.gets[old] > 0 {
 				compact()
 			}
@@ -66,6 +70,9 @@ func TestIndexingRepeatsWithCachedFooters(t *testing.T) {
 		x := s.opened(bucketindex.OfBuckets(s.Context(), s.readOnly, o))
 		if s.gets[old] != 1 || !x.AsOf.After(began) {
 			s.Errorf("%d reads of the old footer, and the moment is %s after the start", s.gets[old], x.AsOf.Sub(began))
+		}
+		if restarts != 1 {
+			s.Errorf("%d restarts were reported", restarts)
 		}
 		s.wantRows(x, "old", 1)
 		s.wantRows(x, "new", 1)

@@ -36,8 +36,14 @@ func Verify(ctx context.Context, classes objstore.Classes, o backup.VerifyOption
 	if err := x.Close(); err != nil {
 		return nil, err
 	}
+	reported := map[string]bool{}
+	for _, damaged := range x.Report.Damaged {
+		reported[damaged.Key] = true
+	}
+	// This precedes the deep check, because the rebuild relies on the objects which that check reads.
+	x.Report.AcceptDamage(snapshot.StoresRows)
 	if o.Deep {
-		if err := b.readEveryByte(ctx, x.Report, o.Work); err != nil {
+		if err := b.readEveryByte(ctx, x.Report, reported, o.Work); err != nil {
 			return nil, err
 		}
 	}
@@ -46,11 +52,7 @@ func Verify(ctx context.Context, classes objstore.Classes, o backup.VerifyOption
 }
 
 // readEveryByte adds the damage in objects with rows. The rebuild has read the records in full.
-func (b *builder) readEveryByte(ctx context.Context, report *rebuild.Report, w backup.Work) error {
-	reported := map[string]bool{}
-	for _, damaged := range report.Damaged {
-		reported[damaged.Key] = true
-	}
+func (b *builder) readEveryByte(ctx context.Context, report *rebuild.Report, reported map[string]bool, w backup.Work) error {
 	for i, bucket := range b.taken.Buckets {
 		b.opts.Progress("Reading every byte in "+bucket.Name, 0, 0)
 		objects := slices.DeleteFunc(slices.Clone(b.taken.Objects), func(o snapshot.Object) bool {

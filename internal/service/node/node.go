@@ -35,6 +35,9 @@ type Node struct {
 	// Deployment is the ID that the catalog and the buckets share. Only Open sets it.
 	Deployment segment.UUID
 
+	// Indexed means that Catalog was built from a snapshot. The deployment may have later rows.
+	Indexed bool
+
 	// Witness guards the reads of Catalog. Only Open sets it.
 	Witness *witness.Guard
 

@@ -90,7 +90,8 @@ func parsesEqual[T comparable](parse func(string) (T, error), a, b string) bool 
 func (s *Set) doubtTyped(c Command, f *pflag.Flag, text string) string {
 	if text == "" {
 		clearsSetting := slices.ContainsFunc(s.offered, func(o offer) bool { return o.flag == f })
-		if clearsSetting || f.Name == "prefix" { // the empty prefix matches every stream
+		hasNoTokenYet := f.Name == "after" && c.Flags.Lookup("from") != nil // the first run of a resumable read
+		if clearsSetting || hasNoTokenYet || f.Name == "prefix" {           // the empty prefix matches every stream
 			return ""
 		}
 		return "has an empty value; check for an unset shell variable, or omit the flag"

@@ -33,7 +33,7 @@ func (s *Session) ReadFromOffset(ctx context.Context, stream string, offset int6
 // StartAtOffset returns the position from which a native read yields the records from an offset on. Like a
 // fetch, it passes compacted and skipped offsets, and refuses those that are deleted or beyond the end.
 func (s *Session) StartAtOffset(ctx context.Context, stream string, offset int64) (segment.Pos, error) {
-	complete := s.caller.Origin(ctx, stream).Complete() // first, so that an upload in between hides no row
+	origin := s.caller.Origin(ctx, stream) // first, so that an upload in between hides no row
 	v, err := s.viewOfStream(ctx, stream)
 	if err != nil {
 		return segment.Pos{}, err
@@ -46,7 +46,10 @@ func (s *Session) StartAtOffset(ctx context.Context, stream string, offset int64
 	switch {
 	case err != nil || !beyondEnd:
 		return at.pos, err
-	case !complete:
+	case origin.Indexed:
+		return segment.Pos{}, fmt.Errorf("%w: offset %d is beyond this snapshot of %q, whose next offset is %d; keep the offset, and read a later snapshot or use the catalog",
+			broker.ErrUnpublished, offset, stream, at.offset)
+	case !origin.Complete():
 		return segment.Pos{}, fmt.Errorf("%w: offset %d is beyond the uploaded records of %q, whose next offset is %d; read from its writer, or try again later",
 			broker.ErrUnpublished, offset, stream, at.offset)
 	}
