@@ -23,7 +23,7 @@ type ForkedError struct {
 
 func (e *ForkedError) Error() string {
 	return fmt.Sprintf("%v: position %s follows rows of term %d that never reached the bucket; from seq %d the log belongs to term %d: read "+
-		"again from seq %d, and discard results derived from the replaced rows", ErrForked, e.Token, e.Token.Term, e.Forked, e.Term, e.Forked)
+		"again from %d.%d, and discard results derived from the replaced rows", ErrForked, e.Token, e.Token.Term, e.Forked, e.Term, e.Token.Epoch, e.Forked)
 }
 
 // Unwrap makes errors.Is(err, ErrForked) true.
