@@ -76,7 +76,7 @@ func TestAnInheritedAfterSkipsNoRows(t *testing.T) {
 	read.want(t, exitOK, "ignoring --after")
 }
 
-func TestResumeFailsOnlyIfUnreadRowsMayBeTrimmed(t *testing.T) {
+func TestResumeAtTheEndsOfAStream(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	appendAndUpload(t, dir, "a", "s", "s", "other")
@@ -86,9 +86,5 @@ func TestResumeFailsOnlyIfUnreadRowsMayBeTrimmed(t *testing.T) {
 	run("cat s --after 1.5").wantNot(t, "warning")
 	run("cat s --after 1.6").want(t, exitOK, "beyond the end")
 	run("trim s 1.4 --yes").want(t, exitOK)
-	run("cat s --after 1.2").wantOut(t, "b b")
 	run("cat s --after 1.1").want(t, exitFailed, "trimmed")
-	run("cat s --after 1.2 --no-catalog").want(t, exitFailed, "trimmed")
-	run("trim s 1.5 --yes").want(t, exitOK)
-	run("cat s --after 1.2").want(t, exitFailed, "trimmed")
 }

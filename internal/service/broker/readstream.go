@@ -238,36 +238,12 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 		r.next = gap.First
 		return r.readBucket(ctx, b)
 	}
-	if errors.Is(err, coldload.ErrTrimmed) && r.skipUnusedSeqs(ctx) {
-		return r.readBucket(ctx, b)
-	}
 	if gone := (*coldload.ReadError)(nil); r.writer != nil && r.next == (segment.Pos{}) && errors.Is(err, coldload.ErrDeleted) && errors.As(err, &gone) {
 		r.deleted, r.next = err, gone.First
 		return nil
 	}
 	r.exists = r.exists || err == nil && r.deleted == nil
 	return err
-}
-
-// skipUnusedSeqs advances a read over trimmed seqs that all belong to other streams. The first live ref
-// shows that if it is whole and links to the row before the read. A rebuild's links skip deleted rows,
-// so they show nothing.
-func (r *streamRead) skipUnusedSeqs(ctx context.Context) bool {
-	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: r.next, Limit: 1})
-	if err != nil || len(p.Refs) == 0 || !r.next.Less(p.LiveFrom) {
-		return false
-	}
-	first := &p.Refs[0]
-	linked := first.Epoch == r.next.Epoch && first.PrevLast.Next() == r.next
-	if !linked || first.FirstPos().Less(p.LiveFrom) {
-		return false
-	}
-	chain, err := r.catalog.Chain(ctx, segment.Chain{Epoch: first.Epoch, Shard: first.Shard})
-	if err != nil || chain.Rebuilt() || r.indexed {
-		return false
-	}
-	r.next, r.exists = first.FirstPos(), true
-	return true
 }
 
 func (r *streamRead) deliver(rows iter.Seq2[coldload.Row, error]) error {
