@@ -55,7 +55,7 @@ func (a *app) exportCommand() *cobra.Command {
 	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; all parts need the same --to")
 	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
 	flags.StringVar(&f.until, "until", "", "leave rows at or after this time to a later run: a date, a time, or a duration such as 1h before now")
-	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired or were deleted before they were exported")
+	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired or were deleted before they were exported, or if earlier files hold stale rows")
 	flags.StringVar((*string)(&o.MissingFile), "missing-file", "", "if an interrupted run's last file is missing: moved counts its rows as exported, and lost exports them again")
 	return cmd
 }

@@ -116,7 +116,7 @@ func (b *builder) attempt(ctx context.Context, f backup.Filter) (_ *Index, err e
 func (b *builder) rebuild(ctx context.Context, x *Index, contents *originals) (*rebuild.Report, error) {
 	o := x.rebuildOptions(&b.opts)
 	create := o.Create
-	o.DryRun, o.ForReading, o.ReadFooter = b.dryRun, !b.dryRun, b.readFooter
+	o.DryRun, o.ForReading, o.FetchTail = b.dryRun, !b.dryRun, b.readFooter
 	o.Create = func(ctx context.Context) (catalog.Catalog, error) {
 		if contents.changed.Load() {
 			return nil, errChanged

@@ -63,8 +63,8 @@ type Options struct {
 	AcceptMarkedLosses bool
 	// PrimaryLost lets a replica take the place of a primary bucket that is not given.
 	PrimaryLost bool
-	// ReadFooter, if set, replaces objread.Footer in the scan. It may omit the bytes of chunks that are valid.
-	ReadFooter func(context.Context, *objstore.Store, objread.Object) (objread.Tail, error)
+	// FetchTail, if set, replaces objread.Footer in the scan. It may omit the bytes of chunks that are valid.
+	FetchTail func(context.Context, *objstore.Store, objread.Object) (objread.Tail, error)
 	// Progress is called often, by one goroutine at a time. total is 0 if unknown. It may be nil.
 	Progress func(step string, done, total int)
 }

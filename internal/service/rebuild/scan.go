@@ -106,8 +106,8 @@ func (t *tail) corrupt(c *segment.Chunk) bool {
 }
 
 func (r *run) readFooter(ctx context.Context, store *objstore.Store, o objread.Object) (objread.Tail, error) {
-	if r.ReadFooter != nil {
-		return r.ReadFooter(ctx, store, o)
+	if r.FetchTail != nil {
+		return r.FetchTail(ctx, store, o)
 	}
 	return objread.Footer(ctx, store, o)
 }
