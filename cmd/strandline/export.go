@@ -114,12 +114,11 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	from.Indexed = f.backend.source.indexed()
 	o := f.options
 	o.Deployment, o.Progress = t.Deployment, a.exportProgress()
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
 	result, err := export.Run(ctx, from, to, o)
-	report := newExportReport(result, from.Indexed, uploaded)
+	report := newExportReport(result, t.Indexed, uploaded)
 	if a.json && (errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)) {
 		err = errors.Join(err, a.printJSON(report))
 	}

@@ -67,8 +67,6 @@ func (o Options) withDefaults() Options {
 // Index is a snapshot with a temporary catalog. Close deletes that, and leaves the given stores open.
 type Index struct {
 	*node.Node
-	// AsOf is the moment as of which reads are complete.
-	AsOf time.Time
 	// Snapshot is the ID in a backup, or empty.
 	Snapshot string
 	Report   *rebuild.Report
@@ -77,7 +75,8 @@ type Index struct {
 func newIndex(s *snapshot.Snapshot, view *snapshot.View, o *Options) *Index {
 	n := &node.Node{Classes: view.Classes, Reads: view.Classes, Deployment: s.Deployment, Indexed: true, Logger: o.Logger, Now: o.Now}
 	n.OnClose(view.Close)
-	return &Index{Node: n, AsOf: s.Began.UTC()}
+	n.AsOf = s.Began.UTC()
+	return &Index{Node: n}
 }
 
 func (x *Index) rebuildOptions(o *Options) rebuild.Options {

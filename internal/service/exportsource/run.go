@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -21,6 +22,7 @@ import (
 type run struct {
 	frames           *coldload.Reader
 	indexed          bool
+	asOf             time.Time // the moment that the source shows
 	catalog          catalog.Catalog
 	session          *broker.Session
 	query            Query
@@ -46,7 +48,7 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	}
 	times := coldload.Bounds{Since: q.Since, Until: q.Until}
 	r := &run{
-		frames: s.frames, indexed: s.Indexed, catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
+		frames: s.frames, indexed: s.indexed, asOf: cmp.Or(s.asOf, time.Now().UTC()), catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
 		streams: map[string]*catalog.Stream{}, undecided: map[string]bool{},
 	}
 	rows, err := s.catalog.Chains(ctx)

@@ -110,12 +110,13 @@ func (s *site) source() *Source { return sitetest.Must(New(s.Node(nil)))(s.T) }
 // job is an export whose cursor passes through JSON between its runs.
 type job struct {
 	Query
-	indexed bool // it reads without the catalog
-	saved   []byte
-	losses  []Loss
-	stale   []Stale
-	result  Result
-	onRow   func(*Row) error // errKilled ends the run after that row
+	indexed  bool // it reads without the catalog
+	indexAge time.Duration
+	saved    []byte
+	losses   []Loss
+	stale    []Stale
+	result   Result
+	onRow    func(*Row) error // errKilled ends the run after that row
 }
 
 func (s *site) run(j *job) (rows int) {
@@ -130,7 +131,7 @@ func (s *site) run(j *job) (rows int) {
 		index := sitetest.Must(bucketindex.OfBuckets(s.T.Context(), s.Classes, bucketindex.Options{Create: create}))(s.T)
 		defer func() { s.Must(index.Close()) }()
 		source = sitetest.Must(New(index.Node))(s.T)
-		source.Indexed = true
+		time.Sleep(j.indexAge)
 	}
 	var err error
 	j.result, err = source.Read(s.Counted(), j.Query, &c, Handler{

@@ -70,8 +70,9 @@ type Result struct {
 
 // Source reads one deployment.
 type Source struct {
-	// Indexed must be set if the catalog is an index of a bucket or backup, which knows less about expired rows.
-	Indexed bool
+	// indexed means that the catalog is an index of a bucket or backup, which knows less about expired rows.
+	indexed bool
+	asOf    time.Time // of that index
 
 	catalog catalog.Catalog
 	broker  *broker.Broker
@@ -85,7 +86,7 @@ func New(n *node.Node) (*Source, error) {
 		return nil, err
 	}
 	frames, err := coldload.New(n.Catalog, n.Reads, coldload.Config{Footers: 1})
-	return &Source{catalog: n.Catalog, broker: b, frames: frames}, err
+	return &Source{indexed: n.Indexed, asOf: n.AsOf, catalog: n.Catalog, broker: b, frames: frames}, err
 }
 
 // Read delivers the selected rows that were published before it began and that c does not have, and

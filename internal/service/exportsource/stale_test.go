@@ -1,6 +1,7 @@
 package exportsource
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -83,6 +84,23 @@ func TestLateRunMayMissTombstones(t *testing.T) {
 		s.wantStale(j, 1, "tombstones-missed possible")
 		s.Audit()
 		s.wantStale(j, 0, "")
+	})
+}
+
+func TestAnOldSnapshotCatchesUpOnlyToItsMoment(t *testing.T) {
+	onSite(t, 1, func(s *site) {
+		s.recordTopicPrefix()
+		s.storeTopic(`"id":"1","configs":{"cleanup.policy":"compact","delete.retention.ms":"20000"}`)
+		s.add("topics/t/0", segment.Row{Txn: (&topic.Record{Key: []byte("k"), Value: []byte("v")}).Explicit()})
+		s.flush()
+		s.recordCut()
+		j := &job{Query: Query{Topic: "t"}, indexed: true, indexAge: time.Minute}
+		s.wantStale(j, 1, "")
+		var saved Cursor
+		s.Must(json.Unmarshal(j.saved, &saved))
+		if saved.CaughtUp.IsZero() || time.Since(saved.CaughtUp) < j.indexAge {
+			s.T.Errorf("at %v, the export has caught up to %v", time.Now(), saved.CaughtUp)
+		}
 	})
 }
 

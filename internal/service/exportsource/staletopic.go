@@ -37,7 +37,7 @@ func (r *run) loadTopic(ctx context.Context) error {
 	if err := statetable.Decode(found[topic.TopicKeys+name], &record); err != nil || record.Deleting {
 		return err
 	}
-	r.topic = topicState{id: record.ID, readAt: time.Now().UTC()}
+	r.topic = topicState{id: record.ID, readAt: r.asOf}
 	r.cursor.TopicID = cmp.Or(r.cursor.TopicID, record.ID)
 	if !topic.Compacts(defaults.Effective(record.Configs)) {
 		return nil
