@@ -255,3 +255,17 @@ func TestASlowTakeoverIsJudgedByItsStart(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyADeadOwnerJustifiesALateFailover(t *testing.T) {
+	second := func(n int64) time.Time { return time.Unix(n, 0) }
+	h := &host{kills: []time.Time{second(10)}}
+	takeovers := []takeover{{chain: "resumed", to: h, at: second(20)}, {chain: "returned later", to: h, at: second(90)}}
+	for chain, want := range map[string]bool{"abandoned": true, "resumed": false, "returned later": true} {
+		if got := h.diedWithShard(chain, window{second(5), second(60)}, takeovers); got != want {
+			t.Errorf("%s: got %t, want %t", chain, got, want)
+		}
+	}
+	if h.diedWithShard("abandoned", window{second(30), second(60)}, nil) {
+		t.Error("a kill in an earlier round justified a failover")
+	}
+}

@@ -28,8 +28,9 @@ type host struct {
 	impaired                periods     // when an event justifies a failover
 	spared                  bool        // no event ends its process, so that a leak can show
 
-	mu   sync.Mutex
-	proc *Process // nil while it is meant to be down
+	mu    sync.Mutex
+	proc  *Process // nil while it is meant to be down
+	kills []time.Time
 }
 
 func (r *run) openGate(upstream string) *Gate {
@@ -88,6 +89,9 @@ func (h *host) unsupervise() *Process {
 func (h *host) kill() {
 	h.run.event("  %s is killed", h.name)
 	h.run.must(h.unsupervise().Kill())
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.kills = append(h.kills, time.Now())
 }
 
 // stop sends SIGTERM, and waits a little longer than the default --shutdown-timeout.

@@ -17,17 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/internal/service/health"
-)
-
-const (
-	// failoverLag is how long after an event a failover is still attributed to it.
-	failoverLag = 15 * time.Second
-
-	allFailovers         = "failovers"
-	unexplainedFailovers = "failovers that no event explains"
 )
 
 var (
@@ -128,6 +118,7 @@ func (s *strandlinePlatform) countMoves(o *outcome) error {
 // readLogs merges what the servers have logged since the last round. Failovers are counted here,
 // because the metric names no former owner, and is lost with its process.
 func (s *strandlinePlatform) readLogs(o *outcome) {
+	var takeovers, failovers []takeover
 	for _, h := range s.hosts {
 		files, err := filepath.Glob(s.site.Dir("logs/*-" + h.name + ".log"))
 		s.must(err)
@@ -143,15 +134,20 @@ func (s *strandlinePlatform) readLogs(o *outcome) {
 					continue // the command line, or a crash that the supervisor reports
 				}
 				o.serverLog = append(o.serverLog, fmt.Sprintf("%s %s %s", clockTime(entry.Time), h.name, line))
+				owners[entry.Chain] = cmp.Or(entry.Owner, owners[entry.Chain])
+				taken := takeover{chain: entry.Chain, from: entry.From, to: h, at: takeoverStart(owners[entry.Chain], entry.Time)}
 				if entry.Msg == "shard is serving" {
-					owners[entry.Chain] = entry.Owner
+					takeovers = append(takeovers, taken)
 				}
 				if strings.HasPrefix(entry.Msg, "took over the shard") {
-					o.failovers++
-					s.judgeFailover(takeoverStart(owners[entry.Chain], entry.Time), entry.From, h)
+					failovers = append(failovers, taken)
 				}
 			}
 		}
+	}
+	for _, f := range failovers {
+		o.failovers++
+		s.judgeFailover(f, takeovers)
 	}
 }
 
@@ -163,35 +159,6 @@ func (s *strandlinePlatform) newLines(path string) []byte {
 	text = text[:bytes.LastIndexByte(text, '\n')+1]
 	s.logRead[path] += int64(len(text))
 	return text
-}
-
-// takeoverStart returns the time in the new owner's ID. A takeover is logged when it ends, which on
-// a slow bucket is long after the decision.
-func takeoverStart(owner string, logged time.Time) time.Time {
-	id, err := uuid.Parse(owner)
-	if err != nil || id.Version() != 7 {
-		return logged
-	}
-	return time.Unix(id.Time().UnixTime())
-}
-
-// judgeFailover requires that an event impaired the former owner, either just before the failover or
-// before an outage that postponed it.
-func (s *strandlinePlatform) judgeFailover(at time.Time, from string, to *host) {
-	s.add(allFailovers, 1)
-	postponed := s.outages.cover(window{s.round.period.from, at})
-	recently := window{at.Add(-failoverLag - postponed), at}
-	for _, h := range s.hosts {
-		if h.advertised() != from {
-			continue
-		}
-		if h.impaired.cover(recently) > 0 {
-			return
-		}
-		from = h.name
-	}
-	s.add(unexplainedFailovers, 1)
-	s.fault("false failover", "%s took a shard from %s at %s", to.name, from, clockTime(at))
 }
 
 func clockTime(t time.Time) string { return t.Local().Format("15:04:05.000") }
