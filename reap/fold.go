@@ -39,7 +39,7 @@ func (t *Trimmer) Fold(ctx context.Context, chain segment.Chain) (FoldReport, er
 	j, streams, more, err := t.readJournal(ctx, chain)
 	r := FoldReport{Records: len(j.records)}
 	if err != nil || len(j.records) == 0 {
-		return r, err
+		return r, errors.Join(err, j.damage)
 	}
 	replaced, loose := planFold(j.records, old)
 	if r.Deleted, err = t.deleteRecords(ctx, j.at, replaced); err != nil || loose < foldMin {

@@ -15,7 +15,7 @@ import (
 func EraseTrims(ctx context.Context, t *Trimmer, chain segment.Chain, h forgotten.Horizon, cat catalog.StreamGetter) error {
 	j, streams, more, err := t.readJournal(ctx, chain)
 	if err != nil || len(j.records) == 0 {
-		return err
+		return errors.Join(err, j.damage)
 	}
 	j.filter = func(trims []segment.StreamTrim) ([]segment.StreamTrim, error) {
 		return withoutForgotten(ctx, trims, h, cat)
