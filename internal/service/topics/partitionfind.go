@@ -33,7 +33,10 @@ func (s *Session) ReadFromOffset(ctx context.Context, stream string, offset int6
 // StartAtOffset returns the position from which a native read yields the records from an offset on. Like a
 // fetch, it passes compacted and skipped offsets, and refuses those that are deleted or beyond the end.
 func (s *Session) StartAtOffset(ctx context.Context, stream string, offset int64) (segment.Pos, error) {
-	origin := s.caller.Origin(ctx, stream) // first, so that an upload in between hides no row
+	if err := s.caller.AuthorizeStream(access.View, stream); err != nil {
+		return segment.Pos{}, err
+	}
+	origin := s.caller.Origin(ctx, stream) // before the view, so that an upload in between hides no row
 	v, err := s.viewOfStream(ctx, stream)
 	if err != nil {
 		return segment.Pos{}, err

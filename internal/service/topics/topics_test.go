@@ -322,6 +322,9 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 			_, _, err := s.ReadFromOffset(ctx, topic.DefaultPrefix.Stream(p.Topic, 0), 0, broker.Range{})
 			return err
 		}},
+		"StartAtOffset": {view, func(s *Session) error {
+			return sitetest.ErrOf(s.StartAtOffset(ctx, topic.DefaultPrefix.Stream(p.Topic, 0), 0))
+		}},
 		"ForProduce": {[]string{access.Append}, func(s *Session) error {
 			return sitetest.ErrOf(s.ForProduce().Produce(ctx, Produce{Topic: p.Topic, TransactionalID: "a"}))
 		}},
