@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"strconv"
 
@@ -35,12 +37,19 @@ func checkShardEpoch(w http.ResponseWriter, r *http.Request, session *broker.Ses
 	return err
 }
 
-// checkShardExists leaves the shards of other epochs to the read.
-func checkShardExists(session *broker.Session, c segment.Chain) error {
+// explainMissingShard replaces the catalog's error for a shard that the current epoch lacks.
+func explainMissingShard(session *broker.Session, c segment.Chain, rows iter.Seq2[broker.Row, error]) iter.Seq2[broker.Row, error] {
 	if c.Epoch != session.Epoch() || uint32(c.Shard) < session.Shards() {
-		return nil
+		return rows
 	}
-	return fmt.Errorf("%w: %s", catalog.ErrNotFound, broker.NoSuchShardText(c, session.Shards()))
+	return func(yield func(broker.Row, error) bool) {
+		rows(func(row broker.Row, err error) bool {
+			if errors.Is(err, catalog.ErrNotFound) {
+				err = fmt.Errorf("%w: %s", catalog.ErrNotFound, broker.NoSuchShardText(c, session.Shards()))
+			}
+			return yield(row, err)
+		})
+	}
 }
 
 func noteAssumedEpoch(w http.ResponseWriter, epoch segment.Epoch, warning string) {

@@ -51,9 +51,6 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	if err := checkShardEpoch(w, r, session, ref, b.Range); err != nil {
 		return err
 	}
-	if err := checkShardExists(session, session.Chain(ref)); err != nil {
-		return err
-	}
 	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
 		s.follow(w, r, func(out broker.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })
@@ -62,7 +59,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		origin, rows := session.ReadShard(r.Context(), ref, b.Range)
 		setOrigin(w, origin)
-		s.sendRows(w, r, session, b.format, rows)
+		s.sendRows(w, r, session, b.format, explainMissingShard(session, session.Chain(ref), rows))
 	}).ServeHTTP(w, r)
 	return nil
 }
