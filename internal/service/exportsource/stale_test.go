@@ -31,7 +31,7 @@ func (s *site) wantStale(j *job, rows int, want string) {
 
 func (s *site) storeTopic(fields string) {
 	record := []byte(`{"partitions":1,` + fields + `}`)
-	for _, key := range []string{topic.TopicKeys + "t", topic.ChangedKey} {
+	for _, key := range []string{topic.TopicKeys + "t", topic.ChangedKey, statetable.RebuildTopics} {
 		change := catalog.StateChange{Key: key, Value: record, Expect: catalog.AnyVersion}
 		sitetest.Must(catalog.StateOf(s.Cat).UpdateState(s.T.Context(), change))(s.T)
 	}
