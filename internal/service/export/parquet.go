@@ -63,11 +63,20 @@ func (*fastSnappy) Encode(dst, src []byte) ([]byte, error) {
 	return s2.EncodeSnappy(dst[:cap(dst)], src), nil
 }
 
+// parquetWriter is a parquet.GenericWriter of either schema.
+type parquetWriter interface {
+	ColumnWriters() []*parquet.ColumnWriter
+	Size() int64
+	Flush() error
+	Close() error
+	File() parquet.FileView
+}
+
 // parquetEncoder writes whole columns, which needs no reflection and no allocation per row.
 type parquetEncoder struct {
 	out        io.Writer
 	buffer     *bufio.Writer // between writer and out
-	writer     *parquet.Writer
+	writer     parquetWriter
 	ofTopic    bool
 	groupStart int64 // the file's size before the open row group
 
@@ -76,20 +85,21 @@ type parquetEncoder struct {
 }
 
 func newParquetEncoder(out io.Writer, ofTopic bool) *parquetEncoder {
-	schema := parquet.SchemaOf(streamSchema{})
-	if ofTopic {
-		schema = parquet.SchemaOf(topicSchema{})
-	}
 	options := []parquet.WriterOption{
-		schema, parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
+		parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain), parquet.WriteBufferSize(0),
 	}
 	// The bounds of these columns would copy values of any size into the footer.
 	for _, column := range []string{"payload", "key", "headers.list.element.key", "headers.list.element.value"} {
 		options = append(options, parquet.SkipPageBounds(strings.Split(column, ".")...))
 	}
-	buffer := bufio.NewWriterSize(out, batchBytes)
-	return &parquetEncoder{out: out, buffer: buffer, writer: parquet.NewWriter(buffer, options...), ofTopic: ofTopic}
+	e := &parquetEncoder{out: out, buffer: bufio.NewWriterSize(out, batchBytes), ofTopic: ofTopic}
+	if ofTopic {
+		e.writer = parquet.NewGenericWriter[topicSchema](e.buffer, options...)
+	} else {
+		e.writer = parquet.NewGenericWriter[streamSchema](e.buffer, options...)
+	}
+	return e
 }
 
 func (e *parquetEncoder) encode(rows []exportsource.Row) error {
