@@ -37,8 +37,13 @@ type binding struct {
 }
 
 func (b binding) valid() bool {
-	hasSplit := b.Split != nil && b.Split.Parts == b.Parts
-	return b.ID != "" && b.Format.valid() && (b.Parts == 1 && b.Split == nil || b.Parts > 1 && hasSplit)
+	if b.ID == "" || !b.Format.valid() {
+		return false
+	}
+	if b.Split == nil {
+		return b.Parts == 1
+	}
+	return b.Parts > 1 && b.Split.Parts == b.Parts
 }
 
 func (b binding) query(o Options) exportsource.Query {
@@ -85,7 +90,8 @@ func bind(ctx context.Context, from Source, to Destination, o Options) (binding,
 func (b binding) differenceFrom(other binding) string {
 	sameSelection := b.Topic == other.Topic && b.Prefix == other.Prefix
 	// A relative time keeps the meaning that it had in the first run.
-	sameSince := b.Since.Equal(other.Since) || b.SinceText != "" && b.SinceText == other.SinceText
+	sameSinceText := b.SinceText != "" && b.SinceText == other.SinceText
+	sameSince := sameSinceText || b.Since.Equal(other.Since)
 	switch {
 	case b.Deployment != other.Deployment:
 		return "of the deployment " + b.Deployment + ", not " + other.Deployment

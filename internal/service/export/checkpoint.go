@@ -31,8 +31,12 @@ type pendingFile struct {
 	Cursor json.RawMessage `json:"cursor"`
 }
 
+func (p *pendingFile) valid() bool {
+	return p.ID != "" && p.Size > 0 && p.Rows > 0 && len(p.Cursor) > 0
+}
+
 func (c checkpoint) valid() bool {
-	if p := c.Pending; p != nil && (p.ID == "" || p.Size <= 0 || p.Rows <= 0 || len(p.Cursor) == 0) {
+	if c.Pending != nil && !c.Pending.valid() {
 		return false
 	}
 	hasCursor := c.Files == 0 || len(c.Cursor) > 0

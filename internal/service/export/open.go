@@ -91,8 +91,8 @@ func checkPrefixes(ctx context.Context, u url.URL) error {
 			return err
 		}
 		parent := path.Dir(u.Path)
-		atBucket := u.Path == "/" || u.Scheme == "minio" && parent == "/"
-		if atBucket {
+		pathIsBucket := u.Scheme == "minio" && parent == "/"
+		if u.Path == "/" || pathIsBucket {
 			return nil
 		}
 		u.Path = parent
