@@ -50,7 +50,10 @@ func (b *backendFlags) register(f *pflag.FlagSet) {
 }
 
 // cold reports whether reads use only the catalog and bucket, and ask no writer.
-func (b *backendFlags) cold() bool { return b.source.indexed() || len(b.stores) > 0 && b.catalog != "" }
+func (b *backendFlags) cold() bool {
+	hasStoreAndCatalog := len(b.stores) > 0 && b.catalog != ""
+	return b.source.indexed() || hasStoreAndCatalog
+}
 
 // tier is an opened deployment with its telemetry.
 type tier struct {

@@ -52,7 +52,7 @@ func (a *app) exportCommand() *cobra.Command {
 	flags.StringVar(&o.Topic, "topic", "", "export this Kafka topic, instead of --prefix")
 	flags.StringVar(&f.to, "to", "", "the destination: a directory, s3://bucket/prefix or minio://host:port/bucket/prefix")
 	flags.StringVar((*string)(&o.Format), "format", string(export.Parquet), "parquet or ndjson")
-	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; all parts need the same --to")
+	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; parts divide the streams, and can share a --to or each have their own")
 	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
 	flags.StringVar(&f.until, "until", "", "leave rows at or after this time to a later run: a date, a time, or a duration such as 1h before now")
 	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired or were deleted before they were exported, or if earlier files hold stale rows")
@@ -119,7 +119,8 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
 	result, err := export.Run(ctx, from, to, o)
 	report := newExportReport(result, t.Indexed, uploaded)
-	if a.json && (errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)) {
+	hasFindings := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
+	if a.json && hasFindings {
 		err = errors.Join(err, a.printJSON(report))
 	}
 	if err != nil {
@@ -147,7 +148,8 @@ func (a *app) openExportSource(ctx context.Context, f *exportFlags) (*tier, erro
 	}
 	// Only an index shows whether the deployment keeps its topics under another prefix.
 	prefix, err := topic.LoadPrefix(ctx, catalog.StateOf(t.Catalog))
-	if err == nil && (prefix == "" || prefix == topic.DefaultPrefix) {
+	usesDefault := prefix == "" || prefix == topic.DefaultPrefix
+	if err == nil && usesDefault {
 		return t, nil
 	}
 	if err := closing(err, t); err != nil {

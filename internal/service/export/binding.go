@@ -23,31 +23,24 @@ var anyPartFile = regexp.MustCompile(`^(` + stateDir + `)?` + partPrefix + `\d+-
 
 // binding is what all parts and runs of a destination must agree on. It never changes.
 type binding struct {
-	ID         string              `json:"id"`
-	Deployment string              `json:"deployment"`
-	Prefix     string              `json:"prefix,omitempty"`
-	Topic      string              `json:"topic,omitempty"`
-	Format     Format              `json:"format"`
-	Since      time.Time           `json:"since,omitzero"`
-	SinceText  string              `json:"since_text,omitempty"`
-	Parts      int                 `json:"parts"`
-	Split      *exportsource.Split `json:"split,omitempty"`
+	ID         string    `json:"id"`
+	Deployment string    `json:"deployment"`
+	Prefix     string    `json:"prefix,omitempty"`
+	Topic      string    `json:"topic,omitempty"`
+	Format     Format    `json:"format"`
+	Since      time.Time `json:"since,omitzero"`
+	SinceText  string    `json:"since_text,omitempty"`
+	Parts      int       `json:"parts"`
 	// Start is the cursor of a part that has saved none, so that it too reports the rows that expired since.
 	Start json.RawMessage `json:"start,omitempty"`
 }
 
 func (b binding) valid() bool {
-	if b.ID == "" || !b.Format.valid() {
-		return false
-	}
-	if b.Split == nil {
-		return b.Parts == 1
-	}
-	return b.Parts > 1 && b.Split.Parts == b.Parts
+	return b.ID != "" && b.Format.valid() && b.Parts >= 1
 }
 
 func (b binding) query(o Options) exportsource.Query {
-	return exportsource.Query{Prefix: b.Prefix, Topic: b.Topic, Since: b.Since, Until: o.Until, Part: o.Part, Split: b.Split}
+	return exportsource.Query{Prefix: b.Prefix, Topic: b.Topic, Since: b.Since, Until: o.Until, Part: o.Part, Parts: b.Parts}
 }
 
 // bind returns the destination's binding, which the first process creates.
@@ -61,17 +54,14 @@ func bind(ctx context.Context, from Source, to Destination, o Options) (binding,
 			return wanted, node.Usagef("--until is before --since; swap them")
 		}
 		// This also keeps a misspelled topic from claiming the destination.
-		split, err := from.NewSplit(ctx, wanted.query(o), o.Parts)
+		start, err := from.Start(ctx, wanted.query(o))
 		if err != nil {
 			return wanted, err
 		}
-		if split.Empty && o.Prefix != "" {
+		if start.Empty && o.Prefix != "" {
 			return wanted, errNoStream
 		}
-		wanted.Start = split.Start
-		if o.Parts > 1 {
-			wanted.Split = split
-		}
+		wanted.Start = start.Cursor
 		return wanted, nil
 	})
 	if err != nil {
@@ -79,9 +69,6 @@ func bind(ctx context.Context, from Source, to Destination, o Options) (binding,
 	}
 	if difference := stored.differenceFrom(wanted); difference != "" {
 		return stored, fmt.Errorf("%w: it holds an export %s; use the same, or pass an empty --to", ErrWrongDestination, difference)
-	}
-	if stored.ID == wanted.ID && o.Parts > 1 {
-		o.Warn(fmt.Sprintf("started a new export in %d parts; all parts must write to this same destination, or rows will be repeated and omitted", o.Parts))
 	}
 	return stored, nil
 }

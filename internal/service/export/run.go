@@ -15,7 +15,7 @@ import (
 
 // Source supplies the rows, as exportsource.Source does.
 type Source interface {
-	NewSplit(ctx context.Context, q exportsource.Query, parts int) (*exportsource.Split, error)
+	Start(ctx context.Context, q exportsource.Query) (exportsource.Start, error)
 	Read(ctx context.Context, q exportsource.Query, c *exportsource.Cursor, h exportsource.Handler) (exportsource.Result, error)
 }
 

@@ -23,8 +23,8 @@ type counter struct {
 	query  exportsource.Query // of the last read
 }
 
-func (*counter) NewSplit(_ context.Context, _ exportsource.Query, parts int) (*exportsource.Split, error) {
-	return &exportsource.Split{Parts: parts}, nil
+func (*counter) Start(context.Context, exportsource.Query) (exportsource.Start, error) {
+	return exportsource.Start{}, nil
 }
 
 func (s *counter) Read(_ context.Context, q exportsource.Query, c *exportsource.Cursor, h exportsource.Handler) (exportsource.Result, error) {

@@ -24,13 +24,25 @@ type chainRead struct {
 	*run
 	at     *chainCursor
 	row    catalog.ChainRow
-	shards uint32      // of the epoch
-	end    segment.Seq // the first seq that is left to a later run
-	names  []string    // the selected streams of the shard
+	shards uint32          // of the epoch
+	end    segment.Seq     // the first seq that is left to a later run
+	names  []string        // the part's streams in the shard
+	owned  map[string]bool // names as a set
 
 	lost       map[selection.Span]bool
 	unreported []Loss // of lost
 	overtaken  bool   // a trim has passed the position of the next row's stream
+}
+
+// keepOwned limits the read to those of the shard's streams that belong to the part.
+func (c *chainRead) keepOwned(names []string) {
+	c.owned = map[string]bool{}
+	for _, name := range names {
+		if c.query.owns(name, c.shards) {
+			c.names = append(c.names, name)
+			c.owned[name] = true
+		}
+	}
 }
 
 func (c *chainRead) pos(seq segment.Seq) segment.Pos {
@@ -167,7 +179,7 @@ func (c *chainRead) finish() {
 }
 
 // Has implements selection.Streams.
-func (c *chainRead) Has(stream string) bool { return c.streams[stream] != nil }
+func (c *chainRead) Has(stream string) bool { return c.owned[stream] }
 
 // Each implements selection.Streams.
 func (c *chainRead) Each(_ context.Context, f func(*catalog.Stream)) error {
@@ -191,7 +203,7 @@ func (c *chainRead) Wants(s selection.Span) bool {
 // wantsAt reports whether a span may have rows to export now. It postpones one that only has rows for a later Until.
 func (c *chainRead) wantsAt(p *position, s selection.Span) bool {
 	exported := s.Last < p.from(s.MaxTime)
-	if exported || s.MaxTime < c.minTime || !c.query.Split.hasStripe(c.query.Part, s.Stream, s.First, s.Last) {
+	if exported || s.MaxTime < c.minTime {
 		return false
 	}
 	if s.MinTime > c.maxTime || s.Last < p.from(c.maxTime) {
@@ -215,7 +227,7 @@ func (c *chainRead) Lost(s selection.Span) {
 
 // GapBytes implements selection.Spans. A part must not download the chunks of the others.
 func (c *chainRead) GapBytes() int64 {
-	if c.query.Split != nil {
+	if c.query.Parts > 1 {
 		return 0
 	}
 	return gapBytes

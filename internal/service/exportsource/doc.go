@@ -9,5 +9,6 @@
 // scan silently omits trimmed rows, so a chain's position moves only after its streams were checked
 // for trims once more.
 //
-// A Split assigns each row to one of several processes, by its stream and sequence number alone.
+// Several processes can each read one part. A row's part depends only on the query, the name of its
+// stream and the number of shards in its epoch.
 package exportsource

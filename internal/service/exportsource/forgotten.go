@@ -42,7 +42,8 @@ func (r *run) forgottenAmong(ctx context.Context, horizon forgotten.Horizon, kno
 func (c *chainRead) forgottenRows(gone map[string]segment.Pos) (losses []Loss) {
 	for name, end := range gone {
 		from := c.from(name)
-		if c.seqOf(end) <= from || segment.ShardOf(name, c.shards) != c.row.Shard {
+		readHere := segment.ShardOf(name, c.shards) == c.row.Shard && c.query.owns(name, c.shards)
+		if c.seqOf(end) <= from || !readHere {
 			continue
 		}
 		certainty := Possible

@@ -47,9 +47,6 @@ func TestEachRowIsExportedOnceOrReported(t *testing.T) {
 				s.addRule("a/")
 				h.write()
 				h.jobs = s.parts(Query{Prefix: "a/", Since: time.Unix(0, 2)}, 1+int(seed%3))
-				for _, j := range h.jobs {
-					j.Split.Stripes = map[string]segment.Seq{"a/0": 3}
-				}
 				for range 40 {
 					h.step()
 				}
@@ -171,7 +168,7 @@ func (h *history) verify() {
 		}
 	}
 	for _, l := range losses {
-		// The report is by range, so it can include rows of another part or an earlier Until.
+		// The report is by range, so it can include rows of an earlier Until.
 		happened := slices.ContainsFunc(h.rows, func(r *modelRow) bool { return r.removed && r.in(l) })
 		if h.careful || l.Certainty == Certain && !happened {
 			h.T.Errorf("false alarm: %v", l)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -33,19 +34,15 @@ type run struct {
 	topic            topicState
 	outcomes         *txn.View // nil for plain streams
 
-	chains       []*chainRead               // by epoch and shard
-	streams      map[string]*catalog.Stream // the selected ones
-	gone         map[string]segment.Pos     // see forgottenAmong
-	inOtherParts int
-	undecided    map[string]bool
-	done, total  uint64 // done includes all of the current chain
+	chains      []*chainRead               // by epoch and shard
+	streams     map[string]*catalog.Stream // the selected ones of all parts, because a reshard moves streams between parts
+	gone        map[string]segment.Pos     // see forgottenAmong
+	undecided   map[string]bool
+	done, total uint64 // done includes all of the current chain
 }
 
 // begin reads the chains before the streams, so that the listing has every stream with a row to read.
 func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
-	if err := q.Split.check(q.Part); err != nil {
-		return nil, err
-	}
 	times := coldload.Bounds{Since: q.Since, Until: q.Until}
 	r := &run{
 		frames: s.frames, indexed: s.indexed, asOf: cmp.Or(s.asOf, time.Now().UTC()), catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
@@ -141,8 +138,6 @@ func (r *run) listStreams(ctx context.Context) error {
 			}
 			r.streams[st.Name] = st
 			names = append(names, st.Name)
-		} else if r.matches(st.Name) {
-			r.inOtherParts++
 		}
 		return true, nil
 	})
@@ -154,18 +149,22 @@ func (r *run) listStreams(ctx context.Context) error {
 				byChain[chain] = append(byChain[chain], name)
 			}
 		}
-		c.names = byChain[c.row.Chain]
+		c.keepOwned(byChain[c.row.Chain])
 	}
 	return err
 }
 
-// selects takes a name that has the query's prefix.
-func (r *run) selects(name string) bool {
-	return r.matches(name) && r.query.Split.hasStream(r.query.Part, name)
+// countOwned returns how many streams the part reads in any epoch.
+func (r *run) countOwned() int {
+	owned := map[string]bool{}
+	for _, c := range r.chains {
+		maps.Copy(owned, c.owned)
+	}
+	return len(owned)
 }
 
-// matches is selects for all parts together.
-func (r *run) matches(name string) bool {
+// selects takes a name that has the query's prefix.
+func (r *run) selects(name string) bool {
 	return !strings.HasPrefix(name, "~") && (r.query.Topic == "" || r.topics.Has(name))
 }
 

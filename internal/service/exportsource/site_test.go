@@ -171,10 +171,10 @@ func (s *site) wantRows(j *job, want int) {
 }
 
 func (s *site) parts(q Query, n int) (jobs []*job) {
-	split := sitetest.Must(s.source().NewSplit(s.T.Context(), q, n))(s.T)
-	s.Must(json.Unmarshal(sitetest.Must(json.Marshal(split))(s.T), &q.Split))
+	q.Parts = n
+	start := sitetest.Must(s.source().Start(s.T.Context(), q))(s.T)
 	for q.Part = 1; q.Part <= n; q.Part++ {
-		jobs = append(jobs, &job{Query: q, saved: split.Start})
+		jobs = append(jobs, &job{Query: q, saved: start.Cursor})
 	}
 	return jobs
 }

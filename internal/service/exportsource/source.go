@@ -30,8 +30,7 @@ type Query struct {
 	Prefix       string
 	Topic        string    // overrides Prefix
 	Since, Until time.Time // as in coldload.Bounds
-	Part         int       // from 1 to Split.Parts
-	Split        *Split    // nil selects all parts
+	Part, Parts  int       // Part counts from 1. Zero Parts selects all rows
 }
 
 // Row is a row to export.
@@ -63,7 +62,7 @@ type Handler struct {
 // Result describes what a read left for a later one.
 type Result struct {
 	Streams      int             // how many are selected
-	InOtherParts int             // how many the split leaves to other parts
+	InOtherParts int             // how many belong only to other parts
 	Undecided    []string        // the streams that ended at an open transaction
 	Unpublished  []segment.Shard // the shards that may have rows which are not uploaded yet
 }
@@ -101,7 +100,8 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 		return Result{}, err
 	}
 	r.handler = h
-	result := Result{Streams: len(r.streams), InOtherParts: r.inOtherParts}
+	owned := r.countOwned()
+	result := Result{Streams: owned, InOtherParts: len(r.streams) - owned}
 	origins, err := r.session.Incomplete(ctx)
 	if err != nil {
 		return result, err
@@ -112,7 +112,6 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 	if first {
 		err = r.startCursor(ctx)
 	} else {
-		r.dropOtherParts()
 		err = r.reportChanges(ctx)
 	}
 	if err != nil {

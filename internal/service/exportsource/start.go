@@ -2,11 +2,32 @@ package exportsource
 
 import (
 	"context"
-	"maps"
+	"encoding/json"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/segment"
 )
+
+// Start is where a new export begins.
+type Start struct {
+	// Cursor is the JSON of the Cursor with which each part of a destination begins, however late.
+	Cursor json.RawMessage
+	// Empty means that no part has a selected stream.
+	Empty bool
+}
+
+// Start returns the current start of the query's rows, for all parts. It reads only the catalog.
+func (s *Source) Start(ctx context.Context, q Query) (Start, error) {
+	q.Part, q.Parts = 1, 1
+	r, err := s.begin(ctx, q, &Cursor{})
+	if err != nil {
+		return Start{}, err
+	}
+	if err := r.startCursor(ctx); err != nil {
+		return Start{}, err
+	}
+	cursor, err := json.Marshal(r.cursor)
+	return Start{Cursor: cursor, Empty: len(r.streams) == 0}, err
+}
 
 // startCursor moves a new cursor past the rows that the export never needs, so that their removal is no loss.
 func (r *run) startCursor(ctx context.Context) error {
@@ -44,12 +65,4 @@ func (c *chainRead) eachRef(ctx context.Context, f func(*catalog.Ref)) error {
 		from = refs[len(refs)-1].Last + 1
 	}
 	return nil
-}
-
-// dropOtherParts narrows a cursor that came from Split.Start.
-func (r *run) dropOtherParts() {
-	maps.DeleteFunc(r.cursor.Known, func(name string, _ segment.Pos) bool { return !r.selects(name) })
-	for _, c := range r.cursor.Chains {
-		maps.DeleteFunc(c.Streams, func(name string, _ *position) bool { return !r.selects(name) })
-	}
 }
