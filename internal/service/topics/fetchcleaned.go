@@ -66,18 +66,18 @@ func (p *fetchPart) rowOffset() int64 {
 
 // hideCleaned raises the trims of compacted partitions to where they are cleaned, because the disk
 // keeps replaced values. It makes no query for other partitions.
-func (f *fetch) hideCleaned(ctx context.Context, trims catalog.Trims, parts []*fetchPart) error {
+func (s *Service) hideCleaned(ctx context.Context, trims catalog.Trims, partitions []*partition) error {
 	var keys []string
 	var compacted []*partition
-	for _, p := range parts {
-		if rec := p.open.record.Load(); rec.Configs.compacts() {
-			keys, compacted = append(keys, cleaned.Key(rec.ID, p.key.Index)), append(compacted, p.open)
+	for _, p := range partitions {
+		if rec := p.record.Load(); rec.Configs.compacts() {
+			keys, compacted = append(keys, cleaned.Key(rec.ID, p.index)), append(compacted, p)
 		}
 	}
 	if len(keys) == 0 {
 		return nil
 	}
-	progress, err := cleaned.Load(ctx, f.broker.State(), keys)
+	progress, err := cleaned.Load(ctx, s.broker.State(), keys)
 	if err != nil {
 		return err
 	}

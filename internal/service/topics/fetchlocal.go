@@ -2,14 +2,9 @@ package topics
 
 import (
 	"context"
-	"slices"
 	"sync"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -56,42 +51,6 @@ func (s *Service) recentEnds(log broker.Log) []liveRows {
 		ends = ends[1:]
 	}
 	return ends
-}
-
-// checkedLive returns nil unless the catalog was asked about a partition under a lease that is valid.
-func (f *fetch) checkedLive(p *partition) *liveRows {
-	if live := p.live.Load(); live != nil && f.broker.LeaseValidAt(live.lease, f.began) {
-		return live
-	}
-	return nil
-}
-
-// checkLive looks up the trims of a part, and of the later ones in its log that have unread rows.
-// Fetches take turns, so that consumers that wake together share the result.
-func (f *fetch) checkLive(ctx context.Context, p *fetchPart, disk segment.Pos) {
-	ctx, cancel := context.WithTimeout(ctx, f.broker.Delays().ForCatalog(readPatience))
-	defer cancel()
-	err := f.liveChecks.Acquire(ctx, 1)
-	if wakeup.Yield(ctx); err != nil {
-		f.unchecked = true
-		return
-	}
-	defer f.liveChecks.Release(1)
-	if f.checkedLive(p.open) != nil {
-		return
-	}
-	parts := slices.DeleteFunc(f.sameLog(p, p.index), func(q *fetchPart) bool { return f.checkedLive(q.open) != nil || q.atEnd(ctx) })
-	parts = parts[:min(len(parts), topic.Page)] // more could outlast the timeout in every round
-	lease, trims, names := f.broker.NewReadLease(), catalog.Trims{}, make([]string, len(parts))
-	for i, q := range parts {
-		names[i] = q.open.stream
-	}
-	if f.unchecked = forgotten.LoadTrims(ctx, trims, f.broker.Catalog(), disk, names) != nil || f.hideCleaned(ctx, trims, parts) != nil; f.unchecked {
-		return
-	}
-	for _, q := range parts {
-		q.open.live.Store(&liveRows{max(trims[q.open.stream], disk.Seq), lease})
-	}
 }
 
 // diskStart returns the first position on the leader's disk.

@@ -42,8 +42,8 @@ type Service struct {
 	prefetches     *prefetches
 	plans          *semaphore.Weighted // see planStreams
 	prefetchChecks *semaphore.Weighted // see checkPrefetches
-	liveChecks     *semaphore.Weighted // see checkLive
-	changes        atomic.Uint64       // counts closed partitions and new first offsets, for fetch sessions
+	liveChecks     liveChecks
+	changes        atomic.Uint64 // counts closed partitions and new first offsets, for fetch sessions
 
 	lookups, startRefreshes *semaphore.Weighted
 	retrying                *semaphore.Weighted // see retryEdits
@@ -60,7 +60,7 @@ type Service struct {
 func New(b *broker.Broker) *Service {
 	s := &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
 	s.lookups, s.startRefreshes = semaphore.NewWeighted(maxLookups), semaphore.NewWeighted(maxStartRefreshes)
-	s.liveChecks, s.plans = semaphore.NewWeighted(1), semaphore.NewWeighted(plansAtOnce)
+	s.liveChecks.turn, s.plans = semaphore.NewWeighted(1), semaphore.NewWeighted(plansAtOnce)
 	s.prefetchChecks = semaphore.NewWeighted(1)
 	s.prefetches = newPrefetches(min(b.Options().Reads.WithDefaults().TotalBytes/2, maxPrefetched))
 	s.claiming, s.recheck.turn = semaphore.NewWeighted(1), semaphore.NewWeighted(1)

@@ -2,6 +2,7 @@ package forgotten
 
 import (
 	"context"
+	"maps"
 	"errors"
 	"fmt"
 	"math"
@@ -21,6 +22,17 @@ type planner interface {
 // A process that was stopped or frozen may still have rows of forgotten streams there, which no
 // trim hides. The new entries are valid for the rows of from's epoch at or after from.
 func LoadTrims(ctx context.Context, t catalog.Trims, cat catalog.StreamGetter, from segment.Pos, names []string) error {
+	return loadTrims(ctx, t, cat, from.Epoch, names, func(string) segment.Seq { return from.Seq })
+}
+
+// TrimsFrom is LoadTrims for streams of several shards. starts has the first seq that is read of each stream.
+func TrimsFrom(ctx context.Context, cat catalog.StreamGetter, epoch segment.Epoch, starts map[string]segment.Seq) (catalog.Trims, error) {
+	t := catalog.Trims{}
+	err := loadTrims(ctx, t, cat, epoch, slices.Sorted(maps.Keys(starts)), func(name string) segment.Seq { return starts[name] })
+	return t, err
+}
+
+func loadTrims(ctx context.Context, t catalog.Trims, cat catalog.StreamGetter, epoch segment.Epoch, names []string, startOf func(string) segment.Seq) error {
 	added := map[string]bool{}
 	for _, name := range names {
 		if _, ok := t[name]; !ok {
@@ -28,7 +40,7 @@ func LoadTrims(ctx context.Context, t catalog.Trims, cat catalog.StreamGetter, f
 		}
 	}
 	before := len(t)
-	if err := t.Load(ctx, cat, from.Epoch, names); err != nil {
+	if err := t.Load(ctx, cat, epoch, names); err != nil {
 		return err
 	}
 	reloaded := len(t) != before+len(added) // Load has dropped the old entries
@@ -37,6 +49,7 @@ func LoadTrims(ctx context.Context, t catalog.Trims, cat catalog.StreamGetter, f
 	}
 	h, err := read(ctx, statetable.Of(cat), summaryKey)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		from := segment.Pos{Epoch: epoch, Seq: startOf(name)}
 		if end := endOf(h[summaryKey], name); err == nil && (reloaded || added[name]) && from.Less(end) {
 			var live segment.Pos
 			live, err = firstRowOr(ctx, cat, name, end)
