@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -110,8 +111,10 @@ func (g *planning) balance() {
 }
 
 func (g *planning) receivesForBalance(m Member) bool {
-	// With a slow catalog, opening a shard pauses its clients for longer than balance is worth.
-	return g.dependable(m) && !m.Latency.CatalogSlow()
+	// With a slow dependency, opening a shard pauses its clients for longer than balance is worth.
+	// Slow uploads alone do not count, because a member needs shards to measure them again.
+	slowReads := m.Latency.BucketSlow() && m.BucketRead >= latency.SlowBucket
+	return g.dependable(m) && !m.Latency.CatalogSlow() && !slowReads
 }
 
 func (g *planning) dependable(m Member) bool {

@@ -55,14 +55,23 @@ func TestWhenASlowMemberHandsOver(t *testing.T) {
 }
 
 func TestSlowMemberGetsNoShardForBalance(t *testing.T) {
-	for roundTrip, want := range map[time.Duration]int{time.Millisecond: 1, latency.SlowCatalog: 0} {
+	for name, c := range map[string]struct {
+		report latency.Report
+		read   time.Duration
+		want   int
+	}{
+		"fast":         {latency.Report{Catalog: time.Millisecond}, 0, 1},
+		"slow catalog": {latency.Report{Catalog: latency.SlowCatalog}, 0, 0},
+		"slow bucket":  {latency.Report{Bucket: latency.SlowBucket}, latency.SlowBucket, 0},
+		"slow uploads": {latency.Report{Bucket: latency.SlowBucket}, time.Millisecond, 1},
+	} {
 		var p Planner
 		self := Member{ID: "a", Address: "a", Stable: true}
-		v := viewOf(self, Member{ID: "b", Address: "b", Stable: true, Latency: latency.Report{Catalog: roundTrip}})
+		v := viewOf(self, Member{ID: "b", Address: "b", Stable: true, Latency: c.report, BucketRead: c.read})
 		v.Shards[1].Claim.Member = self.ID
 		p.Observe(v, time.Now())
-		if got := len(p.Plan(v, self, nil).Give); got != want {
-			t.Errorf("at %v per round trip, %d shards move, want %d", roundTrip, got, want)
+		if got := len(p.Plan(v, self, nil).Give); got != c.want {
+			t.Errorf("%s: %d shards move, want %d", name, got, c.want)
 		}
 	}
 }
