@@ -90,7 +90,8 @@ func (u *usage) sampleHost(h *host, saveProfiles bool) error {
 		return err
 	}
 	u.event("SAMPLE %s: %d KiB resident, %d KiB of heap, %d goroutines, %d descriptors", h.name, f.residentKiB, heapBytes>>10, f.goroutines, f.descriptors)
-	u.note(resource{h.name, "KiB of heap", 10, 4 << 10}, heapBytes>>10)
+	// Most of the heap is ballast, so a percentage of it would hide a leak.
+	u.note(resource{h.name, "KiB of heap", 0, 4 << 10}, heapBytes>>10)
 	if saveProfiles {
 		u.saveProfile(h, "goroutines.txt", stacks)
 		u.saveProfile(h, "heap.txt", allocations)
