@@ -37,8 +37,8 @@ const groupDigits = 2
 // firstNumber matches the start of a UUID, of another hexadecimal ID, or of a decimal number from 10 on.
 var firstNumber = regexp.MustCompile(`\b[0-9a-f]{8}-[0-9a-f]{4}-|\b[1-9a-f][0-9a-f]{7}|[1-9][0-9]`)
 
-// nameGroup hashes a name up to the leading digits of its first number, so that web-1200 to web-1299
-// are one group, and web-1300 is in the next. Objects are sorted by name, so one GET reads a group.
+// nameGroup hashes a name up to the leading digits of its first number, so that web-1200 to web-1399
+// are one group, and web-1400 is in the next. Objects are sorted by name, so one GET reads a group.
 func nameGroup(name string) uint64 {
 	match := firstNumber.FindStringIndex(name)
 	if match == nil {
@@ -49,5 +49,5 @@ func nameGroup(name string) uint64 {
 		base = 16
 	}
 	leadingDigits, _ := strconv.ParseUint(name[start:start+groupDigits], base, 64) // the pattern matched digits
-	return xxhash.Sum64String(name[:start])>>32 + leadingDigits
+	return xxhash.Sum64String(name[:start])>>32 + leadingDigits/2
 }

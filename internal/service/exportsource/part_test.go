@@ -100,7 +100,7 @@ func (s *site) compareParts(q Query, w workload) {
 	if parts.bytes*10 > one.bytes*13 {
 		s.T.Error("the parts download more than 1.3 times as much")
 	}
-	if one.gets > 100 || parts.gets > 4*n*one.gets || one.queries > 300 {
+	if one.gets > 100 || parts.gets > 2*n*one.gets || one.queries > 300 {
 		s.T.Error("too many requests")
 	}
 }
@@ -206,7 +206,7 @@ func TestAssignmentToPartsNeverChanges(t *testing.T) {
 	for _, partition := range []string{"0", "7", "10", "1234"} {
 		got = append(got, Query{Prefix: "topics/t/", Topic: "t", Parts: 8}.partOf("topics/t/"+partition, 4))
 	}
-	if want := []int{41, 83, 6, 81, 82, 25, 44, 72, 1, 8, 3, 5}; !slices.Equal(got, want) {
+	if want := []int{41, 83, 6, 80, 80, 20, 43, 69, 1, 8, 3, 5}; !slices.Equal(got, want) {
 		t.Errorf("the parts are %v, want %v", got, want)
 	}
 }
