@@ -22,7 +22,7 @@ func (p *piece) id() chunkID {
 // heldChunk is a verified, decoded chunk and a cursor over its frames.
 type heldChunk struct {
 	// buf is the chunk's bytes from bufAt on: all of them if they fit in memory. Yielded rows
-	// point into it, so it is replaced and never overwritten.
+	// point into it, so it is replaced and not overwritten while the chunk is held.
 	buf     []byte
 	bufAt   int64
 	charged int64      // to chunkSet.memory
@@ -49,6 +49,7 @@ type chunkSet struct {
 	bodies map[string]slotBody
 	memory int64
 	spool  spool
+	spares spares
 }
 
 // chunkOverhead is the memory that a held chunk takes besides its bytes.
@@ -77,6 +78,9 @@ func (s *chunkSet) put(p *piece, raw []byte, maxBytes int64) {
 		h.buf = raw
 	} else if h.file, h.fileAt = s.spool.write(raw); h.file == nil {
 		h.buf = bytes.Clone(raw[:spoolReadBytes])
+	}
+	if len(h.buf) < len(raw) {
+		s.spares.put(raw)
 	}
 	h.charged = chunkOverhead + int64(max(len(h.buf), min(len(raw), spoolReadBytes)))
 	s.memory += h.charged
@@ -140,6 +144,7 @@ func (s *chunkSet) drop(id chunkID) {
 	if h.file != nil {
 		s.spool.release(h.file)
 	}
+	s.spares.put(h.buf)
 	s.memory -= h.charged
 	delete(s.held, id)
 }

@@ -123,6 +123,9 @@ func (sc *scan) run(ctx context.Context) error {
 	}
 	p := &page{key: pageKey{chain: sc.chain}, from: sc.pos(sc.next)}
 	sc.chunks = sc.reader.newChunkSet()
+	if sc.spans != nil { // all other callers may keep their rows
+		sc.chunks.spares.maxBytes = sc.reader.share() / 2
+	}
 	if sc.bounds.paged() {
 		if prev := sc.reader.pages.take(p.key, p.from); prev != nil {
 			sc.chunks, sc.linked = prev.chunks, prev.linked

@@ -1,7 +1,6 @@
 package coldload
 
 import (
-	"bytes"
 	"cmp"
 	"container/heap"
 	"context"
@@ -104,9 +103,18 @@ func (m *merge) firstRef() segment.Seq {
 	return m.refs[0].First
 }
 
-// readAhead starts waves until wavesAhead are in flight or nothing is left.
+// wantsWave reports whether to start another wave. A scan of spans has a small share and runs to its
+// end, so it also reads ahead into the memory that interleaved streams leave free.
+func (m *merge) wantsWave() bool {
+	if len(m.waves) < wavesAhead {
+		return true
+	}
+	return m.spans != nil && m.unmergedBytes+m.waveBytes*3/2 <= m.reader.share()
+}
+
+// readAhead starts waves until enough are in flight or nothing is left.
 func (m *merge) readAhead(ctx context.Context) error {
-	for len(m.waves) < wavesAhead {
+	for m.wantsWave() {
 		w := &wave{}
 		m.waveBytes = min(max(2*m.waveBytes, firstWaveBytes), m.reader.share()/(2*wavesAhead+2))
 		for size := int64(0); size < m.waveBytes && min(m.firstRef(), m.pending.lowest()) < m.failedAt; {
@@ -144,6 +152,9 @@ func (m *merge) start(ctx context.Context, w *wave) {
 	m.fillGaps(w)
 	if m.spans != nil {
 		w.groups = splitAtGaps(w.groups, m.spans.GapBytes())
+	}
+	for _, c := range w.cursors {
+		m.unmergedBytes += chunkOverhead + c.chunk.Raw
 	}
 	w.errs = make([]error, len(w.groups))
 	m.waves = append(m.waves, w)
@@ -201,12 +212,9 @@ func (m *merge) download(ctx context.Context, g *group, use func(*piece, []byte)
 	decode := func(body []byte) error {
 		for i := range g.pieces {
 			p := &g.pieces[i]
-			raw, err := segment.DecodeChunk(&p.chunk, body[p.chunk.Offset-g.offset:][:p.chunk.Stored])
+			raw, err := m.chunks.spares.decode(&p.chunk, body[p.chunk.Offset-g.offset:][:p.chunk.Stored])
 			if err != nil {
 				return &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}
-			}
-			if p.chunk.Codec == segment.CodecNone {
-				raw = bytes.Clone(raw)
 			}
 			if err := use(p, raw); err != nil {
 				return &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}

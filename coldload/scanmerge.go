@@ -26,6 +26,8 @@ type merge struct {
 	spent   []chunkID     // merged to their end in the current window
 	batch   segment.Batch
 
+	unmergedBytes int64 // of the chunks that were requested and are not spent
+
 	// The earliest row that could not be read. The rows before it are yielded first.
 	failedAt segment.Seq
 	failure  error
@@ -168,6 +170,7 @@ func (m *merge) takeFrame(ctx context.Context, w *window) (segment.Seq, error) {
 	} else {
 		heap.Pop(&m.active)
 		m.spent = append(m.spent, c.id())
+		m.unmergedBytes -= chunkOverhead + c.chunk.Raw
 	}
 	return last, err
 }
@@ -235,6 +238,8 @@ func (w *window) covered() (next segment.Seq, complete bool) {
 // yield gives the window's rows to the caller, but for what is behind a loss: that ends the scan
 // with it (told).
 func (w *window) yield(ctx context.Context) error {
+	var stream string
+	var live segment.Seq // of stream
 	for i := range w.rows {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -243,15 +248,19 @@ func (w *window) yield(ctx context.Context) error {
 			if err := w.loadTrims(ctx, w.streams); err != nil {
 				return err
 			}
+			stream = ""
 		}
 		r := &w.rows[i]
+		if r.Stream != stream {
+			stream, live = r.Stream, w.trims[r.Stream]
+		}
 		w.pass(r.Seq)
-		if r.Seq >= w.trims[r.Stream] && w.times.contains(r.Time) && !strings.HasPrefix(r.Stream, "~") {
+		if r.Seq >= live && w.times.contains(r.Time) && !strings.HasPrefix(r.Stream, "~") {
 			if w.loss != nil {
 				return w.loss
 			}
 			if w.only != nil {
-				if err := w.only.Advance(r.Stream, w.pos(r.Seq), w.trims[r.Stream]); err != nil {
+				if err := w.only.Advance(r.Stream, w.pos(r.Seq), live); err != nil {
 					return err
 				}
 			}

@@ -26,7 +26,7 @@ type Span struct {
 }
 
 // Spans is a selection that needs only some rows of its streams. The scan yields all rows of the
-// chunks that it downloads.
+// chunks that it downloads. It reuses their memory, so a row's bytes are valid only until the next row.
 type Spans interface {
 	Streams
 	// Wants reports whether to download a span. It is called before any later row is yielded.
