@@ -15,8 +15,14 @@ import (
 	"github.com/strandline/strandline/internal/service/exportsource"
 )
 
-// rowGroupBytes bounds the compressed pages that are held in memory.
-const rowGroupBytes = 16 << 20
+const (
+	// rowGroupBytes bounds the compressed pages that are held in memory.
+	rowGroupBytes = 16 << 20
+	// pageBytes ends a page of payloads after each batch, so that the library's copies of it stay in a core's cache.
+	pageBytes = batchBytes / 2
+	// writeBytes is the size of the blocks that hold a row group. They are written without another copy.
+	writeBytes = 256 << 10
+)
 
 // The schemas use only what Spark reads: no nanoseconds, unsigned integers or version 2 encodings.
 type (
@@ -88,12 +94,13 @@ func newParquetEncoder(out io.Writer, ofTopic bool) *parquetEncoder {
 	options := []parquet.WriterOption{
 		parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain), parquet.WriteBufferSize(0),
+		parquet.PageBufferSize(pageBytes), parquet.ColumnPageBuffers(parquet.NewChunkBufferPool(writeBytes)),
 	}
 	// The bounds of these columns would copy values of any size into the footer.
 	for _, column := range []string{"payload", "key", "headers.list.element.key", "headers.list.element.value"} {
 		options = append(options, parquet.SkipPageBounds(strings.Split(column, ".")...))
 	}
-	e := &parquetEncoder{out: out, buffer: bufio.NewWriterSize(out, batchBytes), ofTopic: ofTopic}
+	e := &parquetEncoder{out: out, buffer: bufio.NewWriter(out), ofTopic: ofTopic}
 	if ofTopic {
 		e.writer = parquet.NewGenericWriter[topicSchema](e.buffer, options...)
 	} else {
