@@ -76,17 +76,13 @@ func (v *vault) compareCopies(ctx context.Context, rows int) error {
 
 // copyWithS5cmd goes through a directory, because s5cmd leaves a direct copy to the server.
 func (v *vault) copyWithS5cmd(ctx context.Context) (download, upload *cost, err error) {
-	const pinned = "tools/pinned"
-	if _, err := runWatched(exec.CommandContext(ctx, pinned, "s5cmd", "version")); err != nil {
-		return nil, nil, fmt.Errorf("install s5cmd: %w", err)
-	}
-	cache := os.Getenv("XDG_CACHE_HOME")
-	if cache == "" {
-		cache = filepath.Join(os.Getenv("HOME"), ".cache")
+	env, err := v.s5cmdEnv(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
 	copyAll := func(from, to string) (*cost, error) {
-		cmd := exec.CommandContext(ctx, pinned, "s5cmd", "--endpoint-url", "http://"+v.proxy.Endpoint(), "--log", "error", "cp", from, to)
-		cmd.Env = v.env("AWS_REGION=us-east-1", "XDG_CACHE_HOME="+cache)
+		cmd := exec.CommandContext(ctx, pinnedTool, "s5cmd", "--endpoint-url", "http://"+v.proxy.Endpoint(), "--log", "error", "cp", from, to)
+		cmd.Env = env
 		c, err := v.run(cmd)
 		c.peak = 0 // that of the script
 		return c, err

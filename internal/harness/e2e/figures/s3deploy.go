@@ -76,6 +76,20 @@ func (d *deployment) env(more ...string) []string {
 		"AWS_ACCESS_KEY_ID="+d.minio.AccessKey, "AWS_SECRET_ACCESS_KEY="+d.minio.SecretKey)
 }
 
+const pinnedTool = "tools/pinned"
+
+// s5cmdEnv installs s5cmd, and returns the environment in which pinnedTool runs it.
+func (d *deployment) s5cmdEnv(ctx context.Context) ([]string, error) {
+	if _, err := runWatched(exec.CommandContext(ctx, pinnedTool, "s5cmd", "version")); err != nil {
+		return nil, fmt.Errorf("install s5cmd: %w", err)
+	}
+	cache := os.Getenv("XDG_CACHE_HOME")
+	if cache == "" {
+		cache = filepath.Join(os.Getenv("HOME"), ".cache")
+	}
+	return d.env("AWS_REGION=us-east-1", "XDG_CACHE_HOME="+cache), nil
+}
+
 func (d *deployment) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, d.binary, args...)
 	if d.catalog == "" { // up keeps the catalog and the bucket in its directory
