@@ -140,16 +140,17 @@ func (c *call) fetchOrWait(ctx context.Context, q topics.FetchRequest) fetched {
 func (c *call) fetchReserved(ctx context.Context, q topics.FetchRequest) fetched {
 	budget := c.conn.server.memory.responses
 	c.release()
+	bufferBytes := 0
 	switch {
 	case q.MaxBytes <= smallResponseBytes:
 	case !c.reserveRead(budget, int64(q.MaxBytes)*fetchCopies):
 		q.MaxBytes = smallResponseBytes
 	case c.conn.lastFetch >= smallResponseBytes/4:
 		expected := 2 << bits.Len(uint(c.conn.lastFetch)) // few sizes, so that connections share the pool's buffers
-		c.batches = c.conn.server.buffers.get(min(q.MaxBytes+framingBytes, expected))
+		bufferBytes = min(q.MaxBytes+framingBytes, expected)
 	}
 	q.MinBytes = min(q.MinBytes, q.MaxBytes)
-	got := c.readBatches(ctx, q)
+	got := c.readBatches(ctx, q, bufferBytes)
 	size := got.size()
 	need := min(int64(size)*fetchCopies, budget.size)
 	if size <= max(q.MaxBytes, smallResponseBytes) {
@@ -167,7 +168,7 @@ func (c *call) fetchReserved(ctx context.Context, q topics.FetchRequest) fetched
 		return got
 	}
 	q.MaxWait = 0
-	return c.readBatches(ctx, q)
+	return c.readBatches(ctx, q, 0)
 }
 
 // fetched has a result and a batch for each partition of a request.
@@ -188,11 +189,10 @@ func (f fetched) hasMore() bool {
 }
 
 // readBatches encodes records straight from the broker's memory. Each new batch takes the space
-// that the one before has not used.
-func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
+// that the one before has not used. Prepared batches are borrowed instead, and need no buffer.
+func (c *call) readBatches(ctx context.Context, q topics.FetchRequest, bufferBytes int) fetched {
 	var batches []fetchedBatch
-	last := -1
-	q.Emit = func(i int, r *topic.Record) {
+	batchOf := func(i int) *fetchedBatch {
 		if i >= len(batches) {
 			batches = append(batches, make([]fetchedBatch, i+1-len(batches))...)
 		}
@@ -200,7 +200,19 @@ func (c *call) readBatches(ctx context.Context, q topics.FetchRequest) fetched {
 		if b.count == 0 {
 			b.server, b.lacks = c.conn.server, q.Lacks
 		}
-		if last < 0 {
+		return b
+	}
+	q.Borrower = &c.borrower
+	q.Borrower.PutHeader = putHeader
+	q.Borrower.Take = func(i int, encoded []byte, count int) {
+		b := batchOf(i)
+		b.data, b.count = encoded, count
+	}
+	last := -1
+	q.Emit = func(i int, r *topic.Record) {
+		b := batchOf(i)
+		if b.count == 0 && last < 0 {
+			c.batches = c.conn.server.buffers.get(bufferBytes)
 			b.data, last = c.batches, i
 		} else if b.count == 0 {
 			if len(batches[last].data) >= minSplicedBytes && q.MaxWait == 0 && batches[last].codec == records.Uncompressed {

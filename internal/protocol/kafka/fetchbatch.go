@@ -113,6 +113,15 @@ func (b *fetchedBatch) addPacked(p *records.Packed) {
 	b.close()
 }
 
+// putHeader completes a batch of uncompressed records that have their producer's timestamps.
+func putHeader(batch []byte, of *records.Packed) {
+	b := fetchedBatch{
+		data: batch, open: of.Count, firstOffset: of.Offset, lastDelta: of.Offsets() - 1,
+		firstTime: of.BaseTime, maxTime: records.Millis(of.MaxTime),
+	}
+	b.close()
+}
+
 // compress gives rows their producer's codec again, if that makes them smaller.
 func (b *fetchedBatch) compress() {
 	at := b.start + batchHeaderBytes

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/state/acl"
 )
 
@@ -22,12 +23,14 @@ type call struct {
 	// batches and frame are the pooled buffers of a large fetch, or nil.
 	batches, frame []byte
 	splices        splices
+	borrower       topics.Borrower
 }
 
 func (c *call) release() {
 	c.conn.server.buffers.put(c.batches)
 	c.conn.server.buffers.put(c.frame)
 	c.batches, c.frame = nil, nil
+	c.borrower.Release()
 	c.held.release()
 }
 

@@ -39,6 +39,8 @@ type FetchRequest struct {
 	// Emit gets each record or packed batch, with the index of its partition's result. The record and its bytes are valid
 	// only during the call, which may be in another goroutine.
 	Emit func(partition int, r *topic.Record)
+	// Borrower is nil, or gets large prepared batches in place of Emit.
+	Borrower *Borrower
 
 	record topic.Record // what Emit gets
 }

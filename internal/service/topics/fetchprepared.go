@@ -19,7 +19,32 @@ import (
 // preparedBytes is the size of a prepared batch: the default limit of clients for one partition.
 const preparedBytes = 1 << 20
 
+// minLentBytes bounds the unused memory of a lent buffer. Smaller batches are copied.
+const minLentBytes = preparedBytes * 2 / 5
+
 var preparedBuffers sync.Pool // of *[preparedBytes]byte
+
+// Borrower sends prepared batches from the leader's buffers, so that a consumer waits for neither a
+// copy nor a checksum.
+type Borrower struct {
+	// PutHeader fills in the first 61 bytes of a batch. It is called from any goroutine, also after the response.
+	PutHeader func(batch []byte, of *records.Packed)
+	// Take gets complete batches with a partition's first count records.
+	Take func(partition int, batches []byte, count int)
+
+	buffers []*[preparedBytes]byte
+	next    []*preparedBatch
+}
+
+// Release invalidates the batches that Take got. It also starts encoding the next ones, which would
+// have competed with sending the response.
+func (b *Borrower) Release() {
+	for _, buffer := range b.buffers {
+		preparedBuffers.Put(buffer)
+	}
+	startEncoding(b.next)
+	b.buffers, b.next = nil, nil
+}
 
 // preparedBatch is the records after those that a fetch has returned.
 type preparedBatch struct {
@@ -28,7 +53,8 @@ type preparedBatch struct {
 	stored  time.Time
 	encode  func() // runs once, and sets the fields below
 	part    fetchPart
-	batches []records.Packed // consecutive in buffer
+	batches []records.Packed // consecutive in buffer, each after the space for its header
+	encoded []byte           // the batches with their headers, or nil if they cannot be lent
 	buffer  *[preparedBytes]byte
 	mixed   bool // some records have a codec, a log append time or a distant timestamp
 
@@ -47,26 +73,57 @@ func (f *fetch) prepareNext() {
 			started = append(started, b)
 		}
 	}
-	if len(started) > 0 {
-		go func() {
-			for _, b := range started {
-				b.encode()
-			}
-		}()
+	if borrower := f.req.Borrower; borrower != nil {
+		borrower.next = append(borrower.next, started...)
+		return
 	}
+	startEncoding(started)
+}
+
+func startEncoding(batches []*preparedBatch) {
+	if len(batches) == 0 {
+		return
+	}
+	go func() {
+		for _, b := range batches {
+			b.encode()
+		}
+	}()
 }
 
 func newPrepared(ctx context.Context, after *fetchPart) *preparedBatch {
 	b, last := &preparedBatch{from: after.left.pos.Seq}, after.onDisk
 	b.part = fetchPart{req: &FetchRequest{Emit: b.add}, fetchEntry: &fetchEntry{open: after.open, left: after.left}}
 	b.part.offset, b.part.End, b.part.limit = after.offset, after.readable(), min(after.maxBytes, after.req.MaxBytes, preparedBytes)
+	var putHeader func([]byte, *records.Packed)
+	if after.req.Borrower != nil {
+		putHeader = after.req.Borrower.PutHeader
+	}
 	b.encode = sync.OnceFunc(func() {
 		if b.buffer, _ = preparedBuffers.Get().(*[preparedBytes]byte); b.buffer == nil {
 			b.buffer = new([preparedBytes]byte)
 		}
 		b.part.readFrames(ctx, b.from, last)
+		if putHeader != nil && !b.mixed {
+			b.putHeaders(putHeader)
+		}
 	})
 	return b
+}
+
+// putHeaders sets encoded, while the records are still in the processor's cache.
+func (b *preparedBatch) putHeaders(put func([]byte, *records.Packed)) {
+	end := 0
+	for i := range b.batches {
+		batch, start := &b.batches[i], end
+		end += batchAllowance + len(batch.Data)
+		inBuffer := end <= preparedBytes && &batch.Data[0] == &b.buffer[start+batchAllowance]
+		if !inBuffer { // it outgrew the buffer and was moved
+			return
+		}
+		put(b.buffer[start:end], batch)
+	}
+	b.encoded = b.buffer[:end:end]
 }
 
 // batchFor returns the batch that takes the next record.
@@ -79,6 +136,7 @@ func (b *preparedBatch) batchFor(r *topic.Record) *records.Packed {
 		}
 		free = last.Data[len(last.Data):]
 	}
+	free = slices.Grow(free, batchAllowance)[batchAllowance:batchAllowance]
 	b.batches = append(b.batches, records.Packed{Data: free, Offset: r.Offset, BaseTime: records.Millis(r.Time), MaxTime: r.Time})
 	return &b.batches[len(b.batches)-1]
 }
@@ -113,20 +171,47 @@ func (f *fetch) readDisk(ctx context.Context, p *fetchPart, from segment.Seq, la
 
 func (p *fetchPart) addPrepared(b *preparedBatch) bool {
 	b.encode()
-	defer preparedBuffers.Put(b.buffer)
+	if !p.admitsPrepared(b) {
+		preparedBuffers.Put(b.buffer)
+		return false
+	}
+	if p.req.Borrower != nil && len(b.encoded) >= minLentBytes {
+		p.lendPrepared(b)
+	} else {
+		p.emitPrepared(b)
+	}
+	p.left, p.More = b.part.left, p.offset < p.End
+	return true
+}
+
+func (p *fetchPart) admitsPrepared(b *preparedBatch) bool {
 	if b.mixed || len(b.batches) == 0 || b.part.bytes > p.limit || b.part.offset > p.readable() {
 		return false
 	}
 	rec := wholeBatch(&b.batches[0])
 	uncommitted := func(n txn.Number) bool { return p.outcomes == nil || p.outcomes.Of(n) != txn.Committed }
-	if p.req.Committed && slices.ContainsFunc(b.transactions, uncommitted) || !p.admits(&rec) {
+	if p.req.Committed && slices.ContainsFunc(b.transactions, uncommitted) {
 		return false
 	}
+	return p.admits(&rec)
+}
+
+func (p *fetchPart) emitPrepared(b *preparedBatch) {
 	for i := range b.batches {
 		p.add(wholeBatch(&b.batches[i]), p.sizeOfBatch(&b.batches[i]))
 	}
-	p.left, p.More = b.part.left, p.offset < p.End
-	return true
+	preparedBuffers.Put(b.buffer)
+}
+
+func (p *fetchPart) lendPrepared(b *preparedBatch) {
+	for i := range b.batches {
+		rec := wholeBatch(&b.batches[i])
+		p.advance(&rec, p.sizeOfBatch(rec.Packed))
+	}
+	p.resume = 0
+	borrower := p.req.Borrower
+	borrower.buffers = append(borrower.buffers, b.buffer)
+	borrower.Take(p.index, b.encoded, b.part.Count)
 }
 
 func (ps *prefetches) preparedAt(key prefetchKey) *preparedBatch {
