@@ -108,7 +108,7 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 	if err := o.check(stream, rows); err != nil {
 		return nil, err
 	}
-	b, err := c.body.of(rows, o.ExactTimes, c.cfg.CompressFrom, c.plain.Load())
+	b, err := c.body.of(rows, o.ExactTimes, c.compressFrom(), c.plain.Load())
 	if err != nil {
 		return nil, err
 	}

@@ -63,7 +63,8 @@ type Config struct {
 	// Silence is how long a follow waits without a row or a heartbeat before it takes the
 	// connection for dead. Servers send a heartbeat each 15 s. Default 45s.
 	Silence time.Duration
-	// Encoding of bodies from CompressFrom bytes on. Default Zstd, 8 KiB.
+	// Encoding of bodies from CompressFrom bytes on. Default Zstd, 8 KiB. If neither is set, bodies
+	// of up to 1 MiB are not compressed while all known servers have loopback addresses.
 	Encoding     Encoding
 	CompressFrom int
 	// OnRetry is told, once a call, why it waits; nil: nobody is. It must not block.
@@ -104,6 +105,8 @@ type Client struct {
 	http  *http.Client
 	log   *slog.Logger
 	plain atomic.Bool // a server refused an encoding
+	// loopbackDefaults means that compression is not configured, and all known servers are on this machine.
+	loopbackDefaults atomic.Bool
 	// reached says that some server answered once.
 	reached          atomic.Bool
 	warnedIncomplete atomic.Bool
@@ -124,11 +127,13 @@ type Client struct {
 // New checks a Config; it asks nobody.
 func New(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg.withDefaults(), owners: map[place]string{}, took: map[taker]shardSet{}}
+	c.loopbackDefaults.Store(cfg.Encoding == "" && cfg.CompressFrom == 0)
 	var errs []error
 	for text := range strings.SplitSeq(cfg.URL, ",") {
 		base, err := baseOf(strings.TrimSpace(text))
 		errs = append(errs, err)
 		c.urls = append(c.urls, base)
+		c.noteServer(base)
 	}
 	errs = append(errs, c.cfg.check())
 	if err := errors.Join(errs...); err != nil {

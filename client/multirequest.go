@@ -7,28 +7,24 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/strandline/strandline/segment"
 )
 
 const multiPath = "/v1/rows"
 
-// multiResponse has one result for each append of the request, in order.
-type multiResponse struct {
-	Shards  uint32 `json:"shards"`
-	Results []struct {
-		Appended
-		Error *Problem `json:"error"`
-	} `json:"results"`
-}
-
 // post sends one multi-stream request and returns the appends that belong to another owner.
 // Those that it leaves without a result, such as a lone one, are for single-stream requests.
-func (m *MultiAppender) post(ctx context.Context, owner string, appends []*pendingAppend) (moved []*pendingAppend, _ error) {
-	if len(appends) == 1 {
+func (m *MultiAppender) post(ctx context.Context, r multiRequest) (moved []*pendingAppend, _ error) {
+	owner, appends := r.owner, r.appends
+	m.mu.Lock()
+	unsupported := m.unsupported[owner]
+	m.mu.Unlock()
+	if len(appends) == 1 || unsupported {
 		return nil, nil
 	}
-	q, err := m.request(appends)
+	q, err := m.request(r)
 	if err != nil {
 		return nil, err
 	}
@@ -42,6 +38,8 @@ func (m *MultiAppender) post(ctx context.Context, owner string, appends []*pendi
 	if p := (*Problem)(nil); errors.As(err, &p) && ctx.Err() == nil {
 		switch p.Status {
 		case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusForbidden: // an older server, or a proxy set up for one
+			m.mu.Lock()
+			defer m.mu.Unlock()
 			m.unsupported[owner] = true
 			return nil, nil
 		case http.StatusRequestEntityTooLarge: // a proxy's limit
@@ -52,18 +50,21 @@ func (m *MultiAppender) post(ctx context.Context, owner string, appends []*pendi
 		return nil, err
 	}
 	if moved, err = m.record(a, appends); err != nil {
+		for _, p := range appends {
+			p.uncertain = true // the call may return another request's error
+		}
 		return nil, fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
 	}
 	return moved, nil
 }
 
-func (m *MultiAppender) request(appends []*pendingAppend) (*call, error) {
+func (m *MultiAppender) request(r multiRequest) (*call, error) {
 	c, exact := m.client, m.options.ExactTimes
-	raw := !exact && !slices.ContainsFunc(appends, func(p *pendingAppend) bool { return !allRaw(p.rows) })
-	b, err := c.body.encoded(c.cfg.CompressFrom, c.plain.Load(), func(dst []byte) (kind string, _ []byte) {
+	appends, raw := r.appends, !r.size.needsEnvelopes
+	b, err := c.body.encoded(c.compressFrom(), c.plain.Load(), func(dst []byte) (kind string, _ []byte) {
+		dst = slices.Grow(dst, r.size.bytes())
 		for _, p := range appends {
-			dst = appendString(append(dst, `{"stream":`...), []byte(p.to.stream))
-			dst = fmt.Appendf(dst, `,"rows":%d,"producer":"%s","sequence":%d}`+"\n", len(p.rows), p.to.producer, p.to.sequence)
+			dst = p.appendHeader(dst)
 			kind, dst = encodeRowsAs(dst, p.rows, raw, exact)
 		}
 		return kind, dst
@@ -76,15 +77,27 @@ func (m *MultiAppender) request(appends []*pendingAppend) (*call, error) {
 	return q, nil
 }
 
+// appendHeader writes the line before the rows.
+func (p *pendingAppend) appendHeader(dst []byte) []byte {
+	dst = appendString(append(dst, `{"stream":`...), []byte(p.to.stream))
+	dst = strconv.AppendInt(append(dst, `,"rows":`...), int64(len(p.rows)), 10)
+	dst = append(append(dst, `,"producer":"`...), p.to.producer...)
+	dst = strconv.AppendUint(append(dst, `","sequence":`...), p.to.sequence, 10)
+	return append(dst, "}\n"...)
+}
+
 // record stores a response's results and learns the shards' owners from it.
 func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pendingAppend, _ error) {
-	var resp multiResponse
-	if err := a.into(&resp); err != nil {
+	resp, err := a.multiResponse(len(appends))
+	if err != nil {
 		return nil, err
 	}
 	if len(resp.Results) != len(appends) || resp.Shards == 0 {
 		return nil, fmt.Errorf("%w: %s did not return a result for each stream: %.200q", ErrAnswer, a.server, a.body)
 	}
+	by := a.taker()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if resp.Shards != m.shards {
 		m.shards = resp.Shards
 		clear(m.owners)
@@ -97,7 +110,7 @@ func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pe
 		case res.Error == nil:
 			res.Repeated = false // only this call can have used the sequence
 			p.result, m.owners[shard] = res.Appended, a.server
-			m.client.tookRows(a.taker(), shard)
+			m.client.tookRows(by, shard)
 		case errors.Is(res.Error, ErrNotOwner):
 			delete(m.owners, shard)
 			if owner, err := trusted(res.Error.Owner, a.server); err == nil {

@@ -37,7 +37,10 @@ func (c *Client) remember(p place, base string) {
 	if len(c.owners) >= maxOwners {
 		clear(c.owners)
 	}
-	c.owners[p] = base
+	if c.owners[p] != base {
+		c.owners[p] = base
+		c.noteServer(base)
+	}
 }
 
 // forgetPlace is for an answer that says that the server does not serve it any more.

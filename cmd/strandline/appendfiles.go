@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -99,11 +100,16 @@ func checkInputFile(path string) error {
 func (a *app) appendFiles(ctx context.Context, ap *appender, o *appendFlags, paths []string) error {
 	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack, ExactTimes: ap.sendsEnvelopes()})
 	single := ap.producer.ID != ""
+	ap.batches = batchPipeline{send: ap.send, next: &rowBatch{envelopes: ap.sendsEnvelopes(), atomic: single}}
 	for i, path := range paths {
 		before := ap.rows()
 		err := context.Cause(ctx)
 		if err == nil || i == 0 { // after a signal, the input in a pipe is still drained
 			err = a.appendFile(ctx, ap, o, path)
+		}
+		partial, isPartial := errors.AsType[*partialError](err)
+		if isPartial && !a.json { // the JSON result has each stream's count
+			partial.listMissing(a.err)
 		}
 		switch {
 		case err == nil:
@@ -111,6 +117,8 @@ func (a *app) appendFiles(ctx context.Context, ap *appender, o *appendFlags, pat
 			return err
 		case single:
 			return fmt.Errorf("--file %q: %w", path, err)
+		case isPartial:
+			return fmt.Errorf("--file %q: %w; to resume, omit %s and each stream's acknowledged rows of this one", path, err, countOf(i, "earlier file"))
 		default:
 			return fmt.Errorf("--file %q: %w; to resume, omit %s and %s of this one", path, err, countOf(i, "earlier file"), countOf(ap.rows()-before, "acknowledged row"))
 		}
@@ -120,7 +128,7 @@ func (a *app) appendFiles(ctx context.Context, ap *appender, o *appendFlags, pat
 	}
 	sending, cancel := graced(ctx, finishTime)
 	defer cancel()
-	return ap.send(sending, &ap.whole)
+	return ap.batches.flush(sending)
 }
 
 func (a *app) appendFile(ctx context.Context, ap *appender, o *appendFlags, path string) error {

@@ -16,6 +16,8 @@ import (
 const (
 	// blockBytes is the usual capacity of a pipe.
 	blockBytes = 64 << 10
+	// chunkBytes keeps the input that is read but in no batch small.
+	chunkBytes = 4 * blockBytes
 	// After a signal, input is read until its pauses add up to drainPause, or for drainBytes more bytes:
 	// the read-ahead plus the largest pipe. Lines that were written before the signal are then sent.
 	drainPause = 200 * time.Millisecond
@@ -28,6 +30,8 @@ type chunk struct {
 	bytes   int    // including line ends
 	err     error  // what follows the records; io.EOF at the end of the input
 	head    []byte // the start of the input, in the first chunk only
+
+	moreReady bool // the next record has been read
 }
 
 // inputError is a fault at a line of the input. The rows before it are valid.
@@ -93,7 +97,7 @@ func readChunks(ctx context.Context, r io.Reader, format rowformat.Format, most 
 			if s.chunk.err != nil {
 				return
 			}
-			s.chunk = chunk{}
+			s.chunk = chunk{records: make([]rowformat.Record, 0, len(s.chunk.records)*9/8)}
 		case <-signal:
 		case <-sending.Done():
 			return
@@ -106,8 +110,9 @@ type lineSplitter struct {
 	most  int
 	chunk chunk
 	input rowformat.Splitter
-	read  int   // bytes of input
-	err   error // what follows the input
+	tail  []byte // the part of the last block that input does not have yet
+	read  int    // bytes of input
+	err   error  // what follows the input
 
 	next    rowformat.Record
 	hasNext bool // next did not fit the last chunk
@@ -121,7 +126,12 @@ func (s *lineSplitter) add(b block, signal error) {
 	if s.read == len(s.chunk.head) {
 		s.chunk.head = append(s.chunk.head, b.data[:min(len(b.data), rowformat.SniffBytes-s.read)]...)
 	}
-	s.input.Add(b.data)
+	// input copies what is added to an incomplete line, so it first gets only the end of that line.
+	first := b.data
+	if i := bytes.IndexByte(b.data, '\n'); i >= 0 && b.err == nil {
+		first, s.tail = b.data[:i+1], b.data[i+1:]
+	}
+	s.input.Add(first)
 	s.read, s.err = s.read+len(b.data), b.err
 	switch {
 	case !errors.Is(b.err, io.EOF):
@@ -159,6 +169,11 @@ func (s *lineSplitter) fill() bool {
 		if !s.hasNext {
 			s.next, s.hasNext, err = s.input.Next()
 		}
+		if !s.hasNext && err == nil && len(s.tail) > 0 {
+			s.input.Add(s.tail)
+			s.tail = nil
+			continue
+		}
 		if !s.hasNext {
 			if err = cmp.Or(err, s.endOfRecords()); err == nil {
 				return false
@@ -168,6 +183,7 @@ func (s *lineSplitter) fill() bool {
 		}
 		size := len(s.next.Data) + 1
 		if len(c.records) == httpapi.MaxRows || len(c.records) > 0 && c.bytes+size > s.most {
+			c.moreReady = true
 			break
 		}
 		c.records, c.bytes, s.hasNext = append(c.records, s.next), c.bytes+size, false

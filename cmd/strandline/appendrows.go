@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -39,17 +38,17 @@ type appender struct {
 	ack     client.Ack
 	results map[string]*appended
 	streams *client.MultiAppender
+	batches batchPipeline
 
 	// producer of an input that is one append; zero: none.
 	producer localtier.Producer
 	ifLast   string
-	whole    rowBatch // that append's rows so far, from all files
 }
 
 // run appends the input. The reader of the input ends with it, or with the process: nothing
 // ends a read of a terminal.
 func (ap *appender) run(ctx context.Context, in *appendSource) error {
-	most := batchBytes
+	most := chunkBytes
 	if ap.producer.ID != "" {
 		most = httpapi.MaxBodyBytes // one append, or a retry could not be told from it
 	}
@@ -63,100 +62,103 @@ func (ap *appender) run(ctx context.Context, in *appendSource) error {
 		for range chunks { //nolint:revive // wait for readChunks
 		}
 	}()
-	for c := range chunks {
-		in.warnIfEncoded(c.head)
-		in.warnIfIndented(c.records)
-		if ap.producer.ID != "" && c.err == nil {
-			return tooMuch()
-		}
-		err := ap.take(sending, c)
-		in.noteAssumedUTC(&ap.decoder)
-		in.showProgress()
-		if err != nil || errors.Is(c.err, io.EOF) {
-			return err
-		}
+	if ap.producer.ID != "" {
+		return ap.takeWhole(ctx, in, chunks)
 	}
-	return context.Cause(ctx)
+	return ap.sendChunks(sending, in, chunks)
 }
 
-// rowBatch is the rows of one call to the client.
-type rowBatch struct {
-	index        map[string]int // stream to its place in rows; a lookup does not allocate the name
-	rows         [][]segment.Row
-	line, last   int // of the first and last rows
-	count, bytes int
-}
-
-func (b *rowBatch) add(stream []byte, row segment.Row, line int) error {
-	size := len(row.Payload) + len(row.Txn)
-	if size > maxLineBytes {
-		return errLongRow
+// takeWhole adds a file to an input that is one append. appendFiles sends it after the last file.
+func (ap *appender) takeWhole(ctx context.Context, in *appendSource, chunks <-chan chunk) error {
+	c, open := <-chunks
+	if !open {
+		return context.Cause(ctx)
 	}
-	if b.count == 0 {
-		b.index, b.line = map[string]int{}, line
+	in.inspect(c)
+	if c.err == nil {
+		return tooMuch()
 	}
-	i, known := b.index[string(stream)]
-	if !known {
-		name := string(stream)
-		if err := segment.CheckStream(name); err != nil {
-			return err
-		}
-		i = len(b.rows)
-		b.index[name], b.rows = i, append(b.rows, nil)
+	if err := ap.take(ctx, in, c); err != nil {
+		return err
 	}
-	b.last = line
-	b.rows[i], b.count, b.bytes = append(b.rows[i], row), b.count+1, b.bytes+size
+	if b := ap.batches.next; b.count > httpapi.MaxRows || b.bytes+frameRowBytes*(b.count-1) > maxLineBytes {
+		return tooMuch()
+	}
 	return nil
 }
 
-// fitsAsEnvelopes reports whether the request stays within batchBytes with one more row, even if
-// all are sent in base64 with times. Chunks are sized for plain lines.
-func (b *rowBatch) fitsAsEnvelopes(row *segment.Row) bool {
-	const overhead = 128
-	return (b.bytes+len(row.Payload)+len(row.Txn))*4/3+(b.count+len(b.rows)+1)*overhead <= batchBytes
+// sendChunks sends the input up to its end or its first bad line. Rows wait only while a batch is
+// in flight, or while more input has already been read.
+func (ap *appender) sendChunks(ctx context.Context, in *appendSource, chunks <-chan chunk) error {
+	p := &ap.batches
+	moreReady := false
+	for p.err == nil {
+		if p.inFlight == nil && !moreReady {
+			p.start(ctx)
+		}
+		select {
+		case result := <-p.inFlight:
+			p.finished(result)
+		case c, open := <-chunks:
+			if !open { // finishTime has passed since a signal
+				p.wait()
+				<-ctx.Done()
+				return firstOf(p.err, context.Cause(ctx))
+			}
+			in.inspect(c)
+			err := ap.take(ctx, in, c)
+			if err != nil || c.err != nil {
+				return ap.finish(ctx, err)
+			}
+			moreReady = c.moreReady
+		}
+	}
+	return p.err
 }
 
-// take posts a chunk. The lines before one that is refused are whole rows: they are not lost
-// for it, unless the input is one append.
-func (ap *appender) take(ctx context.Context, c chunk) error {
-	if errors.Is(c.err, io.EOF) {
-		c.err = nil
+// finish sends the last batch. If an earlier one fails, the input's error is omitted, because it
+// would suggest that the lines before it were stored.
+func (ap *appender) finish(ctx context.Context, inputErr error) error {
+	ap.batches.wait()
+	if ap.batches.err != nil {
+		return ap.batches.err
 	}
-	batch := ap.whole
-	single, envelopes := ap.producer.ID != "", ap.sendsEnvelopes()
+	return errors.Join(inputErr, ap.batches.flush(ctx))
+}
+
+// take adds a chunk's rows to the next batch, and starts each batch that is full. The rows before
+// a bad line are kept. The end of the input is no error.
+func (ap *appender) take(ctx context.Context, in *appendSource, c chunk) error {
+	defer in.showProgress()
+	defer in.noteAssumedUTC(&ap.decoder)
+	p := &ap.batches
+	var row segment.Row
 	for _, record := range c.records {
-		var row segment.Row
 		ok, err := ap.decoder.Decode(record.Data, &row)
-		if !envelopes {
+		if !p.next.envelopes {
 			row.Time = 0
-		} else if ok && !single && !batch.fitsAsEnvelopes(&row) {
-			if err := ap.send(ctx, &batch); err != nil {
-				return err
-			}
-			batch = rowBatch{}
+		}
+		if ok && !p.next.fits(&row, p.limit) {
+			p.start(ctx)
+		}
+		if p.err != nil {
+			return p.err
 		}
 		if ok {
-			err = batch.add(ap.decoder.Key, row, record.Line)
+			err = p.next.add(ap.decoder.Key, &row, record.Line)
 		}
 		if errors.Is(err, rowformat.ErrNeedsJSON) {
 			err = fmt.Errorf("%w; use --format json to store each JSON value or array element whole", err)
 		}
 		if err != nil {
-			c.err = &inputError{record.Line, err}
-			break
+			return &inputError{record.Line, err}
 		}
+		p.next.inputBytes += len(record.Data) + 1
 	}
-	exceedsOneAppend := batch.count > httpapi.MaxRows || batch.bytes+frameRowBytes*(batch.count-1) > maxLineBytes
-	switch {
-	case single && c.err != nil:
-		return c.err
-	case single && exceedsOneAppend:
-		return tooMuch()
-	case single:
-		ap.whole = batch // appendFiles sends it after the last file
+	if errors.Is(c.err, io.EOF) {
 		return nil
 	}
-	return errors.Join(c.err, ap.send(ctx, &batch))
+	return c.err
 }
 
 // sendsEnvelopes reports whether rows can have more than a payload.
@@ -165,29 +167,31 @@ func (ap *appender) sendsEnvelopes() bool {
 }
 
 func (ap *appender) send(ctx context.Context, b *rowBatch) error {
-	streams := make(map[string][]segment.Row, len(b.index))
-	for name, i := range b.index {
-		streams[name] = b.rows[i]
+	for _, round := range b.rounds {
+		streams := make(map[string][]segment.Row, len(round))
+		for _, s := range round {
+			streams[s.stream] = s.rows
+		}
+		err := ap.post(ctx, streams)
+		for _, s := range round {
+			s.acknowledged = err == nil || streams[s.stream] == nil
+		}
+		if err != nil {
+			return ap.batchError(b, err)
+		}
 	}
-	err := ap.post(ctx, streams)
-	switch {
-	case err != nil && len(streams) < len(b.index):
-		return fmt.Errorf("%w; lines %d to %d were acknowledged only in part, without the rows of %s",
-			err, b.line, b.last, describeStreams(slices.Sorted(maps.Keys(streams))))
-	case err != nil && len(ap.results) > 0:
+	return nil
+}
+
+// batchError adds the lines that a failure concerns.
+func (ap *appender) batchError(b *rowBatch, err error) error {
+	if partial := partialFailure(b, err); partial != nil {
+		return partial
+	}
+	if len(ap.results) > 0 {
 		return fmt.Errorf("the batch from line %d: %w", b.line, err)
 	}
 	return err
-}
-
-// describeStreams names the first few of some streams.
-func describeStreams(names []string) string {
-	const most = 10
-	text := fmt.Sprintf("%s %q", countOf(len(names), "stream"), names[:min(len(names), most)])
-	if len(names) > most {
-		text += fmt.Sprintf(" and %d more", len(names)-most)
-	}
-	return text
 }
 
 // post appends each stream's rows and records what was acknowledged. After an error, streams

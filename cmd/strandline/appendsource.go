@@ -97,6 +97,12 @@ func (in *appendSource) showProgress() {
 	_ = in.bar.Set64(in.counted.bytes.Load()) // as in close
 }
 
+// inspect warns of input that is probably not in the chosen format.
+func (in *appendSource) inspect(c chunk) {
+	in.warnIfEncoded(c.head)
+	in.warnIfIndented(c.records)
+}
+
 func (in *appendSource) warnIfEncoded(head []byte) {
 	encoding := rowformat.Sniff(head)
 	if !in.sniff || encoding == "" {

@@ -22,6 +22,8 @@ const (
 	gzipRoom  = 64 << 10
 	// keptBuffer is what is kept for the next request; a larger one is the collector's.
 	keptBuffer = 256 << 10
+	// batchBuffer fits a client's batch of 1 MiB and its line ends. Buffers of this size are kept too.
+	batchBuffer = 1<<20 + 64<<10
 )
 
 // errEncoding: a Content-Encoding that is none of ours.
@@ -33,27 +35,54 @@ const encodings = "gzip, zstd"
 // unpackers keep what bodies are read into and unpacked by, for the next ones.
 type unpackers struct {
 	buffers sync.Pool // *[]byte of at most keptBuffer
+	batches sync.Pool // *[]byte of batchBuffer
 	// decoders of zstd: each is some hundred KiB of tables; what they hold of a body goes.
 	decoders sync.Pool
 }
 
-func (u *unpackers) buffer() *[]byte {
+// buffer returns a kept buffer that suits the request's announced size, or an empty one.
+func (u *unpackers) buffer(r *http.Request) *[]byte {
+	if mayBeBatch(r) {
+		if b, ok := u.batches.Get().(*[]byte); ok {
+			return b
+		}
+	}
 	if b, ok := u.buffers.Get().(*[]byte); ok {
 		return b
 	}
 	return new([]byte)
 }
 
+// mayBeBatch reports whether a body probably needs most of batchBuffer.
+func mayBeBatch(r *http.Request) bool {
+	const usualRatio = 10
+	size := r.ContentLength
+	if size >= batchBuffer {
+		return false
+	}
+	if len(r.Header["Content-Encoding"]) > 0 {
+		size *= usualRatio
+	}
+	return size > batchBuffer*3/4
+}
+
+func (u *unpackers) keep(buf *[]byte) {
+	switch {
+	case cap(*buf) <= keptBuffer:
+		u.buffers.Put(buf)
+	case cap(*buf) == batchBuffer:
+		u.batches.Put(buf)
+	}
+}
+
 // body reads a request's body, unpacked, and no more than MaxBodyBytes of it however it is
 // packed. done gives the bytes and their room back.
 func (s *server) body(r *http.Request) (body []byte, held *room, done func(), err error) {
 	held = s.Bodies.newRoom(s.ackOf(r))
-	buf := s.unpack.buffer()
+	buf := s.unpack.buffer(r)
 	done = func() {
 		held.release()
-		if cap(*buf) <= keptBuffer {
-			s.unpack.buffers.Put(buf)
-		}
+		s.unpack.keep(buf)
 	}
 	if body, err = s.unpack.read(r, held, (*buf)[:0]); err == nil {
 		*buf = body
@@ -90,12 +119,15 @@ var errBodySize error = &http.MaxBytesError{Limit: MaxBodyBytes}
 // readAll reads src to its end. The buffer grows as bytes come, not as they are announced: a
 // client that announces many and sends none holds none.
 func readAll(src io.Reader, buf []byte, expect int, grow func(n int) error) ([]byte, error) {
-	const least, step = 4 << 10, 1<<20 + 64<<10 // a batch of 1 MiB and its line ends
+	const least = 4 << 10
 	for {
 		if len(buf) == cap(buf) {
 			next := min(max(2*cap(buf), least), MaxBodyBytes+1)
-			if expect > next && expect <= step {
+			if expect > next && expect <= batchBuffer {
 				next = expect
+			}
+			if next > batchBuffer*3/4 {
+				next = max(next, batchBuffer)
 			}
 			if err := grow(next + cap(buf)); err != nil { // both, while one is copied into the other
 				return nil, err

@@ -2,7 +2,6 @@ package rowformat
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -85,18 +84,19 @@ func (d *Decoder) checkRecord(text []byte) error {
 }
 
 func (d *Decoder) readFields(object []byte, row *segment.Row) (err error) {
-	if err := d.checkRecord(object); err != nil {
-		return err
+	fields := [...]fieldSearch{{path: d.KeyField}, {path: d.TimeField}}
+	if !scanObject(object, fields[:]) {
+		return d.checkRecord(object)
 	}
 	if d.KeyField != "" {
-		if d.Key, err = fieldText(object, d.KeyField); err != nil {
+		if d.Key, err = valueText(fields[0].found, d.KeyField); err != nil {
 			return err
 		}
 	}
 	if d.TimeField == "" {
 		return nil
 	}
-	text, err := fieldText(object, d.TimeField)
+	text, err := valueText(fields[1].found, d.TimeField)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func rowTime(t time.Time) (int64, error) {
 
 // value validates a JSON payload. One that spans lines is compacted, so that it reads back as a line.
 func (d *Decoder) value(row *segment.Row, validated bool) (err error) {
-	if bytes.IndexByte(row.Payload, '\n') >= 0 || !validated && !json.Valid(row.Payload) {
+	if bytes.IndexByte(row.Payload, '\n') >= 0 || !validated && !validJSON(row.Payload) {
 		if row.Payload, err = compact(row.Payload); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 // they do not allocate.
 
 func checkObject(text []byte) error {
-	if !json.Valid(text) {
+	if !validJSON(text) {
 		return fmt.Errorf("not a JSON object: %w", json.Unmarshal(text, new(json.RawMessage)))
 	}
 	if skipSpace(text)[0] != '{' {
@@ -96,30 +96,42 @@ func CheckPath(path string) error {
 	return nil
 }
 
-// lookup returns the value at a dotted path, or nil. The longest matching name wins at each level,
-// so a key "a.b" overrides b inside a. Of duplicate keys the last wins.
-func lookup(object []byte, path string) (found []byte) {
-	longest := 0
-	for name, value, rest := nextMember(object); value != nil; name, value, rest = nextMember(rest) {
-		switch n := len(name); {
-		case n < longest || n > len(path) || string(name) != path[:n]:
-		case n == len(path):
-			found, longest = value, n
-		case path[n] == '.' && value[0] == '{':
-			if inner := lookup(value, path[n+1:]); inner != nil {
-				found, longest = inner, n
-			}
+// fieldSearch finds the value at a dotted path among an object's members. The longest matching name
+// wins at each level, so a key "a.b" overrides b inside a. Of duplicate keys the last wins.
+type fieldSearch struct {
+	path    string
+	found   []byte
+	longest int
+}
+
+// mayMatch rules out most quoted names by their first byte. An empty path matches nothing.
+func (s *fieldSearch) mayMatch(quoted []byte) bool {
+	first := quoted[1]
+	return s.path != "" && (first == s.path[0] || first == '\\' || first == '"' || first >= utf8.RuneSelf)
+}
+
+func (s *fieldSearch) offer(name, value []byte) {
+	switch n := len(name); {
+	case n < s.longest || n > len(s.path) || string(name) != s.path[:n]:
+	case n == len(s.path):
+		s.found, s.longest = value, n
+	case s.path[n] == '.' && value[0] == '{':
+		if inner := lookup(value, s.path[n+1:]); inner != nil {
+			s.found, s.longest = inner, n
 		}
 	}
-	return found
 }
 
-// fieldText returns a field that is a string, or a number as it is written.
-func fieldText(object []byte, path string) ([]byte, error) {
-	return valueText(lookup(object, path), path)
+// lookup returns the value at a dotted path, or nil.
+func lookup(object []byte, path string) []byte {
+	s := fieldSearch{path: path}
+	for name, value, rest := nextMember(object); value != nil; name, value, rest = nextMember(rest) {
+		s.offer(name, value)
+	}
+	return s.found
 }
 
-// valueText is fieldText for the value found at path, which may be nil.
+// valueText returns the value found at path, which may be nil: a string, or a number as it is written.
 func valueText(value []byte, path string) ([]byte, error) {
 	switch {
 	case value == nil:
