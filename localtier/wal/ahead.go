@@ -10,14 +10,14 @@ import (
 // through the file system's journal in each fdatasync; one among zeros that were
 // written before does not. The zeros go with a frame's own fdatasync, a piece at
 // a time. That pays while writes are small: at 4 KiB it saves a third of each
-// sync, at 16 KiB the zeros cost what they save.
+// sync. At 32 KiB it still saves one of four waits for the disk.
 const (
 	// aheadFrom: a segment that stays smaller is not worth it.
 	aheadFrom = 256 << 10
 	// aheadBytes takes about a millisecond, every 64 writes of 4 KiB.
 	aheadBytes = 256 << 10
 	// aheadRun is the largest write that it pays for.
-	aheadRun = 8 << 10
+	aheadRun = 32 << 10
 )
 
 // fillAhead writes zeros behind a write of n bytes that ends at end, if the file
