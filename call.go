@@ -51,7 +51,7 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 	}
 	var stoppedSince time.Time
 	for uncertain := false; ; {
-		err := attempt(ctx, db.session(ctx))
+		err := attempt(ctx, db.sessionFor(ctx, op))
 		if err == nil {
 			return nil
 		}
@@ -122,6 +122,19 @@ func (db *DB) admit(changes bool) error {
 	}
 	db.requests.Add(1)
 	return nil
+}
+
+// sessionFor returns the session of an attempt. Changes keep no state in theirs, so they share one.
+func (db *DB) sessionFor(ctx context.Context, op operation) *broker.Session {
+	if !op.changes {
+		return db.session(ctx)
+	}
+	s := db.changing.Load()
+	if s == nil || s.Outdated() {
+		s = db.session(ctx)
+		db.changing.Store(s)
+	}
+	return s
 }
 
 // session begins a session in the newest epoch.

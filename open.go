@@ -80,6 +80,7 @@ type DB struct {
 	client *client.Client
 	writer atomic.Pointer[localtier.Writer] // of the current epoch; nil if the DB is read-only
 
+	changing  atomic.Pointer[broker.Session] // see sessionFor
 	producers producerPool
 	index     *fixedIndex // nil if the DB uses the catalog
 	warnings  readWarnings

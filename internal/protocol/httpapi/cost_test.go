@@ -45,7 +45,7 @@ func leastAllocations(f func()) float64 {
 }
 
 func TestAppendAllocations(t *testing.T) {
-	const most = 22
+	const most = 20
 	var got taken
 	h, w := handler(taking(&got), nil), &countingWriter{header: http.Header{}}
 	for _, rows := range []int{1, 100} {
@@ -62,6 +62,26 @@ func TestAppendAllocations(t *testing.T) {
 		if w.code != http.StatusOK || len(got.rows) != rows || n > most {
 			t.Errorf("%d rows: status %d, %d rows stored, %v allocations; want at most %d", rows, w.code, len(got.rows), n, most)
 		}
+	}
+}
+
+func TestAppendBuildsOneQueryMap(t *testing.T) {
+	const query = "ack=local&producer=p&sequence=1"
+	var got taken
+	h, w := handler(taking(&got), nil), &countingWriter{header: http.Header{}}
+	body := strings.NewReader("row")
+	r := httptest.NewRequest(http.MethodPost, "/v1/streams/orders/rows", io.NopCloser(body))
+	serve := func() {
+		body.Reset("row")
+		clear(w.header)
+		h.ServeHTTP(w, r)
+	}
+	without := leastAllocations(serve)
+	r.URL.RawQuery = query
+	with := leastAllocations(serve)
+	parse := leastAllocations(func() { r.Form = r.URL.Query() })
+	if w.code != http.StatusOK || with-without > parse {
+		t.Errorf("status %d; %v allocations with a query and %v without, but parsing it takes %v", w.code, with, without, parse)
 	}
 }
 

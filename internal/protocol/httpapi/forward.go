@@ -58,12 +58,13 @@ func (s *server) atOwner(route route, next http.Handler) http.Handler {
 	}
 	appends := route.Method == http.MethodPost && route.Pattern == rowsPattern
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		session, forwarded := s.session(w, r), headerValue(r.Header, forwardHeader) == forwardDone
-		here := session.Owns(target(session, r))
-		if here && appends && !forwarded {
+		forwarded := headerValue(r.Header, forwardHeader) == forwardDone
+		if appends && !forwarded && s.Broker.StreamLog(r.PathValue("stream")).Exists() {
 			next.ServeHTTP(w, r) // the broker handles a move without a copy of the body
 			return
 		}
+		session := s.session(w, r)
+		here := session.Owns(target(session, r))
 		f := &forwarding{server: s, route: route, local: next, appends: appends, w: w, r: r}
 		places := s.places.forwards
 		if appends {

@@ -20,7 +20,8 @@ func ofKind(kind broker.Kind, r route) route {
 // withinLimits refuses a limited token before the request is parsed or forwarded, so that the
 // response reveals nothing about a stream. The broker checks names in the body or the query.
 func (s *server) withinLimits(r route, next http.Handler) http.Handler {
-	if r.Scope == ScopeOpen || r.kind == broker.TakesPrefix {
+	hasTokens := s.Broker.Options().Tokens != nil
+	if !hasTokens || r.Scope == ScopeOpen || r.kind == broker.TakesPrefix {
 		return next
 	}
 	scope := access.LeastScope(r.Method, r.Scope)

@@ -122,9 +122,9 @@ func (s *server) paced(next http.Handler) http.Handler {
 		}
 		b.until(b.began.Add(bodyGrace))
 		// The server's own request keeps its body: by its kind it knows what was asked for.
-		r = r.WithContext(r.Context())
-		r.Body = b
-		next.ServeHTTP(w, r)
+		b.request = *r
+		b.request.Body = b
+		next.ServeHTTP(w, &b.request)
 		b.linger(s.places.lingers)
 	})
 }
@@ -132,6 +132,7 @@ func (s *server) paced(next http.Handler) http.Handler {
 // pacedBody is a body with a deadline that moves with what came.
 type pacedBody struct {
 	io.ReadCloser
+	request http.Request // has this body; the two share an allocation
 	control http.ResponseController
 	began   time.Time
 	n       int64

@@ -219,7 +219,7 @@ func (s *server) asked(r route) http.Handler {
 }
 
 func checkQuery(raw string, known []string) error {
-	if raw == "" {
+	if raw == "" || plainlyKnown(raw, known) {
 		return nil
 	}
 	q, err := url.ParseQuery(raw)

@@ -40,7 +40,7 @@ func (s *server) ackOf(r *http.Request) (ack localtier.Ack) {
 	if r.URL.Path == logsPattern {
 		ack = s.LogsAck
 	} else if r.URL.RawQuery != "" {
-		ack = localtier.Ack(r.URL.Query().Get("ack"))
+		ack = localtier.Ack(queryValue(r.URL.RawQuery, "ack"))
 	}
 	if s.EffectiveAck != nil {
 		return s.EffectiveAck(ack)

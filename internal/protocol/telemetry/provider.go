@@ -22,6 +22,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	otelprom "go.opentelemetry.io/otel/exporters/prometheus"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/exemplar"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
@@ -83,6 +84,10 @@ func Start(ctx context.Context, cfg Config) (*Provider, error) {
 	}
 	// Cardinality is bounded by the table; the SDK's own limit would fold shards into one.
 	options := []sdkmetric.Option{sdkmetric.WithResource(res), sdkmetric.WithCardinalityLimit(math.MaxInt32)}
+	if !where.trace {
+		// Otherwise each measurement searches its context for a span.
+		options = append(options, sdkmetric.WithExemplarFilter(exemplar.AlwaysOffFilter))
+	}
 	for _, r := range readers {
 		options = append(options, sdkmetric.WithReader(r))
 	}

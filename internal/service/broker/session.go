@@ -54,6 +54,9 @@ func (b *Broker) As(c Caller) *Session { return &Session{epoch: b.current.Load()
 // Renew begins another session of the same caller, in the current epoch.
 func (s *Session) Renew() *Session { return s.As(s.caller) }
 
+// Outdated reports whether a new session would have another epoch or writer.
+func (s *Session) Outdated() bool { return s.epoch != s.current.Load() }
+
 // Forwards reports whether the session's requests may be sent on to another writer.
 func (s *Session) Forwards() bool {
 	return s.peers != nil && s.caller.Forwarding != ForwardDeclined && s.caller.Forwarding != ForwardDone
