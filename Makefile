@@ -119,7 +119,7 @@ fuzz: ## every fuzz target for FUZZTIME (default 30s)
 bench: ## benchmarks with allocations
 	$(GO) test -run '^$$' -bench . -benchmem ./segment ./objstore/... ./catalog/... ./localtier/... ./settle ./coldload
 
-bench-local: build ## compare the log, library and server with their peers on this disk, or in DIR (about 15 minutes; needs redis-server; FLAGS=-help)
+bench-local: build ## compare the log, library and server with their peers on this disk, or in DIR (about 20 minutes; needs redis-server; FLAGS=-help)
 	@mkdir -p .cache
 	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json $(FLAGS)
 

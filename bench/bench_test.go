@@ -161,6 +161,7 @@ func TestFlagsThatCannotBe(t *testing.T) {
 		{"-producers", "1,x"},
 		{"-only", "kafka"},
 		{"-seconds", "0"},
+		{"-server-seconds", "0"},
 		{"-segment-mib", "16"},
 		{"append"},
 		{"-jobs", "fill"},

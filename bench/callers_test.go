@@ -36,7 +36,7 @@ func checkRun(t *testing.T, binary string) {
 	if err := run(t.Context(), []string{
 		"-dir", t.TempDir(), "-tmpfs", "-json", file, "-strandline", binary, "-record-bytes", "1024", "-producers", "1",
 		"-only", "strandline library,strandline http,redis,JetStream server,bare-http",
-		"-seconds", "0.05", "-warm-seconds", "0.01", "-repetitions", "1", "-replays", "1", "-recent-mib", "2",
+		"-seconds", "0.05", "-server-seconds", "0.05", "-warm-seconds", "0.01", "-repetitions", "1", "-replays", "1", "-recent-mib", "2",
 	}, &out, &log); err != nil {
 		t.Fatalf("%v\n%s", err, log.String())
 	}
@@ -120,5 +120,18 @@ func TestServersAreComparedWithServers(t *testing.T) {
 	}
 	if len(want) > 0 {
 		t.Errorf("no goal has the values %v", want)
+	}
+}
+
+func TestLimitsListOnlyMeasuredPairs(t *testing.T) {
+	t.Parallel()
+	r := report{Settings: settings{Producers: []int{16}}, Samples: []taken{
+		{jobAppend, 0, peerSyncingHTTP, kib(16), sample{RowsPerSecond: 30}},
+		{jobAppend, 0, peerRedis, kib(16), sample{RowsPerSecond: 40}},
+	}}
+	var p page
+	r.limits(&p)
+	if text := p.String(); !strings.Contains(text, short(0.75)) || strings.Contains(text, peerShard) {
+		t.Errorf("want only the handler's ratio of 0.75 to Redis:\n%s", text)
 	}
 }

@@ -68,7 +68,7 @@ func libraryGoals(r *report) []goal {
 	allocs := func(producers int) float64 { return rowOf(r.Append, peerLibrary, kib(producers)).Sample.AllocsPerRow }
 	return []goal{
 		{Text: "DB.Append, 1 KiB × 16: rows/s over the shard's", Least: 0.8, Value: overShard(16)},
-		{Text: "DB.Append, 1 KiB × 256: rows/s over the shard's", Least: 0.6, Value: overShard(256)},
+		{Text: "DB.Append, 1 KiB × 256: rows/s over the shard's", Least: 0.7, Value: overShard(256)},
 		{Text: "DB.Append, 1 KiB × 16: allocations", Most: 20, Value: allocs(16)},
 		{Text: "DB.Append, 1 KiB × 256: allocations", Most: 20, Value: allocs(256)},
 		{

@@ -35,6 +35,7 @@ func (r *report) markdown(w io.Writer) error {
 	r.cells(p, r.Recent, metric{fmt.Sprintf("Reading %d MiB just appended, MB/s", r.Settings.RecentMiB), func(x row) string { return short(x.Sample.ReplayMBps) }})
 	r.standings(p)
 	r.goals(p)
+	r.limits(p)
 	r.notes(p)
 	_, err := io.WriteString(w, p.String())
 	return err
@@ -48,6 +49,7 @@ func (r *report) head(p *page) {
 	p.line("Medians of %d interleaved repetitions of %s s after %s s of warm-up, each in a process of its own; closed loop, one record a call, "+
 		"durable acknowledgement, random records, segments of %d MiB. A ratio is the median of the ratios to the fastest durable peer of "+
 		"the same repetition; servers are compared with servers, and logs with logs. The whole run took %.0f s.\n", s.Repetitions, short(s.Seconds), short(s.WarmSeconds), s.SegmentMiB, r.Seconds)
+	p.line("One-row appends to Strandline's server and to Redis are measured for %s s.\n", short(s.ServerSeconds))
 	if len(s.Only) == 0 {
 		p.line("Peers far behind in every cell (tidwall/wal, bbolt, SQLite, JetStream) are measured with 1 KiB records only, and with a quarter of the log for replay.\n")
 	}

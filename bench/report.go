@@ -144,6 +144,8 @@ const (
 	peerProm          = "prometheus wlog"
 	peerWAL           = "strandline wal"
 	peerShard         = "strandline shard"
+	peerGrowingShard  = "growing shard"
+	peerSyncingHTTP   = "bare-http-sync"
 	peerLibrary       = "strandline library"
 	peerHTTP          = "strandline http"
 	peerRedis         = "redis"

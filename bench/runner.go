@@ -164,7 +164,7 @@ func (r *runner) recent(ctx context.Context, rep int, spares *peer.Spares) error
 
 // one performs a task and says whether it gave a sample.
 func (r *runner) one(ctx context.Context, rep int, t task) bool {
-	t.Seconds, t.WarmSeconds = r.settings.Seconds, r.settings.WarmSeconds
+	t.Seconds, t.WarmSeconds = r.settings.seconds(t.Job, t.Peer), r.settings.WarmSeconds
 	t.Options.SegmentBytes = r.settings.SegmentMiB << 20
 	t.Distinct, t.Options.Binary, t.Options.BaselineBinary = r.settings.Distinct, r.settings.Binary, r.settings.Baseline
 	c := cell{t.RecordBytes, t.Producers}

@@ -15,24 +15,25 @@ import (
 
 // settings are the flags, as the report repeats them.
 type settings struct {
-	Dir          string
-	RecordBytes  []int
-	Producers    []int
-	Seconds      float64
-	WarmSeconds  float64
-	Repetitions  int
-	Replays      int
-	ReplayMiB    int
-	SegmentMiB   int
-	RecentMiB    int
-	Jobs         []job
-	Distinct     bool
-	Binary       string
-	Baseline     string
-	Only         []string // empty: all, the slow ones with 1 KiB records only
-	JSON         string
-	TmpfsOK      bool
-	ChildTimeout time.Duration
+	Dir           string
+	RecordBytes   []int
+	Producers     []int
+	Seconds       float64
+	ServerSeconds float64
+	WarmSeconds   float64
+	Repetitions   int
+	Replays       int
+	ReplayMiB     int
+	SegmentMiB    int
+	RecentMiB     int
+	Jobs          []job
+	Distinct      bool
+	Binary        string
+	Baseline      string
+	Only          []string // empty: all, the slow ones with 1 KiB records only
+	JSON          string
+	TmpfsOK       bool
+	ChildTimeout  time.Duration
 
 	list bool
 }
@@ -45,6 +46,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.Func("record-bytes", "sizes of records, by commas (default 256,1024,65536)", numbers(&s.RecordBytes, 8, 1<<20))
 	f.Func("producers", "producers, by commas (default 1,16,256)", numbers(&s.Producers, 1, 1<<14))
 	f.Float64Var(&s.Seconds, "seconds", 0.7, "measured in each cell")
+	f.Float64Var(&s.ServerSeconds, "server-seconds", 12, "replaces -seconds for one-row appends to Strandline's server and Redis; under 10, the server may upload nothing")
 	f.Float64Var(&s.WarmSeconds, "warm-seconds", 0.2, "before that, not counted")
 	f.IntVar(&s.Repetitions, "repetitions", 5, "of every cell; 0: none")
 	f.IntVar(&s.Replays, "replays", 3, "of every filled log, and reads of recent rows")
@@ -73,6 +75,8 @@ func (s settings) validate() error {
 	switch {
 	case s.Seconds <= 0 || s.WarmSeconds < 0:
 		return fmt.Errorf("%v seconds after %v of warm-up: give more than nothing", s.Seconds, s.WarmSeconds)
+	case s.ServerSeconds <= 0:
+		return fmt.Errorf("-server-seconds is %v: give a positive number", s.ServerSeconds)
 	case s.Repetitions < 0 || s.Replays < 1 || s.ReplayMiB < 0:
 		return fmt.Errorf("%d repetitions, %d replays of %d MiB: give positive numbers", s.Repetitions, s.Replays, s.ReplayMiB)
 	case s.RecentMiB < 1:
@@ -164,6 +168,16 @@ func (s settings) peers() (out []peer.Peer) {
 // slowRecordBytes are the records that slow peers are measured with.
 const slowRecordBytes = 1024
 
+// seconds is how long a peer is measured. One-row requests fill a segment slowly, so a short
+// measurement would end before the first upload, and omit work that users pay for.
+func (s settings) seconds(j job, name string) float64 {
+	sustained := name == peerHTTP || name == peer.Baseline.Name || name == peerRedis
+	if j == jobAppend && sustained {
+		return s.ServerSeconds
+	}
+	return s.Seconds
+}
+
 // batchProducers is the most connections that send batches. More would only queue.
 const batchProducers = 16
 
@@ -175,7 +189,7 @@ func (s settings) measured(j job, p peer.Peer, c cell) bool {
 	case p.Role == peer.Bare && !p.Network:
 		return c.Producers == 1
 	}
-	oneSize := p.Slow || p.Network || p.Name == peerLibrary
+	oneSize := p.Slow || p.Network || p.Name == peerLibrary || p.Name == peerGrowingShard
 	return !oneSize || len(s.Only) > 0 || c.RecordBytes == slowRecordBytes
 }
 

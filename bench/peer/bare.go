@@ -32,7 +32,7 @@ type bare struct {
 	ring int64 // 0: it grows
 }
 
-func openBare(dir string, ring int64) (_ Log, err error) {
+func openBare(dir string, ring int64) (*bare, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -54,12 +54,17 @@ func openBare(dir string, ring int64) (_ Log, err error) {
 
 func (b *bare) Producer(int) func(rec []byte) error { return b.append }
 
-func (b *bare) append(rec []byte) error {
-	n := int64(bareFrameBytes + len(rec))
+func (b *bare) append(rec []byte) error { return b.appendBatch([][]byte{rec}) }
+
+func (b *bare) appendBatch(recs [][]byte) error {
+	b.buf = b.buf[:0]
+	for _, rec := range recs {
+		b.buf = append(append(b.buf, make([]byte, bareFrameBytes)...), rec...)
+	}
+	n := int64(len(b.buf))
 	if b.ring > 0 && b.off+n > b.ring {
 		b.off = 0
 	}
-	b.buf = append(append(b.buf[:0], make([]byte, bareFrameBytes)...), rec...)
 	if _, err := b.file.WriteAt(b.buf, b.off); err != nil {
 		return err
 	}

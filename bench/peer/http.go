@@ -28,30 +28,10 @@ var Baseline = Peer{
 	},
 }
 
-const bareHTTPName = "bare-http"
-
-var bareHTTP = Peer{
-	Name: bareHTTPName, Role: Bare, Network: true,
-	Note: "a net/http handler that reads the body, stores nothing and returns a short JSON object",
-	Open: httpProtocol(serveCommand(bareHTTPName)).open,
-}
-
 func upCommand(binary string) func(string, *net.TCPAddr, Options) *exec.Cmd {
 	return func(dir string, address *net.TCPAddr, _ Options) *exec.Cmd {
 		return exec.Command(binary, "up", "--dir", filepath.Join(dir, "data"), "--http", address.String())
 	}
-}
-
-func serveBareHTTP(address string) error {
-	response := []byte(`{"rows":1}` + "\n")
-	return http.ListenAndServe(address, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, err := io.Copy(io.Discard, r.Body); err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(response) // the client reports a broken connection
-	}))
 }
 
 func httpProtocol(command func(string, *net.TCPAddr, Options) *exec.Cmd) protocol {

@@ -23,6 +23,8 @@ func Serve(name, dir, address string) error {
 	switch name {
 	case bareHTTPName:
 		return serveBareHTTP(address)
+	case syncingHTTPName:
+		return serveSyncingHTTP(dir, address)
 	case jetServerName:
 		return serveJetStream(dir, address)
 	}

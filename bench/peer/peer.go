@@ -85,10 +85,10 @@ type Peer struct {
 // All are the implementations in the order of the table.
 func All() []Peer {
 	return []Peer{
-		strandlineWAL, strandlineShard, strandlineLibrary,
+		strandlineWAL, strandlineShard, growingShard, strandlineLibrary,
 		pebbleRecord, etcdWAL, promWlog, raftWAL, tidwallWAL, pebbleDB, boltDB, sqliteFull, jetStream,
 		bareGrow, bareOverwrite,
-		strandlineHTTP, Baseline, redisStreams, redisMulti, jetServer, bareHTTP,
+		strandlineHTTP, Baseline, redisStreams, redisMulti, jetServer, bareHTTP, syncingHTTP,
 	}
 }
 

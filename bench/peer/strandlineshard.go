@@ -23,8 +23,14 @@ import (
 
 var strandlineShard = Peer{
 	Name: "strandline shard", Role: Ours, Module: strandlineModule,
-	Note: "localtier.Writer on one shard: admission, seqs, read index, lease; AckLocal, 16 streams. It is measured in steady state, with spare files to write over; the bucket is far away, and sealed segments wait. Its open is catalog, bucket and writer; its replay is a read-only open and a scan of the shard through its index",
+	Note: "localtier.Writer on one shard: admission, seqs, read index, lease; AckLocal, 16 streams. It always has a spare file to overwrite; the bucket is far away, and sealed segments wait. Its open is catalog, bucket and writer; its replay is a read-only open and a scan of the shard through its index",
 	Open: openShard, Replay: replayShard, SpareDir: chainDir,
+}
+
+var growingShard = Peer{
+	Name: "growing shard", Role: Ours, Module: strandlineModule,
+	Note: "as strandline shard, but without spare files, like the library and the server",
+	Open: openShard,
 }
 
 // shardStreams is how many streams the producers share.
