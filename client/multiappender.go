@@ -86,9 +86,9 @@ func (m *MultiAppender) Append(ctx context.Context, rows map[string][]segment.Ro
 	}
 	acked := make([]Appended, 0, len(todo))
 	// A batch is finished before the next begins, whose producers could otherwise push it out of
-	// the shards' deduplication window. It has about multiStreams for each shard, or fewer.
+	// the shards' deduplication window.
 	for len(todo) > 0 && err == nil {
-		batch := todo[:min(len(todo), multiStreams*int(min(m.shards, multiPosts)))]
+		batch := m.nextBatch(todo)
 		todo = todo[len(batch):]
 		err = m.send(ctx, batch)
 		for _, p := range batch {

@@ -54,6 +54,20 @@ func (s bodySize) bytes() int {
 	return s.asLines
 }
 
+// nextBatch takes enough appends for the concurrent requests, with at most multiStreams for any shard.
+func (m *MultiAppender) nextBatch(todo []*pendingAppend) []*pendingAppend {
+	todo = todo[:min(len(todo), multiPosts*multiStreams)]
+	perShard := map[segment.Shard]int{}
+	for i, p := range todo {
+		shard := segment.ShardOf(p.to.stream, m.shards)
+		if perShard[shard] == multiStreams {
+			return todo[:i]
+		}
+		perShard[shard]++
+	}
+	return todo
+}
+
 // byOwner groups appends by their shards' owners, in order of shard. Each shard in a request
 // costs the server an fsync.
 func (m *MultiAppender) byOwner(appends []*pendingAppend) map[string][]*pendingAppend {

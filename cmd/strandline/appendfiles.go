@@ -108,7 +108,8 @@ func (a *app) appendFiles(ctx context.Context, ap *appender, o *appendFlags, pat
 			err = a.appendFile(ctx, ap, o, path)
 		}
 		partial, isPartial := errors.AsType[*partialError](err)
-		if isPartial && !a.json { // the JSON result has each stream's count
+		countsSuffice := a.json && len(paths) == 1 // the JSON result counts each stream's rows of all files
+		if isPartial && !countsSuffice {
 			partial.listMissing(a.err)
 		}
 		switch {

@@ -2,12 +2,13 @@ package rowformat
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 )
 
 const (
-	// maxNesting is the limit of encoding/json.
-	maxNesting = 10_000
+	// maxNesting keeps the stack small. Deeper values are left to json.Valid, which does not recurse.
+	maxNesting = 64
 	// invalid is what the functions here return in place of an offset.
 	invalid = -1
 )
@@ -16,13 +17,25 @@ const (
 // through strings a word at a time.
 func validJSON(b []byte) bool {
 	end := valueEnd(b, spaceEnd(b, 0), 0)
-	return end != invalid && spaceEnd(b, end) == len(b)
+	return spaceEnd(b, end) == len(b) || json.Valid(b)
 }
 
 // scanObject reports whether b is a valid JSON object, and finds fields in the same pass.
 func scanObject(b []byte, fields []fieldSearch) bool {
 	start := spaceEnd(b, 0)
-	return byteAt(b, start) == '{' && spaceEnd(b, containerEnd(b, start, 1, '}', fields)) == len(b)
+	if byteAt(b, start) != '{' {
+		return false
+	}
+	if spaceEnd(b, containerEnd(b, start, 1, '}', fields)) == len(b) {
+		return true
+	}
+	if !json.Valid(b) {
+		return false
+	}
+	for n := range fields { // the object is nested beyond maxNesting
+		fields[n].found = lookup(b, fields[n].path)
+	}
+	return true
 }
 
 // byteAt returns 0, which JSON allows nowhere, for an offset outside b.

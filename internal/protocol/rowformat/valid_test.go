@@ -38,8 +38,8 @@ func TestValidJSONAgreesAfterEveryEdit(t *testing.T) {
 			compareValidators(t, slices.Concat(text[:i], []byte{byte(c)}, text[i+1:]))
 		}
 	}
-	for _, depth := range []int{maxNesting, maxNesting + 1} {
-		compareValidators(t, []byte(strings.Repeat("[", depth)+strings.Repeat("]", depth)))
+	for _, depth := range []int{maxNesting - 1, maxNesting, 10_000} {
+		compareValidators(t, []byte(`{"deep":`+strings.Repeat("[", depth)+strings.Repeat("]", depth)+`,"a":1}`))
 	}
 }
 
