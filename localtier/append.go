@@ -31,17 +31,26 @@ func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
 
 // answer waits for the last frame of an append and says where its rows are.
 func (s *shardLog) answer(ctx context.Context, last wal.Ticket, ack Ack, first segment.Seq, rows int) (Result, error) {
-	waiting, committed := s.traced(ctx, Traced{Step: TraceCommit, Rows: rows})
-	end, err := last.Wait(waiting)
-	committed(err)
-	s.settleThrough(first + segment.Seq(rows) - 1)
+	end, err := s.awaitCommit(ctx, last, first, rows)
 	if err != nil {
-		return Result{}, s.notDurable("append: the rows", last, err)
+		return Result{}, err
 	}
 	if err := s.acknowledge(ctx, end, first+segment.Seq(rows)-1, ack); err != nil {
 		return Result{}, err
 	}
 	return s.result(first, first+segment.Seq(rows)-1), nil
+}
+
+// awaitCommit waits until rows are durable, and returns the end of their last frame.
+func (s *shardLog) awaitCommit(ctx context.Context, last wal.Ticket, first segment.Seq, rows int) (wal.Offset, error) {
+	waiting, committed := s.traced(ctx, Traced{Step: TraceCommit, Rows: rows})
+	end, err := last.Wait(waiting)
+	committed(err)
+	s.settleThrough(first + segment.Seq(rows) - 1)
+	if err != nil {
+		return end, s.notDurable("append: the rows", last, err)
+	}
+	return end, nil
 }
 
 func (s *shardLog) settleThrough(last segment.Seq) {
@@ -65,14 +74,7 @@ func (r Result) Token(seq segment.Seq) segment.Token {
 // durable in order. An idempotent producer's rows are one frame, and errTaken means
 // that its sequence is not the next one.
 func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
-	p, stream := q.Producer, q.stream
-	var digest *segment.RowsDigest
-	var packed *segment.Packed
-	if q.partition.Produced() {
-		digest, packed = q.partition.Digest, q.partition.Packed
-	} else if p.ID != "" && !q.Keyed {
-		digest = &segment.RowsDigest{Sum: segment.SumRows(stream, q.rows), Assigned: q.assigned}
-	}
+	q.sumRows()
 	s.acks.Retry(ctx)
 	s.number.Lock()
 	defer s.number.Unlock()
@@ -81,6 +83,19 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 	}
 	if err := s.unstall(); err != nil {
 		return 0, queued, err
+	}
+	return s.enqueueLocked(ctx, q, frames, size)
+}
+
+// enqueueLocked is the part of enqueue that each append of a sharedWrite needs. The number lock is held.
+func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
+	p, stream := q.Producer, q.stream
+	var digest *segment.RowsDigest
+	var packed *segment.Packed
+	if q.partition.Produced() {
+		digest, packed = q.partition.Digest, q.partition.Packed
+	} else if q.needsSum() {
+		digest = &segment.RowsDigest{Sum: q.sum, Assigned: q.assigned}
 	}
 	if p.ID != "" && !s.takeSequence(q) {
 		return 0, queued, errTaken
@@ -134,9 +149,13 @@ func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.R
 			s.partitions.Queued(q.partition, first, b.Last())
 		}
 		if p.ID != "" {
-			s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, digest: digest, producer: segment.Producer{
+			change := carriedChange{ticket: ticket, kind: segment.KindBatch, producer: segment.Producer{
 				ID: p.ID, Sequence: p.Sequence, First: b.First, Last: b.Last(),
-			}})
+			}}
+			if digest != nil {
+				change.digest = *digest
+			}
+			s.carried.queue(change)
 			s.aliases.note(p, false)
 		}
 	}

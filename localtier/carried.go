@@ -50,7 +50,7 @@ type carriedChange struct {
 	kind     segment.Kind     // KindBatch: of a producer
 	consumer segment.Consumer // as it stands after the frame
 	producer segment.Producer
-	digest   *segment.RowsDigest // of the producer's rows; nil if keyed
+	digest   segment.RowsDigest // of the producer's rows; zero if keyed
 }
 
 // restart takes the state that a log, a SegmentStart or a chain row gives.
@@ -102,8 +102,8 @@ func (c *carried) fill(start *segment.Start) {
 	start.Producers = c.queuedProducers()
 	for _, p := range start.Producers {
 		if ch := c.producerOf[p.ID]; ch != nil {
-			if ch.digest != nil {
-				start.Digests = append(start.Digests, *ch.digest)
+			if ch.digest.First != 0 {
+				start.Digests = append(start.Digests, ch.digest)
 			}
 		} else if d, ok := c.producers.Digest(p); ok {
 			start.Digests = append(start.Digests, d)
@@ -172,8 +172,8 @@ func (c *carried) queuedProducers() []segment.Producer {
 func (ch *carriedChange) apply(cursors map[string]segment.Seq, producers *segment.Producers) {
 	if ch.kind == segment.KindBatch {
 		segment.ApplyProducer(producers, ch.producer)
-		if ch.digest != nil {
-			producers.AddDigests(*ch.digest)
+		if ch.digest.First != 0 {
+			producers.AddDigests(ch.digest)
 		}
 		return
 	}

@@ -122,11 +122,15 @@ func (s *shardLog) enqueueOneFrame(ctx context.Context, q *request) (first segme
 // admitFrame is admit for rows that must fit one frame with their producer. to is empty.
 func (s *shardLog) admitFrame(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
 	frames, size, err := s.admit(to, q)
-	if size += producerBytes; len(frames) > 1 || size > segment.FrameHeaderBytes+segment.MaxFrameBytes {
+	if size += producerBytes; !fitsOneFrame(frames, size) {
 		return nil, 0, fmt.Errorf("%w: one append of an idempotent producer, or one Kafka record, has to fit a frame of %d bytes: append fewer rows at once",
 			ErrTooLarge, segment.MaxFrameBytes)
 	}
 	return frames, size, err
+}
+
+func fitsOneFrame(frames [][]segment.Row, size int64) bool {
+	return len(frames) <= 1 && size <= segment.FrameHeaderBytes+segment.MaxFrameBytes
 }
 
 // appendAgain answers a sequence that is not the next one, once what the answer rests

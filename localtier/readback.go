@@ -23,7 +23,7 @@ type planner interface {
 
 // comparison counts the stored rows in [from, last.Last] that equal a request's.
 type comparison struct {
-	q     *request
+	q     *request // a copy, so that the original can stay on the stack
 	last  segment.Producer
 	from  segment.Seq
 	equal int
@@ -51,7 +51,7 @@ func (c *comparison) same() bool {
 // matchesStored compares a request with the rows of an append of the same length. Rows
 // that were deleted since cannot be compared and count as equal.
 func (s *shardLog) matchesStored(ctx context.Context, q *request, last segment.Producer) (bool, error) {
-	c := comparison{q: q, last: last, from: last.First}
+	c := comparison{q: new(*q), last: last, from: last.First}
 	err := s.read(ctx, q.stream, last.First, last.Last, func(_ string, row segment.Row) bool {
 		c.add(row)
 		return true

@@ -35,14 +35,9 @@ type AppendOptions struct {
 
 // AppendWith is the general form of Append and AppendAs.
 func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (res Result, err error) {
-	if o.Producer != (Producer{}) {
-		if err := segment.CheckProducer(o.Producer.ID); err != nil {
-			return Result{}, fmt.Errorf("producer: %w", err)
-		}
-	}
-	o.Ack = w.EffectiveAck(o.Ack)
-	if !o.Ack.known() {
-		return Result{}, fmt.Errorf("%w: acknowledgement %q: use local, mirrored or shared", ErrInvalid, o.Ack)
+	o.Ack, err = w.checkOptions(&o)
+	if err != nil {
+		return Result{}, err
 	}
 	s, err := w.beginAppend(ctx, stream, o.Ack)
 	if err != nil {
@@ -57,13 +52,27 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 		case o.Producer.ID == "":
 			res, err = s.append(ctx, &q)
 		default:
-			q := q // only this copy escapes to the heap
+			q := q // a repeat begins with the original request
 			res, err = s.appendAs(ctx, &q)
 		}
 	}
 	err = s.auto.endAppend(ctx, o.Ack, err)
 	done(err)
 	return res, err
+}
+
+// checkOptions returns the acknowledgement level that the append gets.
+func (w *Writer) checkOptions(o *AppendOptions) (Ack, error) {
+	if o.Producer != (Producer{}) {
+		if err := segment.CheckProducer(o.Producer.ID); err != nil {
+			return "", fmt.Errorf("producer: %w", err)
+		}
+	}
+	ack := w.EffectiveAck(o.Ack)
+	if !ack.known() {
+		return "", fmt.Errorf("%w: acknowledgement %q: use local, mirrored or shared", ErrInvalid, ack)
+	}
+	return ack, nil
 }
 
 // request is one append.
@@ -81,8 +90,20 @@ type request struct {
 	aliasesSeen uint64
 
 	// For producers only: which rows stamp changed, and the time it gave them.
-	stamped  []bool
+	leading  int    // rows at the start, which usually are all or none
+	stamped  []bool // any others
 	assigned int64
+
+	sum uint64 // see sumRows
+}
+
+func (q *request) needsSum() bool { return q.Producer.ID != "" && !q.Keyed && !q.partition.Produced() }
+
+// sumRows hashes the stamped rows for their digest, so that the number lock need not be held for that.
+func (q *request) sumRows() {
+	if q.needsSum() {
+		q.sum = segment.SumRows(q.stream, q.rows)
+	}
 }
 
 // noTime is the Time of rows that have none.
@@ -101,12 +122,18 @@ func (q *request) stamp(now int64) {
 			continue
 		}
 		q.rows[i].Time = now
-		if q.Producer.ID != "" {
-			if q.stamped == nil {
-				q.stamped = make([]bool, len(q.rows))
-			}
-			q.stamped[i], q.assigned = true, now
+		if q.Producer.ID == "" {
+			continue
 		}
+		q.assigned = now
+		if i == q.leading {
+			q.leading++
+			continue
+		}
+		if q.stamped == nil {
+			q.stamped = make([]bool, len(q.rows))
+		}
+		q.stamped[i] = true
 	}
 }
 
@@ -117,14 +144,18 @@ func (q *request) unstamp() {
 			q.rows[i].Time = q.noTime()
 		}
 	}
-	q.stamped, q.assigned = nil, 0
+	for i := range q.leading {
+		q.rows[i].Time = q.noTime()
+	}
+	q.leading, q.stamped, q.assigned = 0, nil, 0
 }
 
 // matches reports whether the request would have stored the rows that d describes.
 func (q *request) matches(d segment.RowsDigest) bool {
 	q.stamp(d.Assigned)
 	defer q.unstamp()
-	if q.stamped != nil && d.Assigned == 0 {
+	anyStamped := q.leading > 0 || q.stamped != nil
+	if anyStamped && d.Assigned == 0 {
 		return false // every original row had an explicit time
 	}
 	return segment.SumRows(q.stream, q.rows) == d.Sum

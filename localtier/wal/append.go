@@ -17,17 +17,22 @@ type run struct {
 	uuid      segment.UUID
 	off       int64  // of buf in the segment file
 	buf       []byte // frames back to back
-	marks     []int  // where in buf each frame begins
 	rows      segment.Seq
 	consumers []consumerChange
-	producers []segment.Producer
-	digests   []segment.RowsDigest
+	runLists
 
 	done chan struct{} // closed once err is final
 	err  error         // nil: all of it is durable
 
 	waiters atomic.Int32    // goroutines in await
 	resumed chan<- struct{} // Log.resumed
+}
+
+// runLists describe a run's frames. Later runs reuse their memory.
+type runLists struct {
+	marks     []int // where in buf each frame begins
+	producers []segment.Producer
+	digests   []segment.RowsDigest
 }
 
 // await blocks until the run is done, or returns false if cancel is closed first.
@@ -214,7 +219,9 @@ func (l *Log) enqueue(r *run, buf []byte, mark int, kind segment.Kind, seqs segm
 		rows = int(seqs)
 	}
 	l.metrics.appended(rows, n)
-	l.work.Signal()
+	if l.together == 0 {
+		l.work.Signal()
+	}
 	return Ticket{r, l.head.offset()}, nil
 }
 
@@ -265,8 +272,8 @@ func (l *Log) push(r *run) *run {
 	if n := len(l.spare); n > 0 {
 		r.buf, l.spare = l.spare[n-1][:0], l.spare[:n-1]
 	}
-	if n := len(l.spareMarks); n > 0 {
-		r.marks, l.spareMarks = l.spareMarks[n-1], l.spareMarks[:n-1]
+	if n := len(l.spareLists); n > 0 {
+		r.runLists, l.spareLists = l.spareLists[n-1], l.spareLists[:n-1]
 	}
 	l.queue = append(l.queue, r)
 	l.work.Signal()

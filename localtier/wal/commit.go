@@ -66,6 +66,9 @@ func (l *Log) take() ([]*run, bool) {
 		return []*run{l.inflight}, true
 	}
 	l.awaitDeferred()
+	for l.together > 0 {
+		l.work.Wait()
+	}
 	l.calm()
 	runs := l.queue
 	l.queue = nil
@@ -221,10 +224,11 @@ func (l *Log) recycle(r *run) {
 	if c := cap(r.buf); c > 0 && c <= spareBytes && len(l.spare) < spareBuffers && l.wanted(r.buf) {
 		l.spare = append(l.spare, r.buf[:0])
 	}
-	if cap(r.marks) > 0 && len(l.spareMarks) < spareBuffers {
-		l.spareMarks = append(l.spareMarks, r.marks[:0])
+	if cap(r.marks) > 0 && len(l.spareLists) < spareBuffers {
+		clear(r.producers)
+		l.spareLists = append(l.spareLists, runLists{r.marks[:0], r.producers[:0], r.digests[:0]})
 	}
-	r.buf, r.marks, r.consumers, r.producers, r.digests, r.opening = nil, nil, nil, nil, nil, nil
+	r.buf, r.runLists, r.consumers, r.opening = nil, runLists{}, nil, nil
 	if l.inflight == r {
 		l.inflight = nil
 	}

@@ -30,6 +30,21 @@ func (l *Log) AppendWith(ctx context.Context, b *segment.Batch, o AppendOptions)
 	return l.appendDelayed(ctx, o.Delay, func() (Ticket, error) { return l.appendDigested(b, o.Digest, o.Packed) })
 }
 
+// Together keeps the log from starting a write until queue returns, so that the frames that it
+// appends to a segment share one write and one fsync. queue must not wait for the log.
+func (l *Log) Together(queue func()) {
+	l.mu.Lock()
+	l.together++
+	l.mu.Unlock()
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.together--
+		l.work.Signal()
+	}()
+	queue()
+}
+
 // appendDelayed calls queue under mu, and lets the write of its frames wait for delay.
 func (l *Log) appendDelayed(ctx context.Context, delay time.Duration, queue func() (Ticket, error)) (Ticket, error) {
 	if err := ctx.Err(); err != nil {

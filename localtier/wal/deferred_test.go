@@ -33,3 +33,22 @@ func TestDeferredAppendsShareAnFsync(t *testing.T) {
 		})
 	}
 }
+
+func TestAppendsTogetherShareAnFsync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := fresh(t, powercut.New())
+		defer mustClose(t, l)
+		before := l.Metrics().Syncs
+		l.Together(func() {
+			for range 3 {
+				_, err := l.AppendBatch(t.Context(), batch("row"))
+				must(t, err)
+				synctest.Wait()
+			}
+		})
+		synctest.Wait()
+		if syncs := l.Metrics().Syncs - before; syncs != 1 || l.Unflushed() != 0 {
+			t.Errorf("%d fsyncs, %d bytes unwritten", syncs, l.Unflushed())
+		}
+	})
+}

@@ -13,6 +13,9 @@ import (
 // second's frames is told by the frames after them.
 const indexEvery = time.Second
 
+// busyIndexProducers is the largest producer table that index.json lists while the log is growing.
+const busyIndexProducers = 256
+
 // scheduleIndex has index.json written soon, off the committer's path. Under mu.
 func (l *Log) scheduleIndex() {
 	if l.indexTimer == nil && !l.closing {
@@ -62,7 +65,7 @@ func (l *Log) writeIndexHeld() {
 	}
 	l.indexTimer = nil
 	final := l.poison != nil
-	x := l.durableIndex()
+	x := l.nextIndex()
 	l.mu.Unlock()
 	if final || x.Segment == 0 {
 		return
@@ -75,13 +78,34 @@ func (l *Log) writeIndexHeld() {
 	l.metrics.indexWrites.Add(1)
 }
 
-// durableIndex describes the durable end of the log. The caller holds mu.
-func (l *Log) durableIndex() segment.Index {
-	x := segment.Index{
+// nextIndex returns what to write to index.json. A growing log outdates the file at once, and then
+// only needs it as a witness, so a large producer table waits until the log is idle or closes.
+// The caller holds mu.
+func (l *Log) nextIndex() segment.Index {
+	growing := l.indexed != l.durable.offset() && !l.closing
+	l.indexed = l.durable.offset()
+	large := l.carried.producers != nil && l.carried.producers.Len() > busyIndexProducers
+	if !growing || !large || l.durable.start.Term == 0 {
+		return l.durableIndex()
+	}
+	l.scheduleIndex()
+	return l.witnessIndex()
+}
+
+// witnessIndex describes the durable end without the state there. It has no term, so no release
+// opens a log from it; see trustIndex. The caller holds mu.
+func (l *Log) witnessIndex() segment.Index {
+	return segment.Index{
 		NextSeq: l.durable.next, Segment: l.durable.start.ID, UUID: l.durable.uuid,
-		Term: l.durable.start.Term, Bytes: l.durable.end, Frames: l.durable.frames,
+		Bytes: l.durable.end, Frames: l.durable.frames,
 		Sealed: !l.durable.open, Digest: l.prefix.String(),
 	}
+}
+
+// durableIndex describes the durable end of the log. The caller holds mu.
+func (l *Log) durableIndex() segment.Index {
+	x := l.witnessIndex()
+	x.Term = l.durable.start.Term
 	x.Consumers, x.Producers = l.carried.lists()
 	x.Digests = l.carried.digests()
 	return x

@@ -77,7 +77,7 @@ type Log struct {
 	inflight   *run       // the last one it took and has not finished
 	spare      [][]byte   // buffers to be used again
 	idleGroups int        // in a row that left a large buffer almost empty
-	spareMarks [][]int
+	spareLists []runLists
 	unflushed  int64        // bytes of frames queued or in flight
 	queued     atomic.Int64 // frames in queue; the committer reads it without mu
 	stall      error        // a write was rolled back: appends wait for Resume
@@ -87,6 +87,7 @@ type Log struct {
 	closing    bool
 	urgent     bool // somebody waits for the disk now: no batch window
 	deferral   deferral
+	together   int // calls of Together in progress
 	sealed     []SealedSegment
 	carried    carried      // as of durable, for index.json
 	prefix     prefixDigest // of the newest segment's bytes as of durable
@@ -94,6 +95,8 @@ type Log struct {
 	hasCheck   bool
 	age        *time.Timer // of head's segment, nil if none runs
 	indexTimer *time.Timer // a write of index.json is due, nil if none is
+
+	indexed Offset // the durable end when index.json was last written
 
 	replayBytes int64 // of the segments since the last producer snapshot, or since Open
 

@@ -198,6 +198,7 @@ func (l *Log) closeIfSealed() error {
 // caller who still looks at what the log holds.
 func (l *Log) start() {
 	if l.durable.start.ID != 0 {
+		l.indexed = l.durable.offset()
 		l.writeIndex()
 	}
 	go l.commitLoop()

@@ -31,8 +31,13 @@ type heldSegment struct {
 // Wait returns once a durable row is mirrored or its segment is absorbed. While the
 // mirror cannot take the row, the segment is sealed early, as for AckShared.
 func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error {
+	return m.WaitAll(ctx, id, row, 1)
+}
+
+// WaitAll is Wait for several appends that end at row. Their number matters only to the counters.
+func (m *Mirror) WaitAll(ctx context.Context, id segment.ID, row segment.Seq, appends int64) error {
 	if m.MirrorTable.Known() != mirrortable.Enabled {
-		m.fallbacks.Add(1)
+		m.fallbacks.Add(appends)
 		return m.shard.WaitShared(ctx, id)
 	}
 	patience := time.NewTicker(mirrorPatience + m.Delays().Trips(uploadTrips))
@@ -41,7 +46,7 @@ func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error
 		state := m.request(id, row)
 		if state.done {
 			if !sealing {
-				m.acked.Add(1)
+				m.acked.Add(appends)
 			}
 			return nil
 		}
@@ -55,7 +60,7 @@ func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error
 		needsUpload := fallback || state.unavailable
 		if needsUpload && !sealing {
 			sealing, fallback = true, true
-			m.fallbacks.Add(1)
+			m.fallbacks.Add(appends)
 			m.sealer.Want(id)
 		}
 		select {

@@ -1,0 +1,196 @@
+package localtier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// sharedWrite takes appends of one frame each through the steps of a single append, and does the
+// steps that concern the whole shard once. It runs between beginAppend and endAppend.
+type sharedWrite struct {
+	s       *shardLog
+	ack     Ack
+	now     int64 // for rows without a time
+	members []writeMember
+	bytes   int64
+	rows    int
+}
+
+// writeMember is one append of a sharedWrite.
+type writeMember struct {
+	request
+	of     *StreamAppend
+	size   int64
+	first  segment.Seq
+	ticket wal.Ticket // zero until it is queued
+}
+
+func (m *writeMember) last() segment.Seq { return m.first + segment.Seq(len(m.rows)) - 1 }
+
+var sharedWrites sync.Pool
+
+func newSharedWrite(s *shardLog, ack Ack, appends int) *sharedWrite {
+	w, ok := sharedWrites.Get().(*sharedWrite)
+	if !ok {
+		w = new(sharedWrite)
+	}
+	w.s, w.ack, w.now, w.members = s, ack, s.now().UnixNano(), slices.Grow(w.members, appends)
+	return w
+}
+
+func (w *sharedWrite) release() {
+	clear(w.members)
+	*w = sharedWrite{members: w.members[:0]}
+	sharedWrites.Put(w)
+}
+
+// add reports whether the append can share the write.
+func (w *sharedWrite) add(ctx context.Context, a *StreamAppend) bool {
+	m := writeMember{request: request{AppendOptions: a.Options, stream: a.Stream, rows: a.Rows}, of: a}
+	m.Ack = w.ack
+	var one [1][]segment.Row
+	frames, size, err := cutFrames(one[:0], m.stream, m.rows)
+	if m.Producer.ID != "" {
+		size += producerBytes
+	}
+	if err != nil || len(m.rows) == 0 || !fitsOneFrame(frames, size) || size > 2*w.s.segmentBytes() {
+		return false
+	}
+	if m.IfLast != "" || !w.ordinaryStream(ctx, &m.request) || !w.ordinaryProducer(&m.request) {
+		return false
+	}
+	m.size = size
+	m.stamp(w.now)
+	m.sumRows()
+	w.members, w.bytes, w.rows = append(w.members, m), w.bytes+size, w.rows+len(m.rows)
+	return true
+}
+
+// ordinaryStream rules out partitions and rows with their attributes, which can need the catalog.
+func (w *sharedWrite) ordinaryStream(ctx context.Context, q *request) bool {
+	hasAttributes := slices.ContainsFunc(q.rows, func(r segment.Row) bool { return topic.Marked(r.Txn) || topic.IsExplicit(r.Txn) })
+	if hasAttributes || w.s.limits.topics.Prefix().Get().Has(q.stream) {
+		return false
+	}
+	return w.s.classify(ctx, q) == nil && q.partition == nil
+}
+
+// ordinaryProducer reports whether this chain's producer table alone decides if q is new.
+func (w *sharedWrite) ordinaryProducer(q *request) bool {
+	if q.Producer.ID == "" {
+		return true
+	}
+	if isSalvage(q.Producer) || w.s.admitProducer(q) != nil {
+		return false
+	}
+	if _, salvaged := w.s.aliases.aliasFor(q); salvaged {
+		return false
+	}
+	ancestor, _ := w.s.ancestorToCheck(q)
+	return ancestor == nil
+}
+
+func (w *sharedWrite) trace(ctx context.Context) (context.Context, func(error)) {
+	t := Traced{Step: TraceAppend, Rows: w.rows}
+	switch len(w.members) {
+	case 0:
+		return ctx, untraced
+	case 1:
+		t.Stream = w.members[0].stream
+	}
+	return w.s.traced(ctx, t)
+}
+
+// commit queues the members. It removes and returns those that the shard did not accept.
+func (w *sharedWrite) commit(ctx context.Context) (refused []*StreamAppend) {
+	if len(w.members) > 0 && w.s.refusal() == nil && w.s.admitBytes(w.s.now(), w.bytes) == nil {
+		w.enqueue(ctx)
+	}
+	for i := range w.members {
+		if m := &w.members[i]; m.ticket == (wal.Ticket{}) {
+			m.unstamp()
+			refused = append(refused, m.of)
+		}
+	}
+	if len(refused) == 0 {
+		return nil
+	}
+	w.members = slices.DeleteFunc(w.members, func(m writeMember) bool { return m.ticket == wal.Ticket{} })
+	if n := len(w.members); n > 0 {
+		// The others may have filled the log's queue. acknowledge reports their error.
+		_, _ = w.members[n-1].ticket.Wait(ctx)
+	}
+	return refused
+}
+
+func (w *sharedWrite) enqueue(ctx context.Context) {
+	s := w.s
+	s.acks.Retry(ctx)
+	s.number.Lock()
+	defer s.number.Unlock()
+	if ctx.Err() != nil || s.unstall() != nil {
+		return
+	}
+	s.wal.Together(func() {
+		for i := range w.members {
+			m := &w.members[i]
+			first, queued, err := s.enqueueLocked(ctx, &m.request, [][]segment.Row{m.rows}, m.size)
+			if err == nil {
+				m.first, m.ticket = first, queued.last
+			}
+		}
+	})
+}
+
+var errNoneAcknowledged = errors.New("no append was acknowledged")
+
+// acknowledge sets the members' results, calls endAppend, and returns one of the errors. Members in
+// different segments have different writes, and only the later one may fail. The last write comes
+// first, so that its upload or mirroring is requested at once.
+func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
+	outcome := errNoneAcknowledged
+	for rest := w.members; len(rest) > 0; {
+		last := &rest[len(rest)-1]
+		from := slices.IndexFunc(rest, func(m writeMember) bool { return m.ticket.Done() == last.ticket.Done() })
+		err := w.await(ctx, rest[from:])
+		if err == nil {
+			outcome = nil
+		}
+		for i := from; i < len(rest); i++ {
+			rest[i].of.Err = err
+		}
+		rest = rest[:from]
+	}
+	outcome = w.s.auto.endAppend(ctx, w.ack, outcome)
+	for i := range w.members {
+		m := &w.members[i]
+		m.of.Err = cmp.Or(m.of.Err, outcome)
+		if m.of.Err != nil {
+			m.unstamp()
+			failure = m.of.Err
+			continue
+		}
+		m.of.Result = w.s.result(m.first, m.last())
+	}
+	return failure
+}
+
+// await returns once the members of one write are as durable as they asked.
+func (w *sharedWrite) await(ctx context.Context, members []writeMember) error {
+	first, last := members[0].first, &members[len(members)-1]
+	end, err := w.s.awaitCommit(ctx, last.ticket, first, int(last.last()-first+1))
+	if err != nil {
+		return err
+	}
+	if w.ack == AckMirrored {
+		return w.s.mirror.WaitAll(ctx, end.Segment, last.last(), int64(len(members)))
+	}
+	return w.s.acknowledge(ctx, end, last.last(), w.ack)
+}
