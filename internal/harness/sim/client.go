@@ -26,7 +26,7 @@ func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topo
 			break
 		}
 		n := p.served*clients + i
-		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n)}
+		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n), many: i == clients-1}
 		p.done.Go(func() { c.run(named(ctx, c.name)) })
 	}
 	rng := p.rand("consumer", p.served)
@@ -80,6 +80,7 @@ type client struct {
 	w    *localtier.Writer
 	rng  *rand.Rand
 	name string
+	many bool      // it uses AppendMany
 	told [5]uint64 // by stream, the producer's last sequence
 	gave int       // how often it gave a batch up: another producer begins
 }
@@ -144,9 +145,18 @@ func (c *client) ask(ctx context.Context, as localtier.Producer, stream string, 
 	// Some wait no longer than a publish may take.
 	ctx, cancel := context.WithTimeout(ctx, []time.Duration{30 * time.Second, 2 * time.Second}[c.rng.IntN(2)])
 	defer cancel()
-	res, err := c.w.AppendAs(ctx, as, stream, rows, ack)
+	res, err := c.send(ctx, as, stream, rows, ack)
 	c.p.hit("append " + string(ack) + " " + kindOf(err))
 	return res, err
+}
+
+func (c *client) send(ctx context.Context, as localtier.Producer, stream string, rows []segment.Row, ack localtier.Ack) (localtier.Result, error) {
+	if !c.many {
+		return c.w.AppendAs(ctx, as, stream, rows, ack)
+	}
+	appends := []localtier.StreamAppend{{Stream: stream, Rows: rows, Options: localtier.AppendOptions{Ack: ack, Producer: as}}}
+	c.w.AppendMany(ctx, appends)
+	return appends[0].Result, appends[0].Err
 }
 
 // consume is a durable consumer's life.

@@ -40,6 +40,7 @@ func mirrorPlants() []Plant {
 	}
 	return []Plant{
 		plant("acknowledged before the commit", diskLost, noCommit),
+		plant("many streams acknowledged before the commit", manyStreamsThenDiskLost, noCommit),
 		plant("fence without replay", diskLost, noReplay, skip(mirrortable.GuardMirroredRows)),
 		plant("acquire leaves the gate open", frozenOwnerWakes, skip(mirrortable.GuardGateClosed)),
 		plant("gate opened at acquire, with a clone", cloneDuringUpload, gateAtAcquire, skip(mirrortable.GuardGateAtAbsorb)),

@@ -279,6 +279,37 @@ func localAppendRetriedAsMirrored(s *script) {
 	s.must(s.try(s.takeOver("w2"), localtier.AppendOptions{Ack: localtier.AckMirrored, Producer: producer}, recs))
 }
 
+// manyStreamsThenDiskLost repeats a request for many streams at the next owner, with further streams.
+func manyStreamsThenDiskLost(s *script) {
+	var attempts [][]*record
+	send := func(p *process, more []string) {
+		if s.check.broken() {
+			return
+		}
+		defer quiesce()
+		for _, stream := range more {
+			attempts = append(attempts, s.model.attempt(p, stream, 1, 40))
+		}
+		var appends []localtier.StreamAppend
+		for _, recs := range attempts {
+			r := recs[0]
+			o := localtier.AppendOptions{Ack: localtier.AckMirrored, Producer: localtier.Producer{ID: r.stream, Sequence: 1}}
+			appends = append(appends, localtier.StreamAppend{Stream: r.stream, Rows: []segment.Row{{Payload: []byte(r.payload)}}, Options: o})
+		}
+		p.writer.Load().AppendMany(p.ctx, appends)
+		for i, a := range appends {
+			s.must(a.Err)
+			if a.Err == nil {
+				s.check.acknowledged(p, attempts[i], a.Result, localtier.AckMirrored)
+			}
+		}
+	}
+	owner := s.publish(s.spawn("w1"))
+	send(owner, streamNames[:3])
+	s.loseDisk(owner)
+	send(s.takeOver("w2"), streamNames[3:])
+}
+
 // conditionFailsThenDiskLost uses the position from a failed condition at the next owner.
 func conditionFailsThenDiskLost(s *script) {
 	owner := s.publish(s.spawn("w1"))

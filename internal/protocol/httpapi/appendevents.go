@@ -12,7 +12,7 @@ import (
 )
 
 // bodyParser splits the body of a multi-stream request into appends, and counts their memory in held.
-type bodyParser func(body []byte, held *room) ([]streamAppend, error)
+type bodyParser func(body []byte, held *room) (parsedAppends, error)
 
 // eventParser is for JSON events that name their stream in ?key_field=.
 func eventParser(r *http.Request, q url.Values) (bodyParser, error) {
@@ -30,11 +30,12 @@ func eventParser(r *http.Request, q url.Values) (bodyParser, error) {
 	if err := rowformat.CheckPath(d.KeyField); err != nil {
 		return nil, fmt.Errorf("%w: key_field: %w", broker.ErrInvalid, err)
 	}
-	return func(body []byte, held *room) ([]streamAppend, error) { return groupEvents(&d, body, held) }, nil
+	return func(body []byte, held *room) (parsedAppends, error) { return groupEvents(&d, body, held) }, nil
 }
 
 // groupEvents returns one append per stream, in the order of their first events.
-func groupEvents(d *rowformat.Decoder, body []byte, held *room) (appends []streamAppend, _ error) {
+func groupEvents(d *rowformat.Decoder, body []byte, held *room) (parsedAppends, error) {
+	var appends []broker.Append
 	index := map[string]int{}
 	_, err := rowsOf(d, body, held, func(row *segment.Row) error {
 		i, known := index[string(d.Key)]
@@ -46,33 +47,34 @@ func groupEvents(d *rowformat.Decoder, body []byte, held *room) (appends []strea
 			if i = len(appends); i == maxAppends {
 				return errTooManyStreams
 			}
-			index[name], appends = i, append(appends, streamAppend{Append: broker.Append{Stream: name}})
+			index[name], appends = i, append(appends, broker.Append{Stream: name})
 		}
-		appends[i].Rows, appends[i].assumedUTC = append(appends[i].Rows, *row), d.AssumedUTC
+		appends[i].Rows = append(appends[i].Rows, *row)
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return parsedAppends{}, err
 	}
-	return appends, held.grow(held.held + int64(len(appends))*broker.AppendOverhead)
+	return parsedAppends{appends, d.AssumedUTC}, held.grow(held.held + int64(len(appends))*broker.AppendOverhead)
 }
 
 // failEvents responds with one stream's error, because shippers take every 2xx status for an
 // acknowledgement. It prefers an error that makes them retry.
-func failEvents(w http.ResponseWriter, results []appendResult) {
+func failEvents(w http.ResponseWriter, appends []broker.Append, problems []*problem) {
 	var p problem
 	failed := 0
-	for _, res := range results {
-		if res.Error == nil {
+	for i, failure := range problems {
+		if failure == nil {
 			continue
 		}
-		if failed++; res.Error.Status > p.Status {
-			p = *res.Error
+		if failed++; failure.Status > p.Status {
+			p = *failure
+			p.Stream = appends[i].Stream // the sender has no list of streams
 		}
 	}
-	p.NotApplied = p.NotApplied && len(results) == 1
+	p.NotApplied = p.NotApplied && len(appends) == 1
 	p.Detail = fmt.Sprintf("%d of %s failed, and the events of the others are stored; a retry with the same %s does not repeat them. Stream %q: %s",
-		failed, printable.Count(len(results), "stream"), idempotencyHeader, p.Stream, p.Detail)
+		failed, printable.Count(len(appends), "stream"), idempotencyHeader, p.Stream, p.Detail)
 	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusInsufficientStorage {
 		w.Header().Set("Retry-After", "1")
 	}

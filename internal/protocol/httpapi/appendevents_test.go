@@ -79,9 +79,9 @@ func FuzzGroupEvents(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		held := NewBodies().newRoom("")
 		defer held.release()
-		appends, _ := groupEvents(&rowformat.Decoder{Format: rowformat.JSON, KeyField: "k"}, body, held)
+		parsed, _ := groupEvents(&rowformat.Decoder{Format: rowformat.JSON, KeyField: "k"}, body, held)
 		seen := map[string]bool{}
-		for _, a := range appends {
+		for _, a := range parsed.appends {
 			if seen[a.Stream] || segment.CheckStream(a.Stream) != nil || len(a.Rows) == 0 {
 				t.Fatalf("invalid append to %q", a.Stream)
 			}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/strandline/strandline/internal/protocol/rowformat"
@@ -33,28 +34,52 @@ func parseAppendHeader(line []byte) (appendHeader, error) {
 	return decodeAppendHeader(line)
 }
 
-// clientAppendHeader recognises a valid header in the exact form that the Go client writes, with
-// names that need no escaping. It avoids a JSON decoder per stream.
-func clientAppendHeader(line []byte) (appendHeader, bool) {
-	rest, ok := bytes.CutPrefix(line, []byte(`{"stream":"`))
-	if !ok || len(line) > maxAppendHeader {
-		return appendHeader{}, false
+// clientAppendHeader recognises a valid header in the exact form that the Go client and forwarding
+// writers send, with names that need no escaping. It avoids a JSON decoder per stream.
+func clientAppendHeader(line []byte) (h appendHeader, _ bool) {
+	s := headerScanner{rest: line, ok: len(line) <= maxAppendHeader}
+	h.Stream = s.text(`{"stream":"`)
+	h.Rows = int(s.number(`","rows":`, 31))
+	if string(s.rest) != "}" {
+		h.Producer = s.text(`,"producer":"`)
+		h.Sequence = new(s.number(`","sequence":`, 64))
+		s.ok = s.ok && segment.CheckProducer(h.Producer) == nil
 	}
-	until := func(end string) string {
-		value, after, found := bytes.Cut(rest, []byte(end))
-		rest, ok = after, ok && found && !bytes.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' })
-		return string(value)
+	return h, s.ok && string(s.rest) == "}" && h.Rows > 0 && segment.CheckStream(h.Stream) == nil
+}
+
+// headerScanner reads values that each follow a fixed prefix. After a mismatch, ok stays false.
+type headerScanner struct {
+	rest []byte
+	ok   bool
+}
+
+func (s *headerScanner) skip(prefix string) {
+	s.ok = s.ok && len(s.rest) >= len(prefix) && string(s.rest[:len(prefix)]) == prefix
+	if !s.ok {
+		s.rest = nil
+		return
 	}
-	number := func(end string, bits int) uint64 {
-		text := until(end)
-		n, err := strconv.ParseUint(text, 10, bits)
-		ok = ok && err == nil && (len(text) == 1 || text[0] != '0')
-		return n
-	}
-	h := appendHeader{Stream: until(`","rows":`), Rows: int(number(`,"producer":"`, 31)), Producer: until(`","sequence":`)}
-	sequence := number("}", 64)
-	h.Sequence = &sequence
-	return h, ok && len(rest) == 0 && h.Rows > 0 && segment.CheckStream(h.Stream) == nil && segment.CheckProducer(h.Producer) == nil
+	s.rest = s.rest[len(prefix):]
+}
+
+// take returns the first n bytes, or none if n is negative.
+func (s *headerScanner) take(n int) (value []byte) {
+	value, s.rest = s.rest[:max(n, 0)], s.rest[max(n, 0):]
+	return value
+}
+
+func (s *headerScanner) text(prefix string) string {
+	s.skip(prefix)
+	return string(s.take(slices.IndexFunc(s.rest, func(c byte) bool { return c < ' ' || c == '"' || c == '\\' })))
+}
+
+func (s *headerScanner) number(prefix string, bits int) uint64 {
+	s.skip(prefix)
+	digits := s.take(slices.IndexFunc(s.rest, func(c byte) bool { return c < '0' || c > '9' }))
+	n, err := strconv.ParseUint(string(digits), 10, bits)
+	s.ok = s.ok && err == nil && (len(digits) == 1 || digits[0] != '0')
+	return n
 }
 
 func decodeAppendHeader(line []byte) (h appendHeader, err error) {

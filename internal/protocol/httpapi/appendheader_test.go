@@ -12,7 +12,7 @@ func FuzzClientAppendHeader(f *testing.F) {
 		f.Errorf("%s is not recognised", line)
 	}
 	f.Add(line)
-	for _, edit := range [][2]string{{"12", "012"}, {"12", "0"}, {"12", "+1"}, {"p-1", ""}, {"/", `\/`}, {"/", `","x":"`}, {"a/", "~"}, {"}", "}}"}, {"}", ""}} {
+	for _, edit := range [][2]string{{"12", "012"}, {"12", "0"}, {"12", "+1"}, {"p-1", ""}, {"/", `\/`}, {"/", `","x":"`}, {"a/", "~"}, {"}", "}}"}, {"}", ""}, {"/", "é\ufffd"}, {"/", "\xff"}, {`,"producer":"p-1","sequence":0`, ""}} {
 		f.Add(strings.Replace(line, edit[0], edit[1], 1))
 	}
 	f.Fuzz(func(t *testing.T, line string) {

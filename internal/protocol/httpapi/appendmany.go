@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,15 +13,13 @@ import (
 	"github.com/strandline/strandline/localtier"
 )
 
-// maxAppends keeps a request well within the segment.MaxProducers that a shard remembers, so
-// that all of it can be retried.
-const maxAppends = 1000
+const maxAppends = broker.MaxAppends
 
 var errTooManyStreams = fmt.Errorf("%w: a request holds at most %d streams; send several requests", errTooManyRows, maxAppends)
 
-// streamAppend is one stream's part of the request.
-type streamAppend struct {
-	broker.Append
+// parsedAppends is the body of a request.
+type parsedAppends struct {
+	appends    []broker.Append
 	assumedUTC bool // a row's time had no zone
 }
 
@@ -39,73 +38,108 @@ type appendResults struct {
 // Otherwise each append has its own result, and the status is 200 only if all succeeded.
 func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 	session := s.session(w, r)
-	results, err := s.runAppends(w, r, session)
+	q := r.URL.Query()
+	appends, results, err := s.runAppends(w, r, q, session)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
+	problems := s.problemsOf(w, r, results)
 	status := http.StatusOK
-	logged := map[string]bool{}
-	for _, res := range results {
-		if p := res.Error; p != nil {
-			status, p.RequestID = http.StatusMultiStatus, requestID(w)
-			s.offerForwarding(w, p)
-			if !logged[p.Code] {
-				logged[p.Code] = true
-				s.log(w, r, *p, errors.New(p.Detail))
-			}
-		}
+	if problems != nil {
+		status = http.StatusMultiStatus
 	}
-	if status != http.StatusOK && r.URL.Query().Has("key_field") {
-		failEvents(w, results)
+	if problems != nil && q.Has("key_field") {
+		failEvents(w, appends, problems)
 		return
 	}
-	reply(w, status, appendResults{Shards: session.Shards(), Results: results})
+	body, err := encodeResults(session.Shards(), appends, results, problems)
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	sendJSON(w, status, body)
 }
 
-func (s *server) runAppends(w http.ResponseWriter, r *http.Request, session *broker.Session) ([]appendResult, error) {
-	q := r.URL.Query()
+// problemsOf returns nil if all appends succeeded, and otherwise one element for each.
+func (s *server) problemsOf(w http.ResponseWriter, r *http.Request, results []broker.AppendResult) (problems []*problem) {
+	logged := map[string]bool{}
+	for i := range results {
+		if results[i].Err == nil {
+			continue
+		}
+		if problems == nil {
+			problems = make([]*problem, len(results))
+		}
+		p := new(s.problemFor(results[i].Err))
+		problems[i], p.RequestID = p, requestID(w)
+		s.offerForwarding(w, p)
+		if !logged[p.Code] {
+			logged[p.Code] = true
+			s.log(w, r, *p, errors.New(p.Detail))
+		}
+	}
+	return problems
+}
+
+// encodeResults returns the JSON line of an appendResults. Only errors need reflection.
+func encodeResults(shards uint32, appends []broker.Append, results []broker.AppendResult, problems []*problem) ([]byte, error) {
+	const usualBytes = 160 // of a result without its stream
+	size := usualBytes
+	for i := range appends {
+		size += usualBytes + len(appends[i].Stream)
+	}
+	b := fmt.Appendf(make([]byte, 0, size), `{"shards":%d,"results":[`, shards)
+	for i := range results {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		if results[i].Err == nil {
+			b = appendAppended(b, appends[i].Stream, &results[i].Result, len(appends[i].Rows))
+			b = b[:len(b)-1] // the newline
+			continue
+		}
+		failed, err := json.Marshal(appendResult{Error: problems[i]})
+		if err != nil {
+			return nil, err
+		}
+		b = append(b, failed...)
+	}
+	return append(b, "]}\n"...), nil
+}
+
+// runAppends releases the body, so the payloads of the returned appends must not be read.
+func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values, session *broker.Session) ([]broker.Append, []broker.AppendResult, error) {
 	common, err := appendOptionsOf(r, q)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	parse, err := parserOf(r, q, common.Key != "")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	body, held, done, err := s.body(r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer done()
 	parsed, err := parse(body, held)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	appends := make([]broker.Append, len(parsed))
-	for i := range parsed {
-		if q.Has("key_field") { // a forbidden name stores nothing, like an invalid one
-			if err := session.AuthorizeStream(ScopeAppend, parsed[i].Stream); err != nil {
-				return nil, fmt.Errorf("stream %q: %w", parsed[i].Stream, err)
+	events := q.Has("key_field")
+	for i := range parsed.appends {
+		a := &parsed.appends[i]
+		if events { // a forbidden name stores nothing, like an invalid one
+			if err := session.AuthorizeStream(ScopeAppend, a.Stream); err != nil {
+				return nil, nil, fmt.Errorf("stream %q: %w", a.Stream, err)
 			}
 		}
-		noteAssumedUTC(w, parsed[i].assumedUTC)
-		appends[i] = parsed[i].Append
-		appends[i].Ack, appends[i].Key = common.Ack, common.Key
+		a.Ack, a.Key = common.Ack, common.Key
 	}
-	outcomes, err := session.AppendMany(r.Context(), appends)
-	results := make([]appendResult, len(outcomes))
-	for i, res := range outcomes {
-		if res.Err != nil {
-			results[i].Error = new(s.problemFor(res.Err))
-			if q.Has("key_field") { // the sender has no list of streams
-				results[i].Error.Stream = appends[i].Stream
-			}
-		} else {
-			results[i].Appended = appendedOf(appends[i].Stream, res.Result, len(appends[i].Rows))
-		}
-	}
-	return results, err
+	noteAssumedUTC(w, parsed.assumedUTC)
+	results, err := session.AppendMany(r.Context(), parsed.appends)
+	return parsed.appends, results, err
 }
 
 // parserOf selects the form of the body. keyed means that the request has an idempotency key.
@@ -117,27 +151,29 @@ func parserOf(r *http.Request, q url.Values, keyed bool) (bodyParser, error) {
 		return nil, fmt.Errorf("%w: on this route, format, time_field and txn need key_field", broker.ErrInvalid)
 	}
 	envelopes, err := hasEnvelopes(r.Header)
-	return func(body []byte, held *room) ([]streamAppend, error) {
+	return func(body []byte, held *room) (parsedAppends, error) {
 		lines, err := countRows(body)
 		if err != nil {
-			return nil, err
+			return parsedAppends{}, err
 		}
-		if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+min(lines/2, maxAppends)*broker.AppendOverhead)); err != nil {
-			return nil, err
+		most := min(lines/2, maxAppends)
+		if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+most*broker.AppendOverhead)); err != nil {
+			return parsedAppends{}, err
 		}
-		return parseAppends(body, envelopes, keyed)
+		return parseAppends(body, most, envelopes, keyed)
 	}, err
 }
 
 // parseAppends splits a body into appends. Their rows refer to the body, and may change it.
-func parseAppends(body []byte, ndjson, keyed bool) ([]streamAppend, error) {
-	var appends []streamAppend
-	streams, producers := map[string]bool{}, map[string]bool{}
+// expected is the number of appends to allocate for.
+func parseAppends(body []byte, expected int, ndjson, keyed bool) (parsedAppends, error) {
+	p := parsedAppends{appends: make([]broker.Append, 0, expected)}
+	streams, producers := make(map[string]bool, expected), make(map[string]bool, expected)
 	for line := 1; len(body) > 0; {
-		if len(appends) == maxAppends {
-			return nil, errTooManyStreams
+		if len(p.appends) == maxAppends {
+			return parsedAppends{}, errTooManyStreams
 		}
-		a, rest, err := cutAppend(body, line, ndjson)
+		a, rest, err := p.cutAppend(body, line, ndjson)
 		switch {
 		case err != nil:
 		case streams[a.Stream] || producers[a.Producer.ID]:
@@ -146,16 +182,16 @@ func parseAppends(body []byte, ndjson, keyed bool) ([]streamAppend, error) {
 			err = fmt.Errorf("%w: give %s or producer, not both", broker.ErrInvalid, idempotencyHeader)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the append with its header on line %d: %w", line, err)
+			return parsedAppends{}, fmt.Errorf("the append with its header on line %d: %w", line, err)
 		}
 		streams[a.Stream], producers[a.Producer.ID] = true, a.Producer.ID != ""
-		appends, body, line = append(appends, a), rest, line+1+len(a.Rows)
+		p.appends, body, line = append(p.appends, a), rest, line+1+len(a.Rows)
 	}
-	return appends, nil
+	return p, nil
 }
 
 // cutAppend parses the first header line and its rows.
-func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest []byte, err error) {
+func (p *parsedAppends) cutAppend(body []byte, headerLine int, ndjson bool) (a broker.Append, rest []byte, err error) {
 	line, body, _ := bytes.Cut(body, []byte{'\n'})
 	h, err := parseAppendHeader(line)
 	if err != nil {
@@ -174,6 +210,7 @@ func cutAppend(body []byte, headerLine int, ndjson bool) (a streamAppend, rest [
 	if h.IfLast != nil {
 		a.IfLast = *h.IfLast
 	}
-	a.Rows, a.assumedUTC, err = parseRows(ndjson, body, headerLine+1, h.Rows)
+	rows, assumedUTC, err := parseRows(ndjson, body, headerLine+1, h.Rows)
+	a.Rows, p.assumedUTC = rows, p.assumedUTC || assumedUTC
 	return a, rest, err
 }

@@ -148,7 +148,7 @@ func TestAppendManyErrorsNameTheCause(t *testing.T) {
 		"\n":                              "blank",
 		`{"stream":"b","rows":1}` + "\nx": "line 4",
 	} {
-		if _, err := parseAppends([]byte(first+rest), true, false); !errors.Is(err, broker.ErrInvalid) || !strings.Contains(err.Error(), want) {
+		if _, err := parseAppends([]byte(first+rest), 0, true, false); !errors.Is(err, broker.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", rest, err, want)
 		}
 	}
@@ -159,8 +159,8 @@ func FuzzParseAppends(f *testing.F) {
 	f.Add(`{"stream":"a","rows":1,"producer":"p","sequence":0}`+"\n"+`{"payload":"a\nb"}`+"\n"+`{"stream":"b","rows":1}`+"\n"+`{"payload":""}`, true)
 	f.Fuzz(func(t *testing.T, body string, ndjson bool) {
 		lines, countErr := countRows([]byte(body))
-		appends, err := parseAppends([]byte(body), ndjson, false)
-		for _, a := range appends {
+		parsed, err := parseAppends([]byte(body), 0, ndjson, false)
+		for _, a := range parsed.appends {
 			lines -= 1 + len(a.Rows)
 		}
 		if err == nil && countErr == nil && lines != 0 {

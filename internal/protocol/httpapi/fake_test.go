@@ -47,6 +47,12 @@ func (w *writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 	return w.append(ctx, stream, rows, o.Ack)
 }
 
+func (w *writer) AppendMany(ctx context.Context, appends []localtier.StreamAppend) {
+	for i, a := range appends {
+		appends[i].Result, appends[i].Err = w.AppendWith(ctx, a.Stream, a.Rows, a.Options)
+	}
+}
+
 func (*writer) Topics() topic.Log { return nil }
 
 // ReadShard takes the next step of the script, as Read does; all rows are of stream s.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -43,17 +42,20 @@ func (p *Remote) Append(ctx context.Context, owner string, c broker.Caller, a *b
 	lines := plainRows(a.Rows)
 	call := appendCall(c, a, streamPath(a.Stream)+"/rows", query, lines)
 	call.body = encodeRows(nil, a.Rows, lines)
-	timeout := p.appendTime(a.Ack)
-	if call.asWriter {
-		timeout = asWriterTimeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, p.timeoutOf(&call, a.Ack))
 	defer cancel()
 	got, err := callPeer[Appended](ctx, p, owner, call)
 	if err == nil && got.Rows != len(a.Rows) {
 		err = &broker.UnreachableError{Owner: owner, Cause: errNoPositions, Sent: true}
 	}
 	return got.result(), err
+}
+
+func (p *Remote) timeoutOf(call *peerCall, ack localtier.Ack) time.Duration {
+	if call.asWriter {
+		return asWriterTimeout
+	}
+	return p.appendTime(ack)
 }
 
 func (a *Appended) result() localtier.Result {
@@ -109,16 +111,19 @@ func (p *Remote) AppendMany(ctx context.Context, owner string, c broker.Caller, 
 	lines := !slices.ContainsFunc(appends, func(a broker.Append) bool { return !plainRows(a.Rows) })
 	call := appendCall(c, &appends[0], "/v1/rows", url.Values{}, lines)
 	for _, a := range appends {
-		b := appendText(fmt.Appendf(call.body, `{"rows":%d,"stream":`, len(a.Rows)), []byte(a.Stream))
+		// The fields are in the order of clientAppendHeader.
+		b := appendText(append(call.body, `{"stream":`...), []byte(a.Stream))
+		b = strconv.AppendInt(append(b, `,"rows":`...), int64(len(a.Rows)), 10)
 		if a.Producer.ID != "" {
-			b = appendText(fmt.Appendf(b, `,"sequence":%d,"producer":`, a.Producer.Sequence), []byte(a.Producer.ID))
+			b = appendText(append(b, `,"producer":`...), []byte(a.Producer.ID))
+			b = strconv.AppendUint(append(b, `,"sequence":`...), a.Producer.Sequence, 10)
 		}
 		if a.IfLast != "" {
 			b = appendText(append(b, `,"if_last":`...), []byte(a.IfLast))
 		}
 		call.body = encodeRows(append(b, "}\n"...), a.Rows, lines)
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.appendTime(appends[0].Ack))
+	ctx, cancel := context.WithTimeout(ctx, p.timeoutOf(&call, appends[0].Ack))
 	defer cancel()
 	got, err := callPeer[appendResults](ctx, p, owner, call)
 	refused, _ := errors.AsType[*ownerRefusal](err)
@@ -139,9 +144,16 @@ func (p *Remote) AppendMany(ctx context.Context, owner string, c broker.Caller, 
 			results[i].Err = &broker.UnreachableError{Owner: owner, Cause: errNoPositions, Sent: true}
 		case res.Error.Status == http.StatusMisdirectedRequest:
 			results[i].Err = localtier.ErrNotOwner
+		case call.asWriter && overloaded(res.Error):
+			// Without a result it is sent by itself, and that response has the Retry-After that OTLP passes on.
 		default:
 			results[i].Err = &ownerRefusal{problem: *res.Error}
 		}
 	}
 	return results, nil
+}
+
+// overloaded reports whether an owner stored none of an append's rows for lack of capacity.
+func overloaded(p *problem) bool {
+	return p.Durable == nil && (p.Code == "backpressure" || p.Code == "disk-full")
 }

@@ -15,18 +15,38 @@ const onlyAppend = 1
 
 // AppendTo returns a Deps.Append that stores each batch at its shard's owner. A batch's identity
 // becomes a producer, so a retry is recognised through any writer and after a takeover.
-func AppendTo(b *broker.Broker, ack localtier.Ack) func(context.Context, Batch) error {
-	return func(ctx context.Context, batch Batch) error {
-		a := broker.Append{Stream: batch.Stream, Rows: batch.Rows, Ack: ack}
-		if batch.Identity != "" {
-			a.Producer = localtier.Producer{ID: batch.Identity, Sequence: onlyAppend}
+func AppendTo(b *broker.Broker, ack localtier.Ack) func(context.Context, []Batch) []error {
+	return func(ctx context.Context, batches []Batch) []error {
+		session := b.As(broker.Caller{Token: batches[0].Token, Forwarding: broker.ForwardAsWriter})
+		if len(batches) == 1 {
+			_, err := session.Append(ctx, appendOf(batches[0], ack))
+			return []error{ownerVerdict(b.ExplainTimeout(err))}
 		}
-		for i := range a.Rows {
-			a.Rows[i].Time = cmp.Or(a.Rows[i].Time, localtier.NoTime)
+		appends, errs := make([]broker.Append, len(batches)), make([]error, len(batches))
+		for i, batch := range batches {
+			appends[i] = appendOf(batch, ack)
 		}
-		_, err := b.As(broker.Caller{Token: batch.Token, Forwarding: broker.ForwardAsWriter}).Append(ctx, a)
-		return ownerVerdict(b.ExplainTimeout(err))
+		results, refused := session.AppendMany(ctx, appends)
+		for i := range errs {
+			err := refused
+			if err == nil {
+				err = results[i].Err
+			}
+			errs[i] = ownerVerdict(b.ExplainTimeout(err))
+		}
+		return errs
 	}
+}
+
+func appendOf(batch Batch, ack localtier.Ack) broker.Append {
+	a := broker.Append{Stream: batch.Stream, Rows: batch.Rows, Ack: ack}
+	if batch.Identity != "" {
+		a.Producer = localtier.Producer{ID: batch.Identity, Sequence: onlyAppend}
+	}
+	for i := range a.Rows {
+		a.Rows[i].Time = cmp.Or(a.Rows[i].Time, localtier.NoTime)
+	}
+	return a
 }
 
 // ownerVerdict classifies another writer's refusal. Only an error that is certainly the rows' own

@@ -60,7 +60,7 @@ var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
 func receiver(t testing.TB, l *log, change func(*Deps)) *Receiver {
 	t.Helper()
-	d := Deps{Append: l.append, Now: func() time.Time { return now }}
+	d := Deps{Append: eachBatch(l.append), Now: func() time.Time { return now }}
 	if change != nil {
 		change(&d)
 	}
@@ -148,4 +148,17 @@ func readRow(t testing.TB, row segment.Row) plog.Logs {
 		t.Fatalf("%d records in a row", n)
 	}
 	return in.Logs()
+}
+
+// eachBatch makes a Deps.Append of a function for one batch.
+func eachBatch(one func(context.Context, Batch) error) func(context.Context, []Batch) []error {
+	return func(ctx context.Context, batches []Batch) []error {
+		errs := make([]error, len(batches))
+		var running sync.WaitGroup
+		for i, b := range batches {
+			running.Go(func() { errs[i] = one(ctx, b) })
+		}
+		running.Wait()
+		return errs
+	}
 }

@@ -127,11 +127,11 @@ func TestGRPCErrors(t *testing.T) {
 func TestGRPCBusy(t *testing.T) {
 	entered, free := make(chan struct{}, maxCalls), make(chan struct{})
 	r := receiver(t, newLog(), func(d *Deps) {
-		d.Append = func(context.Context, Batch) error {
+		d.Append = eachBatch(func(context.Context, Batch) error {
 			entered <- struct{}{}
 			<-free
 			return nil
-		}
+		})
 	})
 	conn, _ := server(t, r, Guarding{}, time.Second)
 	results := make(chan error, maxCalls)
@@ -237,11 +237,11 @@ func TestHealth(t *testing.T) {
 func TestServeDrains(t *testing.T) {
 	entered, free := make(chan struct{}), make(chan struct{})
 	r := receiver(t, newLog(), func(d *Deps) {
-		d.Append = func(context.Context, Batch) error {
+		d.Append = eachBatch(func(context.Context, Batch) error {
 			close(entered)
 			<-free
 			return nil
-		}
+		})
 	})
 	conn, stop := server(t, r, Guarding{}, time.Minute)
 	result := make(chan error, 1)
@@ -274,11 +274,11 @@ func TestServeDrains(t *testing.T) {
 func TestServeCuts(t *testing.T) {
 	entered := make(chan struct{})
 	r := receiver(t, newLog(), func(d *Deps) {
-		d.Append = func(ctx context.Context, _ Batch) error {
+		d.Append = eachBatch(func(ctx context.Context, _ Batch) error {
 			close(entered)
 			<-ctx.Done()
 			return ctx.Err()
-		}
+		})
 	})
 	conn, stop := server(t, r, Guarding{}, time.Millisecond)
 	result := make(chan error, 1)

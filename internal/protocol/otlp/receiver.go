@@ -30,11 +30,11 @@ const (
 
 // Deps of a Receiver. Zero fields take the defaults.
 type Deps struct {
-	// Append makes a batch durable, here or at the owner of its shard, and returns only
-	// then. It is called concurrently, but not for one stream of one request. Errors that
+	// Append makes batches durable, here or at the owners of their shards, and returns an error
+	// or nil for each. They belong to one request and to different streams. Errors that
 	// are rows' own fault match ErrNever or the kinds of localtier and segment for it; any
 	// other means that the same batch may be appended again.
-	Append func(ctx context.Context, b Batch) error
+	Append func(ctx context.Context, batches []Batch) []error
 	// Ready says whether appends are taken, for the health service; nil: they are.
 	Ready func() error
 	// Attribute names the stream, DefaultAttribute: of the resource, else the scope, else

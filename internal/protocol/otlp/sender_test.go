@@ -155,7 +155,7 @@ func TestLostAnswer(t *testing.T) {
 	}{{"http", true, false}, {"http-kept", true, true}, {"grpc", false, false}, {"grpc-kept", false, true}} {
 		t.Run(x.service, func(t *testing.T) {
 			t.Parallel() // each waits for its sender's back-off
-			r := receiver(t, newLog(), func(d *Deps) { d.Append, d.KeepRepeats = onWriter(w), x.keep })
+			r := receiver(t, newLog(), func(d *Deps) { d.Append, d.KeepRepeats = eachBatch(onWriter(w)), x.keep })
 			args := []string{"--logs", "200"}
 			var endpoint string
 			if x.http {
@@ -263,7 +263,7 @@ func distinct(b *testing.B) func(n int64) []byte {
 }
 
 func benchmarkHandler(b *testing.B, do func(context.Context, Batch) error) {
-	r := receiver(b, newLog(), func(d *Deps) { d.Append = do })
+	r := receiver(b, newLog(), func(d *Deps) { d.Append = eachBatch(do) })
 	body := distinct(b)
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -276,7 +276,7 @@ func benchmarkHandler(b *testing.B, do func(context.Context, Batch) error) {
 }
 
 func benchmarkHTTP(b *testing.B, do func(context.Context, Batch) error) {
-	r := receiver(b, newLog(), func(d *Deps) { d.Append = do })
+	r := receiver(b, newLog(), func(d *Deps) { d.Append = eachBatch(do) })
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)

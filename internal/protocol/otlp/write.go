@@ -7,11 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/http"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -26,42 +24,36 @@ type Batch struct {
 	Token string
 }
 
-// parallel is how many appends of one request are under way at once: the log writes what
-// is queued together, so more of them cost little.
-const parallel = 32
+// callBytes ends a call of Deps.Append, because forwarding copies all of its rows.
+const callBytes = 16 << 20
+
+// streamWrite is the progress of one group.
+type streamWrite struct {
+	*group
+	next     int // index in parts
+	rejected rejected
+	err      error
+}
 
 // write appends every group. It waits for all of them, so that one stream's failure leaves
 // no other half known; the error is of those that may be tried again.
 func (r *Receiver) write(ctx context.Context, token string, groups []*group) (rejected, error) {
-	var g errgroup.Group
-	g.SetLimit(parallel)
-	var mu sync.Mutex
 	var refused rejected
 	var errs []error
 	forbidden := 0 // streams outside the limits of the sender's token
-	request := ""
-	if !r.KeepRepeats {
-		request = requestDigest(groups)
+	for _, w := range r.writeParts(ctx, token, groups) {
+		no, err := w.rejected, w.err
+		if errors.Is(err, access.ErrLimited) {
+			no.add(w.records(), "stream %q: %v", w.stream, err)
+			forbidden, err = forbidden+1, nil
+		}
+		if no.records > 0 {
+			refused.add(no.records, "%s", no.why)
+		}
+		if err != nil && len(errs) < maxErrors {
+			errs = append(errs, err)
+		}
 	}
-	for _, gr := range groups {
-		g.Go(func() error {
-			no, err := r.writeGroup(ctx, token, request, gr)
-			mu.Lock()
-			defer mu.Unlock()
-			if errors.Is(err, access.ErrLimited) {
-				no.add(gr.records(), "stream %q: %v", gr.stream, err)
-				forbidden, err = forbidden+1, nil
-			}
-			if no.records > 0 {
-				refused.add(no.records, "%s", no.why)
-			}
-			if err != nil && len(errs) < maxErrors {
-				errs = append(errs, err)
-			}
-			return nil
-		})
-	}
-	_ = g.Wait() // they return none: each is collected
 	if forbidden > 0 && forbidden == len(groups) {
 		return rejected{}, &refusal{http.StatusForbidden, refused.why}
 	}
@@ -78,25 +70,59 @@ func (g *group) records() (n int) {
 // maxErrors bounds what one answer is made of.
 const maxErrors = 8
 
-// writeGroup appends a stream's parts in their order. A crash between two leaves the first
+// writeParts appends each stream's parts in their order. A crash between two leaves the first
 // ones written; the sender was told nothing, sends all of it again, and the identities of
 // those find them.
-func (r *Receiver) writeGroup(ctx context.Context, token, request string, g *group) (no rejected, err error) {
-	for i, p := range g.parts {
-		b := Batch{Stream: g.stream, Rows: p.rows, Token: token}
-		if !p.timeless && !r.KeepRepeats {
-			b.Identity = identity(request+g.stream, i, p)
-		}
-		err := r.Append(ctx, b)
-		if never(err) {
-			no.add(len(p.rows), "%v", err)
-			continue
-		}
-		if err != nil {
-			return no, err
+func (r *Receiver) writeParts(ctx context.Context, token string, groups []*group) []streamWrite {
+	request := ""
+	if !r.KeepRepeats {
+		request = requestDigest(groups)
+	}
+	writes := make([]streamWrite, len(groups))
+	var queue []*streamWrite
+	for i, g := range groups {
+		writes[i].group = g
+		if len(g.parts) > 0 {
+			queue = append(queue, &writes[i])
 		}
 	}
-	return no, nil
+	for len(queue) > 0 {
+		batches := r.nextBatches(token, request, queue)
+		for i, err := range r.Append(ctx, batches) {
+			w := queue[i]
+			if never(err) {
+				w.rejected.add(len(batches[i].Rows), "%v", err)
+				err = nil
+			}
+			w.next, w.err = w.next+1, err
+			if err == nil && w.next < len(w.parts) {
+				queue = append(queue, w)
+			}
+		}
+		queue = queue[len(batches):]
+	}
+	return writes
+}
+
+// nextBatches returns the next part of as many of the first streams as one call takes.
+func (r *Receiver) nextBatches(token, request string, queue []*streamWrite) []Batch {
+	queue = queue[:min(len(queue), broker.MaxAppends)]
+	batches, size := make([]Batch, 0, len(queue)), 0
+	for _, w := range queue {
+		p := w.parts[w.next]
+		b := Batch{Stream: w.stream, Rows: p.rows, Token: token}
+		if !p.timeless && !r.KeepRepeats {
+			b.Identity = identity(request+w.stream, w.next, p)
+		}
+		batches = append(batches, b)
+		for i := range p.rows {
+			size += len(p.rows[i].Payload)
+		}
+		if size >= callBytes {
+			break
+		}
+	}
+	return batches
 }
 
 // requestDigest covers every record of a request, so that requests which share only one

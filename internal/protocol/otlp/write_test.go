@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 
 	"go.opentelemetry.io/collector/pdata/plog"
 
+	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -187,7 +189,7 @@ func TestNew(t *testing.T) {
 	if _, err := New(Deps{}); err == nil {
 		t.Error("a receiver without Append")
 	}
-	if _, err := New(Deps{Append: newLog().append, Stream: "~x"}); err == nil {
+	if _, err := New(Deps{Append: eachBatch(newLog().append), Stream: "~x"}); err == nil {
 		t.Error("a reserved default stream")
 	}
 }
@@ -197,10 +199,10 @@ func TestSlowAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		r := receiver(t, newLog(), func(d *Deps) {
-			d.Append = func(ctx context.Context, _ Batch) error {
+			d.Append = eachBatch(func(ctx context.Context, _ Batch) error {
 				<-ctx.Done()
 				return fmt.Errorf("the rows may still become durable: %w", ctx.Err())
-			}
+			})
 		})
 		w := post(r, asProtobuf, protobuf(t, batch(1, "a")))
 		if took := time.Since(began); took != appendTimeout {
@@ -222,5 +224,29 @@ func TestDeduplicationComparesWholeRequests(t *testing.T) {
 	}
 	if a, b := len(l.rows["a"]), len(l.rows["b"]); a != 2 || b != 1 {
 		t.Errorf("%d and %d rows, want 2 and 1", a, b)
+	}
+}
+
+// The first stream fails, so only the second one's later part is sent.
+func TestStreamsShareCalls(t *testing.T) {
+	var sizes []int
+	r := receiver(t, newLog(), func(d *Deps) {
+		d.Append = func(_ context.Context, batches []Batch) []error {
+			sizes = append(sizes, len(batches))
+			errs := make([]error, len(batches))
+			if batches[0].Stream == "0" {
+				errs[0] = localtier.ErrBackpressure
+			}
+			return errs
+		}
+	})
+	groups, one := make([]*group, broker.MaxAppends+5), &part{rows: make([]segment.Row, 1)}
+	for i := range groups {
+		groups[i] = &group{stream: fmt.Sprint(i), parts: []*part{one}}
+	}
+	groups[0].parts, groups[1].parts = []*part{one, one}, []*part{one, one}
+	_, err := r.write(t.Context(), "", groups)
+	if !errors.Is(err, localtier.ErrBackpressure) || !slices.Equal(sizes, []int{broker.MaxAppends, 6}) {
+		t.Errorf("calls with %v batches, error %v", sizes, err)
 	}
 }

@@ -68,16 +68,27 @@ func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error
 func (s *Session) appendAtOwner(ctx context.Context, a *Append) (localtier.Result, error) {
 	if !s.Forwards() || s.Owns(s.ChainOf(a.Stream)) {
 		res, err := s.appendHere(ctx, a)
-		switch {
-		case err == nil || !Moved(err):
-			return res, err
-		case s.caller.Forwarding == ForwardDone:
-			return res, &localtier.NotOwnerError{Shard: s.ChainOf(a.Stream).Shard}
-		case !s.Forwards() && !s.redirectsHere(err):
-			return res, err
+		if !s.followsShard(err) {
+			return res, s.finalError(a, err)
 		}
 	}
 	return s.deliverAppend(ctx, *a)
+}
+
+// followsShard reports whether an append that this writer refused is to be delivered to the shard's next owner.
+func (s *Session) followsShard(err error) bool {
+	if err == nil || !Moved(err) || s.caller.Forwarding == ForwardDone {
+		return false
+	}
+	return s.Forwards() || s.redirectsHere(err)
+}
+
+// finalError lets the writer that forwarded an append look for the owner itself.
+func (s *Session) finalError(a *Append, err error) error {
+	if err != nil && s.caller.Forwarding == ForwardDone && Moved(err) {
+		return &localtier.NotOwnerError{Shard: s.ChainOf(a.Stream).Shard}
+	}
+	return err
 }
 
 func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Result, err error) {
@@ -97,14 +108,23 @@ func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Re
 	return res, err
 }
 
-// appendHere leaves missing times to the writer, which needs to see them to verify a retry.
 func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, error) {
+	res, err := e.writer.AppendWith(ctx, a.Stream, a.Rows, a.options())
+	return res, a.explain(err)
+}
+
+// options leaves missing times to the writer, which needs to see them to verify a retry.
+func (a *Append) options() localtier.AppendOptions {
 	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "" || a.Unique, ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
 	if a.Key != "" {
 		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
 	}
 	o.Producer.ID = storedProducer(a.namespace, o.Producer.ID)
-	res, err := e.writer.AppendWith(ctx, a.Stream, a.Rows, o)
+	return o
+}
+
+// explain restates the writer's error in terms of the caller's key or producer.
+func (a *Append) explain(err error) error {
 	switch {
 	case err == nil:
 	case a.Key != "" && errors.Is(err, localtier.ErrSequence):
@@ -115,5 +135,5 @@ func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, er
 		// Equal rows do not identify a retry: two callers may send the same bytes to take a lock.
 		err = fmt.Errorf("%w; if this was a retry, an earlier attempt may have succeeded: to retry safely, send the same Idempotency-Key with every attempt", err)
 	}
-	return res, err
+	return err
 }

@@ -15,7 +15,11 @@ import (
 )
 
 const (
-	// AppendOverhead is the memory for one goroutine and result of AppendMany.
+	// MaxAppends keeps a request well within the segment.MaxProducers that a shard remembers, so
+	// that all of it can be retried.
+	MaxAppends = 1000
+	// AppendOverhead is the most memory for one append of AppendMany. One that has to wait by
+	// itself, such as a retry, needs a goroutine.
 	AppendOverhead = 16 << 10
 	// singleForwards limits the single-stream requests that one AppendMany causes at once.
 	singleForwards = 64
@@ -27,7 +31,7 @@ type AppendResult struct {
 	Err error
 }
 
-// AppendMany runs independent appends to different streams concurrently, so that they share fsyncs
+// AppendMany runs up to MaxAppends independent appends to different streams, which share fsyncs
 // and slots. They must have the same Ack and Key. After an error, nothing was appended. An
 // append outside the caller's limits fails by itself.
 func (s *Session) AppendMany(ctx context.Context, appends []Append) ([]AppendResult, error) {
@@ -73,31 +77,42 @@ func (s *Session) appendAllowed(ctx context.Context, appends []Append) ([]Append
 	}
 	results := make([]AppendResult, len(appends))
 	refusals := map[segment.Chain]error{}
-	var running sync.WaitGroup
+	owned := make([]int, 0, len(appends))
 	for i := range appends {
 		c := s.ChainOf(appends[i].Stream)
 		if _, known := refusals[c]; !known {
 			refusals[c] = s.refuseShard(ctx, c, appends[i].Stream)
 		}
 		if results[i].Err = refusals[c]; results[i].Err == nil {
-			running.Go(func() { results[i] = s.appendOne(ctx, &appends[i]) })
+			owned = append(owned, i)
 		}
 	}
-	running.Wait()
+	s.appendManyHere(ctx, appends, owned, results)
 	return results, nil
 }
 
-// growStack gives a new goroutine the stack that an append needs. Growing it step by step in
-// the middle of the call costs almost as much as the append.
-//
-//go:noinline
-func growStack(i int) byte {
-	var frame [AppendOverhead * 3 / 4]byte
-	return frame[i]
+// appendManyHere sets the results of the appends with the given indexes, whose shards this writer owns.
+func (s *Session) appendManyHere(ctx context.Context, appends []Append, indexes []int, results []AppendResult) {
+	local := make([]localtier.StreamAppend, len(indexes))
+	for n, i := range indexes {
+		a := &appends[i]
+		local[n] = localtier.StreamAppend{Stream: a.Stream, Rows: a.Rows, Options: a.options()}
+	}
+	s.writer.AppendMany(ctx, local)
+	var moved sync.WaitGroup
+	for n, i := range indexes {
+		a := &appends[i]
+		err := a.explain(local[n].Err)
+		if s.followsShard(err) {
+			moved.Go(func() { results[i].Result, results[i].Err = s.deliverAppend(ctx, *a) })
+			continue
+		}
+		results[i] = AppendResult{local[n].Result, s.finalError(a, err)}
+	}
+	moved.Wait()
 }
 
 func (s *Session) appendOne(ctx context.Context, a *Append) AppendResult {
-	growStack(0)
 	res, err := s.appendAtOwner(ctx, a)
 	return AppendResult{res, err}
 }
@@ -132,13 +147,14 @@ func (s *Session) appendAtOwners(ctx context.Context, appends []Append) []Append
 	results := make([]AppendResult, len(appends))
 	var running sync.WaitGroup
 	for owner, group := range groups {
+		if owner == here {
+			continue
+		}
 		running.Go(func() {
 			var g errgroup.Group
-			if owner != here {
-				g.SetLimit(singleForwards)
-			}
+			g.SetLimit(singleForwards)
 			unanswered := false
-			if owner != here && owner != unknown && !s.peers.silent(ctx, owner) {
+			if owner != unknown && !s.peers.silent(ctx, owner) {
 				part := make([]Append, len(group))
 				for n, i := range group {
 					part[n] = appends[i]
@@ -163,6 +179,7 @@ func (s *Session) appendAtOwners(ctx context.Context, appends []Append) []Append
 			_ = g.Wait() // errors are in the results
 		})
 	}
+	s.appendManyHere(ctx, appends, groups[here], results)
 	running.Wait()
 	return results
 }

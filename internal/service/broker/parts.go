@@ -31,6 +31,7 @@ type Parts struct {
 // Writer is the part of a *localtier.Writer that the broker uses.
 type Writer interface {
 	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
+	AppendMany(ctx context.Context, appends []localtier.StreamAppend)
 	Flush(ctx context.Context) error
 	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
 	Registered(shard segment.Shard) (end segment.ID, replays uint64)
