@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -75,8 +74,7 @@ func (w *sharedWrite) add(ctx context.Context, a *StreamAppend) bool {
 
 // ordinaryStream rules out partitions and rows with their attributes, which can need the catalog.
 func (w *sharedWrite) ordinaryStream(ctx context.Context, q *request) bool {
-	hasAttributes := slices.ContainsFunc(q.rows, func(r segment.Row) bool { return topic.Marked(r.Txn) || topic.IsExplicit(r.Txn) })
-	if hasAttributes || w.s.limits.topics.Prefix().Get().Has(q.stream) {
+	if w.s.partitions.MayQuery(q.stream, q.rows) {
 		return false
 	}
 	return w.s.classify(ctx, q) == nil && q.partition == nil

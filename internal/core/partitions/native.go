@@ -54,6 +54,16 @@ func (s *Shard) Classify(ctx context.Context, n Native) (*Append, error) {
 	return &Append{Stream: n.Stream, salvaged: n.Salvaged, order: n.Order, admitted: before}, nil
 }
 
+// MayQuery reports whether Classify may need the catalog for each such append.
+func (s *Shard) MayQuery(stream string, rows []segment.Row) bool {
+	for i := range rows {
+		if topic.Marked(rows[i].Txn) || topic.IsExplicit(rows[i].Txn) {
+			return true
+		}
+	}
+	return s.opts.Topics.prefix.Get().Has(stream)
+}
+
 // isPartition queries the catalog only while the prefix is unknown. Rows with attributes must never be
 // stored unchanged in a partition, so for them the query has to succeed.
 func (s *Shard) isPartition(ctx context.Context, stream string, hasAttributes bool) (_ bool, err error) {
