@@ -31,7 +31,8 @@ const (
 // Deps of a Receiver. Zero fields take the defaults.
 type Deps struct {
 	// Append makes batches durable, here or at the owners of their shards, and returns an error
-	// or nil for each. They belong to one request and to different streams. Errors that
+	// or nil for each. They belong to one request and to different streams.
+	// It is called concurrently, but not for one stream of one request. Errors that
 	// are rows' own fault match ErrNever or the kinds of localtier and segment for it; any
 	// other means that the same batch may be appended again.
 	Append func(ctx context.Context, batches []Batch) []error

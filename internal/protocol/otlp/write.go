@@ -8,6 +8,8 @@ import (
 	"errors"
 	"net/http"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
@@ -27,10 +29,12 @@ type Batch struct {
 // callBytes ends a call of Deps.Append, because forwarding copies all of its rows.
 const callBytes = 16 << 20
 
+// parallelCalls limits the calls of one request that are in flight.
+const parallelCalls = 4
+
 // streamWrite is the progress of one group.
 type streamWrite struct {
 	*group
-	next     int // index in parts
 	rejected rejected
 	err      error
 }
@@ -79,50 +83,65 @@ func (r *Receiver) writeParts(ctx context.Context, token string, groups []*group
 		request = requestDigest(groups)
 	}
 	writes := make([]streamWrite, len(groups))
-	var queue []*streamWrite
 	for i, g := range groups {
 		writes[i].group = g
-		if len(g.parts) > 0 {
-			queue = append(queue, &writes[i])
-		}
 	}
-	for len(queue) > 0 {
-		batches := r.nextBatches(token, request, queue)
-		for i, err := range r.Append(ctx, batches) {
-			w := queue[i]
-			if never(err) {
-				w.rejected.add(len(batches[i].Rows), "%v", err)
-				err = nil
+	var running errgroup.Group
+	running.SetLimit(parallelCalls)
+	for _, lane := range lanesOf(writes) {
+		running.Go(func() error {
+			for part := 0; part < len(lane[0].parts) && lane[0].err == nil; part++ {
+				r.writePart(ctx, token, request, lane, part)
 			}
-			w.next, w.err = w.next+1, err
-			if err == nil && w.next < len(w.parts) {
-				queue = append(queue, w)
-			}
-		}
-		queue = queue[len(batches):]
+			return nil
+		})
 	}
+	_ = running.Wait() // errors are in the writes
 	return writes
 }
 
-// nextBatches returns the next part of as many of the first streams as one call takes.
-func (r *Receiver) nextBatches(token, request string, queue []*streamWrite) []Batch {
-	queue = queue[:min(len(queue), broker.MaxAppends)]
-	batches, size := make([]Batch, 0, len(queue)), 0
-	for _, w := range queue {
-		p := w.parts[w.next]
-		b := Batch{Stream: w.stream, Rows: p.rows, Token: token}
-		if !p.timeless && !r.KeepRepeats {
-			b.Identity = identity(request+w.stream, w.next, p)
+// lanesOf groups the streams that share a call. A stream with several parts has its own lane, so
+// that its later parts do not wait for other streams.
+func lanesOf(writes []streamWrite) (lanes [][]*streamWrite) {
+	var shared []*streamWrite
+	size := 0
+	for i := range writes {
+		w := &writes[i]
+		if len(w.parts) != 1 {
+			lanes = append(lanes, []*streamWrite{w})
+			continue
 		}
-		batches = append(batches, b)
-		for i := range p.rows {
-			size += len(p.rows[i].Payload)
+		shared = append(shared, w)
+		for _, row := range w.parts[0].rows {
+			size += len(row.Payload)
 		}
-		if size >= callBytes {
-			break
+		if len(shared) == broker.MaxAppends || size >= callBytes {
+			lanes, shared, size = append(lanes, shared), nil, 0
 		}
 	}
-	return batches
+	if len(shared) > 0 {
+		lanes = append(lanes, shared)
+	}
+	return lanes
+}
+
+// writePart appends one part of each stream of a lane.
+func (r *Receiver) writePart(ctx context.Context, token, request string, lane []*streamWrite, index int) {
+	batches := make([]Batch, len(lane))
+	for i, w := range lane {
+		p := w.parts[index]
+		batches[i] = Batch{Stream: w.stream, Rows: p.rows, Token: token}
+		if !p.timeless && !r.KeepRepeats {
+			batches[i].Identity = identity(request+w.stream, index, p)
+		}
+	}
+	for i, err := range r.Append(ctx, batches) {
+		if never(err) {
+			lane[i].rejected.add(len(batches[i].Rows), "%v", err)
+			continue
+		}
+		lane[i].err = err
+	}
 }
 
 // requestDigest covers every record of a request, so that requests which share only one

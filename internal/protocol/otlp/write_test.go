@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -229,9 +230,12 @@ func TestDeduplicationComparesWholeRequests(t *testing.T) {
 
 // The first stream fails, so only the second one's later part is sent.
 func TestStreamsShareCalls(t *testing.T) {
+	var mu sync.Mutex
 	var sizes []int
 	r := receiver(t, newLog(), func(d *Deps) {
 		d.Append = func(_ context.Context, batches []Batch) []error {
+			mu.Lock()
+			defer mu.Unlock()
 			sizes = append(sizes, len(batches))
 			errs := make([]error, len(batches))
 			if batches[0].Stream == "0" {
@@ -246,7 +250,8 @@ func TestStreamsShareCalls(t *testing.T) {
 	}
 	groups[0].parts, groups[1].parts = []*part{one, one}, []*part{one, one}
 	_, err := r.write(t.Context(), "", groups)
-	if !errors.Is(err, localtier.ErrBackpressure) || !slices.Equal(sizes, []int{broker.MaxAppends, 6}) {
+	slices.Sort(sizes)
+	if !errors.Is(err, localtier.ErrBackpressure) || !slices.Equal(sizes, []int{1, 1, 1, 3, broker.MaxAppends}) {
 		t.Errorf("calls with %v batches, error %v", sizes, err)
 	}
 }

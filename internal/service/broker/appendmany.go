@@ -92,7 +92,21 @@ func (s *Session) appendAllowed(ctx context.Context, appends []Append) ([]Append
 }
 
 // appendManyHere sets the results of the appends with the given indexes, whose shards this writer owns.
+// Each shard has its own call, so that the appends of one that has moved need not wait for the others.
 func (s *Session) appendManyHere(ctx context.Context, appends []Append, indexes []int, results []AppendResult) {
+	byShard := map[segment.Shard][]int{}
+	for _, i := range indexes {
+		shard := s.ChainOf(appends[i].Stream).Shard
+		byShard[shard] = append(byShard[shard], i)
+	}
+	var running sync.WaitGroup
+	for _, group := range byShard {
+		running.Go(func() { s.appendToShard(ctx, appends, group, results) })
+	}
+	running.Wait()
+}
+
+func (s *Session) appendToShard(ctx context.Context, appends []Append, indexes []int, results []AppendResult) {
 	local := make([]localtier.StreamAppend, len(indexes))
 	for n, i := range indexes {
 		a := &appends[i]
