@@ -39,6 +39,7 @@ const (
 // uploadBudget bounds the segment bytes that a writer's shards upload at once.
 type uploadBudget struct {
 	small, large, encoders *semaphore.Weighted
+	helpers                *semaphore.Weighted // second goroutines that compress large slots
 	queuedFrom             int64
 }
 
@@ -47,6 +48,7 @@ func newUploadBudget(publishing int) uploadBudget {
 		queuedFrom: minQueuedEncode,
 		small:      semaphore.NewWeighted(smallBudget),
 		large:      semaphore.NewWeighted(int64(min(publishing, 1<<20)) * publishingUnit),
+		helpers:    semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0) / 2)),
 		encoders:   semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 	}
 }
@@ -60,6 +62,10 @@ func (b uploadBudget) encode(ctx context.Context, bundle *segment.Bundle, w *obj
 			return nil, err
 		}
 		defer b.encoders.Release(1)
+	}
+	o.Parallel = o.Parallel && b.helpers.TryAcquire(1)
+	if o.Parallel {
+		defer b.helpers.Release(1)
 	}
 	return bundle.WriteTo(w, o)
 }

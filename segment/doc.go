@@ -26,7 +26,8 @@
 //	a segment        header.go, frame.go, batch.go, start.go, control.go, producers.go
 //	Kafka batches    packed.go, packedchunk.go
 //	reading it back  scan.go, recover.go, headless.go
-//	a slot           bundle.go, bundleplan.go, restore.go: a permutation of its segment
+//	a slot           bundle.go, bundleplan.go, bundlecut.go, bundleread.go, bundleencode.go,
+//	                 restore.go: a permutation of its segment
 //	the container    object.go, chunk.go, cut.go, ordinals.go, tally.go, footer.go,
 //	                 footercodec.go, trailer.go, tail.go, meta.go
 //	documents        document.go, sidecar.go, record.go: small ones

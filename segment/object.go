@@ -46,8 +46,8 @@ func (o *ObjectWriter) AddChunk(meta Chunk, raw []byte) error {
 // encode is EncodeChunk that records the compression ratio.
 func (o *ObjectWriter) encode(meta *Chunk, raw []byte) ([]byte, error) {
 	encode := EncodeChunk
-	if o.f.Slot != nil && hasGap(raw) {
-		encode = encodeWithHoles
+	if o.f.Slot != nil {
+		encode = encodeSlotChunk
 	}
 	stored, err := encode(&o.pack, meta, raw)
 	if err == nil {

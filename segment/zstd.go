@@ -135,13 +135,15 @@ func compressFor(needed gain, dst, raw []byte) []byte {
 // equally, as compressed or encrypted rows do.
 func looksRandom(raw []byte, needed gain) bool {
 	const samples = 4096
+	if looksLikeText(raw) {
+		return false
+	}
 	if len(raw) <= samples {
 		return smallLooksRandom(raw)
 	}
 	var counts [256]int
 	for i := range uint32(samples) {
-		// Steps of the golden ratio cover raw evenly without locking onto a row length.
-		counts[raw[uint64(i*0x9e3779b9)*uint64(len(raw))>>32]]++
+		counts[sampleOf(raw, i)]++
 	}
 	squares := 0
 	for _, n := range counts {
@@ -152,6 +154,22 @@ func looksRandom(raw []byte, needed gain) bool {
 	}
 	// Two samples are equal less than once in 224 times: over 7.8 bits of entropy per byte.
 	return squares < samples*samples/224
+}
+
+// sampleOf returns the ith sample. Steps of the golden ratio cover raw evenly without locking onto a row length.
+func sampleOf(raw []byte, i uint32) byte { return raw[uint64(i*0x9e3779b9)*uint64(len(raw))>>32] }
+
+// looksLikeText reports whether nearly all of a small sample is ASCII, which saves taking a large one.
+func looksLikeText(raw []byte) bool {
+	const samples = 64
+	if len(raw) < samples {
+		return false
+	}
+	var high byte
+	for i := range uint32(samples) {
+		high += sampleOf(raw, i) >> 7
+	}
+	return high <= samples/16
 }
 
 // If two bytes are equal less than once in unshrinkableOdds times, they have over 7.04 bits of
