@@ -37,6 +37,7 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 	var worked atomic.Int64
 	var small errgroup.Group
 	small.SetLimit(a.cfg.Concurrency)
+	moderate := newOverlap()
 	for i := range rows {
 		row := &rows[i]
 		if err = context.Cause(ctx); err != nil {
@@ -45,23 +46,29 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 		if !owesSettle(row) || a.paused(row.Chain) {
 			continue
 		}
-		run := func() {
-			n, err := a.settleChain(ctx, row.Chain, int(row.AbsorbedEnd-row.Rewritten))
+		run := func(admitNext func()) {
+			n, err := a.settleChain(ctx, row.Chain, int(row.AbsorbedEnd-row.Rewritten), admitNext)
 			worked.Add(int64(n))
 			a.pauseChain(ctx, row.Chain, err)
 		}
-		if !concurrent || row.TransitBytes > smallBacklog {
-			run()
+		if !concurrent || row.TransitBytes > moderateBacklog {
+			moderate.wait()
+			run(func() {})
+			continue
+		}
+		if row.TransitBytes > smallBacklog {
+			moderate.start(run)
 			continue
 		}
 		small.Go(func() error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			run()
+			run(func() {})
 			return nil
 		})
 	}
+	moderate.wait()
 	if err = cmp.Or(small.Wait(), err); err == nil {
 		a.forgetSettledChains(ctx, rows)
 	}
@@ -78,12 +85,12 @@ func owesSettle(row *catalog.ChainRow) bool {
 
 // settleChain ends the chain's turn once it has passed the slots that were pending when the pass
 // began. Otherwise a busy chain with a short settle age would take every batch for a few new slots.
-func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending int) (int, error) {
+func (a *Auditor) settleChain(ctx context.Context, chain segment.Chain, pending int, admitNext func()) (int, error) {
 	const name = string(catalog.DutySettle)
 	worked := 0
 	var kept error // the last failure of a kept slot
 	for range maxBatches {
-		r, err := a.Settler.RunOnce(ctx, chain, a.ID)
+		r, err := a.settleBatch(ctx, chain, admitNext)
 		if err != nil {
 			return worked, err
 		}

@@ -16,30 +16,45 @@ const largeBatchRefs = 10_000
 // Evenly loaded shards reach each generation together, and each merge would fill its own buffers.
 const bulkMergeBytes = 8 << 20
 
-// turn admits one batch at a time.
+// A batch takes a whole turn, or half of one if it is moderate.
+const halfTurn, wholeTurn = 1, 2
+
+// turn admits one batch at a time, or two moderate ones.
 type turn struct {
 	*semaphore.Weighted
 	queue stalls.Queue
 }
 
-func newTurn() *turn { return &turn{Weighted: semaphore.NewWeighted(1)} }
+func newTurn() *turn { return &turn{Weighted: semaphore.NewWeighted(wholeTurn)} }
 
 // admission bounds the memory that a Settler spends on refs. The catalog bounds one batch,
 // but an auditor runs a dozen at once, so large batches take turns. Small ones do not wait
 // for them to finish.
 type admission struct {
 	largeRefs int
+	lowMemory bool                // no batch is moderate
 	large     *turn               // held while a large batch runs
 	bulk      *turn               // held while a bulk merge runs
 	loading   *semaphore.Weighted // held while the refs of packs, of unknown number, are loaded
 }
 
-func newAdmission() *admission {
-	return &admission{largeRefs: largeBatchRefs, large: newTurn(), bulk: newTurn(), loading: semaphore.NewWeighted(1)}
+func newAdmission(cfg *Config) *admission {
+	return &admission{
+		largeRefs: largeBatchRefs, lowMemory: cfg.FetchBytes < DefaultFetchBytes,
+		large: newTurn(), bulk: newTurn(), loading: semaphore.NewWeighted(1),
+	}
 }
 
 // hugeRefs is exceeded only after a backlog, or with tens of thousands of streams on a shard.
 func (a *admission) hugeRefs() int { return 3 * a.largeRefs }
+
+// isModerate reports whether a batch of slots needs at most half the memory of the largest one.
+func (a *admission) isModerate(b *batch) bool {
+	if a.lowMemory || len(b.slots) == 0 {
+		return false
+	}
+	return b.refs() <= catalog.DefaultWindowRefs/2 && b.storedBytes() <= DefaultFetchBytes/2
+}
 
 // turnOf returns nil for a batch that need not wait. A bulk merge can take minutes, during which slots
 // must still be settled, so it counts as large only with several times the refs.
@@ -63,8 +78,9 @@ func (a *admission) admit(ctx context.Context, l *lease, plan func() (batch, err
 	if t == nil {
 		return b, func() {}, nil
 	}
-	done = func() { t.Release(1) }
-	if t.TryAcquire(1) {
+	share := a.shareOf(&b)
+	done = func() { t.Release(share) }
+	if t.TryAcquire(share) {
 		t.queue.Hold(ctx)
 		return b, done, nil
 	}
@@ -72,13 +88,22 @@ func (a *admission) admit(ctx context.Context, l *lease, plan func() (batch, err
 		return batch{}, nil, err
 	}
 	if b, err = plan(); err != nil {
-		done()
+		t.Release(wholeTurn)
 		return batch{}, nil, err
 	}
+	share = a.shareOf(&b)
+	t.Release(wholeTurn - share)
 	return b, done, nil
 }
 
-// wait acquires the turn and keeps the lease meanwhile.
+func (a *admission) shareOf(b *batch) int64 {
+	if a.isModerate(b) {
+		return halfTurn
+	}
+	return wholeTurn
+}
+
+// wait acquires the whole turn, since the next plan may be larger, and keeps the lease meanwhile.
 func (t *turn) wait(ctx context.Context, l *lease) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stopped := make(chan struct{})
@@ -87,7 +112,7 @@ func (t *turn) wait(ctx context.Context, l *lease) error {
 		l.hold(ctx, cancel)
 	}()
 	defer t.queue.Wait(ctx)()
-	err := t.Acquire(ctx, 1)
+	err := t.Acquire(ctx, wholeTurn)
 	if err != nil {
 		err = context.Cause(ctx)
 	} else {

@@ -33,7 +33,7 @@
 // their way (what is beyond goes to an unlinked temporary file), about 3 x WorkBytes
 // of rows being encoded, and for each of Outputs the store's (Concurrency+1) x
 // PartSize at most. The catalog bounds the refs of a batch, and batches with many refs run
-// one at a time (admit.go).
+// one or two at a time (admit.go).
 //
 // Outputs go to the first bucket of the class standard.
 //

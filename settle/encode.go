@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -44,7 +45,7 @@ const cleanedGrowth = 2
 
 // units cuts a job into units, in the order of the output.
 func (m *mover) units(j *job) []unit {
-	var out []unit
+	out := make([]unit, 0, len(j.members))
 	for _, mem := range j.members {
 		var items []item
 		for _, r := range mem.runs {
@@ -132,7 +133,7 @@ type encoded struct {
 // taken in order and given back in order, so the first one always gets on.
 func (m *mover) encodeAll(ctx context.Context, units []unit, put func(*encoded) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
-	queue := make(chan *encoded, 2*m.cfg.Workers)
+	queue := make(chan *encoded, unitsAhead(units)*m.cfg.Workers)
 	var g errgroup.Group
 	g.Go(func() error {
 		defer close(queue)
@@ -156,22 +157,41 @@ func (m *mover) encodeAll(ctx context.Context, units []unit, put func(*encoded) 
 	return err
 }
 
+// unitsAhead returns how many units per encoder may wait for the output. Small units need a longer
+// queue, or the encoders would sleep after each one.
+func unitsAhead(units []unit) int {
+	const aheadBytes, least, most = 1 << 20, 2, 64
+	var total int64
+	for i := range units {
+		total += units[i].weight()
+	}
+	return int(min(max(aheadBytes*int64(len(units))/max(total, 1), least), most))
+}
+
+// encodeUnits starts the units in order. Its encoders last for the whole job, because a new
+// goroutine has to grow its stack for zstd.
 func (m *mover) encodeUnits(ctx context.Context, units []unit, queue chan<- *encoded) error {
-	var encoders errgroup.Group
-	encoders.SetLimit(m.cfg.Workers)
+	var encoders sync.WaitGroup
+	defer encoders.Wait()
+	pending := make(chan *encoded, cap(queue))
+	defer close(pending)
+	for range min(m.cfg.Workers, len(units)) {
+		encoders.Go(func() {
+			for e := range pending {
+				e.pieces, e.err = m.encode(ctx, &e.unit)
+				close(e.done)
+			}
+		})
+	}
 	for _, u := range units {
 		e := &encoded{unit: u, weight: min(max(u.weight(), 1), m.cfg.WorkBytes), done: make(chan struct{})}
 		if ctx.Err() != nil || m.work.Acquire(ctx, e.weight) != nil {
 			return context.Cause(ctx)
 		}
-		encoders.Go(func() error {
-			defer close(e.done)
-			e.pieces, e.err = m.encode(ctx, &e.unit)
-			return nil
-		})
+		pending <- e
 		queue <- e // read to its end, whatever happens
 	}
-	return nil // every encoder is waited for by its unit's done
+	return nil
 }
 
 // encode makes the chunks of one unit.
@@ -241,6 +261,9 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 	if mem.dead != nil || first.Codec.HasGaps() { // see splitInterleaved
 		return split(meta, raw, ratio, segment.ChunkReadTarget)
 	}
+	if parts, err := m.splitLargeSources(meta, raw, it.sources(), u.smallest); err != nil || parts != nil {
+		return parts, err
+	}
 	return split(meta, raw, ratio, u.smallest)
 }
 
@@ -249,7 +272,7 @@ func (m *mover) room(n int64) *[]byte {
 	if b, ok := m.spare.Get().(*[]byte); ok && int64(cap(*b)) >= n {
 		return b
 	}
-	b := make([]byte, 0, n)
+	b := make([]byte, 0, n+n/8) // the next item may be a little larger
 	return &b
 }
 
@@ -271,6 +294,8 @@ func join(raw, b []byte) []byte {
 
 // compress makes a chunk of raw bytes, which are the caller's room.
 func (m *mover) compress(meta segment.Chunk, raw []byte) (piece, error) {
+	m.compressing <- struct{}{}
+	defer func() { <-m.compressing }()
 	room, ok := m.packed.Get().(*[]byte)
 	if !ok {
 		room = new([]byte)

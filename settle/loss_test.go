@@ -153,7 +153,9 @@ type liar struct {
 
 func (l *liar) Window(ctx context.Context, c segment.Chain, n int64) (catalog.Window, error) {
 	w, err := l.Catalog.Window(ctx, c, n)
-	l.lie(w.Refs)
+	if n != withoutRefs {
+		l.lie(w.Refs)
+	}
 	return w, err
 }
 

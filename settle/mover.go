@@ -35,6 +35,8 @@ type mover struct {
 	// refs need the memory. Otherwise it is 0.
 	transfers int
 
+	compressing chan struct{} // the Settler's
+
 	spare  sync.Pool // *[]byte: room for raw bytes
 	packed sync.Pool // *[]byte: room for compressed ones
 }
@@ -130,7 +132,7 @@ func (s *Settler) newMover(deadline time.Duration, lease *lease) (*mover, error)
 		return nil, err
 	}
 	return &mover{
-		Deps: s.Deps, cfg: s.cfg, lease: lease, dest: set.First(),
+		Deps: s.Deps, cfg: s.cfg, lease: lease, dest: set.First(), compressing: s.compressing,
 		sources: newSources(&s.Deps, &s.cfg), work: semaphore.NewWeighted(s.cfg.WorkBytes), deadline: deadline,
 	}, nil
 }

@@ -85,7 +85,7 @@ func TestLargeBatchesTakeTurns(t *testing.T) {
 		x := quickParts(t)
 		s := x.settler(Config{SettleAge: -1, PackFan: 2})
 		s.admission.largeRefs = 1
-		must(t, s.admission.large.Acquire(t.Context(), 1)) // another large batch is running
+		must(t, s.admission.large.Acquire(t.Context(), wholeTurn)) // another large batch is running
 		row := write{stream: "a", rows: 1, size: 20}
 		for range 2 {
 			x.slot(row)
@@ -102,12 +102,12 @@ func TestLargeBatchesTakeTurns(t *testing.T) {
 		go func() {
 			synctest.Wait()
 			x.slot(row)
-			s.admission.large.Release(1)
+			s.admission.large.Release(wholeTurn)
 		}()
 		if rep := x.once(s); rep.Resolved != 3 {
 			t.Errorf("the batch was not planned again after waiting: %+v", rep)
 		}
-		if !s.admission.large.TryAcquire(1) {
+		if !s.admission.large.TryAcquire(wholeTurn) {
 			t.Error("the finished batch kept its turn")
 		}
 	})

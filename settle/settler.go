@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"runtime"
 	"slices"
 	"time"
 
@@ -82,6 +83,10 @@ type Settler struct {
 	Deps
 	cfg       Config
 	admission *admission
+
+	// compressing holds a token for each chunk that is being compressed. More than one per core would
+	// gain nothing, and each takes some 10 MB.
+	compressing chan struct{}
 }
 
 // New checks and wires.
@@ -95,7 +100,9 @@ func New(d Deps, cfg Config) (*Settler, error) {
 	if _, err := d.Classes.Set(string(segment.ClassStandard)); err != nil {
 		return nil, fmt.Errorf("settle: outputs are of class %s: %w", segment.ClassStandard, err)
 	}
-	return &Settler{Deps: d, cfg: cfg.withDefaults(), admission: newAdmission()}, nil
+	cfg = cfg.withDefaults()
+	compressing := make(chan struct{}, runtime.GOMAXPROCS(0))
+	return &Settler{Deps: d, cfg: cfg, admission: newAdmission(&cfg), compressing: compressing}, nil
 }
 
 // Failure is a member that was left out of its output.
@@ -128,9 +135,15 @@ type Report struct {
 // could not go on (catalog away, lease lost, ctx ended), and the next one
 // converges from wherever it stopped.
 func (s *Settler) RunOnce(ctx context.Context, chain segment.Chain, owner string) (Report, error) {
+	return s.RunOverlapping(ctx, chain, owner, func() {})
+}
+
+// RunOverlapping is RunOnce that calls admitNext once the batch is planned, if it leaves enough
+// memory to settle another chain meanwhile. It never does with less than DefaultFetchBytes.
+func (s *Settler) RunOverlapping(ctx context.Context, chain segment.Chain, owner string, admitNext func()) (Report, error) {
 	holder := catalog.Holder{Duty: catalog.DutySettle, ID: catalog.ChainID(chain), Owner: owner}
 	// A look at the earliest slot costs an idle chain no write.
-	if _, idle, err := s.look(ctx, chain, 1, holder); err != nil || idle != "" {
+	if _, idle, err := s.look(ctx, chain, withoutRefs, holder); err != nil || idle != "" {
 		return Report{Idle: idle}, err
 	}
 	lease := &lease{cat: s.Catalog, holder: holder, length: s.cfg.Lease, clock: s.Clock}
@@ -140,10 +153,13 @@ func (s *Settler) RunOnce(ctx context.Context, chain segment.Chain, owner string
 		}
 		return Report{}, fmt.Errorf("settle %s: take the lease: %w", chain, err)
 	}
-	rep, err := s.batch(ctx, chain, lease)
+	rep, err := s.batch(ctx, chain, lease, admitNext)
 	// A crash before the release leaves the chain to nobody for one lease.
 	return rep, errors.Join(err, lease.release(ctx))
 }
+
+// withoutRefs is the size of a window that only shows whether a chain is due.
+const withoutRefs = -1
 
 // look reads a window and plans it.
 func (s *Settler) look(ctx context.Context, chain segment.Chain, maxBytes int64, holder catalog.Holder) (batch, string, error) {
@@ -156,7 +172,7 @@ func (s *Settler) look(ctx context.Context, chain segment.Chain, maxBytes int64,
 }
 
 // batch runs one batch under the lease.
-func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease) (Report, error) {
+func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease, admitNext func()) (Report, error) {
 	before := s.counters()
 	deadline, err := s.jobDeadline(ctx)
 	if err != nil {
@@ -175,6 +191,9 @@ func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease) 
 	defer done()
 	if idle != "" {
 		return Report{Idle: idle}, nil
+	}
+	if s.admission.isModerate(&b) {
+		admitNext()
 	}
 	rep := Report{Slots: len(b.slots)}
 	outs, err := s.move(ctx, b, deadline, lease)

@@ -63,12 +63,37 @@ func (m *mover) split(whole segment.Chunk, raw []byte, ratio float64, smallest i
 // than a few ordinary chunks. The chunk stays whole if cutting it costs too much compression.
 // So does a cleaned one: its partition is restored in full, and one chunk needs no footer.
 func (m *mover) splitInterleaved(p piece, raw []byte, smallest int64) ([]piece, error) {
+	if segment.FrameLen(raw) == int64(len(raw)) {
+		return []piece{p}, nil // it has no frame boundary to cut at
+	}
 	for target := interleavedTarget(&p.meta, smallest); target*3/2 < p.meta.Stored && p.meta.Rows > 1 && !p.meta.Codec.HasGaps(); target *= 3 {
 		if parts, err := m.trySplit(p.meta, raw, target); err != nil || parts != nil {
 			return parts, err
 		}
 	}
 	return []piece{p}, nil
+}
+
+// splitLargeSources cuts the joined rows of an interleaved stream without first compressing them as a
+// whole, because large sources already show what size that would give. It returns nil if the sources
+// do not qualify, or if cutting costs too much compression.
+func (m *mover) splitLargeSources(joined segment.Chunk, raw []byte, sources []source, smallest int64) ([]piece, error) {
+	var sourceRaw int64
+	for i := range sources {
+		s := &sources[i]
+		if s.Codec != segment.CodecZstd || s.oversized() {
+			return nil, nil
+		}
+		joined.Stored, sourceRaw = joined.Stored+s.Stored, sourceRaw+s.Raw
+	}
+	target := interleavedTarget(&joined, smallest)
+	complete := sourceRaw == joined.Raw
+	large := joined.Stored >= int64(len(sources))*freeSplitBytes
+	needsTrial := target < freeSplitBytes
+	if !complete || !large || !needsTrial {
+		return nil, nil
+	}
+	return m.trySplit(joined, raw, target)
 }
 
 func interleavedTarget(c *segment.Chunk, smallest int64) int64 {

@@ -63,7 +63,7 @@ func TestTailFillLeavesNewerPacksAlone(t *testing.T) {
 }
 
 func TestBulkMergesDoNotDelaySettling(t *testing.T) {
-	a := newAdmission()
+	a := newAdmission(&Config{FetchBytes: DefaultFetchBytes})
 	a.largeRefs = 1
 	for i, c := range []struct {
 		refs int

@@ -24,6 +24,11 @@ func testWindowRefs(t *testing.T, open Open) {
 		Equal(t, "slots", len(win.Slots), c.slots)
 		Equal(t, "pending refs", win.PendingRefs, 20)
 		w.whole(win)
+
+		win, err = w.C.Window(w.Ctx, w.Chain, -1)
+		w.OK(err)
+		Equal(t, "slots for a negative size", len(win.Slots), 1)
+		Equal(t, "pending refs for a negative size", win.PendingRefs, 20)
 	}
 }
 

@@ -41,6 +41,9 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 		}
 		bytes += s.Bytes
 		w.Slots = append(w.Slots, catalog.StandingSlot{SlotRow: s.SlotRow, Marker: m.Marker})
+		if maxBytes < 0 {
+			break
+		}
 		if w.Refs, err = t.liveNaming(s.key, w.Refs, w.LiveFrom); err != nil {
 			return w, err
 		}

@@ -134,7 +134,12 @@ func (t *tx) createObjects(refs []catalog.Ref) {
 
 // distinct is one ref of each key, in the order of the keys.
 func distinct(refs []catalog.Ref) []catalog.Ref {
-	out := slices.Clone(refs)
+	var out []catalog.Ref
+	for i := range refs {
+		if i == 0 || refs[i].Key != refs[i-1].Key {
+			out = append(out, refs[i])
+		}
+	}
 	slices.SortStableFunc(out, func(a, b catalog.Ref) int { return cmp.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(out, func(a, b catalog.Ref) bool { return a.Key == b.Key })
 }

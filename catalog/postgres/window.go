@@ -43,6 +43,10 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 		return w, nil
 	}
 	t.askPendingRefs(&w)
+	if maxBytes < 0 {
+		err = t.flush()
+		return w, err
+	}
 	err = t.windowRefs(&w, maxRefs)
 	return w, err
 }
@@ -82,15 +86,25 @@ func (t *tx) windowSlots(w *catalog.Window, maxBytes int64, limit int) (full boo
 }
 
 // windowRefs reads the refs that name the window's slots, and ends both before the first
-// slot that begins behind max refs. How many each slot has is asked first, so that none is
-// read in vain.
+// slot that begins behind max refs. If there may be more, they are first counted by slot, so that
+// none is read in vain.
 func (t *tx) windowRefs(w *catalog.Window, max int) error {
 	c := w.Chain.Chain
 	const of = ` FROM slot w JOIN object o ON o.key = w.key JOIN ref r ON r.object = o.id` + streamJoin +
 		`WHERE w.epoch = $1::int8 AND w.shard = $2::int8 AND w.id BETWEEN $3 AND $4 AND ` + notDead
 	first, last := int64(w.Slots[0].ID), int64(w.Slots[len(w.Slots)-1].ID)
 	refs := 0
-	if len(w.Slots) > 1 {
+	mayExceed := len(w.Slots) > 1
+	if mayExceed {
+		if err := t.flush(); err != nil {
+			return err
+		}
+		// The pending refs include the window's, unless they were counted from a void slot's seq.
+		if w.PendingRefs < min(max, catalog.DefaultWindowRefs) && !w.Slots[0].Void {
+			refs, mayExceed = w.PendingRefs, false
+		}
+	}
+	if mayExceed {
 		if err := t.query("SELECT w.id, count(*)"+of+" GROUP BY w.id ORDER BY w.id", func(scan column.Scan) error {
 			var id segment.ID
 			var n int

@@ -43,7 +43,7 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 		return w, err
 	}
 	if _, err := t.one("SELECT count(*) FROM (SELECT 1 FROM ref WHERE epoch = ? AND shard = ? AND last >= ? LIMIT ?)",
-		[]any{c.Epoch, c.Shard, int64(w.Slots[0].First), catalog.DefaultWindowRefs}, &w.PendingRefs); err != nil {
+		[]any{c.Epoch, c.Shard, int64(w.Slots[0].First), catalog.DefaultWindowRefs}, &w.PendingRefs); err != nil || maxBytes < 0 {
 		return w, err
 	}
 	return w, t.windowRefs(&w, maxRefs)
