@@ -19,9 +19,9 @@ const (
 	moderateBacklog = settle.DefaultFetchBytes / overlappingChains
 )
 
-// settleBatch settles one batch of a chain. It may call admitNext, unless the Settler is a custom one.
+// settleBatch settles one batch of a chain. It may call admitNext, unless that is nil or the Settler is a custom one.
 func (a *Auditor) settleBatch(ctx context.Context, chain segment.Chain, admitNext func()) (settle.Report, error) {
-	if s, ok := a.Settler.(*settle.Settler); ok {
+	if s, ok := a.Settler.(*settle.Settler); ok && admitNext != nil {
 		return s.RunOverlapping(ctx, chain, a.ID, admitNext)
 	}
 	return a.Settler.RunOnce(ctx, chain, a.ID)

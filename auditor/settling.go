@@ -53,7 +53,7 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 		}
 		if !concurrent || row.TransitBytes > moderateBacklog {
 			moderate.wait()
-			run(func() {})
+			run(nil)
 			continue
 		}
 		if row.TransitBytes > smallBacklog {
@@ -64,7 +64,7 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			run(func() {})
+			run(nil)
 			return nil
 		})
 	}

@@ -112,7 +112,7 @@ type Rewriter interface {
 	// Window returns the earliest run of consecutive slots whose settle markers stand
 	// and are due, up to maxBytes (at least one), with their live refs. It ends before the
 	// first slot whose live refs begin behind DefaultWindowRefs others; the next window begins
-	// there. With a negative maxBytes, it may leave out the refs.
+	// there. If maxBytes is math.MinInt64, it may leave out the refs.
 	Window(ctx context.Context, c segment.Chain, maxBytes int64) (Window, error)
 	// Announce writes the intent and arms the orphan judge for it, one orphan grace
 	// out and past its deadline. A standing intent of the same Holder.Duty and ID is taken over: new

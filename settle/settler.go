@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"runtime"
 	"slices"
 	"time"
@@ -135,12 +136,21 @@ type Report struct {
 // could not go on (catalog away, lease lost, ctx ended), and the next one
 // converges from wherever it stopped.
 func (s *Settler) RunOnce(ctx context.Context, chain segment.Chain, owner string) (Report, error) {
-	return s.RunOverlapping(ctx, chain, owner, func() {})
+	return s.runOnce(ctx, chain, owner, func() {})
 }
 
 // RunOverlapping is RunOnce that calls admitNext once the batch is planned, if it leaves enough
 // memory to settle another chain meanwhile. It never does with less than DefaultFetchBytes.
+// Otherwise the batch is limited to half of that.
 func (s *Settler) RunOverlapping(ctx context.Context, chain segment.Chain, owner string, admitNext func()) (Report, error) {
+	limited := *s
+	if !s.admission.lowMemory {
+		limited.cfg.BatchMax = min(s.cfg.BatchMax, DefaultFetchBytes/2)
+	}
+	return limited.runOnce(ctx, chain, owner, admitNext)
+}
+
+func (s *Settler) runOnce(ctx context.Context, chain segment.Chain, owner string, admitNext func()) (Report, error) {
 	holder := catalog.Holder{Duty: catalog.DutySettle, ID: catalog.ChainID(chain), Owner: owner}
 	// A look at the earliest slot costs an idle chain no write.
 	if _, idle, err := s.look(ctx, chain, withoutRefs, holder); err != nil || idle != "" {
@@ -159,7 +169,7 @@ func (s *Settler) RunOverlapping(ctx context.Context, chain segment.Chain, owner
 }
 
 // withoutRefs is the size of a window that only shows whether a chain is due.
-const withoutRefs = -1
+const withoutRefs = math.MinInt64
 
 // look reads a window and plans it.
 func (s *Settler) look(ctx context.Context, chain segment.Chain, maxBytes int64, holder catalog.Holder) (batch, string, error) {

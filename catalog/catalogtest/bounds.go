@@ -1,6 +1,7 @@
 package catalogtest
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -25,10 +26,10 @@ func testWindowRefs(t *testing.T, open Open) {
 		Equal(t, "pending refs", win.PendingRefs, 20)
 		w.whole(win)
 
-		win, err = w.C.Window(w.Ctx, w.Chain, -1)
+		win, err = w.C.Window(w.Ctx, w.Chain, math.MinInt64)
 		w.OK(err)
-		Equal(t, "slots for a negative size", len(win.Slots), 1)
-		Equal(t, "pending refs for a negative size", win.PendingRefs, 20)
+		Equal(t, "slots for the least size", len(win.Slots), 1)
+		Equal(t, "pending refs for the least size", win.PendingRefs, 20)
 	}
 }
 

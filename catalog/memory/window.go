@@ -3,6 +3,7 @@ package memory
 import (
 	"cmp"
 	"context"
+	"math"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
@@ -41,7 +42,7 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 		}
 		bytes += s.Bytes
 		w.Slots = append(w.Slots, catalog.StandingSlot{SlotRow: s.SlotRow, Marker: m.Marker})
-		if maxBytes < 0 {
+		if maxBytes == math.MinInt64 {
 			break
 		}
 		if w.Refs, err = t.liveNaming(s.key, w.Refs, w.LiveFrom); err != nil {

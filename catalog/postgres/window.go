@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
@@ -43,7 +44,7 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 		return w, nil
 	}
 	t.askPendingRefs(&w)
-	if maxBytes < 0 {
+	if maxBytes == math.MinInt64 {
 		err = t.flush()
 		return w, err
 	}

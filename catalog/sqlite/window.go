@@ -3,6 +3,7 @@ package sqlite
 import (
 	"cmp"
 	"context"
+	"math"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/internal/column"
@@ -43,7 +44,7 @@ func (t *tx) window(c segment.Chain, maxBytes int64, maxRefs int) (w catalog.Win
 		return w, err
 	}
 	if _, err := t.one("SELECT count(*) FROM (SELECT 1 FROM ref WHERE epoch = ? AND shard = ? AND last >= ? LIMIT ?)",
-		[]any{c.Epoch, c.Shard, int64(w.Slots[0].First), catalog.DefaultWindowRefs}, &w.PendingRefs); err != nil || maxBytes < 0 {
+		[]any{c.Epoch, c.Shard, int64(w.Slots[0].First), catalog.DefaultWindowRefs}, &w.PendingRefs); err != nil || maxBytes == math.MinInt64 {
 		return w, err
 	}
 	return w, t.windowRefs(&w, maxRefs)
