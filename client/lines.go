@@ -58,6 +58,9 @@ type lines struct {
 	guard  *time.Timer
 	silent time.Duration
 	open   bool // the end marker reported an open Kafka transaction
+
+	name   []byte // scratch for plainRow
+	stream string // of the last plain row, which the next one usually shares
 }
 
 // newLines reads an answer. silence 0: it may take its time.
@@ -111,6 +114,14 @@ func (l *lines) next() (Row, error) {
 	case len(bytes.TrimSpace(text)) == 0:
 		return Row{}, errAlive
 	}
+	if row, ok := l.plainRow(text); ok {
+		return row, nil
+	}
+	return l.decode(text)
+}
+
+// decode parses any line.
+func (l *lines) decode(text []byte) (Row, error) {
 	var w wireLine
 	if err := json.Unmarshal(text, &w); err != nil {
 		return Row{}, fmt.Errorf("%w: %s: invalid JSON line: %.100q", ErrAnswer, l.a.server, text)
@@ -154,12 +165,22 @@ func (l *lines) row(w *wireLine) (Row, error) {
 	if w.Seq == 0 || w.Epoch == 0 {
 		return r, fmt.Errorf("%w: %s: a row without a position", ErrAnswer, l.a.server)
 	}
-	if tok, err := segment.ParseToken(w.Token); err == nil {
-		r.Term = tok.Term
-	} else if w.Token == "" && w.Epoch == l.epoch {
-		r.Term = l.term
-	}
+	r.Term = l.termOf(w.Epoch, w.Token)
 	return r, nil
+}
+
+// termOf returns a row's term, or 0 if it is unknown.
+func (l *lines) termOf(epoch segment.Epoch, token string) segment.Term {
+	if token == "" {
+		if epoch == l.epoch {
+			return l.term
+		}
+		return 0
+	}
+	if tok, err := segment.ParseToken(token); err == nil {
+		return tok.Term
+	}
+	return 0
 }
 
 // line is one line without its end. A body that ends within a line, or is cut, is ErrCut.
