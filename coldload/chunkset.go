@@ -2,6 +2,7 @@ package coldload
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 
 	"github.com/strandline/strandline/segment"
@@ -13,13 +14,20 @@ type chunkID struct {
 	offset      int64
 	sum         uint64
 	first, last segment.Seq
+	stored      bool // the bytes are as downloaded: neither decoded nor verified
 }
 
 func (p *piece) id() chunkID {
-	return chunkID{p.ref.Key, p.chunk.Offset, p.chunk.Sum, p.first(), p.last()}
+	return chunkID{p.ref.Key, p.chunk.Offset, p.chunk.Sum, p.first(), p.last(), false}
 }
 
-// heldChunk is a verified, decoded chunk and a cursor over its frames.
+func (p *piece) storedID() chunkID {
+	id := p.id()
+	id.stored = true
+	return id
+}
+
+// heldChunk is a chunk's bytes and, if they are decoded, a cursor over its frames.
 type heldChunk struct {
 	// buf is the chunk's bytes from bufAt on: all of them if they fit in memory. Yielded rows
 	// point into it, so it is replaced and not overwritten while the chunk is held.
@@ -49,7 +57,7 @@ type chunkSet struct {
 	bodies map[string]slotBody
 	memory int64
 	spool  spool
-	spares spares
+	spares *spares // nil if the caller may keep its rows
 }
 
 // chunkOverhead is the memory that a held chunk takes besides its bytes.
@@ -65,12 +73,39 @@ func (s *chunkSet) get(p *piece) *heldChunk {
 	return s.held[p.id()]
 }
 
-// put keeps raw in memory if it fits in maxBytes, otherwise in the spool. Without spool space
-// it keeps only the start, and the rest is downloaded again when it is needed.
-func (s *chunkSet) put(p *piece, raw []byte, maxBytes int64) {
+// has reports whether a chunk is held in either form.
+func (s *chunkSet) has(p *piece) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held[p.id()] != nil {
+	return s.held[p.id()] != nil || s.held[p.storedID()] != nil
+}
+
+// takeStored removes and returns a chunk's downloaded bytes. It returns fewer if they could not be kept.
+func (s *chunkSet) takeStored(p *piece) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := p.storedID()
+	h := s.held[id]
+	if h == nil {
+		return nil
+	}
+	stored := h.buf
+	if h.file != nil {
+		stored = slices.Grow(s.spares.take(p.chunk.Stored), int(p.chunk.Stored))
+		n, _ := h.file.ReadAt(stored[:p.chunk.Stored], h.fileAt) // the caller downloads a short chunk again
+		stored = stored[:n]
+	}
+	h.buf = nil
+	s.drop(id)
+	return stored
+}
+
+// put keeps raw in memory if it fits in maxBytes, otherwise in the spool. Without spool space
+// it keeps only the start, and the rest is downloaded again when it is needed.
+func (s *chunkSet) put(id chunkID, raw []byte, maxBytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.held[id] != nil {
 		return
 	}
 	h := &heldChunk{}
@@ -84,7 +119,7 @@ func (s *chunkSet) put(p *piece, raw []byte, maxBytes int64) {
 	}
 	h.charged = chunkOverhead + int64(max(len(h.buf), min(len(raw), spoolReadBytes)))
 	s.memory += h.charged
-	s.held[p.id()] = h
+	s.held[id] = h
 }
 
 // recharge accounts for a chunk's new buffer.

@@ -271,21 +271,21 @@ func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, err
 	}
 	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead, rd.room())
 	defer pl.close()
-	for f := range pl.queue {
+	for pt := range pl.parts {
 		select {
-		case <-f.done:
+		case <-pt.done:
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}
-		if f.err != nil {
-			return 0, f.err
+		if pt.err != nil {
+			return 0, pt.err
 		}
-		for i, raw := range f.raw {
-			if err := rd.deliver(ctx, sp, &f.group.pieces[i], raw); err != nil || rd.over {
+		for i, raw := range pt.raw {
+			if err := rd.deliver(ctx, sp, &pt.pieces[i], raw); err != nil || rd.over {
 				return 0, err
 			}
 		}
-		pl.delivered(f)
+		pl.release(pt)
 		rd.ahead = pl.ahead
 	}
 	return len(pieces), context.Cause(ctx)

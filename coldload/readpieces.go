@@ -88,7 +88,7 @@ func (rd *reading) needed(pieces []piece) int {
 func (rd *reading) keepPage(p *piece, raw []byte) {
 	if rd.kept == nil || rd.kept.get(p) == nil {
 		rd.kept = rd.reader.newChunkSet()
-		rd.kept.put(p, bytes.Clone(raw), int64(len(raw)))
+		rd.kept.put(p.id(), bytes.Clone(raw), int64(len(raw)))
 	}
 	rd.reader.pages.keep(&page{
 		key: pageKey{stream: rd.stream}, chunks: rd.kept,

@@ -13,7 +13,7 @@ import (
 func TestReadDropsThePreviousPageOnceItIsPastIt(t *testing.T) {
 	r := &Reader{cfg: Config{}.WithDefaults()}
 	rd, ref := &reading{reader: r, kept: r.newChunkSet()}, &catalog.Ref{Key: "object"}
-	rd.kept.put(&piece{ref: ref}, make([]byte, 1<<20), 1<<20)
+	rd.kept.put(chunkID{key: ref.Key}, make([]byte, 1<<20), 1<<20)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := rd.read(ctx, new(span), []piece{{ref: ref, chunk: segment.Chunk{Offset: 1 << 20, Stored: 1, Raw: 1}}})

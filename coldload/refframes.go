@@ -44,7 +44,7 @@ func (r *Reader) WatchedFrames(ctx context.Context, refs []*catalog.Ref, watcher
 		}
 	}
 	// The gaps are other streams' rows, and can be many.
-	groups := coalesce(pieces, r.cfg.GapBytes/8, leastShare)
+	groups := coalesce(pieces, r.cfg.GapBytes/8, leastShare, leastShare)
 	starts, errs := make([]int, len(groups)+1), make([]error, len(groups))
 	for i := range groups {
 		starts[i+1] = starts[i] + len(groups[i].pieces)
@@ -78,7 +78,7 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte, dec
 		_, err := s.ReadInto(ctx, ref.Key, g.offset, body)
 		for i := 0; i < len(g.pieces) && err == nil; i++ {
 			p := &g.pieces[i]
-			stored := body[p.chunk.Offset-g.offset:][:p.chunk.Stored]
+			stored := g.storedIn(body, p)
 			if decoders != nil && staysCompressed(p.ref) {
 				decoders[i], err = p.decoder(stored)
 				continue

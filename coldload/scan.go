@@ -52,7 +52,7 @@ func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segme
 		defer r.begin()()
 		sc := &scan{
 			reader: r, chain: chain, next: from, yield: yield, trims: catalog.Trims{},
-			bounds: b, left: b.rows(), times: b.times(), only: b.Streams,
+			bounds: b, left: b.rows(), times: b.times(), only: b.Streams, buffers: new(buffers),
 		}
 		if sc.only != nil {
 			sc.spans, _ = sc.only.(selection.Spans)
@@ -89,13 +89,14 @@ type scan struct {
 	only         selection.Streams // nil: all streams
 	spans        selection.Spans   // only, if it implements that
 	selectedRefs int               // see maxRefs
+	series       *series           // nil unless only is a selection.Series
 
 	trims   catalog.Trims
 	ttl     time.Duration
 	expires time.Time // of trims and of the watermark
 
 	chunks     *chunkSet
-	buffers    buffers
+	buffers    *buffers
 	waveBytes  int64
 	slotsAhead int
 }
@@ -123,8 +124,9 @@ func (sc *scan) run(ctx context.Context) error {
 	}
 	p := &page{key: pageKey{chain: sc.chain}, from: sc.pos(sc.next)}
 	sc.chunks = sc.reader.newChunkSet()
-	if sc.spans != nil { // all other callers may keep their rows
-		sc.chunks.spares.maxBytes = sc.reader.share() / 2
+	if sc.only != nil { // all other callers may keep their rows
+		sc.chunks.spares = &spares{maxBytes: sc.reader.share() / 2}
+		sc.joinSeries()
 	}
 	if sc.bounds.paged() {
 		if prev := sc.reader.pages.take(p.key, p.from); prev != nil {
@@ -228,7 +230,7 @@ func (sc *scan) plan(ctx context.Context, row *catalog.ChainRow, border segment.
 	default:
 		return sc.slotStretch(ctx, slots, border)
 	}
-	if st, err = sc.refStretch(ctx, border); err != nil {
+	if st, err = sc.nextStretch(ctx, border); err != nil {
 		return st, err
 	}
 	if sc.stuck.at == sc.pos(sc.next) {

@@ -17,29 +17,7 @@ const spoolReadBytes = 2 << 10
 type cursor struct {
 	piece
 	at   segment.Seq // it has no row to merge before this one
-	held *heldChunk  // nil until it is downloaded
-}
-
-// cursors is a heap with the lowest cursor.at on top.
-type cursors []*cursor
-
-func (h cursors) Len() int           { return len(h) }
-func (h cursors) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h cursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *cursors) Push(x any)        { *h = append(*h, x.(*cursor)) } //nolint:forcetypeassert // our own Push
-func (h *cursors) Pop() any {
-	old, n := *h, len(*h)-1
-	c := old[n]
-	old[n], *h = nil, old[:n]
-	return c
-}
-
-// lowest is the top cursor's position, or noSeq.
-func (h cursors) lowest() segment.Seq {
-	if len(h) == 0 {
-		return noSeq
-	}
-	return h[0].at
+	held *heldChunk  // nil until it is decoded
 }
 
 // seek moves c to its first row at or after seq, and reports whether there is one.
@@ -117,10 +95,12 @@ func (m *merge) peek(ctx context.Context, c *cursor, n int64) ([]byte, error) {
 	}
 	if h.file == nil {
 		keep := min(left, max(n, m.reader.share()/int64(len(m.active)+1)))
-		g := coalesce([]piece{c.piece}, 0, 0)[0]
-		err := m.download(ctx, &g, func(_ *piece, raw []byte) error {
-			h.buf, h.bufAt = bytes.Clone(raw[h.frameAt:][:keep]), h.frameAt
-			return nil
+		err := m.reader.reread(ctx, &c.piece, func(stored []byte) error {
+			raw, err := segment.DecodeChunk(&c.chunk, stored)
+			if err == nil {
+				h.buf, h.bufAt = bytes.Clone(raw[h.frameAt:][:keep]), h.frameAt
+			}
+			return err
 		})
 		if err != nil {
 			return nil, err

@@ -2,21 +2,20 @@ package coldload
 
 import (
 	"cmp"
-	"container/heap"
 	"context"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/selection"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 const (
-	// firstWaveBytes is a scan's initial read-ahead. It doubles with each wave.
+	// firstWaveBytes is a scan's initial read-ahead, in decoded bytes. It doubles with each wave.
 	firstWaveBytes = 4 << 20
 	// wavesAhead is how many waves are downloaded while earlier rows are merged.
 	wavesAhead = 2
@@ -75,11 +74,21 @@ func (m *merge) enqueue(ps []piece) {
 		if p.first() > m.st.end || !m.wants(p.span()) {
 			continue
 		}
-		if runBytes += p.chunk.Stored; at == 0 || m.bounds.paged() || runBytes > segment.ChunkReadTarget/2 {
+		if runBytes += p.chunk.Stored; at == 0 || m.bounds.paged() || runBytes > m.maxRunBytes() {
 			at, runBytes = p.first(), p.chunk.Stored
 		}
-		heap.Push(&m.pending, &cursor{piece: *p, at: at})
+		m.pending.push(&cursor{piece: *p, at: at})
 	}
+}
+
+// maxRunBytes is how much of one stream is requested at once. Few selected streams get longer GETs.
+func (m *merge) maxRunBytes() int64 {
+	const least = segment.ChunkReadTarget / 2
+	if m.only == nil {
+		return least
+	}
+	streams := int64(max(len(m.trims), 1))
+	return min(max(m.reader.share()/4/streams, least), scanFetchBytes)
 }
 
 // wants reports whether a ref or chunk has to be read. In slots and around accepted losses,
@@ -109,67 +118,83 @@ func (m *merge) wantsWave() bool {
 	if len(m.waves) < wavesAhead {
 		return true
 	}
-	return m.spans != nil && m.unmergedBytes+m.waveBytes*3/2 <= m.reader.share()
+	return m.spans != nil && m.unmergedBytes <= m.reader.share()*3/4
 }
 
 // readAhead starts waves until enough are in flight or nothing is left.
 func (m *merge) readAhead(ctx context.Context) error {
 	for m.wantsWave() {
-		w := &wave{}
-		m.waveBytes = min(max(2*m.waveBytes, firstWaveBytes), m.reader.share()/(2*wavesAhead+2))
-		for size := int64(0); size < m.waveBytes && min(m.firstRef(), m.pending.lowest()) < m.failedAt; {
-			if m.firstRef() <= m.pending.lowest() {
-				if err := m.expand(ctx); err != nil {
-					return err
-				}
-				continue
-			}
-			c := m.pending[0]
-			heap.Pop(&m.pending)
-			w.cursors, size = append(w.cursors, c), size+c.chunk.Raw
-		}
-		if len(w.cursors) == 0 {
-			return nil
+		w, err := m.nextWave(ctx)
+		if w == nil {
+			return err
 		}
 		m.start(ctx, w)
 	}
 	return nil
 }
 
+// allRequested reports whether no readable chunk is left for another wave.
+func (m *merge) allRequested() bool { return min(m.firstRef(), m.pending.lowest()) >= m.failedAt }
+
+// nextWave takes the next chunks, and does not split a run of one stream. It returns nil if there are none.
+func (m *merge) nextWave(ctx context.Context) (*wave, error) {
+	share := m.reader.share()
+	m.waveBytes = min(max(2*m.waveBytes, firstWaveBytes), share*2/3)
+	var taken []*cursor
+	for raw, stored := int64(0), int64(0); !m.allRequested(); {
+		full := raw >= m.waveBytes || stored >= share/(2*wavesAhead+2)
+		if full && m.pending.lowest() != taken[len(taken)-1].at {
+			break
+		}
+		if m.firstRef() <= m.pending.lowest() {
+			if err := m.expand(ctx); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		c := m.pending.pop()
+		taken, raw, stored = append(taken, c), raw+c.chunk.Raw, stored+c.chunk.Stored
+	}
+	if len(taken) == 0 {
+		return nil, nil
+	}
+	return &wave{first: taken[0].at, cursors: taken}, nil
+}
+
 // start downloads the chunks of a wave that are not held yet.
 func (m *merge) start(ctx context.Context, w *wave) {
-	var pieces []piece
+	slices.SortFunc(w.cursors, func(a, b *cursor) int {
+		return cmp.Or(strings.Compare(a.ref.Key, b.ref.Key), cmp.Compare(a.chunk.Offset, b.chunk.Offset))
+	})
+	pieces := make([]piece, 0, len(w.cursors))
 	for _, c := range w.cursors {
-		if m.chunks.get(&c.piece) == nil {
+		if !m.chunks.has(&c.piece) {
 			pieces = append(pieces, c.piece)
 		}
 	}
-	slices.SortFunc(pieces, func(a, b piece) int {
-		return cmp.Or(cmp.Compare(a.ref.Key, b.ref.Key), cmp.Compare(a.chunk.Offset, b.chunk.Offset))
-	})
-	cfg := &m.reader.cfg
-	w.first, w.groups = w.cursors[0].at, coalesce(pieces, m.gapBytes(), min(cfg.FetchBytes, scanFetchBytes))
+	w.groups = coalesce(pieces, m.gapBytes(), min(m.reader.cfg.FetchBytes, scanFetchBytes), math.MaxInt64)
 	m.fillGaps(w)
 	if m.spans != nil {
 		w.groups = splitAtGaps(w.groups, m.spans.GapBytes())
 	}
 	for _, c := range w.cursors {
 		m.unmergedBytes += chunkOverhead + c.chunk.Raw
+		m.requestedBytes += c.chunk.Raw
 	}
 	w.errs = make([]error, len(w.groups))
 	m.waves = append(m.waves, w)
 	w.done.Go(func() {
 		inParallel(len(w.groups), m.reader.smallGets()/wavesAhead, func(i int) {
-			w.errs[i] = m.download(ctx, &w.groups[i], m.hold)
+			w.errs[i] = m.download(ctx, &w.groups[i])
 		})
 	})
 }
 
 // fillGaps adds to a wave the pending chunks that its ranges cover anyway.
 func (m *merge) fillGaps(w *wave) {
-	m.pending = slices.DeleteFunc(m.pending, func(c *cursor) bool {
+	m.pending.removeIf(func(c *cursor) bool {
 		i, _ := slices.BinarySearchFunc(w.groups, c, func(g group, c *cursor) int {
-			return cmp.Or(cmp.Compare(g.pieces[0].ref.Key, c.ref.Key), cmp.Compare(g.offset+g.length, c.chunk.End()))
+			return cmp.Or(strings.Compare(g.pieces[0].ref.Key, c.ref.Key), cmp.Compare(g.offset+g.length, c.chunk.End()))
 		})
 		if i == len(w.groups) || w.groups[i].pieces[0].ref.Key != c.ref.Key || w.groups[i].offset > c.chunk.Offset {
 			return false
@@ -177,11 +202,10 @@ func (m *merge) fillGaps(w *wave) {
 		w.groups[i].pieces, w.cursors = append(w.groups[i].pieces, c.piece), append(w.cursors, c)
 		return true
 	})
-	heap.Init(&m.pending)
 }
 
-// receive waits for the oldest wave and adds its cursors to the merge.
-func (m *merge) receive(ctx context.Context) error {
+// receive waits for the oldest wave and queues its chunks for decoding.
+func (m *merge) receive() {
 	w := m.waves[0]
 	w.done.Wait()
 	m.waves = slices.Delete(m.waves, 0, 1)
@@ -191,61 +215,27 @@ func (m *merge) receive(ctx context.Context) error {
 		}
 	}
 	for _, c := range w.cursors {
-		if c.held = m.chunks.get(&c.piece); c.held == nil {
-			m.fail(c.first(), errRefsChanged) // unless its download failed, two refs share the chunk
-			continue
-		}
-		more, err := m.seek(ctx, c, m.next)
-		if err != nil {
+		c.at = c.first()
+		m.downloaded.push(c)
+	}
+}
+
+// download reads one range and holds its chunks in their stored form.
+func (m *merge) download(ctx context.Context, g *group) error {
+	body := m.chunks.body(g.pieces[0].ref.Key)
+	if int64(len(body)) >= g.offset+g.length {
+		body = body[g.offset:]
+	} else {
+		body = m.buffers.lend(g.length, m.reader.share()/4)
+		defer m.buffers.back(body)
+		if err := m.reader.download(ctx, g, body); err != nil {
 			return err
 		}
-		if more {
-			heap.Push(&m.active, c)
-		}
 	}
-	return nil
-}
-
-// download reads one range and passes each decoded chunk to use, which may keep it.
-func (m *merge) download(ctx context.Context, g *group, use func(*piece, []byte) error) error {
-	ref := g.pieces[0].ref
-	decode := func(body []byte) error {
-		for i := range g.pieces {
-			p := &g.pieces[i]
-			raw, err := m.chunks.spares.decode(&p.chunk, body[p.chunk.Offset-g.offset:][:p.chunk.Stored])
-			if err != nil {
-				return &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}
-			}
-			if err := use(p, raw); err != nil {
-				return &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}
-			}
-		}
-		return nil
+	for i := range g.pieces {
+		p := &g.pieces[i]
+		m.chunks.put(p.storedID(), m.chunks.spares.clone(g.storedIn(body, p)), m.reader.share())
 	}
-	if body := m.chunks.body(ref.Key); int64(len(body)) >= g.offset+g.length && decode(body[g.offset:]) == nil {
-		return nil
-	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	body := m.buffers.lend(g.length, m.reader.share()/4)
-	defer m.buffers.back(body)
-	return objread.Confirm(func() error {
-		return m.reader.eachBucket(ctx, ref, func(s *objstore.Store) error {
-			if _, err := s.ReadInto(ctx, ref.Key, g.offset, body); err != nil {
-				return err
-			}
-			return decode(body)
-		})
-	})
-}
-
-// hold verifies a chunk's rows and keeps it.
-func (m *merge) hold(p *piece, raw []byte) error {
-	if err := p.verify(raw); err != nil {
-		return err
-	}
-	m.chunks.put(p, raw, m.reader.share())
 	return nil
 }
 

@@ -1,12 +1,10 @@
 package coldload
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
@@ -18,9 +16,6 @@ import (
 // within such a span. It ends before the first seq of that kind (I7: nothing behind it is
 // shown to a caller who was not told), and names the next row that is there: who goes on from
 // there skips none.
-
-// byFirstRow is the order in which windows meet lost refs.
-func byFirstRow(a, b catalog.Ref) int { return cmp.Compare(a.First, b.First) }
 
 // lossIn is the error of the first seq from first to last that lies in a span accepted as
 // lost; nil: none does. None of these seqs has a row.
@@ -117,6 +112,7 @@ func (sc *scan) told(ctx context.Context, err error) error {
 
 // split puts the refs of a pass apart: those to read, and those of lost rows.
 func (st *stretch) split(kept []catalog.Ref) {
+	st.refs = kept[:0]
 	for i := range kept {
 		switch r := &kept[i]; {
 		case r.First > st.end:
@@ -126,5 +122,5 @@ func (st *stretch) split(kept []catalog.Ref) {
 			st.refs = append(st.refs, *r)
 		}
 	}
-	slices.SortFunc(st.lost, byFirstRow)
+	sortByFirstRow(st.lost)
 }

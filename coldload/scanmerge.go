@@ -2,7 +2,6 @@ package coldload
 
 import (
 	"cmp"
-	"container/heap"
 	"context"
 	"errors"
 	"fmt"
@@ -15,18 +14,21 @@ import (
 )
 
 // merge yields one stretch in seq order. Each chunk is downloaded once and passes through
-// refs, pending, waves and active, all ordered by first row.
+// refs, pending, waves, downloaded, decodings and active, all ordered by first row.
 type merge struct {
 	*scan
-	st      *stretch
-	refs    []catalog.Ref // not split into chunks yet
-	pending cursors       // not requested yet
-	waves   []*wave       // being downloaded
-	active  cursors       // downloaded
-	spent   []chunkID     // merged to their end in the current window
-	batch   segment.Batch
+	st         *stretch
+	refs       []catalog.Ref // not split into chunks yet
+	pending    cursors       // not requested yet
+	waves      []*wave       // being downloaded
+	downloaded cursors       // in their stored form
+	decodings  []*decoding   // being decoded
+	active     cursors       // decoded
+	spent      []chunkID     // merged to their end in the current window
 
-	unmergedBytes int64 // of the chunks that were requested and are not spent
+	unmergedBytes  int64 // of the chunks that were requested and are not spent
+	requestedBytes int64 // decoded size of all waves so far
+	decodingBytes  int64 // of decodings
 
 	// The earliest row that could not be read. The rows before it are yielded first.
 	failedAt segment.Seq
@@ -39,22 +41,33 @@ func (m *merge) fail(at segment.Seq, err error) {
 	}
 }
 
+func (sc *scan) newMerge(st *stretch) *merge {
+	sortByFirstRow(st.refs)
+	return &merge{scan: sc, st: st, refs: st.refs, failedAt: noSeq}
+}
+
+// wait waits for the merge's goroutines.
+func (m *merge) wait() {
+	for _, w := range m.waves {
+		w.done.Wait()
+	}
+	for _, d := range m.decodings {
+		d.done.Wait()
+	}
+}
+
 // deliver yields a stretch in windows, each of which is checked before it is yielded.
-func (sc *scan) deliver(ctx context.Context, st stretch) error {
-	slices.SortFunc(st.refs, byFirstRow)
-	m := &merge{scan: sc, st: &st, refs: st.refs, failedAt: noSeq}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer func() {
-		cancel(errReaderDone)
-		for _, w := range m.waves {
-			w.done.Wait()
-		}
-	}()
+func (sc *scan) deliver(scanCtx context.Context, st stretch) error {
+	m := sc.newMerge(&st)
+	defer m.wait()
+	ctx, cancel := context.WithCancelCause(scanCtx)
+	defer cancel(errReaderDone)
 	w := window{scan: sc, st: &st}
 	for sc.next <= st.end {
 		if err := m.fill(ctx, &w); err != nil {
 			return sc.inScan(err)
 		}
+		m.prepareNext(scanCtx)
 		missing, err := w.check()
 		if err != nil {
 			return sc.doubt(ctx, &st, err)
@@ -103,24 +116,27 @@ const (
 	rowBytes = 96
 )
 
-// await waits until every chunk that may hold next is downloaded, and returns the last seq
+// await waits until every chunk that may hold next is decoded, and returns the last seq
 // for which that is true.
 func (m *merge) await(ctx context.Context) (segment.Seq, error) {
 	for m.next < m.failedAt {
 		if err := m.readAhead(ctx); err != nil {
 			return 0, err
 		}
-		missing := m.failedAt
-		if len(m.waves) > 0 {
-			missing = min(missing, m.waves[0].first)
+		m.decodeAhead(ctx)
+		missing := m.firstDownloading()
+		if len(m.decodings) > 0 {
+			missing = min(missing, m.decodings[0].cursors[0].at)
 		}
-		if m.next < missing {
+		switch {
+		case m.next < missing:
 			return min(missing-1, m.st.end), nil
-		}
-		if len(m.waves) > 0 {
-			if err := m.receive(ctx); err != nil {
+		case len(m.decodings) > 0:
+			if err := m.activate(ctx); err != nil {
 				return 0, err
 			}
+		case len(m.waves) > 0:
+			m.receive()
 		}
 	}
 	return 0, m.failure
@@ -142,7 +158,7 @@ func (m *merge) fill(ctx context.Context, w *window) (err error) {
 			w.end = at - 1
 			break
 		}
-		overlap, size = overlap || at <= last, size+m.active[0].held.frameLen
+		overlap, size = overlap || at <= last, size+m.active.top().held.frameLen
 		through, err := m.takeFrame(ctx, w)
 		if err != nil {
 			return err
@@ -157,7 +173,7 @@ func (m *merge) fill(ctx context.Context, w *window) (err error) {
 
 // takeFrame adds the lowest cursor's frame to w, advances the cursor, and returns the last seq added.
 func (m *merge) takeFrame(ctx context.Context, w *window) (segment.Seq, error) {
-	c := m.active[0]
+	c := m.active.top()
 	last := min(c.held.last, c.last(), w.end)
 	if c.held.hole {
 		w.holes = append(w.holes, seqRange{c.at, last})
@@ -166,9 +182,9 @@ func (m *merge) takeFrame(ctx context.Context, w *window) (segment.Seq, error) {
 	}
 	more, err := m.seek(ctx, c, last+1)
 	if more {
-		heap.Fix(&m.active, 0)
+		m.active.topAdvanced()
 	} else {
-		heap.Pop(&m.active)
+		m.active.pop()
 		m.spent = append(m.spent, c.id())
 		m.unmergedBytes -= chunkOverhead + c.chunk.Raw
 	}
@@ -180,14 +196,19 @@ func (m *merge) takeRows(ctx context.Context, w *window, c *cursor, last segment
 	if err != nil {
 		return err
 	}
-	b := &m.batch
-	b.Stream = c.ref.Stream // saves an allocation
-	if err := segment.DecodeBatchInto(payload, b); err != nil {
-		return m.corrupt(&c.piece, err.Error())
-	}
-	for _, row := range b.Rows[c.at-b.First : last-b.First+1] {
-		row.Payload, row.Txn = slices.Clip(row.Payload), slices.Clip(row.Txn)
-		w.rows = append(w.rows, ShardRow{Stream: c.ref.Stream, Epoch: m.chain.Epoch, Row: row})
+	rows := (&segment.Frame{Payload: payload}).Rows()
+	n := len(w.rows)
+	count := int(last - c.at + 1)
+	w.rows = slices.Grow(w.rows, count)[:n+count]
+	for n < len(w.rows) {
+		row := &w.rows[n]
+		if !rows.Next(&row.Row) {
+			return m.corrupt(&c.piece, fmt.Sprintf("a frame ends before row %d: %v", last, rows.Err()))
+		}
+		if row.Seq >= c.at {
+			row.Stream, row.Epoch = c.ref.Stream, m.chain.Epoch
+			n++
+		}
 	}
 	w.streams = append(w.streams, c.ref.Stream)
 	return nil
@@ -254,7 +275,9 @@ func (w *window) yield(ctx context.Context) error {
 		if r.Stream != stream {
 			stream, live = r.Stream, w.trims[r.Stream]
 		}
-		w.pass(r.Seq)
+		if w.next < r.Seq {
+			w.pass(r.Seq)
+		}
 		if r.Seq >= live && w.times.contains(r.Time) && !strings.HasPrefix(r.Stream, "~") {
 			if w.loss != nil {
 				return w.loss

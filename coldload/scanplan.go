@@ -1,10 +1,10 @@
 package coldload
 
 import (
-	"container/heap"
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
@@ -18,7 +18,7 @@ import (
 // Refs that begin at or below next are always kept: at most one for each stream.
 func (sc *scan) refStretch(ctx context.Context, border segment.Seq) (stretch, error) {
 	st := stretch{end: border}
-	kept := byFirst{}
+	var kept []catalog.Ref
 	more, at, err := sc.ending(ctx, &st, &kept)
 	if err == nil && more {
 		err = sc.across(ctx, at, &st, &kept)
@@ -32,14 +32,14 @@ func (sc *scan) refStretch(ctx context.Context, border segment.Seq) (stretch, er
 
 // ending keeps the refs that end first. more: the pass stopped at a row behind which
 // others end.
-func (sc *scan) ending(ctx context.Context, st *stretch, kept *byFirst) (more bool, at segment.Seq, err error) {
-	for from := sc.next; ; {
-		page, err := sc.reader.catalog.ChainRefs(ctx, sc.chain, from, sc.reader.cfg.PlanRefs)
+func (sc *scan) ending(ctx context.Context, st *stretch, kept *[]catalog.Ref) (more bool, at segment.Seq, err error) {
+	for from, limit := sc.next, sc.reader.cfg.PlanRefs; ; limit = sc.nextPageRefs(limit) {
+		page, err := sc.reader.catalog.ChainRefs(ctx, sc.chain, from, limit)
 		if err != nil {
 			return false, 0, err
 		}
 		sc.keep(st, kept, page)
-		if len(page) < sc.reader.cfg.PlanRefs {
+		if len(page) < limit {
 			return false, 0, nil
 		}
 		at = page[len(page)-1].Last
@@ -52,7 +52,7 @@ func (sc *scan) ending(ctx context.Context, st *stretch, kept *byFirst) (more bo
 }
 
 // across keeps the refs that begin within the stretch and end after the row at.
-func (sc *scan) across(ctx context.Context, at segment.Seq, st *stretch, kept *byFirst) error {
+func (sc *scan) across(ctx context.Context, at segment.Seq, st *stretch, kept *[]catalog.Ref) error {
 	var after *catalog.Ref
 	for end := st.end; ; {
 		page, more, err := sc.reader.catalog.RefsAcross(ctx, sc.chain, end, after, sc.reader.bulkPage())
@@ -68,7 +68,7 @@ func (sc *scan) across(ctx context.Context, at segment.Seq, st *stretch, kept *b
 }
 
 // keep takes what begins within the stretch, and shortens it where that is too much.
-func (sc *scan) keep(st *stretch, kept *byFirst, page []catalog.Ref) {
+func (sc *scan) keep(st *stretch, kept *[]catalog.Ref, page []catalog.Ref) {
 	for i := range page {
 		if page[i].First > st.end || sc.only != nil && !sc.only.Has(page[i].Stream) {
 			continue
@@ -77,24 +77,26 @@ func (sc *scan) keep(st *stretch, kept *byFirst, page []catalog.Ref) {
 			sc.spans.Lost(spanOf(&page[i]))
 			continue
 		}
-		heap.Push(kept, page[i])
-		if len(*kept) > sc.maxRefs() && (*kept)[0].First > sc.next {
-			st.end = (*kept)[0].First - 1
-			heap.Pop(kept)
+		if len(*kept) == cap(*kept) { // append would grow a long list in small steps
+			*kept = slices.Grow(*kept, max(len(page)-i, min(len(*kept), sc.maxRefs()+len(page)-len(*kept))))
 		}
+		*kept = append(*kept, page[i])
+	}
+	refs := *kept
+	n := sc.maxRefs()
+	if len(refs) <= n {
+		return
+	}
+	sortByFirstRow(refs)
+	for n < len(refs) && refs[n].First <= sc.next {
+		n++
+	}
+	if n < len(refs) {
+		st.end, *kept = min(st.end, refs[n].First-1), refs[:n]
 	}
 }
 
-// byFirst is a heap with the ref that begins last on top.
-type byFirst []catalog.Ref
-
-func (h byFirst) Len() int           { return len(h) }
-func (h byFirst) Less(i, j int) bool { return h[i].First > h[j].First }
-func (h byFirst) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *byFirst) Push(x any)        { *h = append(*h, x.(catalog.Ref)) } //nolint:forcetypeassert // our own Push
-func (h *byFirst) Pop() any {
-	old := *h
-	r := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return r
+// sortByFirstRow compares refs in place, because they are large.
+func sortByFirstRow(refs []catalog.Ref) {
+	sort.Slice(refs, func(i, j int) bool { return refs[i].First < refs[j].First })
 }

@@ -18,6 +18,11 @@ const selectedRefBytes = 768
 // as far as its memory allows.
 func (sc *scan) maxRefs() int { return max(sc.reader.cfg.ScanRefs, sc.selectedRefs) }
 
+// nextPageRefs lets the pages of a long listing grow, while they stay small compared with a stretch.
+func (sc *scan) nextPageRefs(limit int) int {
+	return max(limit, min(2*limit, sc.maxRefs()/32, sc.reader.bulkPage()))
+}
+
 // gapBytes is the largest gap within one GET. Selected streams are adjacent in an object, so a gap
 // has chunks that fillGaps takes along.
 func (sc *scan) gapBytes() int64 {
@@ -77,7 +82,7 @@ func splitAtGaps(groups []group, gapBytes int64) (split []group) {
 			continue
 		}
 		slices.SortFunc(g.pieces, func(a, b piece) int { return cmp.Compare(a.chunk.Offset, b.chunk.Offset) })
-		split = append(split, coalesce(g.pieces, gapBytes, math.MaxInt64)...)
+		split = append(split, coalesce(g.pieces, gapBytes, math.MaxInt64, math.MaxInt64)...)
 	}
 	return split
 }

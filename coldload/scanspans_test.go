@@ -22,7 +22,7 @@ func (allSpans) Wants(selection.Span) bool                         { return true
 func (allSpans) Lost(selection.Span)                               {}
 func (allSpans) GapBytes() int64                                   { return 0 }
 
-func TestOnlyScansOfSpansReuseMemory(t *testing.T) {
+func TestOnlyScansOfSelectionsReuseMemory(t *testing.T) {
 	x := tiertest.New(t, nil)
 	for range 10 {
 		interleaved(x, 3, 10, 300)

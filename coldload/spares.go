@@ -1,82 +1,110 @@
 package coldload
 
 import (
-	"slices"
+	"math/bits"
 	"sync"
 
 	"github.com/strandline/strandline/segment"
 )
 
-// minSpareBytes is the size below which an allocation is cheaper than a search.
-const minSpareBytes = 32 << 10
+const (
+	// minSpareBytes is the size below which an allocation is cheaper than reuse.
+	minSpareBytes = 512
+	// Each doubling of the size has 1<<spareClassBits size classes.
+	spareClassBits = 3
+)
 
-// spares reuses the memory of decoded chunks. Unlike buffers, it does not round sizes up to powers of
+// spares reuses the memory of chunks. Unlike buffers, it does not round sizes up to powers of
 // two, because a scan holds a chunk of every interleaved stream. It is safe for concurrent use.
+// A nil *spares reuses nothing.
 type spares struct {
-	maxBytes int64 // 0 disables reuse
+	maxBytes int64
 
 	mu    sync.Mutex
-	idle  [][]byte // oldest first
+	idle  [(mostBufferBits + 1) << spareClassBits][][]byte // by size class
 	bytes int64
+	evict int // the class that is dropped from next
 }
 
-// decode is segment.DecodeChunk, but its result never shares the stored bytes.
+// spareClass returns the largest size class of at most n bytes.
+func spareClass(n int64) int {
+	shift := bits.Len64(uint64(n)) - 1 - spareClassBits
+	return shift<<spareClassBits + int(n>>shift)
+}
+
+func spareClassBytes(class int) int64 {
+	shift := class>>spareClassBits - 1
+	return int64(class-shift<<spareClassBits) << shift
+}
+
+// decode is segment.DecodeChunk into reused memory. Without a codec, it returns stored.
 func (s *spares) decode(c *segment.Chunk, stored []byte) ([]byte, error) {
+	if c.Codec == segment.CodecNone {
+		return segment.DecodeChunk(c, stored)
+	}
 	spare := s.take(c.Raw)
 	raw, err := segment.DecodeChunkInto(spare, c, stored)
-	switch {
-	case err != nil:
-		return nil, err
-	case c.Codec == segment.CodecNone:
-		return append(spare, raw...), nil
-	case spare != nil && &raw[0] == &spare[:1][0]:
+	if err == nil && spare != nil && &raw[0] == &spare[:1][0] {
 		return spare[:len(raw)], nil // restores the capacity, which decoders clip
 	}
-	return raw, nil
+	return raw, err
 }
 
-// take returns an empty buffer for n bytes with at most a quarter to spare, or nil if n bytes are not reused.
+func (s *spares) clone(b []byte) []byte { return append(s.take(int64(len(b))), b...) }
+
+// take returns an empty buffer for n bytes with at most about a quarter to spare, or nil if n bytes are not reused.
 func (s *spares) take(n int64) []byte {
 	if !s.reuses(n) {
 		return nil
 	}
-	if b := s.takeIdle(int(n)); b != nil {
+	class := spareClass(n-1) + 1
+	if b := s.takeIdle(class); b != nil {
 		return b
 	}
-	return make([]byte, 0, n+n/16) // the next chunk may be slightly larger
+	return make([]byte, 0, spareClassBytes(class))
 }
 
-func (s *spares) reuses(n int64) bool { return minSpareBytes <= n && n <= s.maxBytes }
+func (s *spares) reuses(n int64) bool {
+	return s != nil && minSpareBytes <= n && n <= min(s.maxBytes, segment.ChunkRawMax)
+}
 
-func (s *spares) takeIdle(n int) []byte {
+func (s *spares) takeIdle(class int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i, b := range slices.Backward(s.idle) {
-		if n <= cap(b) && cap(b) <= n+n/4 {
-			s.remove(i)
-			return b
-		}
+	if b := s.pop(class); b != nil {
+		return b
 	}
-	return nil
+	return s.pop(class + 1)
 }
 
 // put takes a buffer that nothing points into any more.
 func (s *spares) put(b []byte) {
-	if !s.reuses(int64(cap(b))) {
+	size := int64(cap(b))
+	if !s.reuses(size) {
 		return
 	}
 	spoil(b)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.idle = append(s.idle, b[:0])
-	s.bytes += int64(cap(b))
-	for s.bytes > s.maxBytes {
-		s.remove(0)
+	for s.bytes+size > s.maxBytes {
+		if s.pop(s.evict) == nil {
+			s.evict = (s.evict + 1) % len(s.idle)
+		}
 	}
+	class := spareClass(size)
+	s.idle[class] = append(s.idle[class], b[:0])
+	s.bytes += size
 }
 
-// remove requires mu.
-func (s *spares) remove(i int) {
-	s.bytes -= int64(cap(s.idle[i]))
-	s.idle = slices.Delete(s.idle, i, i+1)
+// pop returns a class's newest buffer, or nil. It requires mu.
+func (s *spares) pop(class int) []byte {
+	list := s.idle[class]
+	last := len(list) - 1
+	if last < 0 {
+		return nil
+	}
+	b := list[last]
+	list[last], s.idle[class] = nil, list[:last]
+	s.bytes -= int64(cap(b))
+	return b
 }

@@ -203,14 +203,33 @@ func (rr *RowReader) Next(row *Row) bool {
 	}
 	rr.time += rr.r.varint()
 	row.Seq, row.Time = rr.seq, rr.time
+	rr.seq++
+	rr.left--
+	rest := rr.r.b[rr.r.off:]
+	if start, end := shortPayload(rest); end <= len(rest) {
+		row.Txn, row.Payload = nil, rest[start:end:end]
+		rr.r.off += end
+		return true
+	}
 	row.Txn = rr.r.text(MaxFrameBytes, "transaction id")
 	if len(row.Txn) == 0 {
 		row.Txn = nil
 	}
 	row.Payload = rr.r.text(MaxFrameBytes, "payload")
-	rr.seq++
-	rr.left--
 	return rr.r.err == nil
+}
+
+// shortPayload locates a payload under 16 KiB that follows an empty transaction ID. For any other
+// input, end is beyond b.
+func shortPayload(b []byte) (start, end int) {
+	switch {
+	case len(b) < 3 || b[0] != 0:
+	case b[1] < 0x80:
+		return 2, 2 + int(b[1])
+	case b[2]-1 < 0x7f:
+		return 3, 3 + int(b[1]&0x7f) + int(b[2])<<7
+	}
+	return 0, math.MaxInt
 }
 
 // Err is what is wrong with the payload, once Next said false.

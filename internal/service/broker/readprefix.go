@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -50,7 +51,7 @@ func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq
 		}
 	}
 	return func(yield func(Row, error) bool) {
-		r := &prefixRead{Session: s, q: q, allowed: rights.Streams, yield: yield, begun: map[string]streamProgress{}}
+		r := &prefixRead{Session: s, q: q, allowed: rights.Streams, yield: yield, begun: map[string]*streamProgress{}}
 		r.commits, r.held = commitFilter{broker: s.Broker}, map[string]bool{}
 		r.times = coldload.Bounds{Since: q.Since, Until: q.Until}
 		if err := run(r); err != nil && !r.done {
@@ -72,11 +73,13 @@ type prefixRead struct {
 	lastEpoch segment.Epoch // no later one is read
 
 	// begun has the streams with a yielded row.
-	begun       map[string]streamProgress
+	begun       map[string]*streamProgress
+	latest      *streamProgress // of the last call of Advance, which saves most lookups
 	skipped     []segment.Shard // whose owner could not be asked
 	unreachable []string        // those owners
 
-	resumer Resumer // nil except in ResumePrefix
+	ahead   *selection.Ahead // nil unless all chains are read to their ends
+	resumer Resumer          // nil except in ResumePrefix
 
 	commits commitFilter
 	held    map[string]bool // the streams that have ended at an open transaction
@@ -89,6 +92,7 @@ type prefixRead struct {
 }
 
 type streamProgress struct {
+	name      string
 	at        segment.Pos // a trim up to here omits nothing
 	published bool        // the catalog had the stream
 }
@@ -100,13 +104,21 @@ func (r *prefixRead) Has(stream string) bool {
 
 // Each implements selection.Streams.
 func (r *prefixRead) Each(ctx context.Context, f func(*catalog.Stream)) error {
+	return r.eachWhile(ctx, func(st *catalog.Stream) bool {
+		f(st)
+		return true
+	})
+}
+
+// eachWhile calls f for the selected streams until it returns false.
+func (r *prefixRead) eachWhile(ctx context.Context, f func(*catalog.Stream) bool) error {
+	more := true
 	for _, prefix := range r.allowed.Within(r.q.Prefix) {
-		if err := streamops.EachStream(ctx, r.catalog, prefix, "", func(st *catalog.Stream) (bool, error) {
-			if r.Has(st.Name) {
-				f(st)
-			}
-			return true, nil
-		}); err != nil {
+		err := streamops.EachStream(ctx, r.catalog, prefix, "", func(st *catalog.Stream) (bool, error) {
+			more = !r.Has(st.Name) || f(st)
+			return more, nil
+		})
+		if err != nil || !more {
 			return err
 		}
 	}
@@ -115,12 +127,18 @@ func (r *prefixRead) Each(ctx context.Context, f func(*catalog.Stream)) error {
 
 // Advance implements selection.Streams. A scan omits trimmed rows, which would leave a hole in a stream.
 func (r *prefixRead) Advance(stream string, row segment.Pos, live segment.Seq) error {
-	if live != 0 {
-		if err := r.overtaken(&catalog.Stream{Name: stream, LiveFrom: segment.Pos{Epoch: row.Epoch, Seq: live}}); err != nil {
-			return err
-		}
+	if r.latest == nil || r.latest.name != stream {
+		r.latest = r.begun[stream]
 	}
-	r.begun[stream] = streamProgress{at: row.Next(), published: true}
+	liveFrom := segment.Pos{Epoch: row.Epoch, Seq: live}
+	switch {
+	case r.latest == nil:
+		r.latest = &streamProgress{name: stream}
+		r.begun[stream] = r.latest
+	case live != 0 && r.latest.at.Less(liveFrom):
+		return r.overtaken(&catalog.Stream{Name: stream, LiveFrom: liveFrom})
+	}
+	r.latest.at, r.latest.published = row.Next(), true
 	return nil
 }
 
@@ -152,10 +170,15 @@ func (r *prefixRead) run(ctx context.Context) error {
 	slices.SortFunc(chains, func(a, b catalog.ChainRow) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
 	})
+	if r.q.Limit == 0 {
+		r.ahead = new(selection.Ahead)
+		defer r.ahead.Close()
+	}
 	used, err := r.chainsInUse(ctx, tops)
 	for i := 0; i < len(chains) && err == nil && !r.done; i++ {
 		if row := &chains[i]; used[row.Chain] || !row.Closed {
 			if top := catalog.EpochIn(tops, row.Epoch); top != nil {
+				r.announce(chains[i+1:], used)
 				err = r.readChain(ctx, row, top, used[row.Chain])
 			}
 		}
@@ -167,15 +190,37 @@ func (r *prefixRead) run(ctx context.Context) error {
 	return err
 }
 
+// Ahead implements selection.Series.
+func (r *prefixRead) Ahead() *selection.Ahead { return r.ahead }
+
+// announce tells the current chain's scans which of the later chains to prepare.
+func (r *prefixRead) announce(later []catalog.ChainRow, used map[segment.Chain]bool) {
+	if r.ahead == nil {
+		return
+	}
+	r.ahead.Next = selection.Range{}
+	for i := range later {
+		if c := &later[i]; used[c.Chain] && c.WatermarkSeq+1 < c.NextSeq {
+			r.ahead.Next = selection.Range{Chain: c.Chain, From: c.WatermarkSeq + 1, To: c.NextSeq - 1}
+			return
+		}
+	}
+}
+
 // chainsInUse returns the chains that may have published rows of the selected streams.
 func (r *prefixRead) chainsInUse(ctx context.Context, tops []catalog.Topology) (map[segment.Chain]bool, error) {
 	used := map[segment.Chain]bool{}
-	return used, r.Each(ctx, func(st *catalog.Stream) {
+	chains := 0
+	for i := range tops {
+		chains += int(tops[i].Shards)
+	}
+	return used, r.eachWhile(ctx, func(st *catalog.Stream) bool {
 		for i := range tops {
 			if t := &tops[i]; st.LiveFrom.Epoch <= t.Epoch && t.Epoch <= st.Last.Epoch && !st.Last.Less(st.LiveFrom) {
 				used[segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(st.Name, t.Shards)}] = true
 			}
 		}
+		return len(used) < chains
 	})
 }
 
@@ -186,6 +231,7 @@ func (r *prefixRead) readChain(ctx context.Context, start *catalog.ChainRow, top
 		return err
 	}
 	r.chain, r.next, r.token = start.Chain, now.WatermarkSeq+1, nil
+	r.latest = nil
 	r.relayed = map[string]segment.Seq{}
 	if len(r.begunIn(top)) > 0 {
 		r.next = start.WatermarkSeq + 1 // if rows have expired since, the scan fails
@@ -256,34 +302,42 @@ func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
 // deliverStored delivers a scan from r.next, and restarts it if the filter requires that.
 func (r *prefixRead) deliverStored(ctx context.Context, origin Origin, scan func() iter.Seq2[coldload.ShardRow, error]) error {
 	for {
-		if err := r.deliver(ctx, withTerms(scan(), origin.termIn)); !errors.Is(err, errReread) {
+		if err := r.deliver(ctx, origin, scan()); !errors.Is(err, errReread) {
 			return err
 		}
 	}
 }
 
 // deliver yields the selected rows. It fails if they do not continue the history of the last one.
-func (r *prefixRead) deliver(ctx context.Context, rows iter.Seq2[Row, error]) error {
+func (r *prefixRead) deliver(ctx context.Context, origin Origin, rows iter.Seq2[coldload.ShardRow, error]) error {
 	minTime, maxTime, shard := r.times.MinTime(), r.times.MaxTime(), r.chain.Shard
 	var last segment.Token
 	before := r.Outcomes().Cached()
+	var stream string
+	var selected bool // whether rows of stream are wanted
 	for row, err := range coldload.Checked(rows, r.token, func(tok segment.Token) error { return r.reader.CheckShard(ctx, shard, tok) }) {
 		if err != nil {
 			return err
 		}
-		if r.next = row.Seq + 1; !r.Has(row.Stream) || row.Time < minTime || row.Time > maxTime || r.held[row.Stream] || row.Seq <= r.relayed[row.Stream] {
+		r.next = row.Seq + 1
+		if row.Stream != stream {
+			stream, selected = row.Stream, r.Has(row.Stream) && !r.held[row.Stream]
+		}
+		relayed := len(r.relayed) > 0 && row.Seq <= r.relayed[stream]
+		if !selected || relayed || row.Time < minTime || row.Time > maxTime {
 			continue
 		}
-		outcome, err := r.commits.outcome(ctx, row.Stream, tagOf(&row.ShardRow, before))
+		outcome, err := r.commits.outcome(ctx, row.Stream, tagOf(&row, before))
 		if err != nil {
 			r.next = row.Seq
 			return err
 		}
-		if row.Term != 0 {
-			last, r.token = row.Token(), &last
+		term := cmp.Or(row.Term, origin.termIn(row.Epoch))
+		if term != 0 {
+			last, r.token = segment.Token{Epoch: row.Epoch, Term: term, Seq: row.Seq}, &last
 		}
 		if outcome == txn.Open {
-			r.held[row.Stream] = true
+			r.held[stream], selected = true, false
 			r.stoppedAtOpen.Store(true)
 			if r.resumer != nil {
 				r.resumer.Undecided(row.Stream, row.Seq)
@@ -292,13 +346,13 @@ func (r *prefixRead) deliver(ctx context.Context, rows iter.Seq2[Row, error]) er
 		if outcome != txn.Committed {
 			continue
 		}
-		if row.Term != 0 {
+		if term != 0 {
 			if _, begun := r.begun[row.Stream]; !begun {
-				r.begun[row.Stream] = streamProgress{at: last.Pos()}
+				r.begun[row.Stream] = &streamProgress{name: row.Stream, at: last.Pos()}
 			}
 		}
 		r.rows++
-		if r.done = !r.yield(row, nil) || r.rows == r.q.Limit; r.done {
+		if r.done = !r.yield(Row{ShardRow: row, Term: term}, nil) || r.rows == r.q.Limit; r.done {
 			break
 		}
 	}

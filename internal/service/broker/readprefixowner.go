@@ -92,13 +92,13 @@ func (r *prefixRead) readOwner(ctx context.Context, owner string) error {
 	// The owner does not say which streams it ended at an open transaction. So if it fails, the next
 	// source starts where it did, and omits the rows that were relayed.
 	defer func() { r.next = from.From.Seq }()
-	return r.deliver(ctx, func(yield func(Row, error) bool) {
+	return r.deliver(ctx, Origin{Chain: r.chain, Term: up.Start().Term}, func(yield func(coldload.ShardRow, error) bool) {
 		for {
 			row, err := up.Next()
 			if errors.Is(err, ErrOpenTransaction) {
 				r.stoppedAtOpen.Store(true)
 			}
-			if row.Term = up.Start().Term; errors.Is(err, io.EOF) || !yield(row, err) {
+			if errors.Is(err, io.EOF) || !yield(row.ShardRow, err) {
 				return
 			}
 			r.relayed[row.Stream] = max(r.relayed[row.Stream], row.Seq)

@@ -8,7 +8,8 @@ import (
 )
 
 // Streams selects streams. The scan neither downloads nor verifies the published rows of others,
-// but it does yield their mirrored rows. It must not have a limit.
+// but it does yield their mirrored rows. It must not have a limit. It reuses memory, so a row's
+// bytes are valid only until the next row.
 type Streams interface {
 	Has(stream string) bool
 	// Each calls f for the selected streams in the catalog.
@@ -16,6 +17,36 @@ type Streams interface {
 	// Advance is called before a published row is yielded, with the stream's first live seq in the
 	// row's epoch as the scan knows it, or 0. An error ends the scan.
 	Advance(stream string, row segment.Pos, live segment.Seq) error
+}
+
+// Series is a selection that scans several chains to their ends, one after another. Each scan prepares
+// the next in the background, so Has must be safe for concurrent use.
+type Series interface {
+	Streams
+	// Ahead returns the same value to every scan, or nil if the read may end early.
+	Ahead() *Ahead
+}
+
+// Ahead connects the scans of a Series.
+type Ahead struct {
+	Next Range     // what the selection expects to scan after the current chain; zero if nothing
+	Held Resources // set by the first scan
+}
+
+// Range is published rows of a chain. Both seqs are inclusive.
+type Range struct {
+	Chain    segment.Chain
+	From, To segment.Seq
+}
+
+// Resources are the goroutines and memory that one scan leaves for the next.
+type Resources interface{ Release() }
+
+// Close must follow the last scan.
+func (a *Ahead) Close() {
+	if a.Held != nil {
+		a.Held.Release()
+	}
 }
 
 // Span describes the rows of a ref or chunk. All bounds are inclusive.
@@ -26,7 +57,7 @@ type Span struct {
 }
 
 // Spans is a selection that needs only some rows of its streams. The scan yields all rows of the
-// chunks that it downloads. It reuses their memory, so a row's bytes are valid only until the next row.
+// chunks that it downloads.
 type Spans interface {
 	Streams
 	// Wants reports whether to download a span. It is called before any later row is yielded.
