@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"os"
 	"strings"
 	"syscall"
 
@@ -162,18 +163,23 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 	return err
 }
 
+// longOutputBytes is the output after which a larger pipe is worth its share of the user's pipe memory.
+const longOutputBytes = 4 << 20
+
 // printRows returns the last position and the number of rows printed. What was read before an
 // error is printed before the error.
 func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last coldload.Row, n int, _ error) {
 	out := r.printer(a)
 	verbatim := out.verbatim()
 	var lastStream string
+	var printed int64
+	pipe, _ := a.out.(*os.File)
 	for row, err := range rows {
 		if err != nil {
 			return last, n, fmt.Errorf("%s: %w", doing, firstOf(r.explainOutdated(err, lastStream, &last), out.flush()))
 		}
 		if verbatim {
-			err = out.payload(row.Payload)
+			err = out.line(row.Stream, row.Payload)
 		} else {
 			err = out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row})
 		}
@@ -183,6 +189,11 @@ func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, e
 		last.Epoch, last.Term, last.Seq = row.Epoch, row.Term, row.Seq
 		lastStream = row.Stream
 		n++
+		printed += int64(len(row.Payload))
+		if pipe != nil && printed > longOutputBytes {
+			growPipe(pipe)
+			pipe = nil
+		}
 	}
 	return last, n, out.flush()
 }

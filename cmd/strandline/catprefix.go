@@ -54,7 +54,10 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 	if err != nil {
 		return err
 	}
-	if !r.backend.cold() { // a running writer serves all of it, because it has the recent rows
+	if a.maySetMemoryLimit() { // after the broker has sized its buffers
+		defer prefixHeap.Target()()
+	}
+	if !r.backend.cold() && (r.owner || !via.AllPublished(ctx)) { // a running writer serves all of it, because it has the recent rows
 		c, err := a.readClient(via, &r.backend, direct.OfAllShards)
 		if err != nil {
 			return err

@@ -323,15 +323,22 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 	if token != "" {
 		_, _ = p.out.WriteString(token + "\t") // a bufio.Writer keeps its first error for the last write
 	}
-	if p.streams {
-		_, _ = p.out.WriteString(stream + "\t") // likewise
-	}
-	return p.payload(payload)
+	return p.line(stream, payload)
 }
 
-// verbatim reports whether printing a row is the same as calling payload.
+// verbatim reports whether printing a row is the same as calling line.
 func (p *rowPrinter) verbatim() bool {
-	return p.enc == nil && p.hints == nil && !p.streams && (p.format == rowformat.Lines || p.format == rowformat.Raw)
+	escapesStreams := p.streams && p.escape
+	return p.enc == nil && p.hints == nil && !escapesStreams && (p.format == rowformat.Lines || p.format == rowformat.Raw)
+}
+
+// line prints a payload, after its stream if the rows are of many.
+func (p *rowPrinter) line(stream string, payload []byte) error {
+	if p.streams {
+		_, _ = p.out.WriteString(stream) // a bufio.Writer keeps its first error for the last write
+		_ = p.out.WriteByte('\t')
+	}
+	return p.payload(payload)
 }
 
 func (p *rowPrinter) payload(payload []byte) error {

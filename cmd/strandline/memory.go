@@ -17,6 +17,8 @@ const (
 
 	// batchHeap leaves the rest of 256 MiB for the executable and SQLite.
 	batchHeap memlimit.Heap = 160 << 20
+	// prefixHeap does the same for 400 MiB.
+	prefixHeap memlimit.Heap = 288 << 20
 )
 
 // applyContainerLimit does nothing if GOMEMLIMIT is set or no cgroup limit can be read.

@@ -9,3 +9,6 @@ func pipeHasData(pipe *os.File) bool {
 	info, err := pipe.Stat()
 	return err == nil && info.Size() > 0
 }
+
+// growPipe does nothing, because only Linux can resize a pipe.
+func growPipe(*os.File) {}

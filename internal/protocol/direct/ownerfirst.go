@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -68,6 +69,12 @@ func OfAllShards(ctx context.Context, s *broker.Session) (origins []broker.Origi
 		origins = append(origins, s.ShardOrigin(ctx, broker.ShardRef{Shard: shard}))
 	}
 	return origins, nil
+}
+
+// AllPublished reports whether no shard of the epoch has an owner that Reader would ask or warn about.
+func (r *Router) AllPublished(ctx context.Context) bool {
+	origins, err := OfAllShards(ctx, r.Session)
+	return err == nil && !slices.ContainsFunc(origins, func(o broker.Origin) bool { return !o.Published })
 }
 
 // Reader returns a client that prefers the running owner of the selected chains. warn reports why rows
