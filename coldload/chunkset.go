@@ -112,7 +112,11 @@ func (s *chunkSet) put(id chunkID, raw []byte, maxBytes int64) {
 	if len(s.held) == 0 || len(raw) <= spoolReadBytes || s.memory+int64(len(raw)) <= maxBytes {
 		h.buf = raw
 	} else if h.file, h.fileAt = s.spool.write(raw); h.file == nil {
-		h.buf = bytes.Clone(raw[:spoolReadBytes])
+		h.buf = raw
+		// Stored chunks get extra room, because each that is dropped costs a GET of its own.
+		if !id.stored || s.memory+int64(len(raw)) > maxBytes+maxBytes/2 {
+			h.buf = bytes.Clone(raw[:spoolReadBytes])
+		}
 	}
 	if len(h.buf) < len(raw) {
 		s.spares.put(raw)

@@ -45,7 +45,7 @@ func (r *Reader) Scan(ctx context.Context, chain segment.Chain, from segment.Seq
 }
 
 // ScanWithin is Scan with an end, a row limit and a time bound. The bytes of its rows stay
-// valid. With a limit they are shared with the next page and must not be changed.
+// valid, unless b.Streams is set. With a limit they are shared with the next page and must not be changed.
 func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b Bounds) iter.Seq2[ShardRow, error] {
 	ctx = witness.Reading(ctx, chain)
 	return func(yield func(ShardRow, error) bool) {

@@ -35,7 +35,7 @@ type PrefixRead struct {
 //
 // A stream that is trimmed or deleted before its first row is yielded starts later or is omitted.
 // After that row, a trim of rows that are still to come is an error. An open Kafka transaction
-// ends only its own streams.
+// ends only its own streams. A row's bytes are valid until the next row is requested.
 func (s *Session) ReadPrefix(ctx context.Context, q PrefixRead) iter.Seq2[Row, error] {
 	return s.prefixRows(q, func(r *prefixRead) error { return r.run(ctx) })
 }
@@ -80,6 +80,9 @@ type prefixRead struct {
 
 	ahead   *selection.Ahead // nil unless all chains are read to their ends
 	resumer Resumer          // nil except in ResumePrefix
+
+	// beforePlans is older than every plan in use, including one that an earlier scan prepared; see tagOf.
+	beforePlans *txn.View
 
 	commits commitFilter
 	held    map[string]bool // the streams that have ended at an open transaction
@@ -171,7 +174,7 @@ func (r *prefixRead) run(ctx context.Context) error {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
 	})
 	if r.q.Limit == 0 {
-		r.ahead = new(selection.Ahead)
+		r.ahead, r.beforePlans = new(selection.Ahead), r.Outcomes().Cached()
 		defer r.ahead.Close()
 	}
 	used, err := r.chainsInUse(ctx, tops)
@@ -302,17 +305,23 @@ func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
 // deliverStored delivers a scan from r.next, and restarts it if the filter requires that.
 func (r *prefixRead) deliverStored(ctx context.Context, origin Origin, scan func() iter.Seq2[coldload.ShardRow, error]) error {
 	for {
-		if err := r.deliver(ctx, origin, scan()); !errors.Is(err, errReread) {
+		if r.ahead == nil {
+			r.beforePlans = r.Outcomes().Cached()
+		}
+		if err := r.deliver(ctx, origin, r.beforePlans, scan()); !errors.Is(err, errReread) {
 			return err
+		}
+		if r.ahead != nil {
+			r.ahead.Close()
+			r.beforePlans = r.Outcomes().Cached()
 		}
 	}
 }
 
 // deliver yields the selected rows. It fails if they do not continue the history of the last one.
-func (r *prefixRead) deliver(ctx context.Context, origin Origin, rows iter.Seq2[coldload.ShardRow, error]) error {
+func (r *prefixRead) deliver(ctx context.Context, origin Origin, before *txn.View, rows iter.Seq2[coldload.ShardRow, error]) error {
 	minTime, maxTime, shard := r.times.MinTime(), r.times.MaxTime(), r.chain.Shard
 	var last segment.Token
-	before := r.Outcomes().Cached()
 	var stream string
 	var selected bool // whether rows of stream are wanted
 	for row, err := range coldload.Checked(rows, r.token, func(tok segment.Token) error { return r.reader.CheckShard(ctx, shard, tok) }) {

@@ -92,7 +92,7 @@ func (r *prefixRead) readOwner(ctx context.Context, owner string) error {
 	// The owner does not say which streams it ended at an open transaction. So if it fails, the next
 	// source starts where it did, and omits the rows that were relayed.
 	defer func() { r.next = from.From.Seq }()
-	return r.deliver(ctx, Origin{Chain: r.chain, Term: up.Start().Term}, func(yield func(coldload.ShardRow, error) bool) {
+	return r.deliver(ctx, Origin{Chain: r.chain, Term: up.Start().Term}, r.Outcomes().Cached(), func(yield func(coldload.ShardRow, error) bool) {
 		for {
 			row, err := up.Next()
 			if errors.Is(err, ErrOpenTransaction) {

@@ -42,7 +42,7 @@ type Range struct {
 // Resources are the goroutines and memory that one scan leaves for the next.
 type Resources interface{ Release() }
 
-// Close must follow the last scan.
+// Close discards what was prepared. It may be called between scans, and must follow the last scan.
 func (a *Ahead) Close() {
 	if a.Held != nil {
 		a.Held.Release()
