@@ -2,9 +2,9 @@ package forgotten
 
 import (
 	"context"
-	"maps"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
