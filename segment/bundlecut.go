@@ -5,6 +5,10 @@ const (
 	sectionBytes = 4 << 20
 	// busyStreams each have 5 MiB of a 64 MiB segment, which is the least that the store copies.
 	busyStreams = 12
+	// interleavedBytes is the stored size of one chunk of every interleaved stream together, as in package settle.
+	interleavedBytes = ChunkReadTarget * 5 / 2
+	// minDividedBytes is the least raw size that such chunks are cut to here, because each is a ref in the catalog.
+	minDividedBytes = 192 << 10
 )
 
 // section is consecutive chunks of a slot, each as the ordinals of its frames.
@@ -36,12 +40,41 @@ func (c *bundleCutter) next(e *sectionEncoder) (section, error) {
 			break
 		}
 		continues := c.b.continuesAt(c.rest, n)
-		s.chunks, s.bytes, c.rest = append(s.chunks, c.rest[:n]), s.bytes+bytes, c.rest[n:]
+		s.chunks, s.bytes, c.rest = c.appendDivided(s.chunks, c.rest[:n]), s.bytes+bytes, c.rest[n:]
 		if continues {
 			break // later chunks of the stream are cut by this one's ratio
 		}
 	}
 	return s, nil
+}
+
+// appendDivided appends a chunk in the parts that compaction would cut it into, which saves
+// compressing its rows a second time.
+func (c *bundleCutter) appendDivided(chunks [][]uint32, frames []uint32) [][]uint32 {
+	for parts := c.partsOf(frames); parts > 1; parts-- {
+		n := c.b.fitting(frames, c.b.bytesOf(frames)/parts)
+		if n == len(frames) {
+			break
+		}
+		chunks, frames = append(chunks, frames[:n]), frames[n:]
+	}
+	return append(chunks, frames)
+}
+
+// partsOf returns how many parts appendDivided makes.
+func (c *bundleCutter) partsOf(frames []uint32) int64 {
+	b := c.b
+	first, last := b.places[frames[0]], b.places[frames[len(frames)-1]]
+	if b.Streams() <= busyStreams || first.stream == 0 {
+		return 1
+	}
+	bytes := b.bytesOf(frames)
+	density := float64(bytes) / float64(last.off+last.bytes-first.off)
+	partBytes := int64(interleavedBytes * density * c.ratio)
+	if partBytes < minDividedBytes || b.grows(frames) {
+		return 1
+	}
+	return (bytes + partBytes/2) / partBytes
 }
 
 // nextChunk returns the number of frames in the next chunk.
@@ -77,7 +110,7 @@ func (c *bundleCutter) observe(chunk *encodedChunk) {
 // framesWithin returns how many frames at the front of order make a chunk of about target raw bytes.
 func (b *Bundle) framesWithin(order []uint32, target int64) int {
 	// A scan needs one chunk of each stream to start. Chunks of a few busy streams are copied
-	// into settled objects unchanged, so they are made smaller here; settle cuts the others.
+	// into settled objects unchanged, so they are made smaller here. For the others, see appendDivided.
 	if streams := int64(b.Streams()); streams > 3 && streams <= busyStreams {
 		target = target * 3 / streams
 	}

@@ -104,3 +104,25 @@ func TestParallelBundle(t *testing.T) {
 		seg[p.off+p.bytes/2] ^= 1
 	}
 }
+
+func TestBusyInterleavedStreamsAreDivided(t *testing.T) {
+	const streams, frames, frameBytes = 16, 30, 40 << 10
+	for name, c := range map[string]struct {
+		streamOf    func(frame int) int
+		randomBytes int
+		chunks      int // of each stream
+	}{
+		"interleaved":    {func(i int) int { return i % streams }, frameBytes / 4, 4},
+		"consecutive":    {func(i int) int { return i / frames }, frameBytes / 4, 1},
+		"incompressible": {func(i int) int { return i % streams }, frameBytes, 2},
+	} {
+		rng := rand.NewChaCha8([32]byte{})
+		b := newBuilder(t, uuidOf(1), plainStart())
+		for i := range streams * frames {
+			b.batch(fmt.Sprint(c.streamOf(i)), paddedRow(rng, c.randomBytes, frameBytes))
+		}
+		if _, f := meterBundle(t, b.seal()); len(f.Chunks) != 1+streams*c.chunks {
+			t.Errorf("%s: %d chunks of rows, want %d", name, len(f.Chunks)-1, streams*c.chunks)
+		}
+	}
+}

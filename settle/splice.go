@@ -47,9 +47,7 @@ func planSplices(mem *member, items []item, smallest int64) {
 			continue
 		}
 		most := spliceTarget(sources, smallest) * 3 / 2
-		if slices.ContainsFunc(sources, func(s source) bool {
-			return s.Codec != segment.CodecZstd || !whole(&s.Ref) || straddles(&s.Ref, mem.liveFrom) || s.Stored > most
-		}) {
+		if slices.ContainsFunc(sources, func(s source) bool { return !s.movesWhole(mem) || s.Stored > most }) {
 			continue
 		}
 		if planned%itemsPerTrial == 0 {
@@ -57,6 +55,11 @@ func planSplices(mem *member, items []item, smallest int64) {
 		}
 		it.trial, planned = trial, planned+1
 	}
+}
+
+// movesWhole reports whether a source is a whole zstd chunk of live rows.
+func (s *source) movesWhole(mem *member) bool {
+	return s.Codec == segment.CodecZstd && whole(&s.Ref) && !straddles(&s.Ref, mem.liveFrom)
 }
 
 // spliceTarget returns the stored size of the spliced chunks.
@@ -72,7 +75,7 @@ func spliceTarget(sources []source, smallest int64) int64 {
 func (m *mover) spliceOrEncode(ctx context.Context, u *unit, it *item) ([]piece, error) {
 	trial, sources := it.trial, it.sources()
 	if trial == nil {
-		return m.encodeItem(ctx, u, it)
+		return m.keepOrEncode(ctx, u, it)
 	}
 	if trial.item == &sources[0] {
 		defer close(trial.done)
@@ -80,7 +83,7 @@ func (m *mover) spliceOrEncode(ctx context.Context, u *unit, it *item) ([]piece,
 		for i := range sources {
 			spliced += float64(sources[i].Stored)
 		}
-		pieces, err := m.encodeItem(ctx, u, it)
+		pieces, err := m.keepOrEncode(ctx, u, it)
 		trial.worthwhile = spliced*100 <= storedBytes(pieces)*(100+spliceLossPercent)
 		return pieces, err
 	}
@@ -94,7 +97,7 @@ func (m *mover) spliceOrEncode(ctx context.Context, u *unit, it *item) ([]piece,
 			return pieces, nil
 		}
 	}
-	return m.encodeItem(ctx, u, it) // it reports a damaged source
+	return m.keepOrEncode(ctx, u, it) // it reports a damaged source
 }
 
 func (m *mover) splice(ctx context.Context, u *unit, it *item) (out []piece, _ error) {

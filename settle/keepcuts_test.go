@@ -1,0 +1,49 @@
+package settle
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/strandline/strandline/segment"
+)
+
+func TestInterleavedChunksOfTheRightSizeAreKept(t *testing.T) {
+	const slots = 12
+	for name, c := range map[string]struct {
+		repeats bool
+		trimTo  segment.Seq
+		kept    int
+	}{
+		"distinct rows": {kept: slots},
+		"trimmed":       {trimTo: 2, kept: slots - 1},
+		"repeated rows": {repeats: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTier(t)
+			for range slots {
+				if c.repeats {
+					x.rng = rand.New(rand.NewPCG(1, 1))
+				}
+				x.slot(write{stream: "s", rows: 1, size: 55_000, noise: true}, write{stream: "other", rows: 20},
+					write{stream: "s", rows: 1, size: 12_000}, write{stream: "other", rows: 20})
+			}
+			sources := x.refsOf("s")
+			if c.trimTo != 0 {
+				x.trim("s", c.trimTo)
+			}
+			x.settle(x.settler(now()))
+			output, _, err := readTail(t.Context(), x.store, x.keyOf("s"))
+			must(t, err)
+			kept := 0
+			for i := range sources {
+				if slices.ContainsFunc(output.Chunks, func(c segment.Chunk) bool { return c.Sum == sources[i].Sum }) {
+					kept++
+				}
+			}
+			if kept != c.kept {
+				t.Errorf("%d of %d chunks were kept, want %d", kept, slots, c.kept)
+			}
+		})
+	}
+}
