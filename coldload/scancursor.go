@@ -57,7 +57,7 @@ func (m *merge) parseFrame(ctx context.Context, c *cursor) error {
 	}
 	o, err := (&segment.Frame{Payload: payload}).Origin()
 	if err != nil {
-		return m.corrupt(&c.piece, err.Error())
+		return m.corrupt(c, err.Error())
 	}
 	// Only in a slot is a gap known to have every seq of its range.
 	c.held.hole = o.Gap && c.ref.Kind == catalog.RefSlot

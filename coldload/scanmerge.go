@@ -24,7 +24,7 @@ type merge struct {
 	downloaded cursors       // in their stored form
 	decodings  []*decoding   // being decoded
 	active     cursors       // decoded
-	spent      []chunkID     // merged to their end in the current window
+	ahead      windowAhead
 
 	unmergedBytes  int64 // of the chunks that were requested and are not spent
 	requestedBytes int64 // decoded size of all waves so far
@@ -43,11 +43,12 @@ func (m *merge) fail(at segment.Seq, err error) {
 
 func (sc *scan) newMerge(st *stretch) *merge {
 	sortByFirstRow(st.refs)
-	return &merge{scan: sc, st: st, refs: st.refs, failedAt: noSeq}
+	return &merge{scan: sc, st: st, refs: st.refs, failedAt: noSeq, ahead: windowAhead{window: window{scan: sc, st: st}}}
 }
 
 // wait waits for the merge's goroutines.
 func (m *merge) wait() {
+	m.ahead.done.Wait()
 	for _, w := range m.waves {
 		w.done.Wait()
 	}
@@ -80,21 +81,20 @@ func (sc *scan) deliver(scanCtx context.Context, st stretch) error {
 		if err := w.yield(ctx); err != nil || sc.over {
 			return err
 		}
-		m.release()
+		m.release(w.spent)
 	}
 	return nil
 }
 
 // release drops the chunks that were yielded. A page keeps some, because it may be repeated.
-func (m *merge) release() {
+func (m *merge) release(spent []chunkID) {
 	var keepBytes int64
 	if m.bounds.paged() {
 		keepBytes = m.reader.share() / 8
 	}
-	for _, id := range m.spent {
+	for _, id := range spent {
 		m.chunks.finished(id, keepBytes)
 	}
-	m.spent = m.spent[:0]
 }
 
 // window is the rows of a scan from next to end.
@@ -105,6 +105,7 @@ type window struct {
 	rows    []ShardRow
 	streams []string   // of rows, with repeats
 	holes   []seqRange // those of slots, in order
+	spent   []chunkID  // the chunks that end in it
 }
 
 type seqRange struct{ first, last segment.Seq }
@@ -142,14 +143,12 @@ func (m *merge) await(ctx context.Context) (segment.Seq, error) {
 	return 0, m.failure
 }
 
-// fill merges the next frames into w. Frames that overlap end up in the same window, where
+// takeWindow merges the next frames, up to a seq, into w. Frames that overlap end up in the same window, where
 // check finds them.
-func (m *merge) fill(ctx context.Context, w *window) (err error) {
+func (m *merge) takeWindow(ctx context.Context, w *window, end segment.Seq) error {
 	clear(w.rows)
-	w.rows, w.streams, w.holes = w.rows[:0], w.streams[:0], w.holes[:0]
-	if w.end, err = m.await(ctx); err != nil {
-		return err
-	}
+	w.rows, w.streams, w.holes, w.spent = w.rows[:0], w.streams[:0], w.holes[:0], w.spent[:0]
+	w.end = end
 	var size int64
 	var last segment.Seq
 	overlap := false
@@ -185,7 +184,7 @@ func (m *merge) takeFrame(ctx context.Context, w *window) (segment.Seq, error) {
 		m.active.topAdvanced()
 	} else {
 		m.active.pop()
-		m.spent = append(m.spent, c.id())
+		w.spent = append(w.spent, c.id())
 		m.unmergedBytes -= chunkOverhead + c.chunk.Raw
 	}
 	return last, err
@@ -203,7 +202,7 @@ func (m *merge) takeRows(ctx context.Context, w *window, c *cursor, last segment
 	for n < len(w.rows) {
 		row := &w.rows[n]
 		if !rows.Next(&row.Row) {
-			return m.corrupt(&c.piece, fmt.Sprintf("a frame ends before row %d: %v", last, rows.Err()))
+			return m.corrupt(c, fmt.Sprintf("a frame ends before row %d: %v", last, rows.Err()))
 		}
 		if row.Seq >= c.at {
 			row.Stream, row.Epoch = c.ref.Stream, m.chain.Epoch
@@ -298,8 +297,8 @@ func (w *window) yield(ctx context.Context) error {
 	return nil
 }
 
-func (sc *scan) corrupt(p *piece, detail string) error {
-	return &ScanError{Chain: sc.chain, At: max(sc.next, p.ref.First), Stream: p.ref.Stream, Key: p.ref.Key, Kind: ErrCorrupt, Detail: detail}
+func (sc *scan) corrupt(c *cursor, detail string) error {
+	return &ScanError{Chain: sc.chain, At: c.at, Stream: c.ref.Stream, Key: c.ref.Key, Kind: ErrCorrupt, Detail: detail}
 }
 
 // inScan gives an error of a read the scan's context.
