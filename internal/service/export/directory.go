@@ -162,7 +162,7 @@ func (d *directory) stage(_ context.Context, name string) (stagingWriter, error)
 	if err != nil {
 		return nil, err
 	}
-	return &stagingFile{file: f, staged: staged{ID: id}}, nil
+	return newStagingFile(f, id), nil
 }
 
 func (d *directory) publish(ctx context.Context, name string, file staged) error {
@@ -204,24 +204,4 @@ func (d *directory) discard(_ context.Context, name, id string) error {
 		return nil
 	}
 	return err
-}
-
-type stagingFile struct {
-	file   *os.File
-	staged staged
-}
-
-func (f *stagingFile) Write(p []byte) (int, error) {
-	n, err := f.file.Write(p)
-	f.staged.Size += int64(n)
-	return n, err
-}
-
-func (f *stagingFile) finish() (staged, error) {
-	return f.staged, errors.Join(f.file.Sync(), f.file.Close(), syncDir(filepath.Dir(f.file.Name())))
-}
-
-func (f *stagingFile) abort() {
-	_ = f.file.Close()
-	_ = os.Remove(f.file.Name())
 }

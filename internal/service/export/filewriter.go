@@ -12,8 +12,8 @@ import (
 const (
 	// batchBytes fits a core's cache, and is large enough to make the handover cheap.
 	batchBytes = 256 << 10
-	// batchCount lets the source read on while the encoder compresses or writes.
-	batchCount = 8
+	// batchCount lets the source read on while the encoder writes a row group, and the reverse while a chunk is decoded.
+	batchCount = 24
 	// fixedBytes is counted for each row and header, so that empty ones also fill a batch or file.
 	fixedBytes = 40
 )

@@ -29,6 +29,10 @@ type chainRead struct {
 	names  []string        // the part's streams in the shard
 	owned  map[string]bool // names as a set
 
+	// The position of the last row's stream, which saves most lookups. finish invalidates it.
+	latest       *position
+	latestStream string
+
 	lost       map[selection.Span]bool
 	unreported []Loss // of lost
 	overtaken  bool   // a trim has passed the position of the next row's stream
@@ -141,7 +145,10 @@ func (c *chainRead) scan(ctx context.Context, from segment.Seq) error {
 
 // take moves the cursor past a row, and reports whether to export it.
 func (c *chainRead) take(row *coldload.ShardRow) bool {
-	p := c.at.position(row.Stream)
+	if c.latest == nil || c.latestStream != row.Stream {
+		c.latest, c.latestStream = c.at.position(row.Stream), row.Stream
+	}
+	p := c.latest
 	wanted := c.wantsAt(p, selection.Span{Stream: row.Stream, First: row.Seq, Last: row.Seq, MinTime: row.Time, MaxTime: row.Time})
 	p.advance(row.Seq+1, c.maxTime)
 	return wanted

@@ -83,6 +83,10 @@ func (p *position) postpone(row segment.Seq) {
 
 // advance records that the rows before a seq are exported, except those after maxTime that were postponed.
 func (p *position) advance(before segment.Seq, maxTime int64) {
+	if len(p.Passes) == 0 && p.postponed == 0 { // the usual case, which runs for every row
+		p.Next = max(p.Next, before)
+		return
+	}
 	from := p.from(maxTime)
 	if before <= from {
 		return
