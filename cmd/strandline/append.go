@@ -106,6 +106,7 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if ack != client.AckDefault && ack != client.AckLocal && ack != client.AckMirrored && ack != client.AckShared {
 		return usage("--ack %q: use local, mirrored or shared", o.ack)
 	}
+	defer a.limitMemory(bulkHeap)()
 	lost := &lostRows{warnings: a.err, streams: map[string]segment.Token{}}
 	c, err := a.appendClient(o, lost)
 	if err != nil {

@@ -36,6 +36,8 @@ type backendFlags struct {
 	patient bool
 	// stream is the one that the command is about to read from the bucket, if any.
 	stream string
+	// allShards is the same for a read of many streams.
+	allShards bool
 	// source is registered only by the commands that can read without the catalog.
 	source readSource
 }
@@ -72,7 +74,7 @@ func (b *backendFlags) config() (node.Config, error) {
 	return node.Config{
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
 		CatalogSchema: b.schema, FullFsync: b.fullFsync, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
-		Check: b.prove, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream,
+		Check: b.prove, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream, AllShards: b.allShards,
 	}, err
 }
 

@@ -45,6 +45,7 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 		return a.readFrom(r, rows)
 	}
 	r.backend.source.selectPrefix(prefix)
+	r.backend.allShards = r.backend.cold()
 	t, err := a.openCold(ctx, &r.backend)
 	if err != nil {
 		return err
@@ -54,9 +55,8 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 	if err != nil {
 		return err
 	}
-	if a.maySetMemoryLimit() { // after the broker has sized its buffers
-		defer prefixHeap.Target()()
-	}
+	defer a.limitMemory(bulkHeap)() // after the broker has sized its buffers
+
 	if !r.backend.cold() && (r.owner || !via.AllPublished(ctx)) { // a running writer serves all of it, because it has the recent rows
 		c, err := a.readClient(via, &r.backend, direct.OfAllShards)
 		if err != nil {

@@ -72,8 +72,8 @@ func TestColdCatSendsItsChecksTogether(t *testing.T) {
 		}
 		stopOnError(t, db.Close())
 	}
-	catFirst := func(dir, store string) result {
-		return cli(t, "", "cat", "s", "--limit", "1", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"), "--store", store)
+	catFirst := func(source, dir, store string) result {
+		return cli(t, "", "cat", source, "--limit", "1", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"), "--store", store)
 	}
 	dir, stale, other := t.TempDir(), t.TempDir(), t.TempDir()
 	write(dir, bucket)
@@ -85,22 +85,29 @@ func TestColdCatSendsItsChecksTogether(t *testing.T) {
 	upstream, err := url.Parse(server.URL)
 	stopOnError(t, err)
 	direct := httputil.NewSingleHostReverseProxy(upstream)
-	// The guard repeats its checks after a slow catalog call, so a busy machine gets several attempts.
-	for attempt := 1; ; attempt++ {
-		// The listing, the deployment ID, the witness, the chain's head and its next slot.
-		p := &depthProxy{next: direct, together: 5, arrived: make(chan struct{})}
-		proxy := httptest.NewServer(p)
-		r := catFirst(dir, storeAt(bucket, proxy.URL))
-		proxy.Close()
-		if r.want(t, exitOK); len(r.out) != rowBytes+1 {
-			t.Fatalf("cat printed %d bytes, want one row", len(r.out))
-		}
-		if p.depth <= 3 && len(p.requests) <= p.together+2 {
-			t.Logf("%d requests, %d in sequence", len(p.requests), p.depth)
-			break
-		}
-		if attempt == 5 {
-			t.Fatalf("%d sequential requests, want at most 3: the checks, one footer and one chunk:\n%s", p.depth, strings.Join(p.requests, "\n"))
+	// The listing, the deployment ID, the witness, and the head and next slot of each chain.
+	for source, checks := range map[string]int{"s": 5, "--prefix=s": 7} {
+		// The guard repeats its checks after a slow catalog call, so a busy machine gets several attempts.
+		for attempt := 1; ; attempt++ {
+			p := &depthProxy{next: direct, together: checks, arrived: make(chan struct{})}
+			proxy := httptest.NewServer(p)
+			r := catFirst(source, dir, storeAt(bucket, proxy.URL))
+			proxy.Close()
+			r.want(t, exitOK)
+			wantBytes, depth, reads := rowBytes+1, 3, 2 // the checks, then one footer and one chunk
+			if source != "s" {
+				wantBytes, depth, reads = wantBytes+len("s\t"), 4, 6 // a scan reads both waves of chunks
+			}
+			if len(r.out) != wantBytes {
+				t.Fatalf("cat %s printed %d bytes, want one row", source, len(r.out))
+			}
+			if p.depth <= depth && len(p.requests) <= checks+reads {
+				t.Logf("cat %s: %d requests, %d in sequence", source, len(p.requests), p.depth)
+				break
+			}
+			if attempt == 5 {
+				t.Fatalf("cat %s: %d sequential requests, want at most %d:\n%s", source, p.depth, depth, strings.Join(p.requests, "\n"))
+			}
 		}
 	}
 
@@ -114,17 +121,19 @@ func TestColdCatSendsItsChecksTogether(t *testing.T) {
 		_, _ = io.WriteString(w, "<Error><Code>NoSuchKey</Code></Error>")
 	}))
 	defer noWitness.Close()
-	catFirst(dir, storeAt(bucket, noWitness.URL)).want(t, exitOK)
+	for _, source := range []string{"s", "--prefix=s"} {
+		catFirst(source, dir, storeAt(bucket, noWitness.URL)).want(t, exitOK)
 
-	for name, r := range map[string]result{
-		"a stale catalog":              catFirst(stale, storeAt(bucket, server.URL)),
-		"a stale chain":                catFirst(stale, storeAt(bucket, noWitness.URL)),
-		"another deployment's catalog": catFirst(other, storeAt(bucket, server.URL)),
-		"a missing bucket":             catFirst(dir, storeAt(bucket+"-missing", server.URL)),
-	} {
-		if r.code == exitOK || r.out != "" {
-			t.Errorf("with %s, cat printed %d bytes and exited with %d: %s", name, len(r.out), r.code, r.err)
+		for name, r := range map[string]result{
+			"a stale catalog":              catFirst(source, stale, storeAt(bucket, server.URL)),
+			"a stale chain":                catFirst(source, stale, storeAt(bucket, noWitness.URL)),
+			"another deployment's catalog": catFirst(source, other, storeAt(bucket, server.URL)),
+			"a missing bucket":             catFirst(source, dir, storeAt(bucket+"-missing", server.URL)),
+		} {
+			if r.code == exitOK || r.out != "" {
+				t.Errorf("with %s, cat %s printed %d bytes and exited with %d: %s", name, source, len(r.out), r.code, r.err)
+			}
+			t.Logf("%s: %s", name, r.err)
 		}
-		t.Logf("%s: %s", name, r.err)
 	}
 }

@@ -136,6 +136,7 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 func (a *app) openExportSource(ctx context.Context, f *exportFlags) (*tier, error) {
 	open := func(prefix string) (*tier, error) {
 		f.backend.source.selectPrefix(prefix)
+		f.backend.allShards = f.backend.cold()
 		return a.openCold(ctx, &f.backend)
 	}
 	name := f.options.Topic

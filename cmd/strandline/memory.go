@@ -17,8 +17,8 @@ const (
 
 	// batchHeap leaves the rest of 256 MiB for the executable and SQLite.
 	batchHeap memlimit.Heap = 160 << 20
-	// prefixHeap does the same for 400 MiB.
-	prefixHeap memlimit.Heap = 288 << 20
+	// bulkHeap does the same for 400 MiB.
+	bulkHeap memlimit.Heap = 288 << 20
 )
 
 // applyContainerLimit does nothing if GOMEMLIMIT is set or no cgroup limit can be read.
@@ -45,11 +45,14 @@ func (a *app) maySetMemoryLimit() bool { return a.out == os.Stdout && os.Getenv(
 
 // limitBatchMemory keeps a command that lists a whole bucket within 256 MiB, as long as its data fits.
 // It must run before the command opens a catalog.
-func (a *app) limitBatchMemory() (lift func()) {
+func (a *app) limitBatchMemory() (lift func()) { return a.limitMemory(batchHeap) }
+
+// limitMemory also makes collections rare while the heap is small.
+func (a *app) limitMemory(heap memlimit.Heap) (lift func()) {
 	if !a.maySetMemoryLimit() {
 		return func() {}
 	}
-	return batchHeap.Target()
+	return heap.Target()
 }
 
 // logMemoryLimit reports the limit from which a server sizes its buffers.

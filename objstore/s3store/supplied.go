@@ -3,6 +3,7 @@ package s3store
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
@@ -14,6 +15,7 @@ import (
 // SDK's loader, which reads the environment and the shared files, and may query instance metadata.
 func (c Config) resolve(ctx context.Context) (aws.Config, s3wire.Options, error) {
 	wire := s3wire.Options{Concurrency: c.Limits.Concurrency, CAFile: c.CAFile}
+	wire.Plain = c.CAFile == "" && strings.HasPrefix(c.Endpoint, "http://")
 	if c.Credentials != nil {
 		if c.profile != "" || c.AccessKey != "" {
 			return aws.Config{}, wire, openError(objstore.ErrInvalid, s3wire.ErrTwoSources)

@@ -299,7 +299,7 @@ func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Contex
 			switch {
 			case mayBeAway || primary != "":
 				driver, err = c.openOrAway(ctx, n, spec.Class, raw, primary)
-			case m == ModeCold && c.Stream != "":
+			case m == ModeCold && (c.Stream != "" || c.AllShards):
 				driver, err = c.openPrefetching(ctx, n, spec.Class, raw)
 			default:
 				driver, err = c.Credentials.OpenDriver(ctx, raw, m)

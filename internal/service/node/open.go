@@ -47,6 +47,8 @@ type Config struct {
 	// Stream, with ModeCold, is about to be read once. Open then sends the requests of its checks together.
 	// A process that keeps reading must not set it; see prefetch.go.
 	Stream string
+	// AllShards is the same for a read of many streams.
+	AllShards bool
 	// Opening, if set, follows the progress of Open.
 	Opening *Opening
 
@@ -144,7 +146,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err := n.useCache(ctx, c.Cache); err != nil {
 		return n, err
 	}
-	n.finishPrefetch(ctx, c.Stream)
+	c.finishPrefetch(ctx, n)
 	if writer {
 		n.keepLastUsed(ctx)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // Before its first row, a read lists the bucket and checks the deployment ID, the witness, and the
-// head and next slot of each of the stream's chains. For Config.Stream, Open sends those requests
+// head and next slot of each of its chains. For Config.Stream and Config.AllShards, Open sends those requests
 // together. The checks still run in their order, and each takes its response instead of waiting
 // for a new one.
 //
@@ -28,8 +28,8 @@ import (
 const (
 	// prefetchBytes is above the size of any valid record and of a slot's tail.
 	prefetchBytes = 1 << 20
-	// prefetchEpochs bounds the requests in flight.
-	prefetchEpochs = 16
+	// prefetchChains bounds the requests in flight.
+	prefetchChains = 16
 	// reopenWithin separates a passing fault, which OpenDriver retries, from a store that is silent.
 	reopenWithin = 2 * time.Second
 )
@@ -162,11 +162,7 @@ func (c *Config) startupGets(ctx context.Context, cat catalog.Catalog, class seg
 		}
 	}
 	tops, _ := cat.Topologies(ctx)
-	for _, top := range tops[max(len(tops)-prefetchEpochs, 0):] {
-		if top.Class != class {
-			continue
-		}
-		chain := segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(c.Stream, top.Shards)}
+	for _, chain := range c.chainsToRead(tops, class) {
 		row, err := cat.Chain(ctx, chain)
 		if err != nil {
 			continue
@@ -179,10 +175,33 @@ func (c *Config) startupGets(ctx context.Context, cat catalog.Catalog, class seg
 	return gets
 }
 
-// finishPrefetch has the guard check the stream's chains while the early responses are current.
-func (n *Node) finishPrefetch(ctx context.Context, stream string) {
-	if len(n.prefetching) > 0 {
-		_, _ = witness.RegisteredOnly(n.Catalog).Stream(ctx, stream) // the guard fails the read itself
+// chainsToRead returns the last prefetchChains of the read's chains in a class.
+func (c *Config) chainsToRead(tops []catalog.Topology, class segment.Class) (chains []segment.Chain) {
+	for i := range tops {
+		top := &tops[i]
+		if top.Class != class {
+			continue
+		}
+		for shard := range segment.Shard(top.Shards) {
+			if c.AllShards || shard == segment.ShardOf(c.Stream, top.Shards) {
+				chains = append(chains, segment.Chain{Epoch: top.Epoch, Shard: shard})
+			}
+		}
+	}
+	return chains[max(len(chains)-prefetchChains, 0):]
+}
+
+// finishPrefetch has the guard check the read's chains while the early responses are current.
+// It ignores errors, because the guard fails the read itself.
+func (c *Config) finishPrefetch(ctx context.Context, n *Node) {
+	if len(n.prefetching) == 0 {
+		return
+	}
+	guarded := witness.RegisteredOnly(n.Catalog)
+	if c.AllShards {
+		_, _ = guarded.Streams(ctx, "", 1)
+	} else {
+		_, _ = guarded.Stream(ctx, c.Stream)
 	}
 	for _, p := range n.prefetching {
 		p.discard()
