@@ -25,8 +25,7 @@ func TestInterleavedChunksOfTheRightSizeAreKept(t *testing.T) {
 				if c.repeats {
 					x.rng = rand.New(rand.NewPCG(1, 1))
 				}
-				x.slot(write{stream: "s", rows: 1, size: 55_000, noise: true}, write{stream: "other", rows: 20},
-					write{stream: "s", rows: 1, size: 12_000}, write{stream: "other", rows: 20})
+				x.slot(slices.Repeat([]write{{stream: "s", rows: 1, size: 10_000, noise: true}, {stream: "s", rows: 1, size: 5000}, {stream: "other", rows: 16}}, 10)...)
 			}
 			sources := x.refsOf("s")
 			if c.trimTo != 0 {
@@ -42,7 +41,7 @@ func TestInterleavedChunksOfTheRightSizeAreKept(t *testing.T) {
 				}
 			}
 			if kept != c.kept {
-				t.Errorf("%d of %d chunks were kept, want %d", kept, slots, c.kept)
+				t.Errorf("%d of %d chunks of about %d bytes were kept, want %d", kept, slots, sources[0].Stored, c.kept)
 			}
 		})
 	}
