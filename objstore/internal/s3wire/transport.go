@@ -2,6 +2,7 @@ package s3wire
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/xml"
@@ -11,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -74,7 +76,8 @@ func NewTransport(o Options) (*Transport, error) {
 		ready = DefaultConcurrency
 	}
 	var roots *x509.CertPool
-	if !o.Plain {
+	proxyUsesTLS := strings.HasPrefix(cmp.Or(os.Getenv("HTTP_PROXY"), os.Getenv("http_proxy")), "https://")
+	if !o.Plain || proxyUsesTLS {
 		var err error
 		if roots, err = storeca.Roots(o.CAFile); err != nil {
 			return nil, err
