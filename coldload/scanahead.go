@@ -10,7 +10,7 @@ import (
 const manyCursors = 256
 
 // windowAhead is the next window, which is merged on a second goroutine while the current one is
-// yielded. Until done, that goroutine owns the merge's active cursors.
+// yielded. Until done, that goroutine owns the merge's active cursors and unmergedBytes.
 type windowAhead struct {
 	window  window
 	started bool

@@ -108,7 +108,10 @@ func (f *filesBench) compare(ctx context.Context, want filesTargets) error {
 		return err
 	}
 	f.report("compaction", compact, recompress, want.compact)
-	return f.cat(ctx, "cat after compaction", get, want.readCompacted)
+	if err := f.cat(ctx, "cat after compaction", get, want.readCompacted); err != nil {
+		return err
+	}
+	return f.floors(ctx, put, get)
 }
 
 // pipe measures a shell script, whose $0 is the input, and verifies the number of lines that it prints.

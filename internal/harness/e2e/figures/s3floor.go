@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 
@@ -57,7 +58,8 @@ func (d *deployment) chunkRanges(ctx context.Context) (ranges []chunkRange, _ er
 }
 
 // floorDownload reads all stream objects, and verifies and decompresses their chunks in any order.
-func (d *deployment) floorDownload(ctx context.Context) (*cost, error) {
+// It writes them to out, which must be safe for concurrent use.
+func (d *deployment) floorDownload(ctx context.Context, out io.Writer) (*cost, error) {
 	ranges, err := d.chunkRanges(ctx)
 	if err != nil {
 		return nil, err
@@ -74,6 +76,9 @@ func (d *deployment) floorDownload(ctx context.Context) (*cost, error) {
 				var raw []byte
 				if raw, err = segment.DecodeChunkInto(scratch, c, body[c.Offset-r.from:][:c.Stored]); err == nil {
 					_, err = segment.TallyFrames(raw)
+				}
+				if err == nil {
+					_, err = out.Write(raw)
 				}
 			}
 			return err

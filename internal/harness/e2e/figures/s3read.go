@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"time"
@@ -50,7 +51,7 @@ func (h *history) fullCat(ctx context.Context) (err error) {
 		if rounds[i].bare, err = h.bareDownload(ctx); err != nil {
 			return err
 		}
-		floor, err := h.floorDownload(ctx)
+		floor, err := h.floorDownload(ctx, io.Discard)
 		if err != nil {
 			return err
 		}
