@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/objstore"
@@ -94,6 +95,7 @@ type scan struct {
 	trims   catalog.Trims
 	ttl     time.Duration
 	expires time.Time // of trims and of the watermark
+	renewed bool      // the plan has expired at least once
 
 	chunks     *chunkSet
 	buffers    *buffers
@@ -254,7 +256,7 @@ func (sc *scan) readTTL(ctx context.Context) error {
 		return err
 	}
 	clear(sc.trims)
-	sc.ttl = settings.PlanTTL(now)
+	sc.ttl, sc.renewed = settings.PlanTTL(now), false
 	sc.expires = sc.reader.cfg.Clock().Add(sc.ttl)
 	return nil
 }
@@ -270,14 +272,24 @@ func (sc *scan) loadTrims(ctx context.Context, streams []string) error {
 			return err
 		}
 		clear(sc.trims)
+		sc.renewed = true
 	}
-	if err := sc.trims.Load(ctx, sc.reader.catalog, sc.chain.Epoch, streams); err != nil {
+	if err := sc.lookUpTrims(ctx, streams); err != nil {
 		return fmt.Errorf("scan chain %s: %w", sc.chain, err)
 	}
 	if expired { // counted from the response, so that a slow catalog cannot stall the scan
 		sc.expires = sc.reader.cfg.Clock().Add(sc.ttl)
 	}
 	return nil
+}
+
+// lookUpTrims also finds forgotten streams once the plan is old enough to have their rows. A stream
+// is forgotten only after its objects are deleted, which takes longer than a plan's first lifetime.
+func (sc *scan) lookUpTrims(ctx context.Context, streams []string) error {
+	if sc.renewed {
+		return forgotten.LoadTrims(ctx, sc.trims, sc.reader.catalog, sc.pos(sc.next), streams)
+	}
+	return sc.trims.Load(ctx, sc.reader.catalog, sc.chain.Epoch, streams)
 }
 
 func streamsOf(refs []catalog.Ref) []string {

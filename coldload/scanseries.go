@@ -129,7 +129,7 @@ func (m *merge) prepareNext(ctx context.Context) {
 func (sc *scan) prepare(ctx context.Context, to segment.Seq) *prepared {
 	ctx, cancel := context.WithCancelCause(witness.Reading(ctx, sc.chain))
 	end := sc.reader.begin()
-	p := &prepared{scan: sc, expires: sc.reader.cfg.Clock().Add(preparedFor)}
+	p := &prepared{scan: sc, expires: sc.reader.cfg.Clock().Add(min(preparedFor, sc.ttl))}
 	p.stop = func() {
 		cancel(errReaderDone)
 		end()
