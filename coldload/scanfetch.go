@@ -48,7 +48,7 @@ func (m *merge) expand(ctx context.Context) error {
 			wanted = append(wanted, ref)
 		}
 	}
-	footers := m.reader.loadFootersWith(ctx, wanted, m.tailBytes)
+	footers := m.reader.loadFootersWith(ctx, wanted, m.tailBytes(wanted))
 	for _, ref := range wanted {
 		// From the ref's start: its chunks must add up to it, whichever of them are read.
 		ps, err := footers.pieces(ref, 0)

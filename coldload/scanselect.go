@@ -52,14 +52,25 @@ func (sc *scan) eachStream(ctx context.Context, f func(*catalog.Stream)) error {
 	}
 }
 
-// tailBytes is the first read of a footer. A selection that allows no unwanted bytes takes a second GET
-// instead of guessing generously.
-func (sc *scan) tailBytes(ref *catalog.Ref) int64 {
-	const shortTailBytes = 1 << 10
-	if sc.spans != nil && sc.spans.GapBytes() == 0 && ref.Kind != catalog.RefStream {
-		return shortTailBytes
+// tailBytes returns the length of the first read of each footer that refs need. A selection that allows
+// no unwanted bytes guesses only a small share of what it reads of the object, and may take a second GET.
+func (sc *scan) tailBytes(refs []*catalog.Ref) func(*catalog.Ref) int64 {
+	const shortTailBytes, guessedShare = 1 << 10, 16
+	if sc.spans == nil || sc.spans.GapBytes() != 0 {
+		return tailBytesOf
 	}
-	return tailBytesOf(ref)
+	wantedBytes := map[string]int64{}
+	for _, ref := range refs {
+		if ref.First >= sc.next {
+			wantedBytes[ref.Key] += ref.Stored
+		}
+	}
+	return func(ref *catalog.Ref) int64 {
+		if ref.Kind == catalog.RefStream {
+			return tailBytesOf(ref)
+		}
+		return min(max(wantedBytes[ref.Key]/guessedShare, shortTailBytes), tailBytesOf(ref))
+	}
 }
 
 func spanOf(ref *catalog.Ref) selection.Span {
