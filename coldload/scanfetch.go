@@ -88,7 +88,11 @@ func (m *merge) maxRunBytes() int64 {
 		return least
 	}
 	streams := int64(max(len(m.trims), 1))
-	return min(max(m.reader.share()/4/streams, least), scanFetchBytes)
+	allRuns := m.reader.share() / 4
+	if m.spans != nil { // its share is small, and no other chain is prepared meanwhile
+		allRuns = m.reader.share() / 3
+	}
+	return min(max(allRuns/streams, least), scanFetchBytes)
 }
 
 // wants reports whether a ref or chunk has to be read. In slots and around accepted losses,

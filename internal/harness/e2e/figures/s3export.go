@@ -72,11 +72,15 @@ func (e exportBench) compare(ctx context.Context, stage string) error {
 	if e.streams == 1 {
 		args = []string{"cat", streamName(0)}
 	}
-	cat, err := e.read(ctx, e.rows, args...)
+	cat, err := medianCost(func() (*cost, error) { return e.read(ctx, e.rows, args...) })
 	if err != nil {
 		return err
 	}
-	one, files, err := e.export(ctx, 1)
+	var files int
+	one, err := medianCost(func() (c *cost, err error) {
+		c, files, err = e.export(ctx, 1)
+		return c, err
+	})
 	if err != nil {
 		return err
 	}
