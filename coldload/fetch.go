@@ -51,7 +51,9 @@ func nextGroup(pieces []piece, gapBytes, maxStored, maxRaw int64) group {
 	for i := range pieces {
 		c := &pieces[i].chunk
 		gap, length, raw := c.Offset-(g.offset+g.length), c.End()-g.offset, g.raw+rawBytes(c)
-		if i > 0 && (pieces[i].ref.Key != pieces[0].ref.Key || gap < 0 || gap > gapBytes || length > maxStored || raw > maxRaw) {
+		near := pieces[i].ref.Key == pieces[0].ref.Key && gap >= 0 && gap <= gapBytes
+		joins := near && length <= maxStored && raw <= maxRaw
+		if i > 0 && !joins {
 			break
 		}
 		g.pieces, g.length, g.raw = pieces[:i+1:i+1], length, raw

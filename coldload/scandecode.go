@@ -35,14 +35,19 @@ func (m *merge) firstDownloading() segment.Seq {
 func (m *merge) decodeAhead(ctx context.Context) {
 	const minDecodings = 2 // even of large chunks
 	end, aheadBytes := m.firstDownloading(), m.reader.share()/6
-	for m.downloaded.lowest() < end && (len(m.decodings) < minDecodings || m.decodingBytes < aheadBytes) {
+	for m.downloaded.lowest() < end {
+		farEnough := len(m.decodings) >= minDecodings && m.decodingBytes >= aheadBytes
+		if farEnough {
+			return
+		}
 		d := &decoding{}
 		for more := true; more; {
 			c := m.downloaded.pop()
 			d.cursors, d.rawBytes = append(d.cursors, c), d.rawBytes+chunkOverhead+c.chunk.Raw
 			next := m.downloaded.lowest()
 			mayShareChunk := next == c.at
-			more = mayShareChunk || next < end && d.rawBytes < min(partBytes, aheadBytes/minDecodings)
+			nextFits := next < end && d.rawBytes < min(partBytes, aheadBytes/minDecodings)
+			more = mayShareChunk || nextFits
 		}
 		m.decodings, m.decodingBytes = append(m.decodings, d), m.decodingBytes+d.rawBytes
 		d.done.Go(func() {
