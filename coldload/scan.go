@@ -87,10 +87,11 @@ type scan struct {
 	left   int       // rows to the limit
 	times  timeRange // other rows are omitted
 
-	only         selection.Streams // nil: all streams
-	spans        selection.Spans   // only, if it implements that
-	selectedRefs int               // see maxRefs
-	series       *series           // nil unless only is a selection.Series
+	only         selection.Streams   // nil: all streams
+	spans        selection.Spans     // only, if it implements that
+	selectedRefs int                 // see maxRefs
+	series       *series             // nil unless only is a selection.Series
+	progress     *selection.Progress // nil if the rows must be in seq order
 
 	trims   catalog.Trims
 	ttl     time.Duration
@@ -115,6 +116,9 @@ type stretch struct {
 	dense bool              // refs hold every row: true of slots
 	slots []catalog.SlotRow // of a dense stretch
 
+	reported []selection.Span // what lost would have, in a scan of spans
+
+	byChunk   bool // see yieldsChunks
 	confirmed bool // a second pass found the same refs
 }
 
@@ -234,6 +238,9 @@ func (sc *scan) plan(ctx context.Context, row *catalog.ChainRow, border segment.
 	}
 	if st, err = sc.nextStretch(ctx, border); err != nil {
 		return st, err
+	}
+	for _, lost := range st.reported {
+		sc.spans.Lost(lost)
 	}
 	if sc.stuck.at == sc.pos(sc.next) {
 		// Confirm before the downloads this time: they may take longer than refs stay unchanged.

@@ -26,6 +26,9 @@ func (m *merge) fill(ctx context.Context, w *window) error {
 	if err != nil {
 		return err
 	}
+	if m.st.byChunk {
+		return m.takeChunks(ctx, w, decodedTo)
+	}
 	if ahead.started {
 		*w, ahead.window, err = ahead.window, *w, ahead.err
 	} else {

@@ -35,6 +35,9 @@ func (m *merge) firstDownloading() segment.Seq {
 func (m *merge) decodeAhead(ctx context.Context) {
 	const minDecodings = 2 // even of large chunks
 	end, aheadBytes := m.firstDownloading(), m.reader.share()/6
+	if m.st.byChunk {
+		aheadBytes = min(aheadBytes, partsAhead*partBytes)
+	}
 	for m.downloaded.lowest() < end {
 		farEnough := len(m.decodings) >= minDecodings && m.decodingBytes >= aheadBytes
 		if farEnough {

@@ -63,6 +63,9 @@ func (sc *scan) unchanged(ctx context.Context, st *stretch) error {
 	if err != nil {
 		return err
 	}
+	for _, lost := range again.reported {
+		sc.spans.Lost(lost)
+	}
 	if again.end != st.end || !sameRefs(again.refs, st.refs, sc.next) || !sameRefs(again.lost, st.lost, sc.next) {
 		return errRefsChanged
 	}

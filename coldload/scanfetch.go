@@ -89,8 +89,8 @@ func (m *merge) maxRunBytes() int64 {
 	}
 	streams := int64(max(len(m.trims), 1))
 	allRuns := m.reader.share() / 4
-	if m.spans != nil { // its share is small, and no other chain is prepared meanwhile
-		allRuns = m.reader.share() / 3
+	if m.st.byChunk {
+		allRuns = m.reader.share() * 2 / 3
 	}
 	return min(max(allRuns/streams, least), scanFetchBytes)
 }
@@ -116,13 +116,21 @@ func (m *merge) firstRef() segment.Seq {
 	return m.refs[0].First
 }
 
-// wantsWave reports whether to start another wave. A scan of spans has a small share and runs to its
-// end, so it also reads ahead into the memory that interleaved streams leave free.
+// heldBytes is the memory that a requested chunk takes for most of its time.
+func (m *merge) heldBytes(c *cursor) int64 {
+	if m.st.byChunk {
+		return chunkOverhead + c.chunk.Stored
+	}
+	return chunkOverhead + c.chunk.Raw
+}
+
+// wantsWave reports whether to start another wave. Chunks that are yielded whole wait in their stored
+// form, so more of them fit.
 func (m *merge) wantsWave() bool {
 	if len(m.waves) < wavesAhead {
 		return true
 	}
-	return m.spans != nil && m.unmergedBytes <= m.reader.share()*3/4
+	return m.st.byChunk && m.unmergedBytes <= m.reader.share()/4
 }
 
 // readAhead starts waves until enough are in flight or nothing is left.
@@ -182,7 +190,7 @@ func (m *merge) start(ctx context.Context, w *wave) {
 		w.groups = splitAtGaps(w.groups, m.spans.GapBytes())
 	}
 	for _, c := range w.cursors {
-		m.unmergedBytes += chunkOverhead + c.chunk.Raw
+		m.unmergedBytes += m.heldBytes(c)
 		m.requestedBytes += c.chunk.Raw
 	}
 	w.errs = make([]error, len(w.groups))

@@ -10,10 +10,11 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/segment"
 )
 
-// merge yields one stretch in seq order. Each chunk is downloaded once and passes through
+// merge yields one stretch, in seq order or by chunk. Each chunk is downloaded once and passes through
 // refs, pending, waves, downloaded, decodings and active, all ordered by first row.
 type merge struct {
 	*scan
@@ -25,6 +26,7 @@ type merge struct {
 	decodings  []*decoding   // being decoded
 	active     cursors       // decoded
 	ahead      windowAhead
+	taken      selection.SeqSet // the rows and holes of all windows, if the stretch is yielded by chunk
 
 	unmergedBytes  int64 // of the chunks that were requested and are not spent
 	requestedBytes int64 // decoded size of all waves so far
@@ -43,6 +45,7 @@ func (m *merge) fail(at segment.Seq, err error) {
 
 func (sc *scan) newMerge(st *stretch) *merge {
 	sortByFirstRow(st.refs)
+	st.byChunk = sc.yieldsChunks(st)
 	return &merge{scan: sc, st: st, refs: st.refs, failedAt: noSeq, ahead: windowAhead{window: window{scan: sc, st: st}}}
 }
 
@@ -69,14 +72,8 @@ func (sc *scan) deliver(scanCtx context.Context, st stretch) error {
 			return sc.inScan(err)
 		}
 		m.prepareNext(scanCtx)
-		missing, err := w.check()
-		if err != nil {
-			return sc.doubt(ctx, &st, err)
-		}
-		if missing {
-			if err := w.explain(ctx); err != nil {
-				return err
-			}
+		if err := m.check(ctx, &w); err != nil {
+			return err
 		}
 		if err := w.yield(ctx); err != nil || sc.over {
 			return err
@@ -106,6 +103,11 @@ type window struct {
 	streams []string   // of rows, with repeats
 	holes   []seqRange // those of slots, in order
 	spent   []chunkID  // the chunks that end in it
+}
+
+func (w *window) reset() {
+	clear(w.rows)
+	w.rows, w.streams, w.holes, w.spent = w.rows[:0], w.streams[:0], w.holes[:0], w.spent[:0]
 }
 
 type seqRange struct{ first, last segment.Seq }
@@ -146,8 +148,7 @@ func (m *merge) await(ctx context.Context) (segment.Seq, error) {
 // takeWindow merges the next frames, up to a seq, into w. Frames that overlap end up in the same window, where
 // check finds them.
 func (m *merge) takeWindow(ctx context.Context, w *window, end segment.Seq) error {
-	clear(w.rows)
-	w.rows, w.streams, w.holes, w.spent = w.rows[:0], w.streams[:0], w.holes[:0], w.spent[:0]
+	w.reset()
 	w.end = end
 	var size int64
 	var last segment.Seq
@@ -174,20 +175,33 @@ func (m *merge) takeWindow(ctx context.Context, w *window, end segment.Seq) erro
 func (m *merge) takeFrame(ctx context.Context, w *window) (segment.Seq, error) {
 	c := m.active.top()
 	last := min(c.held.last, c.last(), w.end)
-	if c.held.hole {
-		w.holes = append(w.holes, seqRange{c.at, last})
-	} else if err := m.takeRows(ctx, w, c, last); err != nil {
-		return 0, err
+	if !c.held.hole {
+		w.streams = append(w.streams, c.ref.Stream)
 	}
-	more, err := m.seek(ctx, c, last+1)
+	more, err := m.takeThrough(ctx, w, c, last)
 	if more {
 		m.active.topAdvanced()
 	} else {
-		m.active.pop()
-		w.spent = append(w.spent, c.id())
-		m.unmergedBytes -= chunkOverhead + c.chunk.Raw
+		m.retireTop(w)
 	}
 	return last, err
+}
+
+// takeThrough adds the frame that c is at to w, up to a seq. It advances c, and reports whether c has more rows.
+func (m *merge) takeThrough(ctx context.Context, w *window, c *cursor, last segment.Seq) (bool, error) {
+	if c.held.hole {
+		w.holes = append(w.holes, seqRange{c.at, last})
+	} else if err := m.takeRows(ctx, w, c, last); err != nil {
+		return false, err
+	}
+	return m.seek(ctx, c, last+1)
+}
+
+// retireTop removes the lowest cursor, whose chunk ends in w.
+func (m *merge) retireTop(w *window) {
+	c := m.active.pop()
+	w.spent = append(w.spent, c.id())
+	m.unmergedBytes -= m.heldBytes(c)
 }
 
 func (m *merge) takeRows(ctx context.Context, w *window, c *cursor, last segment.Seq) error {
@@ -209,7 +223,6 @@ func (m *merge) takeRows(ctx context.Context, w *window, c *cursor, last segment
 			n++
 		}
 	}
-	w.streams = append(w.streams, c.ref.Stream)
 	return nil
 }
 
@@ -260,6 +273,7 @@ func (w *window) covered() (next segment.Seq, complete bool) {
 func (w *window) yield(ctx context.Context) error {
 	var stream string
 	var live segment.Seq // of stream
+	inOrder := !w.st.byChunk
 	for i := range w.rows {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -274,26 +288,46 @@ func (w *window) yield(ctx context.Context) error {
 		if r.Stream != stream {
 			stream, live = r.Stream, w.trims[r.Stream]
 		}
-		if w.next < r.Seq {
+		if inOrder && w.next < r.Seq {
 			w.pass(r.Seq)
 		}
 		if r.Seq >= live && w.times.contains(r.Time) && !strings.HasPrefix(r.Stream, "~") {
-			if w.loss != nil {
-				return w.loss
+			if err := w.yieldRow(r, live); err != nil {
+				return err
 			}
-			if w.only != nil {
-				if err := w.only.Advance(r.Stream, w.pos(r.Seq), live); err != nil {
-					return err
-				}
-			}
-			w.left--
-			w.over = !w.scan.yield(*r, nil) || w.left == 0
 		}
-		if w.next = r.Seq + 1; w.over {
+		if inOrder {
+			w.next = r.Seq + 1
+		}
+		if w.over {
 			return nil
 		}
 	}
 	w.pass(w.end + 1)
+	return nil
+}
+
+// yieldRow gives a live row to the caller, unless an earlier plan or scan has.
+func (w *window) yieldRow(r *ShardRow, live segment.Seq) error {
+	if w.loss != nil {
+		return w.loss
+	}
+	if w.progress != nil {
+		if w.progress.Yielded.Has(r.Seq) {
+			return nil
+		}
+		w.progress.Next = w.next
+	}
+	if w.only != nil {
+		if err := w.only.Advance(r.Stream, w.pos(r.Seq), live); err != nil {
+			return err
+		}
+	}
+	w.left--
+	w.over = !w.scan.yield(*r, nil) || w.left == 0
+	if w.st.byChunk && !w.over {
+		w.progress.Yielded.Add(r.Seq, r.Seq)
+	}
 	return nil
 }
 

@@ -74,7 +74,7 @@ func (sc *scan) keep(st *stretch, kept *[]catalog.Ref, page []catalog.Ref) {
 			continue
 		}
 		if sc.spans != nil && page[i].Kind == catalog.RefLost {
-			sc.spans.Lost(spanOf(&page[i]))
+			st.reported = append(st.reported, spanOf(&page[i]))
 			continue
 		}
 		if len(*kept) == cap(*kept) { // append would grow a long list in small steps

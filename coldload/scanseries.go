@@ -64,6 +64,7 @@ func (sc *scan) joinSeries() {
 		ahead.Held = s
 	}
 	sc.series, sc.buffers, sc.chunks.spares = s, s.buffers, s.spares
+	sc.progress = ahead.Progress
 	sc.waveBytes = sc.reader.share() // a series is read to its end
 	if p := sc.awaitPrepared(); p != nil && p.scan.chunks != nil {
 		sc.chunks, p.scan.chunks = p.scan.chunks, nil
@@ -107,16 +108,20 @@ func (m *merge) prepareNext(ctx context.Context) {
 	}
 	next := s.ahead.Next
 	if m.st.end < m.bounds.To.Seq {
-		next = selection.Range{Chain: m.chain, From: m.st.end + 1, To: m.bounds.To.Seq}
+		next = selection.Range{Chain: m.chain, From: m.st.end + 1, To: m.bounds.To.Seq, Streams: m.only}
 	}
 	started := s.next != nil && s.next.scan.chain == next.Chain
-	if started || next == (selection.Range{}) {
+	if started || next.Streams == nil {
 		return
 	}
 	s.Release()
 	sc := &scan{
 		reader: m.reader, chain: next.Chain, next: next.From, trims: catalog.Trims{}, times: m.times,
-		only: m.only, selectedRefs: m.selectedRefs, buffers: s.buffers, waveBytes: m.waveBytes, ttl: m.ttl, expires: m.expires,
+		only: next.Streams, selectedRefs: m.selectedRefs, buffers: s.buffers, waveBytes: m.waveBytes, ttl: m.ttl, expires: m.expires,
+	}
+	sc.spans, _ = next.Streams.(selection.Spans)
+	if m.progress != nil {
+		sc.progress = &selection.Progress{InOrderBytes: m.progress.InOrderBytes}
 	}
 	if next.Chain != m.chain {
 		sc.chunks = m.reader.newChunkSet()

@@ -204,7 +204,7 @@ func (r *prefixRead) announce(later []catalog.ChainRow, used map[segment.Chain]b
 	r.ahead.Next = selection.Range{}
 	for i := range later {
 		if c := &later[i]; used[c.Chain] && c.WatermarkSeq+1 < c.NextSeq {
-			r.ahead.Next = selection.Range{Chain: c.Chain, From: c.WatermarkSeq + 1, To: c.NextSeq - 1}
+			r.ahead.Next = selection.Range{Chain: c.Chain, From: c.WatermarkSeq + 1, To: c.NextSeq - 1, Streams: r}
 			return
 		}
 	}
@@ -297,9 +297,23 @@ func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
 	if r.resumer != nil {
 		b.Streams, b.PublishedOnly = r.resumer, true
 	}
+	from := &r.next
+	if r.ahead != nil && to != 0 {
+		r.ahead.Progress = &selection.Progress{Next: r.next, InOrderBytes: r.inOrderBytes()}
+		defer func() { r.ahead.Progress = nil }()
+		from = &r.ahead.Progress.Next
+	}
 	return r.deliverStored(ctx, Origin{}, func() iter.Seq2[coldload.ShardRow, error] {
-		return r.reader.ScanWithin(ctx, r.chain, r.next, b)
+		return r.reader.ScanWithin(ctx, r.chain, *from, b)
 	})
+}
+
+// inOrderBytes keeps a short read in the order of its appends, which suits a person and costs little.
+func (r *prefixRead) inOrderBytes() int64 {
+	if r.resumer != nil {
+		return 0
+	}
+	return 4 << 20
 }
 
 // deliverStored delivers a scan from r.next, and restarts it if the filter requires that.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/segment"
 )
@@ -11,6 +12,9 @@ import (
 // Resumer keeps a position for each stream of a read, and is responsible for detecting trims.
 type Resumer interface {
 	selection.Spans
+	selection.Series
+	// BeforePlans returns a view from before the first scan of the series.
+	BeforePlans() *txn.View
 	// Undecided receives the row at which an open Kafka transaction ends a stream.
 	Undecided(stream string, row segment.Seq)
 }
@@ -19,6 +23,7 @@ type Resumer interface {
 func (s *Session) ResumePrefix(ctx context.Context, resumer Resumer, c segment.Chain, from, to segment.Seq) iter.Seq2[Row, error] {
 	return s.prefixRows(PrefixRead{}, func(r *prefixRead) error {
 		r.resumer, r.chain, r.next = resumer, c, from
+		r.ahead, r.beforePlans = resumer.Ahead(), resumer.BeforePlans()
 		return r.readBucket(ctx, to)
 	})
 }

@@ -3,7 +3,9 @@ package export
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress/snappy"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/service/exportsource"
 )
@@ -109,24 +112,65 @@ func newParquetEncoder(out io.Writer, ofTopic bool) *parquetEncoder {
 	return e
 }
 
+// encode writes the payloads and the other columns at the same time.
 func (e *parquetEncoder) encode(rows []exportsource.Row) error {
+	var others errgroup.Group
+	others.Go(func() error { return e.writeOthers(rows) })
+	if err := errors.Join(e.writePayloads(rows), others.Wait()); err != nil {
+		return err
+	}
+	if e.writer.Size()-e.groupStart < rowGroupBytes {
+		return nil
+	}
+	err := e.writer.Flush()
+	e.groupStart = e.writer.Size()
+	return err
+}
+
+func (e *parquetEncoder) writePayloads(rows []exportsource.Row) error {
+	values := e.resize(payloadColumn, len(rows))
+	for i := range rows {
+		values[i] = nullable(payloadColumn, rows[i].Payload, 0, 0)
+	}
+	return e.writeColumn(payloadColumn)
+}
+
+func (e *parquetEncoder) writeOthers(rows []exportsource.Row) error {
 	e.text = e.text[:0]
+	streams, positions, times := e.resize(streamColumn, len(rows)), e.resize(positionColumn, len(rows)), e.resize(timeColumn, len(rows))
 	var stream parquet.Value
 	for i := range rows {
 		row := &rows[i]
 		if i == 0 || row.Stream != rows[i-1].Stream {
 			stream = e.textValue(row.Stream)
 		}
-		e.put(streamColumn, stream)
+		streams[i] = stream
 		e.text = appendPosition(e.text, row.Pos)
-		e.put(positionColumn, parquet.ByteArrayValue(e.text[len(e.text)-len(zeroPosition):]))
-		e.put(timeColumn, parquet.Int64Value(time.Unix(0, row.Time).UnixMicro()))
-		e.putNullable(payloadColumn, row.Payload, 0, 0)
+		positions[i] = parquet.ByteArrayValue(e.text[len(e.text)-len(zeroPosition):])
+		if i > 0 && row.Time == rows[i-1].Time {
+			times[i] = times[i-1]
+		} else {
+			times[i] = parquet.Int64Value(time.Unix(0, row.Time).UnixMicro())
+		}
 		if e.ofTopic {
 			e.putRecord(row)
 		}
 	}
-	return e.writeColumns()
+	for column := range e.writer.ColumnWriters() {
+		if column == payloadColumn {
+			continue
+		}
+		if err := e.writeColumn(column); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resize returns space for n values of an empty column.
+func (e *parquetEncoder) resize(column, n int) []parquet.Value {
+	e.columns[column] = slices.Grow(e.columns[column], n)[:n]
+	return e.columns[column]
 }
 
 func (e *parquetEncoder) put(column int, v parquet.Value) {
@@ -142,19 +186,18 @@ func (e *parquetEncoder) textValue(s string) parquet.Value {
 	return parquet.ByteArrayValue(e.text[start:])
 }
 
-// putNullable adds a value, which has the definition level nullLevel if it is nil.
-func (e *parquetEncoder) putNullable(column int, value []byte, repetition, nullLevel int) {
+// nullable returns a value that has the definition level nullLevel if it is nil.
+func nullable(column int, value []byte, repetition, nullLevel int) parquet.Value {
 	if value == nil {
-		e.put(column, parquet.NullValue().Level(repetition, nullLevel, column))
-		return
+		return parquet.NullValue().Level(repetition, nullLevel, column)
 	}
-	e.put(column, parquet.ByteArrayValue(value).Level(repetition, nullLevel+1, column))
+	return parquet.ByteArrayValue(value).Level(repetition, nullLevel+1, column)
 }
 
 func (e *parquetEncoder) putRecord(row *exportsource.Row) {
 	e.put(partitionColumn, parquet.Int32Value(row.Partition))
 	e.put(offsetColumn, parquet.Int64Value(row.Offset))
-	e.putNullable(keyColumn, row.Key, 0, 0)
+	e.put(keyColumn, nullable(keyColumn, row.Key, 0, 0))
 	if len(row.Headers) == 0 {
 		e.put(headerKeyColumn, parquet.NullValue())
 		e.put(headerValueColumn, parquet.NullValue())
@@ -162,22 +205,13 @@ func (e *parquetEncoder) putRecord(row *exportsource.Row) {
 	for i, h := range row.Headers {
 		repetition := min(i, 1)
 		e.put(headerKeyColumn, e.textValue(h.Key).Level(repetition, 1, headerKeyColumn))
-		e.putNullable(headerValueColumn, h.Value, repetition, 1)
+		e.put(headerValueColumn, nullable(headerValueColumn, h.Value, repetition, 1))
 	}
 }
 
-func (e *parquetEncoder) writeColumns() error {
-	for i, column := range e.writer.ColumnWriters() {
-		if _, err := column.WriteRowValues(e.columns[i]); err != nil {
-			return err
-		}
-		e.columns[i] = e.columns[i][:0]
-	}
-	if e.writer.Size()-e.groupStart < rowGroupBytes {
-		return nil
-	}
-	err := e.writer.Flush()
-	e.groupStart = e.writer.Size()
+func (e *parquetEncoder) writeColumn(column int) error {
+	_, err := e.writer.ColumnWriters()[column].WriteRowValues(e.columns[column])
+	e.columns[column] = e.columns[column][:0]
 	return err
 }
 

@@ -130,7 +130,7 @@ func (c *chainRead) scan(ctx context.Context, from segment.Seq) error {
 		}
 		rows++
 		if rows%progressRows == 0 {
-			c.progress(row.Seq)
+			c.progress(min(max(c.ahead.Progress.Next, from+segment.Seq(rows)), c.end))
 		}
 		if !c.take(&row.ShardRow) {
 			continue

@@ -100,7 +100,8 @@ func (s *site) compareParts(q Query, w workload) {
 	if parts.bytes*10 > one.bytes*13 {
 		s.T.Error("the parts download more than 1.3 times as much")
 	}
-	if one.gets > 100 || parts.gets > 2*n*one.gets || one.queries > 300 {
+	getsPerPart := max(2*one.gets, 8) // a part's streams are not adjacent, even in an object that one GET could read
+	if one.gets > 100 || parts.gets > n*getsPerPart || one.queries > 300 {
 		s.T.Error("too many requests")
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
@@ -39,6 +40,9 @@ type run struct {
 	gone        map[string]segment.Pos     // see forgottenAmong
 	undecided   map[string]bool
 	done, total uint64 // done includes all of the current chain
+
+	ahead       selection.Ahead
+	beforePlans *txn.View
 }
 
 // begin reads the chains before the streams, so that the listing has every stream with a row to read.
@@ -197,8 +201,11 @@ func (r *run) readChains(ctx context.Context) error {
 		sizes[i] = uint64(c.end - c.start())
 		r.total += sizes[i]
 	}
+	r.beforePlans = r.session.Outcomes().Cached()
+	defer r.ahead.Close()
 	for i, c := range r.chains {
 		r.done += sizes[i]
+		r.announce(r.chains[i+1:], sizes[i+1:])
 		if err := c.read(ctx); err != nil {
 			return err
 		}

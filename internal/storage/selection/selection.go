@@ -31,12 +31,25 @@ type Series interface {
 type Ahead struct {
 	Next Range     // what the selection expects to scan after the current chain; zero if nothing
 	Held Resources // set by the first scan
+	// Progress lets the current scan yield rows in any order between streams. It may be nil.
+	Progress *Progress
+}
+
+// Progress is what a scan without an order between streams has yielded. Another scan from Next with the
+// same Progress yields the rest, including the row at which the caller ended its loop.
+type Progress struct {
+	// InOrderBytes is the size below which rows are merged anyway.
+	InOrderBytes int64
+
+	Next    segment.Seq // no earlier row is left
+	Yielded SeqSet      // the later rows that were yielded
 }
 
 // Range is published rows of a chain. Both seqs are inclusive.
 type Range struct {
 	Chain    segment.Chain
 	From, To segment.Seq
+	Streams  Streams // what to prepare of them. It is called in the background
 }
 
 // Resources are the goroutines and memory that one scan leaves for the next.
