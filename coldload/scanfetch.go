@@ -130,7 +130,7 @@ func (m *merge) wantsWave() bool {
 	if len(m.waves) < wavesAhead {
 		return true
 	}
-	return m.st.byChunk && m.unmergedBytes <= m.reader.share()/4
+	return m.st.byChunk && m.unmergedBytes <= m.reader.share()/3
 }
 
 // readAhead starts waves until enough are in flight or nothing is left.
@@ -184,7 +184,7 @@ func (m *merge) start(ctx context.Context, w *wave) {
 			pieces = append(pieces, c.piece)
 		}
 	}
-	w.groups = coalesce(pieces, m.gapBytes(), min(m.reader.cfg.FetchBytes, scanFetchBytes), math.MaxInt64)
+	w.groups = coalesce(pieces, m.gapBytes(), m.maxFetchBytes(), math.MaxInt64)
 	m.fillGaps(w)
 	if m.spans != nil {
 		w.groups = splitAtGaps(w.groups, m.spans.GapBytes())
@@ -200,6 +200,14 @@ func (m *merge) start(ctx context.Context, w *wave) {
 			w.errs[i] = m.download(ctx, &w.groups[i])
 		})
 	})
+}
+
+// maxFetchBytes caps a GET. A scan by chunk reads far enough ahead for long ones, except in the wave that it waits for.
+func (m *merge) maxFetchBytes() int64 {
+	if m.st.byChunk && len(m.waves) > 0 {
+		return m.reader.cfg.FetchBytes
+	}
+	return min(m.reader.cfg.FetchBytes, scanFetchBytes)
 }
 
 // fillGaps adds to a wave the pending chunks that its ranges cover anyway.
@@ -238,7 +246,7 @@ func (m *merge) download(ctx context.Context, g *group) error {
 	if int64(len(body)) >= g.offset+g.length {
 		body = body[g.offset:]
 	} else {
-		body = m.buffers.lend(g.length, m.reader.share()/4)
+		body = m.buffers.lend(g.length, m.reader.share()/2)
 		defer m.buffers.back(body)
 		if err := m.reader.download(ctx, g, body); err != nil {
 			return err

@@ -96,7 +96,7 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 		return err
 	}
 	ctx := cmd.Context()
-	defer a.limitBatchMemory()()
+	defer a.limitMemory(exportHeap)()
 	t, err := a.openExportSource(ctx, f)
 	if err != nil {
 		return err

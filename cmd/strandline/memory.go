@@ -17,7 +17,9 @@ const (
 
 	// batchHeap leaves the rest of 256 MiB for the executable and SQLite.
 	batchHeap memlimit.Heap = 160 << 20
-	// bulkHeap does the same for 400 MiB.
+	// exportHeap is larger, because an export touches less of both.
+	exportHeap memlimit.Heap = 176 << 20
+	// bulkHeap leaves the rest of 400 MiB.
 	bulkHeap memlimit.Heap = 288 << 20
 )
 
