@@ -22,7 +22,7 @@ type group struct {
 
 // rawPerByte is how many decoded bytes count as one byte of read-ahead. Ranges wait in their stored
 // form, so this only bounds the rows that a read downloads in vain if it stops.
-const rawPerByte = 2
+const rawPerByte = 4
 
 // cost is the read-ahead that the group takes until it is delivered.
 func (g *group) cost() int64 { return bufferBytes(max(g.length, g.raw/rawPerByte)) }

@@ -112,6 +112,7 @@ type footerSet map[string]*footerResult
 
 type footerResult struct {
 	footer *segment.Footer
+	body   []byte // the whole object, if the read covered it
 	err    error
 }
 
@@ -148,7 +149,7 @@ func (r *Reader) loadFootersWith(ctx context.Context, refs []*catalog.Ref, tailB
 	}
 	inParallel(len(distinct), r.smallGets(), func(i int) {
 		res := set[distinct[i].Key]
-		res.footer, _, res.err = r.footer(ctx, distinct[i], nil, tailBytes(distinct[i]))
+		res.footer, res.body, res.err = r.footer(ctx, distinct[i], nil, tailBytes(distinct[i]))
 	})
 	return set
 }

@@ -7,12 +7,15 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -154,5 +157,31 @@ func TestScanByChunkStopsAtALoss(t *testing.T) {
 	s := newChunkScan(t, x, x.Catalog, coldload.Config{})
 	if _, err := s.run(acceptAll); !errors.Is(err, coldload.ErrLost) || len(s.rows) != 3 {
 		t.Errorf("got %d rows and %v, want the 3 rows before the loss", len(s.rows), err)
+	}
+}
+
+func TestScanByChunkReadsASmallObjectWithItsFooter(t *testing.T) {
+	var gets atomic.Int64
+	x := tiertest.New(t, func(d objstore.Driver) objstore.Driver {
+		return faultstore.Wrap(d, func(c faultstore.Call) (none faultstore.Fault) {
+			if c.Op == objstore.OpGet {
+				gets.Add(1)
+			}
+			return none
+		})
+	})
+	for range 3 {
+		alternating(x, 100)
+	}
+	x.Settle(1)
+	gets.Store(0)
+	s := newChunkScan(t, x, x.Catalog, coldload.Config{})
+	_, err := s.run(acceptAll)
+	check(t, err)
+	s.wantAll()
+	refs, err := x.Catalog.ChainRefs(t.Context(), x.Chain, 0, 10)
+	check(t, err)
+	if refs[0].Chunks < 2 || gets.Load() != 2 {
+		t.Errorf("%d GETs for two objects of %d chunks, want one each", gets.Load(), refs[0].Chunks)
 	}
 }

@@ -48,7 +48,7 @@ func (m *merge) expand(ctx context.Context) error {
 			wanted = append(wanted, ref)
 		}
 	}
-	footers := m.reader.loadFootersWith(ctx, wanted, m.tailBytes(wanted))
+	footers := m.loadFooters(ctx, wanted)
 	for _, ref := range wanted {
 		// From the ref's start: its chunks must add up to it, whichever of them are read.
 		ps, err := footers.pieces(ref, 0)
@@ -58,6 +58,9 @@ func (m *merge) expand(ctx context.Context) error {
 		if err != nil {
 			m.fail(ref.First, err)
 			continue
+		}
+		if m.readsWithFooter(ref) {
+			m.holdChunks(ps, footers[ref.Key].body)
 		}
 		m.enqueue(ps)
 	}

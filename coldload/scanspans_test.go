@@ -19,6 +19,7 @@ func (allSpans) Has(string) bool                                   { return true
 func (allSpans) Each(context.Context, func(*catalog.Stream)) error { return nil }
 func (allSpans) Advance(string, segment.Pos, segment.Seq) error    { return nil }
 func (allSpans) Wants(selection.Span) bool                         { return true }
+func (allSpans) WantsAll(selection.Span) bool                      { return true }
 func (allSpans) Lost(selection.Span)                               {}
 func (allSpans) GapBytes() int64                                   { return 0 }
 

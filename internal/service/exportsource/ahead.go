@@ -34,3 +34,8 @@ type upcoming struct{ *chainRead }
 func (u upcoming) Wants(s selection.Span) bool {
 	return u.minTime <= s.MaxTime && s.MinTime <= u.maxTime
 }
+
+// WantsAll implements selection.Spans.
+func (u upcoming) WantsAll(s selection.Span) bool {
+	return u.minTime <= s.MinTime && s.MaxTime <= u.maxTime
+}

@@ -207,6 +207,11 @@ func (c *chainRead) Wants(s selection.Span) bool {
 	return !c.undecided[s.Stream] && s.Last >= c.from(s.Stream) && c.wantsAt(c.at.position(s.Stream), s)
 }
 
+// WantsAll implements selection.Spans.
+func (c *chainRead) WantsAll(s selection.Span) bool {
+	return s.First >= c.at.position(s.Stream).Next && upcoming{c}.WantsAll(s)
+}
+
 // wantsAt reports whether a span may have rows to export now. It postpones one that only has rows for a later Until.
 func (c *chainRead) wantsAt(p *position, s selection.Span) bool {
 	exported := s.Last < p.from(s.MaxTime)

@@ -75,6 +75,8 @@ type Spans interface {
 	Streams
 	// Wants reports whether to download a span. It is called before any later row is yielded.
 	Wants(Span) bool
+	// WantsAll reports whether every row of a wanted span is needed.
+	WantsAll(Span) bool
 	// Lost receives the rows that were accepted as lost, instead of the scan ending there. It is
 	// called before any later row is yielded, and may be called again for the same span.
 	Lost(Span)
