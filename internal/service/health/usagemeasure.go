@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -141,18 +142,28 @@ func (r *WorkReporter) keysToMeasure(ctx context.Context, prefix string) (keys [
 	return keys[:min(len(keys), maxMeasured)], nil
 }
 
-func (r *WorkReporter) measureRecords(ctx context.Context) (bytes int64, _ error) {
+func (r *WorkReporter) measureRecords(ctx context.Context) (int64, error) {
+	var bytes atomic.Int64
+	listings, ctx := errgroup.WithContext(ctx)
 	for _, set := range r.Classes {
 		for _, store := range set {
 			for _, prefix := range []string{segment.MetaPrefix, segment.RWPrefix, segment.TopologyPrefix, segment.TrimsPrefix} {
-				for info, err := range store.List(ctx, prefix, "") {
-					if err != nil {
-						return 0, err
-					}
-					bytes += info.Size
-				}
+				listings.Go(func() error { return addSizes(ctx, store, prefix, &bytes) })
 			}
 		}
 	}
-	return bytes, nil
+	if err := listings.Wait(); err != nil {
+		return 0, err
+	}
+	return bytes.Load(), nil
+}
+
+func addSizes(ctx context.Context, store *objstore.Store, prefix string, bytes *atomic.Int64) error {
+	for info, err := range store.List(ctx, prefix, "") {
+		if err != nil {
+			return err
+		}
+		bytes.Add(info.Size)
+	}
+	return nil
 }
