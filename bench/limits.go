@@ -8,8 +8,8 @@ func (r *report) limits(p *page) {
 	for _, pair := range []struct{ name, other string }{
 		{peerSyncingHTTP, peerRedis},
 		{peerHTTP, peerSyncingHTTP},
-		{peerGrowingShard, peerShard},
-		{peerLibrary, peerGrowingShard},
+		{peerUploadingShard, peerShard},
+		{peerLibrary, peerUploadingShard},
 	} {
 		for _, producers := range r.Settings.Producers {
 			c := kib(producers)

@@ -139,19 +139,19 @@ func (r *report) standing(p peer.Peer) (standingRow, bool) {
 
 // The peers that the report compares with by name.
 const (
-	peerBareOverwrite = "bare-overwrite"
-	peerBareGrow      = "bare-grow"
-	peerProm          = "prometheus wlog"
-	peerWAL           = "strandline wal"
-	peerShard         = "strandline shard"
-	peerGrowingShard  = "growing shard"
-	peerSyncingHTTP   = "bare-http-sync"
-	peerLibrary       = "strandline library"
-	peerHTTP          = "strandline http"
-	peerRedis         = "redis"
-	peerRedisMulti    = "redis multi"
-	peerJetServer     = "JetStream server"
-	peerBareHTTP      = "bare-http"
+	peerBareOverwrite  = "bare-overwrite"
+	peerBareGrow       = "bare-grow"
+	peerProm           = "prometheus wlog"
+	peerWAL            = "strandline wal"
+	peerShard          = "strandline shard"
+	peerUploadingShard = "uploading shard"
+	peerSyncingHTTP    = "bare-http-sync"
+	peerLibrary        = "strandline library"
+	peerHTTP           = "strandline http"
+	peerRedis          = "redis"
+	peerRedisMulti     = "redis multi"
+	peerJetServer      = "JetStream server"
+	peerBareHTTP       = "bare-http"
 )
 
 func rowsPerSecond(s sample) float64 { return s.RowsPerSecond }

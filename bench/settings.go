@@ -189,7 +189,7 @@ func (s settings) measured(j job, p peer.Peer, c cell) bool {
 	case p.Role == peer.Bare && !p.Network:
 		return c.Producers == 1
 	}
-	oneSize := p.Slow || p.Network || p.Name == peerLibrary || p.Name == peerGrowingShard
+	oneSize := p.Slow || p.Network || p.Name == peerLibrary || p.Name == peerUploadingShard
 	return !oneSize || len(s.Only) > 0 || c.RecordBytes == slowRecordBytes
 }
 

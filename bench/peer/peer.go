@@ -85,7 +85,7 @@ type Peer struct {
 // All are the implementations in the order of the table.
 func All() []Peer {
 	return []Peer{
-		strandlineWAL, strandlineShard, growingShard, strandlineLibrary,
+		strandlineWAL, strandlineShard, uploadingShard, strandlineLibrary,
 		pebbleRecord, etcdWAL, promWlog, raftWAL, tidwallWAL, pebbleDB, boltDB, sqliteFull, jetStream,
 		bareGrow, bareOverwrite,
 		strandlineHTTP, Baseline, redisStreams, redisMulti, jetServer, bareHTTP, syncingHTTP,

@@ -27,10 +27,10 @@ var strandlineShard = Peer{
 	Open: openShard, Replay: replayShard, SpareDir: chainDir,
 }
 
-var growingShard = Peer{
-	Name: "growing shard", Role: Ours, Module: strandlineModule,
-	Note: "as strandline shard, but without spare files, like the library and the server",
-	Open: openShard,
+var uploadingShard = Peer{
+	Name: "uploading shard", Role: Ours, Module: strandlineModule,
+	Note: "as strandline shard, but like the library and the server it has no spare files, and uploads to a directory meanwhile",
+	Open: func(dir string, o Options) (Log, error) { return openShardWith(dir, o, true) },
 }
 
 // shardStreams is how many streams the producers share.
@@ -58,7 +58,9 @@ type shardLog struct {
 	catalog *farCatalog
 }
 
-func openShard(dir string, o Options) (Log, error) {
+func openShard(dir string, o Options) (Log, error) { return openShardWith(dir, o, false) }
+
+func openShardWith(dir string, o Options, uploads bool) (Log, error) {
 	ctx := context.Background()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -75,7 +77,7 @@ func openShard(dir string, o Options) (Log, error) {
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	l.catalog.far.Store(true)
+	l.catalog.far.Store(!uploads)
 	return l, nil
 }
 

@@ -39,6 +39,12 @@ func (f *filesBench) floors(ctx context.Context, put, get *cost) error {
 		return err
 	}
 	f.row("floor of cat, compared with files", get.wall/read.wall, "x", target{}, read)
+	// A read of no rows only starts the process, connects to the catalog and checks the bucket's identity.
+	start, err := medianCost(func() (*cost, error) { return f.read(ctx, 0, "cat", "--prefix", "absent/") })
+	if err != nil {
+		return err
+	}
+	f.row("  after the start of a command", get.wall/(start.wall+read.wall), "x", target{}, start)
 	if f.streams > 1 {
 		return nil
 	}
