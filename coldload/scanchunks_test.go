@@ -170,8 +170,8 @@ func TestScanByChunkReadsASmallObjectWithItsFooter(t *testing.T) {
 			return none
 		})
 	})
-	for range 3 {
-		alternating(x, 100)
+	for range 2 {
+		x.Slot(tiertest.Write{Stream: "a", Rows: 900, Size: 1000}, tiertest.Write{Stream: "b", Rows: 900, Size: 1000})
 	}
 	x.Settle(1)
 	gets.Store(0)

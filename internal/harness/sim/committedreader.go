@@ -108,7 +108,7 @@ func (r nativeRead) rows(ctx context.Context, s *broker.Session) (rows iter.Seq2
 	case r.kind == nativeShard && r.shard.Epoch != 0:
 		_, rows = s.ReadShard(ctx, broker.ShardRef{Epoch: r.shard.Epoch, Shard: r.shard.Shard}, r.Range)
 	case r.kind == nativePrefix:
-		rows = s.ReadPrefix(ctx, broker.PrefixRead{Prefix: topic.DefaultPrefix.Streams(r.part.Topic), Published: true})
+		rows = s.ReadPrefix(ctx, broker.PrefixRead{Prefix: topic.DefaultPrefix.Streams(r.part.Topic), Published: true, ByChunk: true})
 	case r.kind == nativeFollow:
 		rows = s.FollowRows(ctx, streamOf(r.part), r.Range, func(broker.Start) {})
 	case r.kind == nativeCursor:

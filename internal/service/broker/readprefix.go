@@ -27,6 +27,8 @@ type PrefixRead struct {
 	Limit        int       // 0 is no limit
 	// Published omits the rows that only an owner has, instead of asking for them.
 	Published bool
+	// ByChunk gives even a short read the order of a long one: chunk by chunk, instead of append by append.
+	ByChunk bool
 }
 
 // ReadPrefix yields the rows of many streams, shard by shard and epoch by epoch, so that each
@@ -310,7 +312,7 @@ func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
 
 // inOrderBytes keeps a short read in the order of its appends, which suits a person and costs little.
 func (r *prefixRead) inOrderBytes() int64 {
-	if r.resumer != nil {
+	if r.q.ByChunk {
 		return 0
 	}
 	return 4 << 20
