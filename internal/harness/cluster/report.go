@@ -89,12 +89,24 @@ func (r *report) String() string {
 	return b.String()
 }
 
+// failure ends with the first finding, because later ones often follow from it and CI shows only
+// the end of the output.
 func (r *report) failure() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.findings) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d findings:\n%s\nlast events:\n%s", len(r.findings),
-		strings.Join(r.findings[:min(len(r.findings), maxFindings)], "\n"), strings.Join(r.events[max(0, len(r.events)-maxEvents):], "\n"))
+	events := strings.Join(r.events[max(0, len(r.events)-maxEvents):], "\n")
+	findings := strings.Join(r.findings[:min(len(r.findings), maxFindings)], "\n")
+	return fmt.Errorf("last events:\n%s\nfindings:\n%s\nfirst of %d: %s", events, findings, len(r.findings), oneLine(r.findings[0]))
+}
+
+// oneLine keeps the start and the last line of a finding. If it quotes a process's log, that line is the cause.
+func oneLine(finding string) string {
+	lines := strings.Split(strings.TrimSpace(finding), "\n")
+	if len(lines) == 1 {
+		return lines[0]
+	}
+	return fmt.Sprintf("%.120s ... %s", lines[0], lines[len(lines)-1])
 }

@@ -43,7 +43,7 @@ type report struct {
 	output  map[string]map[string][]string // by package and test, until it passes
 	ended   map[testID]bool
 	slow    []event
-	failed  []string
+	failed  []failure
 	skipped []string // with their reasons
 	left    int      // tests that a short run skipped as expected
 }
@@ -95,7 +95,7 @@ func (r *report) endTest(e event) {
 	}
 	switch e.Action {
 	case "fail":
-		r.failed = append(r.failed, "  "+e.String()+"\n")
+		r.failed = append(r.failed, failure{e.testID, messageLines(r.output[e.Package][e.Test])})
 		return
 	case "skip":
 		top, _, _ := strings.Cut(e.Test, "/")
@@ -139,7 +139,7 @@ func (r *report) finish(name string) error {
 		}
 	}
 	if len(r.failed) > 0 {
-		fmt.Fprintf(r.out, "Failed tests:\n%s", strings.Join(r.failed, ""))
+		printFailures(r.out, r.failed)
 	} else if missing := r.missing(); len(missing) > 0 {
 		errs = append(errs, fmt.Errorf("these tests did not run:\n  %s", strings.Join(missing, "\n  ")))
 	}
