@@ -85,6 +85,9 @@ func startUpgrade(t *testing.T, engine, binary string) *upgrade {
 		u.launch(i, binary)
 	}
 	runProgram(t, binary, "topics", "create", ordersTopic, "--partitions", fmt.Sprint(ordersPartitions), "--server", u.writers[0].url)
+	// A new coordinator knows only the members that have finished joining, so no shard may move
+	// during the first join. The first check completes it.
+	u.awaitSpread()
 	u.member = joinBilling(t, u.kafka[:]...)
 
 	c, stop := newOrdersClient(t, u.kafka[:], kgo.StopProducerOnDataLossDetected()), make(chan struct{})
@@ -104,6 +107,13 @@ func (u *upgrade) launch(i int, binary string) {
 			u.t.Logf("writer %d, %s: %v\n%s", i, binary, err, w.log)
 		}
 	})
+}
+
+// awaitSpread returns once each writer serves one shard.
+func (u *upgrade) awaitSpread() {
+	for _, w := range u.writers {
+		waitForShards(u.t, w.url, 1)
+	}
 }
 
 func (u *upgrade) replace(i int, signal syscall.Signal, binary string) {
@@ -147,9 +157,7 @@ func (u *upgrade) consume() {
 // check uses each shard through its owner and through the other writer, and then compacts.
 func (u *upgrade) check(stage, auditor string) {
 	u.t.Log(stage)
-	for _, w := range u.writers {
-		waitForShards(u.t, w.url, 1)
-	}
+	u.awaitSpread()
 	u.consume()
 	for i, w := range u.writers {
 		row, other := fmt.Sprint(stage, "-", i), u.writers[1-i]
