@@ -11,10 +11,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/browsertest"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/objstore"
 )
 
 // randomLines returns rows of 260 bytes that compress only a little.
@@ -52,6 +55,7 @@ func wantUsageEntries(t *testing.T, u health.Usage, want ...string) {
 type duSite struct {
 	t       *testing.T
 	backend []string
+	buckets []string
 }
 
 func (s duSite) run(args string) result {
@@ -75,15 +79,29 @@ func (s duSite) audit(flags string) {
 	s.run("auditor --once --auditor-read-grace 1s --settle-age 1ms --stream-object-min 128KiB --pack-merge-fan 2 " + flags)
 }
 
+// listObjects reads the buckets directly, because status omits the listing on a slow machine.
+func (s duSite) listObjects() map[string]check.Count {
+	s.t.Helper()
+	classes := objstore.Classes{}
+	for _, bucket := range s.buckets {
+		driver, err := node.OpenDriver(s.t.Context(), bucket, node.ModeRead)
+		stopOnError(s.t, err)
+		defer func() { stopOnError(s.t, driver.Close()) }()
+		store, err := objstore.New(driver, objstore.Config{})
+		stopOnError(s.t, err)
+		classes["standard"] = append(classes["standard"], store)
+	}
+	objects, err := check.Census(s.t.Context(), classes)
+	stopOnError(s.t, err)
+	return objects
+}
+
 // compare checks the total against a listing of both buckets, and the live data against streams --long.
 func (s duSite) compare(stage string) *health.BucketUsage {
 	s.t.Helper()
-	var status struct {
-		Objects map[string]struct{ Bytes int64 }
-	}
-	stopOnError(s.t, json.Unmarshal([]byte(s.run("status --json").out), &status))
+	objects := s.listObjects()
 	var listed, liveBytes, liveRows int64
-	for _, kind := range status.Objects {
+	for _, kind := range objects {
 		listed += kind.Bytes
 	}
 	var streams []client.StreamDetails
@@ -96,7 +114,7 @@ func (s duSite) compare(stage string) *health.BucketUsage {
 	s.t.Logf("%s: %d listed, %d = %d live + %d deleted + %d copies + %d metadata",
 		stage, listed, b.Total.Bytes, b.Live.Bytes, b.Deleted.Bytes, b.Copies.Bytes, b.Metadata.Bytes)
 	if off := b.Total.Bytes - listed; max(off, -off) > listed/100 {
-		s.t.Errorf("%s: the total is %d bytes, but the buckets have %d: %v", stage, b.Total.Bytes, listed, status.Objects)
+		s.t.Errorf("%s: the total is %d bytes, but the buckets have %d: %v", stage, b.Total.Bytes, listed, objects)
 	}
 	if off := b.Live.Bytes - liveBytes; max(off, -off) > 1 || u.Total.Rows != liveRows {
 		s.t.Errorf("%s: live data is %+v, want %d rows and %d bytes", stage, u.Total, liveRows, liveBytes)
@@ -115,7 +133,8 @@ func TestDuAgreesWithTheBucket(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := duSite{t, []string{"--catalog", catalogURL(t), "--store", "standard=file://" + t.TempDir() + ",file://" + t.TempDir()}}
+			buckets := []string{"file://" + t.TempDir(), "file://" + t.TempDir()}
+			s := duSite{t, []string{"--catalog", catalogURL(t), "--store", "standard=" + strings.Join(buckets, ",")}, buckets}
 			s.run("topology set --shards 1")
 			s.write()
 			if b := s.compare("uploaded"); b.Copies.Bytes/b.Live.Bytes != 1 || b.Deleted.Bytes != 0 {
@@ -159,7 +178,7 @@ func TestDuAgreesWithTheBucket(t *testing.T) {
 
 func TestDuShowsDeletedDataAfterARebuild(t *testing.T) {
 	t.Parallel()
-	s := duSite{t, shared(t)}
+	s := duSite{t: t, backend: shared(t)}
 	s.run("topology set --shards 1")
 	s.write()
 	s.run("rm logs/big")
