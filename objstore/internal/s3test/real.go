@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/atonce"
+	"github.com/strandline/strandline/objstore/internal/retrying"
 	"github.com/strandline/strandline/objstore/storetest"
 )
 
@@ -30,7 +31,7 @@ func Real(t *testing.T, open Opener) {
 				storetest.Run(t, func(*testing.T) objstore.Driver { return d })
 			})
 			t.Run("Store", func(t *testing.T) {
-				d := mustOpen(t, open, target(t, s, "tier"))
+				d := patientUploads{mustOpen(t, open, target(t, s, "tier"))}
 				storetest.RunStore(t, func(*testing.T) objstore.Driver { return d })
 			})
 			t.Run("Race", func(t *testing.T) { race(t, open, target(t, s, "tier")) })
@@ -79,6 +80,18 @@ func mustStore(t testing.TB, d objstore.Driver) *objstore.Store {
 	return s
 }
 
+// patientUploads is for tests that require every upload to be removed. A driver abandons a request after
+// a few seconds of silence. A slow server still applies it, which can leave an upload for the auditor's sweep.
+type patientUploads struct{ objstore.Driver }
+
+func (d patientUploads) CreateUpload(ctx context.Context, key string, meta map[string]string) (string, error) {
+	return d.Driver.CreateUpload(retrying.With(ctx, false), key, meta)
+}
+
+func (d patientUploads) UploadPart(ctx context.Context, key, id string, number int, body io.ReadSeeker, size int64) (objstore.Part, error) {
+	return d.Driver.UploadPart(retrying.With(ctx, false), key, id, number, body, size)
+}
+
 // race: 16 writers of one key, half of them by one PUT and half by a conditional
 // complete of two parts, through the Store as its callers use it: one wins, the object
 // is the winner's, the others are told, and no upload is left.
@@ -86,7 +99,7 @@ func race(t *testing.T, open Opener, to Target) {
 	const writers, rounds = 16, 3
 	ctx := context.Background()
 	d := mustOpen(t, open, to)
-	store := mustStore(t, d)
+	store := mustStore(t, patientUploads{d})
 	for round := range rounds {
 		key := fmt.Sprintf("race/%d", round)
 		body := func(i int) []byte {

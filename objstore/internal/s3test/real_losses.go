@@ -54,7 +54,7 @@ func bareClient(t testing.TB, to Target) *minio.Core {
 // one PUT and as an upload, also if the object arrives while the upload is under way.
 func largeCreateOnce(t *testing.T, open Opener, to Target, _ realstore.Kind) {
 	ctx := context.Background()
-	store := mustStore(t, mustOpen(t, open, to))
+	store := mustStore(t, patientUploads{mustOpen(t, open, to)})
 	big := make([]byte, 17<<20)
 	if _, err := store.PutOnce(ctx, "k", []byte("first"), nil); err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func parentAndChild(t *testing.T, open Opener, to Target, kind realstore.Kind) {
 func abortRacesCopy(t *testing.T, open Opener, to Target, _ realstore.Kind) {
 	ctx := context.Background()
 	d := mustOpen(t, open, to)
-	store := mustStore(t, d)
+	store := mustStore(t, patientUploads{d})
 	body := make([]byte, 32<<20)
 	src, err := store.PutOnce(ctx, "source", body, nil)
 	check(t, err, nil)
