@@ -70,15 +70,16 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 	bounded, cancel := context.WithTimeout(ctx, a.cfg.Lease/3)
 	defer cancel()
 	settings, err := inspector.Settings(bounded)
-	if err == nil && !settings.ObjectLock { // an object lock implies versioning
-		err = settings.Unknown["Versioning"]
-	}
+	kept, keeps := keptBy(settings)
+	unchecked, unread := unreadSetting(settings)
 	switch {
 	case errors.Is(err, objstore.ErrUnsupported):
 		return "", nil
 	case err != nil:
-		return a.unanswered(bounded, store, err)
-	case settings.Versioning != "Enabled" && !settings.ObjectLock:
+		return a.unanswered(bounded, store, uncheckedVersioning, err)
+	case !keeps && unread != nil:
+		return a.unanswered(bounded, store, unchecked, unread)
+	case !keeps:
 		a.versioning.mu.Lock()
 		defer a.versioning.mu.Unlock()
 		if delete(a.versioning.enabled, store.Name()); settings.Versioning != "" {
@@ -86,22 +87,22 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 		}
 		return "", nil
 	case a.cfg.AcceptVersioned:
-		return "versioning is enabled, so old versions remain until you remove them", nil
+		return kept.caveat, nil
 	}
-	err = fmt.Errorf("%s has versioning enabled: %w; suspend versioning and remove the noncurrent versions, or pass --accept-versioned", store.Name(), errVersioned)
+	err = fmt.Errorf("%s has %s: %w; %s, or pass --accept-versioned", store.Name(), kept.setting, errVersioned, kept.fix)
 	a.alarmVersioned(ctx, store.Name(), err)
 	return "", err
 }
 
 // unanswered tells credentials that may never read the setting from a failure that will pass.
-func (a *Auditor) unanswered(ctx context.Context, store *objstore.Store, cause error) (caveat string, _ error) {
+func (a *Auditor) unanswered(ctx context.Context, store *objstore.Store, unchecked string, cause error) (caveat string, _ error) {
 	a.versioning.mu.Lock()
 	_, wasEnabled := a.versioning.enabled[store.Name()]
 	a.versioning.mu.Unlock()
-	if !wasEnabled && (errors.Is(cause, objstore.ErrDenied) || errors.Is(cause, objstore.ErrInvalid)) {
+	if !wasEnabled && isPermanent(cause) {
 		// A revoked key is denied too, but cannot read objects either.
 		if _, err := store.Head(ctx, segment.StampKey()); err == nil {
-			return "versioning could not be checked, so old versions may remain; allow s3:GetBucketVersioning", nil
+			return unchecked, nil
 		}
 	}
 	return "", fmt.Errorf("check the versioning of %s: %w", store.Name(), cause)
@@ -117,7 +118,7 @@ func (a *Auditor) alarmVersioned(ctx context.Context, name string, cause error) 
 	if !due {
 		return
 	}
-	a.Logger.Error("bucket versioning is enabled; purges do not complete", "store", name, "error", cause)
+	a.Logger.Error("the bucket keeps deleted data; purges do not complete", "store", name, "error", cause)
 	if err := a.Catalog.Audit(ctx, "versioning", name, cause.Error()); err != nil {
 		a.Logger.Warn("could not record the versioning alarm", "error", err)
 		return

@@ -82,7 +82,7 @@ func (w *Writer) beforeVisible() error {
 
 func (w *Writer) complete() (Info, error) {
 	info, err := w.s.publish(w.ctx, publication{op: OpComplete, key: w.key, nonce: w.nonce, before: w.before, call: func(ctx context.Context) (Info, error) {
-		return w.s.driver.Complete(ctx, w.key, w.id, w.done, PutOptions{IfNoneMatch: true})
+		return w.s.driver.Complete(ctx, w.key, w.id, w.done, PutOptions{IfNoneMatch: true, Meta: withNonce(w.opts.Meta, w.nonce)})
 	}})
 	if err == nil {
 		info.Size = w.size

@@ -107,6 +107,16 @@ type Settings struct {
 	AbortsAfter time.Duration // lifecycle rule for unfinished uploads; 0: none
 	Date        time.Time     // the store's clock, from the answer's Date header
 	Unknown     map[string]error
+
+	// SoftDelete is how long the store keeps deleted objects; 0: it does not.
+	SoftDelete time.Duration
+	// Retention describes what sets ObjectLock on a store other than S3, such as "a retention
+	// policy of 30 days". If it cannot be read, the error is in Unknown under "ObjectLock".
+	Retention string
+	// Advice says, by field name, how to make a setting safe, such as "turn soft delete off with
+	// COMMAND". Without it the advice is for S3. A field that has advice and is ErrUnsupported in
+	// Unknown exists in the store, but the driver cannot read it.
+	Advice map[string]string
 }
 
 // Expiration is a lifecycle rule that takes objects away.
@@ -145,7 +155,8 @@ type Driver interface {
 	UploadPart(ctx context.Context, key, id string, number int, body io.ReadSeeker, size int64) (Part, error)
 	// CopyPart copies a range server-side; the source's ETag is a condition.
 	CopyPart(ctx context.Context, key, id string, number int, src CopySource) (Part, error)
-	// Complete publishes the upload; opts.Meta is ignored. ErrExists leaves the
+	// Complete publishes the upload; opts.Meta repeats what CreateUpload was given, for stores
+	// that set it now. Another process may complete an upload by its id. ErrExists leaves the
 	// upload alive: the caller aborts it. ErrNotFound: no such upload.
 	Complete(ctx context.Context, key, id string, parts []Part, opts PutOptions) (Info, error)
 	// Abort drops an upload with its parts. An absent one is fine.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"regexp"
 	"strings"
 
@@ -14,8 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/selftest/storebench"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/miniostore"
-	"github.com/strandline/strandline/objstore/s3store"
 )
 
 func (a *app) benchCommand() *cobra.Command {
@@ -68,7 +65,7 @@ func (a *app) benchStore(ctx context.Context, s storeBench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	if o.Bare, err = bareClients(ctx, s.url); err != nil {
+	if o.Bare, err = storebench.Bare(ctx, s.url); err != nil {
 		return err
 	}
 	defer func() {
@@ -132,36 +129,6 @@ func (s storeBench) options() (storebench.Options, error) {
 		return o, usage("%w", err)
 	}
 	return o, nil
-}
-
-// bareClients are those of the library behind the store's scheme; none for a directory.
-func bareClients(ctx context.Context, raw string) (out []storebench.Contender, err error) {
-	u, err := url.Parse(raw)
-	if err != nil {
-		return nil, usage("--store: %q is not a URL", objstore.Shown(raw))
-	}
-	for _, defaults := range []bool{false, true} {
-		var c storebench.Contender
-		switch u.Scheme {
-		case "minio":
-			var cfg miniostore.Config
-			if cfg, err = miniostore.ParseURL(raw); err == nil {
-				c, err = storebench.Minio(ctx, cfg, defaults)
-			}
-		case "s3":
-			var cfg s3store.Config
-			if cfg, err = s3store.ParseURL(raw); err == nil {
-				c, err = storebench.S3(ctx, cfg, defaults)
-			}
-		default:
-			return nil, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, c)
-	}
-	return out, nil
 }
 
 func showMeasurement(bar *progressbar.ProgressBar, done, total int, now string) {

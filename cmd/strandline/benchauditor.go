@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/selftest/auditbench"
+	"github.com/strandline/strandline/internal/selftest/storebench"
 	"github.com/strandline/strandline/internal/service/node"
 )
 
@@ -67,7 +68,7 @@ func (a *app) benchAuditor(ctx context.Context, s auditorBench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	bare, err := bareClients(ctx, s.url)
+	bare, err := storebench.Bare(ctx, s.url)
 	if err != nil {
 		return err
 	}

@@ -53,11 +53,12 @@ func complete(ctx context.Context, t *trial) error {
 		return err
 	}
 	key, body := t.key("key"), []byte("by parts")
-	id, parts, err := t.upload(ctx, key, body, map[string]string{probeMeta: "kept"})
+	meta := map[string]string{probeMeta: "kept"}
+	id, parts, err := t.upload(ctx, key, body, meta)
 	if err != nil {
 		return err
 	}
-	if _, err := t.d.Complete(ctx, key, id, parts, once); err != nil {
+	if _, err := t.d.Complete(ctx, key, id, parts, objstore.PutOptions{IfNoneMatch: true, Meta: meta}); err != nil {
 		if errors.Is(err, objstore.ErrExists) {
 			return lacks("a conditional complete of an absent key is refused: %v", err)
 		}

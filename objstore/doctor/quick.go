@@ -18,7 +18,7 @@ const QuickTime = 2 * time.Second
 func quickNames() []string {
 	return []string{
 		"create-once", "replace", "complete-once", "list-after-write", "delete-visible",
-		"versioning", "object-lock", lifecycleExpiryCheck, "clock", "clock-close",
+		"versioning", "object-lock", "soft-delete", lifecycleExpiryCheck, "clock", "clock-close",
 	}
 }
 

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ const (
 	fieldLock       = "ObjectLock"
 	fieldExpiry     = "Expiry"
 	fieldAborts     = "AbortsAfter"
+	fieldSoftDelete = "SoftDelete"
 )
 
 const lifecycleExpiryCheck = "lifecycle-expiry"
@@ -29,8 +31,13 @@ func settingsChecks() []check {
 		},
 		{
 			name: "object-lock", needs: []string{actLock}, run: objectLock,
-			proves: "the bucket has no object lock",
+			proves: "the bucket has no object lock or retention policy",
 			breaks: "deletes are rejected or only hide a version, so no storage is freed",
+		},
+		{
+			name: "soft-delete", run: softDelete,
+			proves: "the bucket does not keep deleted objects for recovery",
+			breaks: "deleted data stays recoverable, and is billed, past the deletion deadline",
 		},
 		{
 			name: lifecycleExpiryCheck, needs: []string{actLifecycle}, run: lifecycleExpiry,
@@ -90,18 +97,21 @@ func (t *trial) field(ctx context.Context, name string) (objstore.Settings, erro
 		return got, err
 	}
 	unknown := got.Unknown[name]
-	if errors.Is(unknown, objstore.ErrUnsupported) {
-		return got, skips("this store has no such setting")
+	if !errors.Is(unknown, objstore.ErrUnsupported) {
+		return got, unknown
 	}
-	return got, unknown
+	if advice := got.Advice[name]; advice != "" {
+		return got, skips("could not be read, so check it yourself: %s", advice)
+	}
+	return got, skips("this store has no such setting")
 }
 
 // accepted: what the flag is there for. Otherwise it is in the way of running.
-func (t *trial) accepted(what string) error {
+func (t *trial) accepted(what, advice string) error {
 	if t.opts.AcceptVersioned {
 		return lacks("%s; accepted by --accept-versioned", what)
 	}
-	return lies("%s; use another bucket, or pass --accept-versioned", what)
+	return lies("%s; %s, or pass --accept-versioned", what, cmp.Or(advice, "use another bucket"))
 }
 
 func versioning(ctx context.Context, t *trial) error {
@@ -112,7 +122,7 @@ func versioning(ctx context.Context, t *trial) error {
 	if got.Versioning == "Suspended" {
 		return lacks("versioning is Suspended: new objects can be deleted, but versions written while it was enabled remain; expire noncurrent versions and delete markers with a lifecycle rule")
 	}
-	return t.accepted("versioning is " + got.Versioning)
+	return t.accepted("versioning is "+got.Versioning, got.Advice[fieldVersioning])
 }
 
 func objectLock(ctx context.Context, t *trial) error {
@@ -120,7 +130,15 @@ func objectLock(ctx context.Context, t *trial) error {
 	if err != nil || !got.ObjectLock {
 		return err
 	}
-	return t.accepted("the bucket has an object lock")
+	return t.accepted("the bucket has "+cmp.Or(got.Retention, "an object lock"), got.Advice[fieldLock])
+}
+
+func softDelete(ctx context.Context, t *trial) error {
+	got, err := t.field(ctx, fieldSoftDelete)
+	if err != nil || got.SoftDelete == 0 {
+		return err
+	}
+	return t.accepted(fmt.Sprintf("soft delete is on, with a %.3g-day period", got.SoftDelete.Hours()/24), got.Advice[fieldSoftDelete])
 }
 
 func lifecycleExpiry(ctx context.Context, t *trial) error {
@@ -147,7 +165,7 @@ func abortRule(ctx context.Context, t *trial) error {
 		return err
 	}
 	if got.AbortsAfter == 0 {
-		return lacks("no rule: the auditor aborts uploads older than the orphan grace; add a 7-day rule as a fallback")
+		return lacks("no rule: the auditor aborts uploads older than the orphan grace; %s", cmp.Or(got.Advice[fieldAborts], "add a 7-day rule as a fallback"))
 	}
 	t.detail = fmt.Sprintf("after %d days", int(got.AbortsAfter.Hours()/24))
 	return nil

@@ -15,7 +15,7 @@ func (d *Driver) Settings(context.Context) (objstore.Settings, error) {
 		return objstore.Settings{}, err
 	}
 	unknown := map[string]error{}
-	for _, field := range []string{"Versioning", "ObjectLock", "Expiry", "AbortsAfter"} {
+	for _, field := range []string{"Versioning", "ObjectLock", "Expiry", "AbortsAfter", "SoftDelete"} {
 		unknown[field] = &objstore.Error{Op: "settings", Key: field, Kind: objstore.ErrUnsupported, Err: fmt.Errorf("a directory has no such setting")}
 	}
 	return objstore.Settings{Date: d.clock(), Unknown: unknown}, nil

@@ -100,7 +100,7 @@ func uploadMeta(e *env) {
 	want := map[string]string{"strandline-nonce": "n-7"}
 	id := e.upload(k, want)
 	p := e.part(k, id, 1, []byte("x"))
-	if _, err := e.d.Complete(e.ctx(), k, id, []objstore.Part{p}, once); err != nil {
+	if _, err := e.d.Complete(e.ctx(), k, id, []objstore.Part{p}, objstore.PutOptions{IfNoneMatch: true, Meta: want}); err != nil {
 		e.Fatal(err)
 	}
 	head, err := e.d.Head(e.ctx(), k)

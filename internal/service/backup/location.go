@@ -35,7 +35,10 @@ func locate(name string) location {
 		_, address, _ := strings.Cut(endpoint, "://")
 		server = canonicalServer(strings.TrimSuffix(address, "/"))
 	default:
-		server, path = "other", name
+		options, _ := url.ParseQuery(query) // a driver wrote it; see objstore.Scheme
+		_, address, _ := strings.Cut(options.Get("endpoint"), "://")
+		host, _, _ := strings.Cut(address, "/")
+		server = scheme + " " + options.Get("account") + " " + canonicalServer(host)
 	}
 	return location{server, strings.TrimSuffix(path, "/") + "/"}
 }

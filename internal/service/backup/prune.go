@@ -294,7 +294,14 @@ func (p *prune) noteVersioning(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, objstore.DefaultCallTimeout)
 	defer cancel()
-	if settings, err := inspector.Settings(ctx); err == nil && settings.Versioning != "" {
+	settings, err := inspector.Settings(ctx)
+	if err != nil {
+		return
+	}
+	if settings.SoftDelete > 0 {
+		p.result.Notes = append(p.result.Notes, "The bucket has soft delete enabled, so deleted objects remain until its period ends.")
+	}
+	if settings.Versioning != "" {
 		p.result.Notes = append(p.result.Notes, "The bucket is versioned, so deleted objects remain until a lifecycle rule expires their old versions.")
 	}
 }

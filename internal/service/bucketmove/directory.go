@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
@@ -31,8 +30,8 @@ func Directory(ctx context.Context, c node.Config, target string, o Options) (m 
 		return m, err
 	}
 	m.Previous = dir + migratedSuffix
-	if !strings.HasPrefix(target, "s3://") && !strings.HasPrefix(target, "minio://") {
-		return m, node.Usagef("--to %q: use an s3:// or minio:// URL, or add --live to move to a directory", objstore.Shown(target))
+	if !node.IsRemoteStore(target) {
+		return m, node.Usagef("--to %q: use an s3://, minio://, azblob:// or gs:// URL, or add --live to move to a directory", objstore.Shown(target))
 	}
 	to, err := openTarget(ctx, c, target, node.ModeWrite)
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -35,9 +34,8 @@ const (
 // runs, and finishes once all writers and auditors have stopped. Calling it again resumes.
 // c.Check, which must be set, is applied to the target.
 func Live(ctx context.Context, c node.Config, target string, o Options) (result Result, err error) {
-	scheme, _, _ := strings.Cut(target, "://")
-	if !slices.Contains([]string{"s3", "minio", "file"}, scheme) {
-		return result, node.Usagef("--to %q: use an s3://, minio:// or file:// URL", objstore.Shown(target))
+	if !node.IsRemoteStore(target) && !strings.HasPrefix(target, "file://") {
+		return result, node.Usagef("--to %q: use an s3://, minio://, azblob://, gs:// or file:// URL", objstore.Shown(target))
 	}
 	err = withSource(ctx, c, func(m *move) error {
 		mode := node.ModeWrite

@@ -382,8 +382,14 @@ func (c Credentials) dial(ctx context.Context, raw string) (objstore.Driver, err
 		}
 		cfg.Credentials = c.sourceFor(raw)
 		return s3store.Dial(ctx, cfg)
-	default: // a directory cannot be temporarily unreachable
+	case "file": // a directory cannot be temporarily unreachable
 		return nil, errAway
+	default:
+		scheme, err := registeredScheme(raw)
+		if err != nil {
+			return nil, err
+		}
+		return scheme.Dial(ctx, raw, c.sourceFor(raw))
 	}
 }
 

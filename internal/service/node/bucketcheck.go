@@ -78,7 +78,7 @@ func prove(ctx context.Context, class string, store *objstore.Store, opts doctor
 	findings := report.Unproven()
 	for _, r := range findings {
 		if what, accepted := strings.CutSuffix(r.Detail, "; accepted by --accept-versioned"); accepted && tolerate != nil {
-			tolerate(ctx, store.Name(), what+": deleted data stays in the bucket as old versions; suspend versioning and remove the noncurrent versions, or pass --accept-versioned")
+			tolerate(ctx, store.Name(), what+": deleted data stays in the bucket as old versions; turn that setting off and remove the noncurrent versions, or pass --accept-versioned")
 			continue
 		}
 		message := "a bucket check did not complete at startup; run strandline doctor"

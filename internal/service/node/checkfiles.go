@@ -20,6 +20,9 @@ func CheckStoreFiles(flags []string) error {
 			if remote && err == nil {
 				_, err = storeca.Roots(file)
 			}
+			if isRegistered(raw) {
+				_, err = registeredScheme(raw)
+			}
 			errs = append(errs, err)
 		}
 	}

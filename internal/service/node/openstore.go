@@ -142,6 +142,10 @@ func (c Credentials) OpenDriver(ctx context.Context, raw string, m Mode) (objsto
 		cfg.Credentials = c.sourceFor(raw)
 		return s3store.Open(ctx, cfg)
 	default:
-		return nil, Usagef("%s %q: the scheme must be file, minio or s3", advice.Store, objstore.Shown(raw))
+		scheme, err := registeredScheme(raw)
+		if err != nil {
+			return nil, err
+		}
+		return scheme.Open(ctx, raw, c.sourceFor(raw))
 	}
 }
