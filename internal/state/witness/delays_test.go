@@ -76,3 +76,24 @@ func TestRestoreOfASlowCatalogIsNoticed(t *testing.T) {
 		})
 	}
 }
+
+// A check reads several chains at once, so it can wait for new connections while an open one responds.
+func TestReadOutlastsAStalledCheck(t *testing.T) {
+	for stall, want := range map[time.Duration]error{12 * time.Second: nil, time.Hour: catalog.ErrUnavailable} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.guard(1)
+			end := time.Now().Add(stall)
+			stalled := verbs.Around(s.cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+				if v.Name == "Chain" && wakeup.Sleep(ctx, time.Until(end)) != nil {
+					return catalog.ErrUnavailable
+				}
+				return do(ctx)
+			})
+			cat := witness.NewGuard(stalled, s.classes, slog.New(slog.DiscardHandler)).Catalog()
+			if _, err := cat.Streams(t.Context(), "", 1); !errors.Is(err, want) {
+				t.Errorf("a stall of %v: %v, want %v", stall, err, want)
+			}
+		})
+	}
+}

@@ -24,6 +24,8 @@ const (
 	// bucket or the cache may serve them, and are not delayed again for retryAfter.
 	patience   = 5 * time.Second
 	retryAfter = 30 * time.Second
+	// stallPatience lets a read outlast a busy database that is slow to open the connections for a check.
+	stallPatience = 4 * patience
 	// readAttempts bounds how often a read is made because a check found a slot that it may have missed.
 	readAttempts = 3
 )
@@ -277,11 +279,26 @@ func (g *Guard) admit(ctx context.Context, read subject, since time.Time) error 
 	}
 	defer g.refreshing.release()
 	if !g.current(read) && !g.scannedAfter(read, since) {
-		if err := g.refresh(ctx, read); err != nil {
+		if err := g.refreshForRead(ctx, read, since); err != nil {
 			return err
 		}
 	}
 	return g.Err()
+}
+
+// scanTimeoutError means that a scan ran out of time in a catalog call, although the catalog had just responded.
+type scanTimeoutError struct{ error }
+
+func (e scanTimeoutError) Unwrap() error { return e.error }
+
+// refreshForRead repeats a scan that timed out, until the read has waited for stallPatience.
+func (g *Guard) refreshForRead(ctx context.Context, read subject, since time.Time) error {
+	for {
+		err := g.refresh(ctx, read)
+		if _, timedOut := errors.AsType[scanTimeoutError](err); !timedOut || time.Since(since) >= stallPatience {
+			return err
+		}
+	}
 }
 
 // refresh adds the subject to the scope and scans. It fails if the catalog cannot be read. The
@@ -315,6 +332,9 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 		return err
 	case errors.Is(err, catalog.ErrUnavailable):
 		g.interrupted.Store(true)
+		if bounded.Err() != nil {
+			return scanTimeoutError{err}
+		}
 		return err
 	default:
 		g.failOpen(s, err)
