@@ -21,6 +21,7 @@ func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
 		n.Witness.Lag = standbyLag
 	}
 	if db, ok := n.Direct.(*postgres.DB); ok {
+		n.Witness.ShareConnection()
 		n.Witness.WatchIncarnations(db.Incarnations)
 		n.Witness.Standby = func(ctx context.Context) bool {
 			standby, err := db.IsStandby(ctx)

@@ -97,3 +97,27 @@ func TestReadOutlastsAStalledCheck(t *testing.T) {
 		})
 	}
 }
+
+func TestChecksShareAQuickConnection(t *testing.T) {
+	for perCall, want := range map[time.Duration]int64{time.Millisecond: 0, time.Second: 7} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t)
+			s.guard(8)
+			var running, overlapping atomic.Int64
+			g := witness.NewGuard(verbs.Around(s.cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+				if v.Name == "Chain" {
+					overlapping.Add(min(running.Add(1)-1, 1))
+					time.Sleep(perCall)
+					running.Add(-1)
+				}
+				return do(ctx)
+			}), s.classes, slog.New(slog.DiscardHandler))
+			g.ShareConnection()
+			_, err := g.Catalog().Streams(t.Context(), "", 1)
+			s.must(err)
+			if overlapping.Load() != want {
+				t.Errorf("at %v per call, %d calls needed another connection, want %d", perCall, overlapping.Load(), want)
+			}
+		})
+	}
+}

@@ -29,6 +29,7 @@ type Catalog interface {
 type Monitor struct {
 	*Witness
 	cat     Catalog
+	chains  ChainReader // cat, for the checks that run together
 	classes objstore.Classes
 
 	// Lag is how long the catalog gets to catch up before it is called stale, if it may be a
@@ -57,7 +58,7 @@ type Monitor struct {
 // NewMonitor returns a monitor that has checked nothing yet.
 func NewMonitor(cat Catalog, classes objstore.Classes) *Monitor {
 	m := &Monitor{
-		Witness: New(cat, classes), cat: cat, classes: classes, scanning: make(turn, 1),
+		Witness: New(cat, classes), cat: cat, chains: cat, classes: classes, scanning: make(turn, 1),
 		verified: map[segment.Chain]segment.Head{}, pending: map[segment.Chain]*pendingSlot{},
 	}
 	m.process = m
@@ -192,7 +193,7 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 		return Tail{}, err
 	}
 	for end := time.Now().Add(m.Lag); ; {
-		tail, err := checkForReads(ctx, m.cat, set, c)
+		tail, err := checkForReads(ctx, m.chains, set, c)
 		lagging := IsStale(err) || tail.Incomplete() != nil
 		if !lagging {
 			return tail, err
