@@ -39,7 +39,7 @@ type PrefixRead struct {
 // After that row, a trim of rows that are still to come is an error. An open Kafka transaction
 // ends only its own streams. A row's bytes are valid until the next row is requested.
 func (s *Session) ReadPrefix(ctx context.Context, q PrefixRead) iter.Seq2[Row, error] {
-	return s.prefixRows(q, func(r *prefixRead) error { return r.run(ctx) })
+	return s.prefixRows(q, func(r *prefixRead) error { return withPrefixAdvice(r.run(ctx)) })
 }
 
 func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq2[Row, error] {

@@ -177,6 +177,9 @@ func (r *run) noteLosses(losses []exportsource.Loss) (err error) {
 			err = ErrRowsLost
 		}
 	}
+	if err != nil && r.file != nil {
+		r.options.Warn("the unfinished file is discarded, so earlier rows may be lost too; repeat the command to list them before you pass --skip-expired")
+	}
 	return err
 }
 
