@@ -18,6 +18,9 @@ type Call struct {
 
 // callOf reads a path-style request.
 func callOf(r *http.Request) Call {
+	if c, ok := gcsCallOf(r); ok {
+		return c
+	}
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	c := Call{Method: r.Method, Bucket: bucket, Key: key}
 	q := r.URL.Query()

@@ -25,6 +25,7 @@ var tools = map[string]struct{ module, pkg string }{
 	"versitygw":    {"versitygw", "github.com/versity/versitygw/cmd/versitygw"},
 	"collector":    {"otelcol", "github.com/strandline/strandline/tools/otelcol/collector"},
 	"telemetrygen": {"otelcol", "github.com/open-telemetry/opentelemetry-collector-contrib/cmd/telemetrygen"},
+	"fakegcs":      {"fakegcs", "github.com/fsouza/fake-gcs-server"},
 	"gofumpt":      {"lint", "mvdan.cc/gofumpt"},
 	"apidiff":      {"apidiff", "golang.org/x/exp/cmd/apidiff"},
 	"govulncheck":  {"vuln", "golang.org/x/vuln/cmd/govulncheck"},
@@ -98,7 +99,8 @@ func pins(module string) (string, error) {
 // leaves a temporary file that the next one replaces.
 func goBuild(ctx context.Context, module, pkg, binary string) error {
 	partial := binary + ".partial"
-	cmd := exec.CommandContext(ctx, "go", "build", "-mod=readonly", "-ldflags=-w", "-o", partial, pkg)
+	// The tag omits the xDS client from Google's storage SDK, which no tool uses.
+	cmd := exec.CommandContext(ctx, "go", "build", "-mod=readonly", "-tags=disable_grpc_modules", "-ldflags=-w", "-o", partial, pkg)
 	cmd.Dir = module
 	// The compiler flags are the Makefile's, so that packages shared with the tests are compiled once.
 	cmd.Env = append(os.Environ(), "GOWORK=off", "GOFLAGS=-buildvcs=false -trimpath -gcflags=all=-dwarf=false", "CGO_ENABLED=0", "GOGC=400")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/strandline/strandline/objstore/gcsstore"
 	"github.com/strandline/strandline/objstore/miniostore"
 	"github.com/strandline/strandline/objstore/s3store"
 )
@@ -14,6 +15,7 @@ type openBare func(ctx context.Context, url string, defaults bool) (Contender, e
 
 func bareClients() map[string]openBare {
 	return map[string]openBare{
+		"gs":    fromURL(gcsstore.ParseURL, GCS),
 		"minio": fromURL(miniostore.ParseURL, Minio),
 		"s3":    fromURL(s3store.ParseURL, S3),
 	}

@@ -115,10 +115,7 @@ func (s *Supplied) fetch(caller context.Context) (objstore.Credentials, error) {
 	case err != nil && caller.Err() != nil:
 		return objstore.Credentials{}, caller.Err()
 	case err != nil:
-		return objstore.Credentials{}, &SourceError{
-			Source: suppliedName, Kind: objstore.ErrUnavailable, cause: err,
-			Detail: "its function returned an error, which is not shown because it may contain secrets", Next: "log it in that function",
-		}
+		return objstore.Credentials{}, SuppliedFailure(err)
 	case keys.AccessKey == "" || keys.SecretKey == "":
 		return objstore.Credentials{}, &SourceError{
 			Source: suppliedName, Kind: objstore.ErrDenied, Detail: "they are incomplete", Next: "set both AccessKey and SecretKey",
@@ -126,4 +123,12 @@ func (s *Supplied) fetch(caller context.Context) (objstore.Credentials, error) {
 	}
 	s.keep(keys)
 	return keys, nil
+}
+
+// SuppliedFailure wraps the error of a program's own source without showing it.
+func SuppliedFailure(err error) *SourceError {
+	return &SourceError{
+		Source: suppliedName, Kind: objstore.ErrUnavailable, cause: err,
+		Detail: "its function returned an error, which is not shown because it may contain secrets", Next: "log it in that function",
+	}
 }
