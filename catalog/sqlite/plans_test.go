@@ -38,7 +38,7 @@ func checkPlans(t testing.TB, d *DB) {
 
 func explain(t testing.TB, c *conn, q string) (steps []string) {
 	t.Helper()
-	rows, err := c.raw.QueryContext(context.Background(), "EXPLAIN QUERY PLAN "+q, make([]any, strings.Count(q, "?"))...)
+	rows, err := c.raw.QueryContext(context.Background(), "EXPLAIN QUERY PLAN "+hideLimits(q), make([]any, strings.Count(q, "?"))...)
 	if err != nil {
 		t.Fatalf("explain %s: %v", q, err)
 	}
@@ -115,6 +115,18 @@ func TestIndexesServe(t *testing.T) {
 	}
 	if len(want) > 0 {
 		t.Errorf("no statement has %v: this check checks nothing", want)
+	}
+}
+
+func TestHideLimits(t *testing.T) {
+	for q, want := range map[string]string{
+		"id > ? LIMIT ?":       "id > ? LIMIT ? + 0",
+		"(LIMIT ?12) LIMIT $4": "(LIMIT ?12 + 0) LIMIT $4 + 0",
+		"LIMIT 1":              "LIMIT 1",
+	} {
+		if got := hideLimits(q); got != want {
+			t.Errorf("hideLimits(%q) = %q, want %q", q, got, want)
+		}
 	}
 }
 

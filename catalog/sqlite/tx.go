@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"regexp"
 	"time"
 
 	_ "modernc.org/sqlite" // the driver
@@ -37,11 +38,17 @@ func (c *conn) userVersion(ctx context.Context) (int, error) {
 	return v, mapError("schema version", err)
 }
 
+var limitParameter = regexp.MustCompile(`LIMIT [?$]\d*`)
+
+// hideLimits turns the parameter of each LIMIT into an expression. SQLite plans with the value of a
+// bare parameter, and therefore compiles the statement again on every execution.
+func hideLimits(q string) string { return limitParameter.ReplaceAllString(q, "$0 + 0") }
+
 func (c *conn) stmt(ctx context.Context, q string) (*sql.Stmt, error) {
 	if s, ok := c.stmts[q]; ok {
 		return s, nil
 	}
-	s, err := c.raw.PrepareContext(ctx, q)
+	s, err := c.raw.PrepareContext(ctx, hideLimits(q))
 	if err != nil {
 		return nil, err
 	}
