@@ -43,7 +43,7 @@ func (a *Auditor) pass(ctx context.Context, d duty) (int, error) {
 		run = func(ctx context.Context) (int, error) { return a.Around(ctx, name, d.run) }
 	}
 	worked, err := run(ctx)
-	took, after := a.Clock().Sub(start), requests(a.Classes)
+	took := a.Clock().Sub(start)
 	if err != nil {
 		a.fail(d.name, "", err)
 	} else {
@@ -61,7 +61,7 @@ func (a *Auditor) pass(ctx context.Context, d duty) (int, error) {
 		}
 		s.Started++
 		s.Seconds += took.Seconds()
-		for op, n := range after {
+		for op, n := range requests(a.Classes) {
 			if n > before[op] {
 				s.Requests[string(op)] += n - before[op]
 			}

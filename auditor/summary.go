@@ -190,7 +190,9 @@ func requests(classes objstore.Classes) map[objstore.Op]int64 {
 			}
 			seen[store] = true
 			for op, n := range store.Counters().Requests {
-				sum[op] += n
+				if n > 0 {
+					sum[op] += n
+				}
 			}
 		}
 	}
