@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -22,8 +23,8 @@ func notSettings() []string { return []string{"help", "version", "config", "chec
 
 // settingsOf are all commands below root as settings see them.
 func (a *app) settingsOf(root *cobra.Command) *settings.Set {
-	spare := (&app{streams: a.streams}).root()
-	return &settings.Set{Commands: commandsOf(root), Spare: commandsOf(spare), Ours: notSettings(), Others: otherVariables()}
+	spare := sync.OnceValue(func() []settings.Command { return commandsOf((&app{streams: a.streams}).root()) })
+	return &settings.Set{Commands: commandsOf(root), Spare: spare, Ours: notSettings(), Others: otherVariables()}
 }
 
 // commandsOf are the commands that do something, with the flags of their parents.

@@ -51,8 +51,8 @@ type Command struct {
 // Set is all commands that share the environment and a file. Apply may be called once.
 type Set struct {
 	Commands []Command
-	// Spare are the same commands made anew, to try values on that are not in force.
-	Spare []Command
+	// Spare returns a second copy of the commands, for validating values that are not in effect.
+	Spare func() []Command
 	// Running are the commands whose values count. One name may take different texts in
 	// different commands (--shards of up and of writer): what is common is refused if one of
 	// these refuses it, or if no command takes it.

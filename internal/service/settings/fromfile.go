@@ -104,7 +104,7 @@ func fill(flags *pflag.FlagSet, e *entry) error {
 
 // trial is the same command's flags once more, whose values nobody reads.
 func (s *Set) trial(c Command, flag string) *pflag.FlagSet {
-	for _, spare := range s.Spare {
+	for _, spare := range s.Spare() {
 		if spare.Path == c.Path && spare.Flags.Lookup(flag) != nil {
 			return spare.Flags
 		}

@@ -29,7 +29,7 @@ func commands() *Set {
 		show.String("retention", "", "")
 		return []Command{{"writer", writer}, {"up", up}, {"topology set", sub}, {"topology show", show}}
 	}
-	return &Set{Commands: make(), Spare: make(), Ours: []string{"config"}, Others: []string{"STRANDLINE_TOKEN"}, Running: []string{"writer"}}
+	return &Set{Commands: make(), Spare: make, Ours: []string{"config"}, Others: []string{"STRANDLINE_TOKEN"}, Running: []string{"writer"}}
 }
 
 func file(t *testing.T, text string) string {
