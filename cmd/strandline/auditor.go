@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 )
 
@@ -150,7 +149,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 		t.workReporter(aud).Once(ctx)
 		return firstOf(err, a.printSummary(t, sum))
 	}
-	defer runtime.KeepAlive(memlimit.Current().PaceCollector())
+	defer runtime.KeepAlive(a.paceCollector())
 	defer r.listen.beginAuditor(ctx, t, aud.ID)()
 	run := auditing(aud)
 	if r.listen.http != "" {

@@ -12,7 +12,7 @@ func TestBatchReadExamples(t *testing.T) {
 	t.Parallel()
 	e := newExamples(t, "batch-reads.md", "python3", "-c", "import duckdb")
 	job := filepath.Join(e.dir, "job")
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", job, job+".go").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-w", "-o", job, job+".go").CombinedOutput()
 	if err != nil {
 		t.Fatalf("build job.go: %v\n%s", err, out)
 	}

@@ -42,8 +42,20 @@ func applyMemoryFlag(flags *pflag.FlagSet) {
 	}
 }
 
+// ownsProcess is false in tests, which run many commands in one process.
+func (a *app) ownsProcess() bool { return a.out == os.Stdout }
+
+// paceCollector returns ballast for a server to keep alive. In a shared process it returns none,
+// because the runtime would have to clear used memory for each server.
+func (a *app) paceCollector() (ballast []byte) {
+	if !a.ownsProcess() {
+		return nil
+	}
+	return memlimit.Current().PaceCollector()
+}
+
 // maySetMemoryLimit is false under GOMEMLIMIT, and if servers in the same process would size their buffers by the limit.
-func (a *app) maySetMemoryLimit() bool { return a.out == os.Stdout && os.Getenv("GOMEMLIMIT") == "" }
+func (a *app) maySetMemoryLimit() bool { return a.ownsProcess() && os.Getenv("GOMEMLIMIT") == "" }
 
 // limitBatchMemory keeps a command that lists a whole bucket within 256 MiB, as long as its data fits.
 // It must run before the command opens a catalog.

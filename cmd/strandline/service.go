@@ -72,7 +72,7 @@ type serving struct {
 
 // run serves one epoch after another until ctx ends or a part fails.
 func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(context.Context) error) error {
-	defer runtime.KeepAlive(memlimit.Current().PaceCollector())
+	defer runtime.KeepAlive(s.paceCollector())
 	if s.open == nil {
 		s.open = s.openWriter
 	}
