@@ -65,8 +65,9 @@ func (j job) goTest(args []string, r *report) (err error) {
 	// make lint runs vet. The compiler and linker get more memory, which saves them much CPU time.
 	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-toolexec=env GOGC=400", "-timeout=40m"}, args...)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = j.dir, io.MultiWriter(record, r), os.Stderr
-	// Keeps the S3 clients from looking for instance credentials.
-	cmd.Env = append(cmd.Environ(), "AWS_EC2_METADATA_DISABLED=true")
+	// Keeps the S3 clients from looking for instance credentials, and each from parsing the machine's
+	// certificates. The tests' servers have their own.
+	cmd.Env = append(cmd.Environ(), "AWS_EC2_METADATA_DISABLED=true", "AWS_CA_BUNDLE=")
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("go test: %w; its whole output is in %s", err, j.record)
 	}
