@@ -34,9 +34,10 @@ DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
 # command, whose code other packages run, and large inputs and sweeps.
 # make test runs them all.
 RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment)$$
+RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
 LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-compile race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -60,7 +61,7 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster test-rest -- lint api-check macos-check test-sim
+	@tools/stages tools test-cluster test-rest -- race-compile lint api-check macos-check test-sim
 
 # The stages after + mostly wait, or use one core.
 test-rest:
@@ -91,10 +92,14 @@ test-sim: ## the simulator over SEEDS seeds (default 500) starting at FROM (defa
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process
 	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
 
+# Fills the build cache for race-short and race-drivers, with the CPU time that test-cluster leaves.
+race-compile:
+	GOGC=400 $(GO) list -export -test $(RACE_FLAGS) $(DRIVER_PKGS:%=./%) $(RACE_SHORT_PKGS) >/dev/null
+
 # It computes all the time, and in CI shares the cores with other stages, so fewer packages run at once.
 race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 race-short: ## the quick tests of the concurrent packages, with the race detector
-	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
+	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $(RACE_SHORT_PKGS)
 
 race-drivers: NO_RACE_TESTS := $(DRIVER_SWEEPS)
 race-drivers: ## the PostgreSQL catalog and both S3 drivers with the race detector
