@@ -44,6 +44,15 @@ func TestPurgeChecksVersioning(t *testing.T) {
 		"unavailable": {settings: unknown(objstore.ErrUnavailable)},
 		"denied":      {settings: unknown(objstore.ErrDenied), complete: true, caveats: 1},
 		"unsupported": {settings: unknown(objstore.ErrUnsupported), complete: true},
+
+		"soft delete":             {settings: objstore.Settings{SoftDelete: time.Hour}, alarms: 1},
+		"soft delete accepted":    {settings: objstore.Settings{SoftDelete: time.Hour}, accept: true, complete: true, caveats: 1},
+		"soft delete unavailable": {settings: objstore.Settings{Unknown: map[string]error{"Versioning": objstore.ErrDenied, "SoftDelete": objstore.ErrUnavailable}}},
+		"retention":               {settings: objstore.Settings{ObjectLock: true, Retention: "a legal hold"}, alarms: 1},
+		"unreadable": {
+			settings: objstore.Settings{Unknown: unknown(objstore.ErrUnsupported).Unknown, Advice: map[string]string{"Versioning": "turn it off"}},
+			complete: true, caveats: 1,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

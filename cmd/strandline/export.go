@@ -50,7 +50,7 @@ func (a *app) exportCommand() *cobra.Command {
 	f.caller.register(flags)
 	flags.StringVar(&o.Prefix, "prefix", "", "export the streams whose name starts with this text; '' selects all")
 	flags.StringVar(&o.Topic, "topic", "", "export this Kafka topic, instead of --prefix")
-	flags.StringVar(&f.to, "to", "", "the destination: a directory, s3://bucket/prefix or minio://host:port/bucket/prefix")
+	flags.StringVar(&f.to, "to", "", "the destination: a directory, or an s3://, minio://, azblob:// or gs:// URL")
 	flags.StringVar((*string)(&o.Format), "format", string(export.Parquet), "parquet or ndjson")
 	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; parts divide the streams, and can share a --to or each have their own")
 	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
@@ -73,7 +73,7 @@ func (f *exportFlags) check(a *app, cmd *cobra.Command) (err error) {
 		return usage("--missing-file describes one file, so it must be on the command line; remove the setting")
 	}
 	if f.to == "" || f.to == "-" {
-		return usage("--to needs a directory, s3://bucket/prefix or minio://host:port/bucket/prefix; to print rows, use strandline cat")
+		return usage("--to needs a directory, or an s3://, minio://, azblob:// or gs:// URL; to print rows, use strandline cat")
 	}
 	part, parts, _ := strings.Cut(f.part, "/")
 	o.Part, err = strconv.Atoi(part)

@@ -75,7 +75,7 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 	}
 	backend.register(cmd.Flags())
 	checks.register(cmd.Flags())
-	cmd.Flags().StringVar(&to, "to", "", "the new bucket, as an s3:// or minio:// URL; with --live, also file://")
+	cmd.Flags().StringVar(&to, "to", "", "the new bucket, as an s3://, minio://, azblob:// or gs:// URL; with --live, also file://")
 	cmd.Flags().BoolVar(&live, "live", false, "copy from any store while the deployment runs, and finish once it has stopped")
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "reopen the old bucket after an interrupted --live move has closed it")
 	return cmd

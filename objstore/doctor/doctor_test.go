@@ -274,7 +274,7 @@ func TestQuick(t *testing.T) {
 	if n := r.Total(); n > 14 {
 		t.Errorf("%d requests: %v", n, r.Requests)
 	}
-	if len(r.Results) != 10 {
+	if len(r.Results) != 11 {
 		t.Errorf("%d results", len(r.Results))
 	}
 }

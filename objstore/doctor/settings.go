@@ -114,7 +114,25 @@ func (t *trial) accepted(what, advice string) error {
 	return lies("%s; %s, or pass --accept-versioned", what, cmp.Or(advice, "use another bucket"))
 }
 
+// revealVersioning writes an object if the driver cannot read the setting, because some stores show
+// it in the response to a write. If that write fails, the checks of writes report why.
+func (s *session) revealVersioning(ctx context.Context) error {
+	got, err := s.ask(ctx)
+	unreadable := errors.Is(got.Unknown[fieldVersioning], objstore.ErrUnsupported) && got.Advice[fieldVersioning] != ""
+	wouldBeKept := got.ObjectLock || got.SoftDelete > 0
+	if err != nil || !unreadable || wouldBeKept || s.opts.ReadOnly {
+		return err
+	}
+	if _, err := s.make(ctx, s.dir+"versioned", tenBytes); err == nil {
+		s.settings.asked = false
+	}
+	return nil
+}
+
 func versioning(ctx context.Context, t *trial) error {
+	if err := t.revealVersioning(ctx); err != nil {
+		return err
+	}
 	got, err := t.field(ctx, fieldVersioning)
 	if err != nil || got.Versioning == "" {
 		return err

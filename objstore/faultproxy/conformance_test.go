@@ -30,20 +30,22 @@ var ownFaults = []string{"/k13/put", "/reads", "/cas"}
 // promise all the same. What drivers promise is about one attempt, whose right answer
 // to a fault is an error: their suite has no place here.
 func TestConformanceUnderFaults(t *testing.T) {
-	cells(t, func(t *testing.T, c *cell) {
-		c.proxy.SetStreak(3) // of the Store's five attempts
-		rules := share(1, 4)
-		for _, r := range rules {
-			r.Key = func(key string) bool {
-				return !slices.ContainsFunc(ownFaults, func(end string) bool { return strings.HasSuffix(key, end) })
-			}
+	cells(t, conformUnderFaults)
+}
+
+func conformUnderFaults(t *testing.T, c *cell) {
+	c.proxy.SetStreak(3) // of the Store's five attempts
+	rules := share(1, 4)
+	for _, r := range rules {
+		r.Key = func(key string) bool {
+			return !slices.ContainsFunc(ownFaults, func(end string) bool { return strings.HasSuffix(key, end) })
 		}
-		c.proxy.Add(rules...)
-		for range 2 {
-			storetest.RunStoreOver(t, func(*testing.T) (over, steady objstore.Driver) { return c.through, c.direct })
-		}
-		c.struck(t, rules, 15)
-	})
+	}
+	c.proxy.Add(rules...)
+	for range 2 {
+		storetest.RunStoreOver(t, func(*testing.T) (over, steady objstore.Driver) { return c.through, c.direct })
+	}
+	c.struck(t, rules, 15)
 }
 
 // struck says how many requests met a fault, and fails if they were fewer than least or

@@ -21,6 +21,9 @@ func callOf(r *http.Request) Call {
 	if c, ok := gcsCallOf(r); ok {
 		return c
 	}
+	if r.Header.Get("X-Ms-Version") != "" {
+		return azureCall(r)
+	}
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	c := Call{Method: r.Method, Bucket: bucket, Key: key}
 	q := r.URL.Query()

@@ -34,21 +34,23 @@ var forms = []form{
 // recorded of its uploads, brings the bucket to the same end. After each step of each run
 // the bucket is consistent.
 func TestSweep(t *testing.T) {
-	diagonal(t, func(t *testing.T, c *cell) {
-		for _, f := range forms {
-			t.Run(f.name, func(t *testing.T) {
-				for i := 1; ; i++ {
-					if !c.sweepOnce(t, f, i) {
-						if i < 10 {
-							t.Fatalf("only %d requests were swept", i-1)
-						}
-						t.Logf("each of %d requests failed once", i-1)
-						break
+	diagonal(t, func(t *testing.T, c *cell) { c.sweep(t, forms) })
+}
+
+func (c *cell) sweep(t *testing.T, forms []form) {
+	for _, f := range forms {
+		t.Run(f.name, func(t *testing.T) {
+			for i := 1; ; i++ {
+				if !c.sweepOnce(t, f, i) {
+					if i < 10 {
+						t.Fatalf("only %d requests were swept", i-1)
 					}
+					t.Logf("each of %d requests failed once", i-1)
+					break
 				}
-			})
-		}
-	})
+			}
+		})
+	}
 }
 
 // sweepOnce makes run i; false if no request was left to fail.

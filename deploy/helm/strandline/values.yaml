@@ -31,7 +31,8 @@ secrets:
   access: strandline-access # key tokens: the token file
   caller: strandline-caller # key token: the token that the pods send to each other
   tls: strandline-tls # keys tls.crt, tls.key and ca.crt
-  env: strandline-env # variables, such as AWS_ACCESS_KEY_ID; "" for none
+  env: strandline-env # variables, such as AWS_ACCESS_KEY_ID or AZURE_STORAGE_KEY; "" for none
+  googleCredentials: "" # key credentials.json, for gs:// without a workload identity
   databaseCA: strandline-database-ca # key ca.crt; "" for none
   databasePassword: strandline-database-password # key pgpass; the secret need not exist
 
@@ -102,6 +103,7 @@ backup:
   suspendPrune: false # set it during a restore
   caSecret: "" # an existing secret whose key ca.crt has the stores' private CAs, for URLs with ca=/etc/strandline/tls/ca.crt
   # Each needs an existing secret with variables such as AWS_ACCESS_KEY_ID, or an existing account, that no other pod uses.
+  # For gs://, googleCredentialsSecret can name a secret with the key credentials.json instead.
   # Both also accept resources, tmpSize, env, podAnnotations, podLabels, nodeSelector, tolerations and affinity.
   run: {envSecret: "", serviceAccountName: ""}
   prune: {envSecret: "", serviceAccountName: ""}
@@ -126,6 +128,8 @@ service:
   annotations: {}
 
 serviceAccount:
+  # For a workload identity: eks.amazonaws.com/role-arn, iam.gke.io/gcp-service-account or azure.workload.identity/client-id.
+  # The last also labels this account's pods. With another account, put azure.workload.identity/use: "true" in podLabels.
   annotations: {}
 
 # Both need the Prometheus Operator.
@@ -151,7 +155,7 @@ writer:
     requests: {cpu: "1", memory: 1Gi}
     limits: {memory: 3Gi}
   # The reader and the auditor accept the following too.
-  secrets: {} # env and databasePassword, for this role only
+  secrets: {} # env, googleCredentials and databasePassword, for this role only
   serviceAccountName: "" # an existing account, instead of the chart's
   env: []
   podAnnotations: {}

@@ -36,6 +36,7 @@ type Servers struct {
 	// Standby adds a PostgreSQL replica. The catalog then has no Gate.
 	Standby, Synchronous bool
 	FileBucket           bool // a directory instead of MinIO
+	Azure                bool // Azurite instead of MinIO
 	Direct               bool // no proxies, for measurements
 	// Managed puts the primary and its standby behind one address, and credentials in files.
 	Managed bool
@@ -91,6 +92,8 @@ func (s *Site) startBucket(ctx context.Context) (err error) {
 	if s.FileBucket {
 		s.storeURL = "file://" + s.Dir("bucket")
 		driver, err = node.OpenDriver(ctx, s.storeURL, node.ModeCreate)
+	} else if s.Azure {
+		driver, err = s.startAzurite(ctx)
 	} else if err = s.startMinio(ctx); err == nil {
 		driver, err = s.openMinio(ctx)
 	}

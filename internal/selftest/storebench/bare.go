@@ -15,9 +15,10 @@ type openBare func(ctx context.Context, url string, defaults bool) (Contender, e
 
 func bareClients() map[string]openBare {
 	return map[string]openBare{
-		"gs":    fromURL(gcsstore.ParseURL, GCS),
-		"minio": fromURL(miniostore.ParseURL, Minio),
-		"s3":    fromURL(s3store.ParseURL, S3),
+		"gs":     fromURL(gcsstore.ParseURL, GCS),
+		"azblob": azure,
+		"minio":  fromURL(miniostore.ParseURL, Minio),
+		"s3":     fromURL(s3store.ParseURL, S3),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // OpenURL opens the backup at a URL. The caller closes its Store.
 func OpenURL(ctx context.Context, url string, credentials node.Credentials, mode node.Mode) (*Destination, error) {
 	if !strings.Contains(url, "://") {
-		return nil, node.Usagef("%q is not the URL of a backup; use file:///absolute/dir, s3://bucket/prefix or minio://host:port/bucket/prefix", objstore.Shown(url))
+		return nil, node.Usagef("%q is not the URL of a backup; use file:///absolute/dir, or an s3://, minio://, azblob:// or gs:// URL", objstore.Shown(url))
 	}
 	driver, err := credentials.OpenDriver(ctx, url, mode)
 	if errors.Is(err, objstore.ErrNotFound) {

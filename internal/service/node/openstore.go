@@ -18,7 +18,8 @@ import (
 
 // StoreURLs is what --store takes, for help texts and errors.
 const StoreURLs = "file:///dir, minio://host:port/bucket/prefix?tls= or s3://bucket/prefix?region=&endpoint=&path-style= (minio and s3 also" +
-	" accept profile=NAME, ca=FILE, sse=AES256 or aws:kms, sse-kms-key-id=KEY, ordered-list=false, parts=equal, range-copy=false and concurrency=N)"
+	" accept profile=NAME, ca=FILE, sse=AES256 or aws:kms, sse-kms-key-id=KEY, ordered-list=false, parts=equal, range-copy=false and concurrency=N);" +
+	" azblob://container/prefix?account= for Azure, or gs://bucket/prefix for Google Cloud"
 
 // ClassSpec is one --store: a class and its buckets.
 type ClassSpec struct {

@@ -5,17 +5,18 @@
 {{- if not $backup.to }}
 {{- fail "set backup.to to the destination, such as s3://vault/prod?region=eu-west-1" }}
 {{- end }}
-{{- $used := dict "envSecret" (list .Values.secrets.env) "serviceAccountName" (list "strandline") }}
+{{- $used := dict "envSecret" (list .Values.secrets.env) "serviceAccountName" (list "strandline") "googleCredentialsSecret" (list .Values.secrets.googleCredentials) }}
 {{- range list .Values.writer .Values.reader .Values.auditor }}
 {{- $_ := set $used "envSecret" (append $used.envSecret (.secrets).env) }}
 {{- $_ = set $used "serviceAccountName" (append $used.serviceAccountName .serviceAccountName) }}
+{{- $_ = set $used "googleCredentialsSecret" (append $used.googleCredentialsSecret (.secrets).googleCredentials) }}
 {{- end }}
 {{- range $command := list "run" "prune" }}
 {{- $role := get $backup $command | default dict }}
-{{- if not (or $role.envSecret $role.serviceAccountName) }}
+{{- if not (or $role.envSecret $role.serviceAccountName $role.googleCredentialsSecret) }}
 {{- fail (printf "set backup.%[1]s.envSecret or backup.%[1]s.serviceAccountName to an identity with deploy/iam/backup-%[1]s.json" $command) }}
 {{- end }}
-{{- range $key := list "envSecret" "serviceAccountName" }}
+{{- range $key := list "envSecret" "serviceAccountName" "googleCredentialsSecret" }}
 {{- with get $role $key }}
 {{- if has . (get $used $key) }}
 {{- fail (printf "backup.%s.%s: other pods use %s; give it its own credentials, so that only the prune can delete from the backup" $command $key .) }}
@@ -69,7 +70,11 @@ spec:
       {{- end }}
       args:
         {{- concat (list "backup" .command) .args | toYaml | nindent 8 }}
-      {{- with $role.env }}
+      {{- $env := $role.env | default list }}
+      {{- if $role.googleCredentialsSecret }}
+      {{- $env = prepend $env (dict "name" "GOOGLE_APPLICATION_CREDENTIALS" "value" "/etc/strandline/google/credentials.json") }}
+      {{- end }}
+      {{- with $env }}
       env: {{ toJson . }}
       {{- end }}
       {{- with $role.envSecret }}
@@ -85,11 +90,17 @@ spec:
       {{- end }}
       volumeMounts:
         - {name: tmp, mountPath: /tmp}
+        {{- if $role.googleCredentialsSecret }}
+        - {name: google, mountPath: /etc/strandline/google, readOnly: true}
+        {{- end }}
         {{- if $backup.caSecret }}
         - {name: ca, mountPath: /etc/strandline/tls, readOnly: true}
         {{- end }}
   volumes:
     - {name: tmp, emptyDir: {sizeLimit: {{ $role.tmpSize | default "5Gi" }}}}
+    {{- with $role.googleCredentialsSecret }}
+    - {name: google, secret: {secretName: {{ quote . }}, items: [{key: credentials.json, path: credentials.json}]}}
+    {{- end }}
     {{- with $backup.caSecret }}
     - {name: ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
     {{- end }}

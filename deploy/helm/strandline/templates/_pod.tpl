@@ -23,13 +23,18 @@ A pod template. The argument has:
 {{- $issuerKeys := and $writer (include "strandline.oidcKeysVolume" .root) }}
 {{- $registryCA := ($values.schemaRegistry).caSecret }}
 {{- $job := .job }}
+{{- $labels := deepCopy (.role.podLabels | default dict) }}
+{{- $azureIdentity := hasKey (($values.serviceAccount).annotations | default dict) "azure.workload.identity/client-id" }}
+{{- if and $azureIdentity (not .role.serviceAccountName) }}
+{{- $labels = merge $labels (dict "azure.workload.identity/use" "true") }}
+{{- end }}
 {{- /* The auditor's volume keeps its released name, because adoption by Helm merges the lists by name. */}}
 {{- $tmp := eq .name "auditor" | ternary "spool" "tmp" -}}
 metadata:
   labels:
     app.kubernetes.io/name: strandline
     app.kubernetes.io/component: {{ .name }}
-    {{- with .role.podLabels }}
+    {{- with $labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
   annotations:
@@ -104,6 +109,9 @@ spec:
         {{- if $issuerCA }}
         - {name: SSL_CERT_DIR, value: "/etc/ssl/certs:/etc/strandline/oidc-ca"}
         {{- end }}
+        {{- if $secrets.googleCredentials }}
+        - {name: GOOGLE_APPLICATION_CREDENTIALS, value: /etc/strandline/google/credentials.json}
+        {{- end }}
         {{- with .role.env }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -158,6 +166,9 @@ spec:
         {{- if $issuerKeys }}
         - {name: oidc-keys, mountPath: /etc/strandline/oidc-keys, readOnly: true}
         {{- end }}
+        {{- if $secrets.googleCredentials }}
+        - {name: google, mountPath: /etc/strandline/google, readOnly: true}
+        {{- end }}
         {{- if $registryCA }}
         - {name: registry-ca, mountPath: /etc/strandline/registry-ca, readOnly: true}
         {{- end }}
@@ -181,6 +192,9 @@ spec:
     {{- /* A CA's secret may also hold its private key, so only the certificate is mounted. */}}
     {{- with $clientCA }}
     - {name: kafka-client-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
+    {{- end }}
+    {{- with $secrets.googleCredentials }}
+    - {name: google, secret: {secretName: {{ quote . }}, items: [{key: credentials.json, path: credentials.json}]}}
     {{- end }}
     {{- with $registryCA }}
     - {name: registry-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
