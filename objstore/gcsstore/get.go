@@ -59,11 +59,12 @@ func (c call) downloadInfo(resp *http.Response, r objstore.Range, ifMatch string
 	meta := map[string]string{}
 	for header, values := range resp.Header {
 		if name, ok := strings.CutPrefix(header, "X-Goog-Meta-"); ok {
-			meta[name] = values[0]
+			meta[strings.ToLower(name)] = values[0]
 		}
 	}
+	delete(meta, metaUpload)
 	modified, _ := http.ParseTime(resp.Header.Get("Last-Modified")) // nothing depends on a download's time
-	return objstore.Info{Key: c.key, Size: extent.Total, ETag: generation, Modified: modified.UTC(), Meta: userMeta(meta)}, extent.Length, nil
+	return objstore.Info{Key: c.key, Size: extent.Total, ETag: generation, Modified: modified.UTC(), Meta: meta}, extent.Length, nil
 }
 
 // emptySuffix handles a refused suffix, which only an empty object can cause.
