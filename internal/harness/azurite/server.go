@@ -31,6 +31,10 @@ const (
 // startTimeout allows for a heavily loaded machine.
 const startTimeout = 5 * time.Minute
 
+// keepAlive stops the server from closing an idle connection just as a test reuses it. The default is
+// five seconds, and Azurite 3.35 ignores --blobKeepAliveTimeout.
+const keepAlive = `require(require("path").join(process.argv[1], "../utils/constants")).DEFAULT_BLOB_KEEP_ALIVE_TIMEOUT = 600`
+
 // Server is a running emulator.
 type Server struct {
 	Address string // host:port
@@ -53,8 +57,11 @@ func Start(ctx context.Context, dir string) (*Server, error) {
 	if s.Client, err = newClient(s.Address); err != nil {
 		return nil, err
 	}
-	cmd := exec.Command("node", script, "--blobHost", address.IP.String(), "--blobPort", strconv.Itoa(address.Port),
-		"--blobKeepAliveTimeout", "600", "--disableTelemetry", "--inMemoryPersistence", "--skipApiVersionCheck", "--silent")
+	if err := os.WriteFile(filepath.Join(dir, "keepalive.cjs"), []byte(keepAlive), 0o644); err != nil {
+		return nil, err
+	}
+	cmd := exec.Command("node", "--require", "./keepalive.cjs", script, "--blobHost", address.IP.String(), "--blobPort", strconv.Itoa(address.Port),
+		"--disableTelemetry", "--inMemoryPersistence", "--skipApiVersionCheck", "--silent")
 	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "AZURITE_ACCOUNTS=" + Account + ":" + Key}
 	if s.process, err = child.Launch("azurite", filepath.Join(dir, "azurite.out"), cmd); err != nil {
 		return nil, err
