@@ -30,7 +30,9 @@ type backendFlags struct {
 	sqliteCacheBytes int64
 	// prove is asked about the stores before anything is written to them; nil: not asked.
 	prove node.CheckFunc
-	cache throughCache
+	// firstCheck is the same for a command that checks them only if it creates the deployment.
+	firstCheck node.CheckFunc
+	cache      throughCache
 	// patient is for a service that writes: of a class with several buckets all but the
 	// first may be away.
 	patient bool
@@ -74,7 +76,7 @@ func (b *backendFlags) config() (node.Config, error) {
 	return node.Config{
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
 		CatalogSchema: b.schema, FullFsync: b.fullFsync, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
-		Check: b.prove, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream, AllShards: b.allShards,
+		Check: b.prove, FirstCheck: b.firstCheck, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream, AllShards: b.allShards,
 	}, err
 }
 

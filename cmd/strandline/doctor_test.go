@@ -178,7 +178,7 @@ func TestProving(t *testing.T) {
 			var b backendFlags
 			began := time.Now()
 			(&proving{}).on(&b, slog.New(slog.NewTextHandler(&logged, nil)), false)
-			err = b.prove(t.Context(), objstore.Classes{"standard": {store}}, nil)
+			err = b.prove(t.Context(), objstore.Classes{"standard": {store}}, node.BucketUse{})
 			t.Logf("took %v", time.Since(began))
 			switch {
 			case c.refused == "" && err != nil:
@@ -210,7 +210,7 @@ func TestProvingEnds(t *testing.T) {
 	cancel()
 	var b backendFlags
 	(&proving{}).on(&b, slog.New(slog.DiscardHandler), false)
-	if err := b.prove(ctx, objstore.Classes{"standard": {store}}, nil); err == nil || strings.Contains(err.Error(), node.ErrUnfit.Error()) {
+	if err := b.prove(ctx, objstore.Classes{"standard": {store}}, node.BucketUse{}); err == nil || strings.Contains(err.Error(), node.ErrUnfit.Error()) {
 		t.Errorf("interrupted: %v", err)
 	}
 }

@@ -26,7 +26,7 @@ func TestK34StartIsRefused(t *testing.T) {
 		var log bytes.Buffer
 		var b backendFlags
 		(&proving{}).on(&b, slog.New(slog.NewTextHandler(&log, nil)), false)
-		err = b.prove(t.Context(), objstore.Classes{"standard": {store}}, nil)
+		err = b.prove(t.Context(), objstore.Classes{"standard": {store}}, node.BucketUse{})
 		if errors.Is(err, node.ErrUnfit) != lies || lies && !strings.Contains(err.Error(), "complete-once") {
 			t.Errorf("lies %t: %v", lies, err)
 		}

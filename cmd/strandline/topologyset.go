@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/objstore/doctor"
 )
 
 // setTopology is `topology set`.
@@ -80,6 +81,8 @@ func (f *topologyFlags) open(ctx context.Context, a *app) (*tier, error) {
 		return f.backend.open(ctx, a, node.ModeRead)
 	}
 	if f.changesEpoch() {
+		// The writers that follow do not race conditional writes. They do judge the bucket's settings.
+		f.backend.firstCheck = node.BucketCheck(doctor.Options{AcceptVersioned: true}, slog.New(slog.DiscardHandler))
 		return f.backend.open(ctx, a, node.ModeCreate)
 	}
 	return f.backend.open(ctx, a, node.ModeWrite)

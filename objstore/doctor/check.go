@@ -16,6 +16,9 @@ type check struct {
 	proves   string
 	breaks   string
 	needs    []string // permissions
+	// basic marks a sequential check of conditional writes. After one shows a defect, Run makes
+	// only the other basic checks: the rest rely on conditions, and cannot change the verdict.
+	basic bool
 	// run ends with nil, with lacks, lies or skips, or with an error of the driver.
 	run func(ctx context.Context, t *trial) error
 	// lacks takes back a capability when the check ends as missing or denied; may be nil.
@@ -53,6 +56,14 @@ func lies(format string, args ...any) error {
 // skips: not asked, and why.
 func skips(format string, args ...any) error {
 	return &verdict{outcome: Skipped, text: fmt.Sprintf(format, args...)}
+}
+
+// isDefect reports whether a check's error shows that the store lacks something.
+func isDefect(err error) bool { return judge(check{}, err).Outcome == Missing }
+
+func isLie(err error) bool {
+	var v *verdict
+	return errors.As(err, &v) && v.lie
 }
 
 // judge turns the end of a check into its outcome.

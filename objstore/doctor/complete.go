@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/atonce"
 )
 
 const completeRounds = 2
+
+const completeOverwrote = "If-None-Match is ignored on a complete: it replaced an existing object"
 
 func completeChecks() []check {
 	needs := []string{actPut, actGet, actAbort}
@@ -21,7 +22,7 @@ func completeChecks() []check {
 			breaks: "an output larger than one PUT cannot be published",
 		},
 		{
-			name: "complete-once", required: true, needs: append(needs, actListUploads), run: completeOnce, lacks: noComplete,
+			name: "complete-once", required: true, basic: true, needs: append(needs, actListUploads), run: completeOnce, lacks: noComplete,
 			proves: "a complete with If-None-Match on an existing key is refused, and changes nothing",
 			breaks: "a live object could be silently overwritten",
 		},
@@ -87,7 +88,12 @@ func completeOnce(ctx context.Context, t *trial) error {
 		return err
 	}
 	_, err = t.completeUpload(ctx, key, id, parts, once)
-	if err := refusedAs(err, objstore.ErrExists, "If-None-Match is ignored on a complete: it replaced an existing object"); err != nil {
+	if errors.Is(err, objstore.ErrAmbiguous) { // Ceph 16 overwrites, and responds without an ETag
+		if got, _, readErr := t.read(ctx, key, objstore.Whole, ""); readErr == nil && string(got) == "second" {
+			return lies("%s (%v)", completeOverwrote, err)
+		}
+	}
+	if err := refusedAs(err, objstore.ErrExists, completeOverwrote); err != nil {
 		return err
 	}
 	if err := t.holds(ctx, key, first, "the complete was refused, and changed the object"); err != nil {
@@ -119,12 +125,7 @@ func completeRace(ctx context.Context, t *trial) error {
 	if err := t.conditional(); err != nil {
 		return err
 	}
-	for round := range completeRounds {
-		if err := t.completeRound(ctx, t.key(strconv.Itoa(round))); err != nil {
-			return err
-		}
-	}
-	return nil
+	return raceOnKeys(t, completeRounds, func(key string) error { return t.completeRound(ctx, key) })
 }
 
 // completeRound: the even racers put, the odd ones complete an upload.

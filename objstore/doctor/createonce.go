@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,22 +23,22 @@ const (
 func createOnceChecks() []check {
 	return []check{
 		{
-			name: "create-once", required: true, needs: []string{actPut, actGet}, run: createOnce,
+			name: "create-once", required: true, basic: true, needs: []string{actPut, actGet}, run: createOnce,
 			proves: "a second PUT with If-None-Match is refused, and changes nothing",
 			breaks: "two writers could overwrite each other's segments and lose acknowledged rows",
 		},
 		{
-			name: "create-once-race", required: true, needs: []string{actPut, actGet}, run: createOnceRace,
+			name: createRaceCheck, required: true, needs: []string{actPut, actGet}, run: createOnceRace,
 			proves: fmt.Sprintf("exactly one of %d concurrent PUTs succeeds, and its data is stored", racers),
 			breaks: "a stalled writer and its successor could publish the same position and lose rows",
 		},
 		{
-			name: "replace", required: true, needs: []string{actPut, actGet}, run: replace,
+			name: "replace", required: true, basic: true, needs: []string{actPut, actGet}, run: replace,
 			proves: "a PUT with If-Match replaces exactly that version; a stale one is refused",
 			breaks: "a chain's checkpoint in rw/ could move backwards and hide a catalog rollback",
 		},
 		{
-			name: "replace-race", required: true, needs: []string{actPut, actGet}, run: replaceRace,
+			name: replaceRaceCheck, required: true, needs: []string{actPut, actGet}, run: replaceRace,
 			proves: fmt.Sprintf("%d concurrent If-Match increments lose no update", racers),
 			breaks: "a concurrent update to a chain's checkpoint could be lost",
 		},
@@ -62,17 +63,22 @@ func createOnce(ctx context.Context, t *trial) error {
 }
 
 func createOnceRace(ctx context.Context, t *trial) error {
-	for round := range raceRounds {
-		key := t.key(strconv.Itoa(round))
+	return raceOnKeys(t, raceRounds, func(key string) error {
 		errs := atonce.Run(racers, func(i int) error {
 			_, err := t.racePut(ctx, key, named(i), once)
 			return err
 		})
-		if err := t.theirs(ctx, key, errs, named); err != nil {
-			return err
-		}
+		return t.theirs(ctx, key, errs, named)
+	})
+}
+
+// raceOnKeys runs its races together, because each can take half of checkTime on SeaweedFS.
+func raceOnKeys(t *trial, keys int, race func(key string) error) error {
+	errs := atonce.Run(keys, func(i int) error { return race(t.key(strconv.Itoa(i))) })
+	if i := slices.IndexFunc(errs, isDefect); i >= 0 {
+		return errs[i]
 	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 func replace(ctx context.Context, t *trial) error {

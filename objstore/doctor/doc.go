@@ -3,6 +3,8 @@
 //
 //	doctor.go      Run: reach the store, sweep leftovers, one check after another, clean up
 //	quick.go       Quick: the few checks that a start can afford, within 2 s
+//	quickrace.go   the races that Quick adds for a new deployment
+//	failedrace.go  the record that keeps a store refused after it failed one
 //	check.go       what a check is, and how its end becomes an outcome
 //	trial.go       what a check works with
 //	throttle.go    retries of rate-limited writes

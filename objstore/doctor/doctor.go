@@ -36,6 +36,9 @@ type Options struct {
 	AcceptVersioned bool
 	// ReadOnly: only ask for the bucket's settings, write nothing (Quick).
 	ReadOnly bool
+	// Race adds about 50 competing PUTs to Quick, for a bucket's first use. If several of them
+	// win one key, an object under Prefix makes every later Quick fail until a Run passes.
+	Race bool
 	// Limit of Quick. Default QuickTime.
 	Limit time.Duration
 	// Clock is this machine's; default time.Now.
@@ -66,6 +69,8 @@ type session struct {
 	results []Result
 	lacks   []func(*objstore.Capabilities)
 	swept   int
+
+	failedRace bool // the bucket has the record of one
 
 	settings answer // of the bucket; asked once
 	fixtures
@@ -110,9 +115,14 @@ func (s *session) reach(ctx context.Context) error {
 func (s *session) all(ctx context.Context) error {
 	s.sweep(ctx)
 	list := checks()
+	failedBasic := ""
 	for i, c := range list {
 		if s.opts.Progress != nil {
 			s.opts.Progress(i, len(list), c.name)
+		}
+		if failedBasic != "" && !c.basic {
+			s.take(c, judge(c, skips("not run: the store has already failed %s", failedBasic)))
+			continue
 		}
 		r := s.try(ctx, c, 1)
 		if r.Outcome == Failed && ctx.Err() == nil {
@@ -125,10 +135,14 @@ func (s *session) all(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		s.take(c, r)
+		if c.basic && r.Outcome == Missing {
+			failedBasic = c.name
+		}
 	}
 	for _, c := range permissions() {
 		s.results = append(s.results, s.permit(c))
 	}
+	s.clearFailedRace()
 	return nil
 }
 

@@ -53,6 +53,10 @@ func (s *session) storeTime(list []objstore.Info, mark string) (time.Time, bool)
 func (s *session) sweepObjects(ctx context.Context, list []objstore.Info, now time.Time) {
 	var dead []string
 	for _, o := range list {
+		if o.Key == s.failedRaceKey() {
+			s.failedRace = true
+			continue
+		}
 		if !strings.HasPrefix(o.Key, s.dir) && strings.HasPrefix(o.Key, s.opts.Prefix) && old(o.Modified, now) {
 			dead = append(dead, o.Key)
 		}

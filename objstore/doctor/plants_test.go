@@ -21,14 +21,14 @@ type plant struct {
 func plants() []plant {
 	return []plant{
 		{
-			name: "ignores If-None-Match on PUT", finds: []string{"create-once", "create-once-race"}, also: []string{"complete-race"},
+			name: "ignores If-None-Match on PUT", finds: []string{"create-once"},
 			quick: []string{"create-once"},
 			lie: func(l *liar) {
 				l.onPut = func(_ context.Context, c call) error { c.opts.IfNoneMatch = false; return nil }
 			},
 		},
 		{
-			name: "K34 ignores If-None-Match on complete", finds: []string{"complete-once", "complete-race"}, quick: []string{"complete-once"},
+			name: "K34 ignores If-None-Match on complete", finds: []string{"complete-once"}, quick: []string{"complete-once"},
 			lie: func(l *liar) {
 				l.onComplete = func(_ context.Context, c call) error { c.opts.IfNoneMatch = false; return nil }
 			},
@@ -37,7 +37,7 @@ func plants() []plant {
 		{name: "refuses a stale PUT and takes it", finds: []string{"replace"}, also: []string{"replace-race"}, quick: []string{"replace"}, lie: takesStalePuts},
 		{name: "refuses a complete and takes it", finds: []string{"complete-once"}, also: []string{"complete-race"}, quick: []string{"complete-once"}, lie: takesRefusedCompletes},
 		{
-			name: "ignores If-Match", finds: []string{"replace", "replace-absent"}, also: []string{"replace-race"}, quick: []string{"replace"},
+			name: "ignores If-Match", finds: []string{"replace"}, quick: []string{"replace"},
 			lie: func(l *liar) {
 				l.onPut = func(_ context.Context, c call) error { c.opts.IfMatch = ""; return nil }
 			},

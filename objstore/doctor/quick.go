@@ -26,8 +26,8 @@ func quickNames() []string {
 // start must know: that create-once writes, conditional completes and stale If-Match are
 // honoured, that listings and deletes are seen at once, and that no versions are kept.
 //
-// It proves less than Run: no races, no copies. A store too slow for it is no proof of
-// anything: such checks are Failed, and a start warns of them. Report.Refused are what a
+// It proves less than Run: no copies, and races only with opts.Race. A store too slow for it is no
+// proof of anything: such checks are Failed, and a start warns of them. Report.Refused are what a
 // start must refuse. The error is that of a ctx that ended.
 func Quick(ctx context.Context, d objstore.Driver, opts Options) (_ Report, err error) {
 	opts, err = opts.complete()
@@ -42,10 +42,20 @@ func Quick(ctx context.Context, d objstore.Driver, opts Options) (_ Report, err 
 	if unwritten := q.unwritten(); unwritten != nil {
 		q.conclude(unwritten)
 	} else {
+		var races sync.WaitGroup
+		if opts.Race {
+			races.Go(func() { q.race(limited) })
+		}
 		q.prove(limited)
+		races.Wait()
+		q.keepRefused(ctx)
 		q.conclude(errors.New("not run: the preceding write failed"))
 	}
-	left := q.cleanup(ctx, opts.Limit/4)
+	var left []string
+	// If all checks passed, every write got its response and a HEAD found the key deleted.
+	if clean := q.report(nil).OK() && len(q.left()) == 0; !clean {
+		left = q.cleanup(ctx, opts.Limit/4)
+	}
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -60,10 +70,12 @@ type quick struct {
 	ends map[string]error // by check; a name that is not there was not reached
 }
 
+// end keeps a check's first error, unless a later one is the first to show a defect.
 func (q *quick) end(name string, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ends[name] == nil {
+	firstDefect := isDefect(err) && !isDefect(q.ends[name])
+	if q.ends[name] == nil || firstDefect {
 		q.ends[name] = err
 	}
 }
@@ -85,8 +97,7 @@ func (q *quick) unwritten() error {
 		return skips("nothing is written")
 	}
 	for name, end := range q.ends {
-		var v *verdict
-		if name != lifecycleExpiryCheck && errors.As(end, &v) && v.lie {
+		if name != lifecycleExpiryCheck && isLie(end) {
 			return skips("not run: the bucket has already failed a check")
 		}
 	}
@@ -101,13 +112,19 @@ func (q *quick) prove(ctx context.Context) {
 		q.end("create-once", err)
 		return
 	}
-	var attempts sync.WaitGroup
-	attempts.Go(func() { q.end("create-once", q.again(ctx, key)) })
-	attempts.Go(func() { q.end("replace", q.stale(ctx, key)) })
-	attempts.Go(func() { q.end("complete-once", q.byUpload(ctx, key)) })
-	attempts.Wait()
+	var requests sync.WaitGroup
+	requests.Go(func() { q.end("create-once", q.again(ctx, key)) })
+	requests.Go(func() { q.end("replace", q.stale(ctx, key)) })
+	requests.Go(func() { q.end("list-after-write", q.shown(ctx, key)) })
+	id, err := q.byUpload(ctx, key)
+	q.end("complete-once", err)
+	requests.Wait()
+
+	if id != "" {
+		requests.Go(func() { _ = q.d.Abort(ctx, key, id) }) // the cleanup retries one that fails
+	}
 	q.unchanged(ctx, key, first)
-	q.end("list-after-write", q.shown(ctx, key))
+	requests.Wait()
 	q.end("delete-visible", q.deleted(ctx, key))
 }
 
@@ -115,7 +132,7 @@ func (q *quick) prove(ctx context.Context) {
 const (
 	bySecondPut = "second PUT"
 	byStalePut  = "stale PUT"
-	byComplete  = "complete"
+	byComplete  = "multipart completion"
 )
 
 func (q *quick) again(ctx context.Context, key string) error {
@@ -128,21 +145,18 @@ func (q *quick) stale(ctx context.Context, key string) error {
 	return refusedAs(err, objstore.ErrPrecondition, "If-Match is ignored: a PUT with a stale ETag was accepted")
 }
 
-func (q *quick) byUpload(ctx context.Context, key string) error {
+// byUpload returns the upload to abort, if any. It must not overlap the first PUT, which on Azure
+// would discard the upload.
+func (q *quick) byUpload(ctx context.Context, key string) (id string, err error) {
 	if err := (&trial{session: q.session}).conditional(); err != nil {
-		return err
+		return "", err
 	}
 	id, parts, err := q.upload(ctx, key, []byte(byComplete), nil)
 	if err != nil {
-		return err
+		return id, err
 	}
 	_, err = q.completeUpload(ctx, key, id, parts, once)
-	if err == nil {
-		return lies("If-None-Match is ignored on a complete: it replaced an existing object")
-	}
-	// An abort that fails is tried again by the cleanup.
-	_ = q.d.Abort(ctx, key, id)
-	return refusedAs(err, objstore.ErrExists, "")
+	return id, refusedAs(err, objstore.ErrExists, completeOverwrote)
 }
 
 // unchanged finds the attempt that was refused and all the same changed the object.
@@ -161,7 +175,7 @@ func (q *quick) unchanged(ctx context.Context, key string, first []byte) {
 			return
 		}
 		if check, ok := blamed[string(got)]; ok {
-			q.end(check, lies("the write was refused, and changed the object"))
+			q.end(check, lies("a conditional %s overwrote an existing object without reporting success", got))
 			return
 		}
 	}
@@ -193,10 +207,10 @@ func (q *quick) deleted(ctx context.Context, key string) error {
 // conclude turns the ends into results. What was not reached ends as unreached says.
 func (q *quick) conclude(unreached error) {
 	for _, c := range checks() {
-		if !slices.Contains(quickNames(), c.name) {
+		err, reached := q.ends[c.name]
+		if !reached && !slices.Contains(quickNames(), c.name) {
 			continue
 		}
-		err, reached := q.ends[c.name]
 		if !reached {
 			err = unreached
 		}

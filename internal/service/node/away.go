@@ -356,7 +356,7 @@ func (c *Config) held(ctx context.Context, n *Node, class string, store *objstor
 		return objstore.Capabilities{}, err
 	}
 	if c.Check != nil {
-		err = c.Check(ctx, classes, c.onVersioned)
+		err = c.Check(ctx, classes, c.use)
 	}
 	return store.Capabilities(), err
 }

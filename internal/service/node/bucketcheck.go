@@ -25,9 +25,16 @@ var ErrUnfit = errors.New("the bucket failed required checks")
 // on each of the next two attempts.
 const checkLimit = 16 * time.Second
 
-// CheckFunc tests buckets before anything is written to them. If tolerate is set, a versioned
-// bucket is reported to it instead of being refused.
-type CheckFunc func(ctx context.Context, classes objstore.Classes, tolerate OnVersioned) error
+// CheckFunc tests buckets before anything is written to them.
+type CheckFunc func(ctx context.Context, classes objstore.Classes, use BucketUse) error
+
+// BucketUse describes the start that a CheckFunc is called for.
+type BucketUse struct {
+	// First means that the buckets hold no deployment yet. Conditional writes are then also raced.
+	First bool
+	// Tolerate, if set, receives a versioned bucket, which is then not refused.
+	Tolerate OnVersioned
+}
 
 // OnVersioned reports a bucket that keeps deleted data as old versions.
 type OnVersioned func(ctx context.Context, store, detail string)
@@ -38,7 +45,7 @@ type OnVersioned func(ctx context.Context, store, detail string)
 func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 	opts.Prefix = segment.DoctorPrefix
 	var attempts sync.Map // by bucket name
-	return func(ctx context.Context, classes objstore.Classes, tolerate OnVersioned) error {
+	return func(ctx context.Context, classes objstore.Classes, use BucketUse) error {
 		var wg sync.WaitGroup
 		var mu sync.Mutex
 		var errs []error // of all buckets: each is to be told
@@ -48,7 +55,8 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 					count, _ := attempts.LoadOrStore(store.Name(), new(atomic.Int64))
 					opts := opts
 					opts.Limit = checkLimit << min(count.(*atomic.Int64).Add(1)-1, 2)
-					err := prove(ctx, class, store, opts, tolerate, log)
+					opts.Race = use.First && !isDirectory(store)
+					err := prove(ctx, class, store, opts, use.Tolerate, log)
 					mu.Lock()
 					defer mu.Unlock()
 					errs = append(errs, err)
@@ -97,12 +105,22 @@ func prove(ctx context.Context, class string, store *objstore.Store, opts doctor
 // errUnverified means that a check of conditional writes timed out, failed or was denied.
 var errUnverified = errors.New("conditional writes are not verified")
 
+func isDirectory(store *objstore.Store) bool {
+	_, is := store.Driver().(*fsstore.Driver)
+	return is
+}
+
+// conditionChecks names the checks of conditional writes. The races are absent from most reports.
+func conditionChecks() []string {
+	return []string{"create-once", "replace", "complete-once", "create-once-race", "replace-race"}
+}
+
 func requireConditionalWrites(store *objstore.Store, report doctor.Report) error {
-	if _, local := store.Driver().(*fsstore.Driver); local {
+	if isDirectory(store) {
 		// Strandline implements the conditions itself, and on a full disk only deletes can help.
 		return nil
 	}
-	for _, name := range []string{"create-once", "replace", "complete-once"} {
+	for _, name := range conditionChecks() {
 		r, _ := report.Find(name)
 		if r.Holds() {
 			continue
@@ -121,6 +139,9 @@ func unfit(class, name string, refused []doctor.Result) error {
 	errs := make([]error, 0, len(refused)+1)
 	for _, r := range refused {
 		errs = append(errs, fmt.Errorf("%s: %s: %s; impact: %s", name, r.Check, r.Detail, r.Breaks))
+	}
+	if slices.ContainsFunc(refused, func(r doctor.Result) bool { return slices.Contains(conditionChecks(), r.Check) }) {
+		errs = append(errs, errors.New("this store is unsuitable, and retrying will not help; docs/reference/object-stores.md lists the stores and versions that work"))
 	}
 	errs = append(errs, fmt.Errorf("for details, run: strandline doctor --store '%s=%s'", class, name))
 	return fmt.Errorf("%w:\n%w", ErrUnfit, errors.Join(errs...))

@@ -78,7 +78,7 @@ func (c *Config) checkPrimary(ctx context.Context, n *Node) error {
 			return err
 		}
 	}
-	if err := c.Check(ctx, n.Classes, c.onVersioned); err != nil {
+	if err := c.Check(ctx, n.Classes, c.use); err != nil {
 		return err
 	}
 	tops, err := n.Catalog.Topologies(ctx)

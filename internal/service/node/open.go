@@ -38,6 +38,8 @@ type Config struct {
 	SQLiteCacheBytes int64
 	// Check runs before anything is written to the buckets. It may be nil. See BucketCheck.
 	Check CheckFunc
+	// FirstCheck, if set, replaces Check when Open creates the deployment.
+	FirstCheck CheckFunc
 	// Cache may be nil.
 	Cache CacheFunc
 	// Patient lets a service that writes start while replica buckets are unreachable. With ModeCreate
@@ -52,7 +54,7 @@ type Config struct {
 	// Opening, if set, follows the progress of Open.
 	Opening *Opening
 
-	onVersioned OnVersioned // see tolerateVersioning
+	use BucketUse // for Check
 }
 
 // Mode is how a tier is opened.
@@ -101,6 +103,10 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	stores, err := storeMode(ctx, n, m)
 	if err != nil {
 		return nil, err
+	}
+	c.use.First = stores == ModeCreate
+	if c.use.First && c.FirstCheck != nil {
+		c.Check = c.FirstCheck
 	}
 	writer := m == ModeCreate && c.Patient && c.Check != nil && c.Dir != ""
 	if writer && stores == ModeWrite { // the deployment exists

@@ -147,7 +147,7 @@ func (c *Config) checkBeforeRebuild(ctx context.Context, previous catalog.Catalo
 	if c.Check == nil {
 		return nil
 	}
-	return c.Check(ctx, classes, c.onVersioned)
+	return c.Check(ctx, classes, c.use)
 }
 
 // checkWritable creates and deletes a file whose name is as long as the longest that a rebuild uses.

@@ -59,7 +59,7 @@ func (c *Config) tolerateVersioning(n *Node) {
 	}
 	cat := n.Catalog
 	var reported sync.Map // a check is repeated while it is inconclusive
-	c.onVersioned = func(ctx context.Context, store, detail string) {
+	c.use.Tolerate = func(ctx context.Context, store, detail string) {
 		if _, again := reported.LoadOrStore(store, true); again {
 			return
 		}

@@ -36,7 +36,7 @@ func (c *Config) checkBuckets(ctx context.Context, n *Node) error {
 		for i, store := range set {
 			if _, away := awayOf(store); !away { // checked when it returns
 				checks.Go(func() error {
-					errs[i] = c.Check(ctx, objstore.Classes{class: {store}}, c.onVersioned)
+					errs[i] = c.Check(ctx, objstore.Classes{class: {store}}, c.use)
 					return context.Cause(ctx)
 				})
 			}
@@ -75,7 +75,7 @@ func (c *Config) suspendWrites(ctx context.Context, n *Node, class string, i int
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		u.recheck(ctx, log, func() error { return c.Check(ctx, objstore.Classes{class: {direct}}, c.onVersioned) })
+		u.recheck(ctx, log, func() error { return c.Check(ctx, objstore.Classes{class: {direct}}, c.use) })
 	}()
 	n.OnClose(func() error { cancel(); <-done; return nil })
 	return nil
