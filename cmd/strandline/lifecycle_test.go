@@ -33,7 +33,25 @@ var realLifeCycle = flag.Bool("lifecycle.real", false, "run TestDefaultsLifeCycl
 // with S3's latency. No command gets a tuning flag.
 func TestDefaultsLifeCycle(t *testing.T) {
 	t.Parallel()
-	l := newLifeCycle(t)
+	newLifeCycle(t, realstore.Minio(t)).appendToReap()
+}
+
+func TestLifeCycleOnSeaweedFS(t *testing.T) {
+	t.Parallel()
+	l := newLifeCycle(t, realstore.Own(t, realstore.KindSeaweedFS, false))
+	l.appendToReap()
+	l.tier = []string{"--catalog", "sqlite://" + filepath.Join(t.TempDir(), "rebuilt.db"), "--store", l.storeURL}
+	l.run("rebuild", "--yes")
+	l.run("fsck", "--deep")
+	for name, want := range l.want {
+		if got := l.run("cat", name); got != want {
+			t.Errorf("%s has %d bytes after the rebuild, want %d", name, len(got), len(want))
+		}
+	}
+}
+
+func (l *lifeCycle) appendToReap() {
+	t := l.t
 	writer := startWriter(t, l.tier, t.TempDir())
 	l.eachStream("append", func(name, rows string) error {
 		if r := cli(t, rows, "append", name, "--server", writer.url); r.code != exitOK {
@@ -69,9 +87,8 @@ type lifeCycle struct {
 	advance     func() // lets the auditor work for auditStep
 }
 
-func newLifeCycle(t *testing.T) *lifeCycle {
+func newLifeCycle(t *testing.T, server *realstore.Server) *lifeCycle {
 	l := &lifeCycle{t: t, began: time.Now(), catalogPath: filepath.Join(t.TempDir(), "catalog.db"), want: map[string]string{}}
-	server := realstore.Minio(t)
 	proxy, err := faultproxy.Start(faultproxy.Config{Upstream: "http://" + server.Endpoint})
 	l.must(err)
 	t.Cleanup(func() { l.must(proxy.Close()) })

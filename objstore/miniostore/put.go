@@ -15,16 +15,18 @@ func (d *Driver) Put(ctx context.Context, key string, body io.ReadSeeker, size i
 	if err := d.checkPut(key, opts); err != nil {
 		return objstore.Info{}, err
 	}
-	sum, err := s3wire.Checksum(body, size)
+	sum, err := s3wire.PutSum(d.transport.Server(), body, size)
 	if err != nil {
 		return objstore.Info{}, s3wire.Invalid(objstore.OpPut, key, err)
 	}
 	ctx, ex := begin(ctx, objstore.OpPut)
 	o := d.metaOptions(opts.Meta)
-	o.UserMetadata[s3wire.ChecksumHeader] = sum
+	if sum.CRC32C != "" {
+		o.UserMetadata[s3wire.ChecksumHeader] = sum.CRC32C
+	}
 	o.DisableContentSha256 = true
 	condition(&o, ex, opts)
-	got, err := d.core.PutObject(ctx, d.space.Bucket, d.space.Full(key), body, size, "", "", o)
+	got, err := d.core.PutObject(ctx, d.space.Bucket, d.space.Full(key), body, size, sum.MD5, "", o)
 	if err := s3wire.Verdict(ex, key, err); err != nil {
 		return objstore.Info{}, err
 	}

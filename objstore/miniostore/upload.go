@@ -34,7 +34,7 @@ func (d *Driver) UploadPart(ctx context.Context, key, id string, number int, bod
 	if err := s3wire.CheckPart(objstore.OpUploadPart, key, id, number, size); err != nil {
 		return objstore.Part{}, err
 	}
-	sum, err := d.sums.Of(body, size)
+	sum, err := d.sums.Of(d.transport.Server(), body, size)
 	if err != nil {
 		return objstore.Part{}, s3wire.Invalid(objstore.OpUploadPart, key, err)
 	}

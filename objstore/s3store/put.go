@@ -18,14 +18,14 @@ func (d *Driver) Put(ctx context.Context, key string, body io.ReadSeeker, size i
 	if err := d.checkPut(key, opts); err != nil {
 		return objstore.Info{}, err
 	}
-	sum, err := s3wire.Checksum(body, size)
+	sum, err := s3wire.PutSum(d.transport.Server(), body, size)
 	if err != nil {
 		return objstore.Info{}, s3wire.Invalid(objstore.OpPut, key, err)
 	}
 	ctx, ex := s3wire.NewExchange(ctx, objstore.OpPut)
 	in := &s3.PutObjectInput{
 		Bucket: &d.space.Bucket, Key: aws.String(d.space.Full(key)), Body: body, ContentLength: &size,
-		ContentType: aws.String(contentType), ChecksumCRC32C: &sum, Metadata: opts.Meta,
+		ContentType: aws.String(contentType), ChecksumCRC32C: given(sum.CRC32C), ContentMD5: given(sum.MD5), Metadata: opts.Meta,
 		ServerSideEncryption: d.sse, SSEKMSKeyId: d.kmsKeyID,
 	}
 	in.IfNoneMatch, in.IfMatch = condition(ex, opts)

@@ -1,5 +1,5 @@
 // Package realstore builds and runs real S3 servers on loopback, for tests and for the
-// demo: a MinIO server and versitygw, at the versions pinned under tools/.
+// demo: MinIO, versitygw and SeaweedFS, at the versions pinned under tools/.
 //
 //	tools/NAME/go.mod, go.sum --hash--> ~/.cache/strandline/bin/NAME-HASH   built once, under a lock
 //	                                        |
@@ -8,6 +8,7 @@
 //
 //	tool.go         Build; toolbin/ prints where a tool is
 //	server.go       Start, Stop, Restart; process.go its process, certificate.go TLS
+//	seaweedfs.go    what SeaweedFS needs in addition; it runs without TLS
 //	testing.go      one server a test binary
 //
 // Only -short skips these tests: a server that does not build or start fails the test.

@@ -29,6 +29,7 @@ type Kind string
 const (
 	KindMinio     Kind = "minio"
 	KindVersitygw Kind = "versitygw"
+	KindSeaweedFS Kind = "seaweedfs"
 )
 
 // The root credentials of every server.
@@ -57,6 +58,8 @@ type Server struct {
 	binary string
 	dir    string
 	tls    bool
+
+	portFlags []string // of SeaweedFS
 
 	mu   sync.Mutex
 	proc *process
@@ -112,7 +115,10 @@ func (s *Server) choosePort() error {
 	if s.tls {
 		s.URL = "https://" + s.Endpoint
 	}
-	return nil
+	if s.Kind == KindSeaweedFS {
+		s.portFlags, err = SeaweedFSPorts(s.Endpoint)
+	}
+	return err
 }
 
 // run starts the process and waits until it serves.
@@ -141,6 +147,9 @@ func (s *Server) run(ctx context.Context) error {
 }
 
 func (s *Server) arguments() []string {
+	if s.Kind == KindSeaweedFS {
+		return s.seaweedFSArguments()
+	}
 	data := filepath.Join(s.dir, "data")
 	if s.Kind == KindMinio {
 		args := []string{"server", "--quiet", "--address", s.Endpoint, "--certs-dir", filepath.Join(s.dir, "certs")}
@@ -157,6 +166,9 @@ func (s *Server) arguments() []string {
 // of the user's shell must not configure it.
 func (s *Server) environment() []string {
 	home := filepath.Join(s.dir, "home")
+	if s.Kind == KindSeaweedFS {
+		return []string{"HOME=" + home, "TMPDIR=" + home, "AWS_ACCESS_KEY_ID=" + s.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s.SecretKey}
+	}
 	return []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home,
 		"MINIO_ROOT_USER=" + s.AccessKey, "MINIO_ROOT_PASSWORD=" + s.SecretKey,
@@ -167,10 +179,7 @@ func (s *Server) environment() []string {
 }
 
 func (s *Server) awaitReady(ctx context.Context, proc *process) error {
-	path := "/health"
-	if s.Kind == KindMinio {
-		path = "/minio/health/cluster"
-	}
+	path := map[Kind]string{KindMinio: "/minio/health/cluster", KindVersitygw: "/health", KindSeaweedFS: "/healthz"}[s.Kind]
 	transport, err := s.transport()
 	if err != nil {
 		return err

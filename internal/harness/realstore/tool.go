@@ -41,6 +41,9 @@ const keepUnused = 30 * 24 * time.Hour
 // Build returns the path of a pinned program, and builds it if the user's cache directory
 // has no binary of these pins. Processes that build at once, in any clone, wait for one of them.
 func Build(ctx context.Context, name string) (string, error) {
+	if name == string(KindSeaweedFS) {
+		return installSeaweedFS(ctx)
+	}
 	tool, ok := tools[name]
 	if !ok {
 		return "", fmt.Errorf("tool %q is not pinned under tools/", name)

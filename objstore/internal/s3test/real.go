@@ -18,14 +18,17 @@ import (
 	"github.com/strandline/strandline/objstore/storetest"
 )
 
-// Real runs the conformance suite and what goes beyond it against both servers.
+// Real runs the conformance suite and what goes beyond it against each server.
 func Real(t *testing.T, open Opener) {
 	for name, server := range map[string]func(testing.TB) *realstore.Server{
-		"minio": realstore.Minio, "versitygw": realstore.Versitygw,
+		"minio": realstore.Minio, "versitygw": realstore.Versitygw, "seaweedfs": realstore.SeaweedFS,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := server(t)
+			s, open := server(t), open
+			if s.Kind == realstore.KindSeaweedFS {
+				open = openInPairs(open)
+			}
 			t.Run("Conformance", func(t *testing.T) {
 				d := mustOpen(t, open, target(t, s, "tier"))
 				storetest.Run(t, func(*testing.T) objstore.Driver { return d })

@@ -30,6 +30,9 @@ func realLosses(t *testing.T, open Opener, s *realstore.Server) {
 		"FlippedInFlight":   flippedInFlight,
 		"K33ReplaceMissing": replaceMissing,
 	} {
+		if name == "AbortRacesCopy" && s.Kind == realstore.KindSeaweedFS {
+			continue // the drivers make no copies there
+		}
 		t.Run(name, func(t *testing.T) { run(t, open, target(t, s, "tier"), s.Kind) })
 	}
 }
@@ -106,8 +109,12 @@ func parentAndChild(t *testing.T, open Opener, to Target, kind realstore.Kind) {
 		}
 		listed = append(listed, info.Key)
 	}
-	if len(listed) != 1 || listed[0] != "a" {
-		t.Errorf("MinIO lists %q now: the rule on keys may have become needless", listed)
+	shown := "a"
+	if kind == realstore.KindSeaweedFS { // it hides the parent instead
+		shown = "a/b"
+	}
+	if len(listed) != 1 || listed[0] != shown {
+		t.Errorf("%s lists %q now: the rule on keys may have become needless", kind, listed)
 	}
 	if got, _, err := store.ReadAll(ctx, "a/b", 10); err != nil || string(got) != "child" {
 		t.Errorf("the hidden object: %q, %v", got, err)

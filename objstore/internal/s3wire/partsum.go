@@ -24,15 +24,18 @@ type PartSums struct{ md5, none atomic.Bool }
 type PartSum struct{ CRC32C, MD5 string }
 
 // Of reads the body and leaves it at its start.
-func (p *PartSums) Of(body io.ReadSeeker, size int64) (PartSum, error) {
+func (p *PartSums) Of(server string, body io.ReadSeeker, size int64) (PartSum, error) {
 	if p.none.Load() {
 		_, err := body.Seek(0, io.SeekStart)
 		return PartSum{}, err
 	}
 	if !p.md5.Load() {
-		sum, err := Checksum(body, size)
-		return PartSum{CRC32C: sum}, err
+		return PutSum(server, body, size)
 	}
+	return md5Sum(body, size)
+}
+
+func md5Sum(body io.ReadSeeker, size int64) (PartSum, error) {
 	h := md5.New() //nolint:gosec // as above
 	if err := digest(h, body, size); err != nil {
 		return PartSum{}, err

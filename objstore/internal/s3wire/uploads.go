@@ -93,11 +93,11 @@ func IsMinIO(server string) bool { return strings.HasPrefix(server, "MinIO") }
 // Capabilities of a general-purpose S3 store.
 func Capabilities(server string) objstore.Capabilities {
 	// SeaweedFS lists directory by directory, so "a/x" precedes "a-".
-	ordered := !strings.HasPrefix(server, "SeaweedFS")
+	ordered := !isSeaweedFS(server)
 	return objstore.Capabilities{
 		OrderedList:         ordered,
 		StartAfter:          ordered,
-		RangeCopy:           true,
+		RangeCopy:           !isSeaweedFS(server), // it rejects the ETag of a multipart source
 		MinCopy:             MinCopy,
 		MinPart:             MinPart,
 		ConditionalComplete: true,

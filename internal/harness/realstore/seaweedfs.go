@@ -1,0 +1,65 @@
+//go:build unix
+
+package realstore
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/internal/harness/child"
+)
+
+// SeaweedFS is the test binary's SeaweedFS server. The test must not stop it.
+func SeaweedFS(t testing.TB) *Server {
+	t.Helper()
+	return sharedServer(t, KindSeaweedFS)
+}
+
+// installSeaweedFS returns the path of a prebuilt weed, which takes too long to compile.
+func installSeaweedFS(ctx context.Context) (string, error) {
+	root, err := repoRoot()
+	if err != nil {
+		return "", err
+	}
+	cmd := exec.CommandContext(ctx, filepath.Join(root, "tools", "seaweedfs", "install"), filepath.Join(userCache, "strandline"))
+	var log bytes.Buffer
+	cmd.Stderr = &log
+	path, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("installing SeaweedFS: %w\n%s", err, &log)
+	}
+	return strings.TrimSpace(string(path)), nil
+}
+
+// SeaweedFSPorts returns the flags of weed server that serve S3 at endpoint, and move its seven
+// other listeners to free ports.
+func SeaweedFSPorts(endpoint string) ([]string, error) {
+	_, port, err := net.SplitHostPort(endpoint)
+	if err != nil {
+		return nil, err
+	}
+	others := []string{"s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"}
+	first, err := child.ReserveRange(len(others))
+	if err != nil {
+		return nil, err
+	}
+	flags := []string{"-s3.port=" + port, "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock"}
+	for i, name := range others {
+		flags = append(flags, fmt.Sprintf("-%s=%d", name, first.Port+i))
+	}
+	return flags, nil
+}
+
+func (s *Server) seaweedFSArguments() []string {
+	return append([]string{
+		"server", "-s3", "-dir=data", "-ip=127.0.0.1", "-master.peers=none", "-master.telemetry=false", "-s3.port.iceberg=0",
+		"-volume.max=1000", // each bucket takes seven
+		"-volume.preStopSeconds=0", "-volume.minFreeSpace=0",
+	}, s.portFlags...)
+}
