@@ -1,5 +1,5 @@
 # The recommended set-up on one machine: three automatic writers with mirroring behind nginx,
-# an auditor, a reader, MinIO and PostgreSQL. It needs Compose 2.32 or newer.
+# an auditor, a reader, SeaweedFS and PostgreSQL. It needs Compose 2.32 or newer.
 #
 #   docker compose up --build --wait --remove-orphans
 #
@@ -11,10 +11,10 @@ name: strandline
 x-strandline: &strandline
   build: .
   environment:
-    MINIO_ACCESS_KEY: strandline
-    MINIO_SECRET_KEY: strandline-secret
+    AWS_ACCESS_KEY_ID: strandline
+    AWS_SECRET_ACCESS_KEY: strandline-secret
     PGPASSWORD: strandline-catalog
-    STRANDLINE_STORE: standard=minio://minio:9000/strandline?tls=false
+    STRANDLINE_STORE: standard=s3://strandline?region=us-east-1&endpoint=http://seaweedfs:8333&path-style=true
     STRANDLINE_CATALOG: postgres://strandline@postgres:5432/strandline?sslmode=disable
     STRANDLINE_HTTP: 0.0.0.0:8420
     STRANDLINE_ALLOW_REMOTE: "true"
@@ -41,30 +41,31 @@ x-writer: &writer
   networks: {default: {aliases: [writers]}}
 
 services:
-  minio:
-    build: tools/minio
-    command: ["server", "/data", "--address", ":9000"]
-    environment:
-      MINIO_ROOT_USER: strandline
-      MINIO_ROOT_PASSWORD: strandline-secret
-    volumes: ["minio:/data"]
+  seaweedfs:
+    build: tools/seaweedfs
+    command: ["serve", "/data", "-s3.ip.bind=0.0.0.0"]
+    environment: &seaweedfs-environment
+      AWS_ACCESS_KEY_ID: strandline
+      AWS_SECRET_ACCESS_KEY: strandline-secret
+      SEAWEEDFS_ALLOW_UNSYNCED: ${SEAWEEDFS_ALLOW_UNSYNCED:-false}
+    volumes: ["seaweedfs:/data"]
     restart: unless-stopped
     healthcheck:
-      test: ["CMD", "curl", "-sf", "http://127.0.0.1:9000/minio/health/cluster"]
+      test: ["CMD", "curl", "-sf", "http://127.0.0.1:8333/healthz"]
       interval: 5s
       timeout: 5s
       retries: 20
 
+  # This fails while the data is in the MinIO volume of an earlier version. Its log says what to do.
   bucket:
-    build: tools/minio
-    entrypoint: ["/bin/sh", "-c"]
-    command: # 409 means that the bucket exists
-      - >-
-        curl -sS --retry 10 -o /dev/null -w '%{http_code}' --aws-sigv4 aws:amz:us-east-1:s3 -u strandline:strandline-secret
-        -X PUT http://minio:9000/strandline | grep -E '^(200|409)'
-    restart: on-failure
+    build: tools/seaweedfs
+    command: ["create-bucket", "http://127.0.0.1:8333", "http://127.0.0.1:8888", "/minio"]
+    environment: *seaweedfs-environment
+    network_mode: service:seaweedfs
+    volumes: ["minio:/minio:ro"]
+    restart: on-failure:3
     depends_on:
-      minio: {condition: service_healthy}
+      seaweedfs: {condition: service_healthy}
 
   postgres:
     image: postgres:15.14-bookworm
@@ -131,8 +132,9 @@ configs:
   tokens: {file: deploy/compose/tokens}
 
 volumes:
-  minio: {}
+  minio: {} # empty, unless an earlier version of this file used it
   postgres: {}
+  seaweedfs: {}
   writer-0: {}
   writer-1: {}
   writer-2: {}

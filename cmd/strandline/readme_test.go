@@ -123,11 +123,6 @@ func runScenario(t *testing.T, script string) {
 	t.Helper()
 	dir := t.TempDir()
 	path := filepath.Dir(buildBinary(t)) + ":" + dir + ":" + os.Getenv("PATH")
-	if strings.Contains(script, "minio server") {
-		if err := os.Symlink(realstore.Tool(t, "minio"), filepath.Join(dir, "minio")); err != nil {
-			t.Fatal(err)
-		}
-	}
 	if strings.Contains(script, "\nnginx ") {
 		path += ":" + filepath.Dir(installed(t, "nginx"))
 	}
@@ -147,10 +142,13 @@ func runScenario(t *testing.T, script string) {
 		}
 		return addresses[address]
 	}
+	if strings.Contains(script, "weed server") {
+		installWeed(t, dir, relocate("127.0.0.1:8333"), relocate("127.0.0.1:8888"))
+	}
 	script = snippetAddress.ReplaceAllStringFunc(script, relocate)
 	script = snippetCatalog.ReplaceAllStringFunc(script, func(string) string { return pgserver.NewDatabase(t) })
 	var credentials []string
-	if snippetBucket.MatchString(script) {
+	if snippetBucket.MatchString(script) && !strings.Contains(script, "weed server") {
 		s := realstore.Own(t, realstore.KindMinio, false)
 		script = snippetBucket.ReplaceAllLiteralString(script, "'minio://"+s.Endpoint+"/"+s.NewBucket(t)+"?tls=false'")
 		credentials = []string{"AWS_ACCESS_KEY_ID=" + s.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s.SecretKey}
@@ -181,6 +179,28 @@ func runScenario(t *testing.T, script string) {
 		if err := syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 			t.Error(err)
 		}
+	}
+}
+
+// installWeed puts a weed in dir that serves S3 and the filer at these addresses, and uses no default port.
+func installWeed(t *testing.T, dir, s3, filer string) {
+	t.Helper()
+	weed := realstore.Tool(t, string(realstore.KindSeaweedFS))
+	ports, err := realstore.SeaweedFSPorts(s3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, filerPort, _ := strings.Cut(filer, ":")
+	writeScript(t, filepath.Join(dir, "weed"), fmt.Sprintf(`cd %q && exec %q "$@" %s -filer.port=%s`, dir, weed, strings.Join(ports, " "), filerPort))
+}
+
+func writeScript(t *testing.T, path, command string) {
+	t.Helper()
+	// A process forked meanwhile would inherit the open file, which could then not be executed.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+command+"\n"), 0o700); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -24,7 +24,7 @@ const composeFile = "docker-compose.yml"
 
 // compose is a compose file as `docker compose` loads it: held against its schema,
 // interpolated with no variable set, merged, and its references looked up.
-func compose(text string) (*types.Project, faults) {
+func compose(text string, overrides ...string) (*types.Project, faults) {
 	var f faults
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -32,10 +32,11 @@ func compose(text string) (*types.Project, faults) {
 		return nil, f
 	}
 	details := func() types.ConfigDetails {
-		return types.ConfigDetails{
-			WorkingDir: root, Environment: types.Mapping{},
-			ConfigFiles: []types.ConfigFile{{Filename: filepath.Join(root, composeFile), Content: []byte(text)}},
+		files := []types.ConfigFile{{Filename: filepath.Join(root, composeFile), Content: []byte(text)}}
+		for _, name := range overrides {
+			files = append(files, types.ConfigFile{Filename: filepath.Join(root, name)})
 		}
+		return types.ConfigDetails{WorkingDir: root, Environment: types.Mapping{}, ConfigFiles: files}
 	}
 	raw, err := loader.LoadModelWithContext(context.Background(), details(), func(o *loader.Options) { o.SkipInterpolation = true })
 	if err != nil {
@@ -68,7 +69,7 @@ func variables(s *types.ServiceConfig) map[string]string {
 
 // checkCompose of services whoever's they are.
 func checkCompose(f *faults, p *types.Project) {
-	mounted := map[string]bool{}
+	mounted, written := map[string]bool{}, map[string]bool{}
 	for name, s := range p.Services {
 		if s.Build == nil {
 			checkPinned(f, name, s.Image)
@@ -93,10 +94,11 @@ func checkCompose(f *faults, p *types.Project) {
 			}
 		}
 		for _, v := range s.Volumes {
-			if mounted[v.Source] {
+			if written[v.Source] && !v.ReadOnly {
 				f.add(name, "would share the volume %s", v.Source)
 			}
 			mounted[v.Source] = true
+			written[v.Source] = written[v.Source] || !v.ReadOnly
 		}
 	}
 	for name := range p.Volumes {
@@ -114,7 +116,7 @@ func checkWait(f *faults, name, other string, on types.ServiceDependency, s type
 			f.add(name, "waits until %s is healthy, which has no health check", other)
 		}
 	case types.ServiceConditionCompletedSuccessfully:
-		if s.Restart != "" && s.Restart != types.RestartPolicyNo && s.Restart != types.RestartPolicyOnFailure {
+		if s.Restart != "" && s.Restart != types.RestartPolicyNo && !strings.HasPrefix(s.Restart, types.RestartPolicyOnFailure) {
 			f.add(name, "waits until %s ends, which is started again", other)
 		}
 	default:
@@ -210,6 +212,10 @@ func (m *member) checkReached(f *faults, at string) {
 	if err != nil || u.Host == "" {
 		return
 	}
+	if endpoint := u.Query().Get("endpoint"); endpoint != "" {
+		m.checkReached(f, endpoint)
+		return
+	}
 	if _, is := m.project.Services[u.Hostname()]; !is {
 		f.add(m.name, "%s is no service", u.Hostname())
 		return
@@ -266,7 +272,7 @@ func isJob(p *types.Project, name string) bool {
 func checkRestart(f *faults, p *types.Project, s *types.ServiceConfig) {
 	allowed := []string{types.RestartPolicyUnlessStopped, types.RestartPolicyAlways}
 	if isJob(p, s.Name) {
-		allowed = []string{types.RestartPolicyOnFailure}
+		allowed = []string{types.RestartPolicyOnFailure, types.RestartPolicyOnFailure + ":3"}
 	}
 	if !slices.Contains(allowed, s.Restart) || s.Deploy != nil && s.Deploy.RestartPolicy != nil {
 		f.add(s.Name, "does not restart by itself: use restart: %s, and no restart_policy", allowed[0])
@@ -325,7 +331,7 @@ func checkSecrets(f *faults, p *types.Project, all []*member) {
 	for _, m := range all {
 		mine := variables(&m.service)
 		for own, of := range map[string][2]string{
-			"PGPASSWORD": {"postgres", "POSTGRES_PASSWORD"}, "MINIO_ACCESS_KEY": {"minio", "MINIO_ROOT_USER"}, "MINIO_SECRET_KEY": {"minio", "MINIO_ROOT_PASSWORD"},
+			"PGPASSWORD": {"postgres", "POSTGRES_PASSWORD"}, "AWS_ACCESS_KEY_ID": {"seaweedfs", "AWS_ACCESS_KEY_ID"}, "AWS_SECRET_ACCESS_KEY": {"seaweedfs", "AWS_SECRET_ACCESS_KEY"},
 		} {
 			s := p.Services[of[0]]
 			if want := variables(&s)[of[1]]; want == "" || mine[own] != want {
