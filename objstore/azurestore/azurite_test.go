@@ -119,6 +119,10 @@ func (s site) before(op objstore.Op, f func() error) {
 }
 
 func passesDoctor(s site) {
+	first, err := doctor.Quick(s.Context(), s.direct, doctor.Options{Prefix: "doctor/", Race: true, Limit: 5 * time.Minute})
+	if err != nil || !first.OK() {
+		s.Fatalf("a first start: %v, %+v", err, first.Results)
+	}
 	report, err := doctor.Run(s.Context(), s.direct, doctor.Options{Prefix: "doctor/"})
 	s.want(err, nil)
 	versioning, _ := report.Find("versioning")

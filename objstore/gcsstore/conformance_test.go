@@ -27,6 +27,10 @@ func (s site) conform(t *testing.T) {
 	t.Run("Driver", func(t *testing.T) { storetest.Run(t, open) })
 	t.Run("Store", func(t *testing.T) { storetest.RunStore(t, open) })
 	t.Run("Doctor", func(t *testing.T) {
+		first, err := doctor.Quick(t.Context(), s.direct, doctor.Options{Prefix: "meta/doctor/", Race: true, Limit: 5 * time.Minute})
+		if err != nil || !first.OK() {
+			t.Errorf("a first start: %v, %+v", err, first.Results)
+		}
 		if failed := failedChecks(t, s.direct); !slices.Equal(failed, []string{"abort-rule"}) {
 			t.Errorf("failed checks: %q", failed)
 		}
