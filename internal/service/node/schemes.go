@@ -37,7 +37,7 @@ func registeredScheme(raw string) (objstore.Scheme, error) {
 func unknownScheme(raw string) error {
 	driver, optional := map[string]string{"azblob": "azurestore", "gs": "gcsstore"}[schemeName(raw)]
 	if !optional {
-		return Usagef("%s %q: the scheme must be file, minio, s3, azblob or gs", advice.Store, objstore.Shown(raw))
+		return Usagef("%s %q: the scheme must be azblob, gs, file, minio or s3", advice.Store, objstore.Shown(raw))
 	}
 	return Usagef(`%s %q: this program does not link the driver; add import _ "github.com/strandline/strandline/objstore/%s"`,
 		advice.Store, objstore.Shown(raw), driver)
