@@ -68,6 +68,7 @@ type upgrade struct {
 	http, kafka [2]string
 
 	acknowledged atomic.Int64 // records in each partition
+	pauseAt      atomic.Int64 // the producer waits when it has sent this many, unless it is 0
 	stopProducer func()
 	member       ordersClient
 	committed    orderOffsets
@@ -127,13 +128,16 @@ func (u *upgrade) replace(i int, signal syscall.Signal, binary string) {
 
 // produce appends to all partitions until stop is closed.
 func (u *upgrade) produce(c ordersClient, stop <-chan struct{}) {
-	for pace := time.Tick(100 * time.Millisecond); ; u.acknowledged.Add(1) {
+	for pace := time.Tick(100 * time.Millisecond); ; {
 		select {
 		case <-stop:
 			return
 		case <-pace:
 		}
 		offset := u.acknowledged.Load()
+		if limit := u.pauseAt.Load(); limit != 0 && offset >= limit {
+			continue
+		}
 		var records []*kgo.Record
 		for p := range int32(ordersPartitions) {
 			records = append(records, orderAt(p, offset))
@@ -144,6 +148,7 @@ func (u *upgrade) produce(c ordersClient, stop <-chan struct{}) {
 				return
 			}
 		}
+		u.acknowledged.Add(1)
 	}
 }
 
@@ -175,6 +180,9 @@ func (u *upgrade) check(stage, auditor string) {
 	recordedCall{Method: "POST", Path: "/v1/flush"}.send(u.t, u.writers[0].url)
 	before := u.packs()
 	eventually(u.t, "the auditor compacts", func() bool {
+		// The auditor runs until no slot is left, and on a busy machine would never catch up with the producer.
+		u.pauseAt.Store(u.acknowledged.Load() + 20)
+		defer u.pauseAt.Store(0)
 		runProgram(u.t, auditor, u.settleArgs()...)
 		return u.packs() > before
 	})
