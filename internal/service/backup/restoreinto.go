@@ -67,7 +67,7 @@ func (d *Destination) restoreIntoBuckets(ctx context.Context, cfg node.Config, b
 		},
 	}
 	if checkBuckets := cfg.Check; checkBuckets != nil {
-		target.CheckBuckets = func(ctx context.Context) error { return checkBuckets(ctx, buckets, node.BucketUse{First: true}) }
+		target.CheckBuckets = func(ctx context.Context) error { return checkBuckets.CheckNew(ctx, buckets) }
 		cfg.Check = nil // the rebuild need not repeat it
 	}
 	restored, err := d.Restore(ctx, target, req)

@@ -29,7 +29,7 @@ func openTarget(ctx context.Context, c node.Config, target string, mode node.Mod
 	if err != nil {
 		return nil, fmt.Errorf("--to: %w", err)
 	}
-	if err := c.Check(ctx, asStandard(to), node.BucketUse{First: true}); err != nil {
+	if err := c.Check.CheckNew(ctx, asStandard(to)); err != nil {
 		return nil, errors.Join(err, to.Close())
 	}
 	return to, nil

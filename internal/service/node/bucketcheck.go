@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -21,9 +22,12 @@ import (
 // ErrUnfit: a store was proven to lack what Strandline relies on.
 var ErrUnfit = errors.New("the bucket failed required checks")
 
-// checkLimit bounds the first check of a bucket. It allows about a second per request, and doubles
-// on each of the next two attempts.
-const checkLimit = 16 * time.Second
+const (
+	// checkLimit bounds the first check of a bucket. It allows about a second per request.
+	checkLimit = 16 * time.Second
+	// checkDoublings is how many later attempts double that limit.
+	checkDoublings = 2
+)
 
 // CheckFunc tests buckets before anything is written to them.
 type CheckFunc func(ctx context.Context, classes objstore.Classes, use BucketUse) error
@@ -54,7 +58,7 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 				wg.Go(func() {
 					count, _ := attempts.LoadOrStore(store.Name(), new(atomic.Int64))
 					opts := opts
-					opts.Limit = checkLimit << min(count.(*atomic.Int64).Add(1)-1, 2)
+					opts.Limit = checkLimit << min(count.(*atomic.Int64).Add(1)-1, checkDoublings)
 					opts.Race = use.First && !isDirectory(store)
 					err := prove(ctx, class, store, opts, use.Tolerate, log)
 					mu.Lock()
@@ -65,6 +69,21 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 		}
 		wg.Wait()
 		return errors.Join(errs...)
+	}
+}
+
+// CheckNew tests the target of a restore or a move. Such a command cannot continue with an
+// unverified bucket, so it repeats an inconclusive check as often as a server's writes wait for it.
+func (check CheckFunc) CheckNew(ctx context.Context, classes objstore.Classes) error {
+	for repeats := 0; ; repeats++ {
+		err := check(ctx, classes, BucketUse{First: true})
+		final := errors.Is(err, ErrUnfit) || errors.Is(err, objstore.ErrDenied)
+		if final || !errors.Is(err, errUnverified) || repeats == awaitedChecks {
+			return err
+		}
+		if err := wakeup.Wait(ctx, recheckFirst); err != nil {
+			return err
+		}
 	}
 }
 

@@ -74,6 +74,29 @@ func TestSlowBucketIsWrittenOnlyIfFit(t *testing.T) {
 	}
 }
 
+func TestCommandsWaitForASlowNewBucket(t *testing.T) {
+	for name, c := range map[string]struct {
+		bucket *awkwardBucket
+		want   error
+	}{
+		"slow":           {&awkwardBucket{delay: 15 * time.Second}, nil},
+		"slow and unfit": {&awkwardBucket{delay: 15 * time.Second, unconditional: true}, ErrUnfit},
+		"silent":         {&awkwardBucket{delay: time.Hour}, objstore.ErrUnavailable},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c.bucket.Driver = memstore.New(memstore.Options{})
+			store, err := objstore.New(c.bucket, objstore.Config{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			check := BucketCheck(doctor.Options{}, slog.New(slog.DiscardHandler))
+			if err := check.CheckNew(t.Context(), objstore.Classes{"standard": {store}}); !errors.Is(err, c.want) {
+				t.Errorf("%s: %v, want %v", name, err, c.want)
+			}
+		})
+	}
+}
+
 func TestUnverifiedBucketIsReadOnlyUntilTheCheckPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, b := t.Context(), &awkwardBucket{Driver: memstore.New(memstore.Options{})}
