@@ -27,6 +27,10 @@ type PutOptions struct {
 	// BeforeVisible passes UploadOptions.BeforeVisible to a driver that stages its puts, as fsstore
 	// does. Only a Writer sets it, and other drivers ignore it.
 	BeforeVisible func(ctx context.Context) error
+	// AtMostOnce makes Complete end the upload in the step that publishes it, so that a retry after
+	// a crash cannot bring back an object that was deleted in between. Every retry must pass the same
+	// parts. A driver ignores it if its store always does that, and returns ErrUnsupported if it cannot.
+	AtMostOnce bool
 }
 
 // Range selects bytes. Length < 0: to the end. Offset < 0: the last -Offset

@@ -22,9 +22,12 @@ func gcsCallOf(r *http.Request) (Call, bool) {
 	}
 	c.Bucket, path, _ = strings.Cut(path, "/")
 	name, isObject := strings.CutPrefix(path, "o/")
+	_, movedTo, isMove := strings.Cut(name, "/moveTo/o/")
 	switch {
 	case isUpload:
 		c.Op, c.Key = objstore.OpPut, r.URL.Query().Get("name")
+	case isMove && r.Method == http.MethodPost:
+		c.Op, c.Key = objstore.OpComplete, movedTo
 	case isObject && r.Method == http.MethodPost:
 		c.Op, c.Key = objstore.OpComplete, strings.TrimSuffix(name, "/compose")
 	case isObject && r.Method == http.MethodGet:

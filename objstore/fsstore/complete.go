@@ -15,6 +15,10 @@ import (
 // is then published as a put's is.
 func (d *Driver) Complete(ctx context.Context, key, id string, parts []objstore.Part, opts objstore.PutOptions) (objstore.Info, error) {
 	const op = objstore.OpComplete
+	if opts.AtMostOnce {
+		return objstore.Info{}, &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrUnsupported, Err: errors.New(
+			"a directory bucket cannot publish and end an upload in one step")}
+	}
 	desc, err := d.findUpload(ctx, op, key, id)
 	if err != nil {
 		return objstore.Info{}, err

@@ -47,7 +47,7 @@ func (d *Driver) Complete(ctx context.Context, key, id string, parts []objstore.
 	}
 	info := published.info(key)
 	d.rewrites.record(info)
-	// A crash here leaves the object and its upload. Another Complete or an Abort deletes the upload.
+	// A crash here leaves the object and its parts. Another Complete or an Abort deletes the parts.
 	d.cleanUp(ctx, append(slices.Sorted(maps.Keys(stored)), job.groups...))
 	return info, nil
 }
@@ -66,6 +66,9 @@ func (j *completion) publish(ctx context.Context, parts []objstore.Part, opts ob
 	if !isOpen {
 		return nil, j.call.fail(objstore.ErrNotFound, errNoUpload)
 	}
+	if j.isFilled(marker) {
+		return j.moveMarker(ctx, marker, opts)
+	}
 	sources := make([]string, len(parts))
 	for i, p := range parts {
 		sources[i] = j.upload.partKey(p)
@@ -80,6 +83,14 @@ func (j *completion) publish(ctx context.Context, parts []objstore.Part, opts ob
 	}
 	description := describe(marker.Metadata)
 	description.Metadata[metaUpload] = j.upload.id
+	if opts.AtMostOnce {
+		filled, err := j.fillMarker(ctx, marker, sources, description)
+		if err != nil {
+			return nil, err
+		}
+		// After a crash here, the next Complete moves the marker.
+		return j.moveMarker(ctx, *filled, opts)
+	}
 	// The empty marker is a source, so the request fails after an Abort, even one that missed the groups.
 	return j.compose(ctx, j.upload.key, append(sources, j.upload.markerKey()), description, opts)
 }

@@ -69,3 +69,12 @@ func (l *rewriteLimit) admit(ctx context.Context, c call, opts objstore.PutOptio
 	failure.Throttled, failure.RetryAfter = true, wait
 	return failure
 }
+
+// delayRetry makes the retry of a throttled request wait until the limit has passed.
+func (l *rewriteLimit) delayRetry(err error) error {
+	var failure *objstore.Error
+	if errors.As(err, &failure) && failure.Throttled {
+		failure.RetryAfter = max(failure.RetryAfter, l.interval)
+	}
+	return err
+}

@@ -24,9 +24,11 @@ func (d *Driver) CreateUpload(ctx context.Context, key string, meta map[string]s
 	if err := cmp.Or(objstore.CheckKey(key), d.space.Check(c.op, longestKey)); err != nil {
 		return "", err
 	}
-	if _, err := d.insert(ctx, c, u.markerKey(), content{body: bytes.NewReader(nil)}, objstore.PutOptions{Meta: meta}); err != nil {
+	marker, err := d.insert(ctx, c, u.markerKey(), content{body: bytes.NewReader(nil)}, objstore.PutOptions{Meta: meta})
+	if err != nil {
 		return "", err
 	}
+	d.rewrites.record(marker.info(u.markerKey()))
 	return u.id, nil
 }
 

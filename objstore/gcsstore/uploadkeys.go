@@ -12,7 +12,7 @@ import (
 // uploadsDir starts with an underscore, so that Spark, Hive and Arrow skip it in an export.
 const uploadsDir = "_uploads@/"
 
-// upload forms the keys of an upload's temporary objects. Each is written with only one content, so
+// upload forms the keys of an upload's temporary objects. A part is written with only one content, so
 // a late or repeated request changes nothing, and a retry is not subject to the limit on rewrites.
 type upload struct{ key, id string }
 

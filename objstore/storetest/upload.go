@@ -16,6 +16,7 @@ func uploadCases() []testCase {
 		{"Upload/PartAgain", uploadPartAgain},
 		{"Upload/Meta", uploadMeta},
 		{"Upload/CompleteTwice", completeTwice},
+		{"Upload/CompleteAfterDelete", completeAfterDelete},
 		{"Upload/CompleteLostToPut", completeLost},
 		{"Upload/CompleteIfMatch", completeIfMatch},
 		{"Upload/BadParts", completeBadParts},
@@ -126,6 +127,23 @@ func completeTwice(e *env) {
 		e.Errorf("complete again made another object: %q, then %q", first.ETag, again.ETag)
 	}
 	e.holds(k, []byte("x"))
+}
+
+// completeAfterDelete checks that a store may replay a completion's success, but not its effect.
+func completeAfterDelete(e *env) {
+	k := e.rw("u/deleted")
+	id := e.upload(k, nil)
+	parts := []objstore.Part{e.part(k, id, 1, []byte("x"))}
+	if _, err := e.d.Complete(e.ctx(), k, id, parts, once); err != nil {
+		e.Fatal(err)
+	}
+	if results, err := e.d.Delete(e.ctx(), []string{k}); err != nil || results[0].Err != nil {
+		e.Fatalf("delete: %v, %v", results, err)
+	}
+	if _, err := e.d.Complete(e.ctx(), k, id, parts, once); err != nil {
+		e.wantKind("complete after the delete", err, objstore.ErrNotFound)
+	}
+	e.absent(k)
 }
 
 func completeLost(e *env) {

@@ -66,7 +66,7 @@ func (b *bucket) find(ctx context.Context, match func(string) bool) (string, err
 }
 
 func (b *bucket) publish(ctx context.Context, name string, file staged) error {
-	condition := objstore.PutOptions{IfNoneMatch: b.store.Capabilities().ConditionalComplete}
+	condition := objstore.PutOptions{IfNoneMatch: b.store.Capabilities().ConditionalComplete, AtMostOnce: true}
 	err := retry(ctx, func(ctx context.Context) error {
 		_, err := b.store.Driver().Complete(ctx, name, file.ID, file.uploadParts(), condition)
 		return err

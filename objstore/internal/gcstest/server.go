@@ -40,12 +40,13 @@ type object struct {
 func New() *Server {
 	s := &Server{mux: http.NewServeMux(), objects: map[string]*object{}, generation: time.Now().UnixMicro()}
 	for pattern, handle := range map[string]http.HandlerFunc{
-		"GET /storage/v1/b/{bucket}":                   settings,
-		"GET /storage/v1/b/{bucket}/o":                 s.list,
-		"GET /storage/v1/b/{bucket}/o/{name}":          s.stat,
-		"DELETE /storage/v1/b/{bucket}/o/{name}":       s.delete,
-		"POST /storage/v1/b/{bucket}/o/{name}/compose": s.compose,
-		"POST /upload/storage/v1/b/{bucket}/o":         s.insert,
+		"GET /storage/v1/b/{bucket}":                         settings,
+		"GET /storage/v1/b/{bucket}/o":                       s.list,
+		"GET /storage/v1/b/{bucket}/o/{name}":                s.stat,
+		"DELETE /storage/v1/b/{bucket}/o/{name}":             s.delete,
+		"POST /storage/v1/b/{bucket}/o/{name}/compose":       s.compose,
+		"POST /storage/v1/b/{bucket}/o/{name}/moveTo/o/{to}": s.move,
+		"POST /upload/storage/v1/b/{bucket}/o":               s.insert,
 	} {
 		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if r.PathValue("bucket") != Bucket {

@@ -90,6 +90,26 @@ func (s *Server) compose(w http.ResponseWriter, r *http.Request) {
 	s.store(w, r, o)
 }
 
+func (s *Server) move(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	source := s.objects[r.PathValue("name")]
+	if source == nil {
+		refuseMissing(w, r.PathValue("name"))
+		return
+	}
+	if !matches(source, r.URL.Query().Get("ifSourceGenerationMatch")) {
+		Refuse(w, http.StatusPreconditionFailed, "conditionNotMet", "Precondition Failed")
+		return
+	}
+	moved := *source
+	moved.Name = r.PathValue("to")
+	s.store(w, r, &moved)
+	if s.objects[moved.Name] == &moved {
+		delete(s.objects, source.Name)
+	}
+}
+
 // store needs s.mu.
 func (s *Server) store(w http.ResponseWriter, r *http.Request, o *object) {
 	old := s.objects[o.Name]
