@@ -2,7 +2,6 @@ package s3wire
 
 import (
 	"net/http"
-	"net/http/httptrace"
 	"time"
 
 	"github.com/strandline/strandline/objstore"
@@ -12,9 +11,8 @@ import (
 // a stalled request as RoundTrip does. An error means that there was no response, and has its kind.
 func (t *Transport) Do(op objstore.Op, key string, req *http.Request) (*http.Response, error) {
 	ex := &Exchange{Op: op, attempted: true}
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { ex.gotConn() }}
 	began := time.Now()
-	resp, err := t.send(op, req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
+	resp, err := t.send(ex, req)
 	if err != nil && time.Since(began) > responseHeaderTimeout/2 {
 		t.http.CloseIdleConnections() // they may be silent too
 	}

@@ -60,15 +60,15 @@ func ReadExtent(h http.Header, status int, r objstore.Range) (Extent, error) {
 
 // parseContentRange reads "bytes first-last/total".
 func parseContentRange(s string) (Extent, error) {
-	bad := fmt.Errorf("content range %q: want bytes FIRST-LAST/TOTAL", s)
+	bad := func() error { return fmt.Errorf("content range %q: want bytes FIRST-LAST/TOTAL", s) }
 	rest, ok := strings.CutPrefix(s, "bytes ")
 	span, totalText, ok2 := strings.Cut(rest, "/")
 	if !ok || !ok2 {
-		return Extent{}, bad
+		return Extent{}, bad()
 	}
 	total, err := strconv.ParseInt(totalText, 10, 64)
 	if err != nil || total < 0 {
-		return Extent{}, bad
+		return Extent{}, bad()
 	}
 	if total == 0 {
 		return Extent{}, nil // "0--1/0": an empty object
@@ -77,7 +77,7 @@ func parseContentRange(s string) (Extent, error) {
 	first, err1 := strconv.ParseInt(firstText, 10, 64)
 	last, err2 := strconv.ParseInt(lastText, 10, 64)
 	if !ok || err1 != nil || err2 != nil || first < 0 || last < first || last >= total {
-		return Extent{}, bad
+		return Extent{}, bad()
 	}
 	return Extent{Offset: first, Length: last - first + 1, Total: total}, nil
 }

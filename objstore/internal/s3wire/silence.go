@@ -19,24 +19,35 @@ const (
 	socketDrainTime = 2 * time.Second
 )
 
+// smallBodyBytes is what net/http takes from a body in one read, so watching such a body shows no
+// progress. A wrapper would also make net/http send the headers in a packet of their own.
+const smallBodyBytes = 32 << 10
+
 // suspectSilence is the wait after which a failed request closes the idle connections. A caller whose
 // deadline is below the silence limit, like a writer's probe, would otherwise fail once on each of them.
 const suspectSilence = 2 * time.Second
 
 var errSilent = errors.New("the store stopped responding, so the connection was closed")
 
-// send abandons a request that makes no progress, provided that the caller will retry it.
-func (t *Transport) send(op objstore.Op, req *http.Request) (*http.Response, error) {
+// send abandons a request that makes no progress, provided that the caller will retry it. It records
+// in ex whether the request got a connection. Both use one trace, because httptrace joins two by reflection.
+func (t *Transport) send(ex *Exchange, req *http.Request) (*http.Response, error) {
+	op := ex.Op
 	worksSilently := op == objstore.OpCopyPart || op == objstore.OpComplete
 	if worksSilently || !retrying.Expected(req.Context()) {
-		return t.http.RoundTrip(req)
+		return t.http.RoundTrip(req.WithContext(onConnection(req.Context(), ex.gotConn)))
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
 	buffered := min(max(req.ContentLength, 0), socketBuffer)
 	w := &silenceWatch{transport: t, op: op, cancel: cancel, extra: socketDrainTime * time.Duration(buffered) / socketBuffer}
 	// Waiting for a free connection does not count, and dialling has its own limit.
-	req = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { w.start() }}))
-	if req.Body != nil && req.Body != http.NoBody {
+	req = req.WithContext(onConnection(ctx, func() {
+		ex.gotConn()
+		w.start()
+	}))
+	hasBody := req.Body != nil && req.Body != http.NoBody
+	isSmall := req.ContentLength > 0 && req.ContentLength <= smallBodyBytes
+	if hasBody && !isSmall {
 		req.Body = watchedUpload{req.Body, w}
 	}
 	resp, err := t.http.RoundTrip(req)
@@ -50,6 +61,10 @@ func (t *Transport) send(op objstore.Op, req *http.Request) (*http.Response, err
 	}
 	resp.Body = watchedDownload{resp.Body, w}
 	return resp, nil
+}
+
+func onConnection(ctx context.Context, call func()) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { call() }})
 }
 
 // silenceWatch times the waits of one request.

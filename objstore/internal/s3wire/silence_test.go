@@ -42,7 +42,7 @@ func sendAndRead(ctx context.Context, transport *Transport, op objstore.Op, dead
 	if err != nil {
 		return err
 	}
-	resp, err := transport.send(op, req)
+	resp, err := transport.send(&Exchange{Op: op}, req)
 	timer.Stop()
 	if err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -39,6 +38,9 @@ const (
 	// store's 100 Continue. A store that refuses early closes the connection under
 	// a body still being sent, and its 412 is lost with it.
 	expectThreshold = 1 << 20
+
+	// writeBufferBytes is one TLS record. With the default of 4 KiB, a small object takes two writes.
+	writeBufferBytes = 16 << 10
 
 	// maxDocument bounds an answer held in memory. A page of 1,000 keys of 1,024
 	// escaped bytes stays below 4 MiB.
@@ -96,6 +98,7 @@ func NewTransport(o Options) (*Transport, error) {
 		IdleConnTimeout:       idleConnTimeout,
 		ResponseHeaderTimeout: responseHeaderTimeout,
 		ExpectContinueTimeout: expectTimeout,
+		WriteBufferSize:       writeBufferBytes,
 		// Objects are compressed by us where it pays; a transport that inflates would
 		// change lengths and ranges.
 		DisableCompression: true,
@@ -118,11 +121,10 @@ func (t *Transport) Close() { t.http.CloseIdleConnections() }
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ex := exchangeOf(req.Context())
 	if ex == nil || isSession(req) {
-		return t.send(objstore.OpGet, req)
+		return t.send(&Exchange{Op: objstore.OpGet}, req)
 	}
 	ex.begin(req, t.responded.Load())
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { ex.gotConn() }}
-	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace)) // a copy; its header is still the caller's
+	req = req.WithContext(req.Context()) // a copy; its header is still the caller's
 	// aws-sdk-go-v2 leaves the version unset, and net/http then sends Expect without
 	// waiting for what it expects.
 	req.Proto, req.ProtoMajor, req.ProtoMinor = "HTTP/1.1", 1, 1
@@ -131,7 +133,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		req.Header.Set("Expect", "100-continue")
 	}
 	began := time.Now()
-	resp, err := t.send(ex.Op, req)
+	resp, err := t.send(ex, req)
 	if err != nil {
 		if time.Since(began) > responseHeaderTimeout/2 {
 			t.http.CloseIdleConnections() // they may be silent too, and each would cost a retry as long
