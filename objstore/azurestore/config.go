@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"path"
 	"strings"
 
 	"github.com/strandline/strandline/objstore"
@@ -21,6 +22,7 @@ const (
 type config struct {
 	space                     s3wire.Space
 	account, endpoint, caFile string
+	resource                  *url.URL // the account in the management API; nil if the URL has none
 	limits                    s3wire.Limits
 }
 
@@ -39,6 +41,9 @@ func parseURL(raw string) (config, error) {
 	}
 	if !isName(c.account, lowerAlphanumeric, 24) {
 		return c, fmt.Errorf("store URL %s: set account= to the storage account's name, which has 3 to 24 lower-case letters and digits", objstore.Shown(raw))
+	}
+	if c.resource != nil && !strings.EqualFold(path.Base(c.resource.Path), c.account) {
+		return c, fmt.Errorf("store URL %s: resource= names another account than %s; correct one of them", objstore.Shown(raw), c.account)
 	}
 	if prefix := strings.Trim(u.Path, "/"); prefix != "" && objstore.CheckKey(prefix) != nil {
 		return c, fmt.Errorf("store URL %s: use only letters, digits and ._~=- between the slashes of the prefix", objstore.Shown(raw))
@@ -60,14 +65,29 @@ func (c *config) setOption(name, value string) (err error) {
 		if !isEndpoint(c.endpoint) {
 			return errors.New("endpoint: want https://HOST or http://HOST:PORT/ACCOUNT, without credentials or a query")
 		}
+	case "resource":
+		c.resource, err = parseResource(value)
 	case "ca":
 		c.caFile = value
 	case "concurrency":
 		_, err = c.limits.Option(name, value)
 	default:
-		return fmt.Errorf("unknown option %.20q: use account, endpoint, ca or concurrency", name)
+		return fmt.Errorf("unknown option %.20q: use account, endpoint, resource, ca or concurrency", name)
 	}
 	return err
+}
+
+// parseResource reads an account's resource ID, which may follow another cloud's management endpoint.
+func parseResource(id string) (*url.URL, error) {
+	if strings.HasPrefix(id, "/") {
+		id = "https://management.azure.com" + id
+	}
+	const form = "https://*/subscriptions/?*/resourcegroups/?*/providers/microsoft.storage/storageaccounts/?*"
+	isAccount, _ := path.Match(form, strings.ToLower(id)) // the pattern is valid
+	if !isAccount || !isEndpoint(id) {
+		return nil, errors.New("resource: want the account's resource ID, as az storage account show --query id prints it")
+	}
+	return url.Parse(id)
 }
 
 func isEndpoint(s string) bool {

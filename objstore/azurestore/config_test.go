@@ -26,13 +26,16 @@ func TestBadURLs(t *testing.T) {
 	clearEnvironment(t)
 	for raw, names := range map[string]string{
 		"azblob://logs": "account=",
-		"azblob://acme.blob.core.windows.net/logs":                "CONTAINER",
-		"azblob://logs/a/../b?account=acme":                       "prefix",
-		"azblob://logs?account=acme&sv=1&sig=" + secret:           envSAS,
-		"azblob://logs?account=acme&key=" + secret:                "unknown option",
-		"azblob://acme:" + secret + "@logs":                       envKey,
-		"azblob://logs?account=acme&endpoint=https://h?" + secret: "endpoint",
-		"azblob://logs?account=acme&ca=/missing.pem":              "/missing.pem",
+		"azblob://acme.blob.core.windows.net/logs":                 "CONTAINER",
+		"azblob://logs/a/../b?account=acme":                        "prefix",
+		"azblob://logs?account=acme&sv=1&sig=" + secret:            envSAS,
+		"azblob://logs?account=acme&key=" + secret:                 "unknown option",
+		"azblob://acme:" + secret + "@logs":                        envKey,
+		"azblob://logs?account=acme&endpoint=https://h?" + secret:  "endpoint",
+		"azblob://logs?account=other&resource=" + accountID:        "another account",
+		"azblob://logs?account=acme&resource=acme":                 "resource ID",
+		"azblob://logs?account=acme&resource=http://h" + accountID: "resource ID",
+		"azblob://logs?account=acme&ca=/missing.pem":               "/missing.pem",
 	} {
 		if got := fmt.Sprint(checkURL(raw)); !strings.Contains(got, names) || strings.Contains(got, secret) {
 			t.Errorf("%s: %s", raw, got)
@@ -42,6 +45,7 @@ func TestBadURLs(t *testing.T) {
 
 func FuzzURL(f *testing.F) {
 	f.Add("azblob://logs/a/b/?account=acme&endpoint=http://127.0.0.1:1/acme/&concurrency=4")
+	f.Add("azblob://logs?account=acme&resource=" + accountID)
 	f.Fuzz(func(t *testing.T, raw string) {
 		cfg, err := parseURL(raw)
 		if err != nil {
@@ -81,31 +85,44 @@ func TestMetadataNamesMustRoundTrip(t *testing.T) {
 	}
 }
 
-func TestWorkloadIdentity(t *testing.T) {
+// withIdentity starts a token service that passes authorised requests to next. Each token is its scope.
+func withIdentity(t *testing.T, next http.HandlerFunc) (url string, exchanges *atomic.Int64) {
 	clearEnvironment(t)
-	var exchanges atomic.Int64
+	exchanges = new(atomic.Int64)
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/openid-configuration"):
 			fmt.Fprintf(w, `{"token_endpoint":"%[1]s/token","authorization_endpoint":"%[1]s/authorize","issuer":"%[1]s/v2.0"}`, "https://"+r.Host+"/tenant")
 		case r.PostFormValue("client_assertion") == secret:
 			exchanges.Add(1)
-			fmt.Fprint(w, `{"access_token":"granted","expires_in":3600,"token_type":"Bearer"}`)
-		case r.Header.Get("Authorization") == "Bearer granted":
-			fmt.Fprint(w, emptyListing)
+			fmt.Fprintf(w, `{"access_token":%q,"expires_in":3600,"token_type":"Bearer"}`, strings.Fields(r.PostFormValue("scope"))[0])
+		case r.Header.Get("Authorization") == "Bearer "+scopeFor(r):
+			next(w, r)
 		default:
 			w.WriteHeader(http.StatusUnauthorized)
 			fmt.Fprintf(w, `{"error":"invalid_client","error_description":%q}`, secret)
 		}
 	}))
-	defer server.Close()
+	t.Cleanup(server.Close)
 	ca, token := filepath.Join(t.TempDir(), "ca"), filepath.Join(t.TempDir(), "token")
 	want(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600), nil)
 	t.Setenv("AZURE_AUTHORITY_HOST", server.URL)
 	t.Setenv("AZURE_TENANT_ID", "tenant")
 	t.Setenv("AZURE_CLIENT_ID", "client")
 	t.Setenv(envTokenFile, token)
-	url := "azblob://logs?account=acme&endpoint=" + server.URL + "&ca=" + ca
+	return "azblob://logs?account=acme&endpoint=" + server.URL + "&ca=" + ca + "&resource=" + server.URL + accountID, exchanges
+}
+
+func scopeFor(r *http.Request) string {
+	if strings.HasPrefix(r.URL.Path, accountID) {
+		return "https://" + r.Host + "/.default"
+	}
+	return "https://storage.azure.com/.default"
+}
+
+func TestWorkloadIdentity(t *testing.T) {
+	url, exchanges := withIdentity(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, emptyListing) })
+	token := os.Getenv(envTokenFile)
 
 	want(t, errOf(Open(t.Context(), url)), objstore.ErrDenied)
 	want(t, os.WriteFile(token, []byte("untrusted"), 0o600), nil)

@@ -87,6 +87,8 @@ func (d *Driver) deleteBatch(ctx context.Context, keys []string) ([]objstore.Del
 	return results, nil
 }
 
+// submitBatch must put no variable text into a delete's headers, because azblob 1.8.0 does not
+// check them for line breaks. The SDK escapes the keys.
 func (d *Driver) submitBatch(ctx context.Context, keys []string) (_ []*container.BatchResponseItem, err error) {
 	defer func() {
 		if recover() != nil { // the SDK uses the response's Content-ID as an unchecked index

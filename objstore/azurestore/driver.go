@@ -23,6 +23,8 @@ type Driver struct {
 	space     s3wire.Space
 	name      string
 
+	management *management // nil without a resource ID or a workload identity
+
 	aborted   recentAborts
 	versioned atomic.Pointer[bool] // whether the latest write created a version; nil before the first
 }
@@ -63,9 +65,13 @@ func dial(_ context.Context, url string) (*Driver, error) {
 	if err != nil {
 		return nil, openError(objstore.ErrDenied, err)
 	}
+	management, err := newManagement(cfg, transport)
+	if err != nil {
+		return nil, openError(objstore.ErrDenied, err)
+	}
 	return &Driver{
 		account: account, container: account.NewContainerClient(cfg.space.Bucket),
-		transport: transport, space: cfg.space, name: cfg.name(),
+		transport: transport, space: cfg.space, name: cfg.name(), management: management,
 	}, nil
 }
 

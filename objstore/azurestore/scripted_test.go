@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -208,6 +209,17 @@ func TestBatchNeedsEveryResult(t *testing.T) {
 		body.Store(&response)
 		want(t, removeBatch(t.Context(), d), kind)
 	}
+}
+
+func TestKeyCannotAddAHeaderToABatch(t *testing.T) {
+	d := scripted(t, func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil || !strings.Contains(string(body), "a%0D%0Ainjected") || strings.Contains(string(body), "\ninjected") {
+			t.Errorf("sent %q: %v", body, err)
+		}
+		w.WriteHeader(http.StatusForbidden)
+	})
+	want(t, errOf(d.deleteBatch(t.Context(), []string{"a\r\ninjected: 1", "b"})), objstore.ErrDenied)
 }
 
 func FuzzResponse(f *testing.F) {

@@ -19,12 +19,10 @@ const (
 
 var _ objstore.Inspector = (*Driver)(nil)
 
-// Settings reports what the Blob API reveals. That excludes lifecycle rules, and it shows versioning
+// Settings reports lifecycle rules only if it can use the management API. The Blob API shows versioning
 // only in the response to a write, so Versioning is as of this driver's latest one.
 func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
-	s := objstore.Settings{AbortsAfter: blockLifetime, Advice: advice(), Unknown: map[string]error{
-		"Expiry": failure(opSettings, "", objstore.ErrUnsupported, errors.New("the Blob API does not show lifecycle rules")),
-	}}
+	s := objstore.Settings{AbortsAfter: blockLifetime, Advice: advice(), Unknown: map[string]error{}}
 	var err error
 	s.Retention, s.Date, err = d.retention(ctx)
 	s.ObjectLock = s.Retention != ""
@@ -39,6 +37,10 @@ func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
 	}
 	if err != nil {
 		s.Unknown["SoftDelete"] = err
+	}
+	s.Expiry, err = d.expiry(ctx)
+	if err != nil {
+		s.Unknown["Expiry"] = err
 	}
 	switch versioned := d.versioned.Load(); {
 	case versioned == nil:
@@ -59,7 +61,7 @@ func advice() map[string]string {
 		"Versioning": "turn versioning off (" + update + " --enable-versioning false) and delete previous versions",
 		"SoftDelete": "turn blob soft delete off (" + update + " --enable-delete-retention false)",
 		"ObjectLock": "use a container without immutability policies and legal holds",
-		"Expiry":     "no rule may delete or archive these blobs (az storage account management-policy show)",
+		"Expiry":     "no rule may delete or archive these blobs (az storage account management-policy show); with a workload identity, add resource= to the URL to have this checked",
 	}
 }
 
