@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -86,14 +87,17 @@ func TestKilledExportPublishesOnce(t *testing.T) {
 func killAndResume(t *testing.T, writes int64, moved bool) {
 	bucket := gcstest.New()
 	d := scripted(t, bucket.ServeHTTP)
-	if exportTo(t, serve(t, killedAfter(writes, bucket)), "") == nil {
+	killed := httptest.NewServer(killedAfter(writes, bucket))
+	err := exportTo(t, killed.URL, "")
+	killed.Close() // waits for requests in flight
+	if err == nil {
 		t.Fatal("the export was not killed")
 	}
 	store, rows := newStore(t, d), 0
 	if moved {
 		rows = moveFiles(t, store)
 	}
-	err := exportTo(t, d.endpoint, "")
+	err = exportTo(t, d.endpoint, "")
 	if rows > 0 && errors.Is(err, export.ErrMissingFile) {
 		err = exportTo(t, d.endpoint, export.FileMoved)
 	}
