@@ -27,7 +27,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(realstore.Main(m)) }
 
 // unhurried keeps a slow machine from cutting Quick's checks or its cleanup short.
-var unhurried = doctor.Options{Prefix: prefix, Limit: time.Minute, Race: true}
+var unhurried = doctor.Options{Prefix: prefix, Limit: 5 * time.Minute, Race: true}
 
 // TestReal: both servers pass through both drivers, under a prefix and without.
 func TestReal(t *testing.T) {

@@ -5,12 +5,15 @@ package realstore
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/minio/minio-go/v7"
 
 	"github.com/strandline/strandline/internal/harness/child"
 )
@@ -62,4 +65,22 @@ func (s *Server) seaweedFSArguments() []string {
 		"-volume.max=1000", // each bucket takes seven
 		"-volume.preStopSeconds=0", "-volume.minFreeSpace=0",
 	}, s.portFlags...)
+}
+
+// awaitWritable writes and deletes one object. SeaweedFS reports that it is healthy before it can
+// store data, and creates a bucket's volumes during the first write. A driver would abandon that
+// slow request, which the server could then apply at any later point of a test.
+func awaitWritable(ctx context.Context, client *minio.Client, bucket string) error {
+	const key = "first-write"
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	var last error
+	err := child.Poll(ctx, readyTimeout, "SeaweedFS accepts a write", func() (bool, error) {
+		_, last = client.PutObject(ctx, bucket, key, strings.NewReader(key), int64(len(key)), minio.PutObjectOptions{})
+		return last == nil, nil
+	})
+	if err != nil {
+		return errors.Join(err, last)
+	}
+	return client.RemoveObject(ctx, bucket, key, minio.RemoveObjectOptions{})
 }

@@ -39,7 +39,8 @@ const (
 )
 
 const (
-	readyTimeout = 60 * time.Second // a loaded CI machine; usually under 2 s
+	readyTimeout = 5 * time.Minute // a loaded CI machine; usually under 2 s
+	probeTimeout = 15 * time.Second
 	stopTimeout  = 20 * time.Second
 	pollEvery    = 25 * time.Millisecond
 	startTries   = 3 // another process may take the port between its choice and the start
@@ -184,7 +185,7 @@ func (s *Server) awaitReady(ctx context.Context, proc *process) error {
 	if err != nil {
 		return err
 	}
-	client := &http.Client{Transport: transport, Timeout: time.Second}
+	client := &http.Client{Transport: transport, Timeout: probeTimeout}
 	defer client.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -233,6 +234,9 @@ func (s *Server) CreateBucket(ctx context.Context, name string) error {
 	}
 	if err := client.MakeBucket(ctx, name, minio.MakeBucketOptions{Region: "us-east-1"}); err != nil {
 		return fmt.Errorf("creating bucket %s: %w", name, err)
+	}
+	if s.Kind == KindSeaweedFS {
+		return awaitWritable(ctx, client, name)
 	}
 	return nil
 }
