@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"runtime"
-	"strings"
 
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
@@ -80,14 +79,5 @@ func (f *processFile) Sync() error {
 // byCommitter says that the log's committer syncs the segment that it writes to.
 func byCommitter() bool {
 	var pcs [8]uintptr
-	it := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
-	for {
-		f, more := it.Next()
-		if strings.HasSuffix(f.Function, "wal.(*Log).syncRun") {
-			return true
-		}
-		if !more {
-			return false
-		}
-	}
+	return stackOf(pcs[:runtime.Callers(2, pcs[:])]).has("wal.(*Log).syncRun")
 }

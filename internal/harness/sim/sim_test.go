@@ -6,13 +6,13 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"runtime/debug"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/sim"
+	"github.com/strandline/strandline/internal/harness/tuning"
 )
 
 var (
@@ -34,11 +34,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400) // a run allocates much and keeps little
-	}
 	sim.Prepare()
-	m.Run()
+	tuning.Tests{M: m}.Run()
 }
 
 func run(t *testing.T, cfg sim.Config) (r sim.Result) {
