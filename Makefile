@@ -20,12 +20,18 @@ GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(fi
 # SQLite's engine is C translated to Go. Its memory is outside the Go heap, where the race detector
 # sees nothing, so it is not instrumented. Its database/sql driver is.
 RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0
+# Nor are zstd's entropy coders, which took half of some packages' time. The rest of zstd, which reads
+# the bytes to compress and writes the decompressed ones, is checked for races, but not for pointer arithmetic.
+RACE_FLAGS += $(addprefix -gcflags=github.com/klauspost/compress/,huff0=-race=false fse=-race=false zstd=-d=checkptr=0)
 # These run only without the race detector. This package and the first five tests exercise a separate,
 # uninstrumented binary. The other tests are deterministic sweeps over code that TestSim and
 # TestPowerCutsWithSpareFiles cover in make race.
 NO_RACE_PKGS = /internal/harness/demo$$
 NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneSeedOneRun|PowerCutAtEveryStepWithSpareFiles)$$
-RACE = GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
+# By default, the detector maps new shadow memory for each large allocation, and then takes a
+# page fault for every 2 KiB of it. It is much faster to clear that memory in place.
+RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=134217728
+RACE = GORACE='$(RACE_OPTIONS)' $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 # The drivers of outside servers. CI runs each of their long tests once: these sweeps without the
 # race detector, and the others with it.
 DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore

@@ -19,7 +19,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	segment.KeepCoders(16) // under the race detector, a pool drops one in four
+	goleak.VerifyTestMain(m)
+}
 
 func reader(t testing.TB, x *tiertest.Tier, cfg coldload.Config) *coldload.Reader {
 	t.Helper()

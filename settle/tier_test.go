@@ -152,6 +152,7 @@ func (x *tier) slot(writes ...write) segment.ID {
 	plan, err := segment.PlanBundle(bytes.NewReader(body), int64(len(body)))
 	must(x.t, err)
 	var obj bytes.Buffer
+	obj.Grow(len(body) + len(body)/16)
 	f, err := plan.WriteTo(&obj, segment.BundleOptions{Object: uuid.New(), Created: x.clock.Now().UnixNano(), Writer: "test", Sealed: x.clock.Now().UnixNano()})
 	must(x.t, err)
 	key := segment.SlotKey(x.chain, x.id)
@@ -167,7 +168,12 @@ func (x *tier) slot(writes ...write) segment.ID {
 // segment encodes a whole segment file.
 func (x *tier) segment(writes []write) []byte {
 	u := uuid.New()
-	b := segment.AppendHeader(nil, u)
+	const overhead = 64 // an estimate, which saves copying large segments as they grow
+	size := 0
+	for _, w := range writes {
+		size += overhead + w.rows*(overhead+w.size)
+	}
+	b := segment.AppendHeader(make([]byte, 0, size), u)
 	frames := uint32(0)
 	frame := func(kind segment.Kind, payload []byte, err error) {
 		must(x.t, err)
@@ -180,7 +186,7 @@ func (x *tier) segment(writes []write) []byte {
 	for _, w := range writes {
 		rows := x.makeRows(w)
 		batch := segment.Batch{Stream: w.stream, First: rows[0].Seq, Rows: rows}
-		p, err := segment.AppendBatch(nil, &batch)
+		p, err = segment.AppendBatch(p[:0], &batch)
 		frame(segment.KindBatch, p, err)
 		if !x.lax {
 			x.rows[w.stream] = append(x.rows[w.stream], batch.Rows...)
@@ -199,16 +205,7 @@ func (x *tier) makeRows(w write) []segment.Row {
 			x.next++
 			continue
 		}
-		p := make([]byte, max(w.size, 8))
-		for off := 0; off < len(p); off += 8 {
-			v := x.rng.Uint64()
-			if !w.noise {
-				v = 0x6c206f7220776f72 + v%7
-			}
-			var word [8]byte
-			binary.LittleEndian.PutUint64(word[:], v)
-			copy(p[off:], word[:])
-		}
+		p := x.words(max(w.size, 8), w.noise)
 		rows[i] = segment.Row{Seq: x.next, Time: x.clock.Now().UnixNano() + int64(i), Payload: p}
 		x.next++
 	}
@@ -460,4 +457,20 @@ func (x *tier) readRef(ctx context.Context, f *segment.Footer, r *catalog.Ref, l
 		x.t.Errorf("ref %s of %q does not describe its chunk", r.FirstPos(), r.Stream)
 	}
 	return out
+}
+
+// words returns a payload of random words, or of seven similar ones. It fills only its own new
+// buffer, which takes many times longer if the race detector checks each byte.
+//
+//go:norace
+func (x *tier) words(size int, noise bool) []byte {
+	p := make([]byte, size+7)
+	for off := 0; off < size; off += 8 {
+		v := x.rng.Uint64()
+		if !noise {
+			v = 0x6c206f7220776f72 + v%7
+		}
+		binary.LittleEndian.PutUint64(p[off:], v)
+	}
+	return p[:size:size]
 }

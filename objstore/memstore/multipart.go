@@ -1,6 +1,7 @@
 package memstore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -120,7 +121,7 @@ func (u *upload) assemble(parts []objstore.Part, opts Options) ([]byte, error) {
 	if len(parts) == 0 {
 		return nil, fmt.Errorf("no parts")
 	}
-	var body []byte
+	bodies := make([][]byte, len(parts))
 	for i, p := range parts {
 		o, ok := u.parts[p.Number]
 		n, last := int64(len(o.body)), i == len(parts)-1
@@ -134,9 +135,9 @@ func (u *upload) assemble(parts []objstore.Part, opts Options) ([]byte, error) {
 		case opts.EqualParts && !last && n != int64(len(u.parts[parts[0].Number].body)):
 			return nil, fmt.Errorf("part %d differs in length", p.Number)
 		}
-		body = append(body, o.body...)
+		bodies[i] = o.body
 	}
-	return body, nil
+	return bytes.Join(bodies, nil), nil
 }
 
 // Abort implements objstore.Driver.

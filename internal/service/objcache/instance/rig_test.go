@@ -115,7 +115,7 @@ func (x *rig) read(key string, r objstore.Range) ([]byte, objstore.Info, error) 
 }
 
 func drain(x *rig, rd *Reading) ([]byte, error) {
-	var out bytes.Buffer
+	out := bytes.NewBuffer(make([]byte, 0, rd.End-rd.Off))
 	for {
 		p, err := rd.Next(x.Context())
 		if err != nil || p == nil {
@@ -132,9 +132,10 @@ func (x *rig) same(key string, r objstore.Range) {
 	x.ok(err)
 	body, want, err := x.mem.Get(x.Context(), key, r, "")
 	x.ok(err)
-	b, err := io.ReadAll(body)
+	var stored bytes.Buffer
+	_, err = io.Copy(&stored, body) // one write, so one allocation
 	x.ok(err)
-	if !bytes.Equal(got, b) {
+	if b := stored.Bytes(); !bytes.Equal(got, b) {
 		x.Fatalf("%s %+v: %d bytes, not the store's %d", key, r, len(got), len(b))
 	}
 	if info.Size != want.Size || info.ETag != want.ETag || !info.Modified.Equal(want.Modified) || info.Meta["who"] != want.Meta["who"] || info.Key != key {
