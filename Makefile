@@ -13,7 +13,7 @@ export GOFLAGS := $(BUILD_GOFLAGS) $(filter-out $(BUILD_GOFLAGS),-trimpath -gcfl
 build release: GOFLAGS := $(BUILD_GOFLAGS)
 
 # go test starts packages in the order given, so the longest come first.
-PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/harness/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./settle ./auditor ./reap ./objstore/... ./...
+PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/harness/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./internal/service/topics ./settle ./auditor ./internal/protocol/httpapi ./internal/protocol/kafka ./reap ./objstore/... ./...
 # Only make test uses Go's test cache, and not in CI: the cache cannot see a change to an outside server.
 GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(filter-out test,$@),-count=1)
 
@@ -42,8 +42,9 @@ DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
 RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment)$$
 RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
 LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
+RACE_LATER_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim checks release-check race race-compile race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim test-sim-long test-unraced checks release-check race race-compile race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -66,18 +67,23 @@ test: ## the quick tests, which need only Go
 	@$(GOTEST) -short $(PKGS)
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
-checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster test-rest -- race-compile lint api-check macos-check test-sim
+# CI runs this in place of make test. It omits the packages whose quick tests all run in race-short.
+test-unraced:
+	@$(GOTEST) -short $$($(GO) list -e $(PKGS) | grep -vxFf <(tools/race-covered '$(RACE_LATER_TESTS)' $(RACE_SHORT_PKGS)))
+
+checks: ## everything that CI runs after the quick tests
+	@tools/stages tools test-cluster test-rest -- race-compile lint api-check macos-check test-sim-long test-sim
 
 # The stages after + mostly wait, or use one core.
 test-rest:
-	@tools/stages test-long race-short + race-drivers test-drivers kafka-check verifycopy-check deploy-check bench-check test-disk
+	@tools/stages test-long race-short verifycopy-check deploy-check bench-check test-disk + race-drivers test-drivers kafka-check
 
 release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="exhaustive race soak sim fuzz")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
 
-test-long: ## in full, the tests that make test skips or reduces, except those of clusters and drivers
-	$(GOTEST) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' $(DRIVER_PKGS:%=-e '\|/%$$|d') -e "s|^$$($(GO) list -m)|.|")
+# Many of these packages start servers with real deadlines, so fewer run at once.
+test-long: ## in full, the tests that make test skips or reduces, except those of clusters, drivers and the simulator
+	$(GOTEST) -p $$((($(JOBS) * 2 + 1) / 3)) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' -e '\|/internal/harness/sim$$|d' $(DRIVER_PKGS:%=-e '\|/%$$|d') -e "s|^$$($(GO) list -m)|.|")
 
 # Each of these tests runs about ten processes with real deadlines, so they get the machine to themselves.
 test-cluster: ## the long tests of whole clusters under faults
@@ -92,8 +98,12 @@ test-disk: ## the quick tests of the log and the file store on a real disk, with
 test-packages: ## in full, all tests of PKGS
 	$(GOTEST) $(PKGS)
 
+# In CI, the simulator gets only the CPU time that other stages leave, so it may wait for all of them.
+test-sim-long: ## the long tests of the simulator, such as its injected bugs
+	$(GOTEST) -timeout=90m -long ./internal/harness/sim
+
 test-sim: ## the simulator over SEEDS seeds (default 500) starting at FROM (default 1)
-	GOGC=400 $(GOTEST) ./internal/harness/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
+	$(GOTEST) -timeout=90m ./internal/harness/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
 
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process
 	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
@@ -103,7 +113,7 @@ race-compile:
 	GOGC=400 $(GO) list -export -test $(RACE_FLAGS) $(DRIVER_PKGS:%=./%) $(RACE_SHORT_PKGS) >/dev/null
 
 # It computes all the time, and in CI shares the cores with other stages, so fewer packages run at once.
-race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
+race-short: NO_RACE_TESTS := $(RACE_LATER_TESTS)
 race-short: ## the quick tests of the concurrent packages, with the race detector
 	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $(RACE_SHORT_PKGS)
 
