@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/strandline/strandline"
+	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/state/stranded"
 )
 
 func TestDeletesReachTheOwner(t *testing.T) {
@@ -55,7 +58,15 @@ func TestDeletesNeedOnlyTheAdminScope(t *testing.T) {
 // wantDeletesRefused needs a directory whose stream s has the published row a, and a writer that cannot be asked.
 func wantDeletesRefused(t *testing.T, dir, cause string) {
 	t.Helper()
-	direct := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
+	direct := func(args string) (r result) {
+		// On a busy machine, the probe of the owner's address can time out, which is another cause.
+		eventually(t, args+" gets a response to its probe", func() bool {
+			r = cli(t, "", with(strings.Fields(args), "--dir", dir)...)
+			timedOut := r.code == exitFailed && strings.Contains(r.err, context.DeadlineExceeded.Error())
+			return !timedOut
+		})
+		return r
+	}
 	for _, args := range []string{"rm s", "rm s --purge", "rm --prefix s --yes", "rm --prefix none"} {
 		direct(args).want(t, exitFailed, "nothing was deleted", cause, "--force")
 	}
@@ -74,7 +85,25 @@ func wantDeletesRefused(t *testing.T, dir, cause string) {
 	direct("rm unpublished --force").want(t, exitOK, "no uploaded rows", "may return")
 	direct("events").want(t, exitOK, "unpublished")
 	direct("rm s --force").want(t, exitOK, "may return")
+	awaitForcedDeletes(t, dir)
 	direct("rm --prefix s --yes --force").want(t, exitOK, "may return", "Recorded the delete", "strandline status")
+}
+
+// awaitForcedDeletes waits for an owner that was too slow for rm --force, and so uploads and deletes its rows later.
+func awaitForcedDeletes(t *testing.T, dir string) {
+	t.Helper()
+	db, err := sqlite.Open(t.Context(), sqlite.Options{Path: filepath.Join(dir, "catalog.db")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = db.Close() }() // it only reads
+	eventually(t, "the owner completes the forced deletes", func() bool {
+		pending, err := stranded.ListForced(t.Context(), db)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return len(pending) == 0
+	})
 }
 
 func TestDeletesFailWithoutTheOwner(t *testing.T) {
