@@ -134,6 +134,7 @@ type fill struct {
 }
 
 func (f *fill) run(ctx context.Context, first Range) error {
+	growStack(0)
 	if err := CheckKey(f.key); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 // matter: ErrExists, another's object stands there; ErrAmbiguous, it may or may
 // not stand there now or later: read before deciding, clean nothing up.
 func (s *Store) PutOnce(ctx context.Context, key string, body []byte, meta map[string]string) (Info, error) {
+	growStack(0)
 	if err := CheckKey(key); err != nil {
 		return Info{}, err
 	}
