@@ -137,7 +137,7 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 // setRows gives an append its body and acknowledgement mode.
 func (q *call) setRows(b body, ack Ack) {
 	q.header, q.body, q.plain = http.Header{"Content-Type": {b.kind}}, b.bytes, b.plain
-	q.direct = true
+	q.direct, q.loan = true, b.loan
 	if b.encoding != Identity {
 		q.header.Set("Content-Encoding", string(b.encoding))
 	}

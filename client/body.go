@@ -27,6 +27,7 @@ type body struct {
 	bytes    []byte
 	encoding Encoding // Identity: bytes are as they are
 	plain    func() ([]byte, error)
+	loan     *loan // of bytes; may be nil
 }
 
 // bodies encodes rows. Its room is used again only where no request can still be reading it.
@@ -51,14 +52,14 @@ func (b *bodies) encoded(from int, plain bool, encode func(dst []byte) (string, 
 	}
 	kind, raw := encode((*room)[:0])
 	if plain || b.encoding == Identity || len(raw) < from {
-		return body{kind: kind, bytes: raw, encoding: Identity}, nil
+		return b.uncompressed(kind, raw, room), nil
 	}
 	small, err := b.pack(raw)
 	if err != nil {
 		return body{}, err
 	}
 	if len(small) > len(raw)-len(raw)/8 { // not worth the server's time
-		return body{kind: kind, bytes: raw, encoding: Identity}, nil
+		return b.uncompressed(kind, raw, room), nil
 	}
 	*room = raw
 	b.room.Put(room)
@@ -66,6 +67,15 @@ func (b *bodies) encoded(from int, plain bool, encode func(dst []byte) (string, 
 		_, again := encode(nil)
 		return again, nil
 	}}, nil
+}
+
+// uncompressed returns raw as a body, which lends room to its call if that is large.
+func (b *bodies) uncompressed(kind string, raw []byte, room *[]byte) body {
+	if len(raw) < minLentBytes {
+		return body{kind: kind, bytes: raw, encoding: Identity}
+	}
+	*room = raw
+	return body{kind: kind, bytes: raw, encoding: Identity, loan: &loan{pool: &b.room, memory: room}}
 }
 
 func (b *bodies) pack(raw []byte) ([]byte, error) {

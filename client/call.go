@@ -26,6 +26,7 @@ type call struct {
 	header http.Header
 	body   []byte
 	plain  func() ([]byte, error) // the body as it is, if body is compressed; nil: it is not
+	loan   *loan                  // of body, until the call ends; may be nil
 	place  place
 	// direct: a 421 is preferred to forwarding.
 	direct bool
@@ -148,6 +149,9 @@ func (c *Client) request(ctx context.Context, q *call, base string) (*http.Reque
 	req, err := http.NewRequestWithContext(ctx, q.method, target, bytes.NewReader(q.body))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errToken, err)
+	}
+	if q.loan != nil {
+		q.loan.guard(req)
 	}
 	for name, v := range q.header {
 		req.Header[name] = v

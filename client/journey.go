@@ -41,6 +41,7 @@ type journey struct {
 
 // do makes a call: its answer is no refusal.
 func (c *Client) do(ctx context.Context, q *call) (*answer, error) {
+	defer q.loan.end()
 	j := &journey{Client: c, q: q}
 	j.round()
 	for {
