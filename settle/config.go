@@ -91,7 +91,7 @@ type Config struct {
 	SpoolDir        string // for the rest; default os.TempDir
 	WorkBytes       int64  // raw bytes being encoded at once
 	Workers         int    // encoders; default GOMAXPROCS
-	Outputs         int    // outputs under way at once; default Workers+1
+	Outputs         int    // outputs under way at once; default Workers+1, or more if they are small
 	Fetches         int    // source GETs in flight; default: by their size, see DefaultFetches
 	Writer          string // version in the footers; default "strandline"
 
@@ -99,6 +99,7 @@ type Config struct {
 	RefLimits reflimit.Limits
 
 	scaleObjectMin bool // StreamObjectMin was not set
+	scaleOutputs   bool // Outputs was not set
 }
 
 func (c Config) withDefaults() Config {
@@ -117,6 +118,7 @@ func (c Config) withDefaults() Config {
 	c.SpoolDir = cmp.Or(c.SpoolDir, os.TempDir())
 	c.WorkBytes = cmp.Or(c.WorkBytes, DefaultWorkBytes)
 	c.Workers = cmp.Or(c.Workers, runtime.GOMAXPROCS(0))
+	c.scaleOutputs = c.scaleOutputs || c.Outputs == 0
 	c.Outputs = cmp.Or(c.Outputs, c.Workers+1)
 	c.Writer = cmp.Or(c.Writer, "strandline")
 	return c

@@ -95,7 +95,7 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 	}()
 	outs = make([]*outcome, len(b.jobs))
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(m.cfg.Outputs)
+	g.SetLimit(m.outputsAtOnce(b.jobs))
 	for i, j := range b.jobs {
 		outs[i] = &outcome{}
 		if b.verifyFirst {
@@ -116,6 +116,22 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 		return outs, errors.Join(err, lostLease(ctx))
 	}
 	return outs, nil
+}
+
+// outputsAtOnce allows more small outputs, which need little memory and mostly wait for their PUT.
+func (m *mover) outputsAtOnce(jobs []*job) int {
+	const smallBytes, smallFactor = 2 << 20, 3
+	if !m.cfg.scaleOutputs || m.transfers > 0 {
+		return m.cfg.Outputs
+	}
+	for _, j := range jobs {
+		var stored int64
+		j.each(func(r *catalog.Ref) { stored += r.Stored })
+		if stored > smallBytes {
+			return m.cfg.Outputs
+		}
+	}
+	return smallFactor * m.cfg.Outputs
 }
 
 // lostLease is the reason why the batch ended, if that was it.
