@@ -1,12 +1,6 @@
 package wal
 
-import (
-	"sync/atomic"
-	"syscall"
-)
-
-// syncsInFlight counts the fdatasync calls of all logs in the process.
-var syncsInFlight atomic.Int32
+import "syscall"
 
 // fdatasync lets other goroutines run while several shards wait for the disk.
 //
