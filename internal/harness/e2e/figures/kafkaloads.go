@@ -25,6 +25,8 @@ import (
 
 // workload is what the Java client does with one new topic.
 type workload struct {
+	peerSettings map[string]string // further topic settings of apacheFsync
+
 	name       string
 	partitions int
 	setups     []setup // Strandline's, and Kafka's too if it is sustained
@@ -62,7 +64,12 @@ func workloads() []workload {
 		all = append(all, workload{name: name, partitions: 16, setups: setups, run: l.run})
 	}
 	add("basic-consume", up, largeBatches{title: "recent records", codec: "none", consume: onUp(atLeast(0.7)), consumeCPU: onUp(atMost(4))})
-	add("batches-plain", both, largeBatches{title: "large plain batches", codec: "none"})
+	add("batches-plain", both, largeBatches{title: "large plain batches", codec: "none", produce: onUp(atLeast(1)), consume: onUp(atLeast(1))})
+	all = append(all, workload{
+		name: "batches-recompressed", partitions: 16, setups: up,
+		peerSettings: map[string]string{"compression.type": "zstd", "compression.zstd.level": "1"},
+		run:          largeBatches{title: "plain batches that Kafka with fsync compresses too", codec: "none"}.run,
+	})
 	add("batches-zstd", both, largeBatches{
 		title: "large zstd batches", codec: "zstd", expansion: 1.1,
 		produce: onUp(atLeast(1.1)), produceCPU: onUp(atMost(1.2)), consume: onUp(atLeast(1)), consumeCPU: onUp(atMost(4)),

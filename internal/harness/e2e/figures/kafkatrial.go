@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -124,6 +125,7 @@ func (t *trial) runWorkloads(ctx context.Context, group []workload) error {
 		create := javaJob{Operation: opCreate}
 		if t.setup == apacheFsync {
 			create.Settings = map[string]string{"flush.messages": "1"}
+			maps.Copy(create.Settings, w.peerSettings)
 		}
 		if _, err := t.java(ctx, create); err != nil {
 			return err
