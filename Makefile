@@ -44,7 +44,7 @@ RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(
 LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
 RACE_LATER_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim test-sim-long test-unraced checks release-check race race-compile race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim test-sim-long checks release-check race race-compile race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -67,11 +67,7 @@ test: ## the quick tests, which need only Go
 	@$(GOTEST) -short $(PKGS)
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
-# CI runs this in place of make test. It omits the packages whose quick tests all run in race-short.
-test-unraced:
-	@$(GOTEST) -short $$($(GO) list -e $(PKGS) | grep -vxFf <(tools/race-covered '$(RACE_LATER_TESTS)' $(RACE_SHORT_PKGS)))
-
-checks: ## everything that CI runs after the quick tests
+checks: ## everything that CI runs after make test
 	@tools/stages tools test-cluster test-rest -- race-compile lint api-check macos-check test-sim-long test-sim
 
 # The stages after + mostly wait, or use one core.
