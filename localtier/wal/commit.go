@@ -2,7 +2,6 @@ package wal
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -22,13 +21,7 @@ const (
 	// hashAside is from how many bytes on a group is digested beside its write and
 	// fdatasync, not before them.
 	hashAside = 256 << 10
-	// crowdedFrames is the size of a group from which its producers can use every processor.
-	crowdedFrames = 64
 )
-
-// syncsInFlight counts the fdatasync calls of all logs in the process. That of a crowded group
-// counts twice, so that it releases its processor even if it is alone.
-var syncsInFlight atomic.Int32
 
 // commitLoop is the log's one writer: it takes all that is queued, writes and
 // fsyncs it run by run, and wakes the callers in order. What arrives meanwhile
@@ -189,10 +182,6 @@ func (l *Log) digestRun(r *run) (aside <-chan struct{}) {
 
 // syncRun makes what was written durable.
 func (l *Log) syncRun() error {
-	if l.siblings.released >= crowdedFrames {
-		syncsInFlight.Add(1)
-		defer syncsInFlight.Add(-1)
-	}
 	begin := time.Now()
 	if err := l.timedSync(l.file); err != nil {
 		return &failure{op: "fdatasync", path: segmentPath(l.dir, l.durable.start.ID), err: err, final: true}

@@ -1,6 +1,12 @@
 package wal
 
-import "syscall"
+import (
+	"sync/atomic"
+	"syscall"
+)
+
+// syncsInFlight counts the fdatasync calls of all logs in the process.
+var syncsInFlight atomic.Int32
 
 // fdatasync lets other goroutines run while several shards wait for the disk.
 //
