@@ -42,7 +42,6 @@ DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
 RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment)$$
 RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$'))
 LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
-RACE_LATER_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim test-sim-long checks release-check race race-compile race-short race-drivers
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
@@ -109,7 +108,7 @@ race-compile:
 	GOGC=400 $(GO) list -export -test $(RACE_FLAGS) $(DRIVER_PKGS:%=./%) $(RACE_SHORT_PKGS) >/dev/null
 
 # It computes all the time, and in CI shares the cores with other stages, so fewer packages run at once.
-race-short: NO_RACE_TESTS := $(RACE_LATER_TESTS)
+race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
 race-short: ## the quick tests of the concurrent packages, with the race detector
 	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $(RACE_SHORT_PKGS)
 
