@@ -3,6 +3,7 @@ package export
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/strandline/strandline/objstore"
 )
@@ -71,11 +72,32 @@ func (b *bucket) publish(ctx context.Context, name string, file staged) error {
 		_, err := b.store.Driver().Complete(ctx, name, file.ID, file.uploadParts(), condition)
 		return err
 	})
+	var refusal interface{ MayMeanDamagedUpload() bool }
+	if errors.As(err, &refusal) && refusal.MayMeanDamagedUpload() {
+		return b.explainRefusal(ctx, name, file.ID)
+	}
 	// After these responses the upload can never be completed.
 	if errors.Is(err, objstore.ErrInvalid) || errors.Is(err, objstore.ErrConflict) {
 		return errors.Join(errAbsent, err)
 	}
 	return outcome(err)
+}
+
+// explainRefusal tells a damaged upload from one that a completion or an abort has removed.
+func (b *bucket) explainRefusal(ctx context.Context, name, id string) error {
+	ids, err := b.stagedIDs(ctx, name)
+	if err != nil && !isNotOffered(err) {
+		return err
+	}
+	if slices.Contains(ids, id) {
+		return errPartsLost
+	}
+	return errAbsent
+}
+
+// isNotOffered reports that a store refuses an operation altogether, or to these credentials.
+func isNotOffered(err error) bool {
+	return errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrUnsupported)
 }
 
 func (b *bucket) stagedIDs(ctx context.Context, name string) (ids []string, _ error) {

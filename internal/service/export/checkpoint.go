@@ -29,6 +29,8 @@ type pendingFile struct {
 	staged
 	Rows   int64           `json:"rows"`
 	Cursor json.RawMessage `json:"cursor"`
+	// PartsLost records errPartsLost, which the store no longer shows once the upload is deleted.
+	PartsLost bool `json:"parts_lost,omitempty"`
 }
 
 func (p *pendingFile) valid() bool {
@@ -118,7 +120,14 @@ func (l *ledger) add(ctx context.Context, file pendingFile) error {
 		return err // after any other error the commit may still be applied, so the staged file stays
 	}
 	// After a crash from here on, the next run calls finishPending.
-	return l.finishPending(ctx, "")
+	confirmed := l.state.Files
+	if err := l.finishPending(ctx, ""); err != nil {
+		return err
+	}
+	if l.state.Files == confirmed {
+		return fmt.Errorf("publish %s: %w; run the command again", l.nextFile(), errPartsLost)
+	}
+	return nil
 }
 
 func (l *ledger) finishPending(ctx context.Context, missing MissingFile) error {
@@ -126,9 +135,10 @@ func (l *ledger) finishPending(ctx context.Context, missing MissingFile) error {
 	if file == nil {
 		return nil
 	}
-	err := l.publish(ctx, name, file.staged)
+	err := l.publish(ctx, name, file)
 	gone := errors.Is(err, errAbsent)
 	switch {
+	case gone && file.PartsLost: // its rows are exported again
 	case err == nil, gone && missing == FileMoved:
 		l.state.Files++
 		l.state.Rows += file.Rows
@@ -149,11 +159,34 @@ func (l *ledger) finishPending(ctx context.Context, missing MissingFile) error {
 }
 
 // publish also succeeds if an earlier attempt did. It returns errAbsent if the file is in neither place.
-func (l *ledger) publish(ctx context.Context, name string, file staged) error {
-	err := l.to.publish(ctx, name, file)
-	if !errors.Is(err, errAbsent) && !errors.Is(err, errChanged) {
+func (l *ledger) publish(ctx context.Context, name string, file *pendingFile) error {
+	if file.PartsLost {
+		return l.abandon(ctx, name, file)
+	}
+	err := l.to.publish(ctx, name, file.staged)
+	switch {
+	case errors.Is(err, errPartsLost):
+		return l.abandon(ctx, name, file)
+	case errors.Is(err, errAbsent), errors.Is(err, errChanged):
+		return l.checkPublished(ctx, name, file)
+	}
+	return err
+}
+
+// abandon deletes an upload that has lost its parts. Until then, the store may still finish the
+// request that took them, so it looks for the data file afterwards.
+func (l *ledger) abandon(ctx context.Context, name string, file *pendingFile) error {
+	file.PartsLost = true
+	if err := l.save(ctx); err != nil {
 		return err
 	}
+	if err := l.to.discard(ctx, name, file.ID); err != nil {
+		return err
+	}
+	return l.checkPublished(ctx, name, file)
+}
+
+func (l *ledger) checkPublished(ctx context.Context, name string, file *pendingFile) error {
 	size, err := l.to.size(ctx, name)
 	if err == nil && size != file.Size {
 		return fmt.Errorf("%w: the file has %d bytes, but %d were written; move it away, and run the command again", ErrDamaged, size, file.Size)

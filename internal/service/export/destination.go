@@ -25,6 +25,8 @@ var (
 
 	errAbsent  = errors.New("does not exist")
 	errChanged = errors.New("changed by another process")
+	// errPartsLost means that a staged file has not been published, and is no longer whole.
+	errPartsLost = errors.New("the store has lost the parts of the upload")
 )
 
 // Destination is a directory or a bucket prefix. A change is durable when its method returns nil,
@@ -47,7 +49,7 @@ type Destination interface {
 	// stage starts a data file.
 	stage(ctx context.Context, name string) (stagingWriter, error)
 	// publish makes a staged file visible, and never replaces a data file.
-	// It fails with errAbsent if the staged file is gone, and with errChanged if the name is taken.
+	// It fails with errAbsent or errPartsLost if the staged file is gone, and with errChanged if the name is taken.
 	publish(ctx context.Context, name string, file staged) error
 	// stagedIDs lists the attempts to write one data file.
 	stagedIDs(ctx context.Context, name string) ([]string, error)

@@ -95,6 +95,8 @@ func (r *run) resume(ctx context.Context) error {
 	}
 	if l.state.Files > confirmed {
 		r.count(*pending)
+	} else if pending != nil && pending.PartsLost {
+		r.options.Warn("the store damaged the unfinished upload of " + l.nextFile() + ", so its rows are exported again")
 	}
 	if err := l.checkNextIsFree(ctx); err != nil {
 		return err
@@ -135,7 +137,7 @@ func (r *run) clean(ctx context.Context, discard func(context.Context) error) er
 		return nil
 	}
 	err := discard(ctx)
-	if errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrUnsupported) {
+	if isNotOffered(err) {
 		r.cannotClean = true
 		r.options.Warn("unfinished uploads cannot be deleted; allow listing and aborting them, or add a lifecycle rule: " + err.Error())
 		return nil

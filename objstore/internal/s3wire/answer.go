@@ -33,6 +33,15 @@ type Answer struct {
 	Message   string
 	RequestID string
 	Hint      string // what to do next, if it is known
+
+	fromMinIO bool
+}
+
+// MayMeanDamagedUpload reports that an upload which is still listed after this refusal was damaged
+// before it was published. MinIO can lose the parts or the metadata if a client disconnects during
+// a completion. Other stores may list a completed upload for a while, so NoSuchUpload proves nothing.
+func (a *Answer) MayMeanDamagedUpload() bool {
+	return a.Code == "InvalidPart" || a.Code == "NoSuchUpload" && a.fromMinIO
 }
 
 func (a *Answer) Error() string {
