@@ -183,10 +183,13 @@ func (l *Log) digestRun(r *run) (aside <-chan struct{}) {
 // syncRun makes what was written durable.
 func (l *Log) syncRun() error {
 	begin := time.Now()
-	if err := l.timedSync(l.file); err != nil {
+	err := syncGroup(l.file, l.siblings.released)
+	took := time.Since(begin)
+	l.metrics.synced(took)
+	if err != nil {
 		return &failure{op: "fdatasync", path: segmentPath(l.dir, l.durable.start.ID), err: err, final: true}
 	}
-	l.siblings.lastSync = time.Since(begin)
+	l.siblings.lastSync = took
 	return nil
 }
 

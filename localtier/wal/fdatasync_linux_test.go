@@ -10,11 +10,9 @@ import (
 	"testing"
 )
 
-// Syncs that overlap take another path into the kernel. It must report the same results, also
+// Busy syncs take another path into the kernel. It must report the same results, also
 // while the garbage collector stops and scans the goroutines.
 func TestOverlappingSyncsReportTheirResults(t *testing.T) {
-	syncsInFlight.Add(1)
-	defer syncsInFlight.Add(-1)
 	file, err := os.Create(filepath.Join(t.TempDir(), "file"))
 	if err != nil {
 		t.Fatal(err)
@@ -28,10 +26,10 @@ func TestOverlappingSyncsReportTheirResults(t *testing.T) {
 		wg.Go(func() {
 			for range 20 {
 				_, err := file.WriteAt([]byte("row"), 0)
-				if err = errors.Join(err, syncData(file, false)); err != nil {
+				if err = errors.Join(err, syncData(file, false, true)); err != nil {
 					t.Errorf("sync of a file: %v", err)
 				}
-				if err := syncData(pipe, false); !errors.Is(err, syscall.EINVAL) {
+				if err := syncData(pipe, false, true); !errors.Is(err, syscall.EINVAL) {
 					t.Errorf("sync of a pipe returned %v, want EINVAL", err)
 				}
 			}

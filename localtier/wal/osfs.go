@@ -81,7 +81,15 @@ type osFile struct {
 
 func (f osFile) Start(off, n int64) { startWrite(f.File, off, n) }
 
-func (f osFile) Sync() error { return syncData(f.File, f.full) }
+func (f osFile) Sync() error { return syncData(f.File, f.full, false) }
+
+// syncGroup syncs a group of frames. If it has several, more producers are probably on their way.
+func syncGroup(f File, frames int) error {
+	if onDisk, ok := f.(osFile); ok {
+		return syncData(onDisk.File, onDisk.full, frames > 1)
+	}
+	return f.Sync()
+}
 
 func (f osFile) Stat() (Info, error) {
 	i, err := f.File.Stat()

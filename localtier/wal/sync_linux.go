@@ -7,9 +7,9 @@ import (
 )
 
 // syncData is fdatasync: bytes and length, not the times.
-func syncData(f *os.File, _ bool) error {
+func syncData(f *os.File, _, busy bool) error {
 	for {
-		err := fdatasync(f.Fd())
+		err := fdatasync(f.Fd(), busy)
 		// EINTR reports nothing about the pages; every other error does, and must
 		// never be tried again: the kernel forgets it was ever dirty.
 		if !errors.Is(err, syscall.EINTR) {

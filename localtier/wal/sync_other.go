@@ -4,7 +4,7 @@ package wal
 
 import "os"
 
-func syncData(f *os.File, _ bool) error { return f.Sync() }
+func syncData(f *os.File, _, _ bool) error { return f.Sync() }
 
 func syncFile(f *os.File, _ bool) error { return f.Sync() }
 
