@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -26,6 +27,8 @@ type ChainCatalog interface {
 type Checker struct {
 	Catalog ChainCatalog
 	Classes objstore.Classes
+	// Concurrency is how many chains are checked at once. The default is 1.
+	Concurrency int
 }
 
 // RunOnce looks at every open chain without a living lease, and then at the copies of
@@ -37,17 +40,27 @@ func (k Checker) RunOnce(ctx context.Context) (Report, error) {
 	if err != nil {
 		return sum, err
 	}
-	var errs []error
-	for _, row := range due {
-		if ctx.Err() != nil {
-			return sum, errors.Join(append(errs, ctx.Err())...)
-		}
-		done, err := k.chain(ctx, row.Chain, classes[row.Epoch])
+	reports, errs := make([]Report, len(due)), make([]error, len(due))
+	var checks errgroup.Group
+	checks.SetLimit(max(k.Concurrency, 1))
+	for i, row := range due {
+		checks.Go(func() (err error) {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			if reports[i], err = k.chain(ctx, row.Chain, classes[row.Epoch]); err != nil {
+				errs[i] = fmt.Errorf("absorb-check of chain %s: %w", row.Chain, err)
+			}
+			return nil
+		})
+	}
+	canceled := checks.Wait()
+	for _, done := range reports {
 		sum.Absorbed += done.Absorbed
 		sum.Voided += done.Voided
-		if err != nil {
-			errs = append(errs, fmt.Errorf("absorb-check of chain %s: %w", row.Chain, err))
-		}
+	}
+	if canceled != nil {
+		return sum, errors.Join(append(errs, canceled)...)
 	}
 	sum.Copied, err = k.mend(ctx, classes)
 	return sum, errors.Join(append(errs, err)...)

@@ -21,8 +21,8 @@ type OnceOptions struct {
 	Linger time.Duration
 	// ReportBackoff also returns an error for tasks that failed in an earlier run and are not due yet.
 	ReportBackoff bool
-	// InOrder runs one duty at a time, so that the result does not depend on which is faster.
-	// Each duty still works on several tasks at once.
+	// InOrder runs duties that affect each other one at a time, so that the result does not depend
+	// on which is faster. Each duty still works on several tasks at once.
 	InOrder bool
 }
 
@@ -87,19 +87,35 @@ func (a *Auditor) round(ctx context.Context, o OnceOptions) int {
 	var worked atomic.Int64
 	var g errgroup.Group
 	g.SetLimit(a.cfg.Concurrency)
-	if o.InOrder {
-		g.SetLimit(1)
+	for _, stage := range a.stages(o) {
+		for _, d := range stage {
+			g.Go(func() error {
+				n, _ := a.pass(ctx, d) // pass has counted and kept the error
+				worked.Add(int64(n))
+				return nil
+			})
+		}
+		_ = g.Wait() // the functions return nil
 	}
-	for _, d := range a.duties {
-		g.Go(func() error {
-			n, _ := a.pass(ctx, d) // pass has counted and kept the error
-			worked.Add(int64(n))
-			return nil
-		})
-	}
-	_ = g.Wait() // the functions return nil
 	a.ledger.round()
 	return int(worked.Load())
+}
+
+// stages groups the duties that may overlap. With InOrder, only the sweep and settling do:
+// settling changes neither the trims nor the old, unreferenced objects that a sweep acts on.
+func (a *Auditor) stages(o OnceOptions) (stages [][]duty) {
+	if !o.InOrder {
+		return [][]duty{a.duties}
+	}
+	for _, d := range a.duties {
+		settling := slices.IndexFunc(stages, func(stage []duty) bool { return stage[0].name == catalog.DutySettle })
+		if d.name == catalog.DutySweep && settling >= 0 {
+			stages[settling] = append(stages[settling], d)
+			continue
+		}
+		stages = append(stages, []duty{d})
+	}
+	return stages
 }
 
 // soon is how long to wait for the next marker, if one is due before the
