@@ -145,6 +145,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	}
 	t.watch.Watch(t.audited(t.watched(), aud))
 	if r.once {
+		defer a.limitMemory(bulkHeap)() // after the auditor has sized its buffers
 		sum, err := r.auditOnce(ctx, t, aud)
 		t.workReporter(aud).Once(ctx)
 		return firstOf(err, a.printSummary(t, sum))
