@@ -55,7 +55,7 @@ func (d *Decoder) Decode(record []byte, row *segment.Row) (ok bool, err error) {
 		return true, nil
 	}
 	row.Payload = trimBOM(record)
-	text := bytes.TrimRight(row.Payload, " \t\r")
+	text := trimLineEnd(row.Payload)
 	if len(text) == 0 || d.Format == Envelope && (d.envelopes || !d.Detect) && string(text) == `{"end":true}` {
 		return false, nil
 	}
@@ -74,6 +74,14 @@ func (d *Decoder) Decode(record []byte, row *segment.Row) (ok bool, err error) {
 	return err == nil, err
 }
 
+// trimLineEnd is bytes.TrimRight, which would build its set of bytes for every row.
+func trimLineEnd(b []byte) []byte {
+	for len(b) > 0 && b[len(b)-1] != '\n' && isSpace(b[len(b)-1]) {
+		b = b[:len(b)-1]
+	}
+	return b
+}
+
 // checkRecord requires a JSON object.
 func (d *Decoder) checkRecord(text []byte) error {
 	err := checkObject(text)
@@ -85,7 +93,11 @@ func (d *Decoder) checkRecord(text []byte) error {
 
 func (d *Decoder) readFields(object []byte, row *segment.Row) (err error) {
 	fields := [...]fieldSearch{{path: d.KeyField}, {path: d.TimeField}}
-	if !scanObject(object, fields[:]) {
+	wanted := fields[:]
+	if d.TimeField == "" {
+		wanted = fields[:1]
+	}
+	if !scanObject(object, wanted) {
 		return d.checkRecord(object)
 	}
 	if d.KeyField != "" {

@@ -104,9 +104,8 @@ type fieldSearch struct {
 	longest int
 }
 
-// mayMatch rules out most quoted names by their first byte. An empty path matches nothing.
-func (s *fieldSearch) mayMatch(quoted []byte) bool {
-	first := quoted[1]
+// mayMatch rules out most names by the byte after their opening quote. An empty path matches nothing.
+func (s *fieldSearch) mayMatch(first byte) bool {
 	return s.path != "" && (first == s.path[0] || first == '\\' || first == '"' || first >= utf8.RuneSelf)
 }
 

@@ -18,12 +18,17 @@ func below(word, n uint64) uint64 { return (word - n*ones) &^ word }
 // equal is like below, for the first byte that equals c.
 func equal(word, c uint64) uint64 { return below(word^c*ones, 1) }
 
+// literalEnds is like below, for the first quote, backslash or control character. Flipping one bit
+// turns the quote into a space, and leaves control characters below it.
+func literalEnds(word uint64) uint64 {
+	return (((word ^ 2*ones) - (' '+1)*ones) | ((word ^ '\\'*ones) - ones)) &^ word & highBits
+}
+
 // literalPrefix returns the number of bytes before the first quote, backslash or control character.
 func literalPrefix(b []byte) int {
 	i := 0
 	for ; i+8 <= len(b); i += 8 {
-		w := binary.LittleEndian.Uint64(b[i : i+8])
-		if found := (below(w, ' ') | equal(w, '"') | equal(w, '\\')) & highBits; found != 0 {
+		if found := literalEnds(binary.LittleEndian.Uint64(b[i : i+8])); found != 0 {
 			return i + bits.TrailingZeros64(found)/8
 		}
 	}

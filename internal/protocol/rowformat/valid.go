@@ -2,7 +2,9 @@ package rowformat
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
+	"math/bits"
 	"strings"
 )
 
@@ -26,7 +28,7 @@ func scanObject(b []byte, fields []fieldSearch) bool {
 	if byteAt(b, start) != '{' {
 		return false
 	}
-	if spaceEnd(b, containerEnd(b, start, 1, '}', fields)) == len(b) {
+	if spaceEnd(b, objectEnd(b, start, 1, fields)) == len(b) {
 		return true
 	}
 	if !json.Valid(b) {
@@ -40,15 +42,15 @@ func scanObject(b []byte, fields []fieldSearch) bool {
 
 // byteAt returns 0, which JSON allows nowhere, for an offset outside b.
 func byteAt(b []byte, i int) byte {
-	if i < 0 || i >= len(b) {
-		return 0
+	if uint(i) < uint(len(b)) {
+		return b[i]
 	}
-	return b[i]
+	return 0
 }
 
 // spaceEnd skips white space. It leaves an invalid offset unchanged.
 func spaceEnd(b []byte, i int) int {
-	for i >= 0 && i < len(b) && b[i] <= ' ' && isSpace(b[i]) {
+	for uint(i) < uint(len(b)) && b[i] <= ' ' && isSpace(b[i]) {
 		i++
 	}
 	return i
@@ -60,9 +62,9 @@ func valueEnd(b []byte, i, depth int) int {
 	case '"':
 		return stringEnd(b, i)
 	case '{':
-		return containerEnd(b, i, depth+1, '}', nil)
+		return objectEnd(b, i, depth+1, nil)
 	case '[':
-		return containerEnd(b, i, depth+1, ']', nil)
+		return arrayEnd(b, i, depth+1)
 	case 't':
 		return wordEnd(b, i, "true")
 	case 'f':
@@ -73,50 +75,98 @@ func valueEnd(b []byte, i, depth int) int {
 	return numberEnd(b, i)
 }
 
-func containerEnd(b []byte, i, depth int, closer byte, fields []fieldSearch) int {
+// objectEnd offers the members to fields.
+func objectEnd(b []byte, i, depth int, fields []fieldSearch) int {
 	if depth > maxNesting {
 		return invalid
 	}
 	i = spaceEnd(b, i+1)
-	if byteAt(b, i) == closer {
+	if byteAt(b, i) == '}' {
 		return i + 1
 	}
 	for {
-		nameStart, nameEnd := i, i
-		if closer == '}' {
-			nameEnd = stringEnd(b, i)
-			i = spaceEnd(b, nameEnd)
-			if byteAt(b, i) != ':' {
-				return invalid
-			}
-			i = spaceEnd(b, i+1)
+		nameStart, nameEnd := i, stringEnd(b, i)
+		i = afterPunctuation(b, nameEnd, ':')
+		var end int
+		if byteAt(b, i) == '"' {
+			end = stringEnd(b, i)
+		} else {
+			end = valueEnd(b, i, depth)
 		}
-		end := valueEnd(b, i, depth)
 		if end == invalid {
 			return invalid
 		}
 		for n := range fields {
-			if name := b[nameStart:nameEnd]; fields[n].mayMatch(name) {
-				fields[n].offer(unquote(name), b[i:end])
+			if fields[n].mayMatch(b[nameStart+1]) {
+				fields[n].offer(unquote(b[nameStart:nameEnd]), b[i:end])
 			}
 		}
-		i = spaceEnd(b, end)
-		switch byteAt(b, i) {
-		case closer:
-			return i + 1
-		case ',':
-			i = spaceEnd(b, i+1)
-		default:
-			return invalid
+		if i = afterPunctuation(b, end, ','); i == invalid {
+			return afterCloser(b, end, '}')
 		}
 	}
 }
 
+func arrayEnd(b []byte, i, depth int) int {
+	if depth > maxNesting {
+		return invalid
+	}
+	i = spaceEnd(b, i+1)
+	if byteAt(b, i) == ']' {
+		return i + 1
+	}
+	for {
+		end := valueEnd(b, i, depth)
+		if i = afterPunctuation(b, end, ','); i == invalid {
+			return afterCloser(b, end, ']')
+		}
+	}
+}
+
+// afterPunctuation skips c and the white space around it.
+func afterPunctuation(b []byte, i int, c byte) int {
+	for seen := false; uint(i) < uint(len(b)); i++ {
+		switch next := b[i]; {
+		case next == c && !seen:
+			seen = true
+		case next <= ' ' && isSpace(next):
+		case seen:
+			return i
+		default:
+			return invalid
+		}
+	}
+	return invalid
+}
+
+func afterCloser(b []byte, i int, closer byte) int {
+	i = spaceEnd(b, i)
+	if byteAt(b, i) != closer {
+		return invalid
+	}
+	return i + 1
+}
+
+// stringEnd makes no call for a string without escapes, unless it ends in the last word of b.
 func stringEnd(b []byte, i int) int {
 	if byteAt(b, i) != '"' {
 		return invalid
 	}
-	for i++; i != invalid; i = escapeEnd(b, i) {
+	for i++; i <= len(b)-8; i += 8 {
+		if found := literalEnds(binary.LittleEndian.Uint64(b[i : i+8 : i+8])); found != 0 {
+			i += bits.TrailingZeros64(found) / 8
+			if b[i] == '"' {
+				return i + 1
+			}
+			break
+		}
+	}
+	return stringRestEnd(b, i)
+}
+
+// stringRestEnd starts inside a string, but not inside an escape.
+func stringRestEnd(b []byte, i int) int {
+	for ; i != invalid; i = escapeEnd(b, i) {
 		i += literalPrefix(b[i:])
 		if byteAt(b, i) == '"' {
 			return i + 1
