@@ -22,7 +22,7 @@ require (
 	github.com/go-jose/go-jose/v4 v4.1.8
 	github.com/google/uuid v1.6.0
 	github.com/jackc/pgx/v5 v5.12.0
-	github.com/klauspost/compress v1.20.4
+	github.com/klauspost/compress v1.21.0
 	github.com/klauspost/crc32 v1.3.0
 	github.com/magiconair/properties v1.19.0
 	github.com/maypok86/otter/v2 v2.4.0

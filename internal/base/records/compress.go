@@ -2,11 +2,13 @@ package records
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/snappy/xerial"
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 )
@@ -22,7 +24,7 @@ type resettable interface {
 // Compress overwrites dst, if it is large enough.
 func (c *Compressor) Compress(dst []byte, codec Codec, plain []byte) (_ []byte, err error) {
 	if codec == Snappy {
-		return xerial.Encode(dst[:0], plain), nil
+		return appendSnappy(dst[:0], plain), nil
 	}
 	w, ok := c.writers[codec].Get().(resettable)
 	if !ok {
@@ -37,6 +39,18 @@ func (c *Compressor) Compress(dst []byte, codec Codec, plain []byte) (_ []byte, 
 	}
 	c.writers[codec].Put(w)
 	return out.Bytes(), err
+}
+
+// appendSnappy writes the framing that eachSnappyBlock reads.
+func appendSnappy(dst, plain []byte) []byte {
+	const blockBytes, lengthBytes = 32 << 10, 4
+	dst = append(dst, xerialMagic+xerialVersions...)
+	for block := range slices.Chunk(plain, blockBytes) {
+		dst = slices.Grow(dst, lengthBytes+s2.MaxEncodedLen(len(block)))
+		encoded := s2.EncodeSnappy(dst[len(dst)+lengthBytes:cap(dst)], block) // in its final place
+		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(encoded))), encoded...)
+	}
+	return dst
 }
 
 func newWriter(codec Codec) (resettable, error) {

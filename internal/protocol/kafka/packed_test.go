@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -58,6 +59,17 @@ func TestConsumersGetTheProducersBytes(t *testing.T) {
 	}
 }
 
+// s2Block compresses data with S2's extensions of Snappy.
+func s2Block(t *testing.T, data []byte) []byte {
+	const streamHeader, chunkHeader = 10, 8
+	var stream bytes.Buffer
+	w := s2.NewWriter(&stream)
+	if err := errors.Join(w.EncodeBuffer(data), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return stream.Bytes()[streamHeader+chunkHeader:]
+}
+
 func TestBatchesThatConsumersCouldMisreadBecomeRows(t *testing.T) {
 	t.Parallel()
 	c, compress := startPacking(t), compressors()
@@ -72,7 +84,7 @@ func TestBatchesThatConsumersCouldMisreadBecomeRows(t *testing.T) {
 	}
 	for name, edit := range map[string]func(*kmsg.RecordBatch){
 		"offsets":      func(b *kmsg.RecordBatch) { b.Records[len(b.Records)-4] = 0; compress["zstd"](b) },
-		"s2":           func(b *kmsg.RecordBatch) { b.Attributes, b.Records = int16(records.Snappy), s2.Encode(nil, b.Records) },
+		"s2":           func(b *kmsg.RecordBatch) { b.Attributes, b.Records = int16(records.Snappy), s2Block(t, b.Records) },
 		"gzip-members": twoParts("gzip"),
 		"lz4-frames":   twoParts("lz4"),
 	} {

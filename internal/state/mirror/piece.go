@@ -56,9 +56,10 @@ func (e *Sealer) Seal(k *Key, s mirrortable.Segment, from int64, first segment.S
 	p.Streams = slices.Compact(p.Streams)
 
 	e.plain = slices.Grow(e.plain, 1+s2.MaxEncodedLen(len(raw)))
-	plain, encode := e.plain[:cap(e.plain)], s2.Encode
+	// A Snappy block is also an S2 block, and about as small. The encoders for S2 itself are deprecated.
+	plain, encode := e.plain[:cap(e.plain)], s2.EncodeSnappy
 	if e.Smaller {
-		encode = s2.EncodeBetter
+		encode = s2.EncodeSnappyBetter
 	}
 	if n := len(encode(plain[1:], raw)); n < len(raw) {
 		plain[0], plain = codecS2, plain[:1+n]
