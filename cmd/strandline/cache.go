@@ -38,7 +38,7 @@ func (a *app) cacheCommand() *cobra.Command {
 		Short: "Run a disk cache for reads from the bucket",
 		Long: "Serves processes that list it in --object-cache-instances. Cached ranges are verified on every hit and evicted when " +
 			"their object is deleted. You can stop or empty the cache at any time; clients fall back to the bucket.\n\n" +
-			"Client tokens need the read scope, and also admin for auditor and up. Without --token-file or --tls-client-ca, anyone " +
+			"Client tokens need the view or read scope, and also admin for auditor and up. Without --token-file or --tls-client-ca, anyone " +
 			"who can reach --listen can read and delete objects in these buckets.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.cache(cmd.Context(), f) },

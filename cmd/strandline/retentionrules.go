@@ -18,7 +18,8 @@ func (a *app) retentionCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "retention",
 		Short: "Set how long streams are kept, by name prefix",
-		Long: "A rule keeps rows for some time after they arrive; row timestamps are ignored. The longest matching prefix applies, " +
+		Long: "A rule keeps rows for some time after they arrive. Row timestamps count only in Kafka topics that allow future ones. " +
+			"The longest matching prefix applies, " +
 			"and the empty prefix matches every stream. Streams without a rule follow their shard's retention (see topology set), " +
 			"which by default keeps everything.\n\n" +
 			"An auditor applies the rules every --retention-every. It does not wait for consumers.",
