@@ -273,6 +273,7 @@ func (w *window) covered() (next segment.Seq, complete bool) {
 func (w *window) yield(ctx context.Context) error {
 	var stream string
 	var live segment.Seq // of stream
+	var reserved bool
 	inOrder := !w.st.byChunk
 	for i := range w.rows {
 		if ctx.Err() != nil {
@@ -286,12 +287,12 @@ func (w *window) yield(ctx context.Context) error {
 		}
 		r := &w.rows[i]
 		if r.Stream != stream {
-			stream, live = r.Stream, w.trims[r.Stream]
+			stream, live, reserved = r.Stream, w.trims[r.Stream], strings.HasPrefix(r.Stream, "~")
 		}
 		if inOrder && w.next < r.Seq {
 			w.pass(r.Seq)
 		}
-		if r.Seq >= live && w.times.contains(r.Time) && !strings.HasPrefix(r.Stream, "~") {
+		if r.Seq >= live && w.times.contains(r.Time) && !reserved {
 			if err := w.yieldRow(r, live); err != nil {
 				return err
 			}
@@ -326,7 +327,7 @@ func (w *window) yieldRow(r *ShardRow, live segment.Seq) error {
 	w.left--
 	w.over = !w.scan.yield(*r, nil) || w.left == 0
 	if w.st.byChunk && !w.over {
-		w.progress.Yielded.Add(r.Seq, r.Seq)
+		w.progress.Yielded.AddOne(r.Seq)
 	}
 	return nil
 }

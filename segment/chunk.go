@@ -211,6 +211,8 @@ type tallier struct {
 	Tally
 	stream []byte
 	row    Row
+
+	scratch rowScratch
 }
 
 // follow checks the stream and the first seq of the next frame.
@@ -251,7 +253,7 @@ func (t *tallier) add(payload []byte) error {
 	}
 	rows := RowReader{r: r, seq: h.first, left: h.rows}
 	for rows.Next(&t.row) {
-		t.addRow(&t.row)
+		t.addRowUsing(&t.row, &t.scratch)
 	}
 	return rows.Err()
 }

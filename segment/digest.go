@@ -32,7 +32,9 @@ func SumRows(stream string, rows []Row) uint64 {
 		le.PutUint32(fixed[8:], uint32(len(r.Txn)))
 		le.PutUint32(fixed[12:], uint32(len(r.Payload)))
 		mustWrite(&d, fixed[:])
-		mustWrite(&d, r.Txn)
+		if len(r.Txn) > 0 {
+			mustWrite(&d, r.Txn)
+		}
 		mustWrite(&d, r.Payload)
 	}
 	return d.Sum64()

@@ -14,14 +14,16 @@ type Tally struct {
 // AddRow counts one row, which stands after those counted before.
 func (t *Tally) AddRow(r Row) { t.addRow(&r) }
 
-func (t *Tally) addRow(r *Row) {
+func (t *Tally) addRow(r *Row) { t.addRowUsing(r, new(rowScratch)) }
+
+func (t *Tally) addRowUsing(r *Row, scratch *rowScratch) {
 	if t.Rows == 0 {
 		t.First, t.MinTime, t.MaxTime = r.Seq, r.Time, r.Time
 	}
 	t.Last = r.Seq
 	t.Rows++
 	t.MinTime, t.MaxTime = min(t.MinTime, r.Time), max(t.MaxTime, r.Time)
-	t.RowSum += rowSum(r)
+	t.RowSum += rowSum(r, scratch)
 }
 
 // Add counts the rows of u, which stand after those of t.
@@ -49,17 +51,22 @@ func (t *Tally) Matches(c *Chunk) bool { return *t == c.Tally() }
 // u64 seq, i64 time, u64 length of the transaction id, and the bytes of both:
 // no two rows have the same encoding. Summed modulo 2^64 it is the same for any
 // way of chunking or compressing, and adds up over chunks.
-func RowSum(r Row) uint64 { return rowSum(&r) }
+func RowSum(r Row) uint64 { return rowSum(&r, new(rowScratch)) }
 
-func rowSum(r *Row) uint64 {
-	// Hashing a short row in one call is faster than three writes to a Digest.
-	var short [512]byte
-	fixed := short[:24]
+// rowScratch holds a short row, because hashing it in one call is faster than three writes to a
+// Digest. A loop over rows reuses one, which saves clearing it.
+type rowScratch [512]byte
+
+func rowSum(r *Row, scratch *rowScratch) uint64 {
+	fixed := scratch[:24]
 	le.PutUint64(fixed, uint64(r.Seq))
 	le.PutUint64(fixed[8:], uint64(r.Time))
 	le.PutUint64(fixed[16:], uint64(len(r.Txn)))
-	if len(fixed)+len(r.Txn)+len(r.Payload) <= len(short) {
-		return xxhash.Sum64(append(append(fixed, r.Txn...), r.Payload...))
+	if len(fixed)+len(r.Txn)+len(r.Payload) <= len(scratch) {
+		if len(r.Txn) > 0 {
+			fixed = append(fixed, r.Txn...)
+		}
+		return xxhash.Sum64(append(fixed, r.Payload...))
 	}
 	var d xxhash.Digest
 	d.Reset()

@@ -18,6 +18,8 @@ type Row struct {
 	// Owned means that the caller may keep and change the bytes. They share an allocation with
 	// the adjacent rows of this read.
 	Owned bool
+
+	_ [8]byte // a multiple of 16 bytes is copied in the same steps as ShardRow, which is faster
 }
 
 // Token returns the row's token, which is only meaningful if Term is set.

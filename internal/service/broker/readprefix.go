@@ -340,6 +340,7 @@ func (r *prefixRead) deliver(ctx context.Context, origin Origin, before *txn.Vie
 	var last segment.Token
 	var stream string
 	var selected bool // whether rows of stream are wanted
+	var out Row       // reused, because copying a struct whose small fields were just set stalls the processor
 	for row, err := range coldload.Checked(rows, r.token, func(tok segment.Token) error { return r.reader.CheckShard(ctx, shard, tok) }) {
 		if err != nil {
 			return err
@@ -352,7 +353,10 @@ func (r *prefixRead) deliver(ctx context.Context, origin Origin, before *txn.Vie
 		if !selected || relayed || row.Time < minTime || row.Time > maxTime {
 			continue
 		}
-		outcome, err := r.commits.outcome(ctx, row.Stream, tagOf(&row, before))
+		outcome := txn.Committed
+		if len(row.Txn) > 0 {
+			outcome, err = r.commits.outcome(ctx, row.Stream, tagOf(&row, before))
+		}
 		if err != nil {
 			r.next = row.Seq
 			return err
@@ -377,7 +381,11 @@ func (r *prefixRead) deliver(ctx context.Context, origin Origin, before *txn.Vie
 			}
 		}
 		r.rows++
-		if r.done = !r.yield(Row{ShardRow: row, Term: term}, nil) || r.rows == r.q.Limit; r.done {
+		out.ShardRow = row
+		if out.Term != term {
+			out.Term = term
+		}
+		if r.done = !r.yield(out, nil) || r.rows == r.q.Limit; r.done {
 			break
 		}
 	}

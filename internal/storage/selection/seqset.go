@@ -34,6 +34,15 @@ func (s *SeqSet) Add(first, last segment.Seq) bool {
 	return repeated == 0
 }
 
+// AddOne is Add for one seq.
+func (s *SeqSet) AddOne(seq segment.Seq) {
+	i := uint64(seq-s.base) / wordBits
+	for uint64(len(s.words)) <= i {
+		s.words = append(s.words, 0)
+	}
+	s.words[i] |= 1 << (seq % wordBits)
+}
+
 // HasAll reports whether every seq from first to last is in the set.
 func (s *SeqSet) HasAll(first, last segment.Seq) bool {
 	for seq := first; seq <= last; seq = nextWord(seq) {

@@ -27,5 +27,8 @@ func TestSeqSetAgreesWithAMap(t *testing.T) {
 		if set.HasAll(first, last) != all || set.Add(first, last) != none {
 			t.Fatalf("%d to %d: want HasAll %t and Add %t", first, last, all, none)
 		}
+		one := start + segment.Seq(rng.IntN(1000))
+		set.AddOne(one)
+		model[one] = true
 	}
 }
