@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
@@ -29,7 +30,7 @@ var strandlineShard = Peer{
 
 var uploadingShard = Peer{
 	Name: "uploading shard", Role: Ours, Module: strandlineModule,
-	Note: "as strandline shard, but like the library and the server it has no spare files, and uploads to a directory meanwhile",
+	Note: "as strandline shard, but like the library it has no spare files, makes every append idempotent, and uploads to a directory meanwhile",
 	Open: func(dir string, o Options) (Log, error) { return openShardWith(dir, o, true) },
 }
 
@@ -56,6 +57,8 @@ func (c *farCatalog) Chain(ctx context.Context, chain segment.Chain) (catalog.Ch
 type shardLog struct {
 	writer  *localtier.Writer
 	catalog *farCatalog
+	// idempotent gives each append a producer and a sequence.
+	idempotent bool
 }
 
 func openShard(dir string, o Options) (Log, error) { return openShardWith(dir, o, false) }
@@ -69,7 +72,7 @@ func openShardWith(dir string, o Options, uploads bool) (Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &shardLog{catalog: &farCatalog{DB: db}}
+	l := &shardLog{catalog: &farCatalog{DB: db}, idempotent: uploads}
 	options, err := shardOptions(ctx, dir, o, l.catalog)
 	if err == nil {
 		l.writer, err = localtier.Open(ctx, options)
@@ -107,9 +110,23 @@ func shardOptions(ctx context.Context, dir string, o Options, cat *farCatalog) (
 func (l *shardLog) Producer(n int) func(rec []byte) error {
 	ctx := context.Background()
 	stream, rows := streamOf(n), make([]segment.Row, 1)
+	if l.idempotent {
+		return l.idempotentProducer(stream)
+	}
 	return func(rec []byte) error {
 		rows[0] = segment.Row{Payload: rec}
 		_, err := l.writer.Append(ctx, stream, rows, localtier.AckLocal)
+		return err
+	}
+}
+
+func (l *shardLog) idempotentProducer(stream string) func(rec []byte) error {
+	rows := make([]segment.Row, 1)
+	o := localtier.AppendOptions{Ack: localtier.AckLocal, Producer: localtier.Producer{ID: rand.Text()[:16]}, Keyed: true}
+	return func(rec []byte) error {
+		rows[0] = segment.Row{Payload: rec}
+		o.Producer.Sequence++
+		_, err := l.writer.AppendWith(context.Background(), stream, rows, o)
 		return err
 	}
 }

@@ -22,6 +22,8 @@ const (
 	filesRows = 1_900_000
 	// filesReads is how often each read runs. The median counts.
 	filesReads = 3
+	// filesPairs is the same for reads that alternate with the baseline.
+	filesPairs = 5
 	filesMiB   = 400
 )
 
@@ -35,6 +37,7 @@ type filesBench struct {
 	input         string
 	inputMB       float64
 	toolEnv       []string
+	download      string // the baseline's script
 }
 
 func againstFiles(streams int, want filesTargets) func(context.Context, *deployment) error {
@@ -74,44 +77,39 @@ func (f *filesBench) generate() error {
 	return errors.Join(out.Flush(), file.Close())
 }
 
+// compare runs each baseline next to the work that it is compared with, because a shared host's
+// speed changes within a minute.
 func (f *filesBench) compare(ctx context.Context, want filesTargets) error {
 	s5cmd := pinnedTool + " s5cmd --log error --endpoint-url http://" + f.proxy.Endpoint()
 	object := " --part-size 8 --concurrency 8 s3://" + f.bucket + "/files/events.zst"
-	upload, download := "zstd -1 -T2 -q | "+s5cmd+" pipe"+object, s5cmd+" cat"+object+" | zstd -d -q"
+	upload := "zstd -1 -T2 -q | " + s5cmd + " pipe" + object
+	f.download = s5cmd + " cat" + object + " | zstd -d -q"
 	put, err := f.pipe(ctx, `<"$0" `+upload, 0)
 	if err != nil {
 		return err
 	}
-	get, err := medianCost(func() (*cost, error) { return f.pipe(ctx, download, f.rows) })
-	if err != nil {
-		return err
-	}
-	recompress, err := f.pipe(ctx, download+" | "+upload+".copy", 0)
-	if err != nil {
-		return err
-	}
-	f.rate("files, write", put)
-	f.rate("files, read", get)
-	f.rate("files, recompress", recompress)
-
 	write, err := f.write(ctx)
 	if err != nil {
 		return err
 	}
-	f.report(fmt.Sprintf("append to %d streams, until uploaded", f.streams), write, put, want.write)
+	f.report(fmt.Sprintf("append to %d streams, until uploaded", f.streams), costPair{write, put}, want.write)
 	f.row("  bytes uploaded, compared with files", float64(write.UploadedBytes)/float64(put.UploadedBytes), "x", atMost(want.bytes), nil)
-	if err := f.cat(ctx, "cat before compaction", get, want.read); err != nil {
+	if err := f.cat(ctx, "cat before compaction", want.read); err != nil {
+		return err
+	}
+	recompress, err := f.pipe(ctx, f.download+" | "+upload+".copy", 0)
+	if err != nil {
 		return err
 	}
 	compact, err := f.run(f.command(ctx, "auditor", "--once", "--settle-age", "0s", "--linger", "1ms"))
 	if err != nil {
 		return err
 	}
-	f.report("compaction", compact, recompress, want.compact)
-	if err := f.cat(ctx, "cat after compaction", get, want.readCompacted); err != nil {
+	f.report("compaction", costPair{compact, recompress}, want.compact)
+	if err := f.cat(ctx, "cat after compaction", want.readCompacted); err != nil {
 		return err
 	}
-	return f.floors(ctx, put, get)
+	return f.floors(ctx, put)
 }
 
 // pipe measures a shell script, whose $0 is the input, and verifies the number of lines that it prints.
@@ -157,17 +155,44 @@ func (f *filesBench) write(ctx context.Context) (_ *cost, err error) {
 	return c, err
 }
 
-func (f *filesBench) cat(ctx context.Context, work string, files *cost, least float64) error {
+func (f *filesBench) cat(ctx context.Context, work string, least float64) error {
 	source := "--prefix=s"
 	if f.streams == 1 {
 		source = streamName(0)
 	}
-	c, err := medianCost(func() (*cost, error) { return f.read(ctx, f.rows, "cat", source) })
+	p, err := f.besideDownloads(ctx, func() (*cost, error) { return f.read(ctx, f.rows, "cat", source) })
 	if err != nil {
 		return err
 	}
-	f.report(work, c, files, least)
+	f.report(work, p, least)
 	return nil
+}
+
+// costPair is some work and its baseline.
+type costPair struct{ ours, files *cost }
+
+func (p costPair) ratio() float64 { return p.files.wall / p.ours.wall }
+
+// besideDownloads alternates a read with that of the files. It returns the pair with the median
+// ratio, and the highest peak of all.
+func (f *filesBench) besideDownloads(ctx context.Context, read func() (*cost, error)) (costPair, error) {
+	pairs := make([]costPair, filesPairs)
+	var peak int64
+	for i := range pairs {
+		files, err := f.pipe(ctx, f.download, f.rows)
+		if err != nil {
+			return costPair{}, err
+		}
+		ours, err := read()
+		if err != nil {
+			return costPair{}, err
+		}
+		pairs[i], peak = costPair{ours, files}, max(peak, ours.peak)
+	}
+	slices.SortFunc(pairs, func(a, b costPair) int { return cmp.Compare(a.ratio(), b.ratio()) })
+	middle := pairs[filesPairs/2]
+	middle.ours.peak = peak
+	return middle, nil
 }
 
 // medianCost returns the run with the median time, and the highest peak of all.
@@ -192,8 +217,9 @@ func (f *filesBench) rate(work string, c *cost) {
 	f.row("  CPU", 1000*c.cpu/f.inputMB, "s/GB", target{}, nil)
 }
 
-func (f *filesBench) report(work string, ours, files *cost, least float64) {
-	f.rate(work, ours)
-	f.row("  rate, compared with files", files.wall/ours.wall, "x", atLeast(least), nil)
-	f.row("  memory", ours.peakMiB(), "MiB", atMost(filesMiB), nil)
+func (f *filesBench) report(work string, p costPair, least float64) {
+	f.rate(work, p.ours)
+	f.rate("  files", p.files)
+	f.row("  rate, compared with files", p.ratio(), "x", atLeast(least), nil)
+	f.row("  memory", p.ours.peakMiB(), "MiB", atMost(filesMiB), nil)
 }
