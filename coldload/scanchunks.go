@@ -45,7 +45,7 @@ func (m *merge) takeChunks(ctx context.Context, w *window, decodedTo segment.Seq
 	m.progress.Yielded.DropBefore(m.next)
 	limit := m.next + min(m.st.end-m.next, maxSeqsAhead)
 	var size int64
-	for m.active.lowest() <= min(decodedTo, limit) && size < windowBytes && len(w.rows) < maxWindowRows {
+	for m.active.lowest() <= min(decodedTo, limit) && size < windowBytes && w.frames.rows < maxWindowRows {
 		size += m.active.top().chunk.Raw
 		if err := m.takeChunk(ctx, w, limit); err != nil {
 			return err
@@ -59,7 +59,7 @@ func (m *merge) takeChunks(ctx context.Context, w *window, decodedTo segment.Seq
 func (m *merge) takeChunk(ctx context.Context, w *window, limit segment.Seq) error {
 	c := m.active.top()
 	w.streams = append(w.streams, c.ref.Stream)
-	for c.at <= limit && len(w.rows) < maxWindowRows {
+	for c.at <= limit && w.frames.rows < maxWindowRows {
 		last := min(c.held.last, c.last(), limit)
 		if !m.taken.Add(c.at, last) {
 			return m.doubt(ctx, m.st, m.corrupt(c, fmt.Sprintf("another stream also has a row from %d to %d", c.at, last)))

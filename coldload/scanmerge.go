@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/storage/selection"
@@ -100,13 +99,15 @@ type window struct {
 	st      *stretch
 	end     segment.Seq // inclusive
 	rows    []ShardRow
-	streams []string   // of rows, with repeats
-	holes   []seqRange // those of slots, in order
-	spent   []chunkID  // the chunks that end in it
+	frames  takenFrames // instead of rows, if the stretch is yielded by chunk
+	streams []string    // of rows, with repeats
+	holes   []seqRange  // those of slots, in order
+	spent   []chunkID   // the chunks that end in it
 }
 
 func (w *window) reset() {
 	clear(w.rows)
+	w.frames.reset()
 	w.rows, w.streams, w.holes, w.spent = w.rows[:0], w.streams[:0], w.holes[:0], w.spent[:0]
 }
 
@@ -209,6 +210,10 @@ func (m *merge) takeRows(ctx context.Context, w *window, c *cursor, last segment
 	if err != nil {
 		return err
 	}
+	if m.st.byChunk {
+		w.frames.add(takenFrame{ref: c.ref, payload: payload, first: c.at, last: last})
+		return nil
+	}
 	rows := (&segment.Frame{Payload: payload}).Rows()
 	n := len(w.rows)
 	count := int(last - c.at + 1)
@@ -266,70 +271,6 @@ func (w *window) covered() (next segment.Seq, complete bool) {
 			return next, next > w.end && len(rows)+len(holes) == 0
 		}
 	}
-}
-
-// yield gives the window's rows to the caller, but for what is behind a loss: that ends the scan
-// with it (told).
-func (w *window) yield(ctx context.Context) error {
-	var stream string
-	var live segment.Seq // of stream
-	var reserved bool
-	inOrder := !w.st.byChunk
-	for i := range w.rows {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if i == 0 || i%clockEvery == 0 && w.expired() {
-			if err := w.loadTrims(ctx, w.streams); err != nil {
-				return err
-			}
-			stream = ""
-		}
-		r := &w.rows[i]
-		if r.Stream != stream {
-			stream, live, reserved = r.Stream, w.trims[r.Stream], strings.HasPrefix(r.Stream, "~")
-		}
-		if inOrder && w.next < r.Seq {
-			w.pass(r.Seq)
-		}
-		if r.Seq >= live && w.times.contains(r.Time) && !reserved {
-			if err := w.yieldRow(r, live); err != nil {
-				return err
-			}
-		}
-		if inOrder {
-			w.next = r.Seq + 1
-		}
-		if w.over {
-			return nil
-		}
-	}
-	w.pass(w.end + 1)
-	return nil
-}
-
-// yieldRow gives a live row to the caller, unless an earlier plan or scan has.
-func (w *window) yieldRow(r *ShardRow, live segment.Seq) error {
-	if w.loss != nil {
-		return w.loss
-	}
-	if w.progress != nil {
-		if w.progress.Yielded.Has(r.Seq) {
-			return nil
-		}
-		w.progress.Next = w.next
-	}
-	if w.only != nil {
-		if err := w.only.Advance(r.Stream, w.pos(r.Seq), live); err != nil {
-			return err
-		}
-	}
-	w.left--
-	w.over = !w.scan.yield(*r, nil) || w.left == 0
-	if w.st.byChunk && !w.over {
-		w.progress.Yielded.AddOne(r.Seq)
-	}
-	return nil
 }
 
 func (sc *scan) corrupt(c *cursor, detail string) error {
