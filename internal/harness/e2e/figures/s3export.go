@@ -72,20 +72,18 @@ func (e exportBench) compare(ctx context.Context, stage string) error {
 	if e.streams == 1 {
 		args = []string{"cat", streamName(0)}
 	}
-	cat, err := medianCost(func() (*cost, error) { return e.read(ctx, e.rows, args...) })
-	if err != nil {
-		return err
-	}
 	var files int
-	one, err := medianCost(func() (c *cost, err error) {
+	export := func() (c *cost, err error) {
 		c, files, err = e.export(ctx, 1)
 		return c, err
-	})
+	}
+	pair, err := medianPair(export, func() (*cost, error) { return e.read(ctx, e.rows, args...) })
 	if err != nil {
 		return err
 	}
+	one, cat := pair.ours, pair.baseline
 	e.row(fmt.Sprintf("cat of %d streams, %s", e.streams, stage), float64(e.rows)/rowsPerMB/cat.wall, "MB/s", target{}, cat)
-	e.row("export, compared with cat", cat.wall/one.wall, "x", atLeast(0.5), one)
+	e.row("export, compared with cat", pair.ratio(), "x", atLeast(0.5), one)
 	e.row("  CPU, compared with cat", one.cpu/cat.cpu, "x", target{}, nil)
 	e.row("  memory", one.peakMiB(), "MiB", atMost(256), nil)
 	e.row("  files", float64(files), "files", atMost(4), nil)

@@ -4,7 +4,6 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,18 +12,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"time"
 )
 
 const (
 	// filesRows take about 490 MB.
 	filesRows = 1_900_000
-	// filesReads is how often each read runs. The median counts.
-	filesReads = 3
-	// filesPairs is the same for reads that alternate with the baseline.
-	filesPairs = 5
-	filesMiB   = 400
+	filesMiB  = 400
 )
 
 // filesTargets are ratios to plain files: the least rates, and the most uploaded bytes.
@@ -168,48 +162,8 @@ func (f *filesBench) cat(ctx context.Context, work string, least float64) error 
 	return nil
 }
 
-// costPair is some work and its baseline.
-type costPair struct{ ours, files *cost }
-
-func (p costPair) ratio() float64 { return p.files.wall / p.ours.wall }
-
-// besideDownloads alternates a read with that of the files. It returns the pair with the median
-// ratio, and the highest peak of all.
 func (f *filesBench) besideDownloads(ctx context.Context, read func() (*cost, error)) (costPair, error) {
-	pairs := make([]costPair, filesPairs)
-	var peak int64
-	for i := range pairs {
-		files, err := f.pipe(ctx, f.download, f.rows)
-		if err != nil {
-			return costPair{}, err
-		}
-		ours, err := read()
-		if err != nil {
-			return costPair{}, err
-		}
-		pairs[i], peak = costPair{ours, files}, max(peak, ours.peak)
-	}
-	slices.SortFunc(pairs, func(a, b costPair) int { return cmp.Compare(a.ratio(), b.ratio()) })
-	middle := pairs[filesPairs/2]
-	middle.ours.peak = peak
-	return middle, nil
-}
-
-// medianCost returns the run with the median time, and the highest peak of all.
-func medianCost(run func() (*cost, error)) (*cost, error) {
-	var costs []*cost
-	var peak int64
-	for range filesReads {
-		c, err := run()
-		if err != nil {
-			return nil, err
-		}
-		costs, peak = append(costs, c), max(peak, c.peak)
-	}
-	slices.SortFunc(costs, func(a, b *cost) int { return cmp.Compare(a.wall, b.wall) })
-	middle := costs[filesReads/2]
-	middle.peak = peak
-	return middle, nil
+	return medianPair(read, func() (*cost, error) { return f.pipe(ctx, f.download, f.rows) })
 }
 
 func (f *filesBench) rate(work string, c *cost) {
@@ -219,7 +173,7 @@ func (f *filesBench) rate(work string, c *cost) {
 
 func (f *filesBench) report(work string, p costPair, least float64) {
 	f.rate(work, p.ours)
-	f.rate("  files", p.files)
+	f.rate("  files", p.baseline)
 	f.row("  rate, compared with files", p.ratio(), "x", atLeast(least), nil)
 	f.row("  memory", p.ours.peakMiB(), "MiB", atMost(filesMiB), nil)
 }

@@ -44,11 +44,11 @@ func (f *filesBench) floors(ctx context.Context, put *cost) error {
 	}
 	f.row("floor of cat, compared with files", read.ratio(), "x", target{}, read.ours)
 	// A read of no rows only starts the process, connects to the catalog and checks the bucket's identity.
-	start, err := medianCost(func() (*cost, error) { return f.read(ctx, 0, "cat", "--prefix", "absent/") })
+	start, err := f.read(ctx, 0, "cat", "--prefix", "absent/")
 	if err != nil {
 		return err
 	}
-	f.row("  after the start of a command", read.files.wall/(start.wall+read.ours.wall), "x", target{}, start)
+	f.row("  after the start of a command", read.baseline.wall/(start.wall+read.ours.wall), "x", target{}, start)
 	if f.streams > 1 {
 		return nil
 	}
