@@ -93,10 +93,13 @@ func (m *merge) maxRunBytes() int64 {
 	streams := int64(max(len(m.trims), 1))
 	allRuns := m.reader.share() / 4
 	if m.st.byChunk {
-		allRuns = m.reader.share() * 2 / 3
+		allRuns = m.runsBytes()
 	}
 	return min(max(allRuns/streams, least), scanFetchBytes)
 }
+
+// runsBytes is the size of one run of every stream in a scan by chunk. Interleaved streams need them all at once.
+func (m *merge) runsBytes() int64 { return m.reader.share() * 2 / 3 }
 
 // wants reports whether a ref or chunk has to be read. In slots and around accepted losses,
 // rows that are not shown are read too, because a missing seq has a meaning there.
@@ -133,7 +136,14 @@ func (m *merge) wantsWave() bool {
 	if len(m.waves) < wavesAhead {
 		return true
 	}
-	return m.st.byChunk && m.unmergedBytes <= m.reader.share()/3
+	if !m.st.byChunk {
+		return false
+	}
+	nothingMerged := m.unmergedBytes == m.startedBytes
+	if nothingMerged {
+		return m.unmergedBytes < m.runsBytes()
+	}
+	return m.unmergedBytes <= m.reader.share()/3
 }
 
 // readAhead starts waves until enough are in flight or nothing is left.
@@ -194,6 +204,7 @@ func (m *merge) start(ctx context.Context, w *wave) {
 	}
 	for _, c := range w.cursors {
 		m.unmergedBytes += m.heldBytes(c)
+		m.startedBytes += m.heldBytes(c)
 		m.requestedBytes += c.chunk.Raw
 	}
 	w.errs = make([]error, len(w.groups))

@@ -28,6 +28,7 @@ type merge struct {
 	taken      selection.SeqSet // the rows and holes of all windows, if the stretch is yielded by chunk
 
 	unmergedBytes  int64 // of the chunks that were requested and are not spent
+	startedBytes   int64 // likewise, including the spent ones
 	requestedBytes int64 // decoded size of all waves so far
 	decodingBytes  int64 // of decodings
 
