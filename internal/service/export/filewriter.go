@@ -38,7 +38,7 @@ func (b *batch) keep(value []byte) []byte {
 		return nil
 	}
 	if b.data == nil {
-		b.data = []byte{}
+		b.data = make([]byte, 0, batchBytes)
 	}
 	b.data = append(b.data, value...)
 	return b.data[len(b.data)-len(value):]

@@ -9,9 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/klauspost/compress/s2"
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/compress/snappy"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"golang.org/x/sync/errgroup"
 
@@ -64,13 +62,6 @@ const (
 	headerValueColumn
 	columnCount
 )
-
-// fastSnappy writes standard Snappy blocks with a faster search than the library's default.
-type fastSnappy struct{ snappy.Codec }
-
-func (*fastSnappy) Encode(dst, src []byte) ([]byte, error) {
-	return s2.EncodeSnappy(dst[:cap(dst)], src), nil
-}
 
 // parquetWriter is a parquet.GenericWriter of either schema.
 type parquetWriter interface {
