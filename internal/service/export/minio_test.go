@@ -96,5 +96,6 @@ func TestDisconnectingDuringACompletion(t *testing.T) {
 		})
 		s.export(rows, nil)
 	}
-	s.wantExactly(files)
+	// MinIO can continue a disconnected completion after the upload is aborted, and list it again.
+	s.wantRows(files)
 }

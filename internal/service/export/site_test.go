@@ -151,7 +151,7 @@ func (s *site) discardStaged() (count int) {
 	return count
 }
 
-func (s *site) wantExactly(rows int) {
+func (s *site) wantRows(rows int) {
 	s.Helper()
 	var want []int
 	for i := range rows {
@@ -160,6 +160,11 @@ func (s *site) wantExactly(rows int) {
 	if got := s.rows(); !slices.Equal(got, want) {
 		s.Fatalf("the files hold %v, want %v", got, want)
 	}
+}
+
+func (s *site) wantExactly(rows int) {
+	s.Helper()
+	s.wantRows(rows)
 	if left := s.discardStaged(); left > 0 {
 		s.Fatalf("%d staged files are left", left)
 	}
