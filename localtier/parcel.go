@@ -88,12 +88,14 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 			return s.at(StepSent)
 		},
 	})
-	// A second core shortens a flush, but it would delay appends while they still arrive.
-	parallel := !p.fence && p.meta.Length > maxQueuedEncode && s.wal != nil && !s.wal.State().Open
-	footer, err := s.limits.uploads.encode(ctx, p.bundle, w, segment.BundleOptions{
+	options := segment.BundleOptions{
 		Object: uuid.New(), Created: s.now().UnixNano(), Writer: s.cfg.WriterVersion,
-		Sealed: p.sealed.UnixNano(), ID: p.id, Fence: p.fence, Closed: p.closed, Parallel: parallel,
-	})
+		Sealed: p.sealed.UnixNano(), ID: p.id, Fence: p.fence, Closed: p.closed,
+	}
+	if !p.fence && p.meta.Length > maxQueuedEncode && s.wal != nil {
+		options.Helper = flushHelper{log: s.wal, cores: s.limits.uploads.helpers}
+	}
+	footer, err := s.limits.uploads.encode(ctx, p.bundle, w, options)
 	if err != nil {
 		return objstore.Info{}, nil, errors.Join(err, w.Abort())
 	}

@@ -63,11 +63,25 @@ func (b uploadBudget) encode(ctx context.Context, bundle *segment.Bundle, w *obj
 		}
 		defer b.encoders.Release(1)
 	}
-	o.Parallel = o.Parallel && b.helpers.TryAcquire(1)
-	if o.Parallel {
-		defer b.helpers.Release(1)
-	}
 	return bundle.WriteTo(w, o)
+}
+
+// flushHelper gives a slot a second core whenever its shard has no open segment. That shortens a
+// flush, also for slots whose upload began before it, and does not delay the shard's appends.
+type flushHelper struct {
+	log   interface{ State() wal.State }
+	cores *semaphore.Weighted
+}
+
+func (h flushHelper) TryGo(work func()) bool {
+	if h.log.State().Open || !h.cores.TryAcquire(1) {
+		return false
+	}
+	go func() {
+		defer h.cores.Release(1)
+		work()
+	}()
+	return true
 }
 
 func (b uploadBudget) of(seg wal.SealedSegment) (pool *semaphore.Weighted, cost int64) {

@@ -17,8 +17,9 @@ type BundleOptions struct {
 	Fence   bool
 	Closed  bool
 
-	// Parallel reads and compresses a large segment on two goroutines. The slot's bytes are the same.
-	Parallel bool
+	// Helper, if set, is offered every other section of a large segment. TryGo either starts work
+	// on another goroutine or returns false. The slot's bytes are the same in both cases.
+	Helper interface{ TryGo(work func()) bool }
 }
 
 // Small slots can be written hundreds of times per second, so their buffers are reused.
@@ -46,8 +47,8 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 	} else {
 		out.encoder = new(sectionEncoder)
 	}
-	if opt.Parallel {
-		out.helper = new(sectionEncoder)
+	if opt.Helper != nil {
+		out.helper, out.tryGo = new(sectionEncoder), opt.Helper.TryGo
 	}
 	for len(out.cutter.rest) > 0 {
 		if err := out.writeNext(); err != nil {
@@ -63,7 +64,8 @@ type bundleWriter struct {
 	o       *ObjectWriter
 	cutter  bundleCutter
 	encoder *sectionEncoder
-	helper  *sectionEncoder // nil without BundleOptions.Parallel
+	helper  *sectionEncoder // nil without BundleOptions.Helper
+	tryGo   func(work func()) bool
 }
 
 // writeNext writes one section, or two of a large segment. Both are cut before either is compressed,
@@ -83,8 +85,10 @@ func (w *bundleWriter) writeNext() error {
 	if w.helper == nil {
 		return w.writeSerially(first, second)
 	}
-	helped := make(chan error, 1)
-	go func(b *Bundle, e *sectionEncoder) { helped <- e.encode(b, second) }(w.b, w.helper)
+	b, helper, helped := w.b, w.helper, make(chan error, 1)
+	if !w.tryGo(func() { helped <- helper.encode(b, second) }) {
+		return w.writeSerially(first, second)
+	}
 	err = w.writeSerially(first)
 	if err = cmp.Or(err, <-helped); err != nil {
 		return err

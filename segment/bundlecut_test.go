@@ -89,16 +89,44 @@ func TestAStreamThatCompressesWorseIsDivided(t *testing.T) {
 	}
 }
 
+// everyNth takes every nth offer of work.
+type everyNth struct{ n, offers int }
+
+func (h *everyNth) TryGo(work func()) bool {
+	h.offers++
+	if h.offers%h.n != 0 {
+		return false
+	}
+	go work()
+	return true
+}
+
+func TestAHelperCanJoinAndLeaveABundle(t *testing.T) {
+	rng := rand.NewChaCha8([32]byte{})
+	b := newBuilder(t, uuidOf(1), plainStart())
+	for i := range 6 {
+		b.batch(fmt.Sprint(i), paddedRow(rng, 100<<10, sectionBytes))
+	}
+	seg, helper := b.seal(), &everyNth{n: 2}
+	serial, _ := bundle(t, seg, BundleOptions{})
+	if helped, _ := bundle(t, seg, BundleOptions{Helper: helper}); !bytes.Equal(serial, helped) {
+		t.Error("the helper changed the slot")
+	}
+	if helper.offers < 3 {
+		t.Errorf("%d offers, want at least 3: one for each pair of sections", helper.offers)
+	}
+}
+
 func TestParallelBundle(t *testing.T) {
 	seg := unevenSegment(t)
 	serial, _ := bundle(t, seg, BundleOptions{})
-	if parallel, _ := bundle(t, seg, BundleOptions{Parallel: true}); !bytes.Equal(serial, parallel) {
+	if parallel, _ := bundle(t, seg, BundleOptions{Helper: &everyNth{n: 1}}); !bytes.Equal(serial, parallel) {
 		t.Error("two goroutines wrote another slot than one")
 	}
 	plan := mustDo(PlanBundle(bytes.NewReader(seg), int64(len(seg))))(t)
 	for _, p := range plan.places[1:4] { // the first frames of both goroutines
 		seg[p.off+p.bytes/2] ^= 1
-		if _, err := plan.WriteTo(io.Discard, BundleOptions{Parallel: true}); !errors.Is(err, ErrCorrupt) {
+		if _, err := plan.WriteTo(io.Discard, BundleOptions{Helper: &everyNth{n: 1}}); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("the frame at %d changed after the plan: %v", p.off, err)
 		}
 		seg[p.off+p.bytes/2] ^= 1

@@ -58,7 +58,7 @@
 //
 // Decide: the guards stand in package catalog. Keep a transaction open while anything else
 // than the database is waited for. Notice a catalog that lost commits: auditor does. It
-// uses no advisory lock (but while the schema is being brought up) and no LISTEN. A pooler must
+// guards no data with an advisory lock, and uses no LISTEN. A pooler must
 // keep sessions (PgBouncer: pool_mode = session); Open rejects one that does not.
 //
 //	db.go         options, Open and Close
