@@ -87,7 +87,7 @@ func meaning(r doctor.Result) string {
 		if len(r.Permissions) > 0 {
 			return "one of these is not granted: " + strings.Join(r.Permissions, ", ")
 		}
-		return "not granted"
+		return "not granted: " + r.Detail
 	default:
 		return r.Detail
 	}
@@ -132,7 +132,8 @@ func (a *app) printOdd(results []doctor.Result) (against, open []string) {
 		if r.Outcome == doctor.OK || r.Outcome == doctor.Skipped {
 			continue
 		}
-		if r.Outcome == doctor.Failed && r.Holds() { // it shows nothing about the bucket
+		unchecked := r.Outcome == doctor.Failed || r.Outcome == doctor.Denied
+		if unchecked && r.Holds() { // it shows nothing about the bucket
 			fmt.Fprintf(a.out, "note:   %s could not be checked; make sure that %s\n", r.Check, r.Proves)
 			continue
 		}

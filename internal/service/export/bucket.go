@@ -72,27 +72,29 @@ func (b *bucket) publish(ctx context.Context, name string, file staged) error {
 		_, err := b.store.Driver().Complete(ctx, name, file.ID, file.uploadParts(), condition)
 		return err
 	})
-	var refusal interface{ MayMeanDamagedUpload() bool }
-	if errors.As(err, &refusal) && refusal.MayMeanDamagedUpload() {
-		return b.explainRefusal(ctx, name, file.ID)
-	}
-	// After these responses the upload can never be completed.
-	if errors.Is(err, objstore.ErrInvalid) || errors.Is(err, objstore.ErrConflict) {
-		return errors.Join(errAbsent, err)
+	if cannotComplete(err) {
+		return b.explainRefusal(ctx, name, file.ID, err)
 	}
 	return outcome(err)
 }
 
-// explainRefusal tells a damaged upload from one that a completion or an abort has removed.
-func (b *bucket) explainRefusal(ctx context.Context, name, id string) error {
+// cannotComplete reports a response after which an upload can never be completed.
+func cannotComplete(err error) bool {
+	var refusal interface{ MayMeanDamagedUpload() bool }
+	damaged := errors.As(err, &refusal) && refusal.MayMeanDamagedUpload()
+	return damaged || errors.Is(err, objstore.ErrInvalid) || errors.Is(err, objstore.ErrConflict)
+}
+
+// explainRefusal tells an unusable upload from one that a completion or an abort has removed.
+func (b *bucket) explainRefusal(ctx context.Context, name, id string, refusal error) error {
 	ids, err := b.stagedIDs(ctx, name)
 	if err != nil && !isNotOffered(err) {
 		return err
 	}
 	if slices.Contains(ids, id) {
-		return errPartsLost
+		return &refusedError{kind: errPartsLost, response: refusal}
 	}
-	return errAbsent
+	return &refusedError{kind: errAbsent, response: refusal}
 }
 
 // isNotOffered reports that a store refuses an operation altogether, or to these credentials.

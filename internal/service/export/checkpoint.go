@@ -120,22 +120,26 @@ func (l *ledger) add(ctx context.Context, file pendingFile) error {
 		return err // after any other error the commit may still be applied, so the staged file stays
 	}
 	// After a crash from here on, the next run calls finishPending.
-	confirmed := l.state.Files
-	if err := l.finishPending(ctx, ""); err != nil {
+	failure := l.publish(ctx, l.nextFile(), &file)
+	if err := l.conclude(ctx, failure, ""); err != nil {
 		return err
 	}
-	if l.state.Files == confirmed {
-		return fmt.Errorf("publish %s: %w; run the command again", l.nextFile(), errPartsLost)
+	if failure != nil {
+		return fmt.Errorf("publish %s: %w%s; run the command again", l.nextFile(), errPartsLost, responseOf(failure))
 	}
 	return nil
 }
 
 func (l *ledger) finishPending(ctx context.Context, missing MissingFile) error {
-	name, file := l.nextFile(), l.state.Pending
-	if file == nil {
+	if l.state.Pending == nil {
 		return nil
 	}
-	err := l.publish(ctx, name, file)
+	return l.conclude(ctx, l.publish(ctx, l.nextFile(), l.state.Pending), missing)
+}
+
+// conclude confirms or drops the pending file, given the result of publish.
+func (l *ledger) conclude(ctx context.Context, err error, missing MissingFile) error {
+	name, file := l.nextFile(), l.state.Pending
 	gone := errors.Is(err, errAbsent)
 	switch {
 	case gone && file.PartsLost: // its rows are exported again
@@ -149,8 +153,8 @@ func (l *ledger) finishPending(ctx context.Context, missing MissingFile) error {
 			return err
 		}
 	case gone:
-		return fmt.Errorf("%w: %s, with %d rows; if it appeared and was moved away, pass --missing-file %s; to export its rows again, pass --missing-file %s",
-			ErrMissingFile, name, file.Rows, FileMoved, FileLost)
+		return fmt.Errorf("%w: %s, with %d rows%s; if it appeared and was moved away, pass --missing-file %s; to export its rows again, pass --missing-file %s",
+			ErrMissingFile, name, file.Rows, responseOf(err), FileMoved, FileLost)
 	default:
 		return fmt.Errorf("publish %s: %w", name, err)
 	}
@@ -163,18 +167,22 @@ func (l *ledger) publish(ctx context.Context, name string, file *pendingFile) er
 	if file.PartsLost {
 		return l.abandon(ctx, name, file)
 	}
-	err := l.to.publish(ctx, name, file.staged)
+	failure := l.to.publish(ctx, name, file.staged)
+	err := failure
 	switch {
-	case errors.Is(err, errPartsLost):
-		return l.abandon(ctx, name, file)
-	case errors.Is(err, errAbsent), errors.Is(err, errChanged):
-		return l.checkPublished(ctx, name, file)
+	case errors.Is(failure, errPartsLost):
+		err = l.abandon(ctx, name, file)
+	case errors.Is(failure, errAbsent), errors.Is(failure, errChanged):
+		err = l.checkPublished(ctx, name, file)
+	}
+	if refused, ok := errors.AsType[*refusedError](failure); ok && errors.Is(err, errAbsent) {
+		return &refusedError{kind: errAbsent, response: refused.response}
 	}
 	return err
 }
 
-// abandon deletes an upload that has lost its parts. Until then, the store may still finish the
-// request that took them, so it looks for the data file afterwards.
+// abandon deletes an upload that cannot be completed. Until then, the store may still finish an
+// earlier request that took its parts, so it looks for the data file afterwards.
 func (l *ledger) abandon(ctx context.Context, name string, file *pendingFile) error {
 	file.PartsLost = true
 	if err := l.save(ctx); err != nil {

@@ -25,9 +25,23 @@ var (
 
 	errAbsent  = errors.New("does not exist")
 	errChanged = errors.New("changed by another process")
-	// errPartsLost means that a staged file has not been published, and is no longer whole.
-	errPartsLost = errors.New("the store has lost the parts of the upload")
+	// errPartsLost means that a staged file has not been published, and never can be.
+	errPartsLost = errors.New("the store cannot complete the upload")
 )
+
+// refusedError is errAbsent or errPartsLost, with the store's response for the user.
+type refusedError struct{ kind, response error }
+
+func (e *refusedError) Error() string { return e.kind.Error() + ": " + e.response.Error() }
+func (e *refusedError) Unwrap() error { return e.kind }
+
+// responseOf returns the store's refusal as a parenthesis, or "" if err has none.
+func responseOf(err error) string {
+	if refused, ok := errors.AsType[*refusedError](err); ok {
+		return " (" + refused.response.Error() + ")"
+	}
+	return ""
+}
 
 // Destination is a directory or a bucket prefix. A change is durable when its method returns nil,
 // and may or may not have happened after an error.

@@ -146,7 +146,7 @@ func requireConditionalWrites(store *objstore.Store, report doctor.Report) error
 		}
 		kind, next := objstore.ErrUnavailable, "run strandline doctor"
 		if r.Outcome == doctor.Denied {
-			kind, next = objstore.ErrDenied, "allow reads and writes under "+segment.DoctorPrefix+", and set sse= in the URL if the bucket's policy requires encryption headers"
+			kind, next = objstore.ErrDenied, "allow reads and writes under "+segment.DoctorPrefix+"; on S3, set sse= in the URL if the bucket's policy requires encryption headers"
 		}
 		return fmt.Errorf("cannot write to %s: %w; %s (%w: %s: %s)", store.Name(), kind, next, errUnverified, name, r.Detail)
 	}
