@@ -38,6 +38,8 @@ func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) i
 			yield(Row{}, fmt.Errorf("%s: %w (if the server is a reader, use a writer: a reader does not ask the owners for a prefix)", op, ErrIncomplete))
 		case errors.Is(err, ErrUnpublished): // all other rows were delivered
 			c.reportIncomplete(op)
+		case errors.Is(err, ErrCut):
+			yield(Row{}, fmt.Errorf("%w; repeat the read, and take its rows without long pauses: a server disconnects a reader that stalls", err))
 		case err != nil:
 			yield(Row{}, err)
 		}
