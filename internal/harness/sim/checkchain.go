@@ -187,7 +187,8 @@ func (k *checker) trimmed(v memory.View, c *call) {
 			k.violated("I6", "stream %q: live_from went from %s to %s", s.Name, was, s.LiveFrom)
 		}
 		may := k.trims[s.Name]
-		if c.what == "cat DeleteStream" {
+		resumesDelete := c.what == "cat TrimStreams" && c.p.removing == s.Name
+		if c.what == "cat DeleteStream" || resumesDelete {
 			may = later(may, s.Last.Next())
 		}
 		if k.sim.cfg.topics {

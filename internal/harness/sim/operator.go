@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
@@ -97,7 +98,7 @@ func (s *Sim) removeStream(stream string, purge bool) {
 	s.operate("rm", 3, func(ctx context.Context, p *process) error {
 		succeeded := s.check.beginCut(stream, segment.Pos{})
 		if s.cfg.Seed%3 == 0 && stream != streamNames[0] { // which is a prefix of the others
-			err := p.removePrefix(stream, purge)
+			err := p.removePrefix(stream, streamops.DeleteOptions{Purge: purge})
 			if err == nil {
 				succeeded()
 			}

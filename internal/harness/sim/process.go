@@ -51,6 +51,7 @@ type process struct {
 	external      bool        // a client, which a rebuild does not stop
 	knowsMinAck   bool        // a writer that started after the minimum was set
 	command       bool        // an operator's: it does not start again by itself
+	removing      string      // the stream that the command deletes by prefix; Sim.applying
 	machine       *machine    // a writer's
 	intercept     func(*call) // a script's hook before each call; may be nil
 

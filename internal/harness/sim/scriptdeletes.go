@@ -113,7 +113,10 @@ func finishPurges(s *script) {
 
 // removePrefix deletes a stream by a prefix that no other stream has. Like a delete by name, it
 // goes straight to the catalog.
-func (p *process) removePrefix(prefix string, purge bool) error {
-	_, err := streamops.New(p.catalog, p.classes, nil).DeletePrefix(p.ctx, prefix, streamops.DeleteOptions{Purge: purge})
+func (p *process) removePrefix(prefix string, o streamops.DeleteOptions) error {
+	p.sim.applying.Lock()
+	p.removing = prefix
+	p.sim.applying.Unlock()
+	_, err := streamops.New(p.catalog, p.classes, nil).DeletePrefix(p.ctx, prefix, o)
 	return err
 }
