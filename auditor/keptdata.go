@@ -62,7 +62,7 @@ func unreadSetting(s objstore.Settings) (caveat string, err error) {
 	return caveat, err
 }
 
-const uncheckedVersioning = "versioning could not be checked, so old versions may remain; allow s3:GetBucketVersioning"
+const uncheckedVersioning = "versioning could not be checked, so old versions may remain; allow reading the bucket's settings (on S3, s3:GetBucketVersioning)"
 
 func isPermanent(err error) bool {
 	return errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrInvalid) || errors.Is(err, objstore.ErrUnsupported)

@@ -67,7 +67,7 @@ func (a *Auditor) deleteRelayObjects(ctx context.Context, class segment.Class, s
 		err = cmp.Or(err, r.Err)
 	}
 	if errors.Is(err, objstore.ErrDenied) {
-		err = fmt.Errorf("allow s3:DeleteObject under %s in %s, as in deploy/iam/auditor.json: %w", relayobject.Prefix, store.Name(), err)
+		err = fmt.Errorf("allow deleting objects under %s in %s (on S3, s3:DeleteObject, as in deploy/iam/auditor.json): %w", relayobject.Prefix, store.Name(), err)
 	}
 	return deleted, err
 }
