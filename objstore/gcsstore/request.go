@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -46,7 +45,7 @@ func (c call) malformed(cause error) error {
 type request struct {
 	path   string // escaped
 	query  url.Values
-	header http.Header
+	header http.Header // send adds to it
 	body   io.Reader
 	size   int64
 }
@@ -70,7 +69,9 @@ func (r request) build(ctx context.Context, endpoint string) (*http.Request, err
 		return nil, err
 	}
 	req.URL.RawQuery, req.ContentLength = r.query.Encode(), r.size
-	maps.Copy(req.Header, r.header)
+	if r.header != nil {
+		req.Header = r.header
+	}
 	req.Header.Set("User-Agent", "strandline")
 	return req, nil
 }

@@ -14,7 +14,7 @@ import (
 func RangeHeader(r objstore.Range) (string, error) {
 	switch {
 	case r.Offset < 0:
-		return fmt.Sprintf("bytes=%d", r.Offset), nil
+		return "bytes=" + strconv.FormatInt(r.Offset, 10), nil
 	case r == objstore.Whole || r == (objstore.Range{}):
 		return "", nil
 	case r.Length < 0:
