@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,10 +33,19 @@ func (sc *scan) yieldsChunks(st *stretch) bool {
 		if ref.First <= ends[ref.Stream] { // a rewrite came between two pages of refs
 			return false
 		}
+		if hasLongHole(ref) {
+			return false
+		}
 		ends[ref.Stream] = ref.Last
 		size += ref.Raw
 	}
 	return size >= sc.progress.InOrderBytes
+}
+
+// hasLongHole reports whether a slot's ref spans more seqs than a slot has rows in practice. A set
+// of seqs would take a step for every 64 of them, whereas a merge in order passes a hole at once.
+func hasLongHole(ref *catalog.Ref) bool {
+	return ref.Kind == catalog.RefSlot && ref.Last-ref.First > maxSeqsAhead
 }
 
 // takeChunks fills w with the next chunks that begin at or before decodedTo.

@@ -59,6 +59,15 @@ func (s *chunkScan) wantAll() {
 	sameScan(s.t, s.rows, chainRows(s.x, 0, nil))
 }
 
+// streamOrder joins the names of the rows' streams.
+func (s *chunkScan) streamOrder() string {
+	var names []byte
+	for _, row := range s.rows {
+		names = append(names, row.Stream...)
+	}
+	return string(names)
+}
+
 func acceptAll() bool { return true }
 
 func alternating(x *tiertest.Tier, rows int) {
@@ -74,13 +83,30 @@ func TestScanYieldsWholeChunks(t *testing.T) {
 		s.ahead.Progress.InOrderBytes = inOrderBytes
 		_, err := s.run(acceptAll)
 		check(t, err)
-		var got []byte
-		for _, row := range s.rows {
-			got = append(got, row.Stream...)
-		}
-		if string(got) != want {
+		if got := s.streamOrder(); got != want {
 			t.Errorf("in order below %d bytes: got %s, want %s", inOrderBytes, got, want)
 		}
+	}
+}
+
+// By chunk, the scan would take a step for every 64 seqs of the hole.
+func TestScanMergesAroundALongHole(t *testing.T) {
+	for _, c := range []struct {
+		hole uint64
+		want string
+	}{{100, "aaabb"}, {1 << 26, "ababa"}, {1 << 47, "ababa"}} {
+		x := tiertest.New(t, nil)
+		a, b := tiertest.Write{Stream: "a", Rows: 1, Size: 20}, tiertest.Write{Stream: "b", Rows: 1, Size: 20}
+		afterHole := a
+		afterHole.Hole = c.hole
+		x.Slot(a, b, a, b, afterHole)
+		s := newChunkScan(t, x, x.Catalog, coldload.Config{})
+		_, err := s.run(acceptAll)
+		check(t, err)
+		if got := s.streamOrder(); got != c.want {
+			t.Fatalf("with a hole of %d: got %s, want %s", c.hole, got, c.want)
+		}
+		s.wantAll()
 	}
 }
 

@@ -129,6 +129,8 @@ type Write struct {
 	Ahead time.Duration
 	// Timestamp, unless it is 0, makes the rows Kafka records with that timestamp.
 	Timestamp int64
+	// Hole is the number of offsets without a record that precede the rows.
+	Hole uint64
 }
 
 // Slot seals, publishes and absorbs a segment of these appends and returns its key.
@@ -178,6 +180,11 @@ func (x *Tier) segment(writes []Write) []byte {
 	})
 	add(segment.KindStart, start, err)
 	for _, w := range writes {
+		if w.Hole > 0 {
+			hole, err := segment.AppendHole(nil, &segment.Hole{Stream: w.Stream, First: x.next, Rows: w.Hole, Time: x.Clock.Now().UnixNano()})
+			add(segment.KindGap, hole, err)
+			x.next += segment.Seq(w.Hole)
+		}
 		rows := x.rows(w)
 		batch, err := segment.AppendBatch(nil, &segment.Batch{Stream: w.Stream, First: rows[0].Seq, Rows: rows})
 		add(segment.KindBatch, batch, err)
