@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -170,7 +171,7 @@ func (e *epoch) termsOf(ctx context.Context, stream string) func(segment.Epoch) 
 		if !known {
 			// These rows are uploaded. If the lookup fails they have no token, and EPOCH.SEQ serves as one.
 			if chain, err := src.chain(ctx, number); err == nil {
-				if row, err := e.catalog.Chain(ctx, chain); err == nil {
+				if row, err := e.catalog.Chain(witness.Reading(ctx, chain), chain); err == nil {
 					term = row.LastTerm
 				}
 			}
