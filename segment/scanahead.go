@@ -87,6 +87,11 @@ func (s *Scanner) takeBlock() bool {
 func readBlocks(src window, off int64, hash xxhash.Digest, blocks chan<- block, quit <-chan struct{}) {
 	defer close(blocks)
 	for want := int64(scanWindow); off < src.size; {
+		select {
+		case <-quit: // the select below may have chosen to send instead
+			return
+		default:
+		}
 		buf := make([]byte, min(want, src.size-off))
 		if readFull(src.r, buf, off) != nil {
 			return

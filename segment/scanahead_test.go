@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // sizedSegment has one batch for each payload size, and is not sealed.
@@ -147,4 +149,33 @@ func TestAllReads(t *testing.T) {
 	if err != nil || s.Sealed() == nil {
 		t.Errorf("continuing after an early stop: %v", err)
 	}
+}
+
+// slowFile counts each read when it begins.
+type slowFile struct{ meteredFile }
+
+func (f *slowFile) ReadAt(p []byte, off int64) (int, error) {
+	defer time.Sleep(time.Millisecond)
+	return f.meteredFile.ReadAt(p, off)
+}
+
+// The scan is repeated because a goroutine that can either send or stop chooses at random.
+func TestAllBeginsNoReadAfterABreak(t *testing.T) {
+	t.Parallel()
+	file := sizedSegment(t, slices.Repeat([]int{100_000}, 40)...).seal()
+	size := int64(len(file))
+	synctest.Test(t, func(t *testing.T) {
+		for range 20 {
+			f := &slowFile{meteredFile{b: file, failAt: size}}
+			var beforeBreak int64
+			for range mustDo(NewScanner(f, size))(t).All() {
+				synctest.Wait() // until the next read is in progress
+				beforeBreak = f.read.Load()
+				break
+			}
+			if extra := f.read.Load() - beforeBreak; extra != 0 {
+				t.Fatalf("read %d bytes after the break", extra)
+			}
+		}
+	})
 }
