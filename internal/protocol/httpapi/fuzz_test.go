@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -83,7 +84,7 @@ func FuzzBody(f *testing.F) {
 func FuzzPositions(f *testing.F) {
 	for _, q := range []string{
 		"", "from=1&to=2&limit=3", "from=0", "from=2&to=1", "limit=-1", "from=18446744073709551615", "after=18446744073709551615",
-		"after=7", "from=e3.t2.9", "after=e3.t2.0", "to=e3.t2.9",
+		"after=7", "from=e3.t2.9", "after=e3.t2.0", "to=e3.t2.9", "after=2.3", "from=2.3&to=02.04",
 	} {
 		f.Add(q)
 	}
@@ -97,10 +98,15 @@ func FuzzPositions(f *testing.F) {
 			return
 		}
 		begin := q.Get("from") + q.Get("after")
-		for text, p := range map[string]segment.Pos{begin: b.From, q.Get("to"): b.To} {
-			if given := text != ""; given != (p != segment.Pos{}) || given && p.Seq == 0 || given && text[0] != 'e' && p.Epoch != 7 {
-				t.Fatalf("%q: %q is %s", query, text, p)
-			}
+		first := writtenPosition(t, begin, 7)
+		if q.Get("after") != "" {
+			first.Seq++
+		}
+		if last := writtenPosition(t, q.Get("to"), 7); b.From != first || b.To != last {
+			t.Fatalf("%q: got %s to %s, want %s to %s", query, b.From, b.To, first, last)
+		}
+		if begin != "" && b.From.Seq == 0 || q.Get("to") != "" && b.To.Seq == 0 {
+			t.Fatalf("%q: a bound has seq 0: %s to %s", query, b.From, b.To)
 		}
 		if (b.Token != nil) != strings.HasPrefix(begin, "e") || b.Token != nil && b.Token.String() != begin {
 			t.Fatalf("%q: token %v", query, b.Token)
@@ -109,6 +115,27 @@ func FuzzPositions(f *testing.F) {
 			t.Fatalf("%q: limit %d", query, b.Limit)
 		}
 	})
+}
+
+// writtenPosition returns the position named by a SEQ, an EPOCH.SEQ or a token, without the product's parser.
+func writtenPosition(t *testing.T, text string, current segment.Epoch) segment.Pos {
+	t.Helper()
+	if text == "" {
+		return segment.Pos{}
+	}
+	fields := strings.Split(strings.TrimPrefix(text, "e"), ".")
+	seq, err := strconv.ParseUint(fields[len(fields)-1], 10, 64)
+	if err != nil {
+		t.Fatalf("%q was accepted without a valid seq: %v", text, err)
+	}
+	if len(fields) == 1 {
+		return segment.Pos{Epoch: current, Seq: segment.Seq(seq)}
+	}
+	epoch, err := strconv.ParseUint(fields[0], 10, 32)
+	if err != nil {
+		t.Fatalf("%q was accepted without a valid epoch: %v", text, err)
+	}
+	return segment.Pos{Epoch: segment.Epoch(epoch), Seq: segment.Seq(seq)}
 }
 
 // FuzzAppendLine: a row is sent as encoding/json would have it.
