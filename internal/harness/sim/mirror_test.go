@@ -105,7 +105,7 @@ func TestReadsOfRestoredPiecesWithoutTheirKey(t *testing.T) {
 		p := s.spawn("r1")
 		reader, err := p.newReader(3)
 		s.must(err)
-		mirrored := s.check.rows[scriptChain].NextSeq
+		mirrored := s.chainRow().NextSeq
 		for _, err := range reader.Scan(p.ctx, scriptChain, mirrored) {
 			s.expect(err != nil, ruleScript, "a row was read without its key")
 			s.check.readEnd(p, scriptChain.String(), false, false, err)

@@ -62,6 +62,13 @@ func (s *script) expect(ok bool, rule Rule, format string, args ...any) {
 
 func (s *script) must(err error) { s.expect(err == nil, ruleScript, "%v", err) }
 
+// chainRow returns the checker's copy of the shard's row, which background steps also update.
+func (s *script) chainRow() catalog.ChainRow {
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	return s.check.rows[scriptChain]
+}
+
 // spawn creates a process. A writer finds what was synced to its disk.
 func (s *script) spawn(name string) *process {
 	p, err := s.newProcess(name)

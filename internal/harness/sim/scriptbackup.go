@@ -144,7 +144,7 @@ func compactionDuringRounds(s *backupScript) {
 	s.must(s.audit(s.spawn("a1")))
 	s.publishSlots()
 	s.must(s.trim(s.spawn("op1"), 17))
-	last := segment.SlotKey(scriptChain, s.check.rows[scriptChain].AbsorbedEnd-1)
+	last := segment.SlotKey(scriptChain, s.chainRow().AbsorbedEnd-1)
 	s.auditInRounds("deleted the last slot", func() bool { return !s.stands(last) })
 }
 

@@ -90,7 +90,7 @@ func TestDeleteWaitsForRowsThatARestartWouldPublish(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(*testing.T, *script){
 		"the claim omits them, as after acks=1": func(t *testing.T, s *script) {
-			row := s.check.rows[scriptChain]
+			row := s.chainRow()
 			claim := assign.Claim{Member: "w1", Owner: row.Owner, Term: row.Term}
 			_, err := s.cat.UpdateState(t.Context(), claim.Put(scriptChain))
 			s.must(err)

@@ -28,9 +28,9 @@ func mirrorScript(actions func(*script)) func(*Config) {
 
 // mirror appends rows that only the mirror and the owner's disk have.
 func (s *script) mirror(p *process) *process {
-	absorbed := s.check.rows[scriptChain].NextSeq
+	absorbed := s.chainRow().NextSeq
 	s.must(s.append(p, localtier.AckMirrored))
-	s.expect(s.check.rows[scriptChain].NextSeq == absorbed, ruleScript, "the append fell back to the bucket")
+	s.expect(s.chainRow().NextSeq == absorbed, ruleScript, "the append fell back to the bucket")
 	return p
 }
 
