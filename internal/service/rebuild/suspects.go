@@ -144,9 +144,10 @@ func (r *run) saveEstimates() error {
 	return nil
 }
 
-// takeEstimates returns the previous rebuild's estimates, and removes the spans and stream tips
-// that came from them.
+// takeEstimates returns the previous rebuild's estimates, and removes the spans, links and
+// stream tips that came from them.
 func (r *run) takeEstimates() (estimates []Missing) {
+	rowsBefore := map[*stream]map[segment.Pos]segment.Pos{}
 	for _, key := range slices.Sorted(maps.Keys(r.state)) {
 		var m savedEstimate
 		if !strings.HasPrefix(key, estimatePrefix) || json.Unmarshal(r.state[key], &m) != nil {
@@ -157,13 +158,53 @@ func (r *run) takeEstimates() (estimates []Missing) {
 		if m.DeletedBefore != nil && *m.DeletedBefore == t.stream.liveFrom {
 			t.stream.removed = true
 		}
-		t.spans = slices.DeleteFunc(t.spans, func(s span) bool { return s.rows == 0 && s.last == m.Last })
-		if t.stream.last == t.pos(m.Last) && m.Last >= t.live() {
+		estimates = append(estimates, m.Missing)
+		rowBefore := t.removeEstimate(m.Last)
+		if m.Last < t.live() {
+			continue
+		}
+		if t.stream.last == t.pos(m.Last) {
 			t.stream.last = segment.Pos{}
 		}
-		estimates = append(estimates, m.Missing)
+		if rowsBefore[t.stream] == nil {
+			rowsBefore[t.stream] = map[segment.Pos]segment.Pos{}
+		}
+		rowsBefore[t.stream][t.pos(m.Last)] = rowBefore
+	}
+	for s, rowBefore := range rowsBefore {
+		s.unlinkEstimates(rowBefore)
 	}
 	return estimates
+}
+
+// removeEstimate removes the spans of the estimate that ends at last, and returns the row before it.
+func (t *track) removeEstimate(last segment.Seq) (rowBefore segment.Pos) {
+	isEstimate := func(s span) bool { return s.rows == 0 && s.last == last }
+	for _, s := range t.spans {
+		if isEstimate(s) && s.prev.Less(t.pos(last)) {
+			rowBefore = s.prev
+		}
+	}
+	t.spans = slices.DeleteFunc(t.spans, isEstimate)
+	return rowBefore
+}
+
+// unlinkEstimates links each span that follows an estimate in an earlier epoch to the row before that
+// estimate. Otherwise a read would fail at a row that the stream may never have had. rowBefore has
+// that row for the last position of each estimate.
+func (s *stream) unlinkEstimates(rowBefore map[segment.Pos]segment.Pos) {
+	for _, t := range s.tracks {
+		for i := range t.spans {
+			prev := &t.spans[i].prev
+			for prev.Epoch < t.chain.Epoch {
+				earlier, estimated := rowBefore[*prev]
+				if !estimated {
+					break
+				}
+				*prev = earlier
+			}
+		}
+	}
 }
 
 // renewEstimates marks earlier estimates again, except where the rows have been restored.

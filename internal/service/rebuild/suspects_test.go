@@ -298,3 +298,37 @@ func TestLostSlotBetweenCompactedOnes(t *testing.T) {
 		})
 	}
 }
+
+// The stream's first ref follows its possible losses in earlier epochs, which turn out to hold none of its rows.
+func TestPossibleLossesInEarlierEpochsAreCleared(t *testing.T) {
+	for name, batches := range map[string][][]int{
+		"together":     {{0, 1, 2}},
+		"oldest first": {{0}, {1}, {2}},
+		"newest first": {{2}, {1}, {0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				for range 2 {
+					for range 5 {
+						s.slot("a")
+					}
+					s.reshard(2)
+					s.reshard(1)
+				}
+				s.slot("later")
+				restore := []func(){s.loseSlot(firstChain, 2), s.loseSlot(firstChain, 4), s.loseSlot(segment.Chain{Epoch: 3}, 2)}
+				s.dropJournal()
+				s.rebuild()
+				for _, batch := range batches {
+					s.expectLost("later")
+					for _, i := range batch {
+						restore[i]()
+					}
+					s.rebuild()
+				}
+				s.checkRows()
+				s.recoversFully()
+			})
+		})
+	}
+}
