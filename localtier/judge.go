@@ -219,7 +219,7 @@ func (j *quarantineJudge) proof(ctx context.Context, dir surveyed) (func(leftOve
 			last[t.Term] = t
 		}
 	}
-	slots, err := j.slotsOf(ctx, dir.all)
+	slots, err := slotsOf(ctx, j.Catalog, j.Chain, dir.all)
 	if err != nil {
 		return nil, err
 	}
@@ -248,14 +248,14 @@ func (j *quarantineJudge) proof(ctx context.Context, dir surveyed) (func(leftOve
 }
 
 // slotsOf are the chain's rows of these segments, as far as it has them: the others are zero.
-func (j *quarantineJudge) slotsOf(ctx context.Context, all []leftOver) (map[segment.UUID]catalog.SlotRow, error) {
+func slotsOf(ctx context.Context, cat catalog.SlotPager, chain segment.Chain, all []leftOver) (map[segment.UUID]catalog.SlotRow, error) {
 	slots := make(map[segment.UUID]catalog.SlotRow)
 	for _, l := range all {
 		slots[l.UUID] = catalog.SlotRow{}
 	}
 	// Positions never lie below the local id, which the segment had from its chain.
 	for from := segment.ID(1); len(all) > 0; {
-		page, err := j.Catalog.Slots(ctx, j.Chain, max(from, all[0].ID), slotPage)
+		page, err := cat.Slots(ctx, chain, max(from, all[0].ID), slotPage)
 		if err != nil {
 			return nil, fmt.Errorf("read the slots: %w", err)
 		}

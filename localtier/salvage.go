@@ -120,8 +120,8 @@ type SalvageResult struct {
 	// Erased lists, in order, the streams in Skipped whose skipped rows have all been erased from the
 	// disk. IncludeDeleted does not append them, and Uncertain leaves them out.
 	Erased []string
-	// Resent counts, like Skipped, the rows left out because a client's retry or another
-	// salvage has stored them.
+	// Resent counts, like Skipped, the rows left out because a client's retry, another
+	// salvage or a later rebuild has stored them.
 	Resent map[string]uint64
 	// Outdated counts, like Skipped, the rows left out of a compacted topic because they have no key or
 	// their partition has changed since. IncludeDeleted does not append them.
@@ -392,6 +392,10 @@ func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, e
 }
 
 func (j *salvageJob) skipIfResent(ctx context.Context, f *leftFrame) (bool, error) {
+	if j.filter != nil && j.filter.recovered.has(f) {
+		j.resent.add(f.Stream, f.First, len(f.Rows))
+		return true, nil
+	}
 	resent, err := j.finder.has(ctx, f)
 	if resent {
 		j.resent.add(f.Stream, f.First, len(f.Rows))

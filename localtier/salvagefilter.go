@@ -27,6 +27,8 @@ type salvageFilter struct {
 	earliest segment.Pos
 	sent     map[string]bool // streams
 	kept     map[string]bool // streams with a live row so far, at which a trim by time stops
+
+	recovered recoveredRows
 }
 
 func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
@@ -42,6 +44,9 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore
 	}
 	if !row.Rebuilt() {
 		return f, nil
+	}
+	if f.recovered, err = findRecovered(ctx, cat, chain, left); err != nil {
+		return nil, err
 	}
 	// The rows of a slot that a rebuild could not read are still part of the chain's history, unless a later term wrote it.
 	lost, err := lostSlotRows(ctx, cat, row)

@@ -230,7 +230,7 @@ func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
 func (s *salvaged) notes() string {
 	var b strings.Builder
 	for _, stream := range slices.Sorted(maps.Keys(s.Resent)) {
-		fmt.Fprintf(&b, "  skipped: %s of stream %q, which a client's retry has already stored\n", countOf(s.Resent[stream], "row"), stream)
+		fmt.Fprintf(&b, "  skipped: %s of stream %q, which a client's retry or a rebuild has already stored\n", countOf(s.Resent[stream], "row"), stream)
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Skipped)) {
 		why := "was deleted or trimmed since"

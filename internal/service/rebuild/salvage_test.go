@@ -31,14 +31,56 @@ func (s *site) failOver() (salvage func() localtier.SalvageResult) {
 	next := must(localtier.Open(s.ctx, o))
 	s.abandon()
 	s.writer = next
-	return func() localtier.SalvageResult {
-		s.stop()
-		s.quarantined()
-		w := s.open()
-		return must(localtier.SalvageWith(s.ctx, must(localtier.ListQuarantineOn(s.ctx, s.disk, s.Dir+"/writer"))[0], localtier.SalvageOptions{
-			Catalog: s.Catalog, Classes: s.Classes, FS: s.disk, Shards: 1, Send: w.AppendWith,
-			Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
-		}))
+	return s.salvage
+}
+
+func (s *site) salvage() localtier.SalvageResult {
+	s.stop()
+	s.quarantined()
+	w := s.open()
+	return must(localtier.SalvageWith(s.ctx, must(localtier.ListQuarantineOn(s.ctx, s.disk, s.Dir+"/writer"))[0], localtier.SalvageOptions{
+		Catalog: s.Catalog, Classes: s.Classes, FS: s.disk, Shards: 1, Send: w.AppendWith,
+		Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
+	}))
+}
+
+// The writer lists the rows of two lost slots for salvage, and then a rebuild recovers one or both.
+func TestSalvageSkipsRowsThatALaterRebuildRecovered(t *testing.T) {
+	for name, c := range map[string]struct {
+		putBack   []segment.ID
+		compacted bool
+		appended  uint64
+	}{
+		"first":             {putBack: []segment.ID{2}, appended: 2},
+		"second":            {putBack: []segment.ID{3}, appended: 1},
+		"both":              {putBack: []segment.ID{2, 3}},
+		"first, compacted":  {putBack: []segment.ID{2}, compacted: true, appended: 2},
+		"second, compacted": {putBack: []segment.ID{3}, compacted: true, appended: 1},
+		"both, compacted":   {putBack: []segment.ID{2, 3}, compacted: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.slot("a")
+				s.slot("a")
+				s.slot("a", "a")
+				s.abandon()
+				restore := map[segment.ID]func(){2: s.damageSlot(2, false), 3: s.damageSlot(3, false)}
+				s.rebuild()
+				if rows := s.quarantined(); rows != 3 {
+					s.Fatalf("%d rows are quarantined, want 3", rows)
+				}
+				s.stop()
+				for _, id := range c.putBack {
+					restore[id]()
+				}
+				if s.rebuild(); c.compacted {
+					s.drain()
+				}
+				if got := s.salvage(); got.Rows != c.appended || got.Resent["a"] != 3-c.appended {
+					s.Errorf("%+v, want %d of 3 rows appended", got, c.appended)
+				}
+			})
+		})
 	}
 }
 

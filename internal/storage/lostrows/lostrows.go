@@ -16,7 +16,13 @@ type Lister interface {
 }
 
 // Unaccepted returns the lost refs of a chain that no operator has accepted.
-func Unaccepted(ctx context.Context, cat Lister, chain segment.Chain) (lost []catalog.Ref, err error) {
+func Unaccepted(ctx context.Context, cat Lister, chain segment.Chain) ([]catalog.Ref, error) {
+	lost, err := All(ctx, cat, chain)
+	return slices.DeleteFunc(lost, func(r catalog.Ref) bool { return r.Bytes != 0 }), err // an accepted loss has a size
+}
+
+// All returns the lost refs of a chain.
+func All(ctx context.Context, cat Lister, chain segment.Chain) (lost []catalog.Ref, err error) {
 	for from := segment.Seq(1); ; {
 		refs, err := cat.ChainRefs(ctx, chain, from, catalog.MaxPage)
 		if err != nil || len(refs) == 0 {
@@ -24,7 +30,7 @@ func Unaccepted(ctx context.Context, cat Lister, chain segment.Chain) (lost []ca
 		}
 		from = refs[len(refs)-1].Last + 1
 		for i := range refs {
-			if refs[i].Kind == catalog.RefLost && refs[i].Bytes == 0 { // an accepted loss has a size
+			if refs[i].Kind == catalog.RefLost {
 				lost = append(lost, refs[i])
 			}
 		}
