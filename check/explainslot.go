@@ -66,10 +66,18 @@ func (s *SlotFact) rows() string {
 // aheadIs explains a position that nobody absorbed yet.
 func (f *KeyFacts) aheadIs(e *Explanation) {
 	c := f.Chain
+	closedByRebuild := c.Closed && c.Owner == catalog.RebuildOwner()
 	switch {
+	case closedByRebuild && f.exists():
+		e.is(NotOurs, "it follows a rebuild's closing fence, so the bucket had lost the shard's newest slots; no auditor deletes it")
+		e.next("put back any copies of the slots before it, and run strandline rebuild to recover its rows; rows that you have salvaged then exist twice")
+		return
 	case c.Closed && f.exists():
 		e.is(NotOurs, "it is beyond the end of a closed chain, so it is never registered or deleted")
 		e.next("its rows were never acknowledged as shared; recover them with strandline salvage on its writer's directory")
+		return
+	case c.Closed:
+		e.is(NotAbsorbed, "not written: the chain is closed, and its last position is %d", c.AbsorbedEnd-1)
 		return
 	case f.exists():
 		e.is(NotAbsorbed, "published but not yet registered in the catalog, so not yet part of the log")

@@ -82,8 +82,12 @@ func (s *Sweeper) chains(ctx context.Context) (map[segment.Chain]catalog.ChainRo
 func (s *Sweeper) unwatched(ctx context.Context, k segment.Key, info objstore.Info, seen view) (string, error) {
 	switch k.Kind {
 	case segment.KeySlot, segment.KeyHead, segment.KeyTrim:
-		if _, known := seen.chains[k.Chain]; !known {
+		row, known := seen.chains[k.Chain]
+		if !known {
 			return "the catalog has no such chain: was it rolled back?", nil
+		}
+		if k.Kind == segment.KeySlot && row.Rebuilt() && k.ID >= row.AbsorbedEnd {
+			return "it is kept because the last rebuild did not find it; run `strandline rebuild` to recover its rows", nil
 		}
 		return "", nil
 	case segment.KeyStamp, segment.KeyTopology, segment.KeyWitness, segment.KeyJournal, segment.KeyProducers, segment.KeyProducerWindow:

@@ -27,6 +27,7 @@ func (s *Sim) settleAll() {
 		{"deliver slow uploads", s.deliverSlow},
 		{"leave relay objects", s.leaveRelayObjects},
 		{"recover the catalog", s.recoverCatalog},
+		{"recover late slots", s.recoverLateSlots},
 		{"look at what is watched", func() error { s.check.watched(); return nil }},
 		{"finish the topology", s.finishTopology},
 		{"reopen", s.reopen},

@@ -28,6 +28,9 @@ func (k *checker) rebase(missing []rebuild.Missing) {
 		k.noteStreams(v)
 		chains := slices.SortedFunc(maps.Keys(k.model.chains), func(a, b segment.Chain) int { return strings.Compare(a.String(), b.String()) })
 		for _, c := range slices.Backward(chains) { // a stream's newest rows are its newest chain's
+			if k.earlierEpochGrew(c.Epoch) {
+				k.forget(c, 1) // remember adds them again, after the earlier epoch's new rows
+			}
 			k.forget(c, max(1, rows[c].NextSeq))
 		}
 		for _, c := range chains {
@@ -42,6 +45,16 @@ func (k *checker) rebase(missing []rebuild.Missing) {
 			}
 		}
 	})
+}
+
+// earlierEpochGrew reports whether a rebuild has found more rows in an earlier epoch.
+func (k *checker) earlierEpochGrew(epoch segment.Epoch) bool {
+	for c, row := range k.rows {
+		if c.Epoch < epoch && row.NextSeq > k.model.chain(c).last()+1 {
+			return true
+		}
+	}
+	return false
 }
 
 // forget takes a chain's rows from a seq on out of the history.

@@ -222,6 +222,29 @@ func (s *Sim) recoverCatalog() error {
 	return err
 }
 
+// recoverLateSlots rebuilds again if a slot has arrived after a rebuild's closing fence, as fsck advises.
+func (s *Sim) recoverLateSlots() error {
+	if !s.hasSlotAfterFence() {
+		return nil
+	}
+	s.cover.hitLocked(s, "rebuilt for a slot after the fence")
+	s.recovery.requested = true
+	return s.recoverCatalog()
+}
+
+func (s *Sim) hasSlotAfterFence() bool {
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	for key := range s.check.objects {
+		slot, err := segment.ParseKey(key)
+		row := s.check.rows[slot.Chain]
+		if err == nil && slot.Kind == segment.KeySlot && row.Rebuilt() && slot.ID >= row.AbsorbedEnd {
+			return true
+		}
+	}
+	return false
+}
+
 // checkAlarm requires an auditor to refuse a stale catalog and to record an alarm.
 func (s *Sim) checkAlarm() error {
 	p, err := s.endProcess(nil)

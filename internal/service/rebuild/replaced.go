@@ -62,7 +62,8 @@ func (r *run) useLinkedCopy(ctx context.Context, c *chain, o *object, linked map
 // bucket has. Otherwise o is void, and that slot was at a lower position. lowest locates each link.
 func (c *chain) replacesLostSlot(o *object, lowest map[link]segment.ID) bool {
 	s := o.slot
-	if o.byRebuild || s.Base > c.start.next || c.descendsFromStart(s, lowest) {
+	closesChain := o.byRebuild && !c.hasWritersSlotAfter(s.ID)
+	if closesChain || s.Base > c.start.next || c.descendsFromStart(s, lowest) {
 		return false
 	}
 	leavesGap := s.Base < c.start.next

@@ -134,8 +134,19 @@ func (c *chain) reopen() {
 }
 
 // hasRowsAfterFence reports whether a slot is an earlier rebuild's fence, and rows of a lost last slot
-// have appeared since, for example in a delayed upload of a compacted object.
-func (c *chain) hasRowsAfterFence(o *object) bool { return o.byRebuild && o.slot.Next <= c.highestSeq }
+// or a later slot have appeared since, for example in a delayed upload.
+func (c *chain) hasRowsAfterFence(o *object) bool {
+	return o.byRebuild && (o.slot.Next <= c.highestSeq || c.hasWritersSlotAfter(o.slot.ID))
+}
+
+func (c *chain) hasWritersSlotAfter(position segment.ID) bool {
+	for id, o := range c.slots {
+		if id > position && o.slot != nil && !o.byRebuild {
+			return true
+		}
+	}
+	return false
+}
 
 // replacesFence reports whether the slot at the last recorded position was copied over a fence.
 func (c *chain) replacesFence(s *segment.Slot) bool {

@@ -1,0 +1,118 @@
+package rebuild_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/segment"
+)
+
+// expectAdviceToRebuild checks that fsck, explain and the sweep's event all name the next step for a slot.
+func (s *site) expectAdviceToRebuild(key string) {
+	s.Helper()
+	const advice = "strandline rebuild"
+	report := must(check.Fsck(s.ctx, s.Catalog, s.Classes, check.Config{}))
+	if !slices.ContainsFunc(report.Garbage, func(g check.GarbageItem) bool { return g.Key == key && strings.Contains(g.Why, advice) }) {
+		s.Errorf("fsck reports %+v", report.Garbage)
+	}
+	explainer := check.Explainer{Catalog: s.Catalog, Classes: s.Classes}
+	if text := must(explainer.Key(s.ctx, key)).Text(); !strings.Contains(text, advice) {
+		s.Errorf("explain prints:\n%s", text)
+	}
+	events := must(s.Catalog.AuditRows(s.ctx, 0, catalog.MaxPage))
+	if !slices.ContainsFunc(events, func(e catalog.AuditRow) bool { return e.Subject == key && strings.Contains(e.Detail, advice) }) {
+		s.Errorf("the events are %+v", events)
+	}
+}
+
+// The first rebuild cannot tell that slots are lost, and puts its fence at the first of them.
+func TestSlotAfterTheFenceIsRecovered(t *testing.T) {
+	for name, meanwhile := range map[string]func(s *site){
+		"at once":         func(*site) {},
+		"after appends":   func(s *site) { s.slot("c") },
+		"after an audit":  func(s *site) { s.drain() },
+		"after a reshard": func(s *site) { s.reshard(2) },
+		"after a rebuild": func(s *site) { s.rebuild() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.slot("a")
+				s.slot("a")
+				token := s.slot("a", "a")
+				second, third := s.damageSlot(2, false), s.damageSlot(3, false)
+				s.rebuild()
+				meanwhile(s)
+				third()
+				s.sweep()
+				s.expectAdviceToRebuild(segment.SlotKey(firstChain, 3))
+				for range 2 {
+					if !s.rebuild().Incomplete() {
+						s.Fatal("the rebuild does not report the lost slot")
+					}
+					s.expectLost("a")
+					if rows, err := s.read("a", segment.Pos{Epoch: 1, Seq: 3}); err != nil || !slices.Equal(rows, s.want["a"][2:]) {
+						s.Fatalf("after the lost slot, read %v with error %v", rows, err)
+					}
+					s.drain()
+				}
+				second()
+				s.recoversFully()
+				s.ok(s.reader().Check(s.ctx, "a", token))
+			})
+		})
+	}
+}
+
+func TestRowsAfterTheFenceCanBeDeleted(t *testing.T) {
+	for name, lost := range map[string]segment.ID{"one lost slot": 1, "two lost slots": 2} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				for range lost + 2 {
+					s.slot("a")
+				}
+				for id := range lost {
+					s.damageSlot(2+id, false)
+				}
+				upload := s.damageSlot(2+lost, false)
+				s.rebuild()
+				upload()
+				if !s.rebuild().Incomplete() {
+					s.Fatal("the rebuild does not report the lost slots")
+				}
+				s.remove("a")
+				s.drain()
+				if s.sweep(); s.hasSlot(segment.SlotKey(firstChain, 2+lost)) {
+					s.Fatal("the slot is kept although its rows were deleted")
+				}
+			})
+		})
+	}
+}
+
+// A pack has the rows of the slot whose key the fence took, so nothing is missing.
+func TestPackAndSlotAfterTheFence(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a")
+		s.stop()
+		before := map[string][]byte{}
+		for _, key := range s.keys("") {
+			before[key] = s.get(key)
+		}
+		s.slot("a")
+		s.compact()
+		s.slot("a")
+		restoreSlot, restorePacks := s.damageSlot(3, false), s.backUp("pack/")
+		s.delete(s.keys("")...)
+		for key, body := range before {
+			s.put(key, body)
+		}
+		s.rebuild()
+		restorePacks()
+		restoreSlot()
+		s.recovers()
+		s.converges()
+	})
+}
