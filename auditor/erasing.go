@@ -75,6 +75,20 @@ func (a *Auditor) rewriteRecords(ctx context.Context, request int64) error {
 	return err
 }
 
+// eraseLateTrims removes forgotten streams from trim records that arrived after the last rewrite.
+func (a *Auditor) eraseLateTrims(ctx context.Context, chain segment.Chain) error {
+	state := catalog.StateOf(a.Catalog)
+	horizon, err := forgotten.Load(ctx, state)
+	if err != nil || len(horizon.Lasts()) == 0 {
+		return err
+	}
+	// While a request is pending, the journal may need these trims. eraseNames then removes them.
+	if _, err := state.GetState(ctx, forgotten.UnerasedKey); !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	return reap.EraseTrims(ctx, a.trimmer, chain, horizon, a.Catalog)
+}
+
 // forgetPurged forgets those of the streams that are finished, with their cursors. The search has
 // found none of their rows in an object. It reports whether their names are erased.
 func (p *purge) forgetPurged(ctx context.Context, streams []catalog.Stream) (erased bool, _ error) {

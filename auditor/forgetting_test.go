@@ -105,6 +105,28 @@ func TestPurgeErasesTheName(t *testing.T) {
 	}
 }
 
+func TestSweepErasesTheNameInALateTrimRecord(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.New(t, memstore.Options{}), 256)
+	e.remove()
+	e.audit(auditor.Config{})
+	late := e.bodies(e.Keys(segment.KeyTrim))
+	e.purge("gone")
+	e.audit(auditor.Config{})
+	for key, body := range late {
+		_, err := e.Store.PutOnce(e.Ctx(), key, body, nil)
+		e.Must(err)
+	}
+	if !bytes.Contains(e.metadata(), []byte("gone")) {
+		t.Fatal("the late record does not have the name")
+	}
+	e.Clock.Advance(48 * time.Hour)
+	e.audit(auditor.Config{Sweep: true})
+	if text := string(e.metadata()); strings.Contains(text, "gone") {
+		t.Errorf("the name remains in %s", text)
+	}
+}
+
 // withOlder is a catalog to which a process of an older release is connected.
 type withOlder struct{ *verbs.Forwarder }
 

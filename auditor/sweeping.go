@@ -78,6 +78,9 @@ func (a *Auditor) sweepChain(ctx context.Context, m catalog.Marker) (time.Durati
 	a.ledger.keep(name, "young strays", r.Young)
 	a.ledger.keep(name, "restored slots", r.Kept)
 	f, foldErr := a.trimmer.Fold(ctx, chain)
+	if foldErr == nil && f.Records > 0 {
+		foldErr = a.eraseLateTrims(ctx, chain)
+	}
 	err = errors.Join(err, foldErr)
 	a.ledger.count(name, "trim records folded", f.Folded)
 	a.ledger.count(name, "trim records deleted", f.Deleted)

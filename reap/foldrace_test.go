@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
@@ -35,5 +36,36 @@ func TestFoldListsAgainIfARecordDisappears(t *testing.T) {
 	report, err := reap.NewTrimmer(x.Catalog, x.Classes, orphan.NewDeleter(x.Classes), 0).Fold(t.Context(), x.Chain)
 	if err != nil || report.Records != 1 {
 		t.Errorf("got %+v, %v; want the one remaining record", report, err)
+	}
+}
+
+// staleNumber answers the first read of a chain, and then lets another auditor use its next record number.
+type staleNumber struct {
+	reap.WalkCatalog
+	used uint64
+}
+
+func (c *staleNumber) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
+	row, err := c.WalkCatalog.Chain(ctx, chain)
+	if err != nil || c.used != 0 {
+		return row, err
+	}
+	c.used = row.TrimJournal
+	return row, c.AdvanceJournal(ctx, chain, c.used)
+}
+
+// A walk stalls while a record with its number is written and deleted. That delete is then repeated.
+func TestWalkDoesNotRelyOnTheKeyOfADeletedRecord(t *testing.T) {
+	x := settled(t, "s")
+	_, err := x.DB.DeleteStream(t.Context(), "s")
+	x.Must(err)
+	cat := &staleNumber{WalkCatalog: x.DB}
+	for _, result := range reap.NewWalker(cat, x.Classes, orphan.NewDeleter(x.Classes)).RunOnce(t.Context(), x.Markers(catalog.DutyTeardown)) {
+		x.Must(result.Err)
+	}
+	_, err = x.Store.Delete(t.Context(), []string{segment.TrimKey(x.Chain, cat.used)})
+	x.Must(err)
+	if left := trims(x); len(left) != 1 || !left[0].Streams[0].Deleted {
+		t.Errorf("the trim records are %+v, want one with the deletion", left)
 	}
 }

@@ -110,10 +110,13 @@ func putNext(ctx context.Context, cat journalNumbers, store *objstore.Store, cha
 		}
 		// Crash here: the record stands under a number that the row still calls free.
 		// The next writer finds it, moves the row past it and takes the next one.
-		if err := cat.AdvanceJournal(ctx, chain, row.TrimJournal); err != nil && !errors.Is(err, catalog.ErrConflict) {
+		err = cat.AdvanceJournal(ctx, chain, row.TrimJournal)
+		if err != nil && !errors.Is(err, catalog.ErrConflict) {
 			return err
 		}
-		if !taken {
+		// If another auditor used the number first, the key may be that of a deleted record,
+		// and a repeated delete could remove this one.
+		if !taken && err == nil {
 			return nil
 		}
 	}

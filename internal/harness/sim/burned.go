@@ -19,7 +19,18 @@ func (s *Sim) isBurned(key string) bool {
 // knows any more that it had some, or a writer who was overtaken sends its own so late that
 // the bucket lost the slot meanwhile, or is having it deleted (K1).
 func (s *Sim) mayComeAgain(key string) bool {
-	return s.isAbandoned(key) || s.back.condemned(key) || s.lostAnyCopy(key)
+	return s.isAbandoned(key) || s.back.condemned(key) || s.lostAnyCopy(key) || s.isDeletedTrimRecord(key)
+}
+
+// isDeletedTrimRecord reports whether a trim record is gone and its number is used up. A stalled auditor's
+// upload can still take the key, but that auditor fails to advance the number and does not rely on the record.
+func (s *Sim) isDeletedTrimRecord(key string) bool {
+	k, err := segment.ParseKey(key)
+	if err != nil || k.Kind != segment.KeyTrim || !s.mem.gone[key] {
+		return false
+	}
+	row, err := s.cat.Chain(context.Background(), k.Chain)
+	return err == nil && k.N < row.TrimJournal
 }
 
 // mayOverwrite is mayComeAgain for a key that did get other bytes. It counts the exemptions.
