@@ -1,12 +1,14 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -88,7 +90,26 @@ func endedBefore(terms []catalog.TermRow, term segment.Term, id segment.ID) bool
 
 // lostSlotRows returns the slots that the rebuild could not read. Their First equals Next if
 // it found their rows in other objects.
-func lostSlotRows(ctx context.Context, cat catalog.SlotPager, row catalog.ChainRow) (lost []catalog.SlotRow, err error) {
+func lostSlotRows(ctx context.Context, cat catalog.SlotPager, row catalog.ChainRow) ([]catalog.SlotRow, error) {
+	lost, err := unreadableSlots(ctx, cat, row)
+	if err != nil {
+		return nil, err
+	}
+	recorded, err := lostrows.ListSalvageable(ctx, cat, row.Chain)
+	if err != nil {
+		return nil, fmt.Errorf("list the lost slots: %w", err)
+	}
+	for _, s := range slices.Backward(recorded) { // of two ranges for a slot, the later is more exact
+		if !slices.ContainsFunc(lost, func(r catalog.SlotRow) bool { return r.ID == s.Slot }) {
+			lost = append(lost, catalog.SlotRow{Chain: row.Chain, ID: s.Slot, Void: true, First: s.First, Next: s.Next, UUID: s.UUID})
+		}
+	}
+	slices.SortFunc(lost, func(a, b catalog.SlotRow) int { return cmp.Compare(a.ID, b.ID) })
+	return lost, nil
+}
+
+// unreadableSlots returns the lost slots that still have a row, and whose key no other segment has taken.
+func unreadableSlots(ctx context.Context, cat catalog.SlotPager, row catalog.ChainRow) (lost []catalog.SlotRow, err error) {
 	for from := segment.ID(1); ; {
 		page, err := cat.Slots(ctx, row.Chain, from, slotPage)
 		if err != nil {

@@ -2,8 +2,10 @@ package rebuild
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -181,9 +183,8 @@ func (r *run) checkHoles(c *chain) {
 			row.First, row.Next, row.UUID = h.next, h.next, h.uuid
 			continue
 		case !c.recoveredAny(h.interval):
-			if row.First, row.Next = r.salvageFrom(c, h.interval), h.next; row.First > h.first {
-				row.UUID = h.uuid
-			}
+			s := r.salvageable(c, &h)
+			row.First, row.Next, row.UUID = s.First, s.Next, cmp.Or(s.UUID, row.UUID)
 		}
 		c.lostSlots.add(&h)
 		for id := h.from; id <= h.to; id++ {
@@ -192,6 +193,32 @@ func (r *run) checkHoles(c *chain) {
 			}
 		}
 	}
+}
+
+func (r *run) salvageable(c *chain, h *hole) lostrows.Salvageable {
+	s := lostrows.Salvageable{Slot: h.to, First: r.salvageFrom(c, h.interval), Next: h.next}
+	if s.First > h.first {
+		s.UUID = h.uuid
+	}
+	return s
+}
+
+// saveSalvageable records the holes that are still wholly lost, including those that earlier rebuilds found.
+func (r *run) saveSalvageable(c *chain) (err error) {
+	var ranges []lostrows.Salvageable
+	lost := c.lost.merged()
+	for _, saved := range c.lostSlots.Holes {
+		h := hole{interval: interval{saved.First, saved.Next}, to: saved.To, uuid: saved.UUID}
+		hasLostRows := lost.gaps(h.interval).size() < h.size()
+		if hasLostRows && !c.recoveredAny(h.interval) {
+			ranges = append(ranges, r.salvageable(c, &h))
+		}
+	}
+	key := lostrows.SalvageableKey(c.Chain)
+	if delete(r.state, key); len(ranges) > 0 {
+		r.state[key], err = json.Marshal(ranges)
+	}
+	return err
 }
 
 // salvageFrom is the seq from which a lost range has no deleted rows, which salvage would bring back.

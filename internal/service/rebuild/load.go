@@ -88,7 +88,7 @@ func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 		if delete(r.state, unverifiedKey(c)); c.unverified {
 			r.state[unverifiedKey(c)] = nil
 		}
-		if err := r.saveLostSlots(c); err != nil {
+		if err := errors.Join(r.saveLostSlots(c), r.saveSalvageable(c)); err != nil {
 			return err
 		}
 	}

@@ -214,3 +214,37 @@ func TestSalvageListsATrimWithinLostSlots(t *testing.T) {
 		})
 	}
 }
+
+// The writer starts only after the catalog has lost the row of the lost slot, or a fence has taken its key.
+func TestLostSlotStaysSalvageable(t *testing.T) {
+	for name, meanwhile := range map[string]func(s *site){
+		"at once":                      func(*site) {},
+		"after an audit":               func(s *site) { s.drain() },
+		"after an audit and a rebuild": func(s *site) { s.drain(); s.rebuild() },
+	} {
+		for key, fenced := range map[string]bool{"free key": false, "fence at the key": true} {
+			t.Run(name+"/"+key, func(t *testing.T) {
+				onSite(t, func(s *site) {
+					s.slot("a")
+					s.slot("a", "a")
+					s.slot("a")
+					s.abandon()
+					s.damageSlot(2, false)
+					if fenced {
+						upload := s.damageSlot(3, false)
+						s.rebuild()
+						upload()
+					}
+					s.rebuild()
+					meanwhile(s)
+					if rows := s.quarantined(); rows != 2 {
+						s.Fatalf("%d rows are quarantined, want the 2 of the lost slot", rows)
+					}
+					if got := s.salvage(); got.Rows != 2 {
+						s.Errorf("%+v, want 2 rows appended", got)
+					}
+				})
+			})
+		}
+	}
+}
