@@ -1,9 +1,11 @@
 package rebuild_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
@@ -115,4 +117,37 @@ func TestPackAndSlotAfterTheFence(t *testing.T) {
 		s.recovers()
 		s.converges()
 	})
+}
+
+// The name of the deleted stream is erased before its slot returns, so only the operator knows that it was deleted.
+func TestRebuildNamesReturnedRowsOfAForgottenStream(t *testing.T) {
+	for name, lose := range map[string]func(s *site) (restore func()){
+		"after the fence":  func(s *site) func() { s.damageSlot(2, false); return s.damageSlot(3, false) },
+		"over the fence":   func(s *site) func() { s.damageSlot(3, false); return s.damageSlot(2, false) },
+		"before the fence": func(s *site) func() { return s.loseSlot(firstChain, 2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				for range 3 {
+					s.slot("gone", "kept")
+				}
+				restore := lose(s)
+				s.rebuild()
+				s.slot("gone")
+				s.remove("gone")
+				for range 4 {
+					s.drain()
+					time.Sleep(7 * 24 * time.Hour)
+				}
+				if _, err := s.Catalog.Stream(s.ctx, "gone"); !errors.Is(err, catalog.ErrNotFound) {
+					s.Fatalf("the stream is not forgotten: %v", err)
+				}
+				restore()
+				notes := strings.Join(s.rebuild().Notes, "\n")
+				if !strings.Contains(notes, `delete those rows again: ["gone"]`) {
+					s.Errorf("the notes are:\n%s", notes)
+				}
+			})
+		})
+	}
 }

@@ -2,7 +2,9 @@ package rebuild
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
@@ -13,6 +15,9 @@ import (
 // The journal has no trims of forgotten streams, but their rows can return to the bucket: by an
 // upload that arrives late, or with a backup. The horizon alone cannot tell them from live rows.
 // They are the rows below it that the newest listing of their range leaves out.
+
+// maxReturnedNames keeps the warning of warnOfReturnedRows within the size of a state record.
+const maxReturnedNames = 500
 
 // startListing notes that a complete checkpoint or export follows, which lists all live rows again.
 func (r *run) startListing() {
@@ -42,7 +47,50 @@ func (r *run) deleteForgotten(context.Context) error {
 	for _, s := range r.streams {
 		s.deleteForgotten(h.End(s.name), unlisted)
 	}
+	r.warnOfReturnedRows(h)
 	return nil
+}
+
+// warnOfReturnedRows names the streams that may have been deleted and forgotten while some of their rows
+// were lost. Those rows are kept, because the horizon cannot tell them from those of a live stream.
+func (r *run) warnOfReturnedRows(h forgotten.Horizon) {
+	var names []string
+	for name, s := range r.streams {
+		if first, found := s.firstReturnedRow(); found && first.Less(h.End(name)) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	listed := fmt.Sprintf("%q", names[:min(len(names), maxReturnedNames)])
+	if len(names) > maxReturnedNames {
+		listed += fmt.Sprintf(" and %d more", len(names)-maxReturnedNames)
+	}
+	r.caveat("Rows that an earlier rebuild did not find are readable again, and the bucket no longer records whether their streams were deleted since. " +
+		"If you deleted any of these streams, delete those rows again: " + listed + ".")
+}
+
+// firstReturnedRow returns the first live row that an earlier rebuild did not find. It returns
+// false if the journal lists an earlier row, because the stream was then not deleted.
+func (s *stream) firstReturnedRow() (_ segment.Pos, found bool) {
+	for _, t := range s.tracks {
+		first := segment.Seq(math.MaxUint64)
+		for _, p := range t.pieces {
+			if p.Last >= t.live() && t.chain.wasMissing(interval{p.First, p.Last + 1}) {
+				first, found = min(first, max(p.First, t.live())), true
+			}
+		}
+		listsEarlierRow := func(in span) bool { return in.key != "" && in.first <= first && in.last >= t.live() }
+		if slices.ContainsFunc(t.spans[t.outdated:], listsEarlierRow) {
+			return segment.Pos{}, false
+		}
+		if found {
+			return t.pos(first), true
+		}
+	}
+	return segment.Pos{}, false
 }
 
 // unlisted returns the seqs whose live rows the journal may not list: it does not cover them, or

@@ -169,6 +169,7 @@ type chain struct {
 	oldSlots    map[segment.ID]catalog.SlotRow
 	kept        map[segment.ID]journal.KeptSlot
 	lostSlots   lostSlots
+	reopenedAt  segment.Seq // the next seq at an earlier rebuild's fence, if rows after it were found
 	listed      intervals // described by the newest complete listing and the entries after it
 	described   intervals // in which slots or spans list every live row
 

@@ -130,7 +130,16 @@ func (c *chain) reopen() {
 		c.known = recorded
 	} else if recorded.Rebuilt() {
 		delete(c.terms, recorded.LastTerm) // the old fence's
+		c.reopenedAt = recorded.NextSeq
 	}
+}
+
+// wasMissing reports whether an earlier rebuild lacked a slot in this range.
+func (c *chain) wasMissing(in interval) bool {
+	if c.reopenedAt != 0 && in.next > c.reopenedAt {
+		return true
+	}
+	return slices.ContainsFunc(c.lostSlots.Holes, func(h savedHole) bool { return h.First < in.next && in.first < h.Next })
 }
 
 // hasRowsAfterFence reports whether a slot is an earlier rebuild's fence, and rows of a lost last slot
