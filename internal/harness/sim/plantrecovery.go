@@ -108,6 +108,14 @@ func (c trustsVerdict) ListState(ctx context.Context, prefix, after string, limi
 	return c.Forwarder.ListState(ctx, prefix, after, limit)
 }
 
+// Slots also disables salvage's check for recovered rows, which would correct the verdict.
+func (c trustsVerdict) Slots(ctx context.Context, chain segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error) {
+	if calledFrom("findRecovered") {
+		return nil, nil
+	}
+	return c.Forwarder.Slots(ctx, chain, from, limit)
+}
+
 func (c trustsVerdict) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
 	if calledFrom(verdictFunction) && calledFrom("(*rollbackGuard).stillHas") {
 		return catalog.ChainRow{Chain: chain, Term: ^segment.Term(0), AbsorbedEnd: ^segment.ID(0)}, nil
