@@ -170,8 +170,8 @@ type chain struct {
 	kept        map[segment.ID]journal.KeptSlot
 	lostSlots   lostSlots
 	reopenedAt  segment.Seq // the next seq at an earlier rebuild's fence, if rows after it were found
-	listed      intervals // described by the newest complete listing and the entries after it
-	described   intervals // in which slots or spans list every live row
+	listed      intervals   // described by the newest complete listing and the entries after it
+	described   intervals   // in which slots or spans list every live row
 
 	row        catalog.ChainRow   // the result
 	history    []catalog.LoadSlot // from row.Trimmed on
