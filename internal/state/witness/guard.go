@@ -3,6 +3,7 @@ package witness
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"sync/atomic"
@@ -26,7 +27,7 @@ const (
 	retryAfter = 30 * time.Second
 	// stallPatience lets a read outlast a busy database that is slow to open the connections for a check.
 	stallPatience = 4 * patience
-	// readAttempts bounds how often a read is made because a check found a slot that it may have missed.
+	// readAttempts bounds how often a read is made because a check found that it may have missed rows.
 	readAttempts = 3
 )
 
@@ -176,8 +177,10 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 		if err := g.admitAll(ctx, needsRows, reads); err != nil {
 			return err
 		}
+		generation := g.generation.Load()
+		replacedSince := func() bool { return g.incarnations() != before || g.generation.Load() != generation }
 		err := g.timed(func() error { return do(ctx) })
-		interrupted := g.interrupted.Load() || g.incarnations() != before
+		interrupted := g.interrupted.Load() || replacedSince()
 		if !interrupted || errors.Is(err, catalog.ErrUnavailable) {
 			return err
 		}
@@ -192,15 +195,22 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 				pending = g.pendingFor(read)
 			}
 		}
-		if len(pending) == 0 {
+		// The catalog is current now, but it may have been rebuilt or have caught up since the call.
+		// With a pending slot it is more often only slow, and a running writer is about to register that slot.
+		if len(pending) == 0 && !replacedSince() {
 			return err
 		}
-		// More often the catalog is only slow, and a running writer is about to register the slot.
-		if attempt == readAttempts {
+		if attempt < readAttempts {
+			continue
+		}
+		if len(pending) > 0 {
 			return pending[0].err()
 		}
+		return errKeptChanging
 	}
 }
+
+var errKeptChanging = fmt.Errorf("%w: the catalog restarted or was replaced during each attempt to read it; try again", catalog.ErrUnavailable)
 
 // admitAll precedes a catalog call. If it needs rows, it waits until those in the bucket are registered.
 func (g *Guard) admitAll(ctx context.Context, needsRows bool, reads []subject) error {

@@ -122,6 +122,65 @@ func TestRestoreWithoutAPause(t *testing.T) {
 	}
 }
 
+// A read waits out a restore and reads the restored catalog, which is current again when it is checked.
+func TestReadOfARestoredCatalogIsRepeated(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		rebuilt      bool
+		currentAfter time.Duration
+	}{
+		{"rebuilt before the check", true, 0},
+		{"rebuilt during the check", true, time.Second},
+		{"another database caught up before the check", false, 0},
+		{"another database caught up during the check", false, time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, ctx := newSite(t), t.Context()
+				s.guard(1)
+				backup, chain := s.cat.Snapshot(), segment.Chain{Epoch: 1}
+				_, err := s.cat.AcquireChain(ctx, catalog.Acquire{Chain: chain, Owner: segment.UUID{1}, Lease: time.Minute})
+				s.must(errors.Join(err, s.process().Advance(ctx)))
+				current := s.cat.Snapshot()
+				repair := func() {
+					s.cat.Restore(current)
+					if c.rebuilt {
+						mark, err := witness.Revoke(ctx, s.classes, 1)
+						s.must(errors.Join(err, witness.Adopt(ctx, s.cat, mark)))
+					}
+				}
+				var restored bool
+				var incarnations int64
+				g := witness.NewGuard(verbs.Around(s.cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+					if v.Name != "Terms" || restored {
+						return do(ctx)
+					}
+					restored = true
+					time.Sleep(time.Second)
+					if !c.rebuilt {
+						incarnations++
+					}
+					s.cat.Restore(backup)
+					err := do(ctx)
+					if c.currentAfter == 0 {
+						repair()
+					} else {
+						time.AfterFunc(c.currentAfter, repair)
+					}
+					return err
+				}), s.classes, slog.New(slog.DiscardHandler))
+				g.Lag = 3 * time.Second
+				g.WatchIncarnations(func() int64 { return incarnations })
+				s.must(g.Start(ctx))
+				terms, err := g.Catalog().Terms(witness.Reading(ctx, chain), chain)
+				if err != nil || len(terms) != 1 {
+					t.Errorf("read %d terms with error %v, want the one that the backup lacks", len(terms), err)
+				}
+			})
+		})
+	}
+}
+
 func TestStandbyMayLagBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
