@@ -36,7 +36,9 @@ func onTerminal(t *testing.T, typed string, args ...string) result {
 	must(err)
 	code := run(t.Context(), args, streams{in: terminal, out: terminal, err: terminal})
 	must(terminal.Close())
-	return result{code: code, out: string(<-printed)}
+	text := <-printed
+	rest, _ := io.ReadAll(master) // a read that races with the close can get EIO before the last output
+	return result{code: code, out: string(text) + string(rest)}
 }
 
 func TestJSONOnATerminalEscapesControls(t *testing.T) {
