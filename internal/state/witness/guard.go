@@ -177,8 +177,10 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 		if err := g.admitAll(ctx, needsRows, reads); err != nil {
 			return err
 		}
-		generation := g.generation.Load()
-		replacedSince := func() bool { return g.incarnations() != before || g.generation.Load() != generation }
+		generation, catchUps := g.generation.Load(), g.catchUps.Load()
+		replacedSince := func() bool {
+			return g.incarnations() != before || g.generation.Load() != generation || g.catchUps.Load() != catchUps
+		}
 		err := g.timed(func() error { return do(ctx) })
 		interrupted := g.interrupted.Load() || replacedSince()
 		if !interrupted || errors.Is(err, catalog.ErrUnavailable) {
@@ -210,7 +212,7 @@ func (g *Guard) guarded(ctx context.Context, do func(context.Context) error, nee
 	}
 }
 
-var errKeptChanging = fmt.Errorf("%w: the catalog restarted or was replaced during each attempt to read it; try again", catalog.ErrUnavailable)
+var errKeptChanging = fmt.Errorf("%w: the catalog restarted, was replaced or was behind the bucket during each attempt to read it; try again", catalog.ErrUnavailable)
 
 // admitAll precedes a catalog call. If it needs rows, it waits until those in the bucket are registered.
 func (g *Guard) admitAll(ctx context.Context, needsRows bool, reads []subject) error {

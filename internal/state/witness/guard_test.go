@@ -124,15 +124,18 @@ func TestRestoreWithoutAPause(t *testing.T) {
 
 // A read waits out a restore and reads the restored catalog, which is current again when it is checked.
 func TestReadOfARestoredCatalogIsRepeated(t *testing.T) {
+	const betweenPolls = 1050 * time.Millisecond // so that the guard never sees half of a repair
 	for _, c := range []struct {
 		name         string
 		rebuilt      bool
+		reconnected  bool
 		currentAfter time.Duration
 	}{
-		{"rebuilt before the check", true, 0},
-		{"rebuilt during the check", true, time.Second},
-		{"another database caught up before the check", false, 0},
-		{"another database caught up during the check", false, time.Second},
+		{name: "rebuilt before the check", rebuilt: true},
+		{name: "rebuilt during the check", rebuilt: true, currentAfter: betweenPolls},
+		{name: "another database caught up before the check", reconnected: true},
+		{name: "another database caught up during the check", reconnected: true, currentAfter: betweenPolls},
+		{name: "the same database caught up during the check", currentAfter: betweenPolls},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -157,7 +160,7 @@ func TestReadOfARestoredCatalogIsRepeated(t *testing.T) {
 					}
 					restored = true
 					time.Sleep(time.Second)
-					if !c.rebuilt {
+					if c.reconnected {
 						incarnations++
 					}
 					s.cat.Restore(backup)

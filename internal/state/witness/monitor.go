@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -43,6 +44,10 @@ type Monitor struct {
 	verified map[segment.Chain]segment.Head // the cursors last seen; guarded by scanning
 
 	ends endWatch
+
+	// catchUps counts the times that the catalog was behind the bucket and then advanced. It leaves
+	// out a standby, whose reads may lag.
+	catchUps atomic.Int64
 
 	reporting sync.Mutex
 	reported  map[segment.Chain]segment.Head // see Report
@@ -235,9 +240,13 @@ func (m *Monitor) await(ctx context.Context, limit time.Duration, caughtUp func(
 		if wakeup.Wait(ctx, m.Lag/30) != nil {
 			return false
 		}
-		if caughtUp() {
-			return true
+		if !caughtUp() {
+			continue
 		}
+		if m.Standby == nil || !m.Standby(ctx) {
+			m.catchUps.Add(1)
+		}
+		return true
 	}
 	return false
 }
