@@ -159,7 +159,7 @@ func (k *checker) isNewest(name string, life int) bool {
 func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 	e := &entry{record: r, shard: c, pos: segment.Pos{Epoch: c.Epoch, Seq: row.seq}, sum: row.sum, offset: row.offset, salvaged: k.salvaging}
 	for _, old := range k.topics.entries[r.stream] {
-		if old.pos == e.pos && old.sum == e.sum { // replayed after a rollback
+		if old.pos == e.pos && old.sum == e.sum && old.offset == e.offset { // replayed after a rollback; all holes have the sum 0
 			r.entry = old
 			return
 		}
