@@ -316,13 +316,19 @@ func (c *chain) deriveTerms() bool {
 
 // termsBefore accounts for the rows before the oldest slot, whose terms are at most newest.
 func (c *chain) termsBefore(oldest *catalog.SlotRow, newest segment.Term) {
-	recorded, term := segment.Seq(0), segment.Term(1)
+	recorded, recordedSlot, term := segment.Seq(0), segment.ID(0), segment.Term(1)
 	for _, t := range c.terms {
 		if t.First != 0 {
-			recorded, term = max(recorded, t.LastSeq), max(term, t.Term)
+			recorded, recordedSlot, term = max(recorded, t.LastSeq), max(recordedSlot, t.Last), max(term, t.Term)
 		}
 	}
 	if recorded+1 >= oldest.First {
+		return
+	}
+	// Another writer begins with a fence, which has no rows. So a single slot with rows continues
+	// the history of the term before it.
+	if onlyOneUnrecorded := c.terms[term].Last == recordedSlot && recordedSlot != 0 && recordedSlot+2 == oldest.ID; onlyOneUnrecorded {
+		c.extendTerm(term, recordedSlot+1, oldest.First)
 		return
 	}
 	if term < newest { // see catalog.CheckToken

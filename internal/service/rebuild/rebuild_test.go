@@ -239,6 +239,43 @@ func TestTokensOfDeletedSlots(t *testing.T) {
 	}
 }
 
+// The journal has the terms of the deleted slots, and the lost slots follow them directly.
+func TestTokensBeforeLostSlots(t *testing.T) {
+	for name, c := range map[string]struct {
+		takeover bool
+		want     error
+	}{
+		"one slot":                {want: nil},
+		"a fence and a next slot": {takeover: true, want: catalog.ErrNoPosition},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				token := s.slot("a")
+				s.drain()
+				from := must(s.Catalog.Chain(s.ctx, firstChain)).AbsorbedEnd
+				if s.open(); c.takeover {
+					token = segment.Token{Epoch: 1, Term: must(s.Catalog.Chain(s.ctx, firstChain)).Term, Seq: token.Seq + 1}
+					s.failOver()
+				}
+				s.slot("a")
+				end := must(s.Catalog.Chain(s.ctx, firstChain)).AbsorbedEnd
+				s.stop()
+				s.slot("a")
+				s.stop()
+				for id := from; id < end; id++ {
+					s.delete(segment.SlotKey(firstChain, id))
+				}
+				for range 2 {
+					s.rebuild()
+					if err := s.reader().Check(s.ctx, "a", token); !errors.Is(err, c.want) {
+						s.Errorf("got %v, want %v", err, c.want)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestKilledAtEveryRequest(t *testing.T) {
 	opts := faultstore.SweepOptions{Forms: []faultstore.Form{faultstore.FormCrash, faultstore.FormCrashAfter}}
 	faultstore.Sweep(t, opts, func(t *testing.T, f *faultstore.Injector) {
