@@ -99,10 +99,11 @@ func lostSlotRows(ctx context.Context, cat catalog.SlotPager, row catalog.ChainR
 	if err != nil {
 		return nil, fmt.Errorf("list the lost slots: %w", err)
 	}
-	for _, s := range slices.Backward(recorded) { // of two ranges for a slot, the later is more exact
-		if !slices.ContainsFunc(lost, func(r catalog.SlotRow) bool { return r.ID == s.Slot }) {
-			lost = append(lost, catalog.SlotRow{Chain: row.Chain, ID: s.Slot, Void: true, First: s.First, Next: s.Next, UUID: s.UUID})
-		}
+	// A recorded range replaces the slot's row, which omits everything before the latest delete.
+	// Of two ranges for a slot, the later is more exact.
+	for _, s := range recorded {
+		lost = slices.DeleteFunc(lost, func(r catalog.SlotRow) bool { return r.ID == s.Slot })
+		lost = append(lost, catalog.SlotRow{Chain: row.Chain, ID: s.Slot, Void: true, First: s.First, Next: s.Next, UUID: s.UUID})
 	}
 	slices.SortFunc(lost, func(a, b catalog.SlotRow) int { return cmp.Compare(a.ID, b.ID) })
 	return lost, nil

@@ -203,18 +203,27 @@ func (r *run) salvageable(c *chain, h *hole) lostrows.Salvageable {
 	return s
 }
 
-// saveSalvageable records the holes that are still wholly lost, including those that earlier rebuilds found.
+// saveSalvageable records the holes that are still wholly lost. It keeps the ranges of earlier rebuilds,
+// whose lost refs may have been deleted with the streams that were marked.
 func (r *run) saveSalvageable(c *chain) (err error) {
+	key := lostrows.SalvageableKey(c.Chain)
 	var ranges []lostrows.Salvageable
+	if json.Unmarshal(r.state[key], &ranges) != nil { // most chains have none
+		ranges = nil
+	}
+	ranges = slices.DeleteFunc(ranges, func(s lostrows.Salvageable) bool {
+		expired := s.Next <= c.row.WatermarkSeq+1
+		return expired || s.First == s.Next || c.recoveredAny(interval{s.First, s.Next})
+	})
 	lost := c.lost.merged()
 	for _, saved := range c.lostSlots.Holes {
 		h := hole{interval: interval{saved.First, saved.Next}, to: saved.To, uuid: saved.UUID}
 		hasLostRows := lost.gaps(h.interval).size() < h.size()
-		if hasLostRows && !c.recoveredAny(h.interval) {
+		recorded := slices.ContainsFunc(ranges, func(s lostrows.Salvageable) bool { return s.Slot == h.to && s.Next == h.next })
+		if hasLostRows && !recorded && !c.recoveredAny(h.interval) {
 			ranges = append(ranges, r.salvageable(c, &h))
 		}
 	}
-	key := lostrows.SalvageableKey(c.Chain)
 	if delete(r.state, key); len(ranges) > 0 {
 		r.state[key], err = json.Marshal(ranges)
 	}

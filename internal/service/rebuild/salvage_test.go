@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -242,6 +243,57 @@ func TestLostSlotStaysSalvageable(t *testing.T) {
 					}
 					if got := s.salvage(); got.Rows != 2 {
 						s.Errorf("%+v, want 2 rows appended", got)
+					}
+				})
+			})
+		}
+	}
+}
+
+// No slot says which streams slot 2 had, so its loss is marked in stream "a", and is deleted with that
+// stream. The catalog's row for the deleted slot 4 then spans the lost rows.
+func TestLostRowsOfAnUnknownStreamAreSalvaged(t *testing.T) {
+	removeMarked := func(s *site) { s.remove("a"); s.drain() }
+	for name, c := range map[string]struct {
+		ignorePossibleLoss bool
+		meanwhile          func(s *site)
+		appended           uint64
+	}{
+		"at once":                      {false, func(*site) {}, 2},
+		"after an audit":               {false, (*site).drain, 2},
+		"ignored, after an audit":      {true, (*site).drain, 2},
+		"after a delete":               {false, removeMarked, 1},
+		"ignored, after a delete":      {true, removeMarked, 1},
+		"after a delete and a rebuild": {false, func(s *site) { removeMarked(s); s.rebuild() }, 1},
+		"rebuilt before an audit":      {false, func(s *site) { s.remove("a"); s.ok(s.MaintainJournal(s.ctx)); s.rebuild() }, 1},
+	} {
+		for when, judgedEarly := range map[string]bool{"writer restarts first": true, "writer restarts last": false} {
+			t.Run(name+"/"+when, func(t *testing.T) {
+				onSite(t, func(s *site) {
+					s.slot("a")
+					s.slot("only here")
+					s.slot("a")
+					s.slot("a")
+					s.abandon()
+					s.damageSlot(2, false)
+					s.damageSlot(3, false)
+					if judgedEarly {
+						upload := s.damageSlot(4, false)
+						s.rebuild()
+						s.quarantined()
+						s.stop()
+						upload()
+					}
+					s.rebuild(func(o *rebuild.Options) { o.IgnorePossibleLoss = c.ignorePossibleLoss })
+					c.meanwhile(s)
+					if s.quarantined() == 0 {
+						s.Fatal("the writer has deleted its copy of the lost slots")
+					}
+					if got := s.salvage(); got.Rows != c.appended {
+						s.Errorf("%+v, want %d rows appended", got, c.appended)
+					}
+					if rows, err := s.read("only here", segment.Pos{}); len(rows) != 1 {
+						s.Errorf("read %v with error %v, want the row of slot 2", rows, err)
 					}
 				})
 			})

@@ -18,8 +18,11 @@ type Lister interface {
 // Unaccepted returns the lost refs of a chain that no operator has accepted.
 func Unaccepted(ctx context.Context, cat Lister, chain segment.Chain) ([]catalog.Ref, error) {
 	lost, err := All(ctx, cat, chain)
-	return slices.DeleteFunc(lost, func(r catalog.Ref) bool { return r.Bytes != 0 }), err // an accepted loss has a size
+	return slices.DeleteFunc(lost, func(r catalog.Ref) bool { return isAccepted(&r) }), err
 }
+
+// isAccepted reports whether an operator has accepted a lost ref. Only such a ref has a size.
+func isAccepted(lost *catalog.Ref) bool { return lost.Bytes != 0 }
 
 // All returns the lost refs of a chain.
 func All(ctx context.Context, cat Lister, chain segment.Chain) (lost []catalog.Ref, err error) {
@@ -35,6 +38,12 @@ func All(ctx context.Context, cat Lister, chain segment.Chain) (lost []catalog.R
 			}
 		}
 	}
+}
+
+// FollowsFence reports whether a position is after a rebuild's closing fence. That rebuild did not
+// find a slot there, and the next one recovers its rows.
+func FollowsFence(chain *catalog.ChainRow, id segment.ID) bool {
+	return chain.Rebuilt() && id >= chain.AbsorbedEnd
 }
 
 // MayBeIn reports whether any copy of a slot has seqs of the lost refs, or is unreadable.

@@ -24,8 +24,8 @@ func SalvageableKey(chain segment.Chain) string {
 	return statetable.Rebuild + "salvageable/" + chain.String()
 }
 
-// ListSalvageable returns the recorded ranges that still have lost rows, unless an operator has accepted the loss.
-// It returns them all if the catalog cannot list refs.
+// ListSalvageable returns the recorded ranges, except those whose loss an operator has accepted.
+// A range without lost refs is included, because it can have rows of streams that the rebuild did not find.
 func ListSalvageable(ctx context.Context, cat catalog.SlotPager, chain segment.Chain) ([]Salvageable, error) {
 	var ranges []Salvageable
 	if _, err := statetable.Load(ctx, statetable.Of(cat), SalvageableKey(chain), &ranges); err != nil || len(ranges) == 0 {
@@ -35,11 +35,22 @@ func ListSalvageable(ctx context.Context, cat catalog.SlotPager, chain segment.C
 	if err != nil || !ok {
 		return ranges, err
 	}
-	lost, err := Unaccepted(ctx, lister, chain)
+	lost, err := All(ctx, lister, chain)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(ranges, func(s Salvageable) bool {
-		return !slices.ContainsFunc(lost, func(r catalog.Ref) bool { return r.First < s.Next && s.First <= r.Last })
-	}), nil
+	return slices.DeleteFunc(ranges, func(s Salvageable) bool { return s.wasAccepted(lost) }), nil
+}
+
+func (s *Salvageable) wasAccepted(lost []catalog.Ref) (accepted bool) {
+	for i := range lost {
+		ref := &lost[i]
+		if ref.First >= s.Next || ref.Last < s.First {
+			continue
+		}
+		if accepted = isAccepted(ref); !accepted {
+			return false
+		}
+	}
+	return accepted
 }
