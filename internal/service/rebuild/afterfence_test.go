@@ -2,6 +2,7 @@ package rebuild_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -116,6 +117,34 @@ func TestPackAndSlotAfterTheFence(t *testing.T) {
 		restoreSlot()
 		s.recovers()
 		s.converges()
+	})
+}
+
+func TestRebuildNamesEveryStreamWithReturnedRows(t *testing.T) {
+	onSite(t, func(s *site) {
+		var names []string
+		for i := range 600 {
+			names = append(names, fmt.Sprintf("gone-%03d", i))
+		}
+		s.slot(names...)
+		s.slot(names...)
+		s.slot("kept")
+		restore := s.loseSlot(firstChain, 2)
+		s.rebuild()
+		for _, name := range names {
+			s.remove(name)
+		}
+		for range 4 {
+			s.drain()
+			time.Sleep(7 * 24 * time.Hour)
+		}
+		restore()
+		notes := strings.Join(s.rebuild().Notes, "\n")
+		for _, name := range names {
+			if rows, _ := s.read(name, segment.Pos{}); len(rows) == 0 || !strings.Contains(notes, name) {
+				s.Fatalf("%s has %d rows, and the notes are:\n%s", name, len(rows), notes)
+			}
+		}
 	})
 }
 

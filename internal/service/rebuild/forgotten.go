@@ -66,7 +66,9 @@ func (r *run) warnOfReturnedRows(h forgotten.Horizon) {
 	slices.Sort(names)
 	listed := fmt.Sprintf("%q", names[:min(len(names), maxReturnedNames)])
 	if len(names) > maxReturnedNames {
-		listed += fmt.Sprintf(" and %d more", len(names)-maxReturnedNames)
+		rest := names[maxReturnedNames:]
+		listed += fmt.Sprintf(" and %d more, which only that rebuild's report lists", len(rest))
+		r.note("Deleted rows may also have returned in these streams: %q.", rest)
 	}
 	r.caveat("Rows that an earlier rebuild did not find are readable again, and the bucket no longer records whether their streams were deleted since. " +
 		"If you deleted any of these streams, delete those rows again: " + listed + ".")
