@@ -17,7 +17,9 @@ import (
 
 // KeyFacts is all that bucket and catalog say of a key.
 type KeyFacts struct {
-	kept bool // a slot with its own trim-check
+	kept        bool // a slot with its own trim-check
+	afterFence  bool // see lostrows.FollowsFence
+	hasLostRows bool // a trimmed slot that auditors keep for the next rebuild
 
 	Key         string        `json:"key"`
 	Kind        string        `json:"kind"`
@@ -119,7 +121,7 @@ func (x *Explainer) gather(ctx context.Context, key string) (*KeyFacts, error) {
 		x.times, x.chain, x.slot, func(ctx context.Context, f *KeyFacts) (err error) {
 			footer, err = x.copies(ctx, f)
 			return err
-		}, func(ctx context.Context, f *KeyFacts) error { return x.refs(ctx, f, footer) }, x.intent, x.markers, x.keptChunks, x.deadline, x.uploads, x.audited,
+		}, func(ctx context.Context, f *KeyFacts) error { return x.refs(ctx, f, footer) }, x.intent, x.markers, x.rebuilt, x.keptChunks, x.deadline, x.uploads, x.audited,
 	} {
 		if err := step(ctx, f); err != nil {
 			return nil, err

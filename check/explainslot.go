@@ -1,13 +1,40 @@
 package check
 
 import (
+	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
+
+// rebuilt finds out whether an existing slot is one that the last rebuild did not find.
+func (x *Explainer) rebuilt(ctx context.Context, f *KeyFacts) error {
+	if f.key.Kind != segment.KeySlot || f.Chain == nil || !f.Chain.Closed || !f.exists() {
+		return nil
+	}
+	row, err := x.Catalog.Chain(ctx, f.key.Chain)
+	if err != nil {
+		return err
+	}
+	if f.afterFence = lostrows.FollowsFence(&row, f.key.ID); f.key.ID >= row.Trimmed {
+		return nil
+	}
+	lost, err := lostrows.Unaccepted(ctx, x.Catalog, f.key.Chain)
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	for _, class := range slices.Sorted(maps.Keys(x.Classes)) {
+		if f.hasLostRows, err = lostrows.MayBeIn(ctx, x.Classes[class], f.Key, lost); err != nil || f.hasLostRows {
+			return err
+		}
+	}
+	return nil
+}
 
 // slotIs explains a slot by its chain's cursors.
 func (f *KeyFacts) slotIs(e *Explanation) {
@@ -66,9 +93,8 @@ func (s *SlotFact) rows() string {
 // aheadIs explains a position that nobody absorbed yet.
 func (f *KeyFacts) aheadIs(e *Explanation) {
 	c := f.Chain
-	closedByRebuild := c.Closed && c.Owner == catalog.RebuildOwner()
 	switch {
-	case closedByRebuild && f.exists():
+	case f.afterFence:
 		e.is(NotOurs, "it follows a rebuild's closing fence, so the bucket had lost the shard's newest slots; no auditor deletes it")
 		e.next("put back any copies of the slots before it, and run strandline rebuild to recover its rows; rows that you have salvaged then exist twice")
 		return
@@ -98,6 +124,11 @@ func (f *KeyFacts) trimmedIs(e *Explanation) {
 	if !f.exists() {
 		e.is(IsTrimmed, "its rows were compacted or expired, and it was deleted")
 		e.next("nothing; to locate one of its rows: strandline explain STREAM POS")
+		return
+	}
+	if f.hasLostRows {
+		e.is(IsParked, "it may hold the only copy of lost rows, and is kept until they are trimmed or deleted")
+		e.next("run strandline rebuild to recover them; rows that you have salvaged then exist twice")
 		return
 	}
 	e.is(IsLeaked, "a stray upload that arrived after its position was deleted; it is not part of the log")

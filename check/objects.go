@@ -85,7 +85,7 @@ func judgeSlot(s standing) finding {
 		return finding{state: Pending, why: "it could not be compacted or deleted, and is kept until nothing needs it; see strandline explain"}
 	case s.key.ID < s.chain.Trimmed:
 		return finding{state: Leaked, why: fmt.Sprintf("a stray below the chain's trimmed position %d", s.chain.Trimmed)}
-	case s.key.ID >= s.chain.AbsorbedEnd && s.chain.Rebuilt():
+	case lostrows.FollowsFence(s.chain, s.key.ID):
 		return finding{state: Unknown, why: "a slot that the last rebuild did not find; run strandline rebuild to recover its rows"}
 	case s.key.ID >= s.chain.AbsorbedEnd && s.stray:
 		return finding{state: Pending, why: "a copy of a slot that the primary bucket does not have: it is deleted when its position is trimmed"}

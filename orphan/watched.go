@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/relayobject"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -86,7 +87,7 @@ func (s *Sweeper) unwatched(ctx context.Context, k segment.Key, info objstore.In
 		if !known {
 			return "the catalog has no such chain: was it rolled back?", nil
 		}
-		if k.Kind == segment.KeySlot && row.Rebuilt() && k.ID >= row.AbsorbedEnd {
+		if k.Kind == segment.KeySlot && lostrows.FollowsFence(&row, k.ID) {
 			return "it is kept because the last rebuild did not find it; run `strandline rebuild` to recover its rows", nil
 		}
 		return "", nil

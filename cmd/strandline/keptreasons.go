@@ -32,7 +32,7 @@ var keptReasons = map[string]string{
 	"raced":                  "another job changed the same rows",
 	"clock":                  "deletes are paused by a clock error",
 	"bucket not ours":        "the bucket lacks this deployment's ID",
-	"unwatched":              "untracked object, which --sweep deletes",
+	"unwatched":              "untracked object; the log says whether --sweep can delete it",
 	"unknown shape":          "object with an unknown key format",
 	"young strays":           "late upload, waiting for the read grace",
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -238,7 +239,7 @@ func (s *Sim) hasSlotAfterFence() bool {
 	for key := range s.check.objects {
 		slot, err := segment.ParseKey(key)
 		row := s.check.rows[slot.Chain]
-		if err == nil && slot.Kind == segment.KeySlot && row.Rebuilt() && slot.ID >= row.AbsorbedEnd {
+		if err == nil && slot.Kind == segment.KeySlot && lostrows.FollowsFence(&row, slot.ID) {
 			return true
 		}
 	}

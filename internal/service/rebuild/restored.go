@@ -145,7 +145,11 @@ func (c *chain) wasMissing(in interval) bool {
 // hasRowsAfterFence reports whether a slot is an earlier rebuild's fence, and rows of a lost last slot
 // or a later slot have appeared since, for example in a delayed upload.
 func (c *chain) hasRowsAfterFence(o *object) bool {
-	return o.byRebuild && (o.slot.Next <= c.highestSeq || c.hasWritersSlotAfter(o.slot.ID))
+	if !o.byRebuild {
+		return false
+	}
+	hasLaterRows := o.slot.Next <= c.highestSeq
+	return hasLaterRows || c.hasWritersSlotAfter(o.slot.ID)
 }
 
 func (c *chain) hasWritersSlotAfter(position segment.ID) bool {

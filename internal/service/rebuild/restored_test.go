@@ -143,6 +143,10 @@ func TestSlotThatSurvivedItsDeletionReplacesALostPack(t *testing.T) {
 		}) {
 			s.Errorf("fsck does not list the slot as kept: %+v", r.Garbage)
 		}
+		explainer := check.Explainer{Catalog: s.Catalog, Classes: s.Classes}
+		if e := must(explainer.Key(s.ctx, segment.SlotKey(firstChain, 1))); e.Situation != check.IsParked {
+			s.Errorf("explain does not say that the slot is kept:\n%s", e.Text())
+		}
 		s.recoversFully()
 	})
 }
