@@ -277,9 +277,13 @@ func (c *chain) deletedSlots(now time.Time, mayHaveHoles bool) (rows []catalog.S
 
 // deriveTerms completes c.terms from the slots. It reports whether they are all known.
 func (c *chain) deriveTerms() bool {
-	oldest := c.row.LastTerm // of an existing slot
+	oldest := c.row.LastTerm // the newest term that a row before the existing slots can have
 	if i := slices.IndexFunc(c.history, func(s catalog.LoadSlot) bool { return !s.Void }); i >= 0 {
-		oldest = c.history[i].Term
+		first := &c.history[i]
+		oldest = first.Term
+		if o := c.slots[first.ID]; o.slot.Fence { // it begins its term, so the rows before it are of earlier ones
+			oldest = max(oldest-1, 1)
+		}
 	}
 	if c.row.Rebuilt() {
 		c.row.Term = c.row.LastTerm

@@ -276,6 +276,24 @@ func TestTokensBeforeLostSlots(t *testing.T) {
 	}
 }
 
+// The oldest slot is the fence of term 2, so the lost slots were of term 1.
+func TestTokensBeforeLostSlotsAndAFence(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.slot("a")
+		published := s.slot("a")
+		s.failOver()
+		reused := s.slot("a")
+		s.stop()
+		s.delete(segment.SlotKey(firstChain, 1), segment.SlotKey(firstChain, 2))
+		s.rebuild()
+		s.ok(s.reader().Check(s.ctx, "a", published))
+		unpublished := segment.Token{Epoch: 1, Term: published.Term, Seq: reused.Seq}
+		if err := s.reader().Check(s.ctx, "a", unpublished); !errors.Is(err, catalog.ErrForked) {
+			s.Errorf("token of an unpublished row: %v", err)
+		}
+	})
+}
+
 func TestKilledAtEveryRequest(t *testing.T) {
 	opts := faultstore.SweepOptions{Forms: []faultstore.Form{faultstore.FormCrash, faultstore.FormCrashAfter}}
 	faultstore.Sweep(t, opts, func(t *testing.T, f *faultstore.Injector) {
