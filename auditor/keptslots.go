@@ -197,18 +197,15 @@ func (a *Auditor) needOf(ctx context.Context, row *catalog.ChainRow, slot segmen
 	if !row.Closed { // a rebuild closes every chain
 		return notNeeded, nil
 	}
-	lost, err := lostrows.Unaccepted(ctx, a.Catalog, slot.Chain)
+	wanted, err := lostrows.FindWanted(ctx, a.Catalog, slot.Chain)
 	if err != nil {
 		return needsOperator, err
-	}
-	if len(lost) == 0 {
-		return notNeeded, nil
 	}
 	set, err := a.Classes.Set(string(class))
 	if err != nil {
 		return needsOperator, err
 	}
-	hasLostRows, err := lostrows.MayBeIn(ctx, set, slot.String(), lost)
+	hasLostRows, err := wanted.MayBeIn(ctx, set, slot.String())
 	if err != nil || hasLostRows {
 		return needsOperator, err
 	}

@@ -24,12 +24,12 @@ func (x *Explainer) rebuilt(ctx context.Context, f *KeyFacts) error {
 	if f.afterFence = lostrows.FollowsFence(&row, f.key.ID); f.key.ID >= row.Trimmed {
 		return nil
 	}
-	lost, err := lostrows.Unaccepted(ctx, x.Catalog, f.key.Chain)
-	if err != nil || len(lost) == 0 {
+	wanted, err := lostrows.FindWanted(ctx, x.Catalog, f.key.Chain)
+	if err != nil {
 		return err
 	}
 	for _, class := range slices.Sorted(maps.Keys(x.Classes)) {
-		if f.hasLostRows, err = lostrows.MayBeIn(ctx, x.Classes[class], f.Key, lost); err != nil || f.hasLostRows {
+		if f.hasLostRows, err = wanted.MayBeIn(ctx, x.Classes[class], f.Key); err != nil || f.hasLostRows {
 			return err
 		}
 	}

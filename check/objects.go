@@ -186,10 +186,10 @@ func (w *walk) lookAgain(ctx context.Context, at place, info objstore.Info) (f f
 	return judge(s), false, err
 }
 
-// chainLosses is the lost refs of one chain that no operator has accepted.
+// chainLosses is the lost rows of one chain that a restored slot can bring back.
 type chainLosses struct {
-	chain segment.Chain
-	refs  []catalog.Ref
+	chain  segment.Chain
+	wanted lostrows.Wanted
 }
 
 // mayHaveLostRows reports whether auditors keep a trimmed slot for rows that a rebuild did not find.
@@ -198,16 +198,13 @@ func (w *walk) mayHaveLostRows(ctx context.Context, at place, key string, s stan
 		return false, nil
 	}
 	if w.losses.chain != s.key.Chain { // a listing has the slots of a chain together
-		refs, err := lostrows.Unaccepted(ctx, w.cat, s.key.Chain)
+		wanted, err := lostrows.FindWanted(ctx, w.cat, s.key.Chain)
 		if err != nil {
 			return false, err
 		}
-		w.losses = chainLosses{s.key.Chain, refs}
+		w.losses = chainLosses{s.key.Chain, wanted}
 	}
-	if len(w.losses.refs) == 0 {
-		return false, nil
-	}
-	return lostrows.MayBeIn(ctx, objstore.Set{at.store}, key, w.losses.refs)
+	return w.losses.wanted.MayBeIn(ctx, objstore.Set{at.store}, key)
 }
 
 // cursors reads the chains and epochs anew.

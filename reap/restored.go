@@ -86,12 +86,12 @@ func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) e
 		}
 		return nil
 	}
-	lost, err := lostrows.Unaccepted(ctx, cat, at.chain)
-	if err != nil || len(lost) == 0 {
+	wanted, err := lostrows.FindWanted(ctx, cat, at.chain)
+	if err != nil {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(look.seen)) {
-		keep, err := lostrows.MayBeIn(ctx, at.set, key, lost)
+		keep, err := wanted.MayBeIn(ctx, at.set, key)
 		if err != nil {
 			return err
 		}

@@ -209,6 +209,8 @@ func nextStep(r *check.Report) string {
 		return "\nnext: strandline auditor --once runs due work (add --settle-age 0 to compact recent slots); the rest waits for its grace; strandline status shows failing jobs"
 	case r.UnknownTotal > 0:
 		return "\nnext: run strandline explain KEY for each unknown object, because no auditor deletes those"
+	case r.PendingTotal > 0 && r.LostTotal > 0:
+		return "\nnext: run strandline rebuild if you put a lost object back; auditors delete the other pending objects after their grace"
 	case r.PendingTotal > 0:
 		return "\nnext: pending objects are harmless, and normal after a delete, compaction or rebuild; keep an auditor running, which deletes them after their grace; strandline explain KEY shows when"
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,26 +38,27 @@ func (r *run) deleteForgotten(context.Context) error {
 			return err
 		}
 	}
-	if r.forgotten = h.Lasts(); len(r.forgotten) == 0 {
-		return nil
-	}
-	unlisted := map[*chain]intervals{}
-	for _, c := range r.chains {
-		unlisted[c] = r.unlisted(c)
-	}
-	for _, s := range r.streams {
-		s.deleteForgotten(h.End(s.name), unlisted)
+	if r.forgotten = h.Lasts(); len(r.forgotten) > 0 {
+		unlisted := map[*chain]intervals{}
+		for _, c := range r.chains {
+			unlisted[c] = r.unlisted(c)
+		}
+		for _, s := range r.streams {
+			s.deleteForgotten(h.End(s.name), unlisted)
+		}
 	}
 	r.warnOfReturnedRows(h)
 	return nil
 }
 
-// warnOfReturnedRows names the streams that may have been deleted and forgotten while some of their rows
-// were lost. Those rows are kept, because the horizon cannot tell them from those of a live stream.
+// warnOfReturnedRows names the streams that may have been deleted while some of their rows were lost, and
+// that the catalog had forgotten or never had. Those rows are kept, because no trim says that they are dead.
 func (r *run) warnOfReturnedRows(h forgotten.Horizon) {
 	var names []string
+	deletes := stranded.NewRestored(r.state)
 	for name, s := range r.streams {
-		if first, found := s.firstReturnedRow(); found && first.Less(h.End(name)) {
+		first, found := s.firstReturnedRow()
+		if found && (first.Less(h.End(name)) || deletes.MayBeDeletedAfter(name, first.Epoch)) {
 			names = append(names, name)
 		}
 	}
@@ -70,13 +72,16 @@ func (r *run) warnOfReturnedRows(h forgotten.Horizon) {
 		listed += fmt.Sprintf(" and %d more, which only that rebuild's report lists", len(rest))
 		r.note("Deleted rows may also have returned in these streams: %q.", rest)
 	}
-	r.caveat("Rows that an earlier rebuild did not find are readable again, and the bucket no longer records whether their streams were deleted since. " +
+	r.caveat("Rows that an earlier rebuild did not find are readable again, and their streams may have been deleted while those rows were missing. " +
 		"If you deleted any of these streams, delete those rows again: " + listed + ".")
 }
 
 // firstReturnedRow returns the first live row that an earlier rebuild did not find. It returns
 // false if the journal lists an earlier row, because the stream was then not deleted.
 func (s *stream) firstReturnedRow() (_ segment.Pos, found bool) {
+	if !slices.ContainsFunc(s.tracks, func(t *track) bool { return t.chain.hadMissingSlots() }) {
+		return segment.Pos{}, false
+	}
 	for _, t := range s.tracks {
 		first := segment.Seq(math.MaxUint64)
 		for _, p := range t.pieces {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,10 +27,8 @@ type savedHole struct {
 	UUID  segment.UUID `json:"uuid"`
 }
 
-func lostSlotsKey(c *chain) string { return statetable.Rebuild + "slots/" + c.String() }
-
 func (r *run) readLostSlots(c *chain) {
-	if json.Unmarshal(r.state[lostSlotsKey(c)], &c.lostSlots) != nil { // most chains have none
+	if json.Unmarshal(r.state[lostrows.LossKey(c.Chain)], &c.lostSlots) != nil { // most chains have none
 		c.lostSlots = lostSlots{}
 	}
 	c.lostSlots.Holes = append(c.lostSlots.Holes, r.survivors[c.Chain]...)
@@ -73,8 +71,8 @@ func (r *run) saveLostSlots(c *chain) (err error) {
 			c.lostSlots.Holes = append(c.lostSlots.Holes, hole)
 		}
 	}
-	if len(c.lostSlots.Holes) > 0 {
-		r.state[lostSlotsKey(c)], err = json.Marshal(&c.lostSlots)
+	if len(c.lostSlots.Holes) > 0 || len(c.lost) > 0 {
+		r.state[lostrows.LossKey(c.Chain)], err = json.Marshal(&c.lostSlots)
 	}
 	return err
 }
@@ -133,6 +131,8 @@ func (c *chain) reopen() {
 		c.reopenedAt = recorded.NextSeq
 	}
 }
+
+func (c *chain) hadMissingSlots() bool { return c.reopenedAt != 0 || len(c.lostSlots.Holes) > 0 }
 
 // wasMissing reports whether an earlier rebuild lacked a slot in this range.
 func (c *chain) wasMissing(in interval) bool {

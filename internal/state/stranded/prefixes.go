@@ -81,20 +81,27 @@ func (b byShard) put(key string, version int64) catalog.StateChange {
 
 func (d *Deleted) addPrefixes(ctx context.Context, state catalog.StateStore, stream string) error {
 	records, err := catalog.AllState(ctx, state, prefixKeys)
-	for i := range records {
+	if err != nil {
+		return err
+	}
+	return d.addMatching(records, stream)
+}
+
+func (d *Deleted) addMatching(prefixes []catalog.StateRecord, stream string) error {
+	for i := range prefixes {
 		into := &d.Deletion
-		if key := records[i].Key; key == mergedKey {
+		if key := prefixes[i].Key; key == mergedKey {
 			into = &d.Possible
 		} else if !matchesKey(stream, key) {
 			continue
 		}
-		b, err := decodeByShard(&records[i])
+		b, err := decodeByShard(&prefixes[i])
 		if err != nil {
 			return err
 		}
 		*into = into.Merge(b[segment.ShardOf(stream, uint32(len(b)))])
 	}
-	return err
+	return nil
 }
 
 // RecordPrefix records the delete of all streams with a prefix, including those that the catalog

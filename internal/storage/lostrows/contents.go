@@ -2,6 +2,7 @@ package lostrows
 
 import (
 	"context"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -27,12 +28,24 @@ type slotContents struct {
 	unknown bool
 }
 
-// ReadKept reads the footers of all kept slots. Call it after reading the cursors, because a slot
-// is kept before they pass it.
+// ReadKept reads the footers of all kept slots, and of those that were put back and await a rebuild.
+// Call it after reading the cursors, because a slot is kept before they pass it.
 func ReadKept(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (Contents, error) {
 	kept, err := ListKept(ctx, cat, segment.SegPrefix)
-	if err != nil || len(kept) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	restored, err := listRestored(ctx, cat, classes)
+	if err != nil {
+		return nil, err
+	}
+	for _, slot := range restored {
+		if !slices.Contains(kept, slot) {
+			kept = append(kept, slot)
+		}
+	}
+	if len(kept) == 0 {
+		return nil, nil
 	}
 	epochs, err := cat.Topologies(ctx)
 	if err != nil {
@@ -43,15 +56,11 @@ func ReadKept(ctx context.Context, cat catalog.Catalog, classes objstore.Classes
 	g.SetLimit(footersAtOnce)
 	for i, slot := range kept {
 		g.Go(func() error {
-			epoch := catalog.EpochIn(epochs, slot.Chain.Epoch)
-			if epoch == nil {
-				return catalog.NoTopology(slot.Chain.Epoch)
-			}
-			set, err := classes.Set(string(epoch.Class))
+			set, shards, err := bucketsOf(classes, epochs, slot.Chain)
 			if err != nil {
 				return err
 			}
-			contents[i] = slotContents{slot: slot, shards: epoch.Shards, firsts: map[string]segment.Seq{}}
+			contents[i] = slotContents{slot: slot, shards: shards, firsts: map[string]segment.Seq{}}
 			return contents[i].read(ctx, cat, set)
 		})
 	}
@@ -59,6 +68,16 @@ func ReadKept(ctx context.Context, cat catalog.Catalog, classes objstore.Classes
 		return nil, err
 	}
 	return contents, nil
+}
+
+// bucketsOf returns the buckets and the number of shards of a chain's epoch.
+func bucketsOf(classes objstore.Classes, epochs []catalog.Topology, chain segment.Chain) (objstore.Set, uint32, error) {
+	epoch := catalog.EpochIn(epochs, chain.Epoch)
+	if epoch == nil {
+		return nil, 0, catalog.NoTopology(chain.Epoch)
+	}
+	set, err := classes.Set(string(epoch.Class))
+	return set, epoch.Shards, err
 }
 
 // read finds no rows in a slot that every bucket reports as missing.

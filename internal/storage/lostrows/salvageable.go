@@ -27,8 +27,8 @@ func SalvageableKey(chain segment.Chain) string {
 // ListSalvageable returns the recorded ranges, except those whose loss an operator has accepted.
 // A range without lost refs is included, because it can have rows of streams that the rebuild did not find.
 func ListSalvageable(ctx context.Context, cat catalog.SlotPager, chain segment.Chain) ([]Salvageable, error) {
-	var ranges []Salvageable
-	if _, err := statetable.Load(ctx, statetable.Of(cat), SalvageableKey(chain), &ranges); err != nil || len(ranges) == 0 {
+	ranges, err := loadSalvageable(ctx, statetable.Of(cat), chain)
+	if err != nil || len(ranges) == 0 {
 		return nil, err
 	}
 	lister, ok, err := unwrap.As[Lister](ctx, cat)
@@ -39,7 +39,16 @@ func ListSalvageable(ctx context.Context, cat catalog.SlotPager, chain segment.C
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(ranges, func(s Salvageable) bool { return s.wasAccepted(lost) }), nil
+	return withoutAccepted(ranges, lost), nil
+}
+
+func loadSalvageable(ctx context.Context, state catalog.StateStore, chain segment.Chain) (ranges []Salvageable, err error) {
+	_, err = statetable.Load(ctx, state, SalvageableKey(chain), &ranges)
+	return ranges, err
+}
+
+func withoutAccepted(ranges []Salvageable, lost []catalog.Ref) []Salvageable {
+	return slices.DeleteFunc(ranges, func(s Salvageable) bool { return s.wasAccepted(lost) })
 }
 
 func (s *Salvageable) wasAccepted(lost []catalog.Ref) (accepted bool) {
