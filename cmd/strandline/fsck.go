@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -191,6 +192,7 @@ func (a *app) printSum(r *check.Report) error {
 }
 
 func nextStep(r *check.Report) string {
+	awaitsRebuild := func(g check.GarbageItem) bool { return strings.Contains(g.Why, "strandline rebuild") }
 	published := func(d check.DamageItem) bool { return d.Key != "" || d.Stream != "" || d.Last == 0 }
 	switch {
 	case len(r.Damage) > 0 && !slices.ContainsFunc(r.Damage, published):
@@ -209,8 +211,8 @@ func nextStep(r *check.Report) string {
 		return "\nnext: strandline auditor --once runs due work (add --settle-age 0 to compact recent slots); the rest waits for its grace; strandline status shows failing jobs"
 	case r.UnknownTotal > 0:
 		return "\nnext: run strandline explain KEY for each unknown object, because no auditor deletes those"
-	case r.PendingTotal > 0 && r.LostTotal > 0:
-		return "\nnext: run strandline rebuild if you put a lost object back; auditors delete the other pending objects after their grace"
+	case slices.ContainsFunc(r.Garbage, awaitsRebuild):
+		return "\nnext: run strandline rebuild to recover the rows of the slots that were put back; auditors delete the other pending objects after their grace"
 	case r.PendingTotal > 0:
 		return "\nnext: pending objects are harmless, and normal after a delete, compaction or rebuild; keep an auditor running, which deletes them after their grace; strandline explain KEY shows when"
 	}
