@@ -158,9 +158,12 @@ func (k *checker) isNewest(name string, life int) bool {
 // entered follows a row's entry into the history.
 func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 	e := &entry{record: r, shard: c, pos: segment.Pos{Epoch: c.Epoch, Seq: row.seq}, sum: row.sum, offset: row.offset, salvaged: k.salvaging}
-	for _, old := range k.topics.entries[r.stream] {
-		if old.pos == e.pos && old.sum == e.sum && old.offset == e.offset { // replayed after a rollback; all holes have the sum 0
-			r.entry = old
+	entries := k.topics.entries[r.stream]
+	for i, old := range entries {
+		replayed := old.pos == e.pos && old.sum == e.sum && old.offset == e.offset // all holes have the sum 0
+		if replayed {
+			// Since the rollback, other rows may have entered before it.
+			r.entry, k.topics.entries[r.stream] = old, slices.Concat(entries[:i], entries[i+1:], []*entry{old})
 			return
 		}
 	}
