@@ -99,7 +99,7 @@ func lostSlotRows(ctx context.Context, cat catalog.SlotPager, row catalog.ChainR
 	if err != nil {
 		return nil, fmt.Errorf("list the lost slots: %w", err)
 	}
-	// A recorded range replaces the slot's row, which omits everything before the latest delete.
+	// A recorded range replaces the slot's row, which is empty once the streams with lost refs are deleted.
 	// Of two ranges for a slot, the later is more exact.
 	for _, s := range recorded {
 		lost = slices.DeleteFunc(lost, func(r catalog.SlotRow) bool { return r.ID == s.Slot })

@@ -183,7 +183,7 @@ func (r *run) checkHoles(c *chain) {
 			row.First, row.Next, row.UUID = h.next, h.next, h.uuid
 			continue
 		case !c.recoveredAny(h.interval):
-			s := r.salvageable(c, &h)
+			s := c.salvageable(&h)
 			row.First, row.Next, row.UUID = s.First, s.Next, cmp.Or(s.UUID, row.UUID)
 		}
 		c.lostSlots.add(&h)
@@ -195,8 +195,10 @@ func (r *run) checkHoles(c *chain) {
 	}
 }
 
-func (r *run) salvageable(c *chain, h *hole) lostrows.Salvageable {
-	s := lostrows.Salvageable{Slot: h.to, First: r.salvageFrom(c, h.interval), Next: h.next}
+// salvageable leaves out the rows that the shard's retention has deleted. Salvage itself skips
+// those of deleted and trimmed streams.
+func (c *chain) salvageable(h *hole) lostrows.Salvageable {
+	s := lostrows.Salvageable{Slot: h.to, First: min(max(h.first, c.row.WatermarkSeq+1), h.next), Next: h.next}
 	if s.First > h.first {
 		s.UUID = h.uuid
 	}
@@ -221,34 +223,13 @@ func (r *run) saveSalvageable(c *chain) (err error) {
 		hasLostRows := lost.gaps(h.interval).size() < h.size()
 		recorded := slices.ContainsFunc(ranges, func(s lostrows.Salvageable) bool { return s.Slot == h.to && s.Next == h.next })
 		if hasLostRows && !recorded && !c.recoveredAny(h.interval) {
-			ranges = append(ranges, r.salvageable(c, &h))
+			ranges = append(ranges, c.salvageable(&h))
 		}
 	}
 	if delete(r.state, key); len(ranges) > 0 {
 		r.state[key], err = json.Marshal(ranges)
 	}
 	return err
-}
-
-// salvageFrom is the seq from which a lost range has no deleted rows, which salvage would bring back.
-func (r *run) salvageFrom(c *chain, in interval) segment.Seq {
-	from := min(max(in.first, r.undeletedFrom(c)), in.next)
-	var live []*piece
-	for _, t := range c.tracks {
-		for _, p := range t.within(in) {
-			if p.First >= max(in.first, t.live()) && p.Last < in.next {
-				live = append(live, p)
-			}
-		}
-	}
-	slices.SortFunc(live, func(a, b *piece) int { return cmp.Compare(b.First, a.First) })
-	var rows uint64
-	for _, p := range live {
-		if rows += p.Rows; rows == uint64(in.next-p.First) {
-			from = min(from, p.First)
-		}
-	}
-	return from
 }
 
 func (c *chain) recoveredAny(in interval) bool {

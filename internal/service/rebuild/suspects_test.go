@@ -231,18 +231,41 @@ func TestSlotsDueForDeletionBeforeALostOne(t *testing.T) {
 }
 
 func TestDeletedRowsOfALostSlotAreNotSalvaged(t *testing.T) {
-	onSite(t, func(s *site) {
-		s.slot("a")
-		s.slot("secret", "a", "a")
-		s.slot("secret")
-		s.stop()
-		s.remove("secret")
-		s.delete(segment.SlotKey(firstChain, 2))
-		s.expectMissing(s.rebuild(), "a:3-4")
-		if rows := s.quarantined(); rows != 2 {
-			s.Errorf("%d rows to salvage, want 2", rows)
+	forget := func(s *site) {
+		for range 4 {
+			s.drain()
+			time.Sleep(7 * 24 * time.Hour)
 		}
-	})
+	}
+	for name, c := range map[string]struct {
+		remove        func(s *site)
+		beforeSalvage func(s *site)
+		want          map[string]int // salvaged rows
+	}{
+		"deleted":               {func(s *site) { s.remove("secret") }, func(*site) {}, map[string]int{"a": 3}},
+		"deleted and forgotten": {func(s *site) { s.remove("secret") }, forget, map[string]int{"a": 3}},
+		"trimmed within it":     {func(s *site) { s.trim("secret", 1) }, func(*site) {}, map[string]int{"a": 3, "secret": 1}},
+		"trimmed after it":      {func(s *site) { s.trim("secret", 3) }, func(*site) {}, map[string]int{"a": 3}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) {
+				s.slot("a")
+				s.slot("a", "secret", "a", "secret", "a")
+				s.slot("secret")
+				s.stop()
+				c.remove(s)
+				s.delete(segment.SlotKey(firstChain, 2))
+				s.rebuild()
+				c.beforeSalvage(s)
+				s.salvage()
+				for _, stream := range []string{"a", "secret"} {
+					if rows, err := s.read(stream, segment.Pos{Epoch: 2}); len(rows) != c.want[stream] {
+						s.Errorf("%d rows of %s were salvaged, want %d: %v", len(rows), stream, c.want[stream], err)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestLostSlotDirectlyAfterThoseDueForDeletion(t *testing.T) {

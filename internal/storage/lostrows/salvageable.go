@@ -16,7 +16,7 @@ type Salvageable struct {
 	Slot  segment.ID   `json:"slot"` // the last of the lost slots
 	First segment.Seq  `json:"first"`
 	Next  segment.Seq  `json:"next"`
-	UUID  segment.UUID `json:"uuid"` // set if deleted rows precede First
+	UUID  segment.UUID `json:"uuid"` // set if expired rows precede First
 }
 
 // SalvageableKey is the state record that has a chain's ranges, as a JSON array.
