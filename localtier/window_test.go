@@ -95,6 +95,34 @@ func TestWindowSurvivesDeletedSlotsAndReshards(t *testing.T) {
 	}
 }
 
+// The unpublished producers of directory "b" fill its recent table, and are quarantined when it returns.
+func TestEarlierEpochsProducersSurviveAQuarantine(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	noError(t, formatlevel.Upgrade(t.Context(), w.cat))
+	small := smallWindow(producerwindow.Limits{})
+	unpublished := func(o *Options) { o.Config.WAL.SegmentAge = time.Hour }
+	wr := w.open("a", small)
+	appendsOnce(t, wr, 0, 2, AckShared)
+	w.mustClose(wr)
+	w.reshard(1)
+
+	wr = w.open("b", small, unpublished)
+	for n := range 4 {
+		_, err := appendAs(t.Context(), wr, fmt.Sprint("new", n), 1, "s", "x", AckLocal)
+		noError(t, err)
+	}
+	abandon(t, wr)
+	w.mustClose(w.open("c", small))
+
+	wr = w.open("b", small)
+	defer w.mustClose(wr)
+	if len(w.quarantined("b")) != 1 {
+		t.Fatal("the directory was not quarantined")
+	}
+	appendsOnce(t, wr, 0, 2, AckShared)
+}
+
 func TestCheckpointWaitsForTheUpgradeAndForItsRows(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {

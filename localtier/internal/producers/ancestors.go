@@ -83,8 +83,9 @@ func (e ancestorEpoch) sizes() (fewest, most int) {
 
 // LoadAncestors reads the producers of earlier epochs, newest first, until they fill a
 // recent table. It runs before the shard serves, so that no append needs the bucket.
+// The shard's own producers do not count, because its directory may yet be quarantined.
 func (w *Window) LoadAncestors(ctx context.Context) error {
-	remembered := w.recent.Len()
+	remembered := 0
 	return w.eachAncestorEpoch(ctx, func() bool { return remembered < w.budget.Recent }, func(_ absorb.Bucket, epoch ancestorEpoch) error {
 		fewest, _ := epoch.sizes()
 		w.ancestors, remembered = append(w.ancestors, epoch), remembered+fewest
