@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
@@ -76,6 +77,37 @@ func TestTransactionThatLostItsPartitionStaysUnstable(t *testing.T) {
 			w.wantCommittedOffset(Latest, 4)
 		})
 	}
+}
+
+// The failover keeps the rows, and loses the begin. No coordinator has used the lane since.
+func TestFetchReachesTheStableOffsetAfterALostBegin(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		inner, ok := x.Cat.(*memory.Catalog)
+		if !ok {
+			t.Fatal("the catalog is wrapped")
+		}
+		db := &serverPair{Catalog: inner}
+		db.timeline.Store(new(primaryTimeline))
+		x.Cat = db
+		w, c := x.start(), x.txnClient(1)
+		w.create("orders", 1)
+		c.change(func(*txn.Update) {})
+		lane := sitetest.Must(catalog.AllState(t.Context(), db, "txn/"))(t)
+		c.begin(w, 1)
+		c.send(w, 1, 2)
+		w.upload(1, 1)
+		w.Stop()
+		for _, r := range lane {
+			sitetest.Must(db.UpdateState(t.Context(), catalog.StateChange{Key: r.Key, Value: r.Value, Expect: catalog.AnyVersion}))(t)
+		}
+		db.startFrom(db.Snapshot(), promotedTimeline)
+
+		w = x.start()
+		w.wantCommittedOffset(Latest, 3)
+		if got := fetchAll(t.Context(), w.Session, committedFetch(1, 0, 1<<20))[0]; got.Count != 1 || got.Stable != 3 {
+			t.Errorf("got %+v, want the record after the transaction, and the stable offset 3", got.Fetched)
+		}
+	})
 }
 
 func TestSearchForALostPartitionSkipsOlderRows(t *testing.T) {

@@ -102,7 +102,7 @@ func (s *Service) hasListed(log broker.Log) bool {
 }
 
 // listOpen finds the transactions that a log's earlier owners have verified. It does so once for all
-// the logs that the writer has, with one query if no transaction is open, and again if one is reopened.
+// the logs that the writer has, with at most two queries if no transaction is open, and again if one is reopened.
 func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
 	o := s.transactions
 	if s.hasListed(log) {
@@ -122,7 +122,7 @@ func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
 		owned[shard] = s.broker.LogOf(segment.Chain{Epoch: e.Epoch(), Shard: shard})
 	}
 	owned[log.Chain().Shard] = log
-	outcomes, err := s.broker.Outcomes().Refresh(ctx)
+	outcomes, err := s.locatableOutcomes(ctx)
 	if err != nil {
 		return err
 	}
@@ -137,6 +137,19 @@ func (s *Service) listOpen(ctx context.Context, log broker.Log) error {
 	defer o.mu.Unlock()
 	o.listed, o.reopened = owned, outcomes.Reopened
 	return nil
+}
+
+// locatableOutcomes returns a new view in which every open transaction with rows is running.
+func (s *Service) locatableOutcomes(ctx context.Context) (*txn.View, error) {
+	view, err := s.broker.Outcomes().Refresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	outdated, err := txn.VoidLostBegins(ctx, s.broker.Catalog(), &view.Heads)
+	if err != nil || !outdated {
+		return view, err
+	}
+	return s.broker.Outcomes().Refresh(ctx)
 }
 
 // ended makes no query.

@@ -45,6 +45,38 @@ func LocateOpen(ctx context.Context, cat Catalog, heads *Heads) ([]Producer, err
 	return open, nil
 }
 
+// VoidLostBegins moves lanes to the current database session, if a failover may have lost the begin of
+// a transaction that has rows. Until then such a transaction reads as Open, but LocateOpen cannot find it.
+// It reports whether heads is now outdated.
+func VoidLostBegins(ctx context.Context, cat Catalog, heads *Heads) (outdated bool, _ error) {
+	if !heads.Used() {
+		return false, nil
+	}
+	session, err := cat.Session(ctx)
+	if err != nil {
+		return false, err
+	}
+	inEarlierSession := func(h Head) bool { return h.Next != 0 && h.Session != session }
+	if !slices.ContainsFunc(heads.Lanes[:], inEarlierSession) {
+		return false, nil
+	}
+	rule, err := lostcommits.Read(ctx, cat)
+	if err != nil {
+		return false, err
+	}
+	for l := range Lane(Lanes) {
+		if h := heads.Lanes[l]; !inEarlierSession(h) || !rule.Possible(h.Server) {
+			continue
+		}
+		// Change enters the session, and so there is nothing to edit.
+		if err := Change(ctx, cat, l, func(context.Context, *Update) error { return nil }); err != nil {
+			return false, err
+		}
+		outdated = true
+	}
+	return outdated, nil
+}
+
 // checkedIn reports whether every open transaction began in a session, or was checked in it.
 func (h *Heads) checkedIn(session catalog.Session) bool {
 	for i := range h.Lanes {
