@@ -171,7 +171,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if v == nil {
 		return SalvageResult{}, fmt.Errorf("salvage %s: %w: start a writer on %s to determine which rows are missing from the log", q.Dir, ErrUnjudged, filepath.Dir(filepath.Dir(q.Dir)))
 	}
-	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left, erased: v.Erased, topics: salvageTopics{cat: o.Catalog}, targets: map[string]*compactedTarget{}, stillDeleted: map[string]bool{}}
+	job := salvageJob{SalvageOptions: o, dir: q.Dir, left: v.Left, erased: v.Erased, topics: salvageTopics{cat: o.Catalog, classes: o.Classes}, targets: map[string]*compactedTarget{}, stillDeleted: map[string]bool{}}
 	if job.progress, err = readProgress(o.FS, q.Dir); err != nil {
 		return SalvageResult{}, err
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,6 +21,7 @@ import (
 // partitions are compacted. The rest of salvage treats a partition like any other stream.
 type salvageTopics struct {
 	cat      catalog.Catalog // nil if the salvage has none
+	classes  objstore.Classes
 	prefix   topic.PrefixCache
 	outcomes *txn.Outcomes // nil until it is needed
 }
@@ -75,20 +78,54 @@ func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork 
 // cleanedSince finds the gaps of a topic that is no longer compacted. They can hide a resent copy
 // of a quarantined row, which must not come back after the row that replaced it.
 func (t *salvageTopics) cleanedSince(ctx context.Context, name, stream string, fork segment.Pos) (bool, error) {
+	if was, err := topic.WasCompacted(ctx, statetable.Of(t.cat), name); err != nil || !was {
+		return false, err // aborted rows leave gaps in any topic
+	}
 	page := catalog.PlanRequest{Stream: stream, From: fork, Limit: catalog.MaxPage}
-	for {
+	for failed := ""; ; {
 		plan, err := t.cat.Plan(ctx, page)
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return false, err
 		}
-		if slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() }) {
-			return topic.WasCompacted(ctx, statetable.Of(t.cat), name) // aborted rows leave gaps in any topic
-		}
-		if !plan.More || len(plan.Refs) == 0 {
+		key, err := t.firstWithGap(ctx, plan.Refs, fork)
+		switch missing := errors.Is(err, objstore.ErrNotFound); {
+		case missing && key != failed:
+			failed = key // plan again: compaction may have replaced it
+		case missing, segment.IsStructural(err):
+			return true, nil
+		case err != nil || key != "":
+			return err == nil, err
+		case !plan.More || len(plan.Refs) == 0:
 			return false, nil
+		default:
+			page.From = plan.Refs[len(plan.Refs)-1].LastPos().Next()
 		}
-		page.From = plan.Refs[len(plan.Refs)-1].LastPos().Next()
 	}
+}
+
+// firstWithGap returns the key of the first ref that has a gap from a position on, or that cannot be read.
+// A ref's codec does not tell, because its chunk can also have earlier gaps and imported holes.
+func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, from segment.Pos) (key string, _ error) {
+	for i := range refs {
+		ref := &refs[i]
+		if !ref.Codec.HasGaps() {
+			continue
+		}
+		if ref.Kind == catalog.RefLost {
+			return ref.Key, objstore.ErrNotFound
+		}
+		first, found := ref.First, false
+		if ref.Epoch == from.Epoch {
+			first = max(first, from.Seq)
+		}
+		skipRow := func(segment.Row) bool { return true }
+		stopAtGap := func(segment.Gap) bool { found = true; return false }
+		err := slotread.EachFrame(ctx, t.classes, ref, first, ref.Last, slotread.RowsIn(first, ref.Last, skipRow, stopAtGap))
+		if err != nil || found {
+			return ref.Key, err
+		}
+	}
+	return "", nil
 }
 
 // keyedRows returns the rows that have a key. A compacted topic accepts no others.

@@ -32,6 +32,28 @@ func TestSalvageRestoresNoCleanedValueAfterAPolicyChange(t *testing.T) {
 	})
 }
 
+// One ref has the imported holes and a row from after the takeover. Nothing was cleaned.
+func TestSalvageIgnoresGapsBeforeTheTakeover(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.createCopy(1)
+		x.Must(w.copyTo(1, offsetsIn(0, 5, 1, 3)))
+		w.finishCopy()
+		w, q := x.strandPairsOf(w, "a=1")
+		x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
+		w.publishPairs("b=1")
+		time.Sleep(time.Hour)
+		x.Audit()
+		if refs := x.refsOf(orders0Stream); len(refs) != 1 || !refs[0].Codec.HasGaps() {
+			t.Fatalf("the refs are %+v, want one with gaps", refs)
+		}
+		result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+		if err != nil || result.Rows != 1 {
+			t.Errorf("salvage returned %+v, %v", result, err)
+		}
+	})
+}
+
 func TestSalvageReplacesNoNewerValueDuringADeletion(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		ctx := t.Context()

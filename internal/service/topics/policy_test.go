@@ -210,6 +210,11 @@ func TestSalvageReplacesNoNewerValue(t *testing.T) {
 func (x *topicSite) strandPairs(pairs ...string) (*topicWriter, localtier.Quarantine) {
 	w := x.start()
 	w.create("orders", 1)
+	return x.strandPairsOf(w, pairs...)
+}
+
+// strandPairsOf is strandPairs for a running writer that has the topic.
+func (x *topicSite) strandPairsOf(w *topicWriter, pairs ...string) (*topicWriter, localtier.Quarantine) {
 	for i, pair := range pairs {
 		x.Must(w.appendPair(pair, localtier.AppendOptions{Ack: localtier.AckLocal, Producer: localtier.Producer{ID: "p", Sequence: uint64(i + 1)}}))
 	}
