@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
@@ -75,6 +76,16 @@ func (d *partitionDelete) needsAllRows() bool {
 
 func (d *partitionDelete) deletesMore() bool { return d.offset() > d.final().before }
 
+// checkRefill refuses to trim behind lost rows that the importer has yet to copy again. They have
+// later offsets, and their loss would no longer be reported if the import were abandoned.
+func (d *partitionDelete) checkRefill() error {
+	if d.FromImporter || d.Before == Latest || !d.deletesMore() || !d.view.end.AwaitsRefill() {
+		return nil
+	}
+	return fmt.Errorf("%w: the importer is copying lost records of %q again; repeat the request once it has caught up, or after the import",
+		topic.ErrImporting, d.view.stream)
+}
+
 // partitionDeletes is some partitions of one request.
 type partitionDeletes []*partitionDelete
 
@@ -129,6 +140,7 @@ func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletio
 		if d.offset() < 0 || d.offset() > d.view.end.Next {
 			d.Err = cmp.Or(d.Err, d.view.outOfRange(d.offset()))
 		}
+		d.Err = cmp.Or(d.Err, d.checkRefill())
 	}
 	s.inSession(ctx, where(active(all), (*partitionDelete).deletesMore), s.trimPartitions)
 	all.each(ctx, func(ctx context.Context, d *partitionDelete) (err error) {

@@ -127,7 +127,8 @@ func (s *Service) checkSameTopic(ctx context.Context, p *partition) error {
 // checkUnpublished accepts an offset beyond the visible end if the log has reached it, because
 // acks=1 returns such offsets. During an import it accepts any, because the source may have reached it.
 func (r *partitionRead) checkUnpublished(ctx context.Context) error {
-	if r.open.record.Load().copying() {
+	// The end can be from before the import ended, when lost rows were still to be copied again.
+	if r.open.record.Load().copying() || r.offset <= r.end.RefillTo {
 		return nil
 	}
 	_, next, err := r.open.log.Span(ctx)

@@ -1,12 +1,15 @@
 package topics
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -58,12 +61,28 @@ func TestAbandonedImportDoesNotReuseLostOffsets(t *testing.T) {
 	}
 }
 
+// forgetLostCount saves the end of orders0 as if its lost rows could not be counted exactly.
+func (x *topicSite) forgetLostCount() {
+	w, ctx := x.start(), x.T.Context()
+	w.wantLatest(5)
+	end, version, err := topic.LoadEnd(ctx, w.broker.State(), orders0Stream)
+	x.Must(err)
+	end.LostTo = 0
+	x.Must(journal.Batch(ctx, func(ctx context.Context) error {
+		return sitetest.ErrOf(w.broker.State().UpdateState(ctx, end.Put(orders0Stream, version)))
+	}))
+	w.Kill()
+}
+
 // The number of lost offsets can be an upper bound, so the source may end before them.
 func TestFinishedImportContinuesAtItsEndAfterALoss(t *testing.T) {
 	for name, interrupt := range interruptions {
 		t.Run(name, func(t *testing.T) {
 			inTopicSite(t, 1, func(_ *testing.T, x *topicSite) {
-				w := x.refillUpTo(6)
+				x.loseObject(x.crashDuringImport(0))
+				x.forgetLostCount()
+				w := x.start()
+				x.Must(w.copyTo(1, offsetsIn(5, 6, 5)))
 				w.finishCopy()
 				for range 2 {
 					w.Write(orders0Stream, localtier.AckShared, 1, 10)
@@ -73,6 +92,35 @@ func TestFinishedImportContinuesAtItsEndAfterALoss(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The records are lost after the importer has copied them, so it finishes without a refill.
+func TestFinishedImportDoesNotReuseLostOffsets(t *testing.T) {
+	for name, interrupt := range interruptions {
+		t.Run(name, func(t *testing.T) {
+			inTopicSite(t, 1, func(_ *testing.T, x *topicSite) {
+				w := interrupt(x.refillUpTo(5))
+				w.wantLatest(5)
+				w.finishCopy()
+				if got := w.fetch(9); got.Err != nil {
+					x.T.Errorf("a consumer that had read the lost records got: %v", got.Err)
+				}
+				w.Write(orders0Stream, localtier.AckShared, 1, 10)
+				w.wantLatest(10)
+				x.Want(w.fetch(5).Err, coldload.ErrLost)
+			})
+		})
+	}
+}
+
+func TestDeleteRecordsWaitsForARefill(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.refillUpTo(7)
+		x.Want(sitetest.ErrOf(w.DeleteRecords(t.Context(), orders0, 6)), topic.ErrImporting)
+		x.Must(w.copyTo(1, offsetsIn(7, 9, 7, 8)))
+		sitetest.Must(w.DeleteRecords(t.Context(), orders0, 6))(t)
+		w.wantSurvivors(fetchOfAll(1), 6, 9, []int64{6, 7, 8})
+	})
 }
 
 // Every span ends with a hole, and is lost once. Each reader has a new leader, without bookmarks.

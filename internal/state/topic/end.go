@@ -34,6 +34,8 @@ type End struct {
 	Imported bool `json:"imported,omitempty"`
 	// RefillTo is an upper bound of the offsets of those lost rows. It is 0 once Next has reached it.
 	RefillTo int64 `json:"refill_to,omitempty"`
+	// LostTo is like RefillTo, but counts only offsets that are known to have been used.
+	LostTo int64 `json:"lost_to,omitempty"`
 	// Journaled means that a rebuild restores Skipped and Imported. It is set only while no row follows the gap.
 	Journaled bool `json:"journaled,omitempty"`
 	// Trimmed describes a later row that is deleted as its slot is absorbed. It is saved before that,

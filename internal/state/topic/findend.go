@@ -83,6 +83,9 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	}
 	if t.copying() && !after.deleted { // the importer copies the lost rows again, to the same offsets
 		end.RefillTo = max(end.RefillTo, end.Next+after.rows)
+		if after.counted {
+			end.LostTo = max(end.LostTo, end.Next+after.rows)
+		}
 		end.Next, end.Imported = end.Next+after.readable, true
 		return end, nil
 	}
@@ -132,6 +135,7 @@ type rowsAfter struct {
 	readable int64
 	guessed  bool // rows is such a bound, and none of them can be read
 	deleted  bool // some of them are deleted or have expired
+	counted  bool // rows is exact
 }
 
 // lastKnown searches backwards for a row with an offset, and falls back on the saved End.
@@ -147,7 +151,7 @@ func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segm
 				return End{Last: at, Next: saved.Trimmed.Next}, after, nil
 			}
 			n, err := f.seqsBetween(ctx, stream, saved.Last, at)
-			return saved, rowsAfter{after.rows + n, after.readable, allLost, true}, err
+			return saved, rowsAfter{after.rows + n, after.readable, allLost, true, false}, err
 		}
 		ref := &plan.Refs[0]
 		end, n, err := f.read(ctx, ref, saved.Last, at)
@@ -155,12 +159,12 @@ func (f Finder) lastKnown(ctx context.Context, stream string, saved End, at segm
 		case errors.Is(err, objstore.ErrNotFound) && ref.Key != failed:
 			failed = ref.Key // plan again: compaction may have replaced it
 		case err != nil || end != End{}:
-			return end, rowsAfter{after.rows + n, after.readable + n, after.guessed && n == 0, after.deleted}, err
+			return end, rowsAfter{after.rows + n, after.readable + n, after.guessed && n == 0, after.deleted, allCounted}, err
 		default:
 			allLost = allLost && ref.Kind == catalog.RefLost
 			knownCount := uint64(n) == ref.Rows && saved.Last.Less(ref.FirstPos())
 			allCounted = allCounted && knownCount
-			after.guessed = allLost && !allCounted
+			after.guessed, after.counted = allLost && !allCounted, allCounted
 			after.deleted = after.deleted || plan.Dead(firstAfter(ref, saved.Last))
 			if at, after.rows = ref.PrevLast, after.rows+n; ref.Kind != catalog.RefLost {
 				after.readable += n

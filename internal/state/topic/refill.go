@@ -20,11 +20,15 @@ func (e End) Following(earlier End) End {
 	if e.Next < earlier.RefillTo {
 		e.RefillTo = earlier.RefillTo
 	}
+	if e.Next < earlier.LostTo {
+		e.LostTo = earlier.LostTo
+	}
 	return e
 }
 
-// closeRefill stops waiting for an import that has ended. A finished one has copied every record.
-// After an abandoned one, the remaining offsets stay lost, and reading them fails.
+// closeRefill stops waiting for an import that has ended. After an abandoned one, the remaining
+// offsets stay lost, and reading them fails. A finished one has copied every record, except those
+// that were lost after the importer's last look at the partition.
 func (e End) closeRefill(ctx context.Context, state catalog.StateStore, name string) (End, error) {
 	if !e.AwaitsRefill() {
 		return e, nil
@@ -35,7 +39,9 @@ func (e End) closeRefill(ctx context.Context, state catalog.StateStore, name str
 	}
 	if t.Import.Phase == importwire.Abandoned {
 		e.Next, e.Imported = e.RefillTo, false
+	} else if e.Next < e.LostTo {
+		e.Next, e.Imported = e.LostTo, false
 	}
-	e.RefillTo = 0
+	e.RefillTo, e.LostTo = 0, 0
 	return e, nil
 }
