@@ -79,7 +79,8 @@ func (d *partitionDelete) deletesMore() bool { return d.offset() > d.final().bef
 // checkRefill refuses to trim behind lost rows that the importer has yet to copy again. They have
 // later offsets, and their loss would no longer be reported if the import were abandoned.
 func (d *partitionDelete) checkRefill() error {
-	if d.FromImporter || d.Before == Latest || !d.deletesMore() || !d.view.end.AwaitsRefill() {
+	refilling := d.view.end.AwaitsRefill() && d.open.record.Load().copying() // an ended import leaves the cached end unchanged
+	if !refilling || d.FromImporter || d.Before == Latest || !d.deletesMore() {
 		return nil
 	}
 	return fmt.Errorf("%w: the importer is copying lost records of %q again; repeat the request once it has caught up, or after the import",

@@ -123,6 +123,17 @@ func TestDeleteRecordsWaitsForARefill(t *testing.T) {
 	})
 }
 
+func TestDeleteRecordsAfterAnImportEndsWithoutARefill(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.refillUpTo(7)
+		w.finishCopy()
+		sitetest.Must(w.DeleteRecords(t.Context(), orders0, 6))(t)
+		w.Write(orders0Stream, localtier.AckShared, 1, 10)
+		w.wantLatest(10)
+		x.Want(w.fetch(7).Err, coldload.ErrLost)
+	})
+}
+
 // Every span ends with a hole, and is lost once. Each reader has a new leader, without bookmarks.
 func TestFetchCrossesRefilledLosses(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
