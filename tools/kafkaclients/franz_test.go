@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -79,7 +80,10 @@ func (f franz) produce(ctx context.Context, j job) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	closeClient := sync.OnceFunc(c.Close)
+	defer closeClient()
+	// A batch that was sent ignores ctx, and would be retried forever if the cluster is gone.
+	defer context.AfterFunc(ctx, closeClient)()
 	if err := c.Ping(ctx); err != nil { // Produce would retry a failed authentication forever
 		return err
 	}
