@@ -58,7 +58,10 @@ func (r *run) warnOfReturnedRows(h forgotten.Horizon) {
 	deletes := stranded.NewRestored(r.state)
 	for name, s := range r.streams {
 		first, found := s.firstReturnedRow()
-		if found && (first.Less(h.End(name)) || deletes.MayBeDeletedAfter(name, first.Epoch)) {
+		if !found {
+			continue
+		}
+		if mayBeForgotten := first.Less(h.End(name)); mayBeForgotten || deletes.MayBeDeletedAfter(name, first.Epoch) {
 			names = append(names, name)
 		}
 	}

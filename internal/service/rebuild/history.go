@@ -331,7 +331,9 @@ func (c *chain) termsBefore(oldest *catalog.SlotRow, newest segment.Term) {
 	}
 	// Another writer begins with a fence, which has no rows. So a single slot with rows continues
 	// the history of the term before it.
-	if onlyOneUnrecorded := c.terms[term].Last == recordedSlot && recordedSlot != 0 && recordedSlot+2 == oldest.ID; onlyOneUnrecorded {
+	termHasLastRecorded := recordedSlot != 0 && c.terms[term].Last == recordedSlot
+	onlyOneUnrecorded := recordedSlot+2 == oldest.ID
+	if termHasLastRecorded && onlyOneUnrecorded {
 		c.extendTerm(term, recordedSlot+1, oldest.First)
 		return
 	}
