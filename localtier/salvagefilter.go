@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/internal/forced"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -27,6 +28,7 @@ type salvageFilter struct {
 	earliest segment.Pos
 	sent     map[string]bool // streams
 	kept     map[string]bool // streams with a live row so far, at which a trim by time stops
+	passed   map[string]bool // partitions that were trimmed past the fork by offset
 
 	recovered recoveredRows
 }
@@ -34,6 +36,7 @@ type salvageFilter struct {
 func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
 	firstLeft := left[0].Base
 	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, kept: map[string]bool{}}
+	f.passed = map[string]bool{}
 	f.earliest = f.fork
 	row, err := cat.Chain(ctx, chain)
 	if errors.Is(err, catalog.ErrNotFound) {
@@ -105,24 +108,44 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 	if err != nil {
 		return s, 0, err
 	}
-	if all || f.earliest.Less(s.LiveFrom) {
+	if all || f.earliest.Less(s.LiveFrom) || f.passed[frame.Stream] {
 		return s, len(frame.Rows), nil
 	}
 	if s.LiveFrom.Epoch == f.fork.Epoch && s.LiveFrom.Seq > frame.First {
 		deleted = int(min(s.LiveFrom.Seq, frame.Last()+1) - frame.First)
 	}
-	if f.kept[frame.Stream] {
-		return s, deleted, nil
+	deleted, err = f.applyCutoffs(ctx, frame, deleted)
+	return s, deleted, err
+}
+
+// applyCutoffs extends a frame's deleted rows by the recorded trims by offset and by time.
+func (f *salvageFilter) applyCutoffs(ctx context.Context, frame *leftFrame, deleted int) (int, error) {
+	mayBePartition := topic.PrefixOf(frame.Stream) != ""
+	if f.kept[frame.Stream] && !mayBePartition {
+		return deleted, nil
 	}
 	before, err := stranded.TrimmedBefore(ctx, statetable.Of(f.cat), frame.Stream, f.fork, frame.of.Term)
+	if err != nil {
+		return 0, err
+	}
+	for ; deleted < len(frame.Rows) && precedesOffset(frame.Rows[deleted], before.Offset); deleted++ {
+		// A trim past the fork deletes all rows after it, because a retry can have stored them at lower offsets.
+		if afterFork := frame.First+segment.Seq(deleted) >= f.fork.Seq; afterFork {
+			f.passed[frame.Stream] = true
+			return len(frame.Rows), nil
+		}
+	}
+	if f.kept[frame.Stream] {
+		return deleted, nil
+	}
 	for _, row := range frame.Rows[deleted:] {
-		if !expiredByTime(frame.Stream, row, before) {
+		if !expiredByTime(frame.Stream, row, before.Time) {
 			f.kept[frame.Stream] = true
 			break
 		}
 		deleted++
 	}
-	return s, deleted, err
+	return deleted, nil
 }
 
 // uncertain returns the skipped streams for which no delete or trim is recorded by name or prefix.

@@ -142,6 +142,12 @@ func expiredByTime(stream string, row segment.Row, before time.Time) bool {
 	return !untimed && time.Unix(0, row.Time).Before(before)
 }
 
+// precedesOffset reports whether a row is a Kafka record with a lower offset.
+func precedesOffset(row segment.Row, offset int64) bool {
+	r, numbered := topic.FromRow(row)
+	return numbered && r.Offset >= 0 && r.Offset < offset
+}
+
 // withoutOffset clears what a partition's leader adds to a record, and a distant timestamp, because they differ in a retry.
 // It returns any other row unchanged.
 func withoutOffset(stream string, row segment.Row) segment.Row {

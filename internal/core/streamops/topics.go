@@ -135,3 +135,11 @@ func (m *Manager) Trim(ctx context.Context, cuts []catalog.StreamCut) error {
 		return err
 	})
 }
+
+// TrimStrandedRecords records trims of partitions by offset, if rows may await salvage.
+func (m *Manager) TrimStrandedRecords(ctx context.Context, cuts []stranded.OffsetCut) error {
+	if disks, err := stranded.OutstandingDisks(ctx, m.cat); err != nil || !disks.Any() {
+		return err
+	}
+	return journal.Batch(ctx, func(ctx context.Context) error { return stranded.RecordOffsetTrims(ctx, m.cat, cuts) })
+}

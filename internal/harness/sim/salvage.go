@@ -103,7 +103,11 @@ func (k *checker) noteCut(v memory.View, c *call) {
 		return
 	default: // each prefix that is deleted is also the name of the only stream that has it
 		others = k.topics.justDeleted
-		for _, name := range append([]string{deletedStream}, streamNames...) {
+		names := append([]string{deletedStream}, streamNames...)
+		for _, p := range partitions {
+			names = append(names, streamOf(p))
+		}
+		for _, name := range names {
 			if strings.Contains(c.key, stranded.Hash(name)) {
 				stream = name
 			}

@@ -256,7 +256,7 @@ func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) erro
 		for _, d := range trims {
 			d.Err = failed[d.open.stream]
 		}
-		return nil
+		return s.trimStranded(ctx, where(active(all), (*partitionDelete).mayMissStranded))
 	})
 }
 

@@ -61,6 +61,8 @@ type Record struct {
 	Shards uint32        `json:"shards,omitempty"`
 	// Trims are the trims by time that ran while a disk was outstanding, at most one per Deletion.
 	Trims []timeTrim `json:"trims,omitempty"`
+	// Offsets are such trims of a partition by offset.
+	Offsets []offsetTrim `json:"offsets,omitempty"`
 
 	Hash    string    `json:"-"` // of the name
 	Version int64     `json:"-"` // 0 if it is not stored

@@ -41,12 +41,19 @@ func RecordTimeTrim(ctx context.Context, cat catalog.Catalog, s *catalog.Stream,
 	})
 }
 
-// TrimmedBefore returns the latest time of the trims that reach a term's rows from fork on, or zero.
-func TrimmedBefore(ctx context.Context, state catalog.StateStore, stream string, fork segment.Pos, term segment.Term) (before time.Time, _ error) {
+// Cutoff is how far the recorded trims of a stream reach into some stranded rows. Zero values reach none.
+type Cutoff struct {
+	Time   time.Time
+	Offset int64
+}
+
+// TrimmedBefore returns the latest time and the highest offset of the trims that reach a term's rows from fork on.
+func TrimmedBefore(ctx context.Context, state catalog.StateStore, stream string, fork segment.Pos, term segment.Term) (Cutoff, error) {
 	r, err := recordOf(ctx, state, stream)
+	before := Cutoff{Offset: r.offsetFor(fork, term)}
 	for _, t := range r.Trims {
-		if t.Covers(fork, term) && !t.Kept.Less(fork) && t.Before.After(before) {
-			before = t.Before
+		if t.Covers(fork, term) && !t.Kept.Less(fork) && t.Before.After(before.Time) {
+			before.Time = t.Before
 		}
 	}
 	return before, err
