@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -23,6 +24,7 @@ var (
 type verification struct {
 	txn.Producer
 	at       time.Time
+	session  catalog.Session // in which it was read, or empty if that is not known
 	complete bool // otherwise the transaction may have more partitions
 	err      error
 }
@@ -78,6 +80,9 @@ func (s *Session) verify(ctx context.Context, open *partition, p *Produce) (uint
 	if !accepts(&v.Producer) {
 		return 0, fmt.Errorf("%w: %q has no open transaction with partition %d of topic %q; add the partition first", txn.ErrState, sender.ID, p.Partition, p.Topic)
 	}
+	if err := s.checkNotReopened(ctx, v); err != nil {
+		return 0, fmt.Errorf("verify the transaction of %.200q: %w", sender.ID, err)
+	}
 	if first := s.transactions.put(v.Producer, s.addressed, p.Connected, s.broker.Outcomes().Cached()); p.Connected.Before(first) {
 		return 0, ErrOldConnection
 	}
@@ -98,21 +103,53 @@ func (s *Service) readTransaction(ctx context.Context, sender txn.Identity, acce
 			return verification{err: err}
 		}
 		if _, open := now.Lanes[known.Number.Lane()].Find(known.Number); open {
-			return verification{Producer: known, at: time.Now()}
+			return verification{Producer: known, at: time.Now(), session: now.Session}
 		}
 	} else if s.transactions.swept.olderThan(outcomeAge) {
 		if _, err := outcomes.Recent(ctx, outcomeAge); err != nil { // so that ended transactions leave memory
 			return verification{err: err}
 		}
 	}
-	found, err := txn.ReadProducers(ctx, s.broker.State(), sender.ID)
+	var found map[string]txn.Producer
+	session, err := outcomes.Hint.Read(ctx, func(ctx context.Context) (err error) {
+		found, err = txn.ReadProducers(ctx, s.broker.State(), sender.ID)
+		return err
+	})
 	if err == nil {
 		err = txn.ConfirmRefusal(ctx, s.broker.Catalog(), sender, found[sender.ID].Check(sender))
 	}
 	if errors.Is(err, txn.ErrFenced) || errors.Is(err, txn.ErrProducerID) {
 		err = nil // verify checks the sender of each batch
 	}
-	return verification{found[sender.ID], time.Now(), true, err}
+	return verification{found[sender.ID], time.Now(), session, true, err}
+}
+
+// checkNotReopened fails if a transaction is open only because the database has lost a commit that the
+// bucket has. The batch then belongs to the producer's next transaction, and a rebuild would commit it with
+// this one. Such a catalog is stale, so one comparison with the witness per database session is enough.
+func (s *Service) checkNotReopened(ctx context.Context, v *verification) error {
+	outcomes := s.broker.Outcomes()
+	if v.session == "" {
+		session, err := s.broker.Catalog().Session(ctx)
+		if err != nil {
+			return err
+		}
+		v.session = session
+		outcomes.Hint.Set(session)
+	}
+	beganInSession := func(view *txn.View) bool { return view.Lanes[v.Number.Lane()].IssuedIn(v.session, v.Number) }
+	last := s.transactions.witnessed.Load()
+	if compared := last != nil && *last == v.session; compared || beganInSession(outcomes.Cached()) {
+		return nil
+	}
+	if view, err := outcomes.Refresh(ctx); err != nil || beganInSession(view) {
+		return err
+	}
+	if err := s.broker.CheckCatalog(catalog.Within(ctx, v.session)); err != nil {
+		return err
+	}
+	s.transactions.witnessed.Store(new(v.session))
+	return nil
 }
 
 // checkNoTransaction refuses a plain batch from a producer whose open transaction has rows in the partition.

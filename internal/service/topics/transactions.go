@@ -4,8 +4,10 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/txn"
@@ -20,6 +22,8 @@ const outcomeAge = time.Second
 type openTransactions struct {
 	listing chan struct{} // held during listOpen's queries
 	waits   Waits
+	// witnessed is the last database session in which checkNotReopened found the catalog current.
+	witnessed atomic.Pointer[catalog.Session]
 
 	mu         sync.Mutex
 	listed     map[segment.Shard]broker.Log

@@ -124,6 +124,11 @@ func (h *Head) Ended(n Number) bool {
 	return !open && n < h.Next
 }
 
+// IssuedIn reports whether a transaction of this lane certainly began in a database session.
+func (h *Head) IssuedIn(session catalog.Session, n Number) bool {
+	return h.Next != 0 && h.Session == session && n >= h.Jumped
+}
+
 // Oldest returns the lowest Number that has not ended.
 func (h *Head) Oldest() Number {
 	if len(h.Open) > 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 const (
@@ -49,6 +50,8 @@ type View struct {
 	Reopened int
 	// Damage is empty unless Outcomes.Partial is set. All transactions of its lanes are Open.
 	Damage Damage
+	// Session is the database session in which the view was read. It is empty if that is not known.
+	Session catalog.Session
 
 	read, listed time.Time // when reading it began, and when all ranges were last read
 	expires      time.Time
@@ -136,6 +139,8 @@ type Outcomes struct {
 	Poll time.Duration
 	// Partial accepts views with unreadable lanes. Readers must not set it, or they would wait instead of failing.
 	Partial bool
+	// Hint lets views tell their Session.
+	Hint dbsession.Hint
 
 	state catalog.StateStore
 	turn  chan struct{} // held while reading
@@ -194,8 +199,14 @@ func (o *Outcomes) reach(ctx context.Context, round uint64) (*View, error) {
 	o.rounds++
 	o.mu.Unlock()
 	var v *View
-	err := statetable.RetryPolicy{Attempts: Lanes + 1, On: Outdated}.Run(ctx, func() (err error) {
-		v, err = was.next(ctx, o.state)
+	err := statetable.RetryPolicy{Attempts: Lanes + 1, On: Outdated}.Run(ctx, func() error {
+		session, err := o.Hint.Read(ctx, func(ctx context.Context) (err error) {
+			v, err = was.next(ctx, o.state)
+			return err
+		})
+		if err == nil {
+			v.Session = session
+		}
 		return err
 	})
 	if err != nil {
