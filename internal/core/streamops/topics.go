@@ -136,10 +136,13 @@ func (m *Manager) Trim(ctx context.Context, cuts []catalog.StreamCut) error {
 	})
 }
 
-// TrimStrandedRecords records trims of partitions by offset, if rows may await salvage.
+// MayHaveStrandedRows reports whether the disk of a replaced writer can still return.
+func (m *Manager) MayHaveStrandedRows(ctx context.Context) (bool, error) {
+	disks, err := stranded.OutstandingDisks(ctx, m.cat)
+	return disks.Any(), err
+}
+
+// TrimStrandedRecords keeps salvage from restoring the records of partitions before some offsets.
 func (m *Manager) TrimStrandedRecords(ctx context.Context, cuts []stranded.OffsetCut) error {
-	if disks, err := stranded.OutstandingDisks(ctx, m.cat); err != nil || !disks.Any() {
-		return err
-	}
 	return journal.Batch(ctx, func(ctx context.Context) error { return stranded.RecordOffsetTrims(ctx, m.cat, cuts) })
 }

@@ -240,6 +240,11 @@ func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) erro
 		d.Err = checked[d.open.log]
 	}
 	all.each(ctx, seekFirstKept)
+	besideStranded, err := s.affectingStranded(ctx, active(all))
+	if err != nil {
+		return err
+	}
+	besideStranded.each(ctx, stopAfterLastDeleted)
 	repeats := where(active(all), func(d *partitionDelete) bool { return d.keep == segment.Pos{} })
 	trims := where(active(all), func(d *partitionDelete) bool { return d.keep != segment.Pos{} })
 	below := map[string]segment.Pos{}
@@ -256,7 +261,7 @@ func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) erro
 		for _, d := range trims {
 			d.Err = failed[d.open.stream]
 		}
-		return s.trimStranded(ctx, where(active(all), (*partitionDelete).mayMissStranded))
+		return s.recordOffsets(ctx, where(active(besideStranded), (*partitionDelete).mayMissStranded))
 	})
 }
 

@@ -17,19 +17,24 @@ import (
 func TestSalvageAppliesADeleteByOffset(t *testing.T) {
 	const afterGap = 3 + topic.LossGap
 	for name, c := range map[string]struct {
-		gap, expired bool
-		newer        int
-		before       int64
-		salvaged     uint64
+		gap                   bool
+		trimmed, expiredFirst bool // before the newer records
+		expired               bool // with them
+		newer                 int
+		before                int64
+		salvaged              uint64
 	}{
-		"before the takeover":         {newer: 3, before: 2, salvaged: 2},
-		"past the takeover":           {newer: 3, before: 4},
-		"expired, up to the takeover": {expired: true, newer: 3, before: 3, salvaged: 2},
-		"expired, past the takeover":  {expired: true, newer: 3, before: 4},
-		"up to a gap":                 {gap: true, newer: 3, before: 3, salvaged: 2},
-		"inside a gap":                {gap: true, newer: 3, before: 5},
-		"to the record after a gap":   {gap: true, newer: 3, before: afterGap},
-		"to the end after a gap":      {gap: true, before: afterGap},
+		"before the takeover":                  {newer: 3, before: 2, salvaged: 2},
+		"up to the takeover":                   {newer: 3, before: 3, salvaged: 2},
+		"trimmed, up to the takeover":          {trimmed: true, newer: 3, before: 3, salvaged: 2},
+		"expired, up to the first live record": {expiredFirst: true, newer: 3, before: 3, salvaged: 2},
+		"past the takeover":                    {newer: 3, before: 4},
+		"expired, up to the takeover":          {expired: true, newer: 3, before: 3, salvaged: 2},
+		"expired, past the takeover":           {expired: true, newer: 3, before: 4},
+		"up to a gap":                          {gap: true, newer: 3, before: 3, salvaged: 2},
+		"inside a gap":                         {gap: true, newer: 3, before: 5},
+		"to the record after a gap":            {gap: true, newer: 3, before: afterGap},
+		"to the end after a gap":               {gap: true, before: afterGap},
 	} {
 		for when, rebuilt := range map[string]bool{"at once": false, "after a rebuild": true} {
 			t.Run(name+"/"+when, func(t *testing.T) {
@@ -37,19 +42,28 @@ func TestSalvageAppliesADeleteByOffset(t *testing.T) {
 					old := x.start()
 					old.create("orders", 1)
 					old.Write(orders0Stream, localtier.AckShared, 3, 10)
-					old.appendLocal(orders0Stream)
-					old.appendLocal(orders0Stream)
+					for range 2 {
+						old.appendLocal(orders0Stream)
+					}
 					if old.Kill(); c.gap {
 						x.loseLastRows(1)
 					}
 					w := x.start()
+					if c.trimmed {
+						sitetest.Must(x.Cat.TrimStream(t.Context(), orders0Stream, sitetest.Must(x.Cat.Stream(t.Context(), orders0Stream))(t).Last.Next()))(t)
+					}
+					if c.expiredFirst {
+						x.expireShard()
+					}
 					if c.newer > 0 {
 						w.Write(orders0Stream, localtier.AckShared, c.newer, 10)
 					}
 					if c.expired {
 						x.expireShard()
 					}
-					sitetest.Must(w.DeleteRecords(t.Context(), orders0, c.before))(t)
+					if start := sitetest.Must(w.DeleteRecords(t.Context(), orders0, c.before))(t); start < c.before && !c.gap {
+						t.Errorf("the partition starts at %d", start)
+					}
 					if w.Stop(); rebuilt {
 						x.Rebuild(false)
 					}

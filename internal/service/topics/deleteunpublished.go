@@ -8,8 +8,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -95,30 +93,4 @@ func (s *Session) deleteStranded(ctx context.Context, all partitionDeletes) erro
 		streams = append(streams, catalog.Stream{Name: name, Last: last[name]})
 	}
 	return s.broker.Parts().Streams.DeleteStranded(ctx, streams)
-}
-
-// mayMissStranded reports whether the trim's position can precede a takeover although its offset follows it.
-// That happens if the offset has expired with its shard's retention, or is in or right after a gap.
-func (d *partitionDelete) mayMissStranded() bool {
-	if d.Before == Latest {
-		return false // see deleteStranded
-	}
-	hasNoPosition, mayHaveGap := d.keep == segment.Pos{}, d.view.end.Next >= topic.LossGap
-	return hasNoPosition || mayHaveGap
-}
-
-// trimStranded keeps salvage from restoring records before the requests' offsets.
-func (s *Session) trimStranded(ctx context.Context, all partitionDeletes) error {
-	if len(all) == 0 {
-		return nil
-	}
-	last, err := s.broker.LastRows(ctx, all.streams())
-	if err != nil {
-		return err
-	}
-	cuts := make([]stranded.OffsetCut, len(all))
-	for i, d := range all {
-		cuts[i] = stranded.OffsetCut{Stream: catalog.Stream{Name: d.open.stream, Last: last[d.open.stream]}, Before: d.offset()}
-	}
-	return s.broker.Parts().Streams.TrimStrandedRecords(ctx, cuts)
 }

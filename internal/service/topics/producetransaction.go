@@ -25,7 +25,7 @@ type verification struct {
 	txn.Producer
 	at       time.Time
 	session  catalog.Session // in which it was read, or empty if that is not known
-	complete bool // otherwise the transaction may have more partitions
+	complete bool            // otherwise the transaction may have more partitions
 	err      error
 }
 

@@ -9,7 +9,9 @@ import (
 
 // Hint remembers a session, so that a frequent read can learn its session without a second query.
 // The zero value knows none. It is safe for concurrent use.
-type Hint struct{ last atomic.Pointer[catalog.Session] }
+type Hint struct {
+	last atomic.Pointer[catalog.Session]
+}
 
 // Set records a session that the database has just reported.
 func (h *Hint) Set(s catalog.Session) { h.last.Store(&s) }
