@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier/internal/forced"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -120,8 +119,7 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 
 // applyCutoffs extends a frame's deleted rows by the recorded trims by offset and by time.
 func (f *salvageFilter) applyCutoffs(ctx context.Context, frame *leftFrame, deleted int) (int, error) {
-	mayBePartition := topic.PrefixOf(frame.Stream) != ""
-	if f.kept[frame.Stream] && !mayBePartition {
+	if f.kept[frame.Stream] && !mayHaveOffsets(frame.Stream) {
 		return deleted, nil
 	}
 	before, err := stranded.TrimmedBefore(ctx, statetable.Of(f.cat), frame.Stream, f.fork, frame.of.Term)

@@ -142,6 +142,9 @@ func expiredByTime(stream string, row segment.Row, before time.Time) bool {
 	return !untimed && time.Unix(0, row.Time).Before(before)
 }
 
+// mayHaveOffsets reports whether a stream is named like a Kafka partition.
+func mayHaveOffsets(stream string) bool { return topic.PrefixOf(stream) != "" }
+
 // precedesOffset reports whether a row is a Kafka record with a lower offset.
 func precedesOffset(row segment.Row, offset int64) bool {
 	r, numbered := topic.FromRow(row)
