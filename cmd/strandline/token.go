@@ -27,8 +27,8 @@ func (a *app) tokenCommand() *cobra.Command {
 			"  view    read rows, status and metrics; change nothing\n" +
 			"  read    view, and also pull and acknowledge cursors and consumers\n" +
 			"  admin   trim, delete and flush; delete through a cache\n\n" +
-			"The file is reloaded when it changes, so replace it atomically with mv. If the new file is invalid, the previous tokens " +
-			"stay in effect.",
+			"The file is reloaded when it changes, so replace it atomically with mv. A token works only while the file " +
+			"has a valid line for it, even if other lines are invalid or none is left.",
 	}, a.tokenNewCommand(), a.tokenHashCommand())
 }
 

@@ -8,8 +8,8 @@
 // Contract. TLS 1.2 at least, with the suites of crypto/tls, over HTTP/1.1. With a client CA
 // every client has to show a certificate that it signed; without one none is asked for,
 // except that the Kafka listener accepts an optional one if it has a CA of its own.
-// Files are read anew when they change, as a set: a certificate without its key, or a file
-// cut in half, leaves the old set in force and is complained about. A new set is for new
+// Files are read again when they change. An invalid certificate or key is logged, and the previous
+// pair is served. Only the valid authorities of a readable file are trusted. A new set is for new
 // connections, and takes the session tickets of the old one with it; connections that
 // stand go on as they are.
 //

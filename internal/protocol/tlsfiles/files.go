@@ -20,14 +20,16 @@ const maxFile = 4 << 20
 // sums tell whether files changed.
 type sums [4][sha256.Size]byte
 
-// readAll reads files; an empty name is no file.
+// readAll reads files; an empty name is no file. The text of a file that cannot be read is nil.
 func readAll(names ...string) (texts [4][]byte, s sums, err error) {
 	for i, name := range names {
 		if name == "" {
 			continue
 		}
 		text, readErr := readFile(name)
-		texts[i], s[i] = text, sha256.Sum256(text)
+		if texts[i] = text; text != nil { // an empty file differs from a missing one
+			s[i] = sha256.Sum256(text)
+		}
 		err = errors.Join(err, readErr)
 	}
 	return texts, s, err
@@ -40,7 +42,10 @@ func readFile(name string) (text []byte, err error) {
 	}
 	defer func() { _ = f.Close() }() // only read from
 	text, err = io.ReadAll(io.LimitReader(f, maxFile+1))
-	if err == nil && len(text) > maxFile {
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > maxFile {
 		err = fmt.Errorf("%s is larger than 4 MiB", name)
 	}
 	return []byte(textfile.Normalize(string(text))), err
@@ -80,9 +85,10 @@ func blocks(text []byte) (n int) {
 
 // authorities are the certificates of a bundle. Anything else in it is a fault:
 // x509.AppendCertsFromPEM would leave out what it cannot read, and with it those who were
-// to be let in.
+// to be let in. With an error, the pool has the valid certificates.
 func authorities(name string, text []byte) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
+	var errs []error
 	n, rest := 0, text
 	for {
 		var block *pem.Block
@@ -91,21 +97,22 @@ func authorities(name string, text []byte) (*x509.CertPool, error) {
 		}
 		n++
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("%s: block %d is a %s: use certificates only", name, n, block.Type)
+			errs = append(errs, fmt.Errorf("%s: block %d is a %s: use certificates only", name, n, block.Type))
+			continue
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("%s: certificate %d: %w", name, n, err)
+			errs = append(errs, fmt.Errorf("%s: certificate %d: %w", name, n, err))
+			continue
 		}
 		pool.AddCert(cert)
 	}
 	if bytes.Contains(rest, []byte(pemBegin)) {
-		return nil, fmt.Errorf("%s: certificate %d is truncated or corrupt", name, n+1)
+		errs = append(errs, fmt.Errorf("%s: certificate %d is truncated or corrupt", name, n+1))
+	} else if n == 0 {
+		errs = append(errs, fmt.Errorf("%s: %w", name, textfile.NoCertificate(text)))
 	}
-	if n == 0 {
-		return nil, fmt.Errorf("%s: %w", name, textfile.NoCertificate(text))
-	}
-	return pool, nil
+	return pool, errors.Join(errs...)
 }
 
 // expires is the end of a certificate.

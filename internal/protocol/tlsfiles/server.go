@@ -1,6 +1,7 @@
 package tlsfiles
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -50,7 +51,7 @@ type Server struct {
 // set is what one generation of the files says.
 type set struct {
 	http, grpc, kafka *tls.Config
-	principals        *x509.CertPool // of KafkaClientCA
+	credentials
 }
 
 const (
@@ -66,9 +67,11 @@ func Open(cfg Config, log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	if err := s.use(texts); err != nil {
+	first := credentials{clients: x509.NewCertPool(), principals: x509.NewCertPool()}
+	if err := first.update(cfg, texts); err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
+	s.use(first)
 	s.seen = seen
 	names := []string{cfg.Cert, cfg.Key}
 	if cfg.ClientCA != "" {
@@ -123,26 +126,38 @@ func (s *Server) Expires() time.Time { return time.Unix(s.ends.Load(), 0) }
 // Failures counts changed files that were not put in force.
 func (s *Server) Failures() int64 { return s.failed.Load() }
 
-// use puts a set in force if it holds together.
-func (s *Server) use(texts [4][]byte) error {
-	cert, err := pair(s.cfg.Cert, s.cfg.Key, texts[0], texts[1])
-	if err != nil {
-		return err
+// credentials are the parsed files. A pool is never nil, which would mean the system's authorities.
+type credentials struct {
+	cert                *tls.Certificate
+	clients, principals *x509.CertPool // of ClientCA and KafkaClientCA
+}
+
+// update takes each file by itself, so that a fault in one cannot keep an authority that was removed
+// from another. It keeps the previous certificate if the new one is invalid, and the previous
+// authorities only if their file cannot be read.
+func (c *credentials) update(cfg Config, texts [4][]byte) error {
+	var certErr, clientsErr, principalsErr error
+	if texts[0] != nil && texts[1] != nil {
+		var cert *tls.Certificate
+		cert, certErr = pair(cfg.Cert, cfg.Key, texts[0], texts[1])
+		c.cert = cmp.Or(cert, c.cert)
 	}
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, Certificates: []tls.Certificate{*cert}}
+	if texts[2] != nil {
+		c.clients, clientsErr = authorities(cfg.ClientCA, texts[2])
+	}
+	if texts[3] != nil {
+		c.principals, principalsErr = authorities(cfg.KafkaClientCA, texts[3])
+	}
+	return errors.Join(certErr, clientsErr, principalsErr)
+}
+
+// use makes new handshakes use the credentials.
+func (s *Server) use(c credentials) {
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, Certificates: []tls.Certificate{*c.cert}}
 	if s.cfg.ClientCA != "" {
-		if cfg.ClientCAs, err = authorities(s.cfg.ClientCA, texts[2]); err != nil {
-			return err
-		}
-		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+		cfg.ClientAuth, cfg.ClientCAs = tls.RequireAndVerifyClientCert, c.clients
 	}
-	principals := x509.NewCertPool() // nil would mean the system's authorities
-	if s.cfg.KafkaClientCA != "" {
-		if principals, err = authorities(s.cfg.KafkaClientCA, texts[3]); err != nil {
-			return err
-		}
-	}
-	end := expires(cert)
+	end := expires(c.cert)
 	s.ends.Store(end.Unix())
 	// Tickets of a session are good for one of these configs only: a client CA that is gone
 	// lets nobody in by an old ticket.
@@ -151,24 +166,25 @@ func (s *Server) use(texts [4][]byte) error {
 	kafka := cfg.Clone()
 	kafka.NextProtos = nil
 	if s.cfg.KafkaClientCA != "" && s.cfg.ClientCA == "" {
-		kafka.ClientAuth, kafka.ClientCAs = tls.VerifyClientCertIfGiven, principals
+		kafka.ClientAuth, kafka.ClientCAs = tls.VerifyClientCertIfGiven, c.principals
 	}
-	s.now.Store(&set{http: cfg, grpc: grpc, kafka: kafka, principals: principals})
+	s.now.Store(&set{http: cfg, grpc: grpc, kafka: kafka, credentials: c})
 	if left := time.Until(end); left < soon {
 		s.log.Warn("the certificate has expired or expires soon: renew it", "file", s.cfg.Cert, "expires", end)
 	}
-	return nil
 }
 
-// reload puts changed files in force, as a set, or complains and keeps the old one. A
-// certificate whose key is written a moment later is such a set until then.
+// reload uses what is valid in changed files, and logs the rest. A certificate whose key is
+// written a moment later is invalid until then.
 func (s *Server) reload() {
 	texts, seen, err := readAll(s.cfg.Cert, s.cfg.Key, s.cfg.ClientCA, s.cfg.KafkaClientCA)
 	if err == nil && s.broken == nil && seen == s.seen {
 		return
 	}
-	if err == nil {
-		err = s.use(texts)
+	next := s.now.Load().credentials
+	err = errors.Join(err, next.update(s.cfg, texts))
+	if err == nil || seen != s.seen {
+		s.use(next)
 	}
 	if err != nil {
 		s.complain(err, seen)
@@ -186,5 +202,5 @@ func (s *Server) complain(err error, seen sums) {
 		s.failed.Add(1)
 	}
 	s.seen, s.broken, s.said = seen, err, time.Now()
-	s.log.Error("the TLS files are invalid: the previous ones stay in effect; fix the files", "error", err)
+	s.log.Error("the TLS files are invalid: the last valid certificate is served, and invalid client CAs are not trusted; fix the files", "error", err)
 }

@@ -164,7 +164,7 @@ func TestClients(t *testing.T) {
 	lets(mine, false)
 	trust()
 	log.Until(t, "files are invalid")
-	lets(theirs, true)
+	lets(theirs, false)
 	lets(mine, false)
 }
 

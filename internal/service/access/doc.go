@@ -2,7 +2,7 @@
 //
 //	token file --parse--> set --decide--> granted | refused (unauthenticated, forbidden)
 //	     ^                 ^
-//	  filewatch ---------- swapped whole, when the new file is sound
+//	  filewatch ---------- replaced by the valid lines of the new file
 //
 //	token.go   what a token looks like, and its hash
 //	file.go    the file of hashes, read whole or refused with line numbers
@@ -15,10 +15,10 @@
 //
 // Contract. A token lists its scopes, and only read implies another, view: admin alone reads no row.
 // Only hashes are in the file (decision 0011 says why a plain SHA-256 is right for random
-// tokens). A presented token is compared with every hash there is, in constant time. A new
-// file that is broken leaves the old one in force and is complained about until it is
-// mended. A token that is gone from the file, or lost the scope, ends the answers that it
-// still has running, within filewatch.Every and a second.
+// tokens). A presented token is compared with every hash there is, in constant time. An invalid
+// line grants nothing, and is logged until it is fixed. Only a file that cannot be read leaves
+// the previous tokens valid. A token that is gone from the file, or lost the scope, ends the answers
+// that it still has running, within filewatch.Every and a second.
 //
 // The broker enforces a token's stream and cursor prefixes. This package keeps no session, and
 // it takes no token from a URL, where proxies and browsers would write it down.

@@ -68,7 +68,8 @@ func NewEntry(name, scopeList, token string) (Entry, error) {
 	return Entry{Name: name, Scopes: list, Hash: h}, err
 }
 
-// readFile reads a token file. It has to be a file that not everybody may write.
+// readFile reads a token file. It has to be a file that not everybody may write. If the file can be
+// read but not trusted, readFile returns its text with the error; otherwise that text is nil.
 func readFile(path string) (text []byte, err error) {
 	f, err := textfile.Open(path)
 	if err != nil {
@@ -79,17 +80,19 @@ func readFile(path string) (text []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case !info.Mode().IsRegular():
+	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
-	case info.Mode().Perm()&0o002 != 0:
-		return nil, fmt.Errorf("%s is world-writable, so any local user could add a token: run chmod o-w on it", path)
 	}
 	text, err = io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err == nil && len(text) > maxFileBytes {
-		err = fmt.Errorf("%s is larger than 1 MiB: %d tokens at most", path, MaxTokens)
+	switch {
+	case err != nil:
+		return nil, err
+	case info.Mode().Perm()&0o002 != 0:
+		return text, fmt.Errorf("%s is world-writable, so any local user could add a token: run chmod o-w on it", path)
+	case len(text) > maxFileBytes:
+		return text, fmt.Errorf("%s is larger than 1 MiB: %d tokens at most", path, MaxTokens)
 	}
-	return text, err
+	return text, nil
 }
 
 // CheckFile returns the faults for which Open would refuse a token file. Each names the file.
@@ -110,7 +113,7 @@ func CheckFile(path string) error {
 //	#!v2 NAME SCOPE[,SCOPE…] [streams=PREFIX,…] [cursors=PREFIX,…] [expires=TIME] sha256:HEX
 //	#!v3 the same, with read-streams=PREFIX,… after streams=
 //
-// A file without a token is a fault: it is what a file looks like that is just being written.
+// A file without a token is a fault. With an error, parse still returns the first valid line of each token.
 func parse(text []byte) ([]Entry, error) {
 	var entries []Entry
 	var errs []error
@@ -119,20 +122,22 @@ func parse(text []byte) ([]Entry, error) {
 	for line := range strings.Lines(textfile.Normalize(string(text))) {
 		n++
 		e, empty, err := parseLine(line)
-		switch {
-		case empty:
+		if empty {
 			continue
-		case err != nil:
-		case names[e.Name] != 0:
-			err = fmt.Errorf("duplicate name (first used on line %d): each token needs its own name", names[e.Name])
-		case hashes[e.Hash] != 0:
+		}
+		if err == nil && hashes[e.Hash] != 0 {
 			err = fmt.Errorf("duplicate token (first used on line %d)", hashes[e.Hash])
 		}
 		if err != nil {
 			errs = append(errs, &LineError{n, err.Error()})
 			continue
 		}
-		names[e.Name], hashes[e.Hash] = n, n
+		if first := names[e.Name]; first != 0 {
+			errs = append(errs, &LineError{n, fmt.Sprintf("duplicate name (first used on line %d): each token needs its own name", first)})
+		} else {
+			names[e.Name] = n
+		}
+		hashes[e.Hash] = n
 		entries = append(entries, e)
 	}
 	switch {

@@ -51,7 +51,7 @@ func (t *Tokens) guard(routeScope string, allowLimited bool, next http.Handler) 
 			writeRefusal(w, v, scope)
 			return
 		}
-		if r.Method != http.MethodGet {
+		if mayWaitForRows := r.Method == http.MethodGet || scope == Read; !mayWaitForRows { // a pull is a POST
 			next.ServeHTTP(w, r)
 			return
 		}

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/subtle"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,30 +83,43 @@ func load(path string, log *slog.Logger) (*Tokens, error) {
 // Close ends the watch. Requests are still decided, by the file as it was last.
 func (t *Tokens) Close() error { return t.watch.Close() }
 
-// reload puts a changed file in force, whole, or complains and keeps the old one: a file
-// that cannot be read must neither let anybody in nor lock everybody out.
+// reload loads a changed file. Whatever else is wrong with a readable file, a token that has no valid
+// line in it stops working. A file that cannot be read shows no removal, and changes nothing.
 func (t *Tokens) reload() {
-	text, err := readFile(t.path)
-	if err == nil && t.broken == nil && bytes.Equal(text, t.text) {
+	text, readErr := readFile(t.path)
+	if readErr != nil && text == nil {
+		t.complain("the token file cannot be read, so the previous tokens stay valid; restore the file", readErr, nil)
 		return
 	}
-	var entries []Entry
-	if err == nil {
-		entries, err = parse(text)
+	if readErr == nil && t.broken == nil && bytes.Equal(text, t.text) {
+		return
 	}
-	if err != nil {
-		t.complain(err, text)
+	entries, parseErr := parse(text)
+	if mayGrant := readErr == nil && len(entries) <= MaxTokens; !mayGrant {
+		entries = unchanged(*t.set.Load(), entries)
+	}
+	t.set.Store(&entries)
+	ended := t.revoke()
+	if err := errors.Join(readErr, parseErr); err != nil {
+		t.complain("the token file is invalid, and tokens without a valid line are refused; fix the file", err, text)
 		return
 	}
 	t.text, t.broken = text, nil
 	t.stats.broken.Store(false)
 	t.stats.reloads.Add(1)
-	t.set.Store(&entries)
-	ended := t.revoke()
 	t.log.Info("token file reloaded", "file", t.path, "tokens", len(entries), "ended", ended)
 }
 
-func (t *Tokens) complain(err error, text []byte) {
+// unchanged returns the current entries that are listed with the same rights.
+func unchanged(current, listed []Entry) []Entry {
+	lines := map[string]bool{}
+	for _, e := range listed {
+		lines[e.Line()] = true
+	}
+	return slices.DeleteFunc(slices.Clone(current), func(e Entry) bool { return !lines[e.Line()] })
+}
+
+func (t *Tokens) complain(message string, err error, text []byte) {
 	if t.broken != nil && bytes.Equal(text, t.text) && time.Since(t.said) < brokenEvery {
 		return
 	}
@@ -113,7 +128,7 @@ func (t *Tokens) complain(err error, text []byte) {
 	}
 	t.text, t.broken, t.said = text, err, time.Now()
 	t.stats.broken.Store(true)
-	t.log.Error("the token file is invalid: the previous tokens stay in effect, including any you meant to revoke; fix the file", "file", t.path, "error", err)
+	t.log.Error(message, "file", t.path, "tokens", len(*t.set.Load()), "error", err)
 }
 
 // find is the entry of a presented token; nil: there is none. It looks at every entry, in

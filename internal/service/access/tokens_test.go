@@ -121,7 +121,7 @@ func TestReload(t *testing.T) {
 	is(first, unknown)
 	is(second, granted)
 
-	r.write(t, "# half a", "two read sha256:00")
+	r.write(t, two.Line(), "three read sha256:00")
 	r.log.Until(t, "file is invalid")
 	if log := r.log.String(); !strings.Contains(log, "line 2") || !r.Stats().Broken {
 		t.Errorf("a broken file is not told with its line:\n%s", log)

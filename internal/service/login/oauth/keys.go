@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -137,6 +138,9 @@ func (c *keyCache) refresh(ctx context.Context) error {
 	started := c.next.Swap(newRefresh())
 	defer close(started.done)
 	keys, err := c.fetch(ctx)
+	if errors.Is(err, errNoKeySet) {
+		c.current.Store(&keySet{})
+	}
 	if err != nil {
 		started.err = err
 		return err

@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -9,6 +10,9 @@ import (
 	"os"
 	"strings"
 )
+
+// errNoKeySet is the fault of a key file that is readable but invalid. Such a file lists no key.
+var errNoKeySet = errors.New("not a JSON Web Key Set")
 
 // keySource returns the issuer's current keys.
 type keySource func(context.Context) (keySet, error)
@@ -60,9 +64,13 @@ func readKeys(path string) (keySet, error) {
 		return nil, fmt.Errorf("--kafka-oidc-keys: %w", err)
 	}
 	defer func() { _ = file.Close() }()
-	keys, err := decodeKeys(io.LimitReader(file, maxResponseBytes))
+	text, err := io.ReadAll(io.LimitReader(file, maxResponseBytes))
 	if err != nil {
-		return nil, fmt.Errorf("--kafka-oidc-keys: read %s: %w; use a JSON Web Key Set", path, err)
+		return nil, fmt.Errorf("--kafka-oidc-keys: %w", err)
+	}
+	keys, err := decodeKeys(bytes.NewReader(text))
+	if err != nil {
+		return nil, fmt.Errorf("--kafka-oidc-keys: %s is %w: %w", path, errNoKeySet, err)
 	}
 	return keys, nil
 }

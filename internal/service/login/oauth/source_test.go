@@ -53,11 +53,20 @@ func TestKeyFileIsRotated(t *testing.T) {
 		expect(t, v, source.Sign(claims), nil)
 	}
 	expect(t, v, source.Token("of another issuer", time.Hour), errClaims)
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	if v.keys.refresh(t.Context()) == nil {
+		t.Error("a missing file was accepted")
+	}
+	expect(t, v, source.Sign(claims), nil)
 	writeFile(t, path, []byte(`{"keys":[`))
 	if v.keys.refresh(t.Context()) == nil {
 		t.Error("a partly written file was accepted")
 	}
-	expect(t, v, source.Sign(claims), nil)
+	if keys := *v.keys.current.Load(); len(keys) != 0 {
+		t.Errorf("%d keys that the file no longer lists still verify tokens", len(keys))
+	}
 }
 
 func TestKeysWithAPrivateCAAndAToken(t *testing.T) {
