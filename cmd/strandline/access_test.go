@@ -287,7 +287,7 @@ func TestRevokedWhileFollowing(t *testing.T) {
 			t.Errorf("it took %v", took)
 		}
 		// The last word says why, as every other end of a follow does.
-		if !strings.HasPrefix(strings.TrimLeft(rest, "\n"), `{"error":{`) || !strings.Contains(rest, `"code":"unauthenticated"`) || !strings.Contains(rest, "was revoked") || !strings.HasSuffix(rest, "(<nil>)") {
+		if !strings.HasPrefix(strings.TrimLeft(rest, "\n"), `{"error":{`) || !strings.Contains(rest, `"code":"unauthenticated"`) || !strings.Contains(rest, "was revoked") || !strings.HasSuffix(rest, "(unexpected EOF)") {
 			t.Errorf("after %v: %s", time.Since(start), rest)
 		}
 	case <-time.After(30 * time.Second):

@@ -345,7 +345,7 @@ func (h *httpService) drain(ctx context.Context, server *http.Server) error {
 	g.Go(func() error {
 		defer cancel() // nobody waits for the flush any more: finish publishes, shard by shard
 		if err := server.Shutdown(ctx); err != nil {
-			return server.Close()
+			return httpapi.Close(server)
 		}
 		return nil
 	})

@@ -24,6 +24,7 @@ var contextValues = map[string]string{
 	"internal/state/witness readingKey{}":     "crosses the released catalog.Catalog, to name the chain that is read",
 	"internal/state/witness registeredKey{}":  "crosses the released catalog.Catalog, to read only registered slots",
 
+	"internal/protocol/httpapi socketKey{}":           "net/http passes only a context from a connection to its handlers",
 	"internal/protocol/kafkaclient oauth2.HTTPClient": "package oauth2 takes its HTTP client in no other way",
 	"internal/protocol/otlp cutKey{}":                 "gRPC passes only a context from its tap to a handler",
 

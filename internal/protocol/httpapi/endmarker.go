@@ -7,8 +7,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 )
 
-// A proxy that speaks HTTP/1.0 to its upstream, as nginx does by default, cannot tell a complete
-// response from one whose server died, and passes both on as complete. A client that sends
+// Some proxies pass an interrupted response on as complete. A client that sends
 // endMarkerHeader gets it back, and the body then ends with endLine or an error line. The request
 // uses a header because older servers ignore unknown headers but refuse unknown parameters.
 const (

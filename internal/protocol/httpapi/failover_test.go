@@ -44,7 +44,7 @@ func (o pausingOwner) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, w := io.Pipe()
 	time.AfterFunc(10*time.Second, func() { _ = w.Close() })
 	context.AfterFunc(r.Context(), func() { _ = w.CloseWithError(context.Canceled) })
-	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, ContentLength: -1, Body: body}, nil
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {ndjsonType}}, ContentLength: -1, Body: body}, nil
 }
 
 func TestForwardedReadEndsOnlyIfItsFormerOwnerIsFrozen(t *testing.T) {

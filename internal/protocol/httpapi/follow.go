@@ -38,6 +38,7 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, run func(broker.
 		p := s.problemFor(err)
 		s.log(w, r, p, err)
 		out.fail(p)
+		breakOff(w, r)
 	}
 }
 

@@ -359,7 +359,7 @@ func TestFollowStops(t *testing.T) {
 		if _, p, err := f.next(); err != nil || p == nil || p.Code != "closing" || p.RequestID != f.header.Get(requestHeader) {
 			t.Errorf("%+v, %v", p, err)
 		}
-		if _, _, err := f.next(); !errors.Is(err, io.EOF) {
+		if _, _, err := f.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("it goes on: %v", err)
 		}
 	}

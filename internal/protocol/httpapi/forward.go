@@ -244,7 +244,7 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	unwatch()
 	defer context.AfterFunc(whileOwner, func() { f.cancelIfFrozen(ctx, owner, cancel) })()
 	f.writeHeader(owner, resp)
-	f.copyRows(ctx, resp.Body, silent)
+	f.copyRows(ctx, resp, silent)
 	for name, values := range resp.Trailer {
 		f.w.Header()[http.TrailerPrefix+name] = values
 	}
@@ -274,29 +274,34 @@ func (f *forwarding) writeHeader(owner string, resp *http.Response) {
 	f.w.WriteHeader(resp.StatusCode)
 }
 
-// copyRows passes on a streamed response. If it breaks off, the client gets an error line, or a
-// broken connection in the middle of a row, and never a response that looks complete.
-func (f *forwarding) copyRows(ctx context.Context, rows io.Reader, silent *time.Timer) {
-	control, buf, betweenRows := http.NewResponseController(f.w), make([]byte, 32<<10), true
+// copyRows passes on a streamed response. If that fails or breaks off, so does this one, after an
+// error line if the format has one and the last row is whole.
+func (f *forwarding) copyRows(ctx context.Context, resp *http.Response, silent *time.Timer) {
+	control, buf := http.NewResponseController(f.w), make([]byte, 32<<10)
+	envelopes := resp.Header.Get("Content-Type") == ndjsonType
+	var last lastLine
 	for control.Flush() == nil {
 		silent.Reset(unaryTime)
-		n, err := rows.Read(buf)
+		n, err := resp.Body.Read(buf)
 		writeWithin(f.w, writeTime)
-		if _, gone := f.w.Write(buf[:n]); gone != nil || errors.Is(err, io.EOF) {
+		if _, gone := f.w.Write(buf[:n]); gone != nil {
 			return
 		}
-		if n > 0 {
-			betweenRows = buf[n-1] == '\n'
-		}
-		if err == nil {
+		last.add(buf[:n])
+		switch {
+		case err == nil:
 			continue
+		case envelopes && last.isError(): // the owner has reported the cause
+		case errors.Is(err, io.EOF):
+			return
+		case !envelopes || last.open:
+			panic(http.ErrAbortHandler)
+		default:
+			p := problemOf(fmt.Errorf("the response from the shard's owner was interrupted: %w; resume after the last row", cmp.Or(context.Cause(ctx), localtier.ErrClosed)))
+			p.RequestID = requestID(f.w)
+			_, _ = fmt.Fprintf(f.w, "%s\n", errorLine(p)) // the client may be gone
 		}
-		if !betweenRows {
-			break
-		}
-		p := problemOf(fmt.Errorf("the response from the shard's owner was interrupted: %w; resume after the last row", cmp.Or(context.Cause(ctx), localtier.ErrClosed)))
-		p.RequestID = requestID(f.w)
-		_, _ = fmt.Fprintf(f.w, "%s\n", errorLine(p)) // the client may be gone
+		breakOff(f.w, f.r)
 		return
 	}
 	panic(http.ErrAbortHandler)

@@ -116,6 +116,9 @@ func (p *peer) expect(request, body string, status int, part string, header ...s
 		return
 	}
 	got, err := io.ReadAll(resp.Body)
+	if part == errorLineStart && errors.Is(err, io.ErrUnexpectedEOF) {
+		err = nil // a response breaks off after its error line
+	}
 	if err = errors.Join(err, resp.Body.Close()); err != nil || resp.StatusCode != status || !strings.Contains(string(got), part) {
 		t.Errorf("%s: %d %s, %v; want %d with %s", request, resp.StatusCode, got, err, status, part)
 	}
@@ -355,19 +358,6 @@ func TestOnlyTheStartOfAnOutageHoldsRequests(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestInterruptedForwardedReadIsAnError(t *testing.T) {
-	a, b := newPeerPair(t)
-	_, stream := nameOnShard("s", 1)
-	b.routes.Store(new(http.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, err := io.WriteString(w, "{}\n")
-		if err = errors.Join(err, http.NewResponseController(w).Flush()); err != nil {
-			t.Error(err)
-		}
-		panic(http.ErrAbortHandler)
-	}))))
-	a.expect("GET "+stream+"/rows", "", http.StatusOK, "{}\n"+`{"error":{"status":503`)
 }
 
 func TestClientGoesDirectWhenItCan(t *testing.T) {

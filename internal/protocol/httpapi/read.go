@@ -52,7 +52,7 @@ func LineOf(stream string, row *coldload.Row) Line {
 }
 
 // read streams NDJSON, or follows. An error after the first row ends the body with a line
-// {"error": problem}. See endmarker.go for how a client detects a truncated body.
+// {"error": problem}, and breaks the response off.
 func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	stream, session := r.PathValue("stream"), s.session(w, r)
 	b, err := asksOf(r, session.Epoch())
@@ -116,6 +116,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.
 			s.log(w, r, p, err)
 			out.buf = append(append(out.buf, errorLine(p)...), '\n')
 			_ = out.write() // the client may be gone
+			breakOff(w, r)
 			return
 		}
 		token := ""

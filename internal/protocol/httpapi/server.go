@@ -172,7 +172,7 @@ func only(allow string) http.HandlerFunc {
 // Bodies and answers may take as long as they move.
 func NewServer(h http.Handler, logger *slog.Logger) *http.Server {
 	return &http.Server{
-		Handler: unambiguous(h), MaxHeaderBytes: maxHeaderBytes,
+		Handler: &unchunked{next: unambiguous(h)}, ConnContext: withSocket, MaxHeaderBytes: maxHeaderBytes,
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
