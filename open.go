@@ -166,7 +166,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
 	db.client, err = client.New(client.Config{
 		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: db.transportTo(routes)}, Encoding: client.Identity, Patience: db.index.patience(),
-		OnEpochWarning: db.warnings.earlierEpoch, OnOpenTransaction: db.warnings.openTransaction, OnIncomplete: db.warnings.unpublished,
+		OnOpenTransaction: db.warnings.openTransaction, OnIncomplete: db.warnings.unpublished,
 	})
 	if err != nil {
 		return err

@@ -40,12 +40,8 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 				return err
 			}
 		}
-		warning, err := s.CheckStreamEpoch(ctx, r.stream, all.BareStart())
-		if err != nil {
+		if err := s.CheckStreamEpoch(ctx, r.stream, all); err != nil {
 			return err
-		}
-		if warning != "" {
-			r.db.warnings.earlierEpoch(r.op(), warning)
 		}
 		r.rest = &all
 	}

@@ -84,10 +84,6 @@ type Config struct {
 	// OnOpenTransaction is called, like OnIncomplete, when a read stopped at an open Kafka transaction,
 	// so that later acknowledged rows may be missing.
 	OnOpenTransaction func(op string)
-	// OnEpochWarning is called, like OnIncomplete, when a seq or shard without an epoch could also
-	// mean live rows from before a reshard or rebuild, which the call omits. The warning names their
-	// epoch. The default logs it once per op, for 100 ops, to Logger, or without one to slog.Default.
-	OnEpochWarning func(op, warning string)
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that may
 	// be incomplete, are warnings. Default: none.
 	Logger *slog.Logger
@@ -168,9 +164,6 @@ func (c Config) withDefaults() Config {
 	}
 	if c.CompressFrom == 0 {
 		c.CompressFrom = DefaultCompressFrom
-	}
-	if c.OnEpochWarning == nil {
-		c.OnEpochWarning = logEpochWarnings(c.Logger)
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

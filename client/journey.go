@@ -48,7 +48,6 @@ func (c *Client) do(ctx context.Context, q *call) (*answer, error) {
 		a, err := c.attempt(ctx, q, j.at)
 		if err == nil && (a.status == http.StatusOK || a.status == http.StatusMultiStatus && q.path == multiPath) {
 			a.uncertain = j.lost != nil
-			c.reportEpochWarning(q.op, a.header)
 			c.remember(q.place, j.at)
 			return a, nil
 		}

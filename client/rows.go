@@ -37,7 +37,8 @@ func (r *Row) Position() string {
 }
 
 // ReadOptions of one read. A position is a seq of the server's epoch, EPOCH.SEQ, or a token as
-// Row.Position and Appended give it. After a reshard, see Config.OnEpochWarning.
+// Row.Position and Appended give it. A bare seq is refused with ErrInvalid if it could mean live rows
+// from before a reshard or rebuild.
 type ReadOptions struct {
 	From  string // the first row; empty: the first that is live
 	After string // the row before the first; instead of From

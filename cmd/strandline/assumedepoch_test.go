@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,7 +11,7 @@ import (
 	"github.com/strandline/strandline/client"
 )
 
-func TestReadsNameTheEarlierEpoch(t *testing.T) {
+func TestBarePositionsAreRefusedAfterAReshard(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	direct := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
@@ -23,17 +22,17 @@ func TestReadsNameTheEarlierEpoch(t *testing.T) {
 	direct("topology set --shards 1").want(t, exitOK)
 	direct("cat s --from 3").want(t, exitUsage, "1.3")
 	direct("cat s --from 1.3").wantOut(t, "c")
-	direct("cat s --from 3 --no-catalog").want(t, exitOK, "warning", "2.3")
+	direct("cat s --from 3 --no-catalog").want(t, exitUsage, "2.3")
 	direct("scan 5").want(t, exitUsage, "--epoch")
-	direct("scan 0").want(t, exitOK, "warning", "--epoch 1")
-	direct("scan 0 --epoch 2").wantNot(t, "warning")
+	direct("scan 0").want(t, exitUsage, "--epoch 1", "--epoch 2")
+	direct("cat s --to 2").want(t, exitUsage, "1.2", "2.2")
+	direct("scan 0 --epoch 2").want(t, exitOK)
 	direct("cursors reset s c --to 3").want(t, exitUsage, "1.3 for epoch 1")
-	direct("explain s 2").want(t, exitOK, "1.2 for")
+	direct("explain s 2").want(t, exitUsage, "1.2 for")
 
-	log := &lockedBuffer{}
-	db, err = strandline.Open(t.Context(), strandline.Options{Dir: dir, ReadOnly: true, Logger: slog.New(slog.NewTextHandler(log, nil))})
+	db, err = strandline.Open(t.Context(), strandline.Options{Dir: dir, ReadOnly: true})
 	stopOnError(t, err)
-	for from, want := range map[string]error{"3": client.ErrInvalid, "1": nil} {
+	for from, want := range map[string]error{"3": client.ErrInvalid, "1": client.ErrInvalid, "1.1": nil} {
 		var last error
 		for _, err := range db.Rows(t.Context(), "s", strandline.ReadOptions{From: from}) {
 			last = err
@@ -43,9 +42,6 @@ func TestReadsNameTheEarlierEpoch(t *testing.T) {
 		}
 	}
 	stopOnError(t, db.Close())
-	if !strings.Contains(log.String(), "1.1 for epoch 1") {
-		t.Errorf("the library logged %q", log.String())
-	}
 
 	up := startUp(t, dir, "--segment-age", "1h")
 	served := func(args string) result { return cli(t, "", with(strings.Fields(args), "--server", up.url)...) }
@@ -53,17 +49,22 @@ func TestReadsNameTheEarlierEpoch(t *testing.T) {
 	served("scan 5").want(t, exitFailed, "--epoch", "no-such-stream")
 	for _, read := range []func(string) result{direct, served} {
 		read("cat s --from 3 --follow").want(t, exitUsage, "1.3")
-		read("scan 0 --follow --limit 1").want(t, exitOK, "s\td", "--epoch 1")
-		followed := read("cat s --from 1 --follow --limit 1")
-		followed.wantOut(t, "d")
-		followed.want(t, exitOK, "warning", "1.1")
+		read("scan 0 --follow --limit 1").want(t, exitUsage, "--epoch 1")
+		read("scan 0 --epoch 2 --follow --limit 1").want(t, exitOK, "s\td")
+		read("cat s --from 1 --follow --limit 1").want(t, exitUsage, "1.1")
+		read("cat s --from 2.1 --follow --limit 1").wantOut(t, "d")
 	}
-	cold := cli(t, "", "cat", "s", "--catalog", "sqlite://"+filepath.Join(dir, "catalog.db"), "--store", "standard=file://"+filepath.Join(dir, "bucket"))
-	cold.wantOut(t, "a b c")
-	cold.want(t, exitOK, "--server")
+	served("trim s 1.2").want(t, exitOK)
+	for _, seq := range []string{"1", "2"} { // 1.1 is already deleted, but 2.1 would delete the rest of epoch 1
+		served("trim s "+seq).want(t, exitUsage, "1."+seq, "2."+seq)
+	}
+	served("cat s").wantOut(t, "b c d")
+	served("trim s 2.1").want(t, exitOK)
+	served("cat s --from 1").wantOut(t, "d")
+	served("trim s 2").want(t, exitOK)
 }
 
-func TestOldSeqThatSkipsNewRowsWarnsWithoutTheOwner(t *testing.T) {
+func TestOldSeqThatSkipsNewRowsIsRefusedWithoutTheOwner(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	appendAndUpload(t, dir, "old", "s", "other", "other")
@@ -73,7 +74,7 @@ func TestOldSeqThatSkipsNewRowsWarnsWithoutTheOwner(t *testing.T) {
 	cli(t, "new\n", "append", "s", "--ack", "shared", "--server", up.url).want(t, exitOK)
 	for _, source := range []string{"--catalog=sqlite://" + filepath.Join(dir, "catalog.db"), "--no-catalog"} {
 		read := []string{"cat", "s", source, "--store", "standard=file://" + filepath.Join(dir, "bucket"), "--from"}
-		cli(t, "", with(read, "4")...).want(t, exitOK, "warning", "from 2.1")
-		cli(t, "", with(read, "2.4")...).wantNot(t, "warning")
+		cli(t, "", with(read, "4")...).want(t, exitUsage, "1.4", "2.4")
+		cli(t, "", with(read, "2.4")...).want(t, exitOK)
 	}
 }

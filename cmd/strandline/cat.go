@@ -124,12 +124,10 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 	if err != nil {
 		return err
 	}
-	warning, err := via.Session.CheckStreamEpoch(ctx, stream, want.BareStart())
-	if err != nil {
+	if err := via.Session.CheckStreamEpoch(ctx, stream, want); err != nil {
 		return err
 	}
-	a.warnEpoch(warning)
-	if r.after != "" && warning == "" {
+	if r.after != "" {
 		a.warnBeyondEnd(ctx, via, stream, want.From)
 	}
 	if err := r.seekOffset(ctx, via.Session, stream, &want); err != nil {
@@ -144,8 +142,8 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 		doing: "cat " + stream, origins: direct.OfStream(stream),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return via.Session.Read(ctx, stream, want) },
 		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-			// An ambiguous seq stays bare, because the owner can tell whether it exists.
-			if warning == "" && o.From != client.FromNow && o.After == "" && want.Token == nil && want.From != (segment.Pos{}) {
+			// A seq stays bare after a reshard, because only the owner can tell whether its epoch has reached it.
+			if want.BareFrom.Epoch <= 1 && o.From != client.FromNow && o.After == "" && want.Token == nil && want.From != (segment.Pos{}) {
 				o.From = want.From.String()
 			}
 			if want.BareTo.Seq != 0 {

@@ -55,7 +55,6 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 		PartitionTxn:      httpapi.ExplicitTxn,
 		OnIncomplete:      func(string) { a.warnIncomplete(errServedCold) },
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
-		OnEpochWarning:    func(_, warning string) { a.warnEpoch(warning) },
 	}, nil
 }
 
@@ -70,13 +69,6 @@ func (a *app) warnIncomplete(cause error) {
 	}
 	if !a.warnedIncomplete.Swap(true) {
 		fmt.Fprintf(a.err, "strandline: warning: recent rows may be missing: %s\n", printable.Text(cause.Error()))
-	}
-}
-
-// warnEpoch prints a warning about an earlier epoch, if there is one, once per command.
-func (a *app) warnEpoch(warning string) {
-	if warning != "" && !a.warnedEpoch.Swap(true) {
-		fmt.Fprintf(a.err, "strandline: warning: rows may be missing: %s\n", printable.Text(warning))
 	}
 }
 

@@ -22,6 +22,8 @@ func TestTrimRefusesAmbiguousSeq(t *testing.T) {
 	}
 	cli(t, "", "trim", "a", "2", "--dir", dir).want(t, exitUsage, "EPOCH.SEQ", "1.2", "2.2")
 	cli(t, "", "trim", "a", "1.3", "--dir", dir).want(t, exitOK, "live from 1.3")
+	cli(t, "", "trim", "a", "2", "--dir", dir).want(t, exitUsage, "1.2", "2.2")
+	cli(t, "", "trim", "a", "1.4", "--dir", dir).want(t, exitOK)
 	cli(t, "", "trim", "a", "2", "--dir", dir).want(t, exitOK, "live from 2.2")
 }
 

@@ -46,6 +46,16 @@ func releases(t *testing.T) []string {
 	return strings.Fields(string(line[1]))
 }
 
+// removedNames returns the lines of tools/removed.txt.
+func removedNames(t *testing.T) []string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(moduleRoot, "tools", "removed.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Split(string(text), "\n")
+}
+
 // surface lists the names that users' programs depend on, as lines of "subject: name name".
 type surface []string
 
@@ -97,13 +107,15 @@ func TestReleasedSurface(t *testing.T) {
 		}
 		return
 	}
+	removed := removedNames(t)
 	for _, release := range releases(t) {
 		released, err := os.ReadFile(filepath.Join("testdata", "released", release, "surface.txt"))
 		if err != nil || len(released) == 0 {
 			t.Fatalf("read %d bytes of the interface of %s: %v; for a new release, run make released-data", len(released), release, err)
 		}
 		for line := range strings.Lines(string(released)) {
-			if gone := s.lacks(line); gone != "" {
+			kept := slices.DeleteFunc(strings.Fields(line), func(name string) bool { return slices.Contains(removed, name) })
+			if gone := s.lacks(strings.Join(kept, " ")); gone != "" {
 				t.Errorf("removed or changed since %s: %s\nreleased: %s", release, gone, line)
 			}
 		}

@@ -37,7 +37,6 @@ type app struct {
 	defaultServer    bool   // see chooseServer
 	unusableServer   string // see chooseServer
 	warnedIncomplete atomic.Bool
-	warnedEpoch      atomic.Bool
 	hint             *topicHint // may be nil
 
 	// asOf is the moment of a read without the catalog, or empty.

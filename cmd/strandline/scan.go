@@ -22,7 +22,7 @@ func (a *app) scanCommand() *cobra.Command {
 		Long: "Prints one row per line: the stream, a tab and the payload. " + whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
 			"A position is a sequence number or a token. --from with a token exits 1 if the log diverged after a takeover, and prints" +
 			" where to resume. --since and --until filter by row timestamp. --follow ends when the epoch closes.\n\n" +
-			"A scan reads one epoch. Without --epoch, it warns if an earlier one has live rows.",
+			"A scan reads one epoch. It needs --epoch while an earlier one has live rows.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			shard, err := parseShard(args[0])
@@ -62,11 +62,9 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 	if err != nil {
 		return err
 	}
-	warning, err := via.Session.CheckShardEpoch(ctx, given, want)
-	if err != nil {
+	if err := via.Session.CheckShardEpoch(ctx, given, want); err != nil {
 		return err
 	}
-	a.warnEpoch(warning)
 	if uint32(chain.Shard) >= via.Session.Shards() {
 		return usage("%s", broker.NoSuchShardText(chain, via.Session.Shards()))
 	}

@@ -88,8 +88,7 @@ func (a *app) trimCommand() *cobra.Command {
 		Short: "Permanently delete a stream's rows before a position or a time",
 		Long: "POS is SEQ, EPOCH.SEQ or a token, and can be at most one past the last row. The row at POS is kept. Earlier " +
 			"rows are no longer returned, and the auditor later removes them from the bucket.\n\n" +
-			"A bare SEQ is in the current epoch, so all rows of older epochs are deleted too. It is refused if it falls within the " +
-			"stream's live rows in an older epoch: use EPOCH.SEQ.\n\n" +
+			"A bare SEQ is in the current epoch. It is refused while the stream has live rows in an earlier epoch: use EPOCH.SEQ.\n\n" +
 			"--before uses row timestamps, like cat --since. It keeps the first row at or after TIME and every row that follows it.",
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {

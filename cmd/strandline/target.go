@@ -65,7 +65,6 @@ func (a *app) routeIn(ctx context.Context, t *tier, caller *callerFlags, epoch s
 	return &route{tier: t, tops: tops, Router: &direct.Router{
 		Session: b.As(broker.Caller{}), Caller: func() (client.Config, error) { return a.clientConfig(caller) },
 		Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: patience, FixedSnapshot: t.index != nil,
-		OnEpochWarning: func(_, warning string) { a.warnEpoch(warning) },
 	}}, nil
 }
 

@@ -28,8 +28,6 @@ type Router struct {
 	Patience  time.Duration                 // of the clients from Local and Reader
 	// FixedSnapshot means that the catalog never changes; see httpapi.NoRetry.
 	FixedSnapshot bool
-	// OnEpochWarning is that of the client from Local.
-	OnEpochWarning func(op, warning string)
 }
 
 func (r *Router) local() http.RoundTripper {
@@ -44,7 +42,6 @@ func (r *Router) local() http.RoundTripper {
 func (r *Router) Local() (*client.Client, error) {
 	return client.New(client.Config{
 		URL: localURL, HTTP: &http.Client{Transport: r.local()}, Patience: r.Patience, PartitionTxn: httpapi.ExplicitTxn,
-		OnEpochWarning: r.OnEpochWarning,
 	})
 }
 

@@ -12,29 +12,23 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-const (
-	// assumedEpochHeader is the epoch of a seq or shard that was given without one.
-	assumedEpochHeader = "Strandline-Assumed-Epoch"
-	// epochWarningHeader reports that the request could also mean an earlier epoch.
-	epochWarningHeader = "Strandline-Epoch-Warning"
-)
+// assumedEpochHeader is the epoch of a seq or shard that was given without one.
+const assumedEpochHeader = "Strandline-Assumed-Epoch"
 
 func checkStreamEpoch(w http.ResponseWriter, r *http.Request, session *broker.Session, rows broker.Range) error {
 	if rows.BareFrom.Seq == 0 && rows.BareTo.Seq == 0 {
 		return nil
 	}
-	warning, err := session.CheckStreamEpoch(r.Context(), r.PathValue("stream"), rows.BareStart())
-	noteAssumedEpoch(w, session.Epoch(), warning)
-	return err
+	noteAssumedEpoch(w, session.Epoch())
+	return session.CheckStreamEpoch(r.Context(), r.PathValue("stream"), rows)
 }
 
 func checkShardEpoch(w http.ResponseWriter, r *http.Request, session *broker.Session, ref broker.ShardRef, rows broker.Range) error {
 	if ref.Epoch != 0 || rows.NamesEpoch() {
 		return nil
 	}
-	warning, err := session.CheckShardEpoch(r.Context(), ref, rows)
-	noteAssumedEpoch(w, session.Epoch(), warning)
-	return err
+	noteAssumedEpoch(w, session.Epoch())
+	return session.CheckShardEpoch(r.Context(), ref, rows)
 }
 
 // explainMissingShard replaces the catalog's error for a shard that the current epoch lacks.
@@ -52,9 +46,6 @@ func explainMissingShard(session *broker.Session, c segment.Chain, rows iter.Seq
 	}
 }
 
-func noteAssumedEpoch(w http.ResponseWriter, epoch segment.Epoch, warning string) {
+func noteAssumedEpoch(w http.ResponseWriter, epoch segment.Epoch) {
 	w.Header().Set(assumedEpochHeader, strconv.FormatUint(uint64(epoch), 10))
-	if warning != "" {
-		w.Header().Set(epochWarningHeader, warning)
-	}
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// epochCase is a request, and the text of its warning or refusal if it gets one.
+// epochCase is a request, and the text of its refusal if it gets one.
 type epochCase struct {
-	request        string
-	rows           int
-	warns, refuses string
+	request string
+	rows    int
+	refuses string
 }
 
 func (s *site) wantEpochCases(cases ...epochCase) {
@@ -33,10 +33,9 @@ func (s *site) wantEpochCases(cases ...epochCase) {
 		if c.refuses != "" {
 			status = http.StatusBadRequest
 		}
-		body, warning := w.Body.String(), w.Header().Get(epochWarningHeader)
-		warned := (warning == "") == (c.warns == "") && strings.Contains(warning, c.warns)
-		if w.Code != status || !warned || !strings.Contains(body, c.refuses) || strings.Count(body, `"payload"`) != c.rows {
-			s.t.Errorf("%+v: status %d, warning %q, body %s", c, w.Code, warning, body)
+		body := w.Body.String()
+		if w.Code != status || !strings.Contains(body, c.refuses) || strings.Count(body, `"payload"`) != c.rows {
+			s.t.Errorf("%+v: status %d, body %s", c, w.Code, body)
 		}
 	}
 }
@@ -63,39 +62,43 @@ func TestRequestsWithoutAnEpoch(t *testing.T) {
 		{request: "GET streams/s/rows?from=1.5", rows: 4},
 		{request: "GET streams/s/rows?from=3.5"},
 		{request: "GET streams/s/rows?after=7"},
-		{request: "GET streams/s/rows?from=2", rows: 1, warns: "1.2"},
-		{request: "GET streams/s/rows?from=2&follow=true&limit=1", rows: 1, warns: "1.2"},
-		{request: "GET streams/s/rows?after=3", warns: "1.3"},
-		{request: "GET streams/s/rows?to=1", rows: 7},
-		{request: "GET streams/s/rows?to=5&tail=1", rows: 1, warns: "1.5"},
+		{request: "GET streams/s/rows?from=2", refuses: "1.2"},
+		{request: "GET streams/s/rows?from=2&follow=true&limit=1", refuses: "1.2"},
+		{request: "GET streams/s/rows?after=3", refuses: "1.3"},
+		{request: "GET streams/s/rows?to=1", refuses: "1.1"},
+		{request: "GET streams/s/rows?to=3.1", rows: 7},
+		{request: "GET streams/s/rows?from=1.2&to=4", refuses: "1.4"},
+		{request: "DELETE streams/s?if_last=2", refuses: "1.2"},
+		{request: "GET streams/s/rows?to=5&tail=1", refuses: "1.5"},
 		{request: "GET streams/new/rows?from=1", rows: 1},
-		{request: "GET shards/0/rows", rows: 3, warns: "epoch=1"},
-		{request: "GET shards/0/rows?follow=true&limit=1", rows: 1, warns: "epoch=1"},
+		{request: "GET shards/0/rows", refuses: "epoch=1"},
+		{request: "GET shards/0/rows?follow=true&limit=1", refuses: "epoch=1"},
 		{request: "GET shards/0/rows?from=5", refuses: "epoch=1"},
 		{request: "GET shards/0/rows?from=3.1", rows: 3},
 		{request: "GET shards/0/rows?epoch=3", rows: 3},
 		{request: "GET shards/0/rows?epoch=1&from=5", rows: 2},
 		{request: "GET rows?prefix=", rows: 9},
 		{request: "PUT streams/s/cursors/c?to=5", refuses: "1.5"},
-		{request: "PUT streams/s/cursors/c?to=2", warns: "1.2"},
+		{request: "PUT streams/s/cursors/c?to=2", refuses: "1.2"},
 		{request: "POST streams/s/cursors/c/pull?after=5", refuses: "1.5"},
 		{request: "PUT shards/0/consumers/c?after=5", refuses: "epoch=1"},
-		{request: "PUT shards/0/consumers/c?after=2", warns: "epoch=1"},
+		{request: "PUT shards/0/consumers/c?after=2", refuses: "epoch=1"},
+		{request: "PUT shards/0/consumers/c?after=3.2"},
 		{request: "PUT shards/0/consumers/c?after=5"}, // it exists
 	}...)
 
 	_, err := s.cat.TrimStream(t.Context(), "s", segment.Pos{Epoch: 1, Seq: 4})
 	s.must(err)
 	s.wantEpochCases(
-		epochCase{request: "GET streams/s/rows?from=1", rows: 2, warns: "use 1.4"},
-		epochCase{request: "GET streams/s/rows?after=1", rows: 1, warns: "use 1.3"},
-		epochCase{request: "GET shards/0/rows", rows: 3, warns: "epoch=1"},
+		epochCase{request: "GET streams/s/rows?from=1", refuses: "use 1.4"},
+		epochCase{request: "GET streams/s/rows?after=1", refuses: "use 1.3"},
+		epochCase{request: "GET shards/0/rows", refuses: "epoch=1"},
 	)
 	_, err = s.cat.TrimStream(t.Context(), "s", segment.Pos{Epoch: 1, Seq: 7})
 	s.must(err)
 	s.wantEpochCases(
 		epochCase{request: "GET streams/s/rows?from=1", rows: 2},
-		epochCase{request: "GET streams/s/rows?after=6", warns: "from 3.1"},
+		epochCase{request: "GET streams/s/rows?after=6", refuses: "use 3.1"},
 		epochCase{request: "GET shards/0/rows", rows: 3},
 	)
 }
@@ -111,9 +114,9 @@ func TestScanNamesTheShardsBeforeAShrink(t *testing.T) {
 	s.append(stream, "b")
 	s.reshard(1)
 	s.wantEpochCases(
-		epochCase{request: "GET shards/0/rows", warns: "use shard 1 with --epoch 1"},
-		epochCase{request: "GET shards/0/rows", warns: "shard 0 with --epoch 2"},
-		epochCase{request: "GET streams/" + stream + "/rows?from=1", warns: "1.1 for epoch 1, 2.1 for epoch 2"},
+		epochCase{request: "GET shards/0/rows", refuses: "use shard 1 with --epoch 1"},
+		epochCase{request: "GET shards/0/rows", refuses: "shard 0 with --epoch 2"},
+		epochCase{request: "GET streams/" + stream + "/rows?from=1", refuses: "1.1 for epoch 1, 2.1 for epoch 2"},
 	)
 }
 

@@ -80,7 +80,7 @@ func (s *server) putConsumer(w http.ResponseWriter, r *http.Request, session *br
 		return err
 	}
 	if after.Bare && ref.Epoch == 0 {
-		noteAssumedEpoch(w, after.Epoch, got.Warning)
+		noteAssumedEpoch(w, after.Epoch)
 	}
 	reply(w, http.StatusOK, MadeConsumer{ConsumerOut: consumerOut(ref.Shard, got.ConsumerStatus), Stood: got.Existed, Clamped: got.Clamped})
 	return nil

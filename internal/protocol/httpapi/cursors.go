@@ -96,11 +96,7 @@ func (s *server) resetCursor(w http.ResponseWriter, r *http.Request) (out cursor
 		}
 	}
 	if to.Bare {
-		warning, err := session.CheckResetEpoch(r.Context(), r.PathValue("stream"), to.BareSeq())
-		if err != nil {
-			return out, err
-		}
-		noteAssumedEpoch(w, to.Epoch, warning)
+		noteAssumedEpoch(w, to.Epoch)
 	}
 	out.CursorID = cursorOf(r)
 	out.Next, err = session.ResetCursor(r.Context(), out.CursorID, to)

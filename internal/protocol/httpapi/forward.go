@@ -191,7 +191,7 @@ func (f *forwarding) serve(session *broker.Session) error {
 	attempt := &localAttempt{ResponseWriter: f.w, session: session, appends: f.appends}
 	f.local.ServeHTTP(attempt, &r)
 	if attempt.moved != nil {
-		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, completeHeader, assumedEpochHeader, epochWarningHeader, endMarkerHeader, openTransactionHeader, http.TrailerPrefix + openTransactionHeader} {
+		for _, name := range []string{servedByHeader, termHeader, epochHeader, ownerHeader, completeHeader, assumedEpochHeader, endMarkerHeader, openTransactionHeader, http.TrailerPrefix + openTransactionHeader} {
 			f.w.Header().Del(name)
 		}
 	}

@@ -212,7 +212,7 @@ paths:
       x-scope: admin
       x-kind: named
       summary: Permanently delete a stream's rows before a position or a time
-      description: A bare seq is in the current epoch. It gets 400 if it falls within the stream's live rows in an older epoch; use EPOCH.SEQ.
+      description: A bare seq is in the current epoch. It gets 400 while the stream has live rows in an earlier epoch; use EPOCH.SEQ.
       parameters:
         - $ref: "#/components/parameters/deleteIfLast"
         - $ref: "#/components/parameters/deleteIfMatch"
@@ -750,7 +750,6 @@ paths:
           headers:
             X-Request-Id: {$ref: "#/components/headers/requestId"}
             Strandline-Assumed-Epoch: {$ref: "#/components/headers/assumedEpoch"}
-            Strandline-Epoch-Warning: {$ref: "#/components/headers/epochWarning"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
         default: {$ref: "#/components/responses/problem"}
@@ -1183,9 +1182,6 @@ components:
     assumedEpoch:
       description: The epoch of a sequence number or shard that the request gave without one.
       schema: {type: string, pattern: "^[0-9]+$"}
-    epochWarning:
-      description: Present if that number or shard could also mean an earlier epoch, so that live rows may be missing. The text names the epoch and how to request it.
-      schema: {type: string}
     assumedZone:
       description: Present if a time in the request had no zone.
       schema: {type: string, enum: [UTC]}
@@ -1338,7 +1334,6 @@ components:
         Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
         Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
         Strandline-Assumed-Epoch: {$ref: "#/components/headers/assumedEpoch"}
-        Strandline-Epoch-Warning: {$ref: "#/components/headers/epochWarning"}
         Strandline-Resume:
           description: When following with tail or from=now, the query parameter to use instead when reconnecting before the first row.
           schema: {type: string}
@@ -1370,7 +1365,6 @@ components:
       headers:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-Assumed-Epoch: {$ref: "#/components/headers/assumedEpoch"}
-        Strandline-Epoch-Warning: {$ref: "#/components/headers/epochWarning"}
       content:
         application/json: {schema: {$ref: "#/components/schemas/Consumer"}}
     ready:

@@ -25,10 +25,14 @@ func TestTrimAcrossReshard(t *testing.T) {
 		{"a", "3", "1.3"},
 		{"a", "4", "1.4"},
 		{"new", "2", ""},
-		{"early", "2", ""},
-		{"late", "2", ""},
+		{"early", "2", "3.2"},
+		{"early", "3.2", ""},
+		{"early", "4", ""},
+		{"late", "2", "1.2"},
 		{"a", "1.4", ""},
 		{"a", "4", "1.4"},
+		{"a", "2", "1.2"}, // 1.2 is deleted, but 3.2 would delete 1.4
+		{"a", "1.5", ""},
 		{"a", "2", ""},
 	} {
 		_, err := c.Trim(t.Context(), step.stream, step.below)

@@ -6,28 +6,17 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/segment"
 )
 
-// A seq or a shard without an epoch is in the session's epoch, so a reader never gets old rows
-// twice. If it could also mean live rows of an earlier epoch, the caller gets a warning. The request
-// is refused only if the seq does not exist in the session's epoch: a program that has finished the
-// earlier epochs passes such seqs and shards too, and its results are right.
+// A seq or a shard without an epoch is in the session's epoch. It is refused if it could also mean
+// live rows of an earlier epoch, or if that cannot be checked.
 
-const (
-	// epochCheckTime bounds the check, because an owner can serve its rows without the catalog.
-	epochCheckTime = 2 * time.Second
-	// epochCheckPause follows a check that timed out, so that not every poll waits for a hung catalog.
-	epochCheckPause = 10 * time.Second
-	// maxNamedChains keeps a warning short enough for an HTTP header.
-	maxNamedChains = 8
-)
-
-var errEpochCheckTime = fmt.Errorf("check the earlier epochs: %w", context.DeadlineExceeded)
+// maxNamedChains keeps a refusal readable after many reshards.
+const maxNamedChains = 8
 
 // BareSeq is a seq that was given without an epoch. The zero value is none.
 type BareSeq struct {
@@ -35,6 +24,9 @@ type BareSeq struct {
 	After       bool // it precedes the first wanted row
 	End         bool // it is the last wanted row, which need not exist
 }
+
+// BareEnd is BareSeq for a position that ends a range, or names one row.
+func (p Position) BareEnd() BareSeq { return BareSeq{Pos: p.BareSeq().Pos, End: true} }
 
 // BareSeq returns the position if it was given without an epoch.
 func (p Position) BareSeq() BareSeq {
@@ -52,61 +44,46 @@ func (b BareSeq) passed() segment.Seq {
 	return b.Seq - 1
 }
 
-// BareStart returns the bare seq that decides where the range begins, if there is one. A bare
-// end includes all earlier epochs, unless rows are counted back from it.
-func (r *Range) BareStart() BareSeq {
-	if r.BareFrom.Seq == 0 && r.FromEnd {
-		return BareSeq{Pos: r.BareTo.Pos, End: true}
-	}
-	return r.BareFrom
-}
-
 // NamesEpoch reports whether a bound of the range was given with its epoch.
 func (r *Range) NamesEpoch() bool {
 	return r.From.Epoch != r.BareFrom.Epoch || r.To.Epoch != r.BareTo.Epoch
 }
 
-// CheckStreamEpoch returns a warning or ErrInvalid if a bare seq could mean a stream's live rows in
+// CheckStreamEpoch returns ErrInvalid if a bare bound of a range could mean a stream's live rows in
 // an earlier epoch.
-func (s *Session) CheckStreamEpoch(ctx context.Context, stream string, seq BareSeq) (warning string, _ error) {
-	return s.checkStreamEpoch(ctx, access.View, stream, seq)
-}
-
-// CheckResetEpoch is CheckStreamEpoch for ResetCursor, whose caller needs no right to read.
-func (s *Session) CheckResetEpoch(ctx context.Context, stream string, seq BareSeq) (warning string, _ error) {
-	return s.checkStreamEpoch(ctx, access.Admin, stream, seq)
-}
-
-func (s *Session) checkStreamEpoch(ctx context.Context, scope, stream string, seq BareSeq) (warning string, _ error) {
-	if err := s.AuthorizeStream(scope, stream); err != nil {
-		return "", err
+func (s *Session) CheckStreamEpoch(ctx context.Context, stream string, r Range) error {
+	if err := s.AuthorizeStream(access.View, stream); err != nil {
+		return err
 	}
+	if err := s.checkBareSeq(ctx, stream, r.BareFrom); err != nil {
+		return err
+	}
+	return s.checkBareSeq(ctx, stream, r.BareTo)
+}
+
+func (e *epoch) checkBareSeq(ctx context.Context, stream string, seq BareSeq) error {
 	if seq.Epoch <= 1 {
-		return "", nil
+		return nil
 	}
 	if err := CheckReadable(stream); err != nil {
-		return "", err
+		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, epochCheckTime, errEpochCheckTime)
-	defer cancel()
-	return s.checkEpoch(ctx, assumedEpoch{
-		seq: seq, chain: segment.Chain{Epoch: seq.Epoch, Shard: s.ChainOf(stream).Shard},
+	return e.checkEpoch(ctx, assumedEpoch{
+		seq: seq, chain: segment.Chain{Epoch: seq.Epoch, Shard: e.ChainOf(stream).Shard},
 		precedes: func(shards uint32) []segment.Shard { return []segment.Shard{segment.ShardOf(stream, shards)} },
-		spelling: func(old *catalog.ChainRow) (string, error) { return s.streamSpelling(ctx, stream, seq, old) },
+		spelling: func(old *catalog.ChainRow) (string, error) { return e.streamSpelling(ctx, stream, seq, old) },
 		explicit: seq.String(),
 	})
 }
 
 // CheckShardEpoch is CheckStreamEpoch for a range of a shard, if neither names an epoch.
-func (s *Session) CheckShardEpoch(ctx context.Context, ref ShardRef, r Range) (warning string, _ error) {
+func (s *Session) CheckShardEpoch(ctx context.Context, ref ShardRef, r Range) error {
 	if err := s.Authorize(access.View); err != nil {
-		return "", err
+		return err
 	}
 	if ref.Epoch != 0 || r.NamesEpoch() || s.number <= 1 {
-		return "", nil
+		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, epochCheckTime, errEpochCheckTime)
-	defer cancel()
 	return s.checkEpoch(ctx, assumedEpoch{
 		seq: r.BareFrom, chain: s.Chain(ref),
 		precedes: func(shards uint32) []segment.Shard {
@@ -116,8 +93,9 @@ func (s *Session) CheckShardEpoch(ctx context.Context, ref ShardRef, r Range) (w
 			return catalog.Feeding(shards, s.Shards(), ref.Shard)
 		},
 		spelling: func(old *catalog.ChainRow) (string, error) {
-			if !s.mayHaveLiveRows(ctx, old) {
-				return "", nil
+			live, err := s.hasLiveRows(ctx, old)
+			if !live {
+				return "", err
 			}
 			return fmt.Sprintf("shard %d with %s", old.Shard, epochOption(old.Epoch)), nil
 		},
@@ -149,45 +127,25 @@ type assumedEpoch struct {
 
 func (a *assumedEpoch) String() string {
 	if a.seq.Seq == 0 {
-		return fmt.Sprintf("shard %d means epoch %d", a.chain.Shard, a.chain.Epoch)
+		return fmt.Sprintf("shard %d", a.chain.Shard)
 	}
-	return fmt.Sprintf("seq %d means epoch %d", a.seq.Seq, a.chain.Epoch)
+	return fmt.Sprintf("seq %d", a.seq.Seq)
 }
 
-func (a *assumedEpoch) unchecked() string {
-	return fmt.Sprintf("%s, and the earlier epochs could not be checked for live rows: name the epoch, as in %s", a, a.explicit)
-}
-
-func (e *epoch) checkEpoch(ctx context.Context, a assumedEpoch) (warning string, _ error) {
-	if at := e.earlier.timedOut.Load(); at != nil && time.Since(*at) < epochCheckPause {
-		return a.unchecked(), nil
-	}
-	defer func() {
-		if errors.Is(context.Cause(ctx), errEpochCheckTime) {
-			e.earlier.timedOut.Store(new(time.Now()))
-		}
-	}()
-	spellings, issued, err := e.earlierMeanings(ctx, &a)
+func (b *Broker) checkEpoch(ctx context.Context, a assumedEpoch) error {
+	spellings, issued, err := b.earlierMeanings(ctx, &a)
 	if err != nil {
-		e.opts.Logger.Debug("cannot check the earlier epochs", "err", err)
-		return a.unchecked(), nil
+		return fmt.Errorf("check whether %s could mean an earlier epoch (%s needs no check): %w", &a, a.explicit, err)
 	}
-	if !issued {
-		return "", nil
+	if len(spellings) > 0 {
+		return fmt.Errorf("%w: %s is ambiguous, because an earlier epoch has live rows: use %s, or %s for epoch %d",
+			ErrInvalid, &a, strings.Join(spellings, ", "), a.explicit, a.chain.Epoch)
 	}
-	last, beyondEnd := e.endsBefore(ctx, a.chain, a.seq)
-	advice := fmt.Sprintf("use %s, or %s for epoch %d only", strings.Join(spellings, ", "), a.explicit, a.chain.Epoch)
-	switch {
-	case len(spellings) > 0 && beyondEnd:
-		return "", fmt.Errorf("%w: %s, which has no such row yet, but an earlier epoch has live rows: %s", ErrInvalid, &a, advice)
-	case len(spellings) > 0:
-		return fmt.Sprintf("%s, but an earlier epoch has live rows: %s", &a, advice), nil
-	case beyondEnd && last > 0: // a seq of an expired epoch skips the new rows
-		return fmt.Sprintf("%s, which has no such row yet: if the seq is from an earlier epoch, continue from %d.1", &a, a.chain.Epoch), nil
-	case 0 < last && last < a.seq.passed():
-		return fmt.Sprintf("%s, whose uploaded rows end at %d: if the seq is from an earlier epoch, continue from %d.1", &a, last, a.chain.Epoch), nil
+	if issued && b.endsBefore(ctx, a.chain, a.seq) { // a seq of an expired epoch would skip the new rows
+		return fmt.Errorf("%w: %s is ambiguous, because only an earlier epoch has reached it: use %d.1 for all rows after that epoch, or %s for epoch %[3]d",
+			ErrInvalid, &a, a.chain.Epoch, a.explicit)
 	}
-	return "", nil
+	return nil
 }
 
 // earlierMeanings returns the spellings for earlier epochs, oldest first. issued means that one of
@@ -223,20 +181,22 @@ func mayHaveReached(old *catalog.ChainRow, seq segment.Seq) bool {
 	return !old.Closed || max(seq, 1) < old.NextSeq
 }
 
-// streamSpelling also counts the row before the wanted one. A reader that stopped at the last row
-// of an epoch would otherwise skip the first rows of the next.
+// streamSpelling also counts live rows before the seq. A reader that stopped after the stream's last
+// row of an epoch would otherwise skip the first rows of the next.
 func (b *Broker) streamSpelling(ctx context.Context, stream string, seq BareSeq, old *catalog.ChainRow) (string, error) {
 	meant := segment.Pos{Epoch: old.Epoch, Seq: seq.Seq}
 	if !old.Closed {
 		return meant.String(), nil
 	}
-	from := segment.Pos{Epoch: old.Epoch, Seq: max(seq.passed(), 1)}
-	p, err := b.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: 1})
+	p, err := b.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: segment.Pos{Epoch: old.Epoch, Seq: 1}, Limit: 1})
 	if errors.Is(err, catalog.ErrNotFound) {
 		return "", nil // a closed chain is fully registered
 	}
 	if err != nil || !slices.ContainsFunc(p.Refs, func(r catalog.Ref) bool { return r.Epoch == old.Epoch }) {
 		return "", err
+	}
+	if seq.End {
+		return meant.String(), nil
 	}
 	oldest := p.LiveIn(old.Epoch)
 	if seq.After && oldest.Seq > 0 {
@@ -245,21 +205,23 @@ func (b *Broker) streamSpelling(ctx context.Context, stream string, seq BareSeq,
 	return later(meant, oldest).String(), nil
 }
 
-// endsBefore reports whether a chain is known to end before a start, and its last visible seq. Only
-// the owner knows the end of a chain that may have unpublished rows.
-func (b *Broker) endsBefore(ctx context.Context, c segment.Chain, start BareSeq) (last segment.Seq, _ bool) {
+// endsBefore reports whether a chain is known to end before a start. Only the owner knows the end
+// of a chain that may have rows on one disk.
+func (b *Broker) endsBefore(ctx context.Context, c segment.Chain, start BareSeq) bool {
 	if start.End || start.passed() == 0 {
-		return 0, false
+		return false
 	}
 	if log := b.LogOf(c); log.Exists() && b.serves(ctx, c) {
 		_, next, err := log.Span(ctx)
-		last = max(next, 1) - 1
-		return last, err == nil && last < start.passed()
+		return err == nil && next <= start.passed()
 	}
-	origin, _ := b.chainOrigin(ctx, c, segment.Pos{})
+	if origin, _ := b.chainOrigin(ctx, c, segment.Pos{}); !origin.Complete() && !origin.Indexed {
+		return false
+	}
+	mirrored, err := b.mirroredEnd(ctx, c) // first, because rows move from the mirror to the catalog
+	if err != nil || mirrored.Seq >= start.passed() {
+		return false
+	}
 	row, err := b.catalog.Chain(ctx, c)
-	mayBeMirrored := row.Term > 0 && b.Mirrors(ctx)
-	last = max(row.NextSeq, 1) - 1
-	endIsKnown := err == nil && origin.Published && !origin.Indexed && !mayBeMirrored
-	return last, endIsKnown && last < start.passed()
+	return err == nil && row.NextSeq <= start.passed()
 }

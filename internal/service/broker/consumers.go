@@ -97,8 +97,6 @@ type Created struct {
 	Existed bool
 	// Clamped means that it starts elsewhere than requested, because that position has no row yet or has expired.
 	Clamped bool
-	// Warning is set if its start could also mean an earlier epoch.
-	Warning string
 }
 
 // CreateConsumer creates a consumer that starts after a position, or at the oldest row if that is zero.
@@ -125,7 +123,7 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 	case !out.Existed && after.Seq == 0 && s.spansEpochs(ref):
 		out.ConsumerStatus, err = s.createFromOldest(ctx, c, name)
 	case !out.Existed && after.Seq != 0:
-		if out.Warning, err = s.checkConsumerEpoch(ctx, ref, after); err != nil {
+		if err := s.checkConsumerEpoch(ctx, ref, after); err != nil {
 			return out, err
 		}
 		var deleted segment.Seq
@@ -151,16 +149,12 @@ func (s *Session) CreateConsumer(ctx context.Context, ref ShardRef, name string,
 }
 
 // checkConsumerEpoch is CheckShardEpoch for the start of a new consumer, which cannot be in a closed chain.
-func (s *Session) checkConsumerEpoch(ctx context.Context, ref ShardRef, after Position) (warning string, err error) {
-	const advice = "; to consume an earlier epoch, create the consumer without a position and acknowledge in that epoch"
-	warning, err = s.CheckShardEpoch(ctx, ref, Range{From: after.Pos, BareFrom: BareSeq{Pos: after.BareSeq().Pos, After: true}})
-	if err != nil {
-		return "", fmt.Errorf("%w%s", err, advice)
+func (s *Session) checkConsumerEpoch(ctx context.Context, ref ShardRef, after Position) error {
+	err := s.CheckShardEpoch(ctx, ref, Range{From: after.Pos, BareFrom: BareSeq{Pos: after.BareSeq().Pos, After: true}})
+	if errors.Is(err, ErrInvalid) {
+		return fmt.Errorf("%w; to consume an earlier epoch, create the consumer without a position and acknowledge in that epoch", err)
 	}
-	if warning != "" {
-		warning += advice
-	}
-	return warning, nil
+	return err
 }
 
 // deletedThrough returns the seq before the oldest live row of a chain that this process owns.

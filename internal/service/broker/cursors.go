@@ -243,6 +243,9 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	if err := s.checkCurrent(ctx, id.Stream); err != nil {
 		return next, err
 	}
+	if err := s.checkBareSeq(ctx, id.Stream, to.BareSeq()); err != nil {
+		return next, err
+	}
 	paused, resume, err := s.pause(ctx, []string{id.Stream}, false) // the position may be that of an unpublished row
 	if err != nil {
 		return next, err

@@ -278,6 +278,9 @@ func (s *Session) checkLast(ctx context.Context, stream, ifLast string) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkBareSeq(ctx, stream, want.BareEnd()); err != nil {
+		return err
+	}
 	if p.Stream.Deleted || want.Pos != p.Stream.Last {
 		return mismatch
 	}

@@ -3,22 +3,15 @@ package broker
 import (
 	"context"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/segment"
 )
 
-// liveRowRetry is the pause after a failed search for a chain's live row.
-const liveRowRetry = time.Minute
-
 // earlierEpochs caches what is known of closed chains, which can only lose rows. It spares a
 // poller a listing of all chains and a read of the bucket per request.
 type earlierEpochs struct {
-	timedOut atomic.Pointer[time.Time] // when a check last did
-
 	mu       sync.Mutex
 	before   segment.Epoch
 	chains   [][]catalog.ChainRow
@@ -27,10 +20,9 @@ type earlierEpochs struct {
 
 // liveRow is the result of a search for any live row of a closed chain.
 type liveRow struct {
-	stream  string
-	pos     segment.Pos
-	none    bool      // a complete scan found no row
-	retryAt time.Time // set if the search failed
+	stream string
+	pos    segment.Pos
+	none   bool // a complete scan found no row
 }
 
 // epochsBefore returns the chains of each earlier epoch, by shard. Their watermarks may be stale.
@@ -62,26 +54,32 @@ func (b *Broker) epochsBefore(ctx context.Context, e segment.Epoch) ([][]catalog
 	return epochs, nil
 }
 
-// mayHaveLiveRows is false only if a scan of the chain has no rows. The watermark alone does not
+// hasLiveRows is false only if a scan of the chain has no rows. The watermark alone does not
 // show that, because trims, deletes and retention rules leave it unchanged.
-func (b *Broker) mayHaveLiveRows(ctx context.Context, old *catalog.ChainRow) bool {
+func (b *Broker) hasLiveRows(ctx context.Context, old *catalog.ChainRow) (bool, error) {
 	b.earlier.mu.Lock()
 	known := b.earlier.liveRows[old.Chain]
 	b.earlier.mu.Unlock()
 	if known.none {
-		return false
+		return false, nil
 	}
-	if !old.Closed || time.Now().Before(known.retryAt) || b.isStillLive(ctx, known) || ctx.Err() != nil {
-		return true
+	if !old.Closed || b.isStillLive(ctx, known) {
+		return true, nil
 	}
-	found := b.findLiveRow(ctx, old.Chain)
+	found, err := b.findLiveRow(ctx, old.Chain)
+	if IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) {
+		return true, nil // a scan must report those rows
+	}
+	if err != nil {
+		return false, err
+	}
 	b.earlier.mu.Lock()
 	defer b.earlier.mu.Unlock()
 	if b.earlier.liveRows == nil {
 		b.earlier.liveRows = map[segment.Chain]liveRow{}
 	}
 	b.earlier.liveRows[old.Chain] = found
-	return !found.none
+	return !found.none, nil
 }
 
 func (b *Broker) isStillLive(ctx context.Context, row liveRow) bool {
@@ -92,13 +90,20 @@ func (b *Broker) isStillLive(ctx context.Context, row liveRow) bool {
 	return err == nil && live
 }
 
-func (b *Broker) findLiveRow(ctx context.Context, c segment.Chain) liveRow {
+// inLiveRange reports whether pos is between the stream's first and last live rows of its epoch.
+func inLiveRange(ctx context.Context, cat Catalog, stream string, pos segment.Pos) (bool, error) {
+	p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: pos, Limit: 1})
+	if err != nil || len(p.Refs) == 0 || p.Refs[0].Epoch != pos.Epoch || p.Dead(pos) {
+		return false, err
+	}
+	next := &p.Refs[0]
+	return next.First <= pos.Seq || next.PrevLast.Epoch == pos.Epoch && !p.Dead(next.PrevLast), nil
+}
+
+func (b *Broker) findLiveRow(ctx context.Context, c segment.Chain) (liveRow, error) {
 	published := ShardSource{Cold: b.reader, Catalog: b.catalog}
 	for row, err := range published.RowsWithin(ctx, c, 0, coldload.Bounds{Limit: 1}) {
-		if err != nil {
-			return liveRow{retryAt: time.Now().Add(liveRowRetry)}
-		}
-		return liveRow{stream: row.Stream, pos: segment.Pos{Epoch: row.Epoch, Seq: row.Seq}}
+		return liveRow{stream: row.Stream, pos: segment.Pos{Epoch: row.Epoch, Seq: row.Seq}}, err
 	}
-	return liveRow{none: true}
+	return liveRow{none: true}, nil
 }

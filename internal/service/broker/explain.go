@@ -28,12 +28,11 @@ func (s *Session) Explain(ctx context.Context, q Question) (*check.Explanation, 
 		return e, err
 	}
 	if at, notPosition := ParsePosition("POS", q.Pos, e.Row.Epoch); notPosition == nil {
-		var warning string
-		if warning, err = s.CheckStreamEpoch(ctx, q.Stream, BareSeq{Pos: at.BareSeq().Pos, End: true}); warning != "" {
-			e.Next = append(e.Next, "Here "+warning+".")
+		if err := s.checkBareSeq(ctx, q.Stream, at.BareEnd()); err != nil {
+			return nil, err
 		}
 	}
-	return e, err
+	return e, nil
 }
 
 func (n nodeInspector) Explain(ctx context.Context, q Question) (*check.Explanation, error) {

@@ -102,7 +102,7 @@ func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error
 	if err == nil && to != "" && after == "" && last.Less(first.Pos) {
 		err = fmt.Errorf("%w: to=%d is before from=%d", ErrInvalid, last.Seq, first.Seq)
 	}
-	return Range{From: first.Pos, To: last.Pos, Token: first.Token, BareFrom: bare, BareTo: last.BareSeq()}, err
+	return Range{From: first.Pos, To: last.Pos, Token: first.Token, BareFrom: bare, BareTo: last.BareEnd()}, err
 }
 
 func (r *Range) bounds() coldload.Bounds {

@@ -88,9 +88,8 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnShards()) }},
 		"Explain":        {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Explain(ctx, Question{})) }},
 
-		"CheckStreamEpoch": {NamesStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.CheckStreamEpoch(ctx, other, BareSeq{})) }},
-		"CheckResetEpoch":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.CheckResetEpoch(ctx, other, BareSeq{})) }},
-		"CheckShardEpoch":  {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.CheckShardEpoch(ctx, ref, Range{})) }},
+		"CheckStreamEpoch": {NamesStreams, access.View, func(s *Session) error { return s.CheckStreamEpoch(ctx, other, Range{}) }},
+		"CheckShardEpoch":  {SpansStreams, access.View, func(s *Session) error { return s.CheckShardEpoch(ctx, ref, Range{}) }},
 
 		"PublishShards":    {TakesPrefix, access.Admin, func(s *Session) error { return s.PublishShards(ctx, nil) }},
 		"AbortTransaction": {SpansStreams, access.Admin, func(s *Session) error { return s.AbortTransaction(ctx, "id", 1) }},

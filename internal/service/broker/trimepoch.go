@@ -9,35 +9,25 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// checkBareTrim refuses a trim at a bare seq that falls within the stream's live rows in an older
-// epoch. The trim would delete that whole epoch.
+// checkBareTrim refuses a trim at a bare seq while the stream has live rows in an earlier epoch.
+// Whatever the seq, the trim would delete all of those.
 func checkBareTrim(ctx context.Context, cat Catalog, stream string, below Position) error {
-	pos := below.Pos
-	if !below.Bare {
+	if !below.Bare || below.Epoch <= 1 {
 		return nil
 	}
-	for old := (segment.Pos{Epoch: 1, Seq: pos.Seq}); old.Epoch < pos.Epoch; old.Epoch++ {
-		switch live, err := inLiveRange(ctx, cat, stream, old); {
-		case errors.Is(err, catalog.ErrNotFound):
-			return nil
-		case err != nil:
-			return fmt.Errorf("trim %q: check epoch %d: %w", stream, old.Epoch, err)
-		case live:
-			return fmt.Errorf("%w: ambiguous seq %d: stream %q still has rows in epoch %d; nothing was deleted: give EPOCH.SEQ, such as %s, or %s to also delete all rows before epoch %d",
-				ErrInvalid, pos.Seq, stream, old.Epoch, old, pos, pos.Epoch)
-		}
+	p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil // an epoch opens only once the catalog has every row of the earlier ones
 	}
-	return nil
-}
-
-// inLiveRange reports whether pos is between the stream's first and last live rows of its epoch.
-func inLiveRange(ctx context.Context, cat Catalog, stream string, pos segment.Pos) (bool, error) {
-	p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: pos, Limit: 1})
-	if err != nil || len(p.Refs) == 0 || p.Refs[0].Epoch != pos.Epoch || p.Dead(pos) {
-		return false, err
+	if err != nil {
+		return fmt.Errorf("trim %q: check the earlier epochs: %w", stream, err)
 	}
-	next := &p.Refs[0]
-	return next.First <= pos.Seq || next.PrevLast.Epoch == pos.Epoch && !p.Dead(next.PrevLast), nil
+	if len(p.Refs) == 0 || p.Refs[0].Epoch >= below.Epoch {
+		return nil
+	}
+	old := segment.Pos{Epoch: p.Refs[0].Epoch, Seq: below.Seq}
+	return fmt.Errorf("%w: seq %d is ambiguous: stream %q still has rows in epoch %d; nothing was deleted: give EPOCH.SEQ, such as %s, or %s to also delete all rows before epoch %d",
+		ErrInvalid, below.Seq, stream, old.Epoch, old, below.Pos, below.Epoch)
 }
 
 // hasNoRowBefore reports whether the catalog shows that a stream's live rows, and any later ones, start at or after pos.

@@ -22,8 +22,6 @@ export const rowSize = (part) => (typeof part === "string" ? part.length : 8 + s
 
 export const isPartial = (headers) => headers.get("Strandline-Served-By") === "non_owner_cold_load" && !headers.has("Strandline-Complete");
 
-const epochWarning = (headers) => headers.get("Strandline-Epoch-Warning");
-
 // Compares two positions of the form EPOCH.SEQ.
 export function precedes(a, b) {
   const [[epochA, seqA], [epochB, seqB]] = [a, b].map((text) => text.split(".").map(Number));
@@ -50,10 +48,7 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
   const end = from || after ? {} : { tail: before ? size + 1 : size, to: before };
   for (let start = after ? { after } : { from: from === "start" ? null : from }; start; ) {
     let epoch, term;
-    const onHeaders = (headers) => {
-      page.epochWarning ??= epochWarning(headers);
-      [page.partial, epoch, term] = [isPartial(headers), Number(headers.get("Strandline-Epoch")), headers.get("Strandline-Term")];
-    };
+    const onHeaders = (headers) => ([page.partial, epoch, term] = [isPartial(headers), Number(headers.get("Strandline-Epoch")), headers.get("Strandline-Term")]);
     try {
       for await (const row of api.records(rowsPath(name), { ...start, ...end, limit: end.tail ?? size - page.rows.length }, onHeaders, onEnd)) {
         if (position(row) === before) continue;
@@ -75,18 +70,17 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
 // Returns a range as NDJSON, or throws if any of its rows could be missing. open is as for readPage.
 export async function readRange(api, name, range, progress) {
   const parts = [], lines = [];
-  let rows = 0, size = 0, partial, open, ambiguous;
-  const onHeaders = (headers) => ([partial, ambiguous] = [isPartial(headers), epochWarning(headers)]);
+  let rows = 0, size = 0, partial, open;
+  const onHeaders = (headers) => (partial = isPartial(headers));
   const encoder = new TextEncoder();
   for await (const row of api.lines(rowsPath(name), range, onHeaders, (marker) => (open = marker.open_transaction))) {
-    if (partial || ambiguous) break;
+    if (partial) break;
     lines.push(encoder.encode(`${stringify(row)}\n`));
     if ((size += lines.at(-1).length) > MAX_DOWNLOAD) throw new Error(`the range exceeds ${bytes(MAX_DOWNLOAD)}; narrow it, or use strandline cat`);
     if (++rows % BLOB_ROWS) continue;
     parts.push(new Blob(lines.splice(0)));
     progress(rows);
   }
-  if (ambiguous) throw new Error(ambiguous);
   if (partial) throw new Error("the stream's writer was not reached, and may have more rows; end the range at an uploaded position");
   return { rows, open, blob: new Blob([...parts, ...lines], { type: "application/x-ndjson" }) };
 }
