@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -140,52 +138,4 @@ func (f *finished) eraseCursors(ctx context.Context) error {
 
 func (f *finished) eraseKeyLists(ctx context.Context) error {
 	return f.dropKeyLists(ctx, slices.Sorted(maps.Keys(f.streams)))
-}
-
-// nameInEvent matches the ways in which an event names a stream: by an object's key, or in quotes.
-var nameInEvent = regexp.MustCompile(`obj/[0-9a-f]{3}/[^/\s]+/|"(?:[^"\\]|\\.)*"`)
-
-// eventsOnStreams are the kinds of events whose subject can be a stream's name.
-var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-kept", "delete-prefix", "purge-versions", "retention-rule", "trim"}
-
-const purgedName = journal.PurgedName
-
-// eraseFromCatalog removes the names from events and burned keys, which would otherwise age out.
-// No job can derive such a key again, and the sweep finds an upload that arrives late.
-func (f *finished) eraseFromCatalog(ctx context.Context) error {
-	replacements := map[string]string{}
-	for name := range f.streams {
-		replacements[segment.StreamPrefix(name)], replacements[strconv.Quote(name)] = segment.ObjPrefix+purgedName+"/", purgedName
-	}
-	redact := func(text string) string {
-		return nameInEvent.ReplaceAllStringFunc(text, func(match string) string { return cmp.Or(replacements[match], match) })
-	}
-	var b forgotten.Batch
-	err := f.eachIntent(ctx, segment.ObjPrefix, func(in *catalog.Intent) {
-		if in.State == catalog.IntentBurned && redact(in.Key) != in.Key {
-			b.Burned = append(b.Burned, in.Key)
-		}
-	})
-	for after, more := int64(0), true; err == nil && more; {
-		var page []catalog.AuditRow
-		page, err = f.Catalog.AuditRows(ctx, after, scanPage)
-		for _, was := range page {
-			e := was
-			if _, named := f.streams[journal.StreamOf(e)]; named {
-				e = journal.ReplaceStream(e, purgedName)
-			}
-			e.Subject, e.Detail = redact(e.Subject), redact(e.Detail)
-			if _, named := f.streams[e.Subject]; named && slices.Contains(eventsOnStreams, e.Kind) {
-				e.Subject = purgedName
-			}
-			if after = e.Seq; e != was {
-				b.Events = append(b.Events, e)
-			}
-		}
-		more = len(page) == scanPage
-	}
-	if err == nil && len(b.Burned)+len(b.Events) > 0 {
-		_, err = forgotten.Apply(ctx, f.Catalog, b)
-	}
-	return err
 }

@@ -105,6 +105,41 @@ func TestPurgeErasesTheName(t *testing.T) {
 	}
 }
 
+func TestPurgeByPrefixErasesThePrefix(t *testing.T) {
+	t.Parallel()
+	e := newErasure(audittest.NewOnSQLite(t, memstore.Options{}), 256)
+	e.audit(auditor.Config{})
+	events := []struct{ kind, subject, detail, want string }{
+		{"delete", "gondola", "deleted", journal.PurgedName}, // forgotten before the purge
+		{"retention-rule", "gon", "set", journal.PurgedName},
+		{"delete-prefix", "gon", "delete started", journal.PurgedName},
+		{"delete-prefix", "gon", `1 stream deleted and purged: deleting prefix "gon" stopped`, journal.PurgedName},
+		{"delete-prefix", "g", "3 streams deleted", "g"},
+		{"delete-prefix", "k", "1 stream deleted and purged", "k"},
+		{"topic-create", "gong", "created", "gong"},
+		{"delete-prefix", "gon", "1 stream deleted and purged", journal.PurgedName}, // by a second writer
+		{"cursor-create", "gong", "created", "gong"},                                // a new stream
+	}
+	for _, event := range events {
+		e.Must(e.DB.Audit(e.Ctx(), event.kind, event.subject, event.detail))
+	}
+	e.Must(journal.New(e.DB, e.Classes).Checkpoint(e.Ctx()))
+	e.remove()
+	e.purge("gone")
+	e.audit(auditor.Config{})
+	rows, err := e.DB.AuditRows(e.Ctx(), 0, 1000)
+	e.Must(err)
+	first := slices.IndexFunc(rows, func(r catalog.AuditRow) bool { return r.Kind == "delete" })
+	for i, event := range events {
+		if got := rows[first+i]; got.Subject != event.want || strings.Contains(got.Detail, "gon") {
+			t.Errorf("%+v became %+v", event, got)
+		}
+	}
+	if text := strings.ReplaceAll(string(e.metadata()), "gong", ""); strings.Contains(text, "gon") {
+		t.Errorf("the prefix remains in %s", text)
+	}
+}
+
 func TestSweepErasesTheNameInALateTrimRecord(t *testing.T) {
 	t.Parallel()
 	e := newErasure(audittest.New(t, memstore.Options{}), 256)

@@ -241,7 +241,7 @@ func (b *Broker) deleteRecorded(ctx context.Context, stream string) bool {
 
 func deletedVerb(purge bool) string {
 	if purge {
-		return "deleted and purged"
+		return journal.PurgedVerb
 	}
 	return "deleted"
 }

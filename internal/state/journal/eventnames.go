@@ -37,6 +37,14 @@ func StreamOf(r catalog.AuditRow) string {
 	return ""
 }
 
+// PurgedVerb is how the event of a delete says that it also purges.
+const PurgedVerb = "deleted and purged"
+
+// PurgesPrefix reports whether an event records the purge of a prefix that it still names.
+func PurgesPrefix(r catalog.AuditRow) bool {
+	return r.Kind == "delete-prefix" && !isPlaceholder(r.Subject) && strings.Contains(r.Detail, PurgedVerb)
+}
+
 // ReplaceStream returns an event with a placeholder for the name that StreamOf has found.
 func ReplaceStream(r catalog.AuditRow, placeholder string) catalog.AuditRow {
 	if r.Kind != catalog.AuditLoss {
