@@ -72,6 +72,7 @@ type Auditor struct {
 	relay    *relayexpiry.Expirer // used only by the sweep duty
 
 	versioning versioning
+	lifecycle  lifecycle
 	repairs    repairs
 	cleaner    *cleaner.Cleaner
 
@@ -135,7 +136,6 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
-	a.versioning.enabled = map[string]time.Time{}
 	a.outageSuspected = make(chan struct{}, 1)
 	a.cleaner = a.newCleaner()
 	a.relay = relayexpiry.New(relayexpiry.Deps{Catalog: d.Catalog, Classes: d.Classes, Clock: d.Clock, StoreTime: a.storeTime, Delete: a.deleteRelayObjects})
@@ -157,7 +157,7 @@ func (a *Auditor) Summary() Summary {
 	s.Cleaning = a.cleaner.Totals()
 	s.DryRun = a.del.Lines()
 	s.Lost = len(a.lostKeys())
-	s.Versioned = a.versioning.count()
+	s.Versioned, s.Expiring = a.versioning.enabled.count(), a.lifecycle.expiring.count()
 	s.Budget = a.Budget.summary()
 	return s
 }

@@ -47,6 +47,7 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 			return a.Summary(), fmt.Errorf("schedule the sweep: %w", err)
 		}
 	}
+	a.watchVersioning(ctx)
 	a.forget()
 	a.lookAgain(&a.cleanedAt)
 	for last := a.Clock(); ctx.Err() == nil; {

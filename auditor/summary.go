@@ -59,6 +59,8 @@ type Summary struct {
 	Cleaning cleaned.Totals `json:"cleaning,omitzero"`
 	// Versioned counts the buckets that keep deleted objects, unless Config.AcceptVersioned is set.
 	Versioned int `json:"versioned_buckets,omitempty"`
+	// Expiring counts the buckets with a lifecycle rule that deletes or archives live objects.
+	Expiring int `json:"expiring_buckets,omitempty"`
 }
 
 // ledger gathers the summary. It is safe for concurrent use.

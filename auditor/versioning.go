@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
@@ -15,29 +14,16 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-const (
-	// versioningEvery costs three requests per bucket, about half a cent per month on S3.
-	versioningEvery = 10 * time.Minute
-	// versioningAlarmEvery repeats the alarm before status stops showing it, which is after a day.
-	versioningAlarmEvery = 6 * time.Hour
-)
+// versioningEvery costs three requests per bucket, about half a cent per month on S3.
+const versioningEvery = 10 * time.Minute
 
 // versioning holds what is known of the buckets that keep deleted objects.
 type versioning struct {
-	checked time.Time // guarded by Auditor.mu
-
-	mu      sync.Mutex
-	enabled map[string]time.Time // by bucket name: when its alarm was last recorded
+	checked time.Time   // guarded by Auditor.mu
+	enabled bucketAlarm // unless the operator has accepted it
 }
 
-// count is the number of buckets with versioning that the operator has not accepted.
-func (v *versioning) count() int {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return len(v.enabled)
-}
-
-// watchVersioning checks the buckets if that is due.
+// watchVersioning checks the buckets if that is due. The same requests show their lifecycle rules.
 func (a *Auditor) watchVersioning(ctx context.Context) {
 	if !a.restsFrom(&a.versioning.checked, versioningEvery) {
 		if _, err := a.checkVersioning(ctx); err != nil && !errors.Is(err, errVersioned) {
@@ -70,6 +56,9 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 	bounded, cancel := context.WithTimeout(ctx, a.cfg.Lease/3)
 	defer cancel()
 	settings, err := inspector.Settings(bounded)
+	if err == nil {
+		a.checkLifecycle(ctx, store.Name(), settings)
+	}
 	kept, keeps := keptBy(settings)
 	unchecked, unread := unreadSetting(settings)
 	switch {
@@ -80,9 +69,8 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 	case !keeps && unread != nil:
 		return a.unanswered(bounded, store, unchecked, unread)
 	case !keeps:
-		a.versioning.mu.Lock()
-		defer a.versioning.mu.Unlock()
-		if delete(a.versioning.enabled, store.Name()); settings.Versioning != "" {
+		a.versioning.enabled.clear(store.Name())
+		if settings.Versioning != "" {
 			return "versioning is suspended, and versions written while it was enabled remain until you remove them", nil
 		}
 		return "", nil
@@ -96,10 +84,7 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 
 // unanswered tells credentials that may never read the setting from a failure that will pass.
 func (a *Auditor) unanswered(ctx context.Context, store *objstore.Store, unchecked string, cause error) (caveat string, _ error) {
-	a.versioning.mu.Lock()
-	_, wasEnabled := a.versioning.enabled[store.Name()]
-	a.versioning.mu.Unlock()
-	if !wasEnabled && isPermanent(cause) {
+	if !a.versioning.enabled.has(store.Name()) && isPermanent(cause) {
 		// A revoked key is denied too, but cannot read objects either.
 		if _, err := store.Head(ctx, segment.StampKey()); err == nil {
 			return unchecked, nil
@@ -109,23 +94,13 @@ func (a *Auditor) unanswered(ctx context.Context, store *objstore.Store, uncheck
 }
 
 func (a *Auditor) alarmVersioned(ctx context.Context, name string, cause error) {
-	v := &a.versioning
-	v.mu.Lock()
-	last := v.enabled[name]
-	due := last.IsZero() || a.Clock().Sub(last) >= versioningAlarmEvery
-	v.enabled[name] = last
-	v.mu.Unlock()
-	if !due {
-		return
-	}
-	a.Logger.Error("the bucket keeps deleted data; purges do not complete", "store", name, "error", cause)
-	if err := a.Catalog.Audit(ctx, "versioning", name, cause.Error()); err != nil {
+	err := a.versioning.enabled.raise(ctx, name, a.Clock(), func(ctx context.Context) error {
+		a.Logger.Error("the bucket keeps deleted data; purges do not complete", "store", name, "error", cause)
+		return a.Catalog.Audit(ctx, "versioning", name, cause.Error())
+	})
+	if err != nil {
 		a.Logger.Warn("could not record the versioning alarm", "error", err)
-		return
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.enabled[name] = a.Clock()
 }
 
 // reportPurged logs finished purges, and records an event if a bucket may still hold their rows.

@@ -127,6 +127,10 @@ type Settings struct {
 type Expiration struct {
 	Rule, Prefix string
 	Action       string // "expire" or "transition"
+	// Suffix, if set, is what a key must also end with.
+	Suffix string
+	// NeedsMark means that the rule only takes objects with a tag or a custom time. No driver sets those.
+	NeedsMark bool
 }
 
 // Inspector is the optional side of a Driver that doctor asks. It makes no change.

@@ -112,7 +112,7 @@ func (a *app) examine(ctx context.Context, class, raw string, accept bool) (*exa
 	}
 	bar := a.progressOf(-1, "checks")
 	report, err := doctor.Run(ctx, d, doctor.Options{
-		Prefix: segment.DoctorPrefix, AcceptVersioned: accept,
+		Prefix: segment.DoctorPrefix, Kept: segment.CanMatchLiveKey, AcceptVersioned: accept,
 		Progress: func(_, _ int, check string) { bar.Describe(check); _ = bar.Add(1) }, // a bar that cannot be drawn is no reason to stop
 	})
 	_ = bar.Finish() // likewise

@@ -148,6 +148,15 @@ groups:
         annotations:
           summary: 'An object with live rows is missing from every bucket.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinelostobject
+      - alert: StrandlineBucketExpires
+        expr: >-
+          strandline_expiring_buckets > 0
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A lifecycle rule of a bucket deletes or archives live objects.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebucketexpires
       - alert: StrandlineBucketVersioned
         expr: >-
           strandline_versioned_buckets > 0

@@ -9,12 +9,15 @@ import (
 	"github.com/strandline/strandline/objstore"
 )
 
-// lifecycleRule omits the tiers that can be read directly, and tag filters, because other programs can tag any blob.
+// lifecycleRule omits the tiers that can be read directly.
 type lifecycleRule struct {
 	Name       string
 	Enabled    *bool // true if absent
 	Definition struct {
-		Filters struct{ BlobTypes, PrefixMatch []string }
+		Filters struct {
+			BlobTypes, PrefixMatch []string
+			BlobIndexMatch         []struct{}
+		}
 		Actions struct {
 			BaseBlob struct{ Delete, TierToArchive *struct{} }
 		}
@@ -54,13 +57,14 @@ func (r lifecycleRule) expiryUnder(root string) (found []objstore.Expiration) {
 	if action == "" {
 		return nil
 	}
+	needsTag := len(r.Definition.Filters.BlobIndexMatch) > 0
 	coversRoot := func(prefix string) bool { return strings.HasPrefix(root, prefix) }
 	if len(prefixes) == 0 || slices.ContainsFunc(prefixes, coversRoot) {
-		return []objstore.Expiration{{Rule: r.Name, Action: action}}
+		return []objstore.Expiration{{Rule: r.Name, Action: action, NeedsMark: needsTag}}
 	}
 	for _, prefix := range prefixes {
 		if rest, inside := strings.CutPrefix(prefix, root); inside {
-			found = append(found, objstore.Expiration{Rule: r.Name, Prefix: rest, Action: action})
+			found = append(found, objstore.Expiration{Rule: r.Name, Prefix: rest, Action: action, NeedsMark: needsTag})
 		}
 	}
 	return found

@@ -28,13 +28,14 @@ func policyWith(action, prefixes string) string {
 func TestLifecycleRules(t *testing.T) {
 	deleteAll := policyWith("delete", "")
 	for _, c := range []struct{ policy, found string }{
-		{deleteAll, "[{old  expire}]"},
-		{policyWith("tierToArchive", `"other","lo"`), "[{old  transition}]"},
-		{policyWith("delete", `"logs/tier/seg/"`), "[{old seg/ expire}]"},
+		{deleteAll, "[{old  expire  false}]"},
+		{policyWith("tierToArchive", `"other","lo"`), "[{old  transition  false}]"},
+		{policyWith("delete", `"logs/tier/seg/"`), "[{old seg/ expire  false}]"},
 		{policyWith("delete", `"logs/tier2","logs2","tier/"`), "[]"},
+		{strings.Replace(deleteAll, `"blobTypes"`, `"blobIndexMatch":[{"name":"temp","op":"==","value":"yes"}],"blobTypes"`, 1), "[{old  expire  true}]"},
 		{policyWith("tierToCold", ""), "[]"},
 		{strings.Replace(deleteAll, "true", "false", 1), "[]"},
-		{strings.Replace(deleteAll, `"enabled":true,`, "", 1), "[{old  expire}]"},
+		{strings.Replace(deleteAll, `"enabled":true,`, "", 1), "[{old  expire  false}]"},
 		{strings.Replace(deleteAll, "blockBlob", "appendBlob", 1), "[]"},
 	} {
 		rules, err := parsePolicy(http.StatusOK, []byte(c.policy))

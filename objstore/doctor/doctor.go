@@ -39,6 +39,10 @@ type Options struct {
 	// Race adds about 50 competing PUTs to Quick, for a bucket's first use. If several of them
 	// win one key, an object under Prefix makes every later Quick fail until a Run passes.
 	Race bool
+	// Unused means that nothing is stored in the bucket yet, so Quick also refuses a lifecycle rule.
+	Unused bool
+	// Kept tells which lifecycle rules matter. By default, all outside Prefix do.
+	Kept objstore.KeyMatcher
 	// Limit of Quick. Default QuickTime.
 	Limit time.Duration
 	// Clock is this machine's; default time.Now.
@@ -50,6 +54,9 @@ type Options struct {
 func (o Options) complete() (Options, error) {
 	if o.Clock == nil {
 		o.Clock = time.Now
+	}
+	if o.Kept == nil {
+		o.Kept = func(prefix, _ string) bool { return !strings.HasPrefix(prefix, o.Prefix) }
 	}
 	if o.Limit == 0 {
 		o.Limit = QuickTime

@@ -18,7 +18,7 @@ const QuickTime = 2 * time.Second
 func quickNames() []string {
 	return []string{
 		"create-once", "replace", "complete-once", "list-after-write", "delete-visible",
-		"versioning", "object-lock", "soft-delete", lifecycleExpiryCheck, "clock", "clock-close",
+		"versioning", "object-lock", "soft-delete", LifecycleExpiryCheck, "clock", "clock-close",
 	}
 }
 
@@ -97,7 +97,7 @@ func (q *quick) unwritten() error {
 		return skips("nothing is written")
 	}
 	for name, end := range q.ends {
-		if name != lifecycleExpiryCheck && isLie(end) {
+		if !q.tolerates(name) && isLie(end) {
 			return skips("not run: the bucket has already failed a check")
 		}
 	}
@@ -215,9 +215,15 @@ func (q *quick) conclude(unreached error) {
 			err = unreached
 		}
 		r := judge(c, err)
-		if c.name == lifecycleExpiryCheck {
-			r.Required = false // no primitive: a refusal would not stop the rule
+		if q.tolerates(c.name) {
+			r.Required = false
 		}
 		q.take(c, r)
 	}
+}
+
+// tolerates reports whether a start continues although the check fails. Refusing a bucket that is
+// in use would not stop its lifecycle rule, and would keep acknowledged rows on a writer's disk.
+func (q *quick) tolerates(check string) bool {
+	return check == LifecycleExpiryCheck && !q.opts.Unused
 }

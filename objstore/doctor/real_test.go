@@ -153,6 +153,13 @@ func TestRealSettings(t *testing.T) {
 			space:  "tier",
 			refuse: []string{"lifecycle-expiry"},
 		},
+		"expiry by tag": {
+			set: func(ctx context.Context, b string) error {
+				config := expiring("")
+				config.Rules[0].RuleFilter.Tag = lifecycle.Tag{Key: "temporary", Value: "yes"}
+				return owner.SetBucketLifecycle(ctx, b, config)
+			},
+		},
 		"expiry of a neighbour": {
 			set:   func(ctx context.Context, b string) error { return owner.SetBucketLifecycle(ctx, b, expiring("tier2/")) },
 			space: "tier",

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/objstore"
@@ -20,7 +19,8 @@ const (
 	fieldSoftDelete = "SoftDelete"
 )
 
-const lifecycleExpiryCheck = "lifecycle-expiry"
+// LifecycleExpiryCheck names the check for rules that delete or archive objects.
+const LifecycleExpiryCheck = "lifecycle-expiry"
 
 func settingsChecks() []check {
 	return []check{
@@ -40,7 +40,7 @@ func settingsChecks() []check {
 			breaks: "deleted data stays recoverable, and is billed, past the deletion deadline",
 		},
 		{
-			name: lifecycleExpiryCheck, needs: []string{actLifecycle}, run: lifecycleExpiry,
+			name: LifecycleExpiryCheck, needs: []string{actLifecycle}, run: lifecycleExpiry,
 			proves: "no lifecycle rule expires or archives Strandline's objects",
 			breaks: "live objects are deleted, or moved to a class that cannot be read",
 		},
@@ -164,15 +164,12 @@ func lifecycleExpiry(ctx context.Context, t *trial) error {
 	if err != nil {
 		return err
 	}
-	var found []string
-	for _, e := range got.Expiry {
-		if strings.HasPrefix(e.Prefix, t.opts.Prefix) {
-			continue // it tidies up after us
-		}
-		found = append(found, fmt.Sprintf("rule %q: %s under %q", e.Rule, e.Action, e.Prefix))
+	rules, marked := got.RulesTaking(t.opts.Kept)
+	if rules != "" {
+		return lies("%s; remove it, or use a prefix that it does not cover", rules)
 	}
-	if len(found) > 0 {
-		return lies("%s; remove it, or use a prefix that it does not cover", strings.Join(found, ", "))
+	if marked != "" {
+		return lacks("%s, but only with a tag or custom time; Strandline sets neither, so let no other program set them", marked)
 	}
 	return nil
 }

@@ -22,6 +22,8 @@ type lifecycleRule struct {
 		MatchesSuffix           []string
 		MatchesStorageClass     []string
 		CreatedBefore           string
+		CustomTimeBefore        string
+		DaysSinceCustomTime     *int
 	}
 }
 
@@ -45,13 +47,25 @@ func (r lifecycleRule) addTo(s *objstore.Settings, name string, space s3wire.Spa
 	for _, prefix := range prefixes {
 		switch {
 		case strings.HasPrefix(space.Full(""), prefix):
-			s.Expiry = append(s.Expiry, objstore.Expiration{Rule: name, Action: "expire"})
+			r.addExpiry(s, name, "")
 		case !strings.HasPrefix(prefix, space.Full("")):
 		case isTemporary(space.Strip(prefix)) && r.Condition.Age > 0:
 			r.addAbort(s, space.Strip(prefix))
 		default:
-			s.Expiry = append(s.Expiry, objstore.Expiration{Rule: name, Prefix: space.Strip(prefix), Action: "expire"})
+			r.addExpiry(s, name, space.Strip(prefix))
 		}
+	}
+}
+
+func (r lifecycleRule) addExpiry(s *objstore.Settings, name, prefix string) {
+	c := r.Condition
+	needsCustomTime := c.CustomTimeBefore != "" || c.DaysSinceCustomTime != nil
+	suffixes := c.MatchesSuffix
+	if len(suffixes) == 0 {
+		suffixes = []string{""}
+	}
+	for _, suffix := range suffixes {
+		s.Expiry = append(s.Expiry, objstore.Expiration{Rule: name, Prefix: prefix, Suffix: suffix, Action: "expire", NeedsMark: needsCustomTime})
 	}
 }
 

@@ -58,6 +58,23 @@ func TestDoctorReportsSettings(t *testing.T) {
 	}
 }
 
+func TestUnusedBucketIsRefusedOnlyForRulesThatMatchItsKeys(t *testing.T) {
+	for condition, refused := range map[string]bool{
+		`"age":30`:                              true,
+		`"age":30,"matchesSuffix":[".tmp","0"]`: true,
+		`"age":30,"matchesSuffix":[".tmp"]`:     false,
+		`"daysSinceCustomTime":0`:               false,
+		`"customTimeBefore":"2030-01-01"`:       false,
+	} {
+		options := doctor.Options{Prefix: "meta/doctor/", ReadOnly: true, Unused: true, Limit: time.Minute, Kept: func(_, suffix string) bool { return suffix != ".tmp" }}
+		report, err := doctor.Quick(t.Context(), configured(t, rule("Delete", condition)), options)
+		must(t, err)
+		if got := report.Refused(); (len(got) > 0) != refused {
+			t.Errorf("%s: refused for %+v", condition, got)
+		}
+	}
+}
+
 func TestOnlyADeleteRuleEndsUploads(t *testing.T) {
 	for setting, want := range map[string]time.Duration{
 		rule("Delete", `"age":7,"matchesPrefix":["prod/_uploads@/"]`):     7 * day,

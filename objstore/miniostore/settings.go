@@ -56,6 +56,7 @@ func rulesOf(config *lifecycle.Configuration) []s3wire.Rule {
 			ID: r.ID, Prefix: prefixOf(r), Enabled: r.Status == minio.Enabled,
 			Expires:         !r.Expiration.IsDaysNull() || !r.Expiration.IsDateNull() || !r.AllVersionsExpiration.IsNull(),
 			AbortsAfterDays: int(r.AbortIncompleteMultipartUpload.DaysAfterInitiation),
+			NeedsTag:        r.RuleFilter.Tag.Key != "" || slices.ContainsFunc(r.RuleFilter.And.Tags, func(tag lifecycle.Tag) bool { return tag.Key != "" }),
 		})
 	}
 	return out

@@ -67,6 +67,7 @@ func rulesOf(config *s3.GetBucketLifecycleConfigurationOutput) []s3wire.Rule {
 		rule := s3wire.Rule{
 			ID: aws.ToString(r.ID), Prefix: prefixOf(r), Enabled: r.Status == types.ExpirationStatusEnabled,
 			Expires:     r.Expiration != nil && (r.Expiration.Days != nil || r.Expiration.Date != nil),
+			NeedsTag:    needsTag(r.Filter),
 			Transitions: slices.ContainsFunc(r.Transitions, func(t types.Transition) bool { return s3wire.NeedsRestore(string(t.StorageClass)) }),
 		}
 		if abort := r.AbortIncompleteMultipartUpload; abort != nil {
@@ -88,4 +89,12 @@ func prefixOf(r types.LifecycleRule) string {
 	default:
 		return aws.ToString(r.Prefix) //nolint:staticcheck // old rules have it there
 	}
+}
+
+func needsTag(f *types.LifecycleRuleFilter) bool {
+	if f == nil {
+		return false
+	}
+	hasKey := func(tag types.Tag) bool { return aws.ToString(tag.Key) != "" }
+	return f.Tag != nil && hasKey(*f.Tag) || f.And != nil && slices.ContainsFunc(f.And.Tags, hasKey)
 }

@@ -83,6 +83,10 @@ var stories = map[string]story{
 	"StrandlineQuarantine":     {[]string{`strandline_quarantine_bytes{instance="w"} 10` + constant}, []string{`strandline_quarantine_bytes{instance="w"} 0` + constant}},
 	"StrandlineDiskNearlyFull": {disk("900", "10000", "500"), disk("5000", "10000", "500")},
 	"StrandlineSlowFsync":      {slow("strandline_wal_sync_seconds_bucket", `instance="w",shard="0"`, "0.25", "1"), slow("strandline_wal_sync_seconds_bucket", `instance="w",shard="0"`, "0.001", "0.0025")},
+	"StrandlineBucketExpires": {
+		[]string{`strandline_expiring_buckets{instance="a"} 1` + constant},
+		[]string{`strandline_expiring_buckets{instance="a"} 0` + constant},
+	},
 	"StrandlineBucketVersioned": {
 		[]string{`strandline_versioned_buckets{instance="a"} 1` + constant},
 		[]string{`strandline_versioned_buckets{instance="a"} 0` + constant},

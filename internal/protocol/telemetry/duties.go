@@ -22,6 +22,7 @@ func (src *Sources) observeDuties(s sink) {
 	s.put("strandline_cleaning_behind_seconds", sum.Cleaning.BehindSeconds)
 	s.put("strandline_lost_objects", float64(sum.Lost))
 	s.put("strandline_versioned_buckets", float64(sum.Versioned))
+	s.put("strandline_expiring_buckets", float64(sum.Expiring))
 	s.put("strandline_auditors_live", float64(sum.Auditors))
 	s.oneOf("strandline_deletes_held", func(r string) bool { return slices.Contains(sum.Holds, r) }, auditor.Holds())
 	held := src.RewritingHeld != nil && src.RewritingHeld() != ""

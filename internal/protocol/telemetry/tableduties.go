@@ -31,6 +31,7 @@ func dutyTable() []Group {
 			{Name: "strandline_cleaning_behind_seconds", Kind: Gauge, Unit: Seconds, Help: "The longest time that a partition has been due for cleaning, or 0."},
 			{Name: "strandline_lost_objects", Kind: Gauge, Unit: None, Help: "Objects with live rows that this auditor found in no bucket. Any value above 0 means data loss."},
 			{Name: "strandline_versioned_buckets", Kind: Gauge, Unit: None, Help: "Buckets with versioning enabled, which keep deleted data. It is 0 with --accept-versioned."},
+			{Name: "strandline_expiring_buckets", Kind: Gauge, Unit: None, Help: "Buckets with a lifecycle rule that deletes or archives live objects."},
 			{Name: "strandline_budget_waited_seconds_total", Kind: Counter, Unit: Seconds, Help: "Total time compaction jobs waited for --budget-bytes and --budget-requests."},
 			{Name: "strandline_budget_share", Kind: Gauge, Unit: None, Labels: []string{"of"}, Help: "This auditor's share of the budget per second (bytes, requests); 0 means unlimited."},
 		}},

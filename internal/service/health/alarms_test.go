@@ -82,3 +82,18 @@ func TestRepairClearsOnlyEarlierAlarmsOfItsObject(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestLifecycleAlarmIsAProblemUntilItsBucketIsCleared(t *testing.T) {
+	events := []catalog.AuditRow{
+		{Kind: "lifecycle", Subject: "a"},
+		{Kind: "lifecycle", Subject: "b"},
+		{Kind: "lifecycle-cleared", Subject: "b"},
+		{Kind: "lifecycle-cleared", Subject: "a"},
+	}
+	for n, want := range []int{0, 1, 1, 1, 0} {
+		st := Status{Alarms: addAlarms(nil, events[:n])}
+		if got := st.alarmProblems(); len(got) != want {
+			t.Errorf("after %d events: %v", n, got)
+		}
+	}
+}

@@ -34,7 +34,8 @@ type CheckFunc func(ctx context.Context, classes objstore.Classes, use BucketUse
 
 // BucketUse describes the start that a CheckFunc is called for.
 type BucketUse struct {
-	// First means that the buckets hold no deployment yet. Conditional writes are then also raced.
+	// First means that the buckets hold no deployment yet. Conditional writes are then also raced,
+	// and a lifecycle rule that would take live objects is refused.
 	First bool
 	// Tolerate, if set, receives a versioned bucket, which is then not refused.
 	Tolerate OnVersioned
@@ -47,7 +48,7 @@ type OnVersioned func(ctx context.Context, store, detail string)
 // bucket that fails, and another error if conditional writes could not be verified. Other findings
 // are logged. opts.ReadOnly only reads the buckets' settings.
 func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
-	opts.Prefix = segment.DoctorPrefix
+	opts.Prefix, opts.Kept = segment.DoctorPrefix, segment.CanMatchLiveKey
 	var attempts sync.Map // by bucket name
 	return func(ctx context.Context, classes objstore.Classes, use BucketUse) error {
 		var wg sync.WaitGroup
@@ -59,7 +60,7 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 					count, _ := attempts.LoadOrStore(store.Name(), new(atomic.Int64))
 					opts := opts
 					opts.Limit = checkLimit << min(count.(*atomic.Int64).Add(1)-1, checkDoublings)
-					opts.Race = use.First && !isDirectory(store)
+					opts.Unused, opts.Race = use.First, use.First && !isDirectory(store)
 					err := prove(ctx, class, store, opts, use.Tolerate, log)
 					mu.Lock()
 					defer mu.Unlock()
@@ -102,6 +103,9 @@ func prove(ctx context.Context, class string, store *objstore.Store, opts doctor
 	if err := requireConditionalWrites(store, report); err != nil {
 		return err
 	}
+	if r, _ := report.Find(doctor.LifecycleExpiryCheck); opts.Unused && r.Outcome == doctor.Failed {
+		return fmt.Errorf("cannot read the lifecycle rules of %s: %w; run strandline doctor (%w: %s)", store.Name(), objstore.ErrUnavailable, errUnverified, r.Detail)
+	}
 	findings := report.Unproven()
 	for _, r := range findings {
 		if what, accepted := strings.CutSuffix(r.Detail, "; accepted by --accept-versioned"); accepted && tolerate != nil {
@@ -121,8 +125,9 @@ func prove(ctx context.Context, class string, store *objstore.Store, opts doctor
 	return nil
 }
 
-// errUnverified means that a check of conditional writes timed out, failed or was denied.
-var errUnverified = errors.New("conditional writes are not verified")
+// errUnverified means that a check of conditional writes timed out, failed or was denied, or that
+// the request for a new bucket's lifecycle rules failed.
+var errUnverified = errors.New("the bucket is not verified")
 
 func isDirectory(store *objstore.Store) bool {
 	_, is := store.Driver().(*fsstore.Driver)

@@ -27,6 +27,7 @@ type Rule struct {
 	Expires         bool // deletes current versions
 	Transitions     bool // moves them to a class that needs a restore
 	AbortsAfterDays int  // 0: it aborts no uploads
+	NeedsTag        bool // it only applies to objects with a tag
 }
 
 // NeedsRestore reports whether objects of a storage class cannot be read directly. The
@@ -87,7 +88,7 @@ func (a *Asked) rule(r Rule) {
 	if !covers && !strings.HasPrefix(r.Prefix, a.space.prefix) {
 		return
 	}
-	entry := objstore.Expiration{Rule: r.ID, Prefix: strings.TrimPrefix(r.Prefix, a.space.prefix)}
+	entry := objstore.Expiration{Rule: r.ID, Prefix: strings.TrimPrefix(r.Prefix, a.space.prefix), NeedsMark: r.NeedsTag}
 	if covers {
 		entry.Prefix = ""
 	}
