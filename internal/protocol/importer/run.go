@@ -42,7 +42,7 @@ type run struct {
 	restoring   bool // see Restore
 	checkpoints checkpoints
 	failures    failures
-	uncompared  int64 // the offsets that Verify found in only one cluster's range
+	uncompared  int64 // the offsets that Verify found in only the target's range
 
 	defaults    configs           // the target's, or nil if they are unknown
 	unsupported map[setting]error // the target's verdicts so far

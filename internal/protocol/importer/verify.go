@@ -155,8 +155,6 @@ func (r *run) reportComparison(t *topicPair, partitions []ComparedPartition) {
 		}
 	}
 	r.warnOfUncompared(t.name, total.DeletedInSource, "the source has deleted")
-	r.warnOfUncompared(t.name, total.DeletedInTarget, removedFromTarget)
-	r.warnOfUncompared(t.name, total.NotCopied, "the import has yet to copy")
 	r.send(Event{Kind: Compared, Topic: t.name, Comparison: &Comparison{partitions}, Message: fmt.Sprintf("compared %s: %s, %s",
 		printable.Count(len(partitions), "partition"), printable.Count(total.Equal, "equal record"), printable.Count(different, "difference"))})
 	switch {
@@ -166,6 +164,11 @@ func (r *run) reportComparison(t *topicPair, partitions []ComparedPartition) {
 		r.fail(t.name, fmt.Errorf("the source has %d partitions, and the target only %d; keep the source until the others' records are copied", t.source.partitions, t.target.partitions))
 	case incomplete != nil:
 		r.fail(t.name, fmt.Errorf("the comparison is incomplete, so keep the source: %w", incomplete))
+	case total.DeletedInTarget > 0:
+		r.fail(t.name, fmt.Errorf("only the source still has %s, which %s; keep the source if you need them, or delete them there too and verify again",
+			printable.Count(total.DeletedInTarget, "offset"), removedFromTarget))
+	case total.NotCopied > 0:
+		r.fail(t.name, fmt.Errorf("only the source has %s, which the import has yet to copy; keep the source, and verify again after --finish", printable.Count(total.NotCopied, "offset")))
 	}
 }
 

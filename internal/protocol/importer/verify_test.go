@@ -45,9 +45,14 @@ func TestVerifyReportsEachImportedTopic(t *testing.T) {
 	check(Finish(ctx, m.options()))
 	m.to.produce("here", "clicks")
 	check(must(m.to.Admin.DeleteRecords(ctx, kadm.Offsets{"clicks": {0: {Topic: "clicks", At: 1}}})).Error())
-	check(Verify(ctx, m.options()))
+	if err := Verify(ctx, m.options()); err == nil || Temporary(err) {
+		t.Errorf("with a record that only the source has: got %v, want a permanent error", err)
+	}
+	m.want(Failed, "clicks", "only the source still has 1 offset")
 	m.want(Compared, "orders", "1 equal record")
-	m.want(Warning, "clicks", "1 offset")
+
+	check(must(m.from.Admin.DeleteRecords(ctx, kadm.Offsets{"clicks": {0: {Topic: "clicks", At: 1}}})).Error())
+	check(Verify(ctx, m.options()))
 
 	m.from.produce("there", "orders", "orders")
 	if err := Verify(ctx, m.options()); err == nil || Temporary(err) {
@@ -55,6 +60,20 @@ func TestVerifyReportsEachImportedTopic(t *testing.T) {
 	}
 	m.want(Differs, "orders", "partition 0, offsets 1 to 2")
 	m.want(Failed, "orders", "topics delete")
+}
+
+func TestVerifyFailsUntilEverythingIsCopied(t *testing.T) {
+	m, ctx := newMigration(t), t.Context()
+	m.from.create("orders")
+	stop := m.follow()
+	m.await(CaughtUp, "", "")
+	check(stop())
+	check(Verify(ctx, m.options()))
+	m.from.produce("later", "orders")
+	if Verify(ctx, m.options()) == nil {
+		t.Error("a record that was not copied is no failure")
+	}
+	m.want(Failed, "orders", "yet to copy")
 }
 
 func TestABusyPartitionDoesNotHideAStarvedOne(t *testing.T) {
