@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -24,6 +25,9 @@ type appendFlags struct {
 	files fileList
 
 	format, timeField, txn string
+
+	defaultStream string
+	strict        bool
 
 	keyField, ack string
 	ifLast        string
@@ -44,7 +48,8 @@ func (a *app) appendCommand() *cobra.Command {
 			"briefly for batches in flight. If it finds that a takeover or rebuild lost rows that were already acknowledged, it warns, " +
 			"appends the remaining input and exits 3.\n\n" +
 			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
-			"unless the object has a key of that name.\n\n" +
+			"unless the object has a key of that name. With --key-field, a row without a usable stream name goes to --default-stream, " +
+			"and one without a usable time gets the time of its append.\n\n" +
 			"Except with --format raw, UTF-16 and UTF-32 with a byte order mark become UTF-8, and --file decodes gzip and zstd (with a window of up to 128 MiB). " +
 			"It refuses xz, bzip2, zip, tar and doubly compressed files. " +
 			"A file can have any size, but each decoded row must be under 16 MiB.\n\n" +
@@ -57,6 +62,9 @@ func (a *app) appendCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (o.keyField != "") {
 				return usage("use either STREAM or --key-field; usage: %s", cmd.UseLine())
+			}
+			if a.typed(cmd, "default-stream") && (o.keyField == "" || o.strict) {
+				return usage("--default-stream needs --key-field, and cannot be used with --strict")
 			}
 			if a.typed(cmd, "file") && o.files[len(o.files)-1] == "" {
 				return usage("--file is empty; give a path, or - for standard input")
@@ -80,6 +88,8 @@ func (a *app) appendCommand() *cobra.Command {
 	f.StringVar(&o.timeField, "time-field", "", "take each row's time from this JSON field: RFC 3339 or a common variant, or Unix seconds to nanoseconds")
 	f.StringVar(&o.txn, "txn", "", "transaction ID to store with each row that has none")
 	f.StringVar(&o.keyField, "key-field", "", "append each JSON line to the stream named by this field")
+	f.StringVar(&o.defaultStream, "default-stream", rowformat.DefaultStream, "with --key-field, the stream for rows whose field names no valid stream")
+	f.BoolVar(&o.strict, "strict", false, "with --key-field, fail at a row without a usable stream name or time")
 	f.StringVar(&o.ack, "ack", "", "acknowledge once rows are on the writer's disk (local), also in the catalog (mirrored), or in the bucket (shared) (default: the writer's --ack)")
 	f.StringVar(&o.ifLast, "if-last", "", "append only if the stream's last row is at this position; none means an empty stream")
 	f.DurationVar(&o.retryFor, "retry-for", commandPatience, "how long to retry each batch while its writer is unreachable; if given, also waits for a writer at startup")
@@ -203,6 +213,15 @@ type appended struct {
 	Repeated bool `json:"repeated,omitempty"`
 }
 
+// appendedMany is the result of append --key-field.
+type appendedMany struct {
+	Rows    int64      `json:"rows"`
+	Streams []appended `json:"streams"`
+	// These count the rows that went to the default stream, and those without a usable time.
+	Unrouted int `json:"unrouted,omitempty"`
+	Untimed  int `json:"untimed,omitempty"`
+}
+
 func (a *app) printAppended(ap *appender, many bool) error {
 	all := ap.sorted()
 	rows := ap.rows()
@@ -211,8 +230,11 @@ func (a *app) printAppended(ap *appender, many bool) error {
 		count += " (some were lost)"
 	}
 	if many {
+		if warning := ap.decoder.FallbackWarning(); warning != "" {
+			fmt.Fprintf(a.err, "strandline: warning: %s; --strict fails at such rows instead\n", printable.Name(warning))
+		}
 		if a.json {
-			return a.printJSON(map[string]any{"rows": rows, "streams": all})
+			return a.printJSON(appendedMany{Rows: rows, Streams: all, Unrouted: ap.decoder.Unrouted.Events, Untimed: ap.decoder.Untimed.Events})
 		}
 		_, err := fmt.Fprintf(a.out, "%s into %s\n", count, countOf(len(all), "stream"))
 		return err

@@ -36,11 +36,11 @@ type chunk struct {
 
 // inputError is a fault at a line of the input. The rows before it are valid.
 type inputError struct {
-	line int
-	err  error
+	at  rowformat.Place
+	err error
 }
 
-func (e *inputError) Error() string { return fmt.Sprintf("line %d: %v", e.line, e.err) }
+func (e *inputError) Error() string { return fmt.Sprintf("%s: %v", e.at, e.err) }
 func (e *inputError) Unwrap() error { return e.err }
 
 var errLongRow = fmt.Errorf("longer than %d bytes, the limit for a row: split it", maxLineBytes)
@@ -178,7 +178,7 @@ func (s *lineSplitter) fill() bool {
 			if err = cmp.Or(err, s.endOfRecords()); err == nil {
 				return false
 			}
-			c.err = &inputError{s.input.Line(), err}
+			c.err = &inputError{s.input.Place(), err}
 			break
 		}
 		size := len(s.next.Data) + 1

@@ -134,7 +134,7 @@ func (ap *appender) take(ctx context.Context, in *appendSource, c chunk) error {
 	p := &ap.batches
 	var row segment.Row
 	for _, record := range c.records {
-		ok, err := ap.decoder.Decode(record.Data, &row)
+		ok, err := ap.decoder.DecodeRecord(record, &row)
 		if !p.next.envelopes {
 			row.Time = 0
 		}
@@ -151,7 +151,7 @@ func (ap *appender) take(ctx context.Context, in *appendSource, c chunk) error {
 			err = fmt.Errorf("%w; use --format json to store each JSON value or array element whole", err)
 		}
 		if err != nil {
-			return &inputError{record.Line, err}
+			return &inputError{record.Place(), err}
 		}
 		p.next.inputBytes += len(record.Data) + 1
 	}

@@ -29,7 +29,13 @@ func (o *appendFlags) decoder(args []string) (d rowformat.Decoder, err error) {
 		return d, usage("--time-field needs --format lines or json")
 	case o.keyField != "" && d.Format == rowformat.Raw:
 		return d, usage("--key-field cannot be used with --format raw; give a STREAM")
+	case o.keyField != "" && o.strict:
+		return d, nil
 	case o.keyField != "":
+		if err := segment.CheckStream(o.defaultStream); err != nil {
+			return d, usage("--default-stream: %w", err)
+		}
+		d.DefaultKey = o.defaultStream
 		return d, nil
 	}
 	d.Key = []byte(args[0])

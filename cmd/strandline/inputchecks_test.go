@@ -47,7 +47,7 @@ func TestKeyFieldMustBeUTF8(t *testing.T) {
 	defer up.end(t)
 	const valid = "{\"k\":\"\ufffd\\ufffd\\ud83d\\ude00\",\"other\":\"\xff\"}\n"
 	for _, key := range []string{"caf\xe9", `\ud800`, `\\ufffd\ud800`} {
-		cli(t, valid+`{"k":"`+key+`"}`, "append", "--key-field", "k", "--server", up.url).want(t, exitFailed, "line 2", "UTF-8", "1 row")
+		cli(t, valid+`{"k":"`+key+`"}`, "append", "--key-field", "k", "--strict", "--server", up.url).want(t, exitFailed, "line 2", "UTF-8", "1 row")
 	}
 }
 

@@ -1,11 +1,13 @@
 package httpapi
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 
-	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/rowformat"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
@@ -15,7 +17,7 @@ import (
 type bodyParser func(body []byte, held *room) (parsedAppends, error)
 
 // eventParser is for JSON events that name their stream in ?key_field=.
-func eventParser(r *http.Request, q url.Values) (bodyParser, error) {
+func eventParser(r *http.Request, q url.Values, session *broker.Session) (bodyParser, error) {
 	d, err := decoderOf(r, q)
 	switch d.KeyField = q.Get("key_field"); {
 	case err != nil:
@@ -30,8 +32,41 @@ func eventParser(r *http.Request, q url.Values) (bodyParser, error) {
 	if err := rowformat.CheckPath(d.KeyField); err != nil {
 		return nil, fmt.Errorf("%w: key_field: %w", broker.ErrInvalid, err)
 	}
+	if d.DefaultKey, err = defaultStreamOf(q, session); err != nil {
+		return nil, err
+	}
 	return func(body []byte, held *room) (parsedAppends, error) { return groupEvents(&d, body, held) }, nil
 }
+
+// defaultStreamOf returns the stream for events that name none, or "" if they fail the request.
+func defaultStreamOf(q url.Values, session *broker.Session) (string, error) {
+	strict, err := strconv.ParseBool(q.Get("strict"))
+	switch {
+	case err != nil && q.Has("strict"):
+		return "", fmt.Errorf("%w: strict=%q: use true or false", broker.ErrInvalid, q.Get("strict"))
+	case strict && q.Has("default_stream"):
+		return "", fmt.Errorf("%w: use strict or default_stream, not both", broker.ErrInvalid)
+	case strict:
+		return "", nil
+	}
+	name := q.Get("default_stream")
+	if !q.Has("default_stream") {
+		rights, err := session.Rights(ScopeAppend)
+		if err != nil {
+			return "", err
+		}
+		if name = rowformat.DefaultStream; len(rights.Streams) > 0 && !rights.Streams.Has(name) {
+			return rights.Streams[0] + name, nil // a team's events stay among its streams
+		}
+	}
+	if err := segment.CheckStream(name); err != nil {
+		return "", fmt.Errorf("default_stream: %w", err)
+	}
+	return name, nil
+}
+
+// eventStreamBytes is about what a stream of a request takes outside the writer, with its result.
+const eventStreamBytes = 1 << 10
 
 // groupEvents returns one append per stream, in the order of their first events.
 func groupEvents(d *rowformat.Decoder, body []byte, held *room) (parsedAppends, error) {
@@ -44,9 +79,10 @@ func groupEvents(d *rowformat.Decoder, body []byte, held *room) (parsedAppends, 
 			if err := segment.CheckStream(name); err != nil {
 				return fmt.Errorf("field %q: %w", d.KeyField, err)
 			}
-			if i = len(appends); i == maxAppends {
-				return errTooManyStreams
+			if err := held.grow(held.held + streamMemory(len(appends))); err != nil {
+				return err
 			}
+			i = len(appends)
 			index[name], appends = i, append(appends, broker.Append{Stream: name})
 		}
 		appends[i].Rows = append(appends[i].Rows, *row)
@@ -55,28 +91,33 @@ func groupEvents(d *rowformat.Decoder, body []byte, held *room) (parsedAppends, 
 	if err != nil {
 		return parsedAppends{}, err
 	}
-	return parsedAppends{appends, d.AssumedUTC}, held.grow(held.held + int64(len(appends))*broker.AppendOverhead)
+	report := eventReport{Unrouted: d.Unrouted.Events, Untimed: d.Untimed.Events, Warning: d.FallbackWarning()}
+	return parsedAppends{appends: appends, assumedUTC: d.AssumedUTC, report: report}, nil
 }
 
-// failEvents responds with one stream's error, because shippers take every 2xx status for an
-// acknowledgement. It prefers an error that makes them retry.
-func failEvents(w http.ResponseWriter, appends []broker.Append, problems []*problem) {
-	var p problem
-	failed := 0
-	for i, failure := range problems {
-		if failure == nil {
-			continue
-		}
-		if failed++; failure.Status > p.Status {
-			p = *failure
-			p.Stream = appends[i].Stream // the sender has no list of streams
-		}
+// streamMemory is what a request needs for another stream, when it has so many.
+func streamMemory(streams int) int64 {
+	if streams < broker.WideAppendsInFlight {
+		return broker.AppendOverhead
 	}
-	p.NotApplied = p.NotApplied && len(appends) == 1
-	p.Detail = fmt.Sprintf("%d of %s failed, and the events of the others are stored; a retry with the same %s does not repeat them. Stream %q: %s",
-		failed, printable.Count(len(appends), "stream"), idempotencyHeader, p.Stream, p.Detail)
-	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusInsufficientStorage {
-		w.Header().Set("Retry-After", "1")
+	return eventStreamBytes
+}
+
+// eventReport tells the sender which events were stored with a fallback.
+type eventReport struct {
+	Unrouted int    `json:"unrouted,omitempty"`
+	Untimed  int    `json:"untimed,omitempty"`
+	Warning  string `json:"warning,omitempty"`
+}
+
+// addTo adds the report's members to a line with a JSON object.
+func (e eventReport) addTo(line []byte) ([]byte, error) {
+	if e == (eventReport{}) {
+		return line, nil
 	}
-	writeProblem(w, p)
+	object, err := json.Marshal(e)
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Appendf(bytes.TrimSuffix(line, []byte("}\n")), ",%s\n", object[1:]), nil
 }

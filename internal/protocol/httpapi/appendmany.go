@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -21,6 +22,7 @@ var errTooManyStreams = fmt.Errorf("%w: a request holds at most %d streams; send
 type parsedAppends struct {
 	appends    []broker.Append
 	assumedUTC bool // a row's time had no zone
+	report     eventReport
 }
 
 // appendResult holds either the rows' position or an error.
@@ -39,21 +41,27 @@ type appendResults struct {
 func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 	session := s.session(w, r)
 	q := r.URL.Query()
-	appends, results, err := s.runAppends(w, r, q, session)
+	parsed, results, err := s.runAppends(w, r, q, session)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	problems := s.problemsOf(w, r, results)
-	status := http.StatusOK
-	if problems != nil {
-		status = http.StatusMultiStatus
-	}
-	if problems != nil && q.Has("key_field") {
-		failEvents(w, appends, problems)
+	status := http.StatusMultiStatus
+	switch {
+	case problems == nil:
+		status = http.StatusOK
+	case q.Has("key_field"):
+		failEvents(w, parsed.appends, problems)
+		return
+	case !slices.Contains(problems, nil) && !readsEachResult(r.Header):
+		failAll(w, session.Shards(), parsed.appends, problems)
 		return
 	}
-	body, err := encodeResults(session.Shards(), appends, results, problems)
+	body, err := encodeResults(session.Shards(), parsed.appends, results, problems)
+	if err == nil {
+		body, err = parsed.report.addTo(body)
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -109,46 +117,46 @@ func encodeResults(shards uint32, appends []broker.Append, results []broker.Appe
 }
 
 // runAppends releases the body, so the payloads of the returned appends must not be read.
-func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values, session *broker.Session) ([]broker.Append, []broker.AppendResult, error) {
+func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values, session *broker.Session) (parsedAppends, []broker.AppendResult, error) {
 	common, err := appendOptionsOf(r, q)
 	if err != nil {
-		return nil, nil, err
+		return parsedAppends{}, nil, err
 	}
-	parse, err := parserOf(r, q, common.Key != "")
+	parse, err := parserOf(r, q, session, common.Key != "")
 	if err != nil {
-		return nil, nil, err
+		return parsedAppends{}, nil, err
 	}
 	body, held, done, err := s.body(r)
 	if err != nil {
-		return nil, nil, err
+		return parsedAppends{}, nil, err
 	}
 	defer done()
 	parsed, err := parse(body, held)
 	if err != nil {
-		return nil, nil, err
+		return parsedAppends{}, nil, err
 	}
 	events := q.Has("key_field")
 	for i := range parsed.appends {
 		a := &parsed.appends[i]
 		if events { // a forbidden name stores nothing, like an invalid one
 			if err := session.AuthorizeStream(ScopeAppend, a.Stream); err != nil {
-				return nil, nil, fmt.Errorf("stream %q: %w", a.Stream, err)
+				return parsedAppends{}, nil, fmt.Errorf("stream %q: %w", a.Stream, err)
 			}
 		}
 		a.Ack, a.Key = common.Ack, common.Key
 	}
 	noteAssumedUTC(w, parsed.assumedUTC)
-	results, err := session.AppendMany(r.Context(), parsed.appends)
-	return parsed.appends, results, err
+	results, err := session.AppendWide(r.Context(), parsed.appends)
+	return parsed, results, err
 }
 
 // parserOf selects the form of the body. keyed means that the request has an idempotency key.
-func parserOf(r *http.Request, q url.Values, keyed bool) (bodyParser, error) {
+func parserOf(r *http.Request, q url.Values, session *broker.Session, keyed bool) (bodyParser, error) {
 	if q.Has("key_field") {
-		return eventParser(r, q)
+		return eventParser(r, q, session)
 	}
-	if q.Has("format") || q.Has("time_field") || q.Has("txn") {
-		return nil, fmt.Errorf("%w: on this route, format, time_field and txn need key_field", broker.ErrInvalid)
+	if slices.ContainsFunc([]string{"format", "time_field", "txn", "default_stream", "strict"}, q.Has) {
+		return nil, fmt.Errorf("%w: on this route, format, time_field, txn, default_stream and strict need key_field", broker.ErrInvalid)
 	}
 	envelopes, err := hasEnvelopes(r.Header)
 	return func(body []byte, held *room) (parsedAppends, error) {

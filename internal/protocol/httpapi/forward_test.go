@@ -305,7 +305,7 @@ func TestMultiStreamAppendIsSplitByOwner(t *testing.T) {
 	// These succeed only if the forwarded rows were identical.
 	b.expect("POST /v1/rows", body, http.StatusOK, name, header...)
 	b.expect("POST "+path+"/rows?if_last=none", rows, http.StatusOK, name, header...)
-	a.expect("POST /v1/rows", body, http.StatusMultiStatus, "condition-failed", header[:2]...)
+	a.expect("POST /v1/rows", body, http.StatusPreconditionFailed, "condition-failed", header[:2]...)
 	if next := b.writer.Status()[0].NextSeq; next != 7 {
 		t.Errorf("%d rows are stored, want 6", next-1)
 	}

@@ -51,7 +51,7 @@ func TestWriterDoesNotRedirectToItself(t *testing.T) {
 		status        int
 	}{
 		{"POST " + stream + "/rows", "x", http.StatusMisdirectedRequest},
-		{"POST /v1/rows", fmt.Sprintf(`{"stream":%q,"rows":1}`+"\nx", name), http.StatusMultiStatus},
+		{"POST /v1/rows", fmt.Sprintf(`{"stream":%q,"rows":1}`+"\nx", name), http.StatusMisdirectedRequest},
 		{"POST /v1/shards/1/consumers/c/ack", `{"seq":1}`, http.StatusMisdirectedRequest},
 		{"DELETE " + stream, "", http.StatusMisdirectedRequest},
 	} {

@@ -162,8 +162,8 @@ paths:
       operationId: appendMany
       x-scope: append
       x-kind: named
-      summary: Append to up to 1,000 streams
-      description: Each stream's append succeeds or fails on its own. A malformed body appends nothing. A reader refuses the whole request with 421 or 501.
+      summary: Append to several streams
+      description: Each stream's append succeeds or fails on its own. Without key_field, a request has at most 1,000 streams. A malformed body appends nothing. A reader refuses the whole request with 421 or 501.
       parameters:
         - name: ack
           in: query
@@ -172,13 +172,21 @@ paths:
           in: query
           description: Field of each JSON event that names its stream, such as meta.tenant. The body then has only events, which are stored whole.
           schema: {type: string, minLength: 1}
+        - name: default_stream
+          in: query
+          description: With key_field, the stream for events whose field names no valid stream. The default is unrouted, after a limited token's first prefix if it may not use that name.
+          schema: {type: string, minLength: 1}
+        - name: strict
+          in: query
+          description: With key_field, refuse the request if an event has no usable stream name or time.
+          schema: {type: boolean}
         - name: format
           in: query
           description: With key_field, as in a single-stream append.
           schema: {type: string, enum: [lines, json, envelope]}
         - name: time_field
           in: query
-          description: With key_field, as in a single-stream append.
+          description: With key_field, as in a single-stream append, except that an event without a usable time gets the time of arrival.
           schema: {type: string}
         - name: txn
           in: query
@@ -1302,7 +1310,7 @@ components:
       schema: {type: string}
   responses:
     appendResults:
-      description: One result per append, in request order. The status is 207 if any is an error, except with key_field, where the request then fails.
+      description: One result per append, in request order. The status is 207 if some are errors. The request fails if all are, and with key_field if any is.
       headers:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
@@ -1313,6 +1321,9 @@ components:
             required: [shards, results]
             properties:
               shards: {type: integer, minimum: 1, description: The number of shards in the current epoch.}
+              unrouted: {type: integer, description: "With key_field, how many events went to the default stream."}
+              untimed: {type: integer, description: "With key_field, how many events got the time of arrival instead of their time_field."}
+              warning: {type: string, description: Names the first of those events and the cause.}
               results:
                 type: array
                 items:
@@ -1876,7 +1887,9 @@ components:
           description: The stream's last position, or none (condition-failed).
           type: string
         expect: {$ref: "#/components/schemas/Seq"}
-        stream: {type: string, description: "In the results of a request with key_field, the stream whose append failed."}
+        stream: {type: string, description: "If a request to several streams fails, the stream whose error this is."}
+        shards: {type: integer, description: "If every append of a request failed, the number of shards."}
+        results: {type: array, items: {type: object}, description: "If every append of a request without key_field failed, an object with the error of each."}
         not_applied:
           description: The request never reached the shard's owner, so it had no effect (lease-lost).
           type: boolean

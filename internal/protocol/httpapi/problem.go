@@ -48,8 +48,11 @@ type problem struct {
 	Durable *durable `json:"durable,omitempty"`
 	// NotApplied means that the request never reached the shard's owner (code lease-lost).
 	NotApplied bool `json:"not_applied,omitempty"`
-	// Stream is the stream whose append failed, in the results of a request with key_field.
+	// Stream is the stream whose append failed, if a request to several streams fails.
 	Stream string `json:"stream,omitempty"`
+	// Shards and Results are those of a request in which every append failed.
+	Shards  uint32         `json:"shards,omitempty"`
+	Results []appendResult `json:"results,omitempty"`
 	// RequestID is the answer's X-Request-Id.
 	RequestID string `json:"request_id,omitempty"`
 }

@@ -87,7 +87,7 @@ func (s *server) table() []route {
 	managed := func(r route) route { return off(r, !s.Broker.ManagesStreams()) }
 	return s.without([]route{
 		named(appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn")),
-		named(appends("/v1/rows", s.appendMany, "ack", "key_field", "format", "time_field", "txn")),
+		named(appends("/v1/rows", s.appendMany, "ack", "key_field", "default_stream", "strict", "format", "time_field", "txn")),
 		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains")),
 		filtered(rows("GET", "/v1/rows", s.reading(s.readPrefix).ServeHTTP, "prefix", "since", "until", "format", "limit", "published", "shard", "from")),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force")),

@@ -86,20 +86,20 @@ func decodeRows(d *rowformat.Decoder, body []byte, most int, each func(*segment.
 		record, ok, err := split.Next()
 		switch {
 		case err != nil:
-			return nil, badRecord(d, body, split.Line(), err)
+			return nil, badRecord(d, body, split.Place(), err)
 		case !ok && n == 0:
 			return nil, fmt.Errorf("%w: the body has no rows; send at least one", broker.ErrInvalid)
 		case !ok:
 			return rows[:n], nil
 		}
-		if ok, err = d.Decode(record.Data, &rows[n]); err != nil {
-			return nil, badRecord(d, body, record.Line, err)
+		if ok, err = d.DecodeRecord(record, &rows[n]); err != nil {
+			return nil, badRecord(d, body, record.Place(), err)
 		} else if !ok {
 			continue
 		}
 		if each != nil {
 			if err := each(&rows[n]); err != nil {
-				return nil, fmt.Errorf("line %d: %w; no rows were stored", record.Line, err)
+				return nil, fmt.Errorf("%s: %w; no rows were stored", record.Place(), err)
 			}
 		}
 		n++
@@ -107,7 +107,10 @@ func decodeRows(d *rowformat.Decoder, body []byte, most int, each func(*segment.
 }
 
 // badRecord names another format only where that format can help.
-func badRecord(d *rowformat.Decoder, body []byte, line int, err error) error {
+func badRecord(d *rowformat.Decoder, body []byte, at rowformat.Place, err error) error {
+	if errors.Is(err, segment.ErrName) {
+		return fmt.Errorf("%s: %w; no rows were stored", at, err)
+	}
 	hint := ""
 	switch encoding := rowformat.Sniff(body); {
 	case encoding != "":
@@ -119,7 +122,7 @@ func badRecord(d *rowformat.Decoder, body []byte, line int, err error) error {
 	case d.Detect && d.Format == rowformat.Envelope && d.TimeField == "":
 		hint = "; set format=lines (text/plain) to store each line as it is"
 	}
-	return fmt.Errorf("%w: line %d: %w; no rows were stored%s", broker.ErrInvalid, line, err, hint)
+	return fmt.Errorf("%w: %s: %w; no rows were stored%s", broker.ErrInvalid, at, err, hint)
 }
 
 // parseRows reads one stream's rows of a multi-stream body: exactly one per line, as envelopes or

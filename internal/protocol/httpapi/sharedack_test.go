@@ -108,5 +108,5 @@ func TestOlderOwnerRefusesMirroredAppends(t *testing.T) {
 		reply(w, http.StatusBadRequest, problem{Code: "bad-request", Detail: "bad request: ack=mirrored: use local or shared"})
 	}))))
 	a.expect("POST "+stream+"/rows?ack=mirrored", "x", http.StatusBadRequest, "upgrade that writer")
-	a.expect("POST /v1/rows?ack=mirrored", `{"stream":"`+name+`","rows":1}`+"\nx\n", http.StatusMultiStatus, "upgrade that writer")
+	a.expect("POST /v1/rows?ack=mirrored", `{"stream":"`+name+`","rows":1}`+"\nx\n", http.StatusBadRequest, "upgrade that writer")
 }

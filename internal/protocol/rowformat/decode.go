@@ -34,6 +34,9 @@ type Decoder struct {
 	Detect bool
 	// KeyField and TimeField are dotted paths into records, which must then be JSON objects.
 	KeyField, TimeField string
+	// DefaultKey is the Key of a record whose KeyField names no valid stream. With it, a record whose
+	// TimeField is unusable gets no time. If it is empty, both are errors.
+	DefaultKey string
 	// Txn is given to rows that have none.
 	Txn []byte
 
@@ -41,8 +44,17 @@ type Decoder struct {
 	Key []byte
 	// AssumedUTC is set once a TimeField or an envelope's ts had no zone.
 	AssumedUTC bool
+	// Unrouted and Untimed are the records that got DefaultKey, and no time.
+	Unrouted, Untimed Fallback
 
-	events, envelopes bool // what Detect has seen
+	place             Place // of the current record
+	events, envelopes bool  // what Detect has seen
+}
+
+// DecodeRecord is Decode for a record whose place FallbackWarning can then name.
+func (d *Decoder) DecodeRecord(record Record, row *segment.Row) (ok bool, err error) {
+	d.place = record.Place()
+	return d.Decode(record.Data, row)
 }
 
 // Decode fills row from a record, which it may change and refer to. ok is false if the record is
@@ -91,7 +103,7 @@ func (d *Decoder) checkRecord(text []byte) error {
 	return err
 }
 
-func (d *Decoder) readFields(object []byte, row *segment.Row) (err error) {
+func (d *Decoder) readFields(object []byte, row *segment.Row) error {
 	fields := [...]fieldSearch{{path: d.KeyField}, {path: d.TimeField}}
 	wanted := fields[:]
 	if d.TimeField == "" {
@@ -101,18 +113,14 @@ func (d *Decoder) readFields(object []byte, row *segment.Row) (err error) {
 		return d.checkRecord(object)
 	}
 	if d.KeyField != "" {
-		if d.Key, err = valueText(fields[0].found, d.KeyField); err != nil {
+		if err := d.setKey(fields[0].found); err != nil {
 			return err
 		}
 	}
 	if d.TimeField == "" {
 		return nil
 	}
-	text, err := valueText(fields[1].found, d.TimeField)
-	if err != nil {
-		return err
-	}
-	return d.setTime(row, d.TimeField, text)
+	return d.fallBack(&d.Untimed, d.setFieldTime(row, fields[1].found))
 }
 
 func (d *Decoder) setTime(row *segment.Row, field string, text []byte) (err error) {

@@ -3,6 +3,7 @@ package rowformat
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 )
 
@@ -17,10 +18,11 @@ type Splitter struct {
 	closed  bool
 	done    bool // Raw: the record was returned
 
-	array  arrayState
-	depth  int
-	quoted bool
-	prev   byte // the last byte outside strings that is not white space
+	array    arrayState
+	elements int // of the array, that are in a record already
+	depth    int
+	quoted   bool
+	prev     byte // the last byte outside strings that is not white space
 }
 
 // arrayState is what may come next in a top-level JSON array.
@@ -35,8 +37,22 @@ const (
 
 // Record is the input for one row.
 type Record struct {
-	Data []byte
-	Line int // where it starts, from 1
+	Data    []byte
+	Line    int // where it starts, from 1
+	Element int // its number in a top-level JSON array, from 1; 0 outside one
+}
+
+// Place returns where the record is in the input.
+func (r Record) Place() Place { return Place{r.Line, r.Element} }
+
+// Place names a record in a message.
+type Place struct{ line, element int }
+
+func (p Place) String() string {
+	if p.element == 0 {
+		return fmt.Sprintf("line %d", p.line)
+	}
+	return fmt.Sprintf("line %d, element %d", p.line, p.element)
 }
 
 // Add appends input. Records refer to it, so the caller must not reuse it.
@@ -54,10 +70,18 @@ func (s *Splitter) Close() { s.closed = true }
 // Line is the number of the line on which the next record starts.
 func (s *Splitter) Line() int { return s.lines + 1 }
 
+// Place is where the next record starts.
+func (s *Splitter) Place() Place {
+	if s.array == outsideArray {
+		return Place{line: s.Line()}
+	}
+	return Place{s.Line(), s.elements + 1}
+}
+
 // Buffered is the number of bytes that are in no record yet.
 func (s *Splitter) Buffered() int { return len(s.rest) }
 
-// Next returns the next complete record, if there is one. An error concerns Line.
+// Next returns the next complete record, if there is one. An error concerns Place.
 func (s *Splitter) Next() (r Record, ok bool, err error) {
 	switch s.Format {
 	case JSON:
@@ -109,7 +133,8 @@ func (s *Splitter) nextValue() (Record, bool, error) {
 	r := s.cut(min(s.scanned, len(s.rest)))
 	s.lines += bytes.Count(r.Data, []byte{'\n'})
 	if s.array != outsideArray {
-		s.array = commaOrEnd
+		s.elements++
+		s.array, r.Element = commaOrEnd, s.elements
 	}
 	return r, true, nil
 }
@@ -128,7 +153,7 @@ func (s *Splitter) findValue() (bool, error) {
 		case s.array == outsideArray && bytes.HasPrefix(s.rest, []byte(utf8BOM)):
 			s.rest = s.rest[len(utf8BOM)-1:]
 		case c == '[' && s.array == outsideArray:
-			s.array = elementOrEnd
+			s.array, s.elements = elementOrEnd, 0
 		case c == ']' && (s.array == elementOrEnd || s.array == commaOrEnd):
 			s.array = outsideArray
 		case c == ',' && s.array == commaOrEnd:
