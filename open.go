@@ -95,6 +95,10 @@ type DB struct {
 
 // Open opens a deployment, creating it unless o.ReadOnly is set, and recovers the local log.
 // The context limits only the call; the DB runs until Close.
+//
+// A writable DB owns all shards. If their owner on another directory has crashed, Open waits about
+// 10 seconds and takes over. It fails with localtier.ErrHeld if that owner is running, or while its
+// lease protects rows that may be only on its disk.
 func Open(ctx context.Context, o Options) (*DB, error) {
 	db := &DB{}
 	db.life, db.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -204,7 +208,9 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	epochs := &node.Epochs{
 		Node: n, Serve: db.serve, CloseTimeout: closeTimeout,
 		Open: func(ctx context.Context, top catalog.Topology) (*localtier.Writer, error) {
-			return localtier.Open(ctx, n.WriterOptions(top))
+			o := n.WriterOptions(top)
+			o.Auto, o.Exclusive = true, true
+			return localtier.Open(ctx, o)
 		},
 	}
 	if err := epochs.Start(ctx, top); err != nil {

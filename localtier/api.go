@@ -58,6 +58,10 @@ type Options struct {
 	// Auto shares the epoch's shards with the other automatic writers, instead of owning Shards.
 	// The writer then gains and loses shards while it runs, and may have none. See Writer.Leave.
 	Auto bool
+	// Exclusive, with Auto, is for a writer that others cannot forward to. It takes all shards or none,
+	// and shares none. Open waits for the failover of an owner that has crashed. It returns ErrHeld if
+	// the owner is running, or has a lease on rows that may be only on its disk.
+	Exclusive bool
 	// Address is where clients reach this writer; others are told it.
 	Address string
 	// Steal takes chains whose owner's lease still lives.

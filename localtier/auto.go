@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier/internal/lease"
@@ -106,7 +107,7 @@ func lockAutoDir(o Options) (io.Closer, error) {
 	}
 	lock, err := o.fs().Lock(filepath.Join(o.Dir, segment.LockFile))
 	if err != nil {
-		return nil, fmt.Errorf("each automatic writer needs its own --dir: %w", err)
+		return nil, advice.Errorf("each writer needs its own %s: %w", advice.Dir, err)
 	}
 	names, err := o.fs().ReadDir(o.Dir)
 	for _, name := range names {
@@ -180,7 +181,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 		a.halt(ctx)
 		a.w.stopLoops()
 		err = a.w.each(func(s *shardLog) error {
-			if s.stoppedBy() != nil {
+			if s.stoppedBy() != nil || a.plan.Reserve {
 				return s.close(ctx)
 			}
 			return s.auto.release(ctx, "")

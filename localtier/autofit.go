@@ -24,7 +24,8 @@ func (a *assigner) judgeSelf(dirErr error) {
 	if a.self.Quick {
 		a.self.Stalled = a.lostBucket || full || slices.ContainsFunc(a.w.held(), (*shardLog).diskFailed)
 	}
-	a.self.Unfit = errors.Join(a.bucketErr, dirErr, diskErr) != nil || full || a.self.Stalled || a.writesSuspended()
+	impaired := errors.Join(a.bucketErr, dirErr, diskErr) != nil || a.writesSuspended()
+	a.self.Unfit, a.self.LowOnDisk = impaired || full || a.self.Stalled, full && !impaired
 }
 
 func (s *shardLog) diskFailed() bool {

@@ -65,7 +65,7 @@ type rounds struct {
 
 func newRounds(o Options) rounds {
 	return rounds{
-		self:    assign.Member{Address: o.Address, Epoch: o.Topology.Epoch, Lock: lockID(o)},
+		self:    assign.Member{Address: o.Address, Epoch: o.Topology.Epoch, Lock: lockID(o), Exclusive: o.Exclusive},
 		disk:    &freeDisk{dir: o.Dir, least: o.Config.MinFreeDisk, now: o.Now},
 		results: make(chan jobResult, o.Topology.Shards), // one job per shard at a time
 		busy:    map[segment.Shard]jobKind{}, failures: map[jobKey]failure{}, tidied: map[segment.Shard]segment.Term{},
@@ -110,10 +110,8 @@ func (a *assigner) leaving() bool { return a.self.Draining && !a.gone }
 // signal releases Open and Leave once their moves are complete or cannot be made.
 func (a *assigner) signal(err error) {
 	moving := a.running(jobTake)+a.running(jobGive) > 0
-	startupOver := err != nil || len(a.busy) == 0
-	if !a.serving && startupOver {
-		a.serving, a.stableAt = true, later(a.stableAt, time.Now().Add(stableAfter))
-		a.started <- errors.Join(err, a.refusal())
+	if !a.serving {
+		a.signalStart(err)
 	}
 	if moving && err == nil {
 		a.giveUpDrainAt = time.Now().Add(successorWait + a.self.Slack)
@@ -127,6 +125,20 @@ func (a *assigner) signal(err error) {
 		a.gone = true
 		close(a.left)
 	}
+}
+
+func (a *assigner) signalStart(err error) {
+	if err == nil && len(a.busy) > 0 {
+		return
+	}
+	if err = errors.Join(err, a.refusal()); err == nil && a.self.Exclusive {
+		var complete bool
+		if complete, err = a.acquiredAll(); !complete && err == nil {
+			return
+		}
+	}
+	a.serving, a.stableAt = true, later(a.stableAt, time.Now().Add(stableAfter))
+	a.started <- err
 }
 
 func later(a, b time.Time) time.Time {
@@ -239,7 +251,8 @@ func (a *assigner) noteProbation() {
 
 // heartbeat updates the member record if it has changed or is due.
 func (a *assigner) heartbeat(ctx context.Context) error {
-	a.self.Stable, a.self.Failed = a.serving && time.Now().After(a.stableAt), nil
+	// Release 0.6.0 does not know Exclusive, and would hand shards to such a member once it is Stable.
+	a.self.Stable, a.self.Failed = a.serving && !a.self.Exclusive && time.Now().After(a.stableAt), nil
 	for key := range a.failures {
 		if key.kind == jobTake && a.backingOff(key) {
 			a.self.Failed = append(a.self.Failed, key.shard)

@@ -164,6 +164,9 @@ func (o Options) complete() (Options, error) {
 	if o.Auto && (o.Shards != nil || o.Steal) {
 		return o, fmt.Errorf("%w: Options.Auto cannot be combined with Shards or Steal", ErrInvalid)
 	}
+	if o.Exclusive && !o.Auto {
+		return o, fmt.Errorf("%w: Options.Exclusive needs Auto", ErrInvalid)
+	}
 	if o.Shards == nil {
 		for i := range o.Topology.Shards {
 			o.Shards = append(o.Shards, segment.Shard(i))

@@ -14,7 +14,7 @@ func examples() map[string][]string {
 			"strandline up --dir ./data --shards 8 --http 127.0.0.1:9420",
 		},
 		"writer": {
-			"strandline writer --shards auto --dir w0 --catalog postgres://db/logs --store standard=s3://logs",
+			"strandline writer --dir w0 --catalog postgres://db/logs --store standard=s3://logs",
 			"strandline writer --config strandline.yaml --dir ./w1 --shard-index 1 --shard-count 3",
 		},
 		"auditor": {

@@ -183,7 +183,7 @@ func TestFencedWriter(t *testing.T) {
 		cli(t, "", with([]string{"writer", "--dir", disk, "--shards", "3", "--http", "127.0.0.1:0"}, tier...)...).want(t, exitFenced, "strandline salvage --all", advice)
 	}
 	b.end(t)
-	a := startWriter(t, tier, disk)
+	a := startWriter(t, tier, disk, "--shards", "0-3")
 	r := cli(t, "", "quarantine", "ls", "--dir", disk)
 	r.want(t, exitOK, "awaiting salvage")
 	cli(t, "", with([]string{"salvage", "--all", "--dir", disk}, tier...)...).want(t, exitOK, "2 rows appended again")

@@ -49,7 +49,7 @@ func (d *deadMirror) args(args ...string) []string {
 func (d *deadMirror) run(args ...string) result { return cli(d.t, "", d.args(args...)...) }
 
 func (d *deadMirror) writer(disk string, args ...string) []string {
-	return d.args(with([]string{"writer", "--dir", filepath.Join(d.dir, disk), "--http", "127.0.0.1:0"}, args...)...)
+	return d.args(with([]string{"writer", "--shards", "0", "--dir", filepath.Join(d.dir, disk), "--http", "127.0.0.1:0"}, args...)...)
 }
 
 func (d *deadMirror) corruptRowTwo() {

@@ -24,7 +24,7 @@ func TestNewerSchemaWhileServing(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "catalog.db")
 	tier := []string{"--catalog", "sqlite://" + file, "--store", "standard=file://" + filepath.Join(dir, "bucket")}
-	writer := startWriter(t, tier, filepath.Join(dir, "disk"))
+	writer := startWriter(t, tier, filepath.Join(dir, "disk"), "--shards", "0-3")
 	services := map[string]*running{
 		"writer":  writer,
 		"auditor": serve(t, with([]string{"auditor", "--http", "127.0.0.1:0"}, tier...)...),

@@ -19,7 +19,7 @@ import (
 // TestFencedWriterIsNotReady: whoever lost a shard takes no rows for it.
 func TestFencedWriterIsNotReady(t *testing.T) {
 	tier := shared(t)
-	a := startWriter(t, tier, t.TempDir(), "--lease-time", "1s")
+	a := startWriter(t, tier, t.TempDir(), "--shards", "0-3", "--lease-time", "1s")
 	wantReady(t, a.url, http.StatusOK, "ready")
 	b := startWriter(t, tier, t.TempDir(), "--steal", "--shards", "1")
 	wantReady(t, a.url, http.StatusServiceUnavailable, "fenced")

@@ -76,7 +76,7 @@ func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
 	<-old.done // it fails, because it is fenced
 	old.done = nil
 
-	cli(t, "", with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0"}, tier...)...).want(t, exitFenced)
+	cli(t, "", with([]string{"writer", "--shards", "0", "--dir", disk, "--http", "127.0.0.1:0"}, tier...)...).want(t, exitFenced)
 	for _, dir := range [][]string{nil, {"--dir", t.TempDir()}} {
 		cli(t, "", with(with([]string{"salvage", "--all"}, dir...), tier...)...).want(t, exitFailed, "nothing was salvaged", "--dir")
 	}

@@ -37,7 +37,7 @@ type service struct {
 	log   *slog.Logger
 	// shards are those of an epoch that this process owns; nil: all.
 	shards func(catalog.Topology) ([]segment.Shard, error)
-	auto   bool // --shards auto
+	auto   bool // it shares the shards with the other automatic writers
 	// open opens the writer; nil: openWriter. Tests look at what is served meanwhile.
 	open func(ctx context.Context, top catalog.Topology, address string) (*localtier.Writer, error)
 

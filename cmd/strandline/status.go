@@ -245,7 +245,7 @@ func memberLines(st *health.Status) [][]string {
 			state += ", on probation"
 		}
 		lines = append(lines, []string{
-			m.Address, state, cmp.Or(health.ShardsText(m.Shards), "-"), cmp.Or(health.ShardsText(m.Local), "-"),
+			cmp.Or(m.Address, "embedded"), state, cmp.Or(health.ShardsText(m.Shards), "-"), cmp.Or(health.ShardsText(m.Local), "-"),
 			cmp.Or(m.Volume, "-"), cmp.Or(m.ID[:min(len(m.ID), 8)], "-"),
 		})
 	}

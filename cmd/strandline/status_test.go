@@ -30,7 +30,7 @@ func TestStatusOfDeployment(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	cli(t, "", "status", "--dir", dir, "--verbose").want(t, exitOK, "Healthy.", "CONDEMNED", "OBJECTS")
-	cli(t, "", "status", "--dir", dir, "--json").want(t, exitOK, `"problems": []`, `"met": false`, "shards 0-1 is not automatic", "normal for strandline up")
+	cli(t, "", "status", "--dir", dir, "--json").want(t, exitOK, `"problems": []`, `"met": false`, "no minimum acknowledgement")
 	up.end(t)
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "Needs attention", "shards 0-1", "strandline up")
 

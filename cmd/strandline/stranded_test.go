@@ -45,7 +45,7 @@ func TestSalvageSkipsAPurgedStream(t *testing.T) {
 	cli(t, "", "rm", "alice", "--purge", "--server", d.newOwner).want(t, exitOK)
 	cli(t, "new", "append", "alice", "--server", d.newOwner).want(t, exitOK)
 	cli(t, "later", "append", "bob", "--ack", "shared", "--server", d.newOwner).want(t, exitOK)
-	d.cli(t, "writer", "--dir", d.disk, "--http", "127.0.0.1:0").want(t, exitFenced)
+	d.cli(t, "writer", "--shards", "0", "--dir", d.disk, "--http", "127.0.0.1:0").want(t, exitFenced)
 
 	salvage := []string{"salvage", "--all", "--dir", d.disk}
 	d.cli(t, with(salvage, "--dry-run")...).want(t, exitOK, "1 row would be", `skipped: 1 row of stream "alice"`, `warning: stream "bob"`)
@@ -64,7 +64,7 @@ func TestStatusForgetsTheSalvageOfARunningWriter(t *testing.T) {
 	}
 	t.Parallel()
 	d := failOver(t)
-	d.cli(t, "writer", "--dir", d.disk, "--http", "127.0.0.1:0").want(t, exitFenced)
+	d.cli(t, "writer", "--shards", "0", "--dir", d.disk, "--http", "127.0.0.1:0").want(t, exitFenced)
 	startWriter(t, d.tier, d.disk, "--shards", "auto")
 	eventually(t, "the writer reports its rows", func() bool { return strings.Contains(d.cli(t, "status").out, "2 quarantined rows") })
 	d.cli(t, "salvage", "--all", "--dir", d.disk).want(t, exitOK)

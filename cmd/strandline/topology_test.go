@@ -172,7 +172,7 @@ func TestShardsThatNobodyTakes(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	r := cli(t, "", with([]string{"topology", "set", "--shards", "8"}, tier...)...)
-	if r.want(t, exitOK); !strings.Contains(r.err, "no writer is running for shards 4-7 of epoch 2") || !strings.Contains(r.err, "strandline writer --shards auto (or --shards 4-7") {
+	if r.want(t, exitOK); !strings.Contains(r.err, "no writer is running for shards 4-7 of epoch 2") || !strings.Contains(r.err, "strandline writer (with --shards 4-7") {
 		t.Errorf("topology set says nothing of shards that nobody has: %s", r.err)
 	}
 	cli(t, "", with([]string{"status"}, tier...)...).want(t, exitOK, "No writer is running for shards 4-7 of epoch 2", "--shards 4-7")

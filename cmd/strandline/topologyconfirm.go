@@ -107,7 +107,7 @@ func (o epochOwners) warnings(epoch segment.Epoch, drain time.Duration) (out []s
 	}
 	for _, address := range sorted(o.displaced) {
 		out = append(out, fmt.Sprintf("the static writer of %s of epoch %d (%s) runs alongside automatic writers, which may take its shards of the new epoch. "+
-			"It then stops with exit code 4. Restart it with --shards auto before resharding",
+			"It then stops with exit code 4. Restart it without shard flags before resharding",
 			health.ShardList(o.displaced[address]), epoch, cmp.Or(address, "embedded")))
 	}
 	return out

@@ -27,7 +27,7 @@ func (a *app) upCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Run a writer, auditor and HTTP server in one process",
-		Long: "Creates the deployment on first start. On SIGINT or SIGTERM it stops accepting rows, uploads pending rows and releases " +
+		Long: "Creates the deployment on first start. Servers with the same --catalog and --store share the shards. On SIGINT or SIGTERM it stops accepting rows, uploads pending rows and releases " +
 			"its leases. A second signal exits immediately; the next start recovers all acknowledged rows from disk.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.up(cmd.Context(), u) },
@@ -105,7 +105,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 		return err
 	}
 	defer u.owner.listen.beginAuditor(ctx, t, aud.ID)()
-	s := &service{app: a, flags: &u.owner, tier: t, log: log, shards: allShards, audited: aud, room: u.auditor.room}
+	s := &service{app: a, flags: &u.owner, tier: t, log: log, shards: allShards, auto: !u.owner.steal, audited: aud, room: u.auditor.room}
 	s.activity = &activityLog{auditor: aud}
 	return s.run(ctx, top, auditing(aud), s.activity.run, t.workReporter(aud).Run, t.RespondToRebuilds)
 }

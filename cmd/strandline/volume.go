@@ -102,7 +102,7 @@ func (a *app) printVolumes(st *health.Status) error {
 	if slices.ContainsFunc(st.Volumes, func(v health.Volume) bool { return v.WriterDead }) {
 		fmt.Fprintln(a.out, "A dead writer is listed until it restarts, or until you run: strandline quarantine dismiss VOLUME")
 	}
-	if len(lines) > 1 || len(st.Members) > 0 {
+	if len(lines) > 1 || slices.ContainsFunc(st.Members, func(m health.Member) bool { return m.Volume != "" }) {
 		fmt.Fprintln(a.out, "Nothing is known about volumes that are not listed; keep them.")
 	}
 	return nil

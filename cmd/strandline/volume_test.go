@@ -46,7 +46,7 @@ func wantVolume(t *testing.T, tier []string, disk string, want volumes.Verdict) 
 
 func TestVolumeIsSafeOnlyWhileItsWriterIsStopped(t *testing.T) {
 	t.Parallel()
-	for name, args := range map[string][]string{"automatic": {"--shards", "auto"}, "static": nil} {
+	for name, args := range map[string][]string{"automatic": nil, "static": {"--shards", "0"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			tier, disk := shared(t), t.TempDir()
@@ -74,8 +74,8 @@ func TestVolumeIsSafeOnlyWhileItsWriterIsStopped(t *testing.T) {
 func TestVolumeWithStrandedRowsIsKept(t *testing.T) {
 	t.Parallel()
 	d := failOver(t)
-	restart := func(args ...string) {
-		d.cli(t, with([]string{"writer", "--dir", d.disk, "--http", "127.0.0.1:0"}, args...)...).want(t, exitFenced)
+	restart := func() {
+		d.cli(t, "writer", "--shards", "0", "--dir", d.disk, "--http", "127.0.0.1:0").want(t, exitFenced)
 	}
 	// The new owner's rows take the positions of the stranded ones.
 	for _, stream := range []string{"carol", "dave"} {

@@ -31,8 +31,8 @@ func (a *app) writerCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "writer",
 		Short: "Run a server that accepts appends for some or all shards",
-		Long: "Writers share --catalog and --store, and each needs its own --dir. With --shards auto, they share the shards evenly and take over from a writer that stops or fails. " +
-			"Otherwise a writer owns the shards listed in --shards (default: all), or, with --shard-index I and --shard-count N, those whose number modulo N is I. " +
+		Long: "Writers share --catalog and --store, and each needs its own --dir. They share the shards evenly and take over from a writer that stops or fails. " +
+			"A static writer instead owns the shards listed in --shards, or, with --shard-index I and --shard-count N, those whose number modulo N is I. " +
 			"Requests for other shards are forwarded to their owner. Run strandline auditor alongside the writers.\n\n" +
 			"Creates a deployment with 4 shards on first start; use topology set --shards for another count. Requests are served once" +
 			" recovery completes. SIGTERM uploads pending rows and releases the leases. When the shard count changes, the writer " +
@@ -44,7 +44,7 @@ func (a *app) writerCommand() *cobra.Command {
 	w.owner.register(f)
 	w.proving.register(f)
 	w.given = f.Changed
-	f.StringVar(&w.shards, "shards", "", "shards to own: auto to share them with other writers, or a list such as 0-3,7 (default: all)")
+	f.StringVar(&w.shards, "shards", "", "fixed shards to own, such as 0-3,7 (default: auto, which shares them with the other writers)")
 	f.Uint32Var(&w.index, "shard-index", 0, "zero-based index of this writer among --shard-count writers")
 	f.Uint32Var(&w.count, "shard-count", 0, "number of writers that share the shards evenly")
 	a.check("writer", w.validate)
@@ -76,6 +76,12 @@ func (w *writerFlags) validate() error {
 	return nil
 }
 
+// automatic reports whether the writer shares the shards. With --steal alone, it owns them all.
+func (w *writerFlags) automatic() bool {
+	listed := w.shards != "" && w.shards != autoShards
+	return !listed && w.count == 0 && !w.owner.steal
+}
+
 // pick are the shards of an epoch that are this writer's.
 func (w *writerFlags) pick(top catalog.Topology) ([]segment.Shard, error) {
 	if w.count > 0 {
@@ -95,10 +101,10 @@ func (w *writerFlags) pick(top catalog.Topology) ([]segment.Shard, error) {
 	return out, err
 }
 
-// autoShards is the value of --shards that turns on automatic assignment.
+// autoShards is the value of --shards that names the default.
 const autoShards = "auto"
 
-// parseShards reads 0-3,7. It returns nil for auto and for the empty text, which means all.
+// parseShards reads 0-3,7. It returns nil for auto and for the empty text.
 func parseShards(text string) ([]segment.Shard, error) {
 	if text == "" || text == autoShards {
 		return nil, nil
@@ -160,6 +166,6 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err != nil {
 		return err
 	}
-	s := &service{app: a, flags: &w.owner, tier: t, log: log, shards: w.pick, auto: w.shards == autoShards}
+	s := &service{app: a, flags: &w.owner, tier: t, log: log, shards: w.pick, auto: w.automatic()}
 	return s.run(ctx, top)
 }

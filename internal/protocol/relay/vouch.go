@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	errNotWriter  = errors.New("the entry is not a writer of this deployment; check its --advertise, and that it owns a shard or has --shards auto")
+	errNotWriter  = errors.New("the entry is not a writer of this deployment; check its --advertise, and that it owns a shard or is automatic")
 	errPlainEntry = errors.New("the owner uses TLS, but the entry does not; set --tls-cert on every writer")
 	errNoTicket   = errors.New("the entry does not know the ticket; its --advertise must reach only that writer")
 	errMisrouted  = errors.New("the greeting is for another writer or deployment; each --advertise must reach only its own writer")

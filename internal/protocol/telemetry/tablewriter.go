@@ -43,7 +43,7 @@ func writerTable() []Group {
 			{Name: "strandline_kafka_relay_crossing_clients", Kind: Gauge, Unit: None, Help: "Clients that strandline status names because their large messages keep crossing zones despite --kafka-relay-window.", optional: true},
 		}},
 		{Title: "Shard assignment", From: from, Metrics: []Metric{
-			{Name: "strandline_writers_live", Kind: Gauge, Unit: None, Help: "Responsive automatic writers, as this one sees them. 0 without --shards auto."},
+			{Name: "strandline_writers_live", Kind: Gauge, Unit: None, Help: "Responsive automatic writers, as this one sees them. 0 on a static writer."},
 			{Name: "strandline_shards_waiting", Kind: Gauge, Unit: None, Help: "Shards without a responsive owner, as this automatic writer sees them."},
 			{Name: "strandline_shard_handovers_total", Kind: Counter, Unit: None, Help: "Shards that this automatic writer handed to another."},
 			{Name: "strandline_shard_failovers_total", Kind: Counter, Unit: None, Help: "Shards that this automatic writer took over without a handover."},

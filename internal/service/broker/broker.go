@@ -218,7 +218,7 @@ func (b *Broker) Options() Options { return b.opts }
 // ManagesStreams reports whether the broker serves cursors, retention rules and bulk deletes.
 func (b *Broker) ManagesStreams() bool { return b.streams != nil }
 
-// Automatic reports whether the process is a writer with --shards auto.
+// Automatic reports whether the process is an automatic writer that serves HTTP.
 func (b *Broker) Automatic() bool { return b.opts.AutoAddress != "" }
 
 // Stats describes the work that followers share, and forwarding.

@@ -25,7 +25,7 @@ const (
 	memberUnknown  memberState = "unknown" // it may be running, but its heartbeats do not arrive
 )
 
-// Member is a writer started with --shards auto.
+// Member is an automatic writer. An embedded one has no Address.
 type Member struct {
 	// ID differs between two processes at one address. Volume is the ID of its data directory, if known.
 	ID     string `json:"id"`
@@ -91,7 +91,8 @@ func membersOf(view *assign.View) (out []Member) {
 				}
 			}
 		}
-		restarted := slices.ContainsFunc(view.Members, func(x assign.Member) bool { return x.Address == m.Address && x.Age < m.Age })
+		identifiable := m.Address != "" || len(o.Shards) == 0 // all embedded writers have the empty address
+		restarted := identifiable && slices.ContainsFunc(view.Members, func(x assign.Member) bool { return x.Address == m.Address && x.Age < m.Age })
 		switch silent := restarted && o.Unreachable == "" || m.Overdue(); {
 		case silent && len(o.Shards) == 0:
 			continue
@@ -115,7 +116,7 @@ func (st *Status) memberProblems() (out []Problem) {
 	for _, m := range st.Members {
 		if m.Quarantined > 0 {
 			out = append(out, Problem{
-				fmt.Sprintf("The writer at %s holds %s, missing from the log.", m.Address, printable.Count(m.Quarantined, "quarantined row")),
+				fmt.Sprintf("The writer %s holds %s, missing from the log.", m.place(), printable.Count(m.Quarantined, "quarantined row")),
 				"Unless clients have resent them as new appends, run with that writer's --dir: strandline salvage --all --dry-run",
 			})
 		}
@@ -145,7 +146,7 @@ func (st *Status) memberProblems() (out []Problem) {
 				}
 			}
 			silence := st.Time.Sub(m.Heartbeat).Round(time.Second)
-			out = append(out, Problem{fmt.Sprintf("The writer of %s at %s has sent no heartbeat for %v.", ShardList(m.Shards), m.Address, silence), next})
+			out = append(out, Problem{fmt.Sprintf("The writer of %s %s has sent no heartbeat for %v.", ShardList(m.Shards), m.place(), silence), next})
 		case memberUnknown:
 			if m.cutOff {
 				out = append(out, Problem{
@@ -157,10 +158,17 @@ func (st *Status) memberProblems() (out []Problem) {
 			if st.slowAt(theBucket, m.Address) {
 				continue // dependencyProblems names the cause
 			}
-			out = append(out, Problem{fmt.Sprintf("The writer at %s cannot take shards.", m.Address), "Check its log, its free disk space and its access to the bucket."})
+			out = append(out, Problem{fmt.Sprintf("The writer %s cannot take shards.", m.place()), "Check its log, its free disk space and its access to the bucket."})
 		}
 	}
 	return out
+}
+
+func (m Member) place() string {
+	if m.Address == "" {
+		return "embedded in a program"
+	}
+	return "at " + m.Address
 }
 
 func (m Member) slowProblem() Problem {

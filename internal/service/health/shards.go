@@ -131,7 +131,7 @@ func (u *Untaken) String() string {
 	if len(u.Shards) > 1 {
 		subject += "s"
 	}
-	return fmt.Sprintf("%s %s of epoch %d, so appends there are rejected; run: strandline writer --shards auto (or --shards %s if your writers have static shards)",
+	return fmt.Sprintf("%s %s of epoch %d, so appends there are rejected; run: strandline writer (with --shards %s if your writers have static shards)",
 		subject, shards, u.Epoch, shards)
 }
 

@@ -182,7 +182,7 @@ func (st *Status) ownerProblems() (out []Problem) {
 		out = append(out, Problem{"No epoch is open, so appends are rejected.", "Unless it is still running, repeat: strandline topology set --shards N"})
 	}
 	if u := st.Untaken; u != nil {
-		next := "Run: strandline writer --shards auto (or --shards " + ShardsText(u.Shards) + " if your writers have static shards)"
+		next := "Run: strandline writer (with --shards " + ShardsText(u.Shards) + " if your writers have static shards)"
 		if len(u.Shards) == int(st.openShards()) {
 			next = "Run: strandline up (or strandline writer)"
 		}

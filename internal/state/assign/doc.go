@@ -19,6 +19,8 @@
 // replace most of the wait. However early a shard is claimed, the taker waits until its Incumbent
 // has stopped serving reads.
 //
+// An Exclusive member takes shards only if it gets them all, and shares none.
+//
 // A member whose catalog calls are slow announces Slack, which extends both its trust and the others'
 // waits. One that is much slower than the others is Lagging, and hands its shards over.
 //

@@ -28,6 +28,11 @@ type Plan struct {
 	Probation []string
 	// Slower means that the member is much slower than the others now. Lagging is the value for Member.Lagging.
 	Slower, Lagging bool
+	// HeldElsewhere is a shard that an Exclusive member would wait for in vain, or nil.
+	HeldElsewhere *Shard
+	// Reserve means that an Exclusive member must not release its shards when it stops. A server would
+	// take them at once, and keep the program from restarting.
+	Reserve bool
 	// Members counts the responsive members, and Waiting the shards without a responsive owner.
 	Members, Waiting int
 }
@@ -63,6 +68,9 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 			if m.Offering && m.ID != self.ID {
 				g.Offered = true
 			}
+			if self.Exclusive && !m.Exclusive {
+				g.Reserve = true
+			}
 			if m.Run != "" && m.ID != self.ID {
 				g.addProbes(m)
 			}
@@ -81,8 +89,11 @@ func (p *Planner) Plan(v *View, self Member, dirs map[segment.Shard]segment.UUID
 	g.weights = g.agreedWeights()
 	g.compareSpeed()
 	vacant := g.classify(dirs)
+	g.chooseTakers(vacant)
 	g.fill(vacant, dirs)
-	if self.Draining {
+	if self.Exclusive {
+		g.HeldElsewhere = g.heldElsewhere()
+	} else if self.Draining {
 		g.drain(func(m Member) bool { return g.reachedByAll(m) && !g.keepsFailing(m) })
 		g.drain(g.reachedByAll)
 		g.drain(g.reachedBySelf)
@@ -254,13 +265,24 @@ func (g *planning) fill(vacant []*Shard, dirs map[segment.Shard]segment.UUID) {
 		mayKeepRows := onDisk && able(g.self)
 		leftByOthers := g.clock-since[n] >= takeAnywayAfter && suitable(g.self)
 		outOfTurn := mayKeepRows || leftByOthers
-		if outOfTurn && g.accepts(g.self.ID) {
+		if outOfTurn && g.selfTakes() || g.lastResort(s) {
 			g.assign(s, g.self.ID)
 		} else if m, ok := g.leastLoaded(suitable); ok {
 			g.assign(s, m.ID)
 		}
 	}
 	g.vacant = since
+}
+
+func (g *planning) selfTakes() bool {
+	return slices.ContainsFunc(g.takers, func(m Member) bool { return m.ID == g.self.ID })
+}
+
+// lastResort reports whether the only member takes a shard in spite of a full disk. That cannot strand
+// rows, and clients then learn why their appends fail.
+func (g *planning) lastResort(s *Shard) bool {
+	nobodys := s.released() || s.Row.Owner == segment.UUID{}
+	return nobodys && g.Members == 1 && g.self.LowOnDisk
 }
 
 // drain plans the handover of all of this member's shards.

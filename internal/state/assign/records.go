@@ -26,10 +26,14 @@ type Member struct {
 
 	Address string        `json:"address"`
 	Epoch   segment.Epoch `json:"epoch"`
+	// Exclusive members have all shards or none.
+	Exclusive bool `json:"exclusive,omitempty"`
 	// Draining members are shutting down.
 	Draining bool `json:"draining,omitempty"`
 	// Unfit members have a full disk or cannot reach the bucket.
 	Unfit bool `json:"unfit,omitempty"`
+	// LowOnDisk means that only the free space makes the member Unfit. The others are not told.
+	LowOnDisk bool `json:"-"`
 	// Stable members have been healthy for long enough to receive shards for balance.
 	Stable bool `json:"stable,omitempty"`
 	// Offering announces a handover. The others poll faster and confirm with Receiving.
