@@ -126,6 +126,9 @@ type Result struct {
 	// Repeated means that an earlier append with this producer and sequence stored the rows, and
 	// this one stored nothing. They may have been deleted since. It needs AppendOptions.ReportRepeat.
 	Repeated bool
+	// Pending means that the rows are not acknowledged until Writer.Confirm covers them. It needs
+	// AppendOptions.ConfirmLater.
+	Pending bool
 }
 
 // State of a shard.

@@ -22,7 +22,7 @@ func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
 	if err != nil {
 		return Result{}, s.partly(ctx, first, frames, queued, err)
 	}
-	res, err := s.answer(ctx, queued.last, q.Ack, first, len(q.rows))
+	res, err := s.answer(ctx, queued.last, q, first)
 	if err != nil && isDone(queued.last) && queued.last.Err() != nil {
 		err = s.partly(ctx, first, frames, queued, err)
 	}
@@ -30,15 +30,22 @@ func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
 }
 
 // answer waits for the last frame of an append and says where its rows are.
-func (s *shardLog) answer(ctx context.Context, last wal.Ticket, ack Ack, first segment.Seq, rows int) (Result, error) {
+func (s *shardLog) answer(ctx context.Context, last wal.Ticket, q *request, first segment.Seq) (Result, error) {
+	rows := len(q.rows)
 	end, err := s.awaitCommit(ctx, last, first, rows)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := s.acknowledge(ctx, end, first+segment.Seq(rows)-1, ack); err != nil {
+	res := s.result(first, first+segment.Seq(rows)-1)
+	if q.pending() {
+		res.Pending = true
+		return res, nil
+	}
+	noteCaller(s, q.Ack, rows)
+	if err := s.acknowledge(ctx, end, res.Last, q.Ack); err != nil {
 		return Result{}, err
 	}
-	return s.result(first, first+segment.Seq(rows)-1), nil
+	return res, nil
 }
 
 // awaitCommit waits until rows are durable, and returns the end of their last frame.
@@ -96,6 +103,9 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 		digest, packed = q.partition.Digest, q.partition.Packed
 	} else if q.needsSum() {
 		digest = &segment.RowsDigest{Sum: q.sum, Assigned: q.assigned}
+	}
+	if err := checkPredecessor(s, q); err != nil {
+		return 0, queued, err
 	}
 	if p.ID != "" && !s.takeSequence(q) {
 		return 0, queued, errTaken

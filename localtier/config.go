@@ -20,8 +20,9 @@ const (
 	DefaultSharedWindow = 250 * time.Millisecond
 	// DefaultPublishRate lets eight shards seal once per default window.
 	DefaultPublishRate = 32
-	// DefaultMirrorRate lets a few writers share one ordinary database.
-	DefaultMirrorRate = 8 << 20
+	// DefaultMirrorRate is a ceiling that takes about a quarter of one of the database's cores. A slower
+	// database limits the rate itself: one commit is in flight, and a shard whose backlog grows uses the bucket.
+	DefaultMirrorRate = 64 << 20
 	// DefaultMirrorMax bounds the database space that a bucket outage can take.
 	DefaultMirrorMax = 1 << 30
 	// DefaultLeaseTime is how long appends survive a catalog that is away.
@@ -64,7 +65,7 @@ type Config struct {
 	Ack Ack
 	// SharedWindow is the minimum interval between a shard's early seals for shared
 	// acknowledgements (at most 10 s). An idle shard seals at once. If it is zero, it is 1 ms for
-	// a directory bucket, and blocked Kafka producers may use any spare PublishRate.
+	// a directory bucket, and clients that wait for each upload may use any spare PublishRate.
 	SharedWindow time.Duration
 	// PublishRate limits the early seals per second of all shards together. Seals by size,
 	// age, stream count and Flush are not counted. The default for a directory bucket is 500.

@@ -58,7 +58,7 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 			return res, s.confirmRefusal(ctx, q.stream, err)
 		}
 		if s.nextOf(q.Producer) {
-			if res, err = s.appendNext(ctx, q, ack); err != nil {
+			if res, err = s.appendNext(ctx, q); err != nil {
 				q.unstamp()
 			}
 		} else {
@@ -102,12 +102,12 @@ func (s *shardLog) nextOf(p Producer) bool {
 }
 
 // appendNext is the append; errTaken if another attempt was faster.
-func (s *shardLog) appendNext(ctx context.Context, q *request, ack Ack) (Result, error) {
+func (s *shardLog) appendNext(ctx context.Context, q *request) (Result, error) {
 	first, queued, err := s.enqueueOneFrame(ctx, q)
 	if err != nil {
 		return Result{}, err
 	}
-	return s.answer(ctx, queued.last, ack, first, len(q.rows))
+	return s.answer(ctx, queued.last, q, first)
 }
 
 func (s *shardLog) enqueueOneFrame(ctx context.Context, q *request) (first segment.Seq, queued tickets, err error) {

@@ -31,6 +31,9 @@ type AppendOptions struct {
 	IfLast string
 	// ReportRepeat sets Result.Repeated. Without it, a retry's result equals the original.
 	ReportRepeat bool
+	// ConfirmLater returns once the rows are on this disk. If Ack asks for more, the Result is Pending.
+	// It needs a Producer that began with sequence 1, and excludes IfLast.
+	ConfirmLater bool
 }
 
 // AppendWith is the general form of Append and AppendAs.
@@ -67,6 +70,9 @@ func (w *Writer) checkOptions(o *AppendOptions) (Ack, error) {
 		if err := segment.CheckProducer(o.Producer.ID); err != nil {
 			return "", fmt.Errorf("producer: %w", err)
 		}
+	}
+	if o.ConfirmLater && (o.Producer.ID == "" || o.IfLast != "") {
+		return "", fmt.Errorf("%w: an append that is confirmed later needs a producer and a sequence, and cannot have a condition", ErrInvalid)
 	}
 	ack := w.EffectiveAck(o.Ack)
 	if !ack.known() {

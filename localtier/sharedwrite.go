@@ -176,6 +176,7 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 			continue
 		}
 		m.of.Result = w.s.result(m.first, m.last())
+		m.of.Result.Pending = m.pending()
 	}
 	return failure
 }
@@ -183,10 +184,15 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 // await returns once the members of one write are as durable as they asked.
 func (w *sharedWrite) await(ctx context.Context, members []writeMember) error {
 	first, last := members[0].first, &members[len(members)-1]
-	end, err := w.s.awaitCommit(ctx, last.ticket, first, int(last.last()-first+1))
+	rows := int(last.last() - first + 1)
+	end, err := w.s.awaitCommit(ctx, last.ticket, first, rows)
 	if err != nil {
 		return err
 	}
+	if !slices.ContainsFunc(members, func(m writeMember) bool { return !m.pending() }) {
+		return nil
+	}
+	noteCaller(w.s, w.ack, rows)
 	if w.ack == AckMirrored {
 		return w.s.mirror.WaitAll(ctx, end.Segment, last.last(), int64(len(members)))
 	}

@@ -48,7 +48,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.IntVar(&o.writer.WAL.SpareFiles, "spare-files", wal.DefaultSpareFiles, "old segment files kept for reuse by each of the two most recently busy shards, 1 to 64")
 	f.BoolVar(&o.writer.WAL.FullFsync, "full-fsync", false, "on macOS, flush the drive's cache on every fsync")
 	f.DurationVar(&o.writer.Housekeeping, "housekeeping", localtier.DefaultHousekeeping, "interval between cleanups of local segments that are already uploaded, 1s to 1h")
-	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; if unset, 1ms for a directory bucket, and blocked Kafka producers may shorten it")
+	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; if unset, 1ms for a directory bucket, and clients that wait for each upload may shorten it")
 	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer; if unset, 500 for a directory bucket")
 	o.writer.MirrorRate, o.writer.MirrorMax = localtier.DefaultMirrorRate, localtier.DefaultMirrorMax
 	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "maximum compressed bytes per second that this writer copies to the catalog; beyond it, ack=mirrored is delayed, then waits for the bucket")

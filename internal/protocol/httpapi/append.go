@@ -27,6 +27,8 @@ type Appended struct {
 	LastToken  string `json:"last_token"`
 	// Repeated means that an earlier attempt stored the rows, and this one stored nothing.
 	Repeated bool `json:"repeated,omitempty"`
+	// Pending means that the rows are not acknowledged until they are confirmed.
+	Pending bool `json:"pending,omitempty"`
 }
 
 // appendOptionsOf reads everything but the stream and the rows.
@@ -41,7 +43,13 @@ func appendOptionsOf(r *http.Request, q url.Values) (a broker.Append, err error)
 	if a.IfLast, err = conditionOf(r, q); err != nil {
 		return a, err
 	}
+	if a.ConfirmLater, err = confirmLater(q); err != nil {
+		return a, err
+	}
 	a.Key, err = idempotencyKey(r.Header)
+	if err == nil && a.Key != "" && a.ConfirmLater {
+		return a, fmt.Errorf("%w: confirm=later needs producer= and sequence=, not %s", broker.ErrInvalid, idempotencyHeader)
+	}
 	if err == nil && a.Key != "" && a.Producer != (localtier.Producer{}) {
 		err = fmt.Errorf("%w: use %s or producer=, not both", broker.ErrInvalid, idempotencyHeader)
 	}
@@ -88,13 +96,16 @@ func appendAppended(b []byte, stream string, res *localtier.Result, rows int) []
 	if res.Repeated {
 		return append(b, `","repeated":true}`+"\n"...)
 	}
+	if res.Pending {
+		return append(b, `","pending":true}`+"\n"...)
+	}
 	return append(b, `"}`+"\n"...)
 }
 
 func appendedOf(stream string, res localtier.Result, rows int) *Appended {
 	return &Appended{
 		Stream: stream, Epoch: res.Epoch, Shard: res.Shard, Term: res.Term,
-		First: res.First, Last: res.Last, Rows: rows, Repeated: res.Repeated,
+		First: res.First, Last: res.Last, Rows: rows, Repeated: res.Repeated, Pending: res.Pending,
 		FirstToken: res.Token(res.First).String(), LastToken: res.Token(res.Last).String(),
 	}
 }

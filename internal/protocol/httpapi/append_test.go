@@ -91,7 +91,7 @@ func TestAppendBodies(t *testing.T) {
 				return
 			}
 			var res Appended
-			if err := json.Unmarshal(w.Body.Bytes(), &res); err != nil || res != (Appended{"s", 1, 2, 3, 10, 10 + segment.Seq(len(c.rows)) - 1, len(c.rows), "e1.t3.10", fmt.Sprint("e1.t3.", 9+len(c.rows)), false}) {
+			if err := json.Unmarshal(w.Body.Bytes(), &res); err != nil || res != (Appended{"s", 1, 2, 3, 10, 10 + segment.Seq(len(c.rows)) - 1, len(c.rows), "e1.t3.10", fmt.Sprint("e1.t3.", 9+len(c.rows)), false, false}) {
 				t.Fatalf("%s, %v", w.Body, err)
 			}
 			if len(got.rows) != len(c.rows) {

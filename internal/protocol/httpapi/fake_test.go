@@ -53,6 +53,10 @@ func (w *writer) AppendMany(ctx context.Context, appends []localtier.StreamAppen
 	}
 }
 
+func (*writer) Confirm(context.Context, segment.Shard, segment.Term, segment.Seq, localtier.Ack) (bool, error) {
+	return false, localtier.ErrNotOwner
+}
+
 func (*writer) Topics() topic.Log { return nil }
 
 // ReadShard takes the next step of the script, as Read does; all rows are of stream s.

@@ -30,6 +30,7 @@ paths:
           in: query
           description: Acknowledge once the rows are on the owner's disk (local), also in the catalog (mirrored), or in the bucket (shared). Without a mirror, mirrored waits for the bucket.
           schema: {type: string, enum: [local, mirrored, shared]}
+        - $ref: "#/components/parameters/confirm"
         - name: producer
           in: query
           description: Producer name for an idempotent append.
@@ -168,6 +169,7 @@ paths:
         - name: ack
           in: query
           schema: {type: string, enum: [local, mirrored, shared]}
+        - $ref: "#/components/parameters/confirm"
         - name: key_field
           in: query
           description: Field of each JSON event that names its stream, such as meta.tenant. The body then has only events, which are stored whole.
@@ -211,6 +213,41 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/appendResults"}
         "207": {$ref: "#/components/responses/appendResults"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/streams/{stream}/confirm:
+    parameters:
+      - $ref: "#/components/parameters/stream"
+    post:
+      operationId: confirm
+      x-scope: append
+      x-kind: named
+      summary: Wait for the acknowledgement of pending appends
+      description: One request covers all appends to the stream's shard, up to the token and in its term.
+      parameters:
+        - name: token
+          in: query
+          required: true
+          description: The last_token of a pending append to this stream.
+          schema: {$ref: "#/components/schemas/Token"}
+        - name: ack
+          in: query
+          description: As in the appends.
+          schema: {type: string, enum: [local, mirrored, shared]}
+      responses:
+        "200":
+          description: Success.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [through]
+                additionalProperties: false
+                properties:
+                  through:
+                    description: The appends up to this seq are acknowledged. A takeover has dropped any later ones; send them again in order.
+                    type: integer
+                    minimum: 0
         default: {$ref: "#/components/responses/problem"}
   /v1/streams/{stream}/trim:
     parameters:
@@ -1200,6 +1237,11 @@ components:
       description: The client's request ID if it is 1 to 128 letters, digits, dots, underscores or hyphens; otherwise a generated ID.
       schema: {type: string, pattern: "^[A-Za-z0-9._-]{1,128}$"}
   parameters:
+    confirm:
+      name: confirm
+      in: query
+      description: With later, respond once the rows are on the owner's disk, and leave the acknowledgement to the confirm route. It needs a producer that began with sequence 1, and excludes if_last.
+      schema: {type: string, enum: [later]}
     deleteIfLast:
       name: if_last
       in: query
@@ -1432,6 +1474,9 @@ components:
         last_token: {$ref: "#/components/schemas/Token"}
         repeated:
           description: An earlier attempt with this key, or producer and sequence, stored the rows, and this one stored nothing. They may have been deleted since.
+          type: boolean
+        pending:
+          description: The rows are not acknowledged until they are confirmed. Only with confirm=later.
           type: boolean
         warning:
           description: The rows were stored, but the body looks like indented JSON or encoded data and was split into lines. Setting format suppresses it.

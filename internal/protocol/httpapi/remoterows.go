@@ -59,13 +59,16 @@ func (p *Remote) timeoutOf(call *peerCall, ack localtier.Ack) time.Duration {
 }
 
 func (a *Appended) result() localtier.Result {
-	return localtier.Result{Epoch: a.Epoch, Shard: a.Shard, Term: a.Term, First: a.First, Last: a.Last, Repeated: a.Repeated}
+	return localtier.Result{Epoch: a.Epoch, Shard: a.Shard, Term: a.Term, First: a.First, Last: a.Last, Repeated: a.Repeated, Pending: a.Pending}
 }
 
 // appendCall returns the request for re-encoded rows, without its body.
 func appendCall(c broker.Caller, a *broker.Append, path string, query url.Values, lines bool) peerCall {
 	if a.Ack != localtier.AckDefault {
 		query.Set("ack", string(a.Ack))
+	}
+	if a.ConfirmLater {
+		query.Set("confirm", "later")
 	}
 	call := callFor(c, http.MethodPost, path+"?"+query.Encode())
 	call.keepsToken = a.Limited()

@@ -86,8 +86,9 @@ func (s *server) table() []route {
 	}
 	managed := func(r route) route { return off(r, !s.Broker.ManagesStreams()) }
 	return s.without([]route{
-		named(appends(rowsPattern, s.append, "ack", "producer", "sequence", "if_last", "format", "time_field", "txn")),
-		named(appends("/v1/rows", s.appendMany, "ack", "key_field", "default_stream", "strict", "format", "time_field", "txn")),
+		named(appends(rowsPattern, s.append, "ack", "confirm", "producer", "sequence", "if_last", "format", "time_field", "txn")),
+		named(appends("/v1/rows", s.appendMany, "ack", "confirm", "key_field", "default_stream", "strict", "format", "time_field", "txn")),
+		named(appends(streamPattern+"/confirm", replying(s, s.confirm), "token", "ack")),
 		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains")),
 		filtered(rows("GET", "/v1/rows", s.reading(s.readPrefix).ServeHTTP, "prefix", "since", "until", "format", "limit", "published", "shard", "from")),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force")),

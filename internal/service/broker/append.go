@@ -25,6 +25,8 @@ type Append struct {
 	Unique bool
 	// IfLast is a condition, as in localtier.AppendOptions.
 	IfLast string
+	// ConfirmLater leaves the acknowledgement to Session.Confirm, as in localtier.AppendOptions.
+	ConfirmLater bool
 
 	namespace string // of the caller's producers and keys
 }
@@ -116,6 +118,7 @@ func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, er
 // options leaves missing times to the writer, which needs to see them to verify a retry.
 func (a *Append) options() localtier.AppendOptions {
 	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "" || a.Unique, ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
+	o.ConfirmLater = a.ConfirmLater
 	if a.Key != "" {
 		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
 	}

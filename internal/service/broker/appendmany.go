@@ -32,7 +32,7 @@ type AppendResult struct {
 }
 
 // AppendMany runs up to MaxAppends independent appends to different streams, which share fsyncs
-// and slots. They must have the same Ack and Key. After an error, nothing was appended. An
+// and slots. They must have the same Ack, Key and ConfirmLater. After an error, nothing was appended. An
 // append outside the caller's limits fails by itself.
 func (s *Session) AppendMany(ctx context.Context, appends []Append) ([]AppendResult, error) {
 	r, err := s.Rights(access.Append)

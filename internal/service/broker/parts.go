@@ -32,6 +32,7 @@ type Parts struct {
 type Writer interface {
 	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
 	AppendMany(ctx context.Context, appends []localtier.StreamAppend)
+	Confirm(ctx context.Context, shard segment.Shard, term segment.Term, last segment.Seq, ack localtier.Ack) (current bool, _ error)
 	Flush(ctx context.Context) error
 	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
 	Registered(shard segment.Shard) (end segment.ID, replays uint64)

@@ -83,7 +83,7 @@ func (b *mirrorBudget) reserve(now time.Time, bytes int64) error {
 	return b.errLimit
 }
 
-// refuse records that rows went to the bucket because of their size.
+// refuse records that rows went to the bucket because of the limit.
 func (b *mirrorBudget) refuse(now time.Time) {
 	if now.Sub(b.refused) < overloadWithin {
 		b.measured = now

@@ -110,4 +110,9 @@ func (s *Sealer) JoinBurst(wait Wait, client string, ended <-chan struct{}) {
 func (s *Sealer) RepeatsBurst(burst <-chan struct{}) bool { return s.lastBurst.Swap(burst) == burst }
 
 // Uploaded records the end of an upload. It must precede the acknowledgements, which start the next bursts.
-func (s *Sealer) Uploaded() { s.bursts.uploaded(time.Now()) }
+func (s *Sealer) Uploaded() {
+	now := time.Now()
+	s.bursts.uploaded(now)
+	s.callers.uploaded(now)
+	s.opts.Budget.callers.uploaded(now)
+}

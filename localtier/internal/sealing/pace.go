@@ -35,13 +35,14 @@ type Pacing int
 // The kinds of pacing.
 const (
 	PaceFixed     Pacing = iota // the user has set the window
-	PaceBucket                  // blocked producers may shorten it
+	PaceBucket                  // clients that wait for each upload may shorten it
 	PaceDirectory               // too many files may lengthen it
 )
 
 // Budget is what the sealers of one writer share.
 type Budget struct {
 	seals                      *rate.Limiter
+	callers                    lockstep // of all shards together
 	blockedWarning, refWarning rate.Sometimes
 }
 

@@ -59,13 +59,15 @@ type Sealer struct {
 	shard Shard
 	opts  Options
 
-	mu     sync.Mutex
-	wanted segment.ID    // under mu: the newest segment that an acknowledgement waits for
-	soon   chan struct{} // wakes Run; capacity 1
-	atOnce chan struct{} // capacity 1
+	mu      sync.Mutex
+	wanted  segment.ID    // under mu: the newest segment that an acknowledgement waits for
+	hurried segment.ID    // under mu: see Hurry
+	soon    chan struct{} // wakes Run; capacity 1
+	atOnce  chan struct{} // capacity 1
 
 	blocked      blockedReport
 	bursts       shardBursts
+	callers      lockstep
 	lastBurst    atomic.Value // see RepeatsBurst
 	tooManyFiles atomic.Bool
 	refs         reflimit.Backlog
@@ -89,6 +91,31 @@ func (s *Sealer) Want(id segment.ID) {
 	s.wake()
 }
 
+// Hurry marks segment id as the backlog of a bulk load, whose sender stops until it is uploaded. If the
+// segment is wanted, it skips the window as far as the writer has budget to spare.
+func (s *Sealer) Hurry(id segment.ID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if id > s.hurried {
+		s.hurried = id
+		s.wake()
+	}
+}
+
+// largeBacklog is enough bytes to pay for a slot's request and refs. Such a segment does not wait for
+// the previous upload either, so that the two overlap.
+const largeBacklog = 4 << 20
+
+// demand is why the open segment is to be sealed.
+type demand int
+
+const (
+	unwanted demand = iota
+	awaited
+	hurried
+	hurriedAndLarge
+)
+
 func (s *Sealer) wake() {
 	select {
 	case s.soon <- struct{}{}:
@@ -106,21 +133,21 @@ func (s *Sealer) WantNow() {
 
 // Run seals early for shared acknowledgements once three conditions hold: the shard
 // has no slot queued, its last early seal is a shared window ago, and the writer's budget
-// allows it. Until then rows accumulate in the open segment.
+// allows it. Until then rows accumulate in the open segment. untilSeal has the exceptions.
 func (s *Sealer) Run(ctx context.Context) {
 	var last, notBefore time.Time
 	reserved, streak := false, 0
 	for {
 		var due <-chan time.Time
-		wanted, queueChanged := s.state()
+		need, queueChanged := s.state()
 		now := time.Now()
 		wait := notBefore.Sub(now)
 		bursts := s.bursts.wait(now)
 		if !reserved {
-			wait = max(wait, s.untilSeal(now, last, bursts))
+			wait = max(wait, s.untilSeal(now, last, need, bursts))
 		}
 		switch {
-		case !wanted || queueChanged != nil:
+		case need == unwanted || queueChanged != nil:
 			// A reservation is not saved for later: that would allow unbounded bursts.
 			reserved = reserved && wait > 0
 			if reserved {
@@ -135,6 +162,8 @@ func (s *Sealer) Run(ctx context.Context) {
 			frequent := s.Window() <= ShortWindow && now.Sub(last) < s.opts.DefaultWindow/2
 			last, reserved = now, false
 			s.bursts.sealed(now)
+			s.callers.sealed()
+			s.opts.Budget.callers.sealed()
 			if !s.seal(ctx) {
 				notBefore = now.Add(s.Window() + s.opts.RetryPause)
 				due = time.After(time.Until(notBefore))
@@ -174,28 +203,40 @@ func (s *Sealer) openAhead(ctx context.Context) {
 }
 
 // untilSeal is the wait before the shard may reserve an early seal.
-func (s *Sealer) untilSeal(now, last time.Time, bursts burstWait) time.Duration {
+func (s *Sealer) untilSeal(now, last time.Time, need demand, bursts burstWait) time.Duration {
 	wait := s.Window() - now.Sub(last)
-	// A blocked producer sends a fixed amount per upload, so its buffered records would expire.
-	if !bursts.blocked {
-		wait = max(s.Window(), s.refs.Interval(now)) - now.Sub(last)
+	if s.opts.Pacing == PaceBucket {
+		spare := untilSpare(s.opts.Budget.seals, now)
+		if bursts.blocked || need >= hurried {
+			wait = min(wait, spare)
+		} else if gather, ok := s.skipForCallers(now); ok {
+			wait = min(wait, max(spare, gather))
+		}
 	}
-	if bursts.blocked && s.opts.Pacing == PaceBucket {
-		wait = min(wait, untilSpare(s.opts.Budget.seals, now))
+	// A blocked producer sends a fixed amount per upload, so its buffered records would expire.
+	if !bursts.blocked && need != hurriedAndLarge {
+		wait = max(wait, s.refs.Interval(now)-now.Sub(last))
 	}
 	return max(wait, bursts.left)
 }
 
-// state reports whether a shared acknowledgement waits for the open segment. If it
-// does and a slot is queued, queueChanged is closed when the queue may have changed.
-func (s *Sealer) state() (wanted bool, queueChanged <-chan struct{}) {
+// state reports whether a shared acknowledgement waits for the open segment. If its seal has to wait
+// for a queued slot, queueChanged is closed when the queue may have changed.
+func (s *Sealer) state() (_ demand, queueChanged <-chan struct{}) {
 	s.mu.Lock()
-	id := s.wanted
+	id, backlog := s.wanted, s.hurried
 	s.mu.Unlock()
-	if st := s.WAL().State(); !st.Open || st.Segment > id || s.WAL().Err() != nil {
-		return false, nil
+	st := s.WAL().State()
+	if !st.Open || st.Segment > id || s.WAL().Err() != nil {
+		return unwanted, nil
 	}
-	return true, s.shard.QueueChanged()
+	if st.Segment != backlog {
+		return awaited, s.shard.QueueChanged()
+	}
+	if st.Durable.Segment == backlog && st.Durable.Byte >= largeBacklog {
+		return hurriedAndLarge, nil
+	}
+	return hurried, s.shard.QueueChanged()
 }
 
 func (s *Sealer) seal(ctx context.Context) (ok bool) {

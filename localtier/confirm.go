@@ -1,0 +1,67 @@
+package localtier
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/strandline/strandline/localtier/internal/sealing"
+	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
+)
+
+// A bulk load cannot wait for the mirror or the bucket after each append. With ConfirmLater, an append
+// returns once its rows are on this disk, and one Confirm later acknowledges all of a shard's rows up
+// to a position. Until then the sender keeps the rows, because a takeover may drop them.
+
+// pending reports whether the append's acknowledgement is left to Confirm.
+func (o *AppendOptions) pending() bool { return o.ConfirmLater && o.Ack != AckLocal }
+
+// checkPredecessor refuses to continue a producer that the shard does not know. Its earlier appends may
+// have been dropped unconfirmed, and their sender must be able to resend them in order.
+func checkPredecessor(s *shardLog, q *request) error {
+	if !q.ConfirmLater || q.Producer.Sequence <= 1 {
+		return nil
+	}
+	if _, known, _ := s.carried.producer(q.Producer.ID); known {
+		return nil
+	}
+	return &SequenceError{Chain: s.chain, Producer: q.Producer.ID, Sequence: q.Producer.Sequence, Expect: 1}
+}
+
+// noteCaller tells the sealer of a native request whose acknowledgement is about to be awaited.
+func noteCaller(s *shardLog, ack Ack, rows int) {
+	if s.waitOf(ack) == sealing.ForUpload {
+		s.sealer.CallerWaits(rows)
+	}
+}
+
+// Confirm waits until a shard's rows through last, which were appended in a term, are as durable as ack
+// asks, and at least mirrored.
+//
+// If that term has ended, current is false, and Confirm has only published those of the rows that this
+// writer has. The catalog then knows how many of them are in the log.
+func (w *Writer) Confirm(ctx context.Context, shard segment.Shard, term segment.Term, last segment.Seq, ack Ack) (current bool, _ error) {
+	ack, err := w.checkOptions(&AppendOptions{Ack: ack})
+	if err != nil {
+		return false, err
+	}
+	s, err := w.served(ctx, shard)
+	if err != nil {
+		return false, err
+	}
+	current = term == s.term
+	durable := s.lastDurable()
+	if term > s.term || current && last > durable {
+		unknown := fmt.Errorf("%w: chain %s has no seq %d in term %d; confirm the last_token of an append", ErrInvalid, s.chain, last, term)
+		return false, cmp.Or(s.confirmOwner(ctx, ""), unknown)
+	}
+	last = min(last, durable)
+	id := s.segmentOf(segment.Producer{First: last, Last: last})
+	s.sealer.Hurry(id)
+	if !current || ack == AckShared {
+		return current, s.acknowledge(ctx, wal.Offset{Segment: id}, last, AckShared)
+	}
+	// A backlog that is too large for the mirror is uploaded. That is expected, so no fallback is counted.
+	return true, s.mirror.WaitAll(ctx, id, last, 0)
+}

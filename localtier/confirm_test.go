@@ -1,0 +1,77 @@
+package localtier
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/segment"
+)
+
+func (b *slowBucket) appendLater(stream string, sequence uint64, size int, ack Ack) (Result, error) {
+	o := AppendOptions{Ack: ack, Producer: Producer{ID: stream, Sequence: sequence}, ConfirmLater: true}
+	return b.writer.AppendWith(b.t.Context(), stream, []segment.Row{{Payload: make([]byte, size)}}, o)
+}
+
+func TestOneConfirmationCoversManyAppends(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ack        Ack
+		size       int
+		wantUpload bool
+	}{
+		"shared":                   {AckShared, 100, true},
+		"mirrored":                 {AckMirrored, 100, false},
+		"too large for the mirror": {AckMirrored, 512 << 10, true},
+	} {
+		withSlowBucket(t, 2, Config{}, func(t *testing.T, b *slowBucket) {
+			const rounds, appends = 3, 10
+			b.enableMirror()
+			before, start := b.puts.Load(), time.Now()
+			for i := range uint64(rounds * appends) {
+				res, err := b.appendLater(b.streams[0], i+1, c.size, c.ack)
+				if noError(t, err); !res.Pending {
+					t.Fatalf("%s: %+v is not pending", name, res)
+				}
+				if (i+1)%appends != 0 {
+					continue
+				}
+				current, err := b.writer.Confirm(t.Context(), res.Shard, res.Term, res.Last, c.ack)
+				noError(t, err)
+				if st := b.writer.Status()[0]; !current || (st.Unabsorbed == 0) != c.wantUpload || (st.MirrorBytes == 0) != c.wantUpload {
+					t.Errorf("%s: after a confirmation, the status is %+v", name, st)
+				}
+			}
+			puts := b.puts.Load() - before
+			if (puts == rounds) != c.wantUpload || puts > rounds || time.Since(start) >= DefaultSharedWindow {
+				t.Errorf("%s: %d PUTs in %v of virtual time, want one per upload and no window", name, puts, time.Since(start))
+			}
+			b.append(b.streams[1], 10, AckMirrored)
+			if _, fallbacks, _ := b.mirrorCounts(); fallbacks > 0 {
+				t.Errorf("%s: %d fallbacks, want the other shard to keep its mirror", name, fallbacks)
+			}
+		})
+	}
+}
+
+func TestConfirmLaterRefusals(t *testing.T) {
+	t.Parallel()
+	withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
+		ctx := t.Context()
+		if _, err := b.appendLater("s", 2, 1, AckShared); !errors.Is(err, ErrSequence) {
+			t.Errorf("the second append of an unknown producer: %v", err)
+		}
+		if _, err := b.writer.AppendWith(ctx, "s", make([]segment.Row, 1), AppendOptions{ConfirmLater: true}); !errors.Is(err, ErrInvalid) {
+			t.Errorf("an append without a producer: %v", err)
+		}
+		res, err := b.appendLater("s", 1, 1, AckLocal)
+		if err != nil || res.Pending {
+			t.Fatalf("a local append: %+v, %v", res, err)
+		}
+		for _, at := range []Result{{Term: res.Term, Last: res.Last + 1}, {Term: res.Term + 1, Last: res.Last}} {
+			if _, err := b.writer.Confirm(ctx, 0, at.Term, at.Last, AckShared); !errors.Is(err, ErrInvalid) {
+				t.Errorf("confirm seq %d of term %d: %v", at.Last, at.Term, err)
+			}
+		}
+	})
+}
