@@ -40,8 +40,8 @@ type carried struct {
 	// unconfirmed maps each consumer whose creation no caller has seen published to a segment
 	// at or after the one that created it.
 	unconfirmed map[string]segment.ID
-	// acked maps each consumer to the segment of its last acknowledgement since the shard started.
-	acked map[string]segment.ID
+	// acked maps each consumer to the end of its last acknowledgement since the shard started.
+	acked map[string]wal.Offset
 }
 
 // carriedChange is a frame that was handed to the log.
@@ -66,7 +66,7 @@ func (c *carried) restart(consumers []segment.Consumer, producers []segment.Prod
 	c.pending = nil
 	c.cursorOf, c.producerOf = make(map[string]*carriedChange), make(map[string]*carriedChange)
 	c.consumersN = len(c.cursors)
-	c.acked = make(map[string]segment.ID)
+	c.acked = make(map[string]wal.Offset)
 	c.removed, c.unconfirmed = make(map[string]segment.ID), make(map[string]segment.ID)
 }
 
@@ -211,7 +211,7 @@ func (c *carried) settle() {
 		// The ticket is done, so this does not wait.
 		if end, err := ch.ticket.Wait(context.Background()); err == nil {
 			ch.apply(c.cursors, c.producers)
-			c.trackChange(ch, end.Segment)
+			c.trackChange(ch, end)
 		}
 		if c.cursorOf[ch.consumer.Name] == ch {
 			delete(c.cursorOf, ch.consumer.Name)

@@ -46,7 +46,8 @@ func (w *Writer) CreateConsumer(ctx context.Context, shard segment.Shard, name s
 // owner that was fenced or whose lease ran out takes none: somebody else may move the
 // cursor by then.
 //
-// If the deployment has a minimum acknowledgement, Ack and RemoveConsumer wait like an AckShared append.
+// If the deployment has a minimum acknowledgement, Ack waits like an append at that level, and RemoveConsumer
+// like an AckShared append.
 func (w *Writer) Ack(ctx context.Context, shard segment.Shard, name string, seq segment.Seq) (ConsumerStatus, error) {
 	s, err := w.served(ctx, shard)
 	if err != nil {
@@ -66,7 +67,7 @@ func (w *Writer) Ack(ctx context.Context, shard segment.Shard, name string, seq 
 	if err != nil {
 		return ConsumerStatus{}, err
 	}
-	if err := s.meetMinimumAck(ctx, name, s.carried.ackedIn(name)); err != nil {
+	if err := s.meetMinimumAck(ctx, segment.Consumer{Name: name, Cursor: k.Cursor}, s.carried.ackedAt(name)); err != nil {
 		return ConsumerStatus{}, err
 	}
 	return k, nil
@@ -89,7 +90,7 @@ func (w *Writer) RemoveConsumer(ctx context.Context, shard segment.Shard, name s
 	if err != nil && !errors.Is(err, ErrNoConsumer) { // after a failed attempt, a client takes that for success
 		return err
 	}
-	return cmp.Or(s.meetMinimumAck(ctx, name, s.carried.lastRemoval(name)), err)
+	return cmp.Or(s.meetMinimumAck(ctx, segment.Consumer{Name: name}, wal.Offset{Segment: s.carried.lastRemoval(name)}), err)
 }
 
 // Consumers lists the shard's consumers by name, as they are durable.

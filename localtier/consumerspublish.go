@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline/strandline/localtier/internal/sealing"
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -31,14 +33,42 @@ func (s *shardLog) confirmConsumer(ctx context.Context, k ConsumerStatus) (Consu
 	return k, nil
 }
 
-// meetMinimumAck waits until a consumer's change in a segment survives a takeover, if the deployment has a
-// minimum acknowledgement. A takeover replays the mirror only for rows, so both levels need the upload.
-func (s *shardLog) meetMinimumAck(ctx context.Context, name string, id segment.ID) error {
+// meetMinimumAck waits until a consumer's change survives a takeover, if the deployment has a minimum
+// acknowledgement. end is that of its frame, or has only a segment at or after the frame's.
+func (s *shardLog) meetMinimumAck(ctx context.Context, k segment.Consumer, end wal.Offset) error {
 	if s.witness.MinAck() == "" {
 		return nil
 	}
-	if err := s.waitShared(ctx, id); err != nil {
-		return fmt.Errorf("the change of consumer %q is not published yet, so a failover could undo it; repeat the request: %w", name, err)
+	var err error
+	level := raiseAck(AckLocal, Ack(s.witness.MinAck()))
+	if end.Byte > 0 && s.waitOf(level) == sealing.ForMirror {
+		err = mirrorCursor(ctx, s, k, end)
+	} else {
+		noteCaller(s, level, 1)
+		err = s.waitShared(ctx, end.Segment)
+	}
+	if err != nil {
+		return fmt.Errorf("the change of consumer %q is only on the writer's disk, so a failover could undo it; repeat the request: %w", k.Name, err)
+	}
+	return nil
+}
+
+// mirrorCursor gives the catalog an acknowledgement whose frame ends at end, without an upload of its own.
+// A takeover publishes only those mirrored segments that have rows. In any other, the acknowledged row
+// precedes the segment, so the cursor can move in the chain's row, from which every new owner takes it.
+func mirrorCursor(ctx context.Context, s *shardLog, k segment.Consumer, end wal.Offset) error {
+	st := s.wal.State()
+	if sealed := !st.Open || st.Segment != end.Segment; sealed {
+		return s.waitShared(ctx, end.Segment)
+	}
+	if hasRows := st.DurableNext > st.Start.Base; hasRows {
+		return s.mirror.WaitFrame(ctx, end, st.Start.Base)
+	}
+	if err := s.waitShared(ctx, s.segmentOf(segment.Producer{First: k.Cursor, Last: k.Cursor})); err != nil {
+		return err
+	}
+	if err := s.mirrorTable.AckConsumer(ctx, s.chain, s.term, k); err != nil {
+		return s.waitShared(ctx, end.Segment) // the upload succeeds too, or reports the cause
 	}
 	return nil
 }
@@ -58,25 +88,29 @@ func (s *shardLog) skipExpired(ctx context.Context, name string) error {
 	return err
 }
 
-// trackChange records a frame that became durable in segment id. c.mu is held.
-func (c *carried) trackChange(ch *carriedChange, id segment.ID) {
+// trackChange records a frame that became durable up to end. c.mu is held.
+func (c *carried) trackChange(ch *carriedChange, end wal.Offset) {
 	switch ch.kind {
 	case segment.KindConsumerCreate:
-		c.unconfirmed[ch.consumer.Name] = id
+		c.unconfirmed[ch.consumer.Name] = end.Segment
 	case segment.KindAck:
-		c.acked[ch.consumer.Name] = id
+		c.acked[ch.consumer.Name] = end
 	case segment.KindConsumerRemove:
 		delete(c.acked, ch.consumer.Name)
 		delete(c.unconfirmed, ch.consumer.Name)
 	}
 }
 
-// ackedIn returns a segment at or after the one with a consumer's last acknowledgement.
-func (c *carried) ackedIn(name string) segment.ID {
+// ackedAt returns the end of a consumer's last acknowledgement. For one from before the shard started,
+// it returns only a segment at or after its own.
+func (c *carried) ackedAt(name string) wal.Offset {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.settle()
-	return max(c.acked[name], c.sealFirst)
+	if end, known := c.acked[name]; known {
+		return end
+	}
+	return wal.Offset{Segment: c.sealFirst}
 }
 
 // unconfirmedIn returns the segment that must be published before the consumer is used, or 0.

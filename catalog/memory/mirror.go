@@ -135,6 +135,13 @@ func (m mirrorStore) Extents(ctx context.Context, c segment.Chain) (extents []mi
 	return extents, err
 }
 
+func (m mirrorStore) AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error {
+	_, err := m.c.changeClosed(ctx, mirrortable.AckVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return mirrortable.MoveCursor(row, term, k)
+	})
+	return err
+}
+
 func (m mirrorStore) Discard(ctx context.Context, c segment.Chain, from segment.Seq) error {
 	return m.c.write(ctx, "DiscardMirror", func(t *tx) error {
 		t.closeGate(c)

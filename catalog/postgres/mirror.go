@@ -47,6 +47,13 @@ func (m mirrorStore) read(ctx context.Context, verb string, fn func(t *tx, hasTa
 	})
 }
 
+func (m mirrorStore) AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error {
+	_, err := m.d.changeClosed(ctx, mirrortable.AckVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return mirrortable.MoveCursor(row, term, k)
+	})
+	return err
+}
+
 func (m mirrorStore) Discard(ctx context.Context, c segment.Chain, from segment.Seq) error {
 	return m.change(ctx, "DiscardMirror", nil, func(t *tx) error {
 		t.closeGate(c)

@@ -2,6 +2,7 @@ package mirrortable
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
@@ -57,6 +58,27 @@ func GateAfter(slot *catalog.SlotRow, term segment.Term, draining bool) Gate {
 		gate.Term = term
 	}
 	return gate
+}
+
+// AckVerb names Store.AckConsumer.
+const AckVerb = "AckMirrored"
+
+// MoveCursor returns a chain's consumers after its owner has acknowledged a published row for one of
+// them, and whether the slowest moved. A cursor never moves back.
+func MoveCursor(row *catalog.ChainRow, term segment.Term, k segment.Consumer) (_ []segment.Consumer, slowest bool, _ error) {
+	if row.Term != term || row.Closed {
+		return nil, false, catalog.Conflict(AckVerb, "term", term, row.Term)
+	}
+	i := slices.IndexFunc(row.Consumers, func(c segment.Consumer) bool { return c.Name == k.Name })
+	if i < 0 {
+		return nil, false, fmt.Errorf("%w: consumer %q of chain %s", catalog.ErrNotFound, k.Name, row.Chain)
+	}
+	if k.Cursor >= row.NextSeq {
+		return nil, false, catalog.Conflict(AckVerb, "published rows", fmt.Sprintf("seq %d", k.Cursor), fmt.Sprintf("seqs before %d", row.NextSeq))
+	}
+	moved := slices.Clone(row.Consumers)
+	moved[i].Cursor = max(moved[i].Cursor, k.Cursor)
+	return moved, catalog.SlowestCursor(moved) != catalog.SlowestCursor(row.Consumers), nil
 }
 
 // End returns the seq after a chain's last row, absorbed or mirrored. absorbed is its NextSeq.

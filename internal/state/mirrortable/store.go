@@ -45,7 +45,7 @@ const (
 
 // Store is a catalog's mirror. It is safe for concurrent use, and honours catalog.Within. Every
 // change is durable on return and may be repeated after catalog.ErrAmbiguous. While mirroring is
-// off, it reads as empty, Append and RegisterKey return ErrOff, and other changes do nothing.
+// off, it reads as empty, Append and RegisterKey return ErrOff, and other changes to pieces and keys do nothing.
 type Store interface {
 	// Known makes no request. If it returns Unused after another call of the same catalog has
 	// returned, no row was mirrored when that call began.
@@ -66,6 +66,9 @@ type Store interface {
 	Extents(ctx context.Context, c segment.Chain) ([]Extent, error)
 	// Discard closes a chain's gate, and deletes its pieces whose Next is above from.
 	Discard(ctx context.Context, c segment.Chain, from segment.Seq) error
+	// AckConsumer moves a shard consumer's cursor in its chain's row, as MoveCursor decides. It stands in
+	// for the pieces of a segment without rows, which no takeover publishes.
+	AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error
 	Status(ctx context.Context) (Status, error)
 
 	// RegisterKey lets pieces name a key. It returns ErrKeyRetired if the key is retired or revoked.
@@ -109,6 +112,10 @@ type None struct{}
 func (None) Known() Mode { return Unused }
 
 func (None) Append(context.Context, []Piece) (map[segment.Chain]Outcome, error) { return nil, ErrOff }
+
+func (None) AckConsumer(context.Context, segment.Chain, segment.Term, segment.Consumer) error {
+	return ErrOff
+}
 
 func (None) CheckVacuum(context.Context, int64) error                  { return nil }
 func (None) Read(context.Context, Query) (Page, error)                 { return Page{}, nil }

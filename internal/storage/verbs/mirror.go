@@ -59,6 +59,12 @@ func (m aroundMirror) Discard(ctx context.Context, c segment.Chain, from segment
 	})
 }
 
+func (m aroundMirror) AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error {
+	return m.x.call(ctx, Verb{Name: mirrortable.AckVerb, Mutates: true, About: []any{c, k.Name, k.Cursor}}, func(ctx context.Context) error {
+		return m.store.AckConsumer(ctx, c, term, k)
+	})
+}
+
 func (m aroundMirror) Status(ctx context.Context) (mirrortable.Status, error) {
 	return one(ctx, m.x, Verb{Name: "MirrorStatus"}, m.store.Status)
 }

@@ -72,6 +72,7 @@ type Mirror struct {
 	sent      mirrorEnd
 	held      []heldSegment // mirrored and not absorbed, in order
 	wanted    segment.Seq   // the last row that an append has waited for
+	wantedEnd wal.Offset    // the last frame without rows that a caller has waited for
 	queued    bool          // the sender will look at the shard
 	suspended segment.ID    // appends fall back until this segment is absorbed
 	failed    bool          // the last attempt to send failed

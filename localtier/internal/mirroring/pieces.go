@@ -29,7 +29,7 @@ func (m *Mirror) unmirrored() (spans []mirrorSpan, size int64) {
 	defer m.mu.Unlock()
 	p := m.progress()
 	sent := m.sent
-	if !m.gateOpen() || m.wanted < sent.next {
+	if !m.gateOpen() || m.wanted < sent.next && !m.wantsFrame() {
 		return nil, 0
 	}
 	add := func(seg mirrortable.Segment, end int64) {

@@ -166,7 +166,8 @@ func (m *Sender) warn(message, key string, cause error) {
 // attempted queues the shard again if an append still waits for it.
 func (m *Mirror) attempted(err error) {
 	m.change(func() {
-		m.queued = m.gateOpen() && m.wanted >= max(m.sent.next, m.progress().NextSeq)
+		wantsRow := m.wanted >= max(m.sent.next, m.progress().NextSeq)
+		m.queued = m.gateOpen() && (wantsRow || m.wantsFrame())
 		m.failed = err != nil && m.queued
 		if m.queued {
 			m.sender.enqueue(m)
@@ -243,6 +244,10 @@ func (m *Sender) collect(shards []*Mirror, key *mirror.Key) (pieces []mirrortabl
 		if len(spans) == 0 || collected {
 			continue
 		}
+		if size > mirror.MaxPieceBytes { // a bulk load, which the bucket takes faster; the other shards continue
+			s.Suspend(spans[len(spans)-1].ID)
+			continue
+		}
 		err := m.admit(total, size)
 		var cut []mirrortable.Piece
 		if err == nil {
@@ -266,9 +271,6 @@ func (m *Sender) admit(collected, size int64) error {
 		return m.vacuumErr.get()
 	case m.budget.overloaded(time.Now()):
 		return m.budget.errLimit
-	case size > mirror.MaxPieceBytes:
-		m.budget.refuse(time.Now())
-		return fmt.Errorf("it has %d bytes to send, and the limit is %d", size, mirror.MaxPieceBytes)
 	case m.held.Load()+collected+size > m.MaxBytes:
 		return fmt.Errorf("the writer's unpublished rows would exceed --mirror-max (%d bytes)", m.MaxBytes)
 	}

@@ -36,6 +36,18 @@ func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error
 
 // WaitAll is Wait for several appends that end at row. Their number matters only to the counters.
 func (m *Mirror) WaitAll(ctx context.Context, id segment.ID, row segment.Seq, appends int64) error {
+	return m.wait(ctx, wal.Offset{Segment: id}, row, appends)
+}
+
+// WaitFrame is Wait for a durable frame without rows that ends at end. row is any row of its segment,
+// because a takeover publishes only segments with mirrored rows.
+func (m *Mirror) WaitFrame(ctx context.Context, end wal.Offset, row segment.Seq) error {
+	return m.wait(ctx, end, row, 0)
+}
+
+// wait needs the bytes before end only if end.Byte is set.
+func (m *Mirror) wait(ctx context.Context, end wal.Offset, row segment.Seq, appends int64) error {
+	id := end.Segment
 	if m.MirrorTable.Known() != mirrortable.Enabled {
 		m.fallbacks.Add(appends)
 		return m.shard.WaitShared(ctx, id)
@@ -43,7 +55,7 @@ func (m *Mirror) WaitAll(ctx context.Context, id segment.ID, row segment.Seq, ap
 	patience := time.NewTicker(mirrorPatience + m.Delays().Trips(uploadTrips))
 	defer patience.Stop()
 	for fallback, sealing := false, false; ; {
-		state := m.request(id, row)
+		state := m.request(end, row)
 		if state.done {
 			if !sealing {
 				m.acked.Add(appends)
@@ -80,15 +92,19 @@ type mirrorState struct {
 }
 
 // request reports whether a row is safe, and otherwise asks the sender for it.
-func (m *Mirror) request(id segment.ID, row segment.Seq) mirrorState {
+func (m *Mirror) request(end wal.Offset, row segment.Seq) mirrorState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.progress()
-	published, mirrored := p.Absorbed >= id, m.sent.next > row
+	lacksFrame := end.Byte > 0 && precedes(m.sent.offset, end)
+	published, mirrored := p.Absorbed >= end.Segment, m.sent.next > row && !lacksFrame
 	if published || mirrored {
 		return mirrorState{done: true}
 	}
 	m.wanted = max(m.wanted, row)
+	if lacksFrame && precedes(m.wantedEnd, end) {
+		m.wantedEnd = end
+	}
 	open := m.gateOpen()
 	unregistered := row >= p.NextSeq // the chain row advances just before p.Absorbed
 	if open && !m.queued && unregistered {
@@ -96,6 +112,15 @@ func (m *Mirror) request(id segment.ID, row segment.Seq) mirrorState {
 		m.sender.enqueue(m)
 	}
 	return mirrorState{stopped: p.Stopped, unavailable: !open || m.failed, mirrorChanged: m.ChangedLocked(), chainChanged: p.Changed}
+}
+
+func precedes(a, b wal.Offset) bool {
+	return a.Segment < b.Segment || a.Segment == b.Segment && a.Byte < b.Byte
+}
+
+// wantsFrame reports whether a caller of WaitFrame still needs the sender. The progress lock is held.
+func (m *Mirror) wantsFrame() bool {
+	return m.wantedEnd.Segment > m.progress().Absorbed && precedes(m.sent.offset, m.wantedEnd)
 }
 
 // gateOpen reports whether the catalog is expected to accept pieces. The gate opens with the
