@@ -76,11 +76,24 @@ type Appended struct {
 // any other kind: the rows may be there; the same call with the same Key or Sequence answers what
 // became of them. ErrKeyReused and ErrSequence: other rows stand under this number, or a gap would.
 func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
-	var out Appended
 	q, err := c.appendCall(stream, rows, o)
 	if err != nil {
-		return out, fmt.Errorf("append to %q: %w", stream, err)
+		return Appended{}, fmt.Errorf("append to %q: %w", stream, err)
 	}
+	out, err := c.postRows(ctx, q, len(rows))
+	out.Repeated = out.Repeated && o.ReportRepeat && (o.Key != "" || o.Producer != "")
+	return out.Appended, err
+}
+
+// appendResponse is a server's result for one stream.
+type appendResponse struct {
+	Appended
+	// Pending means that the rows are not acknowledged until they are confirmed.
+	Pending bool `json:"pending"`
+}
+
+// postRows makes the call of a single-stream append.
+func (c *Client) postRows(ctx context.Context, q *call, rows int) (out appendResponse, _ error) {
 	a, err := c.do(ctx, q)
 	if err != nil {
 		return out, err
@@ -88,13 +101,13 @@ func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, 
 	err = a.into(&out)
 	// Whoever acknowledged is asked by Flush.
 	c.tookRows(a.taker(), out.Shard)
-	if err == nil && !out.places(len(rows)) {
+	if err == nil && !out.places(rows) {
 		err = fmt.Errorf("%w: %s did not return the rows' positions: %.200q", ErrAnswer, a.server, a.body)
 	}
 	if err != nil {
-		return Appended{}, fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
+		return appendResponse{}, fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
 	}
-	out.Repeated = out.Repeated && o.ReportRepeat && !a.uncertain && (o.Key != "" || o.Producer != "")
+	out.Repeated = out.Repeated && !a.uncertain
 	return out, nil
 }
 

@@ -13,7 +13,7 @@ import (
 // Appender appends to one stream, one call after the other, each under the next number of a
 // producer of its own: as safe to repeat as Client.Append with a key, but the shard has one
 // producer to remember, not one a call. It is not for concurrent use. Config.OnLoss reports
-// acknowledged rows that were lost afterwards.
+// acknowledged rows that were lost afterwards. For a bulk load, use MultiAppender.Send.
 type Appender struct {
 	client   *Client
 	stream   string

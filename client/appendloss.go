@@ -82,10 +82,7 @@ func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) error 
 	ctx, cancel := context.WithTimeout(ctx, lossCheckTime)
 	defer cancel()
 	position := newest.token()
-	_, err := c.do(ctx, &call{
-		op: "check for lost rows", method: http.MethodGet, path: "/v1/streams/" + segmentOf(newest.stream) + "/rows",
-		query: url.Values{"after": {position.String()}, "limit": {"1"}}, place: appendsOf(newest.stream), repeat: true,
-	})
+	err := c.readAfter(ctx, newest.stream, position)
 	var p *Problem
 	switch {
 	case errors.As(err, &p) && p.Forked != nil:
@@ -98,6 +95,15 @@ func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) error 
 		return fmt.Errorf("stream %q up to %s: %w", newest.stream, position, err)
 	}
 	return nil
+}
+
+// readAfter fails with ErrForked if a position is not in the log.
+func (c *Client) readAfter(ctx context.Context, stream string, position segment.Token) error {
+	_, err := c.do(ctx, &call{
+		op: "check for lost rows", method: http.MethodGet, path: "/v1/streams/" + segmentOf(stream) + "/rows",
+		query: url.Values{"after": {position.String()}, "limit": {"1"}}, place: appendsOf(stream), repeat: true,
+	})
+	return err
 }
 
 // flushedTerms returns the current terms in a flush's response. An older server sends none.

@@ -39,6 +39,10 @@ type MultiAppender struct {
 	options AppendOptions
 	streams map[string]*Appender
 
+	keptStreams    int            // by forgetProducers
+	groups         []*appendGroup // the appends that no call has returned yet, oldest first
+	confirmsAtOnce bool           // a server is too old for Send's requests
+
 	producerPrefix string // random
 	producers      uint64 // named so far
 
@@ -56,7 +60,14 @@ type pendingAppend struct {
 	shard     segment.Shard // as expected
 	result    Appended
 	uncertain bool // an attempt may have stored the rows
+
+	producer    string // and sequence, of the last attempt
+	sequence    uint64
+	later       bool // the attempt asks to be confirmed later
+	unconfirmed bool // the result is not acknowledged yet
 }
+
+func (p *pendingAppend) acknowledged() bool { return p.result.Last != 0 && !p.unconfirmed }
 
 // NewMultiAppender returns a MultiAppender. Only Ack and ExactTimes of the options apply.
 // With IfLast, Append fails with ErrConfig.
@@ -73,41 +84,40 @@ func (c *Client) NewMultiAppender(o AppendOptions) *MultiAppender {
 // Append appends each stream's rows as Client.Append does. It is atomic for each stream, not
 // across streams. It returns the acknowledged appends in order of stream name, even with an error.
 // The other streams' rows were not stored, unless the error matches ErrUnknown.
+//
+// A large call waits for the mirror or the bucket only once. After Send, Append includes Wait.
 func (m *MultiAppender) Append(ctx context.Context, rows map[string][]segment.Row) ([]Appended, error) {
-	if m.options.IfLast != "" {
-		return nil, fmt.Errorf("%w: a MultiAppender does not support IfLast: use Client.Append or an Appender", ErrConfig)
-	}
-	if len(m.streams) > maxMultiProducers {
-		clear(m.streams)
-	}
 	todo, err := m.pending(rows)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		large := len(m.nextBatch(todo)) < len(todo) || memoryOf(todo) > multiPosts*proxyBodyBytes
+		err = m.sendAll(ctx, todo, large || len(m.groups) > 0)
 	}
-	acked := make([]Appended, 0, len(todo))
-	// A batch is finished before the next begins, whose producers could otherwise push it out of
-	// the shards' deduplication window.
-	for len(todo) > 0 && err == nil {
-		batch := m.nextBatch(todo)
-		todo = todo[len(batch):]
-		err = m.send(ctx, batch)
-		for _, p := range batch {
-			if p.result.Last != 0 {
-				acked = append(acked, p.result)
-				continue
-			}
-			p.to.producer = "" // its sequence may or may not be taken
-			if p.uncertain && !errors.Is(err, ErrUnknown) {
-				err = fmt.Errorf("%w: %w", ErrUnknown, err)
-			}
+	if err == nil {
+		err = m.confirmDownTo(ctx, 0)
+	}
+	return m.finishCall(ctx, err)
+}
+
+// forgetProducers bounds m.streams. A stream with outstanding appends keeps its producer, whose
+// sequence guards their order.
+func (m *MultiAppender) forgetProducers() {
+	outstanding := map[string]*Appender{}
+	for _, g := range m.groups {
+		for _, p := range g.appends {
+			outstanding[p.to.stream] = p.to
 		}
-		watchForLoss(ctx, batch)
 	}
-	return acked, err
+	m.streams, m.keptStreams = outstanding, len(outstanding)
 }
 
 // pending validates a call's appends, and returns them in order of stream name.
 func (m *MultiAppender) pending(rows map[string][]segment.Row) ([]*pendingAppend, error) {
+	if m.options.IfLast != "" {
+		return nil, fmt.Errorf("%w: a MultiAppender does not support IfLast: use Client.Append or an Appender", ErrConfig)
+	}
+	if len(m.streams) > maxMultiProducers+m.keptStreams {
+		m.forgetProducers()
+	}
 	todo := make([]*pendingAppend, len(rows))
 	for i, stream := range slices.Sorted(maps.Keys(rows)) {
 		p := &pendingAppend{to: m.streams[stream], rows: rows[stream], index: i}
@@ -123,28 +133,27 @@ func (m *MultiAppender) pending(rows map[string][]segment.Row) ([]*pendingAppend
 	return todo, nil
 }
 
-// watchForLoss records a batch's acknowledged appends. It sorts the batch by term, so that one read
+// watchForLoss records acknowledged appends. It sorts them by term, so that one read
 // checks all appends to a replaced owner.
 func watchForLoss(ctx context.Context, batch []*pendingAppend) {
 	slices.SortStableFunc(batch, func(p, q *pendingAppend) int {
 		return cmp.Or(cmp.Compare(p.result.Epoch, q.result.Epoch), cmp.Compare(p.result.Term, q.result.Term))
 	})
 	for _, p := range batch {
-		if p.result.Last != 0 {
-			p.to.acknowledged(ctx, p.result)
-		}
+		p.to.acknowledged(ctx, p.result)
 	}
 }
 
 // send tries multi-stream requests first. What they leave is sent stream by stream, with the same
 // producers and sequences, and so gets all the retries and errors of a single append.
-func (m *MultiAppender) send(ctx context.Context, batch []*pendingAppend) (err error) {
+func (m *MultiAppender) send(ctx context.Context, batch []*pendingAppend, later bool) (err error) {
 	for _, p := range batch {
 		if p.to.producer == "" { // the name is short because it is stored with every append
 			m.producers++
 			p.to.producer, p.to.sequence = m.producerPrefix+strconv.FormatUint(m.producers, 36), 0
 		}
 		p.to.advance()
+		p.producer, p.sequence, p.later = p.to.producer, p.to.sequence, later
 	}
 	todo := batch
 	for range multiHops {
@@ -185,6 +194,26 @@ func (m *MultiAppender) sendTogether(ctx context.Context, todo []*pendingAppend)
 	return moved, err
 }
 
+// sendAlone makes a single-stream request. Only one that waits for its acknowledgement may change
+// its producer after a gap, because the gap is otherwise an unconfirmed append.
+func (p *pendingAppend) sendAlone(ctx context.Context) (err error) {
+	if !p.later {
+		p.result, err = p.to.send(ctx, p.rows)
+		return err
+	}
+	o := p.to.options
+	o.Producer, o.Sequence = p.producer, p.sequence
+	q, err := p.to.client.appendCall(p.to.stream, p.rows, o)
+	if err != nil {
+		return fmt.Errorf("append to %q: %w", p.to.stream, err)
+	}
+	q.query.Set("confirm", "later")
+	got, err := p.to.client.postRows(ctx, q, len(p.rows))
+	got.Repeated = false // only this call can have used the sequence
+	p.result, p.unconfirmed = got.Appended, got.Pending
+	return err
+}
+
 // sendSingly sends the unacknowledged appends, and starts no more after one fails.
 func sendSingly(ctx context.Context, batch []*pendingAppend) error {
 	var failed atomic.Bool
@@ -198,7 +227,7 @@ func sendSingly(ctx context.Context, batch []*pendingAppend) error {
 			if failed.Load() {
 				return nil
 			}
-			if p.result, err = p.to.send(ctx, p.rows); err != nil {
+			if err = p.sendAlone(ctx); err != nil {
 				p.uncertain = p.uncertain || errors.Is(err, ErrUnknown)
 				failed.Store(true)
 			}

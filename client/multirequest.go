@@ -74,6 +74,9 @@ func (m *MultiAppender) request(r multiRequest) (*call, error) {
 	}
 	q := &call{op: fmt.Sprintf("append to %d streams", len(appends)), method: http.MethodPost, path: multiPath, query: url.Values{}, repeat: true}
 	q.setRows(b, m.options.Ack)
+	if appends[0].later {
+		q.query.Set("confirm", "later")
+	}
 	return q, nil
 }
 
@@ -109,7 +112,7 @@ func (m *MultiAppender) record(a *answer, appends []*pendingAppend) (moved []*pe
 			return nil, fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.to.stream)
 		case res.Error == nil:
 			res.Repeated = false // only this call can have used the sequence
-			p.result, m.owners[shard] = res.Appended, a.server
+			p.result, p.unconfirmed, m.owners[shard] = res.Appended, res.Pending, a.server
 			m.client.tookRows(by, shard)
 		case errors.Is(res.Error, ErrNotOwner):
 			delete(m.owners, shard)

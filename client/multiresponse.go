@@ -15,7 +15,8 @@ type multiResponse struct {
 
 type multiResult struct {
 	Appended
-	Error *Problem `json:"error"`
+	Pending bool     `json:"pending"`
+	Error   *Problem `json:"error"`
 }
 
 func (a *answer) multiResponse(appends int) (multiResponse, error) {
@@ -45,6 +46,7 @@ func scanSuccesses(body []byte, appends int) (multiResponse, bool) {
 			FirstToken: s.text(`,"first_token":"`),
 			LastToken:  s.text(`,"last_token":"`),
 		}
+		s.rest, resp.Results[i].Pending = bytes.CutPrefix(s.rest, []byte(`,"pending":true`))
 		start = `},{"stream":"`
 	}
 	return resp, appends > 0 && string(s.rest) == "}]}\n"

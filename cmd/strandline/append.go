@@ -44,7 +44,7 @@ func (a *app) appendCommand() *cobra.Command {
 		Use:   "append [STREAM]",
 		Short: "Append standard input or a file to a stream, by default one row per line",
 		Long: "Prints the positions of the acknowledged rows. --server can be any writer; requests go to the stream's " +
-			"owner. Rows are sent in numbered batches of up to 1 MiB, so automatic retries do not create duplicates. Ctrl-C waits " +
+			"owner. Rows are sent in numbered batches of up to 1 MiB, so automatic retries do not create duplicates. With a large input, later batches do not wait for the acknowledgement of earlier ones. Ctrl-C waits " +
 			"briefly for batches in flight. If it finds that a takeover or rebuild lost rows that were already acknowledged, it warns, " +
 			"appends the remaining input and exits 3.\n\n" +
 			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
@@ -136,24 +136,12 @@ func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
 	if ap.ifLast = o.ifLast; o.ifLast != "" && !o.once {
 		ap.producer = localtier.Producer{ID: uuid.NewString(), Sequence: 1}
 	}
-	// Rows of many streams wait for the bucket once, at the end, not each for a slot of its own.
-	shared := o.keyField != "" && ack == client.AckShared
-	if shared {
-		ap.ack = client.AckLocal
-	}
 	err = a.appendFiles(ctx, ap, o, paths)
 	switch {
 	case o.ifLast != "" && err == nil && len(ap.results) == 0:
 		return usage("--if-last needs at least one row, but the input has none; the position was not checked")
 	case o.ifLast != "" && errors.Is(err, client.ErrUnknown):
 		return fmt.Errorf("%w; to get the result, run the same command with --producer %q --sequence %d", err, ap.producer.ID, ap.producer.Sequence)
-	}
-	if shared && len(ap.results) > 0 { // also after a signal or a bad line: the rows are reported as acknowledged
-		flushing, cancel := graced(ctx, finishTime)
-		defer cancel()
-		if flushErr := c.Flush(flushing); flushErr != nil {
-			err = errors.Join(err, fmt.Errorf("the rows are on the writers' disks, but their upload to the bucket is not confirmed: %w", flushErr))
-		}
 	}
 	if err != nil && len(ap.results) == 0 && ctx.Err() == nil {
 		if bad := (*inputError)(nil); errors.As(err, &bad) && !errors.Is(err, client.ErrUnknown) {

@@ -12,7 +12,7 @@ import (
 const (
 	// streamBytes is the mean size of an append above which a larger batch gains little.
 	streamBytes = 64 << 10
-	// maxBatchMemory limits each of the two batches: the one in flight and the next.
+	// maxBatchMemory limits the batch in flight and the next. The client limits those that await their acknowledgement.
 	maxBatchMemory = 48 << 20
 	rowMemory      = 96
 	streamMemory   = 256
@@ -59,7 +59,7 @@ type streamAppend struct {
 
 // successor returns an empty batch with space for as many rows as b has.
 func (b *rowBatch) successor() *rowBatch {
-	streams := len(b.newest)
+	streams := max(len(b.newest), 1)
 	mean := b.count/streams*9/8 + 1
 	return &rowBatch{envelopes: b.envelopes, spare: make([]segment.Row, mean*streams), meanRows: mean}
 }

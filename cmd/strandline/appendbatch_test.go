@@ -62,7 +62,7 @@ func TestPartialBatchNamesWhereToResume(t *testing.T) {
 func TestPipelineStopsAtFirstFailure(t *testing.T) {
 	t.Parallel()
 	results, sent := make(chan error, 2), 0
-	p := batchPipeline{next: &rowBatch{}, send: func(context.Context, *rowBatch) error {
+	p := batchPipeline{next: &rowBatch{}, send: func(context.Context, *rowBatch, bool) error {
 		sent++
 		return <-results
 	}}

@@ -65,31 +65,6 @@ func TestAppendReportsLostRows(t *testing.T) {
 	}
 }
 
-// The new owner confirms the final flush, and no later append reveals the loss.
-func TestSharedAppendByKeyReportsLostRows(t *testing.T) {
-	t.Parallel()
-	tier := shared(t)
-	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, exitOK)
-	old := startWriter(t, tier, t.TempDir(), "--segment-age", "1h")
-	balancer, sendTo := switchingProxy(t, old.url)
-	in, pipe := io.Pipe()
-	var out, errs lockedBuffer
-	code := make(chan int, 1)
-	go func() {
-		code <- run(t.Context(), []string{"append", "--key-field", "k", "--ack", "shared", "--server", balancer}, streams{in: in, out: &out, err: &errs})
-	}()
-	fmt.Fprintln(pipe, `{"k":"s"}`)
-	eventually(t, "the row is stored", func() bool { return cli(t, "", "cat", "s", "--server", old.url).out != "" })
-	sendTo(startWriter(t, tier, t.TempDir(), "--steal").url)
-	old.stop()
-	<-old.done // it is fenced, and fails because it has a row to publish
-	old.done = nil
-	if err := pipe.Close(); err != nil {
-		t.Fatal(err)
-	}
-	result{code: <-code, out: out.String(), err: errs.String()}.want(t, exitDamage, "e1.t1.1", "salvage")
-}
-
 // TestProducerAfterRebuild follows the instruction in the 409, and requires each row once.
 func TestProducerAfterRebuild(t *testing.T) {
 	t.Parallel()

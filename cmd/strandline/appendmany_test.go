@@ -31,8 +31,8 @@ func TestKeyFieldAcrossOwners(t *testing.T) {
 		fmt.Fprintf(&in, `{"k":%d,"n":%d}`+"\n", i%streams, i)
 	}
 	cli(t, in.String(), "append", "--key-field", "k", "--ack", "shared", "--server", proxy.URL).want(t, exitOK, "500 streams")
-	if n := requests.Load(); n != 2 {
-		t.Errorf("%d requests at the first writer, want one append and one flush", n)
+	if n := requests.Load(); n != 1 {
+		t.Errorf("%d requests at the first writer, want one append", n)
 	}
 	rows := 0
 	for shard := range 4 {

@@ -21,15 +21,18 @@ type partialError struct {
 
 // partialFailure returns nil if none of the batch was acknowledged.
 func partialFailure(b *rowBatch, err error) *partialError {
-	if !slices.ContainsFunc(b.rounds[0], func(s *streamAppend) bool { return s.acknowledged }) {
-		return nil
-	}
 	e := &partialError{err: err, line: b.line, last: b.last, missing: map[string]int{}}
+	begun := map[string]bool{}
 	for _, s := range slices.Concat(b.rounds...) {
-		if _, known := e.missing[s.stream]; !known && !s.acknowledged {
+		if s.acknowledged {
+			begun[s.stream] = true
+		} else if _, known := e.missing[s.stream]; !known {
 			e.missing[s.stream] = s.line
-			e.split = e.split || s.round > 0
+			e.split = e.split || begun[s.stream]
 		}
+	}
+	if len(begun) == 0 {
+		return nil
 	}
 	return e
 }

@@ -39,6 +39,7 @@ type appender struct {
 	results map[string]*appended
 	streams *client.MultiAppender
 	batches batchPipeline
+	sent    sentBatches
 
 	// producer of an input that is one append; zero: none.
 	producer localtier.Producer
@@ -97,13 +98,14 @@ func (ap *appender) sendChunks(ctx context.Context, in *appendSource, chunks <-c
 			p.start(ctx)
 		}
 		select {
+		case <-p.bulkEnded():
+			p.start(ctx)
 		case result := <-p.inFlight:
 			p.finished(result)
 		case c, open := <-chunks:
 			if !open { // finishTime has passed since a signal
-				p.wait()
 				<-ctx.Done()
-				return firstOf(p.err, context.Cause(ctx))
+				return firstOf(p.abandon(ctx), context.Cause(ctx))
 			}
 			in.inspect(c)
 			err := ap.take(ctx, in, c)
@@ -139,7 +141,7 @@ func (ap *appender) take(ctx context.Context, in *appendSource, c chunk) error {
 			row.Time = 0
 		}
 		if ok && !p.next.fits(&row, p.limit) {
-			p.start(ctx)
+			p.startFull(ctx)
 		}
 		if p.err != nil {
 			return p.err
@@ -166,25 +168,35 @@ func (ap *appender) sendsEnvelopes() bool {
 	return ap.decoder.Format == rowformat.Envelope || ap.decoder.TimeField != "" || len(ap.decoder.Txn) > 0
 }
 
-func (ap *appender) send(ctx context.Context, b *rowBatch) error {
-	for _, round := range b.rounds {
+// send appends a batch, which may be empty. Unless more follows, it returns once every batch is acknowledged.
+func (ap *appender) send(ctx context.Context, b *rowBatch, more bool) error {
+	ap.sent.add(b)
+	for i, round := range b.rounds {
 		streams := make(map[string][]segment.Row, len(round))
 		for _, s := range round {
 			streams[s.stream] = s.rows
 		}
-		err := ap.post(ctx, streams)
-		for _, s := range round {
-			s.acknowledged = err == nil || streams[s.stream] == nil
-		}
-		if err != nil {
-			return ap.batchError(b, err)
+		waits := !more && i == len(b.rounds)-1
+		if err := ap.settle(ap.post(ctx, streams, waits)); err != nil {
+			return err
 		}
 	}
-	return nil
+	if more {
+		return nil
+	}
+	return ap.settle(ap.streams.Wait(ctx))
 }
 
-// batchError adds the lines that a failure concerns.
-func (ap *appender) batchError(b *rowBatch, err error) error {
+// settle records what was acknowledged, and adds the lines that a failure concerns.
+func (ap *appender) settle(acked []client.Appended, err error) error {
+	for _, res := range acked {
+		ap.record(res.Stream, res)
+		ap.sent.acknowledge(res.Stream)
+	}
+	if err == nil {
+		return nil
+	}
+	b := ap.sent.outstanding()
 	if partial := partialFailure(b, err); partial != nil {
 		return partial
 	}
@@ -194,16 +206,13 @@ func (ap *appender) batchError(b *rowBatch, err error) error {
 	return err
 }
 
-// post appends each stream's rows and records what was acknowledged. After an error, streams
-// holds only those that were not.
-func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) error {
+// post appends each stream's rows, and returns the appends that have been acknowledged since the last call.
+func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row, waits bool) (acked []client.Appended, _ error) {
+	if ap.producer.ID == "" && waits {
+		return ap.streams.Append(ctx, streams)
+	}
 	if ap.producer.ID == "" {
-		acked, err := ap.streams.Append(ctx, streams)
-		for _, res := range acked {
-			ap.record(res.Stream, res)
-			delete(streams, res.Stream)
-		}
-		return err
+		return ap.streams.Send(ctx, streams)
 	}
 	for stream, rows := range streams { // at most one
 		res, err := ap.client.Append(ctx, stream, rows, client.AppendOptions{
@@ -211,11 +220,12 @@ func (ap *appender) post(ctx context.Context, streams map[string][]segment.Row) 
 			ReportRepeat: true,
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		ap.record(stream, res)
+		res.Stream = stream
+		acked = append(acked, res)
 	}
-	return nil
+	return acked, nil
 }
 
 func (ap *appender) record(stream string, res client.Appended) {
