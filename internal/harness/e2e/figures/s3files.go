@@ -119,7 +119,7 @@ func (f *filesBench) pipe(ctx context.Context, script string, lines int) (*cost,
 }
 
 // write counts the CPU time of the client and the writer, and the larger of their peaks.
-func (f *filesBench) write(ctx context.Context) (_ *cost, err error) {
+func (f *filesBench) write(ctx context.Context, flags ...string) (_ *cost, err error) {
 	w, err := f.writer(ctx)
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func (f *filesBench) write(ctx context.Context) (_ *cost, err error) {
 	if f.streams == 1 {
 		destination = streamName(0)
 	}
-	cmd := f.command(ctx, "append", destination, "--server", w.url)
+	cmd := f.command(ctx, append([]string{"append", destination, "--server", w.url}, flags...)...)
 	cmd.Stdin = input
 	var sender used
 	cpuBefore := cpuSeconds([]int{w.PID()})
