@@ -46,7 +46,7 @@ func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int,
 }
 
 // markCurrent takes a lock for each version that excludes older releases, but not this one.
-const markCurrent = "SELECT pg_try_advisory_lock_shared(1398035020, 1001), pg_try_advisory_lock_shared(1398035020, 1002), pg_try_advisory_lock_shared(1398035020, 1003), pg_try_advisory_lock_shared(1398035020, 1004)"
+const markCurrent = "SELECT pg_try_advisory_lock_shared(1398035020, 1001), pg_try_advisory_lock_shared(1398035020, 1002), pg_try_advisory_lock_shared(1398035020, 1003), pg_try_advisory_lock_shared(1398035020, 1004), pg_try_advisory_lock_shared(1398035020, 1005)"
 
 // olderSessions finds the sessions of strandline without a version's lock, except those that are still
 // connecting. One that is overlooked, for example on a standby, is refused like one that starts later.
@@ -65,6 +65,9 @@ func (t *tx) excludeOlder(b forgotten.Batch) error {
 	}
 	if b.Exclude05 {
 		version = after05Version
+	}
+	if b.Exclude06 {
+		version = after06Version
 	}
 	var done bool
 	if _, err := t.one("SELECT EXISTS (SELECT FROM goose_db_version WHERE is_applied AND version_id >= $1)", []any{version}, &done); err != nil || done {

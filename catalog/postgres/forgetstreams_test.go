@@ -26,6 +26,10 @@ func TestForgettingExcludesOlderReleases(t *testing.T) {
 		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1003) n"
 		testExcludes(t, login, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true}, after05Version)
 	})
+	t.Run("0.6.0", func(t *testing.T) {
+		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1004) n"
+		testExcludes(t, login, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}, after06Version)
+	})
 }
 
 func testExcludes(t *testing.T, olderLogin string, b forgotten.Batch, excluding int64) {

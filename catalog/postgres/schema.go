@@ -45,8 +45,10 @@ const (
 	after04Version = 1003
 	// after05Version likewise keeps release 0.5.0 out.
 	after05Version = 1004
+	// after06Version likewise keeps release 0.6.0 out.
+	after06Version = 1005
 	// applied selects the rows of goose_db_version that make up the version.
-	applied = "is_applied AND version_id NOT IN (1001, 1002, 1003, 1004)"
+	applied = "is_applied AND version_id NOT IN (1001, 1002, 1003, 1004, 1005)"
 )
 
 // migrate brings the schema up to the last of these migrations. It connects by itself:
@@ -94,7 +96,7 @@ func migrateOn(ctx context.Context, db, patient *sql.DB, schema string, from fs.
 	switch {
 	case err != nil:
 		return err
-	case have > max(want, mirrorVersion) && (have < forgetVersion || have > after05Version):
+	case have > max(want, mirrorVersion) && (have < forgetVersion || have > after06Version):
 		return newer(schema, have)
 	case have >= want:
 		return nil // no lock is taken at an ordinary start

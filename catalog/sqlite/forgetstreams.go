@@ -65,6 +65,9 @@ func (d *DB) excludeOlder(t *tx, b forgotten.Batch) error {
 	if b.Exclude05 {
 		want = after05Version
 	}
+	if b.Exclude06 {
+		want = after06Version
+	}
 	var version int
 	if _, err := t.one("PRAGMA user_version", nil, &version); err != nil || version >= want {
 		return err

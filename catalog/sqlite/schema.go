@@ -19,9 +19,12 @@ const after04Version = 3000 + schemaVersion
 // after05Version likewise keeps release 0.5.0 out.
 const after05Version = 4000 + schemaVersion
 
+// after06Version likewise keeps release 0.6.0 out.
+const after06Version = 5000 + schemaVersion
+
 // isFormatLevel reports whether a user_version only keeps older releases out.
 func isFormatLevel(v int) bool {
-	return v == forgetVersion || v == after03Version || v == after04Version || v == after05Version
+	return v == forgetVersion || v == after03Version || v == after04Version || v == after05Version || v == after06Version
 }
 
 // Times are Unix nanoseconds, 0 for none; UUIDs are 16 bytes; digests and sums are

@@ -29,7 +29,10 @@ func upgradeEffects(level formatlevel.Level, keepsCompression bool) string {
 		text += "  - A damaged slot no longer delays the deletion of later ones.\n"
 		text += "  - Deletion protection becomes available.\n"
 	}
-	return text + "  - Versions up to 0.5.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
+	if level < formatlevel.Release07 {
+		text += "  - A request to many streams takes one entry of each shard's producer window, instead of one per stream.\n"
+	}
+	return text + "  - Versions up to 0.6.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
 }
 
 // upgradeReport is what upgrade prints with --json.
@@ -45,7 +48,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Raise an older deployment to the newest format level",
-		Long: "Kafka batches then keep their compression, catalog failovers can be declared lossless, and a damaged slot does not delay the deletion of others. Versions up to 0.5.0 can no longer use the deployment.\n\n" +
+		Long: "Kafka batches then keep their compression, catalog failovers can be declared lossless, and a damaged slot does not delay the deletion of others. Versions up to 0.6.0 can no longer use the deployment.\n\n" +
 			"Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data, needs no restart, and cannot be undone. " +
 			"A deployment that this version created does not need it.",
 		Args: cobra.NoArgs,

@@ -31,7 +31,7 @@ type recordNote struct {
 func isFeature(key string) bool {
 	switch key {
 	case topic.PrefixKey, statetable.RebuildTransactions, statetable.RebuildPacked,
-		statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05:
+		statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06:
 		return true
 	}
 	return false

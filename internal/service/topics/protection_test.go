@@ -121,8 +121,10 @@ func TestProtectedRecordsExpire(t *testing.T) {
 
 func TestProtectionNeedsTheUpgrade(t *testing.T) {
 	withEachProtection(t, func(t *testing.T, w *topicWriter, set protectionSwitch) {
-		lower := catalog.StateChange{Key: statetable.RebuildAfter05, Delete: true, Expect: catalog.AnyVersion}
-		sitetest.Must(catalog.StateOf(w.x.Cat).UpdateState(t.Context(), lower))(t)
+		for _, key := range []string{statetable.RebuildAfter05, statetable.RebuildAfter06} {
+			lower := catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}
+			sitetest.Must(catalog.StateOf(w.x.Cat).UpdateState(t.Context(), lower))(t)
+		}
 		w.x.Want(set(t, w.Session, true), streamops.ErrUnenforceable)
 		w.x.Must(w.DeleteTopic(t.Context(), "orders"))
 	})

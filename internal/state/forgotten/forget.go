@@ -56,6 +56,8 @@ type Batch struct {
 	Exclude04 bool
 	// Exclude05 does the same for release 0.5.0.
 	Exclude05 bool
+	// Exclude06 does the same for release 0.6.0.
+	Exclude06 bool
 }
 
 // Store is the catalog operation that forgets streams. All three catalogs implement it.
@@ -71,6 +73,8 @@ func Apply(ctx context.Context, c catalog.Catalog, b Batch) (int, error) {
 	if s, ok := c.(Store); ok {
 		n, err := s.ForgetStreams(ctx, b)
 		switch older := errors.Is(err, ErrOlderProcess); {
+		case older && b.Exclude06:
+			err = exclusionError{"0.6.0", err}
 		case older && b.Exclude05:
 			err = exclusionError{"0.5.0", err}
 		case older && b.Exclude04:

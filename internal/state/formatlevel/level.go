@@ -22,6 +22,7 @@ const (
 	Release04
 	Release05
 	Release06
+	Release07
 
 	Newest = Level(len(stored) - 1)
 )
@@ -34,6 +35,7 @@ var stored = [...]struct {
 	Release04: {statetable.RebuildAfter03, forgotten.Batch{Exclude03: true}},
 	Release05: {statetable.RebuildAfter04, forgotten.Batch{Exclude03: true, Exclude04: true}},
 	Release06: {statetable.RebuildAfter05, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true}},
+	Release07: {statetable.RebuildAfter06, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}},
 }
 
 // Read returns the highest level that the catalog has a record of.
@@ -57,6 +59,9 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 
 // Of returns the level that a journal's state records require.
 func Of(state map[string][]byte) Level {
+	if _, ok := state[statetable.RebuildAfter06]; ok {
+		return Release07
+	}
 	if _, ok := state[statetable.RebuildAfter05]; ok {
 		return Release06
 	}

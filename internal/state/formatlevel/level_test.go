@@ -90,6 +90,7 @@ func TestRestoreInfersTheLevelFromTheRecords(t *testing.T) {
 	commits := topic.CommitKey("group", "topic")
 	page := topic.CommitPageKey(commits, 0)
 	for key, want := range map[string]formatlevel.Level{
+		statetable.RebuildAfter06: formatlevel.Release07,
 		statetable.RebuildAfter05: formatlevel.Release06,
 		statetable.RebuildAfter04: formatlevel.Release05,
 		statetable.RebuildAfter03: formatlevel.Release04,

@@ -29,6 +29,8 @@ const (
 	after04Version = 4
 	// after05Version marks a record with the format level that excludes release 0.5.0, or with kept slots.
 	after05Version = 5
+	// after06Version marks a record with the format level that excludes release 0.6.0.
+	after06Version = 6
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
 	// CheckpointPart is the part number of a checkpoint's last record.
@@ -154,6 +156,9 @@ func Encode(r *Record) ([]byte, error) {
 	if len(r.Kept) > 0 || slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter05 }) {
 		r.Version = after05Version
 	}
+	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter06 }) {
+		r.Version = after06Version
+	}
 	var b bytes.Buffer
 	z := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(z)
@@ -174,7 +179,7 @@ func Decode(b []byte) (*Record, error) {
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
-	if r.Version > after05Version {
+	if r.Version > after06Version {
 		return nil, ErrNewer
 	}
 	if err == nil {

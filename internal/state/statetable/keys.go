@@ -64,6 +64,8 @@ const (
 	RebuildAfter04 = Rebuild + "after-0.4"
 	// RebuildAfter05 does the same for release 0.5.0.
 	RebuildAfter05 = Rebuild + "after-0.5"
+	// RebuildAfter06 does the same for release 0.6.0.
+	RebuildAfter06 = Rebuild + "after-0.6"
 	// WitnessAfter04 is a copy of RebuildAfter04, which writers receive with the record Witness.
 	WitnessAfter04 = Witness + "/upgraded-after-0.4"
 	// RebuildTransactions is stored before the first record of the family Transactions.
