@@ -2,7 +2,7 @@
 
 # The commits whose API, command line and data must stay compatible, oldest first. The tests read
 # this line too. To add a release, append its commit and run make released-data.
-RELEASES := de0f72b 59c419ed dacf8774 3d20cae4 2cb14fbf
+RELEASES := de0f72b 59c419ed dacf8774 3d20cae4 2cb14fbf bb9627a6
 
 NEWEST := $(lastword $(RELEASES))
 NEWEST_DATA := $(CURDIR)/cmd/strandline/testdata/released/$(NEWEST)

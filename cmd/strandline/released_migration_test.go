@@ -53,11 +53,11 @@ func TestReleasedMigration(t *testing.T) {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()
 						d := openArchive(t, path, engine)
-						d.checkLevel05(t)
+						d.checkLevel(t, release)
 						check(d, t)
 						d.checkUsers(t)
 						d.checkConsistent(t)
-						d.checkLevel05(t)
+						d.checkLevel(t, release)
 					})
 				}
 			})
@@ -102,12 +102,22 @@ func (d *dataSet) recoverMigration(t *testing.T) {
 	d.finishMigration(t, t.TempDir())
 }
 
-// checkLevel05 requires the format level and the schema version of release 0.5.0.
-func (d *dataSet) checkLevel05(t *testing.T) {
+// releasedLevels has what each release stores in a new deployment.
+var releasedLevels = map[string]struct {
+	level            formatlevel.Level
+	sqlite, postgres int // schema versions
+}{
+	firstWithImports: {formatlevel.Release05, 3004, 1003},
+	"bb9627a6":       {formatlevel.Release06, 4004, 1004},
+}
+
+// checkLevel requires the format level and the schema version of a release.
+func (d *dataSet) checkLevel(t *testing.T, release string) {
 	t.Helper()
-	driver, name, query, want := "sqlite", filepath.Join(d.dir, "catalog.db"), "PRAGMA user_version", 3004
+	released := releasedLevels[release]
+	driver, name, query, want := "sqlite", filepath.Join(d.dir, "catalog.db"), "PRAGMA user_version", released.sqlite
 	if d.engine == "postgres" {
-		driver, name, query, want = "pgx", d.catalog, "SELECT max(version_id) FROM strandline.goose_db_version", 1003
+		driver, name, query, want = "pgx", d.catalog, "SELECT max(version_id) FROM strandline.goose_db_version", released.postgres
 	}
 	db, err := sql.Open(driver, name)
 	stopOnError(t, err)
@@ -116,8 +126,8 @@ func (d *dataSet) checkLevel05(t *testing.T) {
 	if version != want {
 		t.Errorf("schema version %d, want %d", version, want)
 	}
-	if level := d.formatLevel(t); level != formatlevel.Release05 {
-		t.Errorf("format level %d, want %d", level, formatlevel.Release05)
+	if level := d.formatLevel(t); level != released.level {
+		t.Errorf("format level %d, want %d", level, released.level)
 	}
 }
 
