@@ -39,7 +39,7 @@ func (a *Auditor) raiseLifecycleAlarm(ctx context.Context, bucket, rules string)
 	a.lifecycle.safe.Delete(bucket)
 	return a.lifecycle.expiring.raise(ctx, bucket, a.Clock(), func(ctx context.Context) error {
 		a.Logger.Error("a lifecycle rule deletes or archives live objects; remove it", "store", bucket, "rules", rules)
-		return a.Catalog.Audit(ctx, lostrows.LifecycleEvent, bucket, fmt.Sprintf("a lifecycle rule of %s deletes or archives live objects (%s)", bucket, rules))
+		return a.Catalog.Audit(ctx, lostrows.LifecycleEvent, bucket, fmt.Sprintf("a lifecycle rule of %s deletes or archives live objects (%s); remove it now, or limit it to other prefixes", bucket, rules))
 	})
 }
 
