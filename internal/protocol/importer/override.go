@@ -116,10 +116,11 @@ func (r *run) warnOfLateOverrides(name string) {
 	}
 }
 
-// warnOfUnusedResets finds misspelled names, which the target never gets to validate.
-func (r *run) warnOfUnusedResets(ctx context.Context, inSource []string) {
-	if len(r.Topics) > 0 {
-		inSource = r.Topics
+// checkResets refuses misspelled names, which the target never gets to validate. The source's
+// value, such as a short retention, would be copied.
+func (r *run) checkResets(ctx context.Context, inSource []string) error {
+	if len(inSource) == 0 {
+		return nil
 	}
 	for _, scope := range sortedKeys(r.Overrides.byTopic) {
 		topics := inSource
@@ -128,10 +129,11 @@ func (r *run) warnOfUnusedResets(ctx context.Context, inSource []string) {
 		}
 		for _, s := range r.Overrides.byTopic[scope] {
 			if s.reset && !r.Overrides.sets(scope, s.name) && !r.source.mayHaveConfig(ctx, topics, s.name) {
-				r.report(Warning, scope, fmt.Sprintf("--reset %s has no effect, because no topic that it applies to sets that config in the source; check its spelling", s.name))
+				return usageError(fmt.Errorf("--reset %s: the source lists no such config for the topics that it applies to; check its spelling, or leave it out", s.name))
 			}
 		}
 	}
+	return nil
 }
 
 func (c *cluster) mayHaveConfig(ctx context.Context, topics []string, name string) bool {

@@ -99,16 +99,13 @@ func TestOverridesReachTheTarget(t *testing.T) {
 	if a, b := m.to.config("a", "compression.type"), m.to.config("b", "compression.type"); a.value != "lz4" || b.own {
 		t.Errorf("got %+v and %+v", a, b)
 	}
-	if m.reported(Warning, "b", "--reset") {
-		t.Error("an effective override caused a warning")
+	o.Overrides = must(ParseOverrides(nil, []string{"retension.ms"}))
+	if err := Finish(ctx, o); !errors.Is(err, ErrUsage) || !strings.Contains(err.Error(), "--reset retension.ms") {
+		t.Errorf("a misspelled config: got %v, want a usage error", err)
 	}
-	o.Overrides = must(ParseOverrides(nil, []string{"retension.ms", "retention.ms"}))
+	o.Overrides = must(ParseOverrides(nil, []string{"retention.ms"})) // inherited
 	check(Finish(ctx, o))
 	m.want(Warning, "a", "topics alter")
-	m.want(Warning, "", "--reset retension.ms")
-	if m.reported(Warning, "", "--reset retention.ms") {
-		t.Error("an inherited config was taken for a misspelling")
-	}
 }
 
 func TestTheComparisonAllowsForBothPolicies(t *testing.T) {

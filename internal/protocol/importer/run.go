@@ -91,7 +91,9 @@ func (r *run) open(ctx context.Context) error {
 	if err := r.Overrides.checkTopics(visible); err != nil {
 		return err
 	}
-	r.warnOfUnusedResets(ctx, visible)
+	if err := r.checkResets(ctx, visible); err != nil {
+		return err
+	}
 	for name, state := range r.source.states(ctx, visible) {
 		if state.value.copiesFrom(r.target.cluster) {
 			return usageError(fmt.Errorf("topic %s is being imported in the opposite direction; swap --from and --to", name))
