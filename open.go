@@ -41,7 +41,8 @@ type Options struct {
 	Catalog string
 	// CatalogSchema is the PostgreSQL schema of the catalog. The default is "strandline".
 	CatalogSchema string
-	// Shards is the shard count of a new deployment (default 4). An existing one keeps its own.
+	// Shards is the shard count of a new deployment (default 4, or 1 with SQLite and a bucket
+	// outside Dir). An existing one keeps its own.
 	Shards int
 	// ReadOnly reads published rows from the bucket and changes nothing.
 	ReadOnly bool

@@ -64,6 +64,9 @@ type Options struct {
 	Exclusive bool
 	// Address is where clients reach this writer; others are told it.
 	Address string
+	// UnmirroredAck is the default acknowledgement while mirroring is off, unless Config.Ack is set.
+	// Unlike that, it does not affect Kafka's acks=1. Empty is AckLocal.
+	UnmirroredAck Ack
 	// Steal takes chains whose owner's lease still lives.
 	Steal  bool
 	Config Config
@@ -152,6 +155,8 @@ type ShardStatus struct {
 	Term     segment.Term
 	NextSeq  segment.Seq
 	Position segment.ID // of the next slot: absorbed_end
+	// DefaultAck is what an append gets if it names no level.
+	DefaultAck Ack
 	// Unpublished: sealed and open segments that the shared tier does not hold.
 	UnpublishedSegments int
 	UnpublishedBytes    int64

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +65,7 @@ func (w *Writer) configuredAck() Ack {
 	case w.opts.mirror.Known() == mirrortable.Enabled:
 		return AckMirrored
 	}
-	return AckLocal
+	return cmp.Or(w.opts.UnmirroredAck, AckLocal)
 }
 
 // mirrorRefusal returns an error if default appends are mirrored, and wait for an unreachable bucket

@@ -233,7 +233,9 @@ func (w *Writer) Flush(ctx context.Context) error {
 func (w *Writer) Status() []ShardStatus {
 	out := make([]ShardStatus, 0)
 	for _, s := range w.held() {
-		out = append(out, s.status())
+		st := s.status()
+		st.DefaultAck = w.DefaultAck()
+		out = append(out, st)
 	}
 	return out
 }

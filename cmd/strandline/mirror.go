@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
@@ -19,13 +20,12 @@ const (
 	enableEffects = `Enabling the mirror has these effects:
   - Writers without --ack acknowledge rows once they are also in PostgreSQL, encrypted.
     While PostgreSQL is unreachable, those appends wait.
-  - Processes of older versions stop working. Upgrade all of them first.
   - Mirrored rows survive a database failover only with a synchronous standby.
 `
 	disableEffects = `Disabling the mirror has these effects:
   - Mirrored rows are uploaded to the bucket, and their encryption keys are deleted.
-  - Writers without --ack return to local: a lost disk can lose acknowledged rows.
-  - Appends with ack=mirrored wait for the bucket. While strandline min-ack is set, all appends do.
+  - Every append waits for the bucket, which is slower and costs more requests.
+  - If strandline min-ack is local, writers without --ack use local instead: a lost disk can lose acknowledged rows.
 `
 	// drainReportEvery spaces the lines in which disable names what it waits for.
 	drainReportEvery = 10 * time.Second
@@ -43,7 +43,7 @@ func (a *app) mirrorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mirror",
 		Short: "Enable, disable or show the catalog's copy of unpublished rows",
-		Long: "With the mirror enabled, writers copy rows to the PostgreSQL catalog, encrypted, before they acknowledge them (ack=mirrored). " +
+		Long: "The mirror is on by default with PostgreSQL. Writers copy rows to the PostgreSQL catalog, encrypted, before they acknowledge them (ack=mirrored). " +
 			"Such rows survive the loss of a writer's disk. Without the mirror, an append with ack=mirrored waits for the bucket.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -51,14 +51,14 @@ func (a *app) mirrorCommand() *cobra.Command {
 	var f mirrorFlags
 	enable := f.command(a, "enable", node.ModeWrite, a.enableMirror)
 	enable.Short = "Enable the mirror, and make mirrored the default acknowledgement"
-	enable.Long = "Needs a PostgreSQL catalog, and a role that may create tables in its schema. Processes of older versions stop working until " +
-		"the mirror is disabled, so upgrade all of them first. Running writers without --ack switch to mirrored before the command returns."
+	enable.Long = "This undoes mirror disable. It needs a PostgreSQL catalog, and a role that may create tables in its schema. " +
+		"Running writers without --ack switch to mirrored before the command returns."
 	enable.Flags().StringVar(&f.minAck, "min-ack", "", "also set the minimum acknowledgement, as strandline min-ack does")
 	disable := f.command(a, "disable", node.ModeWrite, a.disableMirror)
 	disable.Short = "Upload the mirrored rows, delete their keys and disable the mirror"
 	disable.Long = "Asks each shard's owner to upload its mirrored rows, and waits until they are published. A shard whose writer is down needs a new owner first. " +
-		"Afterwards, writers without --ack acknowledge locally, or wait for the bucket if a minimum acknowledgement is set. " +
-		"Older versions can use the catalog again unless its format level excludes them.\n\n" +
+		"Afterwards, every append waits for the bucket. If the minimum acknowledgement is local, writers without --ack acknowledge locally instead. " +
+		"The mirror stays off after restarts, upgrades and rebuilds.\n\n" +
 		"If the command is interrupted, mirrored appends wait for the bucket until you run it again or run mirror enable."
 	f.caller.register(disable.Flags())
 	for _, change := range []*cobra.Command{enable, disable} {
@@ -117,7 +117,7 @@ func (a *app) confirmMirror(ctx context.Context, r *mirrorRun, effects, question
 
 func (a *app) enableMirror(ctx context.Context, r *mirrorRun) error {
 	if r.unsupported {
-		return fmt.Errorf("%w, because SQLite is on the writer's own disk; use --catalog postgres://..., or --ack shared", mirrortable.ErrUnsupported)
+		return fmt.Errorf("%w, because SQLite is on the writer's own disk; use --catalog postgres://..., or a bucket outside the data directory", mirrortable.ErrUnsupported)
 	}
 	if !r.status.Enabled || r.status.Draining {
 		if err := a.confirmMirror(ctx, r, enableEffects, "Enable the mirror?"); err != nil {
@@ -128,6 +128,9 @@ func (a *app) enableMirror(ctx context.Context, r *mirrorRun) error {
 		if err := a.setMinAck(ctx, r.tier, minack.Level(r.flags.minAck), r.flags.yes); err != nil {
 			return err
 		}
+	}
+	if err := ackdefault.ChooseMirror(ctx, r.Catalog, true); err != nil {
+		return fmt.Errorf("enable the mirror: %w", err)
 	}
 	changed, err := mirror.Enable(ctx, r.Catalog, r.Classes)
 	switch {
@@ -147,6 +150,11 @@ func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
 			return err
 		}
 	}
+	if !r.unsupported {
+		if err := ackdefault.ChooseMirror(ctx, r.Catalog, false); err != nil {
+			return fmt.Errorf("disable the mirror: %w", err)
+		}
+	}
 	var reported time.Time
 	changed, err := mirror.Disable(ctx, r.Catalog, r.Classes, func(backlogs []mirror.Backlog) {
 		if time.Since(reported) >= drainReportEvery {
@@ -162,7 +170,7 @@ func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
 	case !changed:
 		return printResult(a, mirrorSwitched{}, "The mirror is already disabled.")
 	}
-	return printResult(a, mirrorSwitched{Changed: true}, "The mirror is disabled. Writers without --ack return to local within seconds, unless strandline min-ack is set.")
+	return printResult(a, mirrorSwitched{Changed: true}, "The mirror is disabled. Appends now wait for the bucket. If strandline min-ack is local, writers without --ack use local instead.")
 }
 
 // requestUploads reports what disable waits for, and spares it the wait for --segment-age.

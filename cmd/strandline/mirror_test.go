@@ -33,14 +33,15 @@ func TestMirrorAsksFirst(t *testing.T) {
 		t.Helper()
 		return cli(t, input, with(with([]string{"mirror"}, args...), tier...)...)
 	}
-	mirror("", "enable").want(t, exitUsage, "older versions", "--yes")
+	mirror("", "disable", "--yes").want(t, exitOK)
+	mirror("", "enable").want(t, exitUsage, "synchronous standby", "--yes")
 	mirror("", "status").want(t, exitOK, "is disabled")
 	mirror("y\n", "enable", "--json").want(t, exitOK, `"changed": true`)
 	mirror("", "enable").want(t, exitOK, "already enabled")
 	mirror("", "enable", "--min-ack", "mirrored", "--yes").want(t, exitOK)
 	mirror("n\n", "disable").want(t, exitUsage, "--yes")
 	mirror("", "status").want(t, exitOK, "is enabled", "no synchronous standby")
-	cli(t, "", with([]string{"status"}, tier...)...).want(t, exitOK, "no synchronous standby", "acknowledgement is mirrored")
+	cli(t, "", with([]string{"status"}, tier...)...).want(t, exitOK, "Mirroring is on", "acknowledgement is mirrored")
 	mirror("", "disable", "--yes", "--json").want(t, exitOK, `"enabled": false`, `"changed": true`)
 	cli(t, "", with([]string{"events"}, tier...)...).want(t, exitOK, "enabled", "disabled")
 }

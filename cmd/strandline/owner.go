@@ -39,7 +39,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	o.kafka.register(f)
 	o.kafka.login.register(f, &o.listen.access.tls)
 	f.BoolVar(&o.steal, "steal", false, "take over shards even if another writer's lease has not expired, and keep them as a static writer")
-	f.StringVar(&o.ack, "ack", "", "by default, acknowledge once rows are on this disk (local), also in the catalog (mirrored), or in the bucket (shared) (default: mirrored after mirror enable, otherwise local)")
+	f.StringVar(&o.ack, "ack", "", "by default, acknowledge once rows are on this disk (local), also in the catalog (mirrored), or in the bucket (shared) (default: mirrored with PostgreSQL, shared with a bucket outside --dir, otherwise local)")
 	f.Var(&o.segBytes, "segment-size", "seal and upload a segment at this size, 17MiB to 2GiB")
 	f.DurationVar(&o.segAge, "segment-age", wal.DefaultSegmentAge, "seal and upload a segment at this age, 1s to 24h")
 	f.DurationVar(&o.writer.WAL.BatchWindow, "batch-window", 0, "time to wait for more appends before each fsync, 0 to 10s")

@@ -23,7 +23,7 @@ func (a *app) statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether the deployment is healthy and what to do if not",
-		Long: "Prints a verdict, the unmet conditions of the durability promise and any gaps in Kafka offsets. Then it prints the Kafka addresses and topics, retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
+		Long: "Prints a verdict, the settings that weaken the durability promise and any gaps in Kafka offsets. Then it prints the Kafka addresses and topics, retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
 			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
 			"that for you. It does not verify stored data: use fsck for that.\n\n" +
 			"Responds within 15 s, apart from counting the objects of a large bucket. If the database or the bucket is too slow for that, it names the cause and marks the status as incomplete. With --json, it then exits with 5.\n\n" +
@@ -75,9 +75,8 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 		fmt.Fprintln(a.out, "Mirroring is being turned off; see strandline mirror status.")
 	} else if m != nil && m.Enabled {
 		fmt.Fprintln(a.out, "Mirroring is on.")
-		if m.NoStandby && !losslessWithoutStandby(st) { // otherwise printPromise warns
-			fmt.Fprintln(a.out, noStandbyWarning)
-		}
+	} else if st.MinAck == minack.Mirrored {
+		fmt.Fprintln(a.out, "Mirroring is off, so every append waits for the bucket.")
 	}
 	warned := map[string]bool{"": true}
 	for i := range st.Shards {

@@ -12,7 +12,9 @@ func (a *app) printPromise(report *health.Report) {
 	if report.Promise == nil {
 		return // an older server
 	}
-	fmt.Fprint(a.out, "\n", printable.Text(report.Promise.String()))
+	if text := report.Promise.String(); text != "" {
+		fmt.Fprint(a.out, "\n", printable.Text(text))
+	}
 	if losslessWithoutStandby(report.Status) {
 		fmt.Fprintf(a.out, "Warning: %s.\n", unsupportedDeclaration)
 	}

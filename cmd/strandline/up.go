@@ -36,7 +36,7 @@ func (a *app) upCommand() *cobra.Command {
 	u.owner.register(f)
 	u.auditor.register(f)
 	u.proving.register(f)
-	f.Uint32Var(&u.shards, "shards", 0, "number of shards for a new deployment (default 4); must match an existing one")
+	f.Uint32Var(&u.shards, "shards", 0, "number of shards for a new deployment (default 4, or 1 with SQLite and a bucket outside --dir); must match an existing one")
 	a.check("up", u.validate)
 	return cmd
 }
@@ -87,7 +87,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	if err := u.owner.listen.telemetry.start(ctx, "up", t, log); err != nil {
 		return err
 	}
-	top, err := t.Bootstrap(ctx, u.shards)
+	top, err := t.BootstrapWriter(ctx, node.WriterFlags{Shards: u.shards, Ack: u.owner.writerConfig().Ack})
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (a *app) writerCommand() *cobra.Command {
 		Long: "Writers share --catalog and --store, and each needs its own --dir. They share the shards evenly and take over from a writer that stops or fails. " +
 			"A static writer instead owns the shards listed in --shards, or, with --shard-index I and --shard-count N, those whose number modulo N is I. " +
 			"Requests for other shards are forwarded to their owner. Run strandline auditor alongside the writers.\n\n" +
-			"Creates a deployment with 4 shards on first start; use topology set --shards for another count. Requests are served once" +
+			"Creates the deployment on first start, with 4 shards, or 1 with SQLite and a bucket outside --dir; use topology set --shards for another count. Requests are served once" +
 			" recovery completes. SIGTERM uploads pending rows and releases the leases. When the shard count changes, the writer " +
 			"continues with its share of the new epoch.",
 		Args: cobra.NoArgs,
@@ -101,6 +101,16 @@ func (w *writerFlags) pick(top catalog.Topology) ([]segment.Shard, error) {
 	return out, err
 }
 
+// neededShards is the fewest shards that a new deployment needs for this writer and its static peers.
+func (w *writerFlags) neededShards() uint32 {
+	listed, _ := parseShards(w.shards) // validate has checked them
+	if len(listed) == 0 {
+		return min(w.count, catalog.MaxShards)
+	}
+	// A list does not say which shards the other writers own.
+	return max(node.DefaultShards, uint32(slices.Max(listed))+1)
+}
+
 // autoShards is the value of --shards that names the default.
 const autoShards = "auto"
 
@@ -162,7 +172,7 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err := w.owner.listen.telemetry.start(ctx, "writer", t, log); err != nil {
 		return err
 	}
-	top, err := t.Bootstrap(ctx, 0)
+	top, err := t.BootstrapWriter(ctx, node.WriterFlags{NeededShards: w.neededShards(), Ack: w.owner.writerConfig().Ack})
 	if err != nil {
 		return err
 	}

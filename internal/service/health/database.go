@@ -43,7 +43,6 @@ func (s *Standby) explain(err error) error {
 
 // readDatabase reads what decides whether the database's failovers count as lossless.
 func (st *Status) readDatabase(ctx context.Context, n *node.Node) (err error) {
-	_, st.canFailOver = n.Direct.(standby.Prober)
 	if st.level, err = formatlevel.Read(ctx, n.Catalog); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ const (
 type Mirror struct {
 	Enabled  bool `json:"enabled"`
 	Draining bool `json:"draining,omitempty"`
-	// NoStandby is a warning and not a problem, because some services replicate the disk instead.
+	// NoStandby is not a problem, because some services replicate the disk instead.
 	NoStandby bool `json:"no_synchronous_standby,omitempty"`
 	// Shards are those with mirrored rows that are not yet published.
 	Shards []MirroredShard `json:"shards"`

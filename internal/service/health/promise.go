@@ -4,29 +4,33 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
-// Promise says whether the deployment meets the conditions with which docs/guarantees.md opens.
-// An unmet condition is not a problem, because an operator may choose a cheaper configuration.
+// oneDirectoryNote is all that status says about a deployment without a second place for its rows.
+const oneDirectoryNote = "Everything is stored in one directory, so losing its disk loses the data (see docs/guides/production.md)."
+
+// Promise says whether anything weakens the promise with which docs/guarantees.md opens. A new
+// deployment meets it. An unmet condition is not a problem, because an operator may choose less.
 type Promise struct {
 	Met   bool             `json:"met"`
 	Unmet []UnmetCondition `json:"unmet"`
+	// Note is set if the deployment has only one disk.
+	Note string `json:"note,omitempty"`
 }
 
-// Condition is the stable name of one of the promise's conditions.
+// Condition is the stable name of something that an operator can switch off.
 type Condition string
 
 const (
-	conditionAutomatic Condition = "automatic-writers"
-	conditionMinAck    Condition = "min-ack"
-	conditionNotForced Condition = "no-forced-deletes"
-	conditionLevel     Condition = "format-level"
-	conditionLossless  Condition = "lossless-failover"
-	conditionNoLoss    Condition = "no-lost-commits"
+	conditionAutomatic  Condition = "automatic-writers"
+	conditionMinAck     Condition = "min-ack"
+	conditionDefaultAck Condition = "default-ack"
+	conditionLevel      Condition = "format-level"
 )
 
 // UnmetCondition is a condition with its remedy.
@@ -36,65 +40,71 @@ type UnmetCondition struct {
 }
 
 func (st *Status) promise() *Promise {
-	unmet := []UnmetCondition{}
-	add := func(c Condition, what, next string) { unmet = append(unmet, UnmetCondition{c, Problem{what, next}}) }
+	p := &Promise{Unmet: []UnmetCondition{}}
+	add := func(c Condition, what, next string) {
+		p.Unmet = append(p.Unmet, UnmetCondition{c, Problem{what, next}})
+	}
 
-	automatic := st.automaticRemedy()
-	switch {
-	case len(st.staticShards) > 0:
-		add(conditionAutomatic, fmt.Sprintf("The writer of %s is not automatic.", ShardList(st.staticShards)), automatic)
-	case len(st.Members) == 0 && st.CommitsStalled():
-		add(conditionAutomatic, "It is unknown whether the writers are automatic.", "Restore the standby, then run: strandline status")
-	case len(st.Members) == 0:
-		add(conditionAutomatic, "No automatic writer is running.", automatic)
+	if len(st.staticShards) > 0 {
+		add(conditionAutomatic, fmt.Sprintf("The writer of %s is static, so no other takes over if it fails.", ShardList(st.staticShards)),
+			"Restart it without --shards, --shard-index, --shard-count and --steal.")
 	}
-	if st.MinAck == minack.Local {
-		add(conditionMinAck, "There is no minimum acknowledgement, so a lost disk can lose acknowledged rows.", st.minAckRemedy())
+	if st.layout == ackdefault.Database && st.MinAck == minack.Local {
+		add(conditionMinAck, "There is no minimum acknowledgement, so a lost disk can lose the rows of a client that asks for local.", st.minAckRemedy())
 	}
-	if len(st.ForcedDeletes) > 0 {
-		add(conditionNotForced, "A forced delete is pending.", "Let the writers complete it, and avoid rm --force.")
+	if st.layout == ackdefault.OneDirectory {
+		p.Note = oneDirectoryNote
+	} else if local := st.localByDefault(); len(local) > 0 {
+		add(conditionDefaultAck, fmt.Sprintf("The writer of %s acknowledges rows that are only on its own disk.", ShardList(local)), st.defaultAckRemedy())
 	}
 	if st.level < formatlevel.Release05 {
 		add(conditionLevel, "Release 0.4.0 can still use this deployment.", "Upgrade every process, then run: strandline upgrade")
 	}
-	if st.canFailOver && st.CatalogFailover != lostcommits.Lossless {
-		add(conditionLossless, "PostgreSQL's failovers are not declared lossless, so one can skip offsets and fail transactions.",
-			"Set up synchronous replication (see docs/guides/production.md), then run: strandline catalog-failover lossless")
-	}
-	if st.LostCommits != nil {
-		add(conditionNoLoss, "The database has lost commits that it had acknowledged.", "Repair its replication, then run: "+dismissLoss)
-	}
-	return &Promise{Met: len(unmet) == 0, Unmet: unmet}
+	p.Met = len(p.Unmet) == 0
+	return p
 }
 
-// automaticRemedy allows for up, which the catalog cannot tell from a static writer. Its user cannot just start a writer.
-func (st *Status) automaticRemedy() string {
-	switch {
-	case len(st.Members) > 0:
-		return "For every writer, run: strandline writer --shards auto"
-	case st.canFailOver:
-		return "Replace strandline up or the static writers with an auditor and writers that have --shards auto (see docs/guides/production.md)."
+// localByDefault returns the shards whose writers have reported the default acknowledgement local.
+func (st *Status) localByDefault() (shards []segment.Shard) {
+	for i := range st.Shards {
+		if st.Shards[i].DefaultAck == localtier.AckLocal {
+			shards = append(shards, st.Shards[i].Shard)
+		}
 	}
-	return "This is normal for strandline up on one machine. For automatic failover, see docs/guides/production.md."
+	return shards
 }
+
+func (st *Status) mirroring() bool { return st.Mirror != nil && st.Mirror.Enabled }
 
 func (st *Status) minAckRemedy() string {
-	if st.Mirror != nil && st.Mirror.Enabled {
+	switch {
+	case st.chosen == ackdefault.Choices{}:
+		return "Upgrade every process, then run: strandline upgrade"
+	case st.mirroring():
 		return "Run: strandline min-ack mirrored"
 	}
-	if st.canFailOver {
-		return "Run: strandline mirror enable --min-ack mirrored (or strandline min-ack shared)"
-	}
-	return "Run: strandline min-ack shared"
+	return "Run: strandline mirror enable --min-ack mirrored (or strandline min-ack shared)"
 }
 
-// String is the promise's paragraph in status.
-func (p *Promise) String() string {
-	if p.Met {
-		return "The deployment meets the conditions of the durability promise (docs/guarantees.md).\n"
+func (st *Status) defaultAckRemedy() string {
+	if st.layout != ackdefault.Database {
+		return "Start it without --ack local, and with a bucket outside its --dir."
 	}
+	if st.mirroring() {
+		return "Start it without --ack local."
+	}
+	return "Start it without --ack local, and run: strandline mirror enable"
+}
+
+// String is the promise's paragraph in status. It is empty for a default deployment with two places for its rows.
+func (p *Promise) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "The durability promise (docs/guarantees.md) has %s:\n", printable.Count(len(p.Unmet), "unmet condition"))
+	if p.Note != "" {
+		fmt.Fprintln(&b, p.Note)
+	}
+	if !p.Met {
+		fmt.Fprintln(&b, "These settings weaken the durability promise (docs/guarantees.md):")
+	}
 	for _, c := range p.Unmet {
 		fmt.Fprintf(&b, "  - %s\n    %s\n", c.What, c.Next)
 	}

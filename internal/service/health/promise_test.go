@@ -6,37 +6,44 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
 func recommended() *Status {
 	return &Status{
 		Auditors: 1, Epochs: []Epoch{{Epoch: 1, State: catalog.TopologyOpen, Shards: 1}}, Members: []Member{{State: memberServing}},
-		MinAck: minack.Mirrored, CatalogFailover: lostcommits.Lossless, canFailOver: true, level: formatlevel.Newest,
+		MinAck: minack.Mirrored, CatalogFailover: lostcommits.Lossy, layout: ackdefault.Database, level: formatlevel.Newest,
 	}
 }
 
 func TestPromiseNamesEachUnmetCondition(t *testing.T) {
 	t.Parallel()
+	local := []Shard{{Epoch: 1, State: localtier.StateServing, DefaultAck: localtier.AckLocal}}
 	for name, c := range map[string]struct {
 		change   func(*Status)
 		unmet    Condition
 		remedy   string
 		problems int
 	}{
-		"recommended":   {change: func(*Status) {}},
-		"sqlite":        {change: func(s *Status) { s.canFailOver, s.CatalogFailover = false, lostcommits.Lossy }},
-		"no writer":     {func(s *Status) { s.Members = nil }, conditionAutomatic, "--shards auto", 0},
-		"mixed writers": {func(s *Status) { s.staticShards = []segment.Shard{1} }, conditionAutomatic, "--shards auto", 0},
-		"no minimum":    {func(s *Status) { s.MinAck = minack.Local }, conditionMinAck, "mirror enable", 0},
-		"only mirror":   {func(s *Status) { s.MinAck, s.Mirror = minack.Local, &Mirror{Enabled: true} }, conditionMinAck, "strandline min-ack mirrored", 0},
+		"default":        {change: func(*Status) {}},
+		"no writer":      {change: func(s *Status) { s.Members = nil }},
+		"SQLite and S3":  {change: func(s *Status) { s.layout, s.MinAck = ackdefault.SeparateBucket, minack.Local }},
+		"one directory":  {change: func(s *Status) { s.layout, s.MinAck, s.Shards = ackdefault.OneDirectory, minack.Local, local }, remedy: "one directory"},
+		"--ack local":    {func(s *Status) { s.layout, s.MinAck, s.Shards = ackdefault.SeparateBucket, minack.Local, local }, conditionDefaultAck, "--ack local", 0},
+		"mixed writers":  {func(s *Status) { s.staticShards = []segment.Shard{1} }, conditionAutomatic, "--shards", 0},
+		"before upgrade": {func(s *Status) { s.MinAck = minack.Local }, conditionMinAck, "strandline upgrade", 0},
+		"no mirror":      {func(s *Status) { s.MinAck, s.chosen.NoMirror = minack.Local, true }, conditionMinAck, "mirror enable", 0},
+		"only mirror": {
+			func(s *Status) { s.MinAck, s.chosen.Minimum, s.Mirror = minack.Local, true, &Mirror{Enabled: true} }, conditionMinAck, "strandline min-ack mirrored", 0,
+		},
 		"old level":     {func(s *Status) { s.level = formatlevel.Release04 }, conditionLevel, "strandline upgrade", 0},
-		"lossy":         {func(s *Status) { s.CatalogFailover = lostcommits.Lossy }, conditionLossless, "catalog-failover lossless", 0},
-		"forced delete": {func(s *Status) { s.ForcedDeletes = []segment.Shard{0} }, conditionNotForced, "--force", 1},
-		"lost commits":  {func(s *Status) { s.LostCommits = &lostcommits.Evidence{} }, conditionNoLoss, "--dismiss-loss", 1},
+		"forced delete": {change: func(s *Status) { s.ForcedDeletes = []segment.Shard{0} }, problems: 1},
+		"lost commits":  {change: func(s *Status) { s.LostCommits = &lostcommits.Evidence{} }, problems: 1},
 	} {
 		st := recommended()
 		c.change(st)
@@ -47,6 +54,9 @@ func TestPromiseNamesEachUnmetCondition(t *testing.T) {
 		}
 		if unmet != c.unmet || got.Met != (c.unmet == "") || !strings.Contains(got.String(), c.remedy) {
 			t.Errorf("%s: %s", name, got)
+		}
+		if c.remedy == "" && got.String() != "" {
+			t.Errorf("%s: nothing is switched off, but status prints: %s", name, got)
 		}
 		if problems := st.problems(); len(problems) != c.problems {
 			t.Errorf("%s: problems %q", name, problems)

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -140,7 +141,13 @@ func (r *reading) settings(ctx context.Context) error {
 		return err
 	}
 	r.NoStateTable = missing
-	r.MinAck, err = minack.Read(ctx, r.node.Catalog)
+	if r.MinAck, err = minack.Read(ctx, r.node.Catalog); err != nil {
+		return err
+	}
+	r.layout = r.node.Layout
+	if r.layout == ackdefault.Database && r.MinAck == minack.Local {
+		r.chosen, err = ackdefault.ReadChoices(ctx, r.node.Catalog)
+	}
 	return err
 }
 

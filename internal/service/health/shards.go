@@ -28,6 +28,7 @@ type Shard struct {
 	Blocked         string          `json:"blocked,omitempty"`
 	RefWarning      string          `json:"ref_warning,omitempty"`
 	ProducerWarning string          `json:"producer_warning,omitempty"`
+	DefaultAck      localtier.Ack   `json:"default_ack,omitempty"`
 	Dir             string          `json:"dir"`
 	Log             Log             `json:"log"`
 }
@@ -71,7 +72,7 @@ func ShardsOf(list []localtier.ShardStatus) []Shard {
 	out := []Shard{}
 	for _, st := range list {
 		s := Shard{
-			Epoch: st.Chain.Epoch, Shard: st.Chain.Shard, State: st.State, Term: st.Term, NextSeq: st.NextSeq,
+			Epoch: st.Chain.Epoch, Shard: st.Chain.Shard, State: st.State, Term: st.Term, NextSeq: st.NextSeq, DefaultAck: st.DefaultAck,
 			Unpublished: st.UnpublishedSegments, UnpublishedB: st.UnpublishedBytes,
 			Hydrated: st.Hydrated, HydrateTotal: st.HydrateTotal, LastError: st.LastError, Stalled: st.Stalled, Blocked: st.Blocked, RefWarning: st.RefWarning, ProducerWarning: st.ProducerWarning, Dir: st.Dir, Consumers: []Consumer{}, Log: logOf(st.Log),
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/lostcommits"
@@ -105,7 +106,8 @@ type Status struct {
 	reached      bool            // a read of the catalog has succeeded
 	needToken    []string        // addresses in Silent
 	staticShards []segment.Shard // leased to writers that are not automatic
-	canFailOver  bool            // the catalog is PostgreSQL
+	layout       ackdefault.Layout
+	chosen       ackdefault.Choices
 	level        formatlevel.Level
 }
 

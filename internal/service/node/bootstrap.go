@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -10,7 +11,9 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/packing"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -50,20 +53,38 @@ func notFounded(err error) bool {
 // firstEpoch is the epoch that a deployment begins with.
 const firstEpoch segment.Epoch = 1
 
-// DefaultShards is the shard count of a new deployment.
+// DefaultShards is the shard count of a new deployment, unless each shard would add to its bill.
 const DefaultShards = 4
 
 // Bootstrap returns the newest epoch, founding the first one. Its shard count is a
 // constant: a number that disagrees is refused. 0: as it is, or the default.
-func (n *Node) Bootstrap(ctx context.Context, shards uint32) (top catalog.Topology, err error) {
+func (n *Node) Bootstrap(ctx context.Context, shards uint32) (catalog.Topology, error) {
+	return n.BootstrapWriter(ctx, WriterFlags{Shards: shards})
+}
+
+// WriterFlags are the flags of a starting writer that affect the deployment. Each may be zero.
+type WriterFlags struct {
+	// Shards is as for Bootstrap.
+	Shards uint32
+	// NeededShards is the fewest shards with which a new deployment fits the writer's static share.
+	NeededShards uint32
+	Ack          localtier.Ack
+}
+
+// BootstrapWriter is Bootstrap for a writer with flags. Both apply the default acknowledgement.
+func (n *Node) BootstrapWriter(ctx context.Context, flags WriterFlags) (top catalog.Topology, err error) {
 	err = waiting(n.Logger, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
-		top, err = n.ensureEpoch(ctx, shards)
-		return err
+		if top, err = n.ensureEpoch(ctx, flags); err != nil {
+			return err
+		}
+		n.startAckDefault(ctx, flags.Ack)
+		return nil
 	})
 	return top, err
 }
 
-func (n *Node) ensureEpoch(ctx context.Context, shards uint32) (catalog.Topology, error) {
+func (n *Node) ensureEpoch(ctx context.Context, flags WriterFlags) (catalog.Topology, error) {
+	shards := flags.Shards
 	here, err := answering(n.Classes) // one that is away has its records, or is not used
 	if err != nil {
 		return catalog.Topology{}, err
@@ -83,17 +104,18 @@ func (n *Node) ensureEpoch(ctx context.Context, shards uint32) (catalog.Topology
 		return check.EnsureEpoch(ctx, n.Catalog, here, top)
 	}
 	top := n.FirstTopology()
-	if shards != 0 {
-		top.Shards = shards
-	}
-	return n.createFirstEpoch(ctx, here, top)
+	top.Shards = cmp.Or(shards, max(top.Shards, flags.NeededShards))
+	return n.createFirstEpoch(ctx, here, top, flags.Ack)
 }
 
-func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, top catalog.Topology) (catalog.Topology, error) {
+func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, top catalog.Topology, writerAck localtier.Ack) (catalog.Topology, error) {
 	if err := formatlevel.Initialize(ctx, n.Catalog); err != nil {
 		return top, err
 	}
 	if err := packing.Allow(ctx, n.Catalog); err != nil {
+		return top, err
+	}
+	if err := n.AckDefault().Initialize(ctx, minack.Level(writerAck)); err != nil {
 		return top, err
 	}
 	return check.EnsureEpoch(ctx, n.Catalog, classes, top)
@@ -101,8 +123,12 @@ func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, t
 
 // FirstTopology is what a deployment begins with if nobody says otherwise.
 func (n *Node) FirstTopology() catalog.Topology {
+	shards := uint32(DefaultShards)
+	if n.Layout.PaysPerShard() {
+		shards = 1
+	}
 	return catalog.Topology{
-		Epoch: firstEpoch, Shards: DefaultShards, Class: segment.ClassStandard,
+		Epoch: firstEpoch, Shards: shards, Class: segment.ClassStandard,
 		Buckets: BucketNames(n.Classes[string(segment.ClassStandard)]), Settle: true, State: catalog.TopologyOpen,
 	}
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -31,6 +34,9 @@ type Node struct {
 
 	// Credentials are those of the buckets that OpenBuckets opens. They may be nil.
 	Credentials Credentials
+
+	// Layout decides the default acknowledgement. Open derives it from the URLs.
+	Layout ackdefault.Layout
 
 	// Deployment is the ID that the catalog and the buckets share. Only Open sets it.
 	Deployment segment.UUID
@@ -60,6 +66,7 @@ type Node struct {
 	lastUsed      lastUsed
 	deferred      []*away
 	producerCache string
+	unmirroredAck minack.Level // see BootstrapWriter
 }
 
 // OnClose registers a function for Close, which calls them in reverse order.
@@ -93,6 +100,7 @@ func (n *Node) WriterOptions(top catalog.Topology) localtier.Options {
 	return localtier.Options{
 		Dir: filepath.Join(n.Dir, WriterDir), Catalog: n.monitored(n.Catalog), Classes: n.Classes, Topology: top, Logger: n.Logger, Now: n.Now,
 		Config: n.heap.Writer(localtier.Config{}, top.Shards), ProducerCache: n.producerCache,
+		UnmirroredAck: localtier.Ack(cmp.Or(n.unmirroredAck, n.Layout.Ack())),
 	}
 }
 

@@ -91,6 +91,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	n.Layout = c.layoutOf(specs)
 	if err := c.waiting("the catalog "+ShownCatalog(c.Catalog)+": it is not responding, or another process holds its lock", func() error {
 		var err error
 		n.Catalog, err = c.openCatalogFor(ctx, specs, m)

@@ -126,7 +126,7 @@ func (r *Reshard) Apply(ctx context.Context, p Plan) error {
 func (r *Reshard) applyPlan(ctx context.Context, p Plan) (err error) {
 	switch {
 	case p.First:
-		_, err = r.Node.createFirstEpoch(ctx, r.Node.Classes, *p.Next)
+		_, err = r.Node.createFirstEpoch(ctx, r.Node.Classes, *p.Next, localtier.AckDefault)
 	case p.Next != nil:
 		err = r.change(ctx, p.Close, *p.Next)
 	case p.alreadyOpen != 0:

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/minack"
@@ -45,6 +46,7 @@ func (r *run) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.created = cat
 	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadEvents, r.loadRows, r.loadSettings, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
@@ -62,6 +64,26 @@ func (r *run) loadFormatLevel(ctx context.Context, cat catalog.Catalog) error {
 
 func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
 	return minack.Restore(ctx, cat, r.state[statetable.RebuildMinAck])
+}
+
+// applyAckDefault runs once the deployment is up again. A mirror in an unfinished catalog would make
+// a repeated rebuild trust that catalog to know every mirrored row.
+func (r *run) applyAckDefault(ctx context.Context) error {
+	if r.Scratch {
+		return nil
+	}
+	d := ackdefault.Deployment{Catalog: journal.New(r.created, r.Classes).Catalog(), Classes: r.Classes, Layout: ackdefault.SeparateBucket}
+	if r.CanMirror {
+		d.Layout = ackdefault.Database
+	}
+	change, err := d.Plan(ctx)
+	if err == nil {
+		err = d.Apply(ctx, change)
+	}
+	if err != nil { // the rebuild itself has finished, and a starting writer enables mirroring too
+		r.note("Could not set the default acknowledgement: %s. Run strandline upgrade to set it.", causeOf(err))
+	}
+	return nil
 }
 
 func (r *run) saveExported(ctx context.Context, key string) error {

@@ -220,27 +220,19 @@ func (r *run) reportMirror(context.Context) error {
 			}
 		}
 	}
-	const enable = "Mirroring is off in the new catalog, so ack=mirrored waits for the bucket and writers without --ack use local, unless strandline min-ack is set. To turn it on, run strandline mirror enable."
 	mirrorUnknown := !r.mirror.current && r.CanMirror
 	switch m := &r.mirror; {
 	case m.status.Enabled && r.DryRun:
-		r.note("A rebuild would also publish %s, which this dry run did not verify. It would turn mirroring off until you run strandline mirror enable.", printable.Count(rows, "mirrored row"))
-	case r.fromBackup:
-		if r.CanMirror {
-			r.note(enable)
-		}
+		r.note("A rebuild would also publish %s, which this dry run did not verify.", printable.Count(rows, "mirrored row"))
+	case r.fromBackup: // a snapshot has no mirrored rows
 	case !m.current && r.stoppedCleanly():
-		r.note("The writers published all mirrored rows. " + enable)
+		r.note("The writers published all mirrored rows.")
 	case m.current && r.mayLackMirroredRows():
-		r.note("The previous catalog failed over before some mirrored rows were published. Those may be only on their writers' disks; salvage them. " + enable)
+		r.note("The previous catalog failed over before some mirrored rows were published. Those may be only on their writers' disks; salvage them.")
 	case r.mayLackMirroredRows():
-		r.note("The previous catalog is unavailable or stale, and a writer that mirrored rows has no record of a clean stop. Its unpublished rows may be only on its disk; salvage them. " + enable)
+		r.note("The previous catalog is unavailable or stale, and a writer that mirrored rows has no record of a clean stop. Its unpublished rows may be only on its disk; salvage them.")
 	case mirrorUnknown && r.caveats.Promoted: // a replica has no keys
-		r.note("The previous catalog is unavailable or stale. If mirroring was on, unpublished mirrored rows may be only on their writers' disks; salvage them. " + enable)
-	case m.status.Enabled:
-		r.note(enable)
-	case mirrorUnknown: // an idle deployment has no keys either
-		r.note("Mirroring is off in the new catalog. If you used it, run strandline mirror enable.")
+		r.note("The previous catalog is unavailable or stale. If mirroring was on, unpublished mirrored rows may be only on their writers' disks; salvage them.")
 	}
 	return r.holdMirrorKeys(rows > 0 && !r.DryRun)
 }

@@ -38,7 +38,7 @@ type Options struct {
 	Previous catalog.Catalog
 	// DrainPrevious drains that mirror if Previous is read-only. It may be nil.
 	DrainPrevious func(context.Context) error
-	// CanMirror means that a lost catalog may have had a mirror.
+	// CanMirror means that the new catalog is PostgreSQL, so a lost one may have had a mirror.
 	CanMirror bool
 	// Create returns an empty catalog that is a catalog.Loader. The caller closes it.
 	Create func(context.Context) (catalog.Catalog, error)
@@ -85,6 +85,7 @@ type run struct {
 	marked          bool                     // a bucket is marked as rebuilding
 	fromBackup      bool                     // the bucket has RestoreKey
 	mirror          previousMirror
+	created         catalog.Catalog               // set by load
 	survivors       map[segment.Chain][]savedHole // see findSurvivors
 
 	mu sync.Mutex // guards contents and Progress during concurrent steps
@@ -102,7 +103,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	} else if !o.DryRun {
 		steps = []func(context.Context) error{
 			r.readStamps, r.checkPrimaries, r.refuseLive, r.stopOldProcesses,
-			r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps,
+			r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps, r.applyAckDefault,
 		}
 	}
 	for _, step := range steps {

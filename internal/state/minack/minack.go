@@ -22,6 +22,9 @@ const (
 	Shared   Level = "shared"
 )
 
+// EventKind is the kind of the event that Set records.
+const EventKind = "min-ack"
+
 // Valid reports whether l is one of the levels.
 func (l Level) Valid() bool { return l == Local || l == Mirrored || l == Shared }
 
@@ -34,7 +37,7 @@ func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
 	return Level(r.Value), err
 }
 
-// Set changes the minimum in a journaled catalog. After an error it can be called again.
+// Set changes the minimum in a journaled catalog, as the operator's choice. After an error it can be called again.
 // Any level above Local makes releases up to 0.3.0 refuse the catalog, because they would ignore it.
 func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
 	before, err := Read(ctx, cat)
@@ -47,11 +50,12 @@ func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
 				return err
 			}
 		}
-		err := store(ctx, cat, level)
+		chosen := catalog.StateChange{Key: statetable.ChosenMinAck, Value: []byte("true"), Expect: catalog.AnyVersion}
+		_, err := catalog.StateOf(cat).UpdateState(ctx, append(records(level), chosen)...)
 		if err != nil || level == before {
 			return err
 		}
-		return cat.Audit(ctx, "min-ack", string(level), fmt.Sprint("the minimum acknowledgement was ", before))
+		return cat.Audit(ctx, EventKind, string(level), fmt.Sprint("the minimum acknowledgement was ", before))
 	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return errors.New("a process of an older release uses the catalog and would ignore the minimum; upgrade or stop it first")
@@ -65,16 +69,21 @@ func Restore(ctx context.Context, cat catalog.Catalog, value []byte) error {
 	if len(value) == 0 {
 		return nil
 	}
-	return store(ctx, cat, Level(value))
+	return Store(ctx, cat, Level(value))
 }
 
-func store(ctx context.Context, cat catalog.Catalog, level Level) error {
+// Store changes the minimum without recording a choice. The caller has checked the format level.
+func Store(ctx context.Context, cat catalog.Catalog, level Level) error {
+	_, err := catalog.StateOf(cat).UpdateState(ctx, records(level)...)
+	return err
+}
+
+func records(level Level) []catalog.StateChange {
 	journaled := catalog.StateChange{Key: statetable.RebuildMinAck, Expect: catalog.AnyVersion, Delete: level == Local}
 	if level != Local {
 		journaled.Value = []byte(level)
 	}
 	polled := journaled
 	polled.Key = statetable.WitnessMinAck
-	_, err := catalog.StateOf(cat).UpdateState(ctx, journaled, polled)
-	return err
+	return []catalog.StateChange{journaled, polled}
 }

@@ -20,6 +20,8 @@ import (
 const (
 	// EventKind is the kind of the events that Enable and Disable record.
 	EventKind = "mirror"
+	// EventDisabled is the subject of Disable's event.
+	EventDisabled = "disabled"
 	// noticeTime exceeds the five seconds between a writer's polls of the catalog.
 	noticeTime = 6 * time.Second
 	// drainPoll spaces Disable's checks for unpublished rows.
@@ -76,9 +78,16 @@ func newSwitcher(ctx context.Context, cat catalog.Catalog, classes objstore.Clas
 	return s, err
 }
 
-// Enable turns mirroring on, and reports whether it was off or draining. It returns once running
-// writers have had time to notice. After an error it can be called again.
+// Enable is TurnOn, but returns once running writers have had time to notice.
 func Enable(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (changed bool, err error) {
+	if changed, err = TurnOn(ctx, cat, classes); err != nil {
+		return changed, err
+	}
+	return changed, AwaitWriters(ctx, cat)
+}
+
+// TurnOn turns mirroring on, and reports whether it was off or draining. After an error it can be called again.
+func TurnOn(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (changed bool, err error) {
 	s, err := newSwitcher(ctx, cat, classes)
 	if err != nil {
 		return false, err
@@ -87,15 +96,12 @@ func Enable(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) 
 		return false, err
 	}
 	if changed = !s.before.Enabled || s.before.Draining; changed {
-		if err := cat.Audit(ctx, EventKind, "enabled", "writers without --ack acknowledge mirrored rows; older versions cannot use the catalog"); err != nil {
+		if err := cat.Audit(ctx, EventKind, "enabled", "writers without --ack acknowledge mirrored rows"); err != nil {
 			return true, err
 		}
 	}
 	// From here on, a catalog that loses the switch is detected as stale.
-	if err := s.witness.Advance(ctx); err != nil {
-		return changed, err
-	}
-	return changed, AwaitWriters(ctx, cat)
+	return changed, s.witness.Advance(ctx)
 }
 
 // AwaitWriters returns once running writers have had time to poll the catalog.
@@ -132,7 +138,7 @@ func Disable(ctx context.Context, cat catalog.Catalog, classes objstore.Classes,
 				return false, err
 			}
 		}
-		if err := cat.Audit(ctx, EventKind, "disabled", "writers without --ack acknowledge local rows"); err != nil {
+		if err := cat.Audit(ctx, EventKind, EventDisabled, "appends wait for the bucket, or only for the writer's disk if there is no minimum acknowledgement"); err != nil {
 			return true, err
 		}
 	}

@@ -53,6 +53,14 @@ const (
 	RebuildMinAck = Rebuild + "min-ack"
 )
 
+// These records exist once an operator has chosen a setting, which the default then leaves alone.
+const (
+	RebuildChosen     = Rebuild + "chosen/"
+	ChosenMinAck      = RebuildChosen + "min-ack"
+	ChosenNoMirror    = RebuildChosen + "no-mirror"
+	ChosenLocalWriter = RebuildChosen + "local-writer"
+)
+
 const (
 	// RebuildForced starts the keys of pending forced deletes. Release 0.3.0 also journals this family.
 	RebuildForced = Rebuild + "forced/"

@@ -52,15 +52,14 @@ function health(status, servers) {
   return h("section", { class: "card verdict good" }, h("h2", {}, "Healthy"),
     note(`${count(status.current.length, "shard")}, ${count(status.streams - status.deleted_streams, "stream")}, ${count(status.auditors, "auditor")}.`,
       deadWriters(status).length > 0 && [" ", badge(count(deadWriters(status).length, "dead writer"), "bad")],
-      status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]),
-    status.mirror?.no_synchronous_standby && note("PostgreSQL has no synchronous standby, so a database failover can lose mirrored rows."));
+      status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]));
 }
 
 // Behind a load balancer, the status can come from an older server, which reports no promise.
 function durability({ promise }) {
   if (!promise) return null;
-  if (promise.met) return card("Durability promise", note("The deployment meets its conditions."));
-  return card(`Durability promise: ${count(promise.unmet.length, "unmet condition")}`, list(promise.unmet.map((c) => [c.what, note(advice(c.next))])));
+  if (promise.met) return card("Durability", note(promise.note ?? "By default, a row is stored in two places before it is acknowledged."));
+  return card(`Durability: weakened by ${count(promise.unmet.length, "setting")}`, promise.note && note(promise.note), list(promise.unmet.map((c) => [c.what, note(advice(c.next))])));
 }
 
 function kafkaSummary({ kafka, kafka_entries: entries = [] }, role) {

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"net/url"
+	"path/filepath"
+
+	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/localtier"
+)
+
+// AckDefault returns the deployment for package ackdefault.
+func (n *Node) AckDefault() ackdefault.Deployment {
+	return ackdefault.Deployment{Catalog: n.Catalog, Classes: n.Classes, Layout: n.Layout}
+}
+
+// startAckDefault lets a writer start even if it cannot enable mirroring, as during a bucket outage.
+// Its appends then wait for the bucket, which is as safe.
+func (n *Node) startAckDefault(ctx context.Context, writerAck localtier.Ack) {
+	var err error
+	if n.unmirroredAck, err = n.AckDefault().StartWriter(ctx, minack.Level(writerAck)); err != nil {
+		n.log().Warn("could not enable mirroring, so appends wait for the bucket; fix the cause, then run strandline mirror enable", "error", err)
+	}
+}
+
+// layoutOf requires a completed Config.
+func (c *Config) layoutOf(stores []ClassSpec) ackdefault.Layout {
+	if IsPostgres(c.Catalog) {
+		return ackdefault.Database
+	}
+	for _, class := range stores {
+		for _, bucket := range class.URLs {
+			if !isInside(c.Dir, bucket) {
+				return ackdefault.SeparateBucket
+			}
+		}
+	}
+	return ackdefault.OneDirectory
+}
+
+// isInside reports whether a bucket is a directory below dir, and not a link to another place.
+func isInside(dir, bucket string) bool {
+	u, err := url.Parse(bucket)
+	if err != nil || u.Scheme != "file" || dir == "" {
+		return false
+	}
+	below, err := filepath.Rel(resolved(dir), resolved(u.Path))
+	return err == nil && filepath.IsLocal(below)
+}
+
+// resolved follows the symbolic links in as much of a path as exists.
+func resolved(path string) string {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	parent := filepath.Dir(path)
+	if parent == path {
+		return path
+	}
+	return filepath.Join(resolved(parent), filepath.Base(path))
+}

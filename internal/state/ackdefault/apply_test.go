@@ -1,0 +1,88 @@
+package ackdefault_test
+
+import (
+	"testing"
+
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/state/mirrortable"
+)
+
+// Each case is a deployment as release 0.6.0 leaves it, which records a choice only as an event.
+func TestExistingDeployments(t *testing.T) {
+	type event struct{ kind, subject string }
+	enabled, disabled := event{mirror.EventKind, "enabled"}, event{mirror.EventKind, mirror.EventDisabled}
+	for name, c := range map[string]struct {
+		events    []event
+		minimum   minack.Level
+		writerAck minack.Level
+		// wantAck is the new writer's default, and want the settings after strandline upgrade.
+		wantAck minack.Level
+		want    ackdefault.Settings
+	}{
+		"never chose":          {wantAck: minack.Mirrored, want: ackdefault.Settings{Mirror: true, Minimum: minack.Mirrored}},
+		"mirror disable":       {events: []event{enabled, disabled}, wantAck: minack.Local, want: ackdefault.Settings{Minimum: minack.Local}},
+		"rebuilt while on":     {events: []event{enabled, disabled, enabled}, wantAck: minack.Mirrored, want: ackdefault.Settings{Mirror: true, Minimum: minack.Mirrored}},
+		"min-ack local":        {events: []event{{minack.EventKind, "local"}}, wantAck: minack.Mirrored, want: ackdefault.Settings{Mirror: true, Minimum: minack.Local}},
+		"min-ack shared":       {minimum: minack.Shared, wantAck: minack.Shared, want: ackdefault.Settings{Minimum: minack.Shared}},
+		"writer --ack local":   {writerAck: minack.Local, wantAck: minack.Shared, want: ackdefault.Settings{Minimum: minack.Local}},
+		"writer --ack shared":  {writerAck: minack.Shared, wantAck: minack.Shared, want: ackdefault.Settings{Mirror: true, Minimum: minack.Mirrored}},
+		"disable with minimum": {events: []event{disabled}, minimum: minack.Mirrored, wantAck: minack.Local, want: ackdefault.Settings{Minimum: minack.Mirrored}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+				ctx, n := t.Context(), x.Node(nil)
+				n.Layout = ackdefault.Database
+				for _, e := range c.events {
+					x.Must(x.Cat.Audit(ctx, e.kind, e.subject, ""))
+				}
+				if c.minimum != "" {
+					x.Must(minack.Store(ctx, x.Cat, c.minimum))
+				}
+				d := n.AckDefault()
+				before := sitetest.Must(d.Plan(ctx))(t).From
+
+				ack := sitetest.Must(d.StartWriter(ctx, c.writerAck))(t)
+				plan := sitetest.Must(d.Plan(ctx))(t)
+				if plan.From.Mirror {
+					ack = minack.Mirrored
+				}
+				if ack != c.wantAck || plan.From.Minimum != before.Minimum {
+					t.Errorf("a new writer has the default %s and leaves %+v, want %s and the minimum %s", ack, plan.From, c.wantAck, before.Minimum)
+				}
+
+				x.Must(d.Apply(ctx, plan))
+				if after := sitetest.Must(d.Plan(ctx))(t); after.From != c.want || after.Needed() {
+					t.Errorf("the upgrade leaves %+v, want %+v", after, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestAWriterDoesNotEndADrain(t *testing.T) {
+	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		ctx, n := t.Context(), x.Node(nil)
+		n.Layout = ackdefault.Database
+		table := sitetest.Must(mirrortable.Of(ctx, x.Cat))(t)
+		x.Must(table.Enable(ctx))
+		x.Must(table.Drain(ctx))
+		sitetest.Must(n.AckDefault().StartWriter(ctx, ""))(t)
+		if !sitetest.Must(table.Status(ctx))(t).Draining {
+			t.Error("the mirror no longer drains")
+		}
+	})
+}
+
+func TestAWriterThatCannotEnableMirroringWaitsForTheBucket(t *testing.T) {
+	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		n := x.Node(nil)
+		n.Layout = ackdefault.Database
+		x.PutsFail.Store(true)
+		if ack, err := n.AckDefault().StartWriter(t.Context(), ""); ack != minack.Shared || err == nil {
+			t.Errorf("got %s and the error %v", ack, err)
+		}
+	})
+}
