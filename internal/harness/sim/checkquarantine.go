@@ -82,6 +82,9 @@ func (s *Sim) checkNothingQuarantined() error {
 				s.cover.hitLocked(s, rowsHeld)
 				continue
 			}
+			if !s.check.promisesContinuity() {
+				continue
+			}
 			s.check.violated(ruleUnattended, "no row was lost, and %s holds %d quarantined rows (judged: %t)", q.Dir, q.Rows, q.Judged)
 		}
 	}

@@ -18,9 +18,18 @@ const (
 	ruleUnattended Rule = "unattended" // nothing is reported that needs an operator
 )
 
+// promisesContinuity reports whether ruleNoSkip, ruleNoFencing and ruleUnattended apply. Unless failovers
+// are declared lossless, docs/guarantees.md does not promise them once a writer and the primary have both failed.
+func (k *checker) promisesContinuity() bool {
+	if !k.sim.cfg.strict {
+		return false
+	}
+	return k.sim.cfg.lossless || !k.sim.db.writerChangedAfterPromotion(k.rows)
+}
+
 // offsetFollows checks a record that enters the history.
 func (k *checker) offsetFollows(e *entry) {
-	if !k.sim.cfg.strict {
+	if !k.promisesContinuity() {
 		return
 	}
 	var next int64
@@ -48,7 +57,7 @@ func (k *checker) epochsJustified(replaced bool) {
 			continue
 		}
 		bySuccessor := now.State == txn.Empty && m.inits[id] > m.initsDone[id]
-		if !bySuccessor {
+		if !bySuccessor && k.promisesContinuity() {
 			k.fencingJustified(was)
 		}
 	}
@@ -91,14 +100,14 @@ func (k *checker) outagesNotCounted(d *decision) {
 // refusalJustified checks the error of a request from the producer that had an ID when it arrived.
 func (k *checker) refusalJustified(t *transaction, what string, err error) {
 	fatal := errors.Is(err, txn.ErrFenced) || errors.Is(err, txn.ErrProducerID)
-	if k.sim.cfg.strict && fatal && k.storedProducer(t.ID).Identity == t.Identity {
+	if fatal && k.promisesContinuity() && k.storedProducer(t.ID).Identity == t.Identity {
 		k.violated(ruleNoFencing, "%q of %s, which still has its epoch, got: %v", what, t.name, err)
 	}
 }
 
 // nothingReported checks, at the end of a run, that status asks for no salvage.
 func (k *checker) nothingReported() {
-	if !k.sim.cfg.strict {
+	if !k.promisesContinuity() {
 		return
 	}
 	if failovers, err := stranded.List(context.Background(), k.sim.cat); err != nil || len(failovers) > 0 {

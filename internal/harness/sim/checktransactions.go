@@ -86,7 +86,7 @@ func (k *checker) admits(t *transaction, what string, serve func() error) error 
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	switch {
-	case k.sim.cfg.strict && errors.Is(err, txn.ErrLost): // also for a sender that was rightly fenced
+	case errors.Is(err, txn.ErrLost) && k.promisesContinuity(): // also for a sender that was rightly fenced
 		k.violated(ruleNoFencing, "no commit was lost, and %q of %s got: %v", what, t.name, err)
 	case err != nil && before.Identity == t.Identity:
 		k.refusalJustified(t, what, err)

@@ -157,6 +157,8 @@ type Hooks struct {
 	SameTimelineIn string
 	// NewTimeline makes every restart look like a failover.
 	NewTimeline bool
+	// Undeclared keeps the operator's declaration that failovers are lossless from being stored.
+	Undeclared bool
 	// UnconfirmedReads shows processes the commits that the standby lacks.
 	UnconfirmedReads bool
 	// NoJournal leaves changes out of the recovery journal.

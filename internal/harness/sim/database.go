@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/base/unwrap"
@@ -24,6 +25,10 @@ type database struct {
 	standby atomic.Pointer[memory.Snapshot]
 	// lastDelete counts the deletes of state records in its version. Sim.applying guards it.
 	lastDelete catalog.StateRecord
+	// promotedAt has the term of each chain's last slot at the first promotion, and is nil before it.
+	promotedAt atomic.Pointer[map[segment.Chain]segment.Term]
+	// reopened means that a writer has started since then.
+	reopened atomic.Bool
 }
 
 // Now lets the product find Timeline through its wrappers.
@@ -68,6 +73,7 @@ func (s *Sim) promoteStandby() {
 	s.note("", "standby promoted", "")
 	s.cover.hitLocked(s, "database promotion")
 	s.db.timeline.Add(1)
+	s.db.notePromotion()
 	standby := s.db.standby.Swap(nil)
 	if standby == nil {
 		s.newSession(s.cat.Snapshot())
@@ -78,6 +84,37 @@ func (s *Sim) promoteStandby() {
 	defer s.applying.Unlock()
 	s.switchCatalog(standby, nil)
 	s.check.onlyUnacknowledgedVanished()
+}
+
+func (d *database) notePromotion() {
+	terms := map[segment.Chain]segment.Term{}
+	d.View(func(v memory.View) {
+		for row := range v.Chains() {
+			terms[row.Chain] = row.LastTerm
+		}
+	})
+	d.promotedAt.CompareAndSwap(nil, &terms)
+}
+
+// noteWriterStart is called before a writer opens its shards.
+func (d *database) noteWriterStart() {
+	if d.promotedAt.Load() != nil {
+		d.reopened.Store(true)
+	}
+}
+
+// writerChangedAfterPromotion reports whether a writer has started, or a shard has moved, since the first promotion.
+func (d *database) writerChangedAfterPromotion(chains map[segment.Chain]catalog.ChainRow) bool {
+	terms := d.promotedAt.Load()
+	if terms == nil {
+		return false
+	}
+	for c := range chains {
+		if chains[c].Term > (*terms)[c] {
+			return true
+		}
+	}
+	return d.reopened.Load()
 }
 
 // onlyUnacknowledgedVanished follows the promotion of a standby that was disconnected.

@@ -38,7 +38,8 @@ func (c Config) WithRestarts() Config {
 	return c
 }
 
-// Recommended returns the run in the configuration for which docs/guarantees.md makes its five promises.
+// Recommended returns the run in a configuration for which docs/guarantees.md makes its five promises.
+// In two of three seeds that is the default deployment, in which the operator has set nothing.
 // Bucket and database keep what they acknowledged, nobody salvages, and no exemption applies.
 // Call it after the methods that choose the workload.
 func (c Config) Recommended() Config {
@@ -47,13 +48,15 @@ func (c Config) Recommended() Config {
 		c.Span, c.Events = 3*time.Minute, 12
 		c.Rates.Wait, c.Rates.Crash = 10, min(c.Rates.Crash, 1) // as in WithAutoWriters
 	}
-	if rng.IntN(2) == 0 {
+	c.strict, c.auto, c.probes, c.load.minAck = true, true, true, minack.Mirrored
+	switch rng.IntN(6) {
+	case 0:
+		c.lossless, c.load.minAck = true, minack.Shared
+	case 1:
 		c = c.WithMirror()
-	}
-	c.strict, c.lossless, c.auto, c.probes = true, true, true, true
-	c.load.minAck = minack.Shared
-	if c.mirror && rng.IntN(8) > 0 {
-		c.load.minAck = minack.Mirrored
+		c.lossless = true
+	default:
+		c = c.WithMirror()
 	}
 	c.Rollback, c.Drop, c.Losses = false, false, 0
 	c.load.dropsLast, c.clean.dropAfter, c.clean.slowUploads = false, 0, 0
@@ -68,16 +71,22 @@ func (c Config) WithStandbyOutages() Config {
 	return c
 }
 
-// followChecklist stores the settings of a production deployment before any writer starts.
-func (p *process) followChecklist() error {
+// chooseSettings stores what the operator wants other than the defaults, before any writer starts.
+func (p *process) chooseSettings() error {
 	s := p.sim
+	wanted, byDefault := minack.Local, minack.Local
 	if s.cfg.strict {
-		if err := minack.Set(p.ctx, p.catalog, s.cfg.load.minAck); err != nil {
+		wanted, s.minAckSet = s.cfg.load.minAck, true
+	}
+	if s.cfg.mirror {
+		byDefault = minack.Mirrored
+	}
+	if wanted != byDefault {
+		if err := minack.Set(p.ctx, p.catalog, wanted); err != nil {
 			return err
 		}
-		s.minAckSet = true
 	}
-	if !s.cfg.lossless {
+	if !s.cfg.lossless || s.cfg.Hooks.Undeclared {
 		return nil
 	}
 	return catalogfailover.Set(p.ctx, p.catalog, lostcommits.Lossless)

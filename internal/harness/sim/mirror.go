@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -68,8 +70,29 @@ type droppedRow struct {
 	at segment.Pos
 }
 
-// enableMirror turns mirroring on, as the operator does at the start and after a rebuild.
-func (s *Sim) enableMirror() error {
+// layout makes the product turn mirroring on in the runs that have it.
+func (c *Config) layout() ackdefault.Layout {
+	if c.mirror {
+		return ackdefault.Database
+	}
+	return ackdefault.OneDirectory
+}
+
+// mirrorAfterRebuild checks that the rebuild has enabled mirroring. The operator does so instead if the
+// report advises it after a fault, or if the minimum shared leaves it off.
+func (s *Sim) mirrorAfterRebuild(report *rebuild.Report) error {
+	if err := s.watchMirror(); !errors.Is(err, mirrortable.ErrOff) {
+		return err
+	}
+	advised := slices.ContainsFunc(report.Notes, func(note string) bool { return strings.Contains(note, "strandline upgrade") })
+	if !advised && s.cfg.load.minAck != minack.Shared {
+		return mirrortable.ErrOff
+	}
+	return s.check.mirror.table.Enable(context.Background())
+}
+
+// watchMirror gives the checker the current catalog's mirror, which the product must have enabled.
+func (s *Sim) watchMirror() error {
 	if !s.cfg.mirror {
 		return nil
 	}
@@ -83,7 +106,14 @@ func (s *Sim) enableMirror() error {
 	if m.table, err = s.cat.Mirror(context.Background()); err != nil {
 		return err
 	}
-	return m.table.Enable(context.Background())
+	status, err := m.table.Status(context.Background())
+	if err != nil {
+		return err
+	}
+	if !status.Enabled {
+		return mirrortable.ErrOff
+	}
+	return nil
 }
 
 // mirrored adds newly mirrored rows to the history, and checks that a new owner could publish

@@ -44,7 +44,7 @@ func maintenancePlants() []Plant {
 			cfg.lossless, cfg.maintenance.restarts, cfg.maintenance.writers = false, 1, []writerFate{allWritersDie}
 			cfg.txns.producers, cfg.txns.think = 4, 30*time.Second
 		}),
-		plant("the declaration is ignored", ruleNoSkip, func(cfg *Config) { cfg.lossless = false }, func(cfg *Config) {
+		plant("the declaration is ignored", ruleNoSkip, func(cfg *Config) { cfg.Hooks.Undeclared = true }, func(cfg *Config) {
 			cfg.maintenance.promotions, cfg.maintenance.writers, cfg.txns.producers = 1, []writerFate{oneWriterDies}, 0
 		}),
 		plant("a timeout counts an outage", ruleOutage, func(cfg *Config) {

@@ -277,7 +277,7 @@ func (s *Sim) preallocate() wal.Preallocation {
 // node is the product's runtime on this process's catalog, buckets, clock and IDs.
 func (p *process) node() *node.Node {
 	return &node.Node{
-		Catalog: p.catalog, Classes: p.classes, Reads: p.classes, Logger: p.log(), Now: p.now,
+		Catalog: p.catalog, Classes: p.classes, Reads: p.classes, Logger: p.log(), Now: p.now, Layout: p.sim.cfg.layout(),
 		NewID: func() string { return fmt.Sprintf("%s-%d-%d", p.name, p.life, p.nonces.Add(1)) },
 		Poll:  time.Second + p.jitter(time.Second), // each poll uses up a step of the run
 	}
@@ -343,6 +343,7 @@ func (p *process) openWriter(ctx context.Context, t catalog.Topology) (*localtie
 	o.Auto = p.automatic()
 	o.Steal = !o.Auto && p.rand("steal", p.served).IntN(8) == 0
 	o.Network = p.probing()
+	p.sim.db.noteWriterStart()
 	w, err := localtier.Open(ctx, o)
 	p.hit("open " + p.outcome(err))
 	if err != nil {

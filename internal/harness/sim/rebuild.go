@@ -137,6 +137,7 @@ func (p *process) rebuild(wait func(context.Context, time.Duration) error) error
 	fresh := memory.New(memory.Options{Clock: s.databaseNow})
 	o := rebuild.Options{
 		Classes: p.classes, Now: p.now, NewID: func() segment.UUID { return p.newUUID("rebuild") }, Concurrency: 1, Wait: wait,
+		CanMirror: s.cfg.mirror,
 		Create: func(context.Context) (catalog.Catalog, error) {
 			s.applying.Lock()
 			defer s.applying.Unlock()
@@ -180,8 +181,8 @@ func (s *Sim) adoptRebuilt() {
 	s.replaceCatalog(done.result, done.report.Missing)
 	s.check.doubtsListed(done.report)
 	s.check.noteUnpublished(done.report)
-	if err := s.enableMirror(); err != nil {
-		s.check.violated(ruleStart, "enable mirroring: %v", err)
+	if err := s.mirrorAfterRebuild(done.report); err != nil {
+		s.check.violated(ruleStart, "mirroring after the rebuild: %v", err)
 	}
 }
 

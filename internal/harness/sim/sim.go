@@ -205,10 +205,10 @@ func (s *Sim) found() error {
 			return err
 		}
 	}
-	if err := s.enableMirror(); err != nil {
+	if err := s.watchMirror(); err != nil {
 		return err
 	}
-	return p.followChecklist()
+	return p.chooseSettings()
 }
 
 // epochs are those of the catalog.

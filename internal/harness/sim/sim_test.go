@@ -113,8 +113,8 @@ func selected(n uint64) bool {
 	return true
 }
 
-// isRecommended selects a third of the seeds, independently of the choices that depend on n%3.
-func isRecommended(n uint64) bool { return n/3%3 == 2 }
+// isRecommended selects five in nine seeds, independently of the choices that depend on n%3.
+func isRecommended(n uint64) bool { return n/3%3 == 2 || n/3%9 == 1 || n/3%9 == 4 }
 
 // hasTopics uses a modulus that no other choice does, so topics meet all of those.
 // The recommended configuration has more of them.
