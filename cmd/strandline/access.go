@@ -20,6 +20,7 @@ type accessFlags struct {
 	tokens   string
 	tls      tlsfiles.Config
 	profiles bool
+	hosts    allowedHosts
 }
 
 func (f *accessFlags) register(fs *pflag.FlagSet) {
@@ -27,6 +28,7 @@ func (f *accessFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tls.Cert, "tls-cert", "", "PEM certificate chain for serving TLS; reloaded on change")
 	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM private key for --tls-cert")
 	fs.StringVar(&f.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in this PEM file; reloaded on change")
+	f.hosts.register(fs)
 	fs.BoolVar(&f.profiles, "pprof", false, "serve Go's profiles at /debug/pprof/ to unlimited admin tokens; without --token-file, only on a loopback address")
 }
 
@@ -35,8 +37,10 @@ func (f *accessFlags) validate() error {
 	if err := f.tls.Validate(); err != nil {
 		return fmt.Errorf("--tls-cert, --tls-key, --tls-client-ca: %w", err)
 	}
-	return nil
+	return f.hosts.validate()
 }
+
+func (f *accessFlags) authenticates() bool { return f.tokens != "" || f.tls.ClientCA != "" }
 
 // exposed says why an address must not be served: what reaches it would not be
 // authenticated, or a token would be read on the way. Nil: it may.
@@ -54,7 +58,7 @@ func (f *accessFlags) missing(address string) string {
 	if err != nil || loopback(host) {
 		return "" // whoever validates the address complains about it
 	}
-	authenticated, encrypted := f.tokens != "" || f.tls.ClientCA != "", f.tls.Cert != ""
+	authenticated, encrypted := f.authenticates(), f.tls.Cert != ""
 	switch {
 	case !authenticated && !encrypted:
 		return "there is neither authentication nor TLS: use --token-file or --tls-client-ca, and --tls-cert with --tls-key"
@@ -71,11 +75,12 @@ func (f *accessFlags) missing(address string) string {
 type openAccess struct {
 	tokens   *access.Tokens
 	tls      *tlsfiles.Server
+	hosts    *access.Hosts
 	profiles bool
 }
 
 // open reads the files.
-func (f *accessFlags) open(log *slog.Logger) (_ *openAccess, err error) {
+func (f *accessFlags) open(at reach, log *slog.Logger) (_ *openAccess, err error) {
 	o := &openAccess{profiles: f.profiles}
 	if f.tokens != "" {
 		if o.tokens, err = access.Open(f.tokens, log, filewatch.Start); err != nil {
@@ -87,6 +92,7 @@ func (f *accessFlags) open(log *slog.Logger) (_ *openAccess, err error) {
 			return nil, errors.Join(usage("%w", err), o.Close())
 		}
 	}
+	o.hosts = f.hostRule(o.tls, at, log)
 	return o, nil
 }
 
@@ -108,7 +114,7 @@ func (f *accessFlags) say(log *slog.Logger, address string) {
 		log.Warn("--allow-remote is set: serving a non-loopback address without authentication or without TLS", "address", address, "missing", missing)
 		return
 	}
-	if f.tokens == "" && f.tls.ClientCA == "" {
+	if !f.authenticates() {
 		log.Info("no authentication: any user on this machine can connect", "address", address)
 	}
 }
@@ -123,8 +129,8 @@ func (o *openAccess) httpTLS() *tls.Config {
 
 // around puts what the flags ask for around a process's routes. What follows the files
 // ends with the process's other parts.
-func (f *accessFlags) around(s *surroundings, log *slog.Logger) error {
-	o, err := f.open(log)
+func (f *accessFlags) around(s *surroundings, at reach, log *slog.Logger) error {
+	o, err := f.open(at, log)
 	if err != nil {
 		return err
 	}

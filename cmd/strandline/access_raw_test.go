@@ -69,10 +69,10 @@ func TestSmuggling(t *testing.T) {
 	dir := t.TempDir()
 	up := startUp(t, dir, "--shards", "1")
 	// A server that takes it for requests answers both, and closes after the second.
-	const inner = "POST /v1/streams/smuggled/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 4\r\n\r\nrow\n" +
-		"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+	const inner = "POST /v1/streams/smuggled/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nContent-Length: 4\r\n\r\nrow\n" +
+		"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
 	post := func(headers, body string) string {
-		return "POST /v1/streams/s/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\n" + headers + "\r\n" + body
+		return "POST /v1/streams/s/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\n" + headers + "\r\n" + body
 	}
 	for name, text := range map[string]string{
 		"length and chunks":        post("Content-Length: 4\r\nTransfer-Encoding: chunked\r\n", "0\r\n\r\n"+inner),
@@ -96,10 +96,10 @@ func TestSmuggling(t *testing.T) {
 		"a line feed in a size":    post("Transfer-Encoding: chunked\r\n", "0;\n\r\n\r\n"+inner),
 		"no host":                  "GET /v1/status HTTP/1.1\r\n\r\n" + inner,
 		"two hosts":                "GET /v1/status HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n" + inner,
-		"a space in the method":    "GET x /v1/status HTTP/1.1\r\nHost: x\r\n\r\n" + inner,
-		"another version":          "GET /v1/status HTTP/2.0\r\nHost: x\r\n\r\n" + inner,
+		"a space in the method":    "GET x /v1/status HTTP/1.1\r\nHost: localhost\r\n\r\n" + inner,
+		"another version":          "GET /v1/status HTTP/2.0\r\nHost: localhost\r\n\r\n" + inner,
 		"version 0.9":              "GET /v1/status\r\n" + inner,
-		"a connect":                "CONNECT x:80 HTTP/1.1\r\nHost: x\r\n\r\n" + inner,
+		"a connect":                "CONNECT localhost:80 HTTP/1.1\r\nHost: localhost\r\n\r\n" + inner,
 		"HTTP/2 by itself":         "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + inner,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -131,23 +131,23 @@ func TestOversize(t *testing.T) {
 		text string
 		want []string
 	}{
-		"a header":      {"GET /healthz HTTP/1.1\r\nHost: x\r\nX: " + long + "\r\n\r\n", []string{"431"}},
-		"many headers":  {"GET /healthz HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("X: a\r\n", 1<<16) + "\r\n", []string{"431"}},
-		"no line's end": {"GET /healthz HTTP/1.1\r\nHost: x\r\nX: " + long + long, []string{"431"}},
-		"a path":        {"GET /" + long + " HTTP/1.1\r\nHost: x\r\n\r\n", []string{"431"}},
-		"a method":      {long + " / HTTP/1.1\r\nHost: x\r\n\r\n", []string{"431"}},
-		"a stream":      {"GET /v1/streams/" + long[:1<<14] + "/rows HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", []string{"400"}},
-		"a query":       {"GET /v1/status?" + long[:1<<15] + " HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", []string{"200", "400"}},
-		"a length":      {"POST /v1/streams/s/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 9223372036854775807\r\n\r\nrow\n", []string{"413", "400"}},
+		"a header":      {"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX: " + long + "\r\n\r\n", []string{"431"}},
+		"many headers":  {"GET /healthz HTTP/1.1\r\nHost: localhost\r\n" + strings.Repeat("X: a\r\n", 1<<16) + "\r\n", []string{"431"}},
+		"no line's end": {"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX: " + long + long, []string{"431"}},
+		"a path":        {"GET /" + long + " HTTP/1.1\r\nHost: localhost\r\n\r\n", []string{"431"}},
+		"a method":      {long + " / HTTP/1.1\r\nHost: localhost\r\n\r\n", []string{"431"}},
+		"a stream":      {"GET /v1/streams/" + long[:1<<14] + "/rows HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", []string{"400"}},
+		"a query":       {"GET /v1/status?" + long[:1<<15] + " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", []string{"200", "400"}},
+		"a length":      {"POST /v1/streams/s/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nContent-Length: 9223372036854775807\r\n\r\nrow\n", []string{"413", "400"}},
 		"chunk extensions": {
-			"POST /v1/streams/s/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n" +
+			"POST /v1/streams/s/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n" +
 				strings.Repeat("1;"+strings.Repeat("x", 1000)+"\r\na\r\n", 1000) + "0\r\n\r\n", []string{"400"},
 		},
 		"one chunk extension": {
-			"POST /v1/streams/s/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n1;" + long + "\r\na\r\n0\r\n\r\n", []string{"400"},
+			"POST /v1/streams/s/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n1;" + long + "\r\na\r\n0\r\n\r\n", []string{"400"},
 		},
 		"trailers": {
-			"POST /v1/streams/s/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n1\r\na\r\n0\r\nX: " + long + "\r\n\r\n", []string{"400"},
+			"POST /v1/streams/s/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n1\r\na\r\n0\r\nX: " + long + "\r\n\r\n", []string{"400"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestOddPaths(t *testing.T) {
 		"/v1/explain?key=../../etc/passwd", "/healthz/../v1/status", "/healthz%2f..%2fv1/status", "http://evil.example/v1/status", "*",
 	} {
 		for _, method := range []string{"GET", "POST", "PUT", "DELETE", "OPTIONS", "TRACE", "PROPFIND"} {
-			answer := raw(t, up.url, method+" "+path+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+			answer := raw(t, up.url, method+" "+path+" HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
 			head, _, _ := strings.Cut(answer, "\r\n\r\n")
 			got := codes(answer)
 			if len(got) != 1 || got[0] == "500" {
@@ -196,7 +196,7 @@ func TestOddPaths(t *testing.T) {
 				t.Errorf("%s %s:\n%.300s", method, path, answer)
 			}
 		}
-		answer := raw(t, up.url, "GET "+path+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\nAuthorization: Bearer "+k.tokens["r"]+"\r\n\r\n")
+		answer := raw(t, up.url, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nAuthorization: Bearer "+k.tokens["r"]+"\r\n\r\n")
 		if got := codes(answer); len(got) != 1 || got[0] == "500" || strings.Contains(answer, "root:") {
 			t.Errorf("GET %s with a token: %v\n%.300s", path, got, answer)
 		}
@@ -205,7 +205,7 @@ func TestOddPaths(t *testing.T) {
 		t.Errorf("files appeared:\n%s\nbefore:\n%s", after, before)
 	}
 	for _, id := range []string{"a b", "a\tb", strings.Repeat("a", 129), "<script>", "a\x7fb"} {
-		answer := raw(t, up.url, "GET /v1/status HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Request-Id: "+id+"\r\n\r\n")
+		answer := raw(t, up.url, "GET /v1/status HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nX-Request-Id: "+id+"\r\n\r\n")
 		if strings.Contains(answer, id) {
 			t.Errorf("the request id %q comes back:\n%.300s", id, answer)
 		}
@@ -250,9 +250,9 @@ func TestSlowClients(t *testing.T) {
 	}{
 		"no request":          {plain.url, ""},
 		"half a request line": {plain.url, "GET /heal"},
-		"half a header":       {plain.url, "GET /healthz HTTP/1.1\r\nHost: x\r\nX: "},
-		"a body that stops":   {plain.url, "POST /v1/streams/s/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 1000000\r\n\r\n"},
-		"a chunk that stops":  {plain.url, "POST /v1/streams/s/rows HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\nfffff\r\n"},
+		"half a header":       {plain.url, "GET /healthz HTTP/1.1\r\nHost: localhost\r\nX: "},
+		"a body that stops":   {plain.url, "POST /v1/streams/s/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nContent-Length: 1000000\r\n\r\n"},
+		"a chunk that stops":  {plain.url, "POST /v1/streams/s/rows HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\nfffff\r\n"},
 		"no handshake":        {secured.url, ""},
 		"half a handshake":    {secured.url, "\x16\x03\x01\x02\x00\x01"},
 	} {

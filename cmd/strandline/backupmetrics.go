@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/telemetry"
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/objstore"
@@ -46,12 +45,17 @@ func backupSources(running *atomic.Pointer[runningBackup]) telemetry.Sources {
 }
 
 // serveBackupMetrics serves until t is closed. Its probes succeed while rounds fail, so that the age of the snapshot is still scraped.
-func (a *app) serveBackupMetrics(ctx context.Context, t *tier, address string, sources telemetry.Sources, log *slog.Logger) error {
+func (a *app) serveBackupMetrics(ctx context.Context, t *tier, f *backupRunFlags, sources telemetry.Sources, log *slog.Logger) error {
 	watch := telemetryFlags{interval: telemetry.DefaultInterval}
 	if err := watch.start(ctx, telemetry.Backup, t, log); err != nil {
 		return err
 	}
-	listener, err := net.Listen("tcp", address)
+	open, err := (&accessFlags{hosts: f.hosts}).open(reach{addresses: []string{f.metricsListen}, remote: f.allowRemote}, log)
+	if err != nil {
+		return err
+	}
+	t.OnClose(open.Close)
+	listener, err := net.Listen("tcp", f.metricsListen)
 	if err != nil {
 		return fmt.Errorf("serve metrics: %w; use another --metrics-listen", err)
 	}
@@ -62,7 +66,7 @@ func (a *app) serveBackupMetrics(ctx context.Context, t *tier, address string, s
 	for _, probe := range []string{"GET /healthz", "GET /readyz"} {
 		routes.HandleFunc(probe, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	}
-	server := httpapi.NewServer(routes, log)
+	server := open.newHTTPServer(routes, log)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)

@@ -27,6 +27,7 @@ type backupRunFlags struct {
 	every         time.Duration
 	metricsListen string
 	allowRemote   bool
+	hosts         allowedHosts
 }
 
 func (a *app) backupRunCommand() *cobra.Command {
@@ -47,6 +48,7 @@ func (a *app) backupRunCommand() *cobra.Command {
 	flags.DurationVar(&f.every, "every", 0, "keep running, start a snapshot at this interval (at least 1s), and retry failures")
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "with --every, serve /metrics and /healthz at this HOST:PORT")
 	flags.BoolVar(&f.allowRemote, "allow-remote", false, "allow a non-loopback --metrics-listen, which has no authentication or TLS")
+	f.hosts.register(flags)
 	return cmd
 }
 
@@ -65,6 +67,9 @@ func (f *backupRunFlags) validate() error {
 		return usage("--metrics-listen %q: use HOST:PORT", f.metricsListen)
 	case !loopback(host) && !f.allowRemote:
 		return usage("--metrics-listen %s is not loopback, and has no authentication; pass --allow-remote to serve it anyway", f.metricsListen)
+	}
+	if err := f.hosts.validate(); err != nil {
+		return usage("%w", err)
 	}
 	return nil
 }
@@ -130,7 +135,7 @@ func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
 	defer func() { err = closing(err, t) }()
 	var running atomic.Pointer[runningBackup]
 	if f.metricsListen != "" {
-		if err := a.serveBackupMetrics(ctx, t, f.metricsListen, backupSources(&running), log); err != nil {
+		if err := a.serveBackupMetrics(ctx, t, f, backupSources(&running), log); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"time"
@@ -102,7 +101,7 @@ func (a *app) cache(ctx context.Context, f *cacheFlags) (err error) {
 	if err := f.watch.start(ctx, "cache", t, log); err != nil {
 		return err
 	}
-	open, err := f.access.open(log)
+	open, err := f.access.open(reach{addresses: []string{f.listen}, remote: f.remote}, log)
 	if err != nil {
 		return err
 	}
@@ -121,7 +120,8 @@ func (a *app) cache(ctx context.Context, f *cacheFlags) (err error) {
 	t.watch.Watch(src)
 	t.watch.SetAddress(withHostName(listener.Addr().String()))
 	surviveHangups()
-	err = serveCache(ctx, open.withProfiles(withMetrics(c.Handler(), t.watch.Metrics(), f.config.Guard)), listener, log)
+	routes := open.withProfiles(withMetrics(c.Handler(), t.watch.Metrics(), f.config.Guard))
+	err = serveCache(ctx, open.newHTTPServer(console.Handler(routes), log), listener)
 	log.Info("stopped", "stats", c.Stats())
 	return err
 }
@@ -188,8 +188,7 @@ const requestTimeout = 30 * time.Second
 
 // serveCache serves until ctx ends. Reads that are cut then are finished by their
 // clients at the bucket.
-func serveCache(ctx context.Context, routes http.Handler, l net.Listener, log *slog.Logger) error {
-	server := httpapi.NewServer(console.Handler(routes), log)
+func serveCache(ctx context.Context, server *http.Server, l net.Listener) error {
 	server.ReadTimeout = requestTimeout
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error {

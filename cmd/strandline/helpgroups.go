@@ -70,7 +70,7 @@ func groupOfFlag(cmd *cobra.Command, name string) flagGroup {
 		if cmd.Flag("no-catalog") != nil {
 			return groupLocation
 		}
-	case "cors-origin", "token-file", "token-from", "tls-cert", "tls-key", "tls-client-ca", "ca", "client-cert", "client-key", "allow-plain-token", "allow-remote":
+	case "cors-origin", "token-file", "token-from", "tls-cert", "tls-key", "tls-client-ca", "ca", "client-cert", "client-key", "allow-plain-token", "allow-remote", "allow-host":
 		return groupSecurity
 	case "catalog-max-conns", "catalog-schema", "object-cache-instances":
 		return groupTuning

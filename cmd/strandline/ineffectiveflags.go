@@ -91,7 +91,7 @@ func (r *flagReview) checkService() {
 	}
 	if pathOf(r.cmd) == "auditor" {
 		r.ignoredWith("once", "http")
-		r.ignoredWithout("http", "allow-remote", "cors-origin", "pprof", "schema-registry", "tls-cert", "tls-key", "tls-client-ca", "token-file")
+		r.ignoredWithout("http", "allow-remote", "allow-host", "cors-origin", "pprof", "schema-registry", "tls-cert", "tls-key", "tls-client-ca", "token-file")
 	}
 }
 

@@ -173,13 +173,14 @@ type surroundings struct {
 }
 
 // surround makes what the flags ask for, before anything is served.
-func (l *listenFlags) surround(log *slog.Logger) (*surroundings, error) {
+func (l *listenFlags) surround(log *slog.Logger, otherAddresses ...string) (*surroundings, error) {
 	registry, err := l.registry.open()
 	if err != nil {
 		return nil, err
 	}
 	s := &surroundings{origins: l.origins, schemas: registry}
-	return s, l.access.around(s, log)
+	at := reach{addresses: append(otherAddresses, l.http, l.advertisedHost()), remote: l.remote}
+	return s, l.access.around(s, at, log)
 }
 
 // handler returns the routes with their middleware.
@@ -262,7 +263,7 @@ func serveHTTP(ctx context.Context, h *httpService) error {
 	if h.around.named != nil {
 		h.around.named(h.around.address)
 	}
-	server := httpapi.NewServer(h.stopping.readiness(console.Handler(h.handler)), h.log)
+	server := h.around.access.newHTTPServer(h.stopping.readiness(console.Handler(h.handler)), h.log)
 	if h.around.tls != nil {
 		h.listener = tls.NewListener(h.listener, h.around.tls)
 	}

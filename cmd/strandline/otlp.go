@@ -103,7 +103,7 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	if err != nil {
 		return nil, fmt.Errorf("serve OTLP over gRPC: %w; use another --otlp-grpc", err)
 	}
-	guarding, scheme := otlp.Guarding{}, "grpc"
+	guarding, scheme := otlp.Guarding{Hosts: s.around.access.hosts}, "grpc"
 	if a := s.around.access; a.tls != nil {
 		guarding.TLS, scheme = a.tls.GRPC(), "grpcs"
 	}

@@ -122,7 +122,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 // equip makes what the epochs share, and the way in for logs.
 func (s *service) equip(address string) (in *logs, err error) {
 	s.stopping = newStopping()
-	if s.around, err = s.flags.listen.surround(s.log); err != nil {
+	if s.around, err = s.flags.listen.surround(s.log, s.flags.otlp.grpc); err != nil {
 		return nil, err
 	}
 	if s.remote, err = s.newRemote(); err != nil {

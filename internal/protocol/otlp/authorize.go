@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"context"
 	"errors"
 
 	"google.golang.org/grpc"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 
 	"github.com/strandline/strandline/internal/service/access"
 )
@@ -28,5 +30,17 @@ func RequireScope(tokens *access.Tokens, scope string) grpc.StreamServerIntercep
 			return status.Error(codes.Unauthenticated, err.Error())
 		}
 		return next(srv, stream)
+	}
+}
+
+// requireHost refuses a call to any service unless its authority names this server.
+func requireHost(hosts *access.Hosts, next tap.ServerInHandle) tap.ServerInHandle {
+	return func(ctx context.Context, info *tap.Info) (context.Context, error) {
+		for _, authority := range info.Header[":authority"] {
+			if err := hosts.Check(authority); err != nil {
+				return nil, status.Error(codes.PermissionDenied, err.Error())
+			}
+		}
+		return next(ctx, info)
 	}
 }

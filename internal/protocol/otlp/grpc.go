@@ -45,6 +45,8 @@ const (
 // Guarding is how a gRPC server is protected and watched; the zero value is not at all.
 type Guarding struct {
 	TLS *tls.Config
+	// Hosts checks the authority of every call. It may be nil.
+	Hosts *access.Hosts
 	// Interceptor lets a call pass or fails it by its headers, before anything else of it is
 	// read; the health service is open, as /healthz is. nil: all may.
 	Interceptor grpc.StreamServerInterceptor
@@ -60,7 +62,7 @@ func NewServer(r *Receiver, g Guarding) *grpc.Server {
 		grpc.MaxConcurrentStreams(maxStreams), grpc.ConnectionTimeout(connectionTimeout), grpc.WaitForHandlers(true),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idleAfter, Time: pingAfter, Timeout: pingWait}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: leastPing, PermitWithoutStream: true}),
-		grpc.InTapHandle(cuttable),
+		grpc.InTapHandle(requireHost(g.Hosts, cuttable)),
 		grpc.RPCDecompressor(asItCame{}), //nolint:staticcheck // an encoding.Compressor is one for the whole process, its callers too
 	}
 	if g.TLS != nil {

@@ -120,6 +120,12 @@ func (s *Server) follow(of func(*set) *tls.Config) *tls.Config {
 	}
 }
 
+// HasName reports whether the certificate is valid for a host name.
+func (s *Server) HasName(name string) bool {
+	leaf := s.now.Load().cert.Leaf
+	return leaf != nil && leaf.VerifyHostname(name) == nil
+}
+
 // Expires is the end of the certificate in force.
 func (s *Server) Expires() time.Time { return time.Unix(s.ends.Load(), 0) }
 

@@ -9,6 +9,7 @@
 //	limits.go  stream and cursor prefixes, and expiry
 //	tokens.go  the set in force, its reload; which token a request bears
 //	guard.go   HTTP: 401, 403, and the end of long answers when their token is revoked
+//	hosts.go   the Host headers that a server without authentication accepts
 //	grpc.go    the decision for a gRPC call, which package otlp enforces
 //	refusal.go what is answered and logged, without a secret in it
 //	source.go  the other side: the token that this process presents

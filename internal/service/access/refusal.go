@@ -55,8 +55,12 @@ func problemOf(v verdict, scope string) (p problem, challenge string) {
 
 func writeRefusal(w http.ResponseWriter, v verdict, scope string) {
 	p, challenge := problemOf(v, scope)
-	p.RequestID = w.Header().Get("X-Request-Id")
 	w.Header().Set("WWW-Authenticate", challenge)
+	writeProblem(w, p)
+}
+
+func writeProblem(w http.ResponseWriter, p problem) {
+	p.RequestID = w.Header().Get("X-Request-Id")
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(p.Status)

@@ -53,6 +53,7 @@ func listening() []Knob {
 		{Name: "http", Unit: unitAddress, Class: Tunable, Range: "loopback, unless there is authentication and TLS, or --allow-remote", Above: "0.0.0.0:1"},
 		{Name: "advertise", Unit: unitURL, Class: Tunable, Range: "http or https, without a password", Above: "here"},
 		{Name: "allow-remote", Unit: unitBool, Class: Tunable},
+		{Name: "allow-host", Unit: unitList, Class: Tunable, Range: "exact names, without ports", Above: "*"},
 		{Name: "cors-origin", Unit: unitURL, Class: Tunable, Range: "exact origins, not * or null", Above: "*"},
 		{Name: "schema-registry", Unit: unitURL, Class: Tunable, Range: "http or https; the same for every writer and reader", Above: "here"},
 		{Name: "drain-delay", Unit: unitDuration, Class: Tunable, Range: "below --shutdown-timeout", Least: "0s", Most: "5m", Below: "-1s", Above: "301s"},
