@@ -153,6 +153,9 @@ func (db *DB) open(ctx context.Context, o Options) error {
 		return err
 	}
 	db.node = n
+	if !o.ReadOnly {
+		n.RestrictFiles(cfg)
+	}
 	db.meter, err = stack.StartMetrics(db.life, o.Metrics, n)
 	if err != nil {
 		return err

@@ -8,10 +8,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 // Options of a database.
@@ -129,6 +131,15 @@ func (d *DB) open(ctx context.Context) error {
 		mode = "rwc"
 	}
 	u := url.URL{Scheme: "file", Path: d.opt.Path, RawQuery: fmt.Sprintf("mode=%s&_pragma=busy_timeout(%d)", mode, busyMillis)}
+	if info, err := os.Stat(d.opt.Path); d.opt.Create && (err != nil || info.Size() == 0) {
+		// SQLite gives a new file the mode of this one, which openWriter creates first, and passes that
+		// on to its -wal and -shm files. Creating the file here would drop this process's locks on it.
+		model := turnstileOf(d.opt.Path)
+		u.RawQuery += "&modeof=" + strings.ReplaceAll(url.QueryEscape(model), "+", "%20")
+		if err := private.Restrict(model); err != nil { // an earlier catalog may have left it
+			return fmt.Errorf("%w: lock file: %w", catalog.ErrUnavailable, err)
+		}
+	}
 	pool, err := sql.Open("sqlite", u.String())
 	if err != nil {
 		return mapError("open "+d.opt.Path, err)

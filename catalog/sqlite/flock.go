@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 // lockWait is how long a verb waits for another process's commit. Commits take
@@ -36,12 +37,14 @@ type attempt struct {
 	done   chan struct{}
 }
 
+func turnstileOf(path string) string { return path + "-turnstile" }
+
 func openTurnstile(path string) (*turnstile, error) {
-	gate, err := os.OpenFile(path+"-turnstile", os.O_RDWR|os.O_CREATE, 0o644)
+	gate, err := os.OpenFile(turnstileOf(path), os.O_RDWR|os.O_CREATE, private.FileMode)
 	if err != nil {
 		return nil, fmt.Errorf("%w: lock file: %w", catalog.ErrUnavailable, err)
 	}
-	writer, err := os.OpenFile(path+"-writer", os.O_RDWR|os.O_CREATE, 0o644)
+	writer, err := os.OpenFile(path+"-writer", os.O_RDWR|os.O_CREATE, private.FileMode)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: lock file: %w", catalog.ErrUnavailable, err), gate.Close())
 	}

@@ -36,6 +36,8 @@ type backendFlags struct {
 	// patient is for a service that writes: of a class with several buckets all but the
 	// first may be away.
 	patient bool
+	// reader is for the service that does not write.
+	reader bool
 	// stream is the one that the command is about to read from the bucket, if any.
 	stream string
 	// allShards is the same for a read of many streams.
@@ -100,6 +102,9 @@ func (b *backendFlags) openWith(ctx context.Context, a *app, m node.Mode, open f
 	n, err := open(ctx, cfg, m)
 	if err != nil {
 		return nil, err
+	}
+	if isServer := b.patient || b.reader; isServer {
+		n.RestrictFiles(cfg)
 	}
 	a.hint.fromCatalog(ctx, n.Direct)
 	return &tier{Node: n}, nil

@@ -79,7 +79,7 @@ func (f *backupRunFlags) openWhenReachable(ctx context.Context, log *slog.Logger
 	err = context.Canceled // if no attempt starts
 	poll := wakeup.Poll{AtOnce: true, Every: min(f.every, time.Minute), Logger: log, Warning: "a bucket is unreachable, and the backup waits for it"}
 	poll.Run(ctx, func(ctx context.Context) error {
-		n = &node.Node{}
+		n = &node.Node{Logger: log}
 		opts, err = f.open(ctx, n)
 		if err != nil {
 			err = errors.Join(err, n.Close())
@@ -110,7 +110,7 @@ func (f *backupRunFlags) open(ctx context.Context, n *node.Node) (opts backup.Ru
 		return opts, err
 	}
 	const class = "backup"
-	vault := &node.Node{}
+	vault := &node.Node{Logger: n.Logger}
 	n.OnClose(vault.Close)
 	err = vault.OpenBuckets(ctx, []node.ClassSpec{{Class: class, URLs: []string{f.to}}}, node.ModeCreate)
 	if err != nil && exitCode(err) == exitUsage {
@@ -119,6 +119,7 @@ func (f *backupRunFlags) open(ctx context.Context, n *node.Node) (opts backup.Ru
 	if err != nil {
 		return opts, fmt.Errorf("open the destination: %w; check --to", err)
 	}
+	vault.RestrictBuckets()
 	return backup.RunOptions{Source: n.Classes, To: vault.Classes[class].First()}, nil
 }
 

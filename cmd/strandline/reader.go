@@ -91,7 +91,7 @@ func (a *app) readerUntil(ctx context.Context, r *readerFlags, log *slog.Logger)
 	if err := free(ctx, port{"--http", r.listen.http}); err != nil {
 		return err
 	}
-	r.backend.cache.log = log
+	r.backend.cache.log, r.backend.reader = log, true
 	t, err := r.backend.openWith(ctx, a, node.ModeCold, node.OpenWhenCreated)
 	if err != nil {
 		return ignoreCancel(ctx, err)

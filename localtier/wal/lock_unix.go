@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 // lockFile takes the flock of name and leaves this process's id in it. The lock
@@ -103,7 +105,7 @@ func Held(name string) (held bool, err error) {
 }
 
 func lockOnce(name string) (*os.File, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, private.FileMode)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 // OSFS is the operating system's file layer.
@@ -14,7 +16,7 @@ func OSFS(fullFsync bool) FS { return osFS{full: fullFsync} }
 type osFS struct{ full bool }
 
 func (o osFS) open(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, 0o640)
+	f, err := os.OpenFile(name, flag, private.FileMode)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +59,7 @@ func (o osFS) MkdirAll(dir string) error {
 			return err
 		}
 	}
-	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(dir, private.DirMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return o.SyncDir(parent)

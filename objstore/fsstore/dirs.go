@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -18,7 +19,7 @@ func (d *Driver) mkdirs(dir string) error {
 	if dir == d.root {
 		return nil // never made here: were it missing, the bucket would be gone
 	}
-	err := os.Mkdir(dir, 0o755)
+	err := os.Mkdir(dir, private.DirMode)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
@@ -28,7 +29,7 @@ func (d *Driver) mkdirs(dir string) error {
 	if err := d.mkdirs(filepath.Dir(dir)); err != nil {
 		return err
 	}
-	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(dir, private.DirMode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -33,7 +34,7 @@ func (d *Driver) lock(ctx context.Context, op objstore.Op, key string) (release 
 	case <-ctx.Done():
 		return nil, fsError(string(op), key, ctx.Err())
 	}
-	f, err := os.OpenFile(filepath.Join(d.root, locksDir, fmt.Sprintf("%02x", n)), os.O_CREATE|os.O_RDWR, 0o644)
+	f, err := os.OpenFile(filepath.Join(d.root, locksDir, fmt.Sprintf("%02x", n)), os.O_CREATE|os.O_RDWR, private.FileMode)
 	if err == nil {
 		err = flock(ctx, f)
 	}

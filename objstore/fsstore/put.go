@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -171,7 +172,7 @@ func (d *Driver) create(ctx context.Context, op objstore.Op, key, tmp string, _ 
 // within it, too, needs the right to write.
 func (d *Driver) writable() bool {
 	path := filepath.Join(d.root, "@probe-"+uuid.NewString())
-	if os.Mkdir(path, 0o755) != nil {
+	if os.Mkdir(path, private.DirMode) != nil {
 		return false
 	}
 	return os.Remove(path) == nil

@@ -6,10 +6,12 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 func createUnnamed(dir string) (*os.File, error) {
-	f, err := os.OpenFile(dir, unix.O_TMPFILE|os.O_WRONLY, 0o644)
+	f, err := os.OpenFile(dir, unix.O_TMPFILE|os.O_WRONLY, private.FileMode)
 	if err != nil {
 		return nil, err
 	}

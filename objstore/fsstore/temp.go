@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -28,7 +29,7 @@ func (d *Driver) createTemp(op objstore.Op) (*os.File, error) {
 		if f := d.spare.take(filepath.Dir(path), path); f != nil {
 			return f, nil
 		}
-		f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+		f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, private.FileMode)
 		if err != nil {
 			return nil, err
 		}

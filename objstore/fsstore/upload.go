@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -47,9 +48,9 @@ func (d *Driver) CreateUpload(ctx context.Context, key string, meta map[string]s
 	if err := d.at("create-upload"); err != nil {
 		return "", fsError(string(op), key, err)
 	}
-	err = os.Mkdir(tmp, 0o755)
+	err = os.Mkdir(tmp, private.DirMode)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(tmp, describes), b, 0o644)
+		err = os.WriteFile(filepath.Join(tmp, describes), b, private.FileMode)
 	}
 	if err == nil {
 		err = os.Rename(tmp, d.uploadPath(id)) // whole from the first moment it is seen

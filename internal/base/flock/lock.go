@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 // Lock makes the file if there is none, and takes its lock.
 func Lock(path string) (unlock func(), err error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, private.FileMode)
 	if err != nil {
 		return nil, fmt.Errorf("opening a lock: %w", err)
 	}

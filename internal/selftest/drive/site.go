@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -154,7 +155,7 @@ func clearDir(dir, name string) error {
 	entries, err := os.ReadDir(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := os.MkdirAll(dir, 0o755); err != nil {
+		if err := os.MkdirAll(dir, private.DirMode); err != nil {
 			return fmt.Errorf("create --dir: %w", err)
 		}
 	case err != nil:
@@ -175,7 +176,7 @@ func clearDir(dir, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(dir, markFile), append(mark, '\n'), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, markFile), append(mark, '\n'), private.FileMode); err != nil {
 		return fmt.Errorf("mark the directory as a drive's: %w", err)
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/strandline/strandline/internal/base/flock"
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 // directory keeps plain files, unlike a file:// bucket. It needs flock, rename and fsync.
@@ -32,7 +33,7 @@ func makeDurableDir(dir string) error {
 	if err := makeDurableDir(parent); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := os.MkdirAll(dir, private.DirMode); err != nil {
 		return err
 	}
 	return syncDir(parent)
@@ -59,7 +60,7 @@ func (d *directory) Name() string { return d.root }
 func (d *directory) path(name string) string { return filepath.Join(d.root, name) }
 
 func (d *directory) lock(part string) (func(), error) {
-	f, err := os.OpenFile(d.path(stateDir+part+".lock"), os.O_CREATE|os.O_RDWR, 0o666)
+	f, err := os.OpenFile(d.path(stateDir+part+".lock"), os.O_CREATE|os.O_RDWR, private.FileMode)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +109,7 @@ func (d *directory) write(ctx context.Context, name string, body []byte, version
 	if current != version {
 		return "", errChanged
 	}
-	f, err := os.Create(d.path(name + ".tmp"))
+	f, err := os.OpenFile(d.path(name+".tmp"), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, private.FileMode)
 	if err != nil {
 		return "", err
 	}
@@ -158,7 +159,7 @@ func (d *directory) stagedPath(name, id string) string {
 
 func (d *directory) stage(_ context.Context, name string) (stagingWriter, error) {
 	id := rand.Text()
-	f, err := os.OpenFile(d.stagedPath(name, id), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+	f, err := os.OpenFile(d.stagedPath(name, id), os.O_CREATE|os.O_EXCL|os.O_WRONLY, private.FileMode)
 	if err != nil {
 		return nil, err
 	}

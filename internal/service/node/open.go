@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/objstore"
@@ -212,10 +213,10 @@ func (c *Config) Complete() error {
 		}
 		c.Dir = abs
 		if len(c.Stores) == 0 {
-			c.Stores = []string{"standard=" + (&url.URL{Scheme: "file", Path: filepath.Join(abs, "bucket")}).String()}
+			c.Stores = []string{"standard=" + (&url.URL{Scheme: "file", Path: filepath.Join(abs, bucketDir)}).String()}
 		}
 		if c.Catalog == "" {
-			c.Catalog = (&url.URL{Scheme: "sqlite", Path: filepath.Join(abs, "catalog.db")}).String()
+			c.Catalog = (&url.URL{Scheme: "sqlite", Path: filepath.Join(abs, catalogFile)}).String()
 		}
 	}
 	if len(c.Stores) == 0 || c.Catalog == "" {
@@ -230,7 +231,7 @@ func (c *Config) layout(m Mode) error {
 		return nil
 	}
 	if m == ModeCreate {
-		if err := os.MkdirAll(c.Dir, 0o755); err != nil {
+		if err := os.MkdirAll(c.Dir, private.DirMode); err != nil {
 			return advice.Errorf("create %s: %w; choose a writable location", advice.Dir, err)
 		}
 		return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -218,7 +219,7 @@ func (c *Config) openPrevious(ctx context.Context, dryRun bool) (catalog.Catalog
 	case dryRun:
 		return nil, context.Cause(ctx)
 	case !IsPostgres(c.Catalog):
-		return nil, os.MkdirAll(filepath.Dir(c.sqlitePath()), 0o755)
+		return nil, os.MkdirAll(filepath.Dir(c.sqlitePath()), private.DirMode)
 	case missing || errors.Is(err, catalog.ErrCorrupt):
 		return nil, context.Cause(ctx)
 	}
@@ -231,6 +232,9 @@ func (c *Config) sqlitePath() string {
 	return u.Path
 }
 
+// keptFileInfix is between the name of a SQLite catalog that a rebuild replaced, and the time.
+const keptFileInfix = ".before-rebuild-"
+
 // keepCatalog renames an existing catalog and returns its new name.
 func (c *Config) keepCatalog(ctx context.Context) (name string, err error) {
 	at := strings.Replace(time.Now().UTC().Format("20060102_150405.000"), ".", "_", 1)
@@ -239,7 +243,7 @@ func (c *Config) keepCatalog(ctx context.Context) (name string, err error) {
 		name = keptSchemaPrefix + at
 		found, err = postgres.Rename(ctx, postgres.Options{DSN: c.Catalog, Schema: c.CatalogSchema}, name)
 	} else {
-		name = c.sqlitePath() + ".before-rebuild-" + at
+		name = c.sqlitePath() + keptFileInfix + at
 		found, err = sqlite.Rename(c.sqlitePath(), name)
 	}
 	if !found {

@@ -20,7 +20,7 @@ const auditorStartTime, auditorStopTime = 5 * time.Second, time.Second
 // Each auditor locks an empty directory with its ID, in the data directory or else the temporary
 // one. Errors are ignored: these leases only divide budgets, and expire by themselves.
 func BeginAuditor(ctx context.Context, n *node.Node, id string) (end func(context.Context)) {
-	dir, prefix := cmp.Or(n.Dir, os.TempDir()), ".strandline-auditor-"+n.Deployment.String()+"-"
+	dir, prefix := cmp.Or(n.Dir, os.TempDir()), node.AuditorDirPrefix+n.Deployment.String()+"-"
 	release := func(ctx context.Context, id string) {
 		if _, err := n.Catalog.RegisterAuditor(ctx, id, time.Nanosecond); err == nil {
 			_ = os.Remove(filepath.Join(dir, prefix+id))

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/node"
 )
@@ -21,7 +22,7 @@ type dirLock struct {
 }
 
 func lockDir(ctx context.Context, path string) (*dirLock, error) {
-	if err := os.MkdirAll(path, 0o755); err != nil {
+	if err := os.MkdirAll(path, private.DirMode); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	dir, err := node.OpenDirLock(path)

@@ -19,7 +19,7 @@ import (
 )
 
 // IDFile is the file in a data directory that holds its ID.
-const IDFile = "volume-id"
+const IDFile = node.VolumeIDFile
 
 const idBytes = 6
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/klauspost/crc32"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -56,12 +57,12 @@ func weightOf(bytes int64) int64 {
 
 // writeFile puts a file in place. No fsync: what a crash leaves is verified before it is used.
 func writeFile(path string, header, content []byte) error {
-	f, err := os.OpenFile(path+temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
+	f, err := os.OpenFile(path+temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, private.FileMode)
 	if errors.Is(err, os.ErrNotExist) {
-		if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+		if err := os.MkdirAll(filepath.Dir(path), private.DirMode); err != nil {
 			return err
 		}
-		f, err = os.OpenFile(path+temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
+		f, err = os.OpenFile(path+temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, private.FileMode)
 	}
 	if err != nil {
 		return err

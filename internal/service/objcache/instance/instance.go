@@ -13,6 +13,7 @@ import (
 	"github.com/maypok86/otter/v2"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -86,7 +87,10 @@ func Open(cfg Config, buckets map[string]*objstore.Store) (*Cache, error) {
 	}
 	c.idle.L = &c.mu
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	if err := os.MkdirAll(c.root, 0o750); err != nil {
+	if err := os.MkdirAll(c.root, private.DirMode); err != nil {
+		return nil, fmt.Errorf("the cache's directory: %w", err)
+	}
+	if err := private.Restrict(c.root); err != nil {
 		return nil, fmt.Errorf("the cache's directory: %w", err)
 	}
 	lock, err := lockFile(filepath.Join(cfg.Dir, "LOCK"))

@@ -9,12 +9,14 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/strandline/strandline/internal/base/private"
 )
 
 // lockFile keeps a second instance out of the directory. The lock dies with the
 // process; the file stays, since removing it would let two processes lock two files.
 func lockFile(path string) (io.Closer, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o640)
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, private.FileMode)
 	if err != nil {
 		return nil, fmt.Errorf("the cache's lock: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -59,7 +60,7 @@ func (c *Cache) sameBoot() (bool, error) {
 	if err := c.eachFile(func(path string, _ []string) error { return os.Remove(path) }); err != nil {
 		return false, err
 	}
-	return false, os.WriteFile(path, []byte(now), 0o640) //nolint:gosec // no secret
+	return false, os.WriteFile(path, []byte(now), private.FileMode)
 }
 
 // eachFile visits what is called like a file of ours.
