@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/strandline/strandline/internal/base/storeca"
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -15,7 +15,7 @@ func init() {
 func checkURL(raw string) error {
 	cfg, err := parseURL(raw)
 	if err == nil && cfg.caFile != "" {
-		_, err = storeca.Roots(cfg.caFile)
+		_, err = textfile.StoreRoots(cfg.caFile)
 	}
 	return err
 }

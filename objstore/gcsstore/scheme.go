@@ -3,7 +3,7 @@ package gcsstore
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/base/storeca"
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
 )
@@ -17,7 +17,7 @@ func checkURL(raw string) error {
 	if err != nil || cfg.CAFile == "" {
 		return err
 	}
-	_, err = storeca.Roots(cfg.CAFile)
+	_, err = textfile.StoreRoots(cfg.CAFile)
 	return err
 }
 

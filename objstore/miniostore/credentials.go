@@ -17,7 +17,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
-	"github.com/strandline/strandline/internal/base/storeca"
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
 )
@@ -262,7 +262,7 @@ func sourceClient(caFile string) *http.Client {
 type dialing struct{ caFile string }
 
 func (d dialing) RoundTrip(req *http.Request) (*http.Response, error) {
-	roots, err := storeca.Roots(d.caFile)
+	roots, err := textfile.StoreRoots(d.caFile)
 	if err != nil {
 		return nil, err
 	}

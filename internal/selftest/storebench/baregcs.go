@@ -19,7 +19,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/google"
 
-	"github.com/strandline/strandline/internal/base/storeca"
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/objstore/gcsstore"
 )
 
@@ -37,7 +37,7 @@ type bareGCS struct {
 
 // GCS is the contender for a gs:// store.
 func GCS(ctx context.Context, cfg gcsstore.Config, defaults bool) (Contender, error) {
-	roots, err := storeca.Roots(cfg.CAFile)
+	roots, err := textfile.StoreRoots(cfg.CAFile)
 	if err != nil {
 		return Contender{}, err
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog/postgres"
-	"github.com/strandline/strandline/internal/base/storeca"
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/objstore/miniostore"
 	"github.com/strandline/strandline/objstore/s3store"
 )
@@ -18,7 +18,7 @@ func CheckStoreFiles(flags []string) error {
 		for _, raw := range spec.URLs {
 			file, remote, err := caFileOf(raw)
 			if remote && err == nil {
-				_, err = storeca.Roots(file)
+				_, err = textfile.StoreRoots(file)
 			}
 			if isRegistered(raw) {
 				_, err = registeredScheme(raw)

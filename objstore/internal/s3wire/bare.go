@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/base/storeca"
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // Counting is the transport of a bare client: it counts requests and does nothing else.
@@ -16,7 +16,7 @@ type Counting struct {
 
 // NewCounting wraps a transport that trusts caFile. base nil: one sized as NewTransport's.
 func NewCounting(base *http.Transport, caFile string) (*Counting, error) {
-	roots, err := storeca.Roots(caFile)
+	roots, err := textfile.StoreRoots(caFile)
 	if err != nil {
 		return nil, err
 	}

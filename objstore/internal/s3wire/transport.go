@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/storeca"
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -81,7 +81,7 @@ func NewTransport(o Options) (*Transport, error) {
 	proxyUsesTLS := strings.HasPrefix(cmp.Or(os.Getenv("HTTP_PROXY"), os.Getenv("http_proxy")), "https://")
 	if !o.Plain || proxyUsesTLS {
 		var err error
-		if roots, err = storeca.Roots(o.CAFile); err != nil {
+		if roots, err = textfile.StoreRoots(o.CAFile); err != nil {
 			return nil, err
 		}
 	}

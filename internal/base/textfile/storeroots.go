@@ -1,20 +1,19 @@
-package storeca
+package textfile
 
 import (
 	"crypto/x509"
 	"fmt"
 	"os"
-
-	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // caBundle names a file of certificates to trust, for this and the AWS tools. SSL_CERT_FILE
 // is Go's own and replaces the system's file.
 const caBundle = "AWS_CA_BUNDLE"
 
-// Roots is the system's pool with the certificates of caFile, or else of the file that
-// AWS_CA_BUNDLE names, added. Without either file it returns nil, so TLS uses the system's pool.
-func Roots(caFile string) (*x509.CertPool, error) {
+// StoreRoots verifies an object store. It is the system's pool with the certificates of caFile, or else
+// of the file that AWS_CA_BUNDLE names, added. Without either file it returns nil, so TLS uses the
+// system's pool.
+func StoreRoots(caFile string) (*x509.CertPool, error) {
 	from := caFile
 	if caFile == "" {
 		if caFile = os.Getenv(caBundle); caFile == "" {
@@ -30,7 +29,7 @@ func Roots(caFile string) (*x509.CertPool, error) {
 	if err != nil {
 		pool = x509.NewCertPool() // no system pool on this platform: the file alone counts
 	}
-	if err := textfile.AddCertificates(pool, pem); err != nil {
+	if err := AddCertificates(pool, pem); err != nil {
 		return nil, fmt.Errorf("%s: %w", from, err)
 	}
 	return pool, nil

@@ -1,12 +1,10 @@
-package storeca
+package textfile
 
 import (
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
-
-	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 func TestUTF16FilesAreNamedAsSuch(t *testing.T) {
@@ -14,7 +12,7 @@ func TestUTF16FilesAreNamedAsSuch(t *testing.T) {
 	if err := os.WriteFile(path, []byte("\xff\xfe-\x00-\x00"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Roots(path); !errors.Is(err, textfile.ErrUTF16) {
+	if _, err := StoreRoots(path); !errors.Is(err, ErrUTF16) {
 		t.Errorf("CA file: got %v, want ErrUTF16", err)
 	}
 }
