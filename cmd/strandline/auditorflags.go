@@ -47,8 +47,8 @@ type auditorFlags struct {
 
 func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	f.settleBytes, f.gcLeast, f.tailTarget, f.objectMin = settle.DefaultSettleBytes, probe.DefaultGCLeast, settle.DefaultTailTarget, settle.DefaultStreamObjectMin
-	fs.DurationVar(&f.readGrace, "auditor-read-grace", catalog.DefaultReadGrace, "minimum delay before deleting an unreferenced object; ignored once set in the catalog (see strandline grace)")
-	fs.DurationVar(&f.orphanGrace, "auditor-orphan-grace", catalog.DefaultOrphanGrace, "minimum delay before deleting an uncommitted upload; ignored once set in the catalog (see strandline grace)")
+	fs.DurationVar(&f.readGrace, "auditor-read-grace", catalog.DefaultReadGrace, "minimum delay before deleting an unreferenced object; once set in the catalog, only strandline grace changes it, and a longer value is refused")
+	fs.DurationVar(&f.orphanGrace, "auditor-orphan-grace", catalog.DefaultOrphanGrace, "minimum delay before deleting an uncommitted upload; once set in the catalog, only strandline grace changes it, and a longer value is refused")
 	fs.DurationVar(&f.settleAge, "settle-age", settle.DefaultSettleAge, "compact a shard when its oldest published segment reaches this age")
 	fs.DurationVar(&f.expressAge, "express-max-age", settle.DefaultExpressMaxAge, "compact segments of class express into standard storage at this age, if it is less than --settle-age")
 	fs.Var(&f.settleBytes, "settle-bytes", "compact a shard when its published segments reach this total size")
@@ -175,7 +175,10 @@ func (f *auditorFlags) seedEach(ctx context.Context, cat catalog.Catalog, log *s
 		if err != nil {
 			return fmt.Errorf("--%s: %w", m.flag, err)
 		}
-		if have.Value != m.want {
+		if have.Value < m.want {
+			return usage("--%s %v: the catalog has %v, so objects would be deleted sooner; change it with strandline grace, or remove the flag", m.flag, m.want, have.Value)
+		}
+		if have.Value > m.want {
 			log.Warn("flag ignored because the grace is already set in the catalog; change it with strandline grace", "flag", m.flag, "given", m.want, "stands", have.Value)
 		}
 	}

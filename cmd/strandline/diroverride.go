@@ -14,8 +14,8 @@ import (
 )
 
 // checkDirOverride reports a typed --dir whose bucket is hidden by a variable or the settings file.
-// The user probably means a backup, and the command would work on the live deployment. Only rebuild
-// refuses, because scripts may rely on this precedence in other commands.
+// The user probably means a backup, and the command would work on the live deployment. A command that
+// changes data refuses, unless it uses the directory for a writer's files.
 func (a *app) checkDirOverride(cmd *cobra.Command) error {
 	if !a.typed(cmd, "dir") {
 		return nil
@@ -28,6 +28,10 @@ func (a *app) checkDirOverride(cmd *cobra.Command) error {
 	conflict := fmt.Sprintf("%q is not used, because --%s is set by %s", bucket, flag, a.set.Source(pathOf(cmd), flag))
 	if cmd.Name() == "rebuild" {
 		return usage("nothing was changed: %s; to rebuild --dir, remove that setting and any for --catalog; to rebuild the other bucket, omit --dir or pass --store", conflict)
+	}
+	usesWriterFiles := slices.Contains([]string{"up", "writer", "salvage", "quarantine rm"}, pathOf(cmd))
+	if !readOnly(cmd) && !usesWriterFiles {
+		return usage("nothing was changed: %s; remove that setting to use --dir, or omit --dir", conflict)
 	}
 	fmt.Fprintf(a.err, "strandline: warning: %s; remove that setting to use --dir\n", conflict)
 	return nil

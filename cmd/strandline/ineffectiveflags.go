@@ -1,32 +1,41 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 // flagReview collects the flags that another flag or an argument makes ineffective. It reports those
 // on the command line, because a settings file is shared by commands that each need a part of it.
 type flagReview struct {
-	app      *app
-	cmd      *cobra.Command
-	warnings []string
+	app   *app
+	cmd   *cobra.Command
+	found *settings.Findings
+	// refuses makes a finding an error.
+	refuses bool
 }
 
-func (a *app) ineffectiveFlags(cmd *cobra.Command, args []string) []string {
-	r := &flagReview{app: a, cmd: cmd}
+// refusingIf returns a review for flags that decide what is deleted or kept, if matters is set.
+func (r *flagReview) refusingIf(matters bool) *flagReview {
+	strict := *r
+	strict.refuses = matters
+	return &strict
+}
+
+func (a *app) checkIneffectiveFlags(found *settings.Findings, cmd *cobra.Command, args []string) {
+	r := &flagReview{app: a, cmd: cmd, found: found}
 	r.checkTarget()
 	if slices.Contains(services(), pathOf(cmd)) {
 		r.checkService()
 	} else {
 		r.checkCommand(args)
 	}
-	return r.warnings
 }
 
 // value is empty if the command has no such flag.
@@ -44,7 +53,7 @@ func (r *flagReview) on(name string) bool { return r.value(name) != "" && r.valu
 func (r *flagReview) ignoredIf(applies bool, reason string, flags ...string) {
 	for _, name := range flags {
 		if applies && r.app.typed(r.cmd, name) && r.value(name) != "" {
-			r.warnings = append(r.warnings, fmt.Sprintf("--%s has no effect %s", name, reason))
+			r.found.Add(r.refuses, "--%s has no effect %s", name, reason)
 		}
 	}
 }
@@ -54,7 +63,7 @@ func (r *flagReview) ignoredWith(other string, flags ...string) {
 	if source := r.app.inheritedFrom(r.cmd, other); source != "" {
 		reason += ", which is set by " + source
 	}
-	r.ignoredIf(r.on(other), reason, flags...)
+	r.ignoredIf(r.on(other), reason+"; remove one of them", flags...)
 }
 
 func (r *flagReview) ignoredWithout(other string, flags ...string) {
@@ -63,7 +72,9 @@ func (r *flagReview) ignoredWithout(other string, flags ...string) {
 
 // checkTarget covers the flags that select a deployment.
 func (r *flagReview) checkTarget() {
-	r.ignoredWith("server", "store", "catalog", "catalog-schema", "catalog-max-conns", "object-cache-instances")
+	target := r.refusingIf(!readOnly(r.cmd))
+	target.ignoredWith("server", "store", "catalog", "catalog-schema")
+	r.ignoredWith("server", "catalog-max-conns", "object-cache-instances")
 	sqlite := !r.on("catalog") || strings.HasPrefix(r.value("catalog"), "sqlite:")
 	r.ignoredIf(sqlite && !r.on("server"), "without a PostgreSQL catalog", "catalog-max-conns")
 	if !r.on("dir") || r.app.flagOverriding(r.cmd, filepath.Join(r.value("dir"), "bucket")) != "" {
@@ -72,11 +83,12 @@ func (r *flagReview) checkTarget() {
 	isClient := r.cmd.Flag("server") != nil && pathOf(r.cmd) != "status" // which also reads a writer's files
 	switch {
 	case r.on("server"):
-		r.ignoredWith("server", "dir")
+		target.ignoredWith("server", "dir")
 	case pathOf(r.cmd) == "doctor":
 		r.ignoredWith("store", "dir")
 	case isClient:
-		r.ignoredIf(r.on("store") && r.on("catalog"), "with both --store and --catalog", "dir")
+		namesDeployment := r.app.typed(r.cmd, "store") && r.app.typed(r.cmd, "catalog")
+		r.refusingIf(target.refuses && !namesDeployment).ignoredIf(r.on("store") && r.on("catalog"), "with both --store and --catalog; remove it or them", "dir")
 	}
 }
 
@@ -87,7 +99,7 @@ func (r *flagReview) checkService() {
 		r.ignoredWithout("telemetry-otlp", "telemetry-interval")
 	}
 	if r.on("otlp-keep-repeats") {
-		r.ignoredWith("otlp-deduplicate", "otlp-keep-repeats")
+		r.refusingIf(true).ignoredWith("otlp-deduplicate", "otlp-keep-repeats")
 	}
 	if pathOf(r.cmd) == "auditor" {
 		r.ignoredWith("once", "http")
@@ -108,9 +120,6 @@ func (r *flagReview) checkCommand(args []string) {
 		r.ignoredIf(slices.ContainsFunc(args, fileExists), "on a local file", "dir", "store", "catalog", "class")
 	case "rm":
 		r.needsCommandLine("force")
-		if len(args) == 1 {
-			r.needsCommandLine("dry-run")
-		}
 	case "catalog-failover":
 		r.needsCommandLine("dismiss-loss")
 	case "topics create":
@@ -118,20 +127,26 @@ func (r *flagReview) checkCommand(args []string) {
 	case "topics import":
 		r.ignoredWith("abandon", "from")
 	case "transactions abort":
-		r.ignoredIf(r.value("number") == "0", "when it is 0, so any open transaction of this ID is aborted", "number")
+		if r.cmd.Flags().Changed("number") && r.value("number") == "0" {
+			r.found.Add(true, "--number 0 is no transaction; use a number from transactions list, or omit it to abort any open transaction of this ID")
+		}
 	case "topology set":
 		changesEpoch := slices.ContainsFunc([]string{"shards", "class", "settle"}, r.cmd.Flags().Changed)
 		r.ignoredIf(!changesEpoch, "without --shards, --class or --settle", "drain")
-		r.ignoredIf(r.value("retention") == "keep", "until you set --retention interest", retentionFlags[1:]...)
+		for _, limit := range retentionFlags[1:] {
+			removesLimit := r.value(limit) == "0" || r.value(limit) == "0s"
+			r.refusingIf(true).ignoredIf(r.value("retention") == "keep" && !removesLimit, "with --retention keep, which deletes nothing; use --retention interest", limit)
+		}
 	case "bench catalog":
 		r.ignoredIf(r.value("only") == "sqlite", "with --only sqlite", "catalog")
 	}
 }
 
-// needsCommandLine reports a setting that the command obeys only as a flag.
+// needsCommandLine reports a setting that the command obeys only as a flag. Without it, the command
+// fails or reports a problem where it would have overridden one.
 func (r *flagReview) needsCommandLine(name string) {
 	if source := r.app.inheritedFrom(r.cmd, name); source != "" && r.on(name) {
-		r.warnings = append(r.warnings, fmt.Sprintf("--%s is set by %s, but this command ignores that setting", name, source))
+		r.found.Add(false, "--%s is set by %s, but this command ignores that setting", name, source)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/service/settings"
 )
 
 func isTerminal(w any) bool {
@@ -94,9 +95,9 @@ func num[T ~uint32 | ~uint64 | ~int64 | ~int](n T) string { return strconv.Forma
 type sizeFlag int64
 
 func (s *sizeFlag) Set(text string) error {
-	n, err := humanize.ParseBytes(text)
-	if err != nil || n > 1<<62 {
-		return fmt.Errorf("%q is not a size; use a value like 64MiB", text)
+	n, err := settings.ParseSize(text)
+	if err != nil {
+		return err
 	}
 	*s = sizeFlag(n)
 	return nil

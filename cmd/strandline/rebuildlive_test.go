@@ -15,7 +15,7 @@ func TestRebuildRefusesAnIdleWriter(t *testing.T) {
 	tier := shared(t)
 	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, exitOK)
 	w := startWriter(t, tier, t.TempDir())
-	private := with(tier, "--catalog", "sqlite://"+filepath.Join(t.TempDir(), "private.db"))
+	private := with(tier[2:], "--catalog", "sqlite://"+filepath.Join(t.TempDir(), "private.db")) // the same bucket
 
 	r := cli(t, "", with([]string{"cat", "s"}, private...)...)
 	r.want(t, exitFailed, "no catalog")

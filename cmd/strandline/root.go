@@ -118,8 +118,7 @@ func (a *app) prepare(cmd *cobra.Command, args []string) error {
 	if err := a.configure(cmd, args); err != nil {
 		return err
 	}
-	a.warnOfInput(cmd, args)
-	return nil
+	return a.reviewInput(cmd, args)
 }
 
 // strictArgs gives wrong arguments of any subcommand the exit code of wrong usage.

@@ -204,8 +204,8 @@ func (a *app) rmCommand() *cobra.Command {
 				return usage("give either STREAM or --prefix; usage: %s", cmd.UseLine())
 			case byPrefix:
 				return a.rmPrefix(cmd.Context(), target{backend: &b, at: &at}, bulk)
-			case a.typed(cmd, "dry-run") && bulk.DryRun:
-				return usage("--dry-run requires --prefix; nothing was deleted")
+			case bulk.DryRun:
+				return usage("--dry-run (%s) requires --prefix; nothing was deleted", a.set.Source(pathOf(cmd), "dry-run"))
 			}
 			tg := target{backend: &b, at: &at}
 			if err := a.confirmStreamDelete(cmd.Context(), tg, args[0], bulk); err != nil {
@@ -228,7 +228,6 @@ func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteO
 	var got client.Trimmed
 	var skipped []segment.Shard
 	defer func() { a.warnSkipped(skipped) }()
-	o.DryRun = false
 	d := deletion{
 		forcible: true, force: o.Force,
 		here: func(s *broker.Session, _ []catalog.Topology, force bool) error {

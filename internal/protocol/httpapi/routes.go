@@ -137,7 +137,7 @@ func (s *server) table() []route {
 		filtered(off(unary("GET", "/v1/usage", ScopeRead, replying(s, s.usage), "prefix", "depth", "limit"), !s.sumsSizes())),
 		global(inventoryRoute(s, "/v1/activity", s.activity)),
 		global(inventoryRoute(s, "/v1/objects", s.objects, "after", "limit")),
-		named(route{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.logs), off: s.Logs == nil}),
+		named(route{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.refuseLogsAck(s.logs)), off: s.Logs == nil}),
 		filtered(unary("GET", "/v1/openapi.json", ScopeRead, document(jsonType, openAPIJSON))),
 		filtered(giving(yamlType, unary("GET", "/v1/openapi.yaml", ScopeRead, document(yamlType, openAPIYAML)))),
 		// Probes and scrapes are answered under any load: a busy process is not a dead one.
@@ -206,6 +206,9 @@ func (s *server) asked(r route) http.Handler {
 		err := checkQuery(req.URL.RawQuery, r.query)
 		if err == nil && r.Method != http.MethodGet && r.Pattern != "/v1/rows" && !slices.Contains(r.query, "if_last") {
 			err = refuseCondition(req.Header)
+		}
+		if err == nil {
+			err = refuseIgnoredInput(&r, req)
 		}
 		if err == nil && r.gives != "" {
 			// JSON is for those who know no more of NDJSON than that.

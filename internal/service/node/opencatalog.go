@@ -55,7 +55,7 @@ func (m Mode) readsOnly() bool { return m == ModeRead || m == ModeCold || m == M
 
 func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error) {
 	u, err := url.Parse(c.Catalog)
-	if err != nil || u.Scheme != "sqlite" || u.Host != "" || u.Path == "" {
+	if err != nil || u.Scheme != "sqlite" || !namesOnlyAPath(u) {
 		return nil, Usagef("%s %q: use %s", advice.Catalog, ShownCatalog(c.Catalog), CatalogURLs)
 	}
 	if c.CatalogSchema != "" {

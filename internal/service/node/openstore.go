@@ -124,8 +124,8 @@ func (c Credentials) OpenDriver(ctx context.Context, raw string, m Mode) (objsto
 	}
 	switch u.Scheme {
 	case "file":
-		if u.Host != "" || u.Path == "" {
-			return nil, Usagef("%s %q: use file:///absolute/dir", advice.Store, objstore.Shown(raw))
+		if !namesOnlyAPath(u) {
+			return nil, Usagef("%s %q: use file:///absolute/dir, without ? or #", advice.Store, objstore.Shown(raw))
 		}
 		return fsstore.Open(u.Path, fsstore.Options{Create: m == ModeCreate, NoRepair: m == ModeIndex})
 	case "minio":
@@ -149,4 +149,9 @@ func (c Credentials) OpenDriver(ctx context.Context, raw string, m Mode) (objsto
 		}
 		return scheme.Open(ctx, raw, c.sourceFor(raw))
 	}
+}
+
+// namesOnlyAPath reports whether a file or sqlite URL has no part that would be ignored, such as ?mode=ro.
+func namesOnlyAPath(u *url.URL) bool {
+	return u.Host == "" && u.Path != "" && u.RawQuery == "" && u.Fragment == ""
 }

@@ -64,7 +64,7 @@ type Set struct {
 
 	sources  map[string]map[string]Source // by path, then flag
 	sections []string                     // of the file
-	offered  []offer                      // to the running commands
+	offered  []offer                      // in the order of precedence
 }
 
 // Apply gives every flag of every command that was not given on the command line its value
@@ -133,9 +133,8 @@ func (s *Set) fromVariable(c Command, name, text string) (known bool, err error)
 			f = have
 		}
 	})
-	if f != nil {
-		s.noteOffer(c, f, strings.TrimSpace(text), Source{FromEnv, name})
-	}
+	flag := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, prefix), "_", "-"))
+	s.offered = append(s.offered, offer{c.Path, flag, strings.TrimSpace(text), Source{FromEnv, name}})
 	if f == nil || s.decided(c, f) {
 		return f != nil, nil
 	}

@@ -28,7 +28,9 @@
 //	knob.go    what is said of each knob of a service: range, and tunable or invariant
 //	table.go   those knobs
 //	margins.go the safety margins that follow from one another
-//	warnings.go values that are valid, but dropped or easily misread
+//	review.go  values that are valid, but dropped or easily misread
+//	stakes.go  the flags for which such a value is an error
+//	size.go    sizes in bytes
 //	whitespace.go tabs and unusual spaces as the cause of a YAML error
 //	shown.go   values without what is secret in them
 //

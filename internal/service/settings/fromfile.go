@@ -55,6 +55,7 @@ func (s *Set) section(e *entry, path string) []error {
 func (s *Set) share(e *entry, to []Command, why string) []error {
 	found := false
 	errs := s.common(to, func(c Command) (bool, error) {
+		s.noteEntry(c, e)
 		f := s.lookup(c, e.key)
 		if f == nil {
 			return false, nil
@@ -72,6 +73,15 @@ func (s *Set) share(e *entry, to []Command, why string) []error {
 	return append(errs, s.unknown(e, append(known, s.tops()...), why))
 }
 
+// noteEntry records an entry for Review. A list counts as its first value, and is empty without one.
+func (s *Set) noteEntry(c Command, e *entry) {
+	o := offer{command: c.Path, flag: e.key, source: Source{FromFile, e.at.String()}}
+	if len(e.values) > 0 {
+		o.text = e.values[0].text
+	}
+	s.offered = append(s.offered, o)
+}
+
 // take sets a flag from a file's entry, unless a higher place did. It is tried all the same:
 // the file is wrong, and will be read without that flag some day.
 func (s *Set) take(c Command, f *pflag.Flag, e *entry) error {
@@ -82,9 +92,6 @@ func (s *Set) take(c Command, f *pflag.Flag, e *entry) error {
 		if err := fill(trial, e); err != nil {
 			return err
 		}
-	}
-	for _, v := range e.values {
-		s.noteOffer(c, f, v.text, Source{FromFile, v.at.String()})
 	}
 	if s.decided(c, f) || len(e.values) == 0 {
 		return nil

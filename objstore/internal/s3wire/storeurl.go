@@ -38,11 +38,28 @@ func ParseURL(raw string, form URLForm, option func(name, value string) error) (
 	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		values := query[name]
-		errs = append(errs, option(name, values[len(values)-1]))
+		errs = append(errs, setOption(name, query[name], option))
+	}
+	if u.Fragment != "" {
+		errs = append(errs, errors.New("the text after # would be ignored; write # as %23"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("store URL %s: %w", objstore.Shown(raw), err)
 	}
 	return u, nil
+}
+
+// setOption refuses values that would be dropped, because a default can send data to another
+// endpoint, or store it without encryption.
+func setOption(name string, values []string, option func(name, value string) error) error {
+	if err := option(name, values[0]); err != nil {
+		return err
+	}
+	if len(slices.Compact(values)) > 1 {
+		return fmt.Errorf("%s is repeated with different values; give it once", name)
+	}
+	if values[0] == "" {
+		return fmt.Errorf("%s is empty; give it a value, or omit it", name)
+	}
+	return nil
 }
