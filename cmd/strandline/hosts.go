@@ -62,5 +62,9 @@ func (l *listenFlags) advertisedHost() string {
 
 // newHTTPServer is the server of every HTTP listener.
 func (o *openAccess) newHTTPServer(routes http.Handler, log *slog.Logger) *http.Server {
-	return httpapi.NewServer(o.hosts.Guard(routes), log)
+	server := httpapi.NewServer(o.hosts.Guard(routes), log)
+	if o.tls != nil {
+		server.ConnState = o.tls.TrackHTTP
+	}
+	return server
 }

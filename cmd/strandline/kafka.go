@@ -117,7 +117,7 @@ func (s *service) newKafkaServer(httpAddress string) (_ *kafka.Server, err error
 		o.KeepSessions = s.flags.kafka.login.keepSessions
 	}
 	if files := s.around.access.tls; files != nil {
-		o.TLS = files.Kafka()
+		o.TLS, o.Certificates = files.Kafka(), files
 	}
 	if err := errors.Join(s.enableCertificateLogins(&o), s.enableOAuthLogins(&o)); err != nil {
 		return nil, err

@@ -105,7 +105,7 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	}
 	guarding, scheme := otlp.Guarding{Hosts: s.around.access.hosts}, "grpc"
 	if a := s.around.access; a.tls != nil {
-		guarding.TLS, scheme = a.tls.GRPC(), "grpcs"
+		guarding.TLS, guarding.Distrusts, scheme = a.tls.GRPC(), a.tls.Distrusts, "grpcs"
 	}
 	if a := s.around.access; a.tokens != nil {
 		guarding.Interceptor = otlp.RequireScope(a.tokens, httpapi.ScopeAppend)

@@ -173,7 +173,9 @@ func (c *conn) handshake(socket net.Conn) ([]*x509.Certificate, error) {
 	c.stream = secured
 	err := secured.HandshakeContext(c.reading)
 	if err == nil {
-		return secured.ConnectionState().PeerCertificates, nil
+		chain := secured.ConnectionState().PeerCertificates
+		c.trackCertificate(chain)
+		return chain, nil
 	}
 	if errors.Is(err, io.EOF) { // a health check of the port
 		return nil, err

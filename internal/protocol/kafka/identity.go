@@ -1,8 +1,10 @@
 package kafka
 
 import (
+	"context"
 	"crypto/x509"
 	"fmt"
+	"io"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -89,4 +91,20 @@ func (c *conn) session() *broker.Session {
 		caller.Principal = acl.Principal{Name: name, Host: c.host}
 	}
 	return c.server.stack.Broker.As(caller)
+}
+
+// CertificateTracker closes a socket when its client's authority is removed. *tlsfiles.Server implements it.
+type CertificateTracker interface {
+	Track(socket io.Closer, chain []*x509.Certificate)
+	Untrack(socket io.Closer)
+}
+
+// trackCertificate runs where TLS ends, which for a relayed client is the entry.
+func (c *conn) trackCertificate(chain []*x509.Certificate) {
+	tracker, socket := c.server.opts.Certificates, c.socket
+	if tracker == nil || len(chain) == 0 {
+		return
+	}
+	tracker.Track(socket, chain)
+	context.AfterFunc(c.open, func() { tracker.Untrack(socket) })
 }

@@ -33,6 +33,8 @@ type Options struct {
 	// Issuer enables OAUTHBEARER. It needs Tokens.
 	Issuer login.Issuer
 	TLS    *tls.Config
+	// Certificates closes the connections of a removed client CA. It may be nil.
+	Certificates CertificateTracker
 	// CertificateName returns the user that a client's chain, leaf first, stands for. It needs Tokens and TLS.
 	CertificateName func(chain []*x509.Certificate) (string, error)
 	// Memory is the pool of appends in flight. The listener's other buffers are sized from it.

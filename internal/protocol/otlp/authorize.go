@@ -2,10 +2,12 @@ package otlp
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -33,14 +35,26 @@ func RequireScope(tokens *access.Tokens, scope string) grpc.StreamServerIntercep
 	}
 }
 
-// requireHost refuses a call to any service unless its authority names this server.
-func requireHost(hosts *access.Hosts, next tap.ServerInHandle) tap.ServerInHandle {
+// checkCaller refuses a call to any service if it names another host, or its client is no longer trusted.
+func (g Guarding) checkCaller(next tap.ServerInHandle) tap.ServerInHandle {
 	return func(ctx context.Context, info *tap.Info) (context.Context, error) {
 		for _, authority := range info.Header[":authority"] {
-			if err := hosts.Check(authority); err != nil {
+			if err := g.Hosts.Check(authority); err != nil {
 				return nil, status.Error(codes.PermissionDenied, err.Error())
 			}
 		}
+		if chain := clientChain(ctx); len(chain) > 0 && g.Distrusts != nil && g.Distrusts(chain) {
+			return nil, status.Error(codes.Unauthenticated, "the client certificate's CA is no longer trusted; connect again with another certificate")
+		}
 		return next(ctx, info)
 	}
+}
+
+func clientChain(ctx context.Context) []*x509.Certificate {
+	p, ok := peer.FromContext(ctx)
+	if !ok {
+		return nil
+	}
+	secured, _ := p.AuthInfo.(credentials.TLSInfo) // the zero value has no chain
+	return secured.State.PeerCertificates
 }

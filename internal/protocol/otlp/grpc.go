@@ -3,6 +3,7 @@ package otlp
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net"
 	"strings"
@@ -45,6 +46,8 @@ const (
 // Guarding is how a gRPC server is protected and watched; the zero value is not at all.
 type Guarding struct {
 	TLS *tls.Config
+	// Distrusts reports whether the authority of a client's chain was removed after the handshake. It may be nil.
+	Distrusts func(chain []*x509.Certificate) bool
 	// Hosts checks the authority of every call. It may be nil.
 	Hosts *access.Hosts
 	// Interceptor lets a call pass or fails it by its headers, before anything else of it is
@@ -62,7 +65,7 @@ func NewServer(r *Receiver, g Guarding) *grpc.Server {
 		grpc.MaxConcurrentStreams(maxStreams), grpc.ConnectionTimeout(connectionTimeout), grpc.WaitForHandlers(true),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idleAfter, Time: pingAfter, Timeout: pingWait}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: leastPing, PermitWithoutStream: true}),
-		grpc.InTapHandle(requireHost(g.Hosts, cuttable)),
+		grpc.InTapHandle(g.checkCaller(cuttable)),
 		grpc.RPCDecompressor(asItCame{}), //nolint:staticcheck // an encoding.Compressor is one for the whole process, its callers too
 	}
 	if g.TLS != nil {

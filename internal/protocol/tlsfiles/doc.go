@@ -2,6 +2,7 @@
 // that are renewed, certificate authorities that come and go.
 //
 //	server.go  the listening side: certificate and key, and who of the clients may connect
+//	connections.go  closing the connections of a removed authority
 //	client.go  the calling side: whom to believe, and the certificate to show
 //	files.go   reading them, and holding them against each other
 //
@@ -10,8 +11,8 @@
 // except that the Kafka listener accepts an optional one if it has a CA of its own.
 // Files are read again when they change. An invalid certificate or key is logged, and the previous
 // pair is served. Only the valid authorities of a readable file are trusted. A new set is for new
-// connections, and takes the session tickets of the old one with it; connections that
-// stand go on as they are.
+// connections, and takes the session tickets of the old one with it; open connections
+// continue, unless their client's authority was removed.
 //
 // It knows no tokens: that is package access. HTTP/2 is not offered, since nothing here
 // needs it and its resets and header tables are one more thing to bound; gRPC has a

@@ -67,3 +67,53 @@ func TestInvalidFilesStillRemoveAnAuthority(t *testing.T) {
 		})
 	}
 }
+
+type socket struct{ closed bool }
+
+func (s *socket) Close() error {
+	s.closed = true
+	return nil
+}
+
+func TestRemovingAnAuthorityClosesItsConnections(t *testing.T) {
+	servers, removed, kept := tlstest.NewAuthority(t, "servers"), tlstest.NewAuthority(t, "removed"), tlstest.NewAuthority(t, "kept")
+	chainOf := func(by *tlstest.Authority) []*x509.Certificate {
+		pair, err := tls.LoadX509KeyPair(by.Issue(t, t.TempDir(), "client", day))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return []*x509.Certificate{pair.Leaf}
+	}
+	bundle := filepath.Join(t.TempDir(), "clients.pem")
+	trust := func(list ...*tlstest.Authority) {
+		var text []byte
+		for _, a := range list {
+			one, err := os.ReadFile(a.File)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text = append(text, one...)
+		}
+		if err := os.WriteFile(bundle, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, cfg := range []Config{{ClientCA: bundle}, {KafkaClientCA: bundle}} {
+		trust(removed, kept)
+		cfg.Cert, cfg.Key = servers.Issue(t, t.TempDir(), "server", 30*day)
+		s, _ := open(t, cfg)
+		if err := s.Close(); err != nil { // the test reloads
+			t.Fatal(err)
+		}
+		var ofRemoved, ofKept, ended socket
+		s.Track(&ofRemoved, chainOf(removed))
+		s.Track(&ofKept, chainOf(kept))
+		s.Track(&ended, chainOf(removed))
+		s.Untrack(&ended)
+		trust(kept)
+		s.reload()
+		if !ofRemoved.closed || ofKept.closed || ended.closed {
+			t.Errorf("%+v: closed the removed authority's %v, the other's %v, an untracked one %v", cfg, ofRemoved, ofKept, ended)
+		}
+	}
+}

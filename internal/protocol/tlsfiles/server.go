@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -41,6 +42,7 @@ type Server struct {
 	now    atomic.Pointer[set]
 	ends   atomic.Int64 // Unix seconds: when the certificate expires
 	failed atomic.Int64
+	open   connections
 
 	// Only the watcher's one call at a time touches these.
 	seen   sums
@@ -62,7 +64,7 @@ const (
 
 // Open reads the files and follows their changes.
 func Open(cfg Config, log *slog.Logger) (*Server, error) {
-	s := &Server{cfg: cfg, log: log}
+	s := &Server{cfg: cfg, log: log, open: connections{chains: map[io.Closer][]*x509.Certificate{}}}
 	texts, seen, err := readAll(cfg.Cert, cfg.Key, cfg.ClientCA, cfg.KafkaClientCA)
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
@@ -103,12 +105,7 @@ func (s *Server) Kafka() *tls.Config {
 // VerifyKafkaClient checks the chain of a completed handshake, leaf first, against KafkaClientCA.
 // The handshake alone is not enough, because it may have used ClientCA or resumed an earlier session.
 func (s *Server) VerifyKafkaClient(chain []*x509.Certificate) error {
-	o := x509.VerifyOptions{Roots: s.now.Load().principals, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
-	for _, cert := range chain[1:] {
-		o.Intermediates.AddCert(cert)
-	}
-	_, err := chain[0].Verify(o)
-	return err
+	return verifyClient(s.now.Load().principals, chain)
 }
 
 func (s *Server) follow(of func(*set) *tls.Config) *tls.Config {
@@ -187,10 +184,12 @@ func (s *Server) reload() {
 	if err == nil && s.broken == nil && seen == s.seen {
 		return
 	}
-	next := s.now.Load().credentials
+	previous := s.now.Load().credentials
+	next := previous
 	err = errors.Join(err, next.update(s.cfg, texts))
 	if err == nil || seen != s.seen {
 		s.use(next)
+		s.closeDistrusted(previous, next)
 	}
 	if err != nil {
 		s.complain(err, seen)
