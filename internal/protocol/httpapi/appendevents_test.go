@@ -47,7 +47,7 @@ func TestKeyFieldRefusalsStoreNothing(t *testing.T) {
 		{"key_field=k&format=json", `[{"k":1} {"k":2}]`, "invalid-request", "line 2, element 2"},
 		{"key_field=k&strict=maybe", "", "invalid-request", "strict"},
 		{"key_field=k&strict=true&default_stream=d", "", "invalid-request", "default_stream"},
-		{"key_field=k&default_stream=", "", "invalid-name", "default_stream"},
+		{"key_field=k&default_stream=", "", "invalid-request", "default_stream"},
 		{"default_stream=d", "", "invalid-request", "key_field"},
 		{"key_field=", "", "invalid-request", "key_field"},
 		{"key_field=k" + strings.Repeat(".k", 16), "", "invalid-request", "key_field"},

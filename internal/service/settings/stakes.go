@@ -27,7 +27,8 @@ func Decisive() []string {
 		dryRun, "force", "purge", "age", "keep", "set", "reset", "drain", "kafka-offsets-retention", "read-grace", "orphan-grace",
 		"retention", "retain-rows", "retain-bytes", "retain-age", "retain-segments", "retain-segment-size", "min-retained-segments",
 		// What is stored, and how durably.
-		"ack", "otlp-ack", "min-ack", "producer", "sequence", "if-last", "key-field", "time-field", "otlp-deduplicate", "otlp-keep-repeats",
+		"ack", "otlp-ack", "min-ack", "producer", "sequence", "if-last", "key-field", "time-field", "default-stream", "strict",
+		"otlp-deduplicate", "otlp-keep-repeats",
 	}
 }
 
