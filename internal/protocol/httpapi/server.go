@@ -178,6 +178,9 @@ func NewServer(h http.Handler, logger *slog.Logger) *http.Server {
 	}
 }
 
+// unannouncedLogsBytes is what an OTLP request without a length counts for.
+const unannouncedLogsBytes = 16 << 20
+
 // logs hands OTLP on; its memory is bounded as an append's is.
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	held := s.Bodies.newRoom(s.ackOf(r))
@@ -186,10 +189,10 @@ func (s *server) logs(w http.ResponseWriter, r *http.Request) {
 	if logs, ok := s.Logs.(interface{ BodyLimit() int64 }); ok {
 		limit = logs.BodyLimit()
 	}
-	if n < 0 || n > limit {
-		n = limit
+	if n < 0 { // many exporters send small bodies in chunks, and the receiver counts what arrives
+		n = unannouncedLogsBytes
 	}
-	if err := held.grow(n); err != nil {
+	if err := held.grow(min(n, limit)); err != nil {
 		s.fail(w, r, err)
 		return
 	}

@@ -2,7 +2,9 @@ package httpapi
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -122,7 +124,7 @@ func decodeBody(w http.ResponseWriter, r *http.Request, most int64, to any) erro
 	if err := d.Decode(to); err != nil {
 		return fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
 	}
-	if d.More() {
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return fmt.Errorf("%w: read the body: unexpected data after the JSON document", broker.ErrInvalid)
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 
 // Limits of gRPC calls.
 const (
-	// maxCalls under way at once: a message is in memory before it is looked at.
+	// maxCalls under way at once.
 	maxCalls = 64
 	// maxChecks of health under way at once. They need no token, and grpc reads as large a
 	// message for them as for logs.
@@ -67,4 +67,21 @@ func receive(stream grpc.ServerStream, message any, within time.Duration) error 
 	timer := time.AfterFunc(within, func() { cut(context.DeadlineExceeded) })
 	defer timer.Stop()
 	return stream.RecvMsg(message)
+}
+
+// queued is a call that reads its message only once it has one of the places. Until then, flow
+// control keeps the message at its sender.
+type queued struct {
+	grpc.ServerStream
+	places chan struct{}
+}
+
+func (q queued) RecvMsg(message any) error {
+	select {
+	case q.places <- struct{}{}:
+		defer func() { <-q.places }()
+		return q.ServerStream.RecvMsg(message)
+	case <-q.Context().Done():
+		return status.FromContextError(q.Context().Err()).Err()
+	}
 }

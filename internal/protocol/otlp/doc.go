@@ -8,6 +8,7 @@
 //	                                                    to be sent again
 //
 //	receiver.go   New, take: the steps above, for HTTP and gRPC alike
+//	decode.go     a body to records, one at a time; syntax.go takes protobuf and JSON apart
 //	http.go       POST /v1/logs; body.go reads and decompresses within bounds
 //	inform.go     refusals by what stands around the route, in OTLP's form
 //	grpc.go       LogsService/Export; health.go the health service

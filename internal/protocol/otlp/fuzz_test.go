@@ -49,6 +49,7 @@ func FuzzHTTP(f *testing.F) {
 		if len(headers) > 0 {
 			return
 		}
+		// Whatever pdata reads as one whole request is stored or reported. It stops at the first JSON value.
 		in := plogotlp.NewExportRequest()
 		var err error
 		if json {
@@ -56,8 +57,9 @@ func FuzzHTTP(f *testing.F) {
 		} else {
 			err = in.UnmarshalProto(body)
 		}
-		if err != nil || in.Logs().LogRecordCount() != rows {
-			t.Fatalf("%d rows of %d records, %v", rows, in.Logs().LogRecordCount(), err)
+		handled := rows + int(rejectedOf(t, form, w.Body.Bytes()).RejectedLogRecords())
+		if n := in.Logs().LogRecordCount(); err == nil && (handled < n || !json && handled != n) {
+			t.Fatalf("%d of %d records were stored or rejected", handled, n)
 		}
 	})
 }

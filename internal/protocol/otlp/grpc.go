@@ -140,7 +140,7 @@ func export(srv any, stream grpc.ServerStream) error {
 		mine := e.r.share()
 		defer mine.release()
 		in := &raw{mine: mine}
-		if err := receive(stream, in, e.r.message); err != nil {
+		if err := receive(queued{stream, e.r.arrivals}, in, e.r.message); err != nil {
 			return err
 		}
 		out, err := e.r.export(stream.Context(), in)
@@ -157,7 +157,7 @@ func (r *Receiver) export(ctx context.Context, in *raw) (*raw, error) {
 		return nil, verdictOf(in.refused).status().Err()
 	}
 	token := access.Presented(metadata.ValueFromIncomingContext(ctx, "authorization"))
-	no, err := r.take(ctx, token, in.body, in.mine)
+	no, err := r.take(ctx, token, request{protobufSyntax{}, in.body}, in.mine)
 	if err != nil {
 		return nil, verdictOf(err).status().Err()
 	}

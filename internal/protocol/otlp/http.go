@@ -56,14 +56,15 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 func (r *Receiver) serve(w http.ResponseWriter, req *http.Request, form string, mine *share) (rejected, error) {
 	body, err := readBody(w, req, mine)
-	if err == nil && form == asJSON {
-		body, err = decodeJSON(body, mine)
-	}
 	if err != nil {
 		r.end(req.Context(), 0, rejected{}, err)
 		return rejected{}, err
 	}
-	return r.take(req.Context(), access.Presented(req.Header.Values("Authorization")), body, mine)
+	in := request{protobufSyntax{}, body}
+	if form == asJSON {
+		in.syntax = jsonSyntax{}
+	}
+	return r.take(req.Context(), access.Presented(req.Header.Values("Authorization")), in, mine)
 }
 
 // fail answers with google.rpc.Status in the request's form.

@@ -89,11 +89,11 @@ func TestForms(t *testing.T) {
 func rejectedOf(t *testing.T, form string, body []byte) plogotlp.ExportPartialSuccess {
 	t.Helper()
 	out := plogotlp.NewExportResponse()
-	err := out.UnmarshalProto(body)
+	unmarshal := out.UnmarshalProto
 	if form == asJSON {
-		err = out.UnmarshalJSON(body)
+		unmarshal = out.UnmarshalJSON
 	}
-	if err != nil {
+	if err := unmarshal(body); err != nil {
 		t.Fatal(err)
 	}
 	return out.PartialSuccess()
@@ -132,11 +132,11 @@ func retryOf(st *spb.Status) time.Duration {
 func TestRefused(t *testing.T) {
 	good := protobuf(t, batch(2, "a"))
 	deep := strings.Repeat(`{"arrayValue":{"values":[`, 200) + `{}` + strings.Repeat(`]}}`, 200)
-	wide := plog.NewLogs() // 2,000 records of nothing under 64 KiB of resource
+	wide := plog.NewLogs() // 5,000 records of nothing under 64 KiB of resource
 	rl := wide.ResourceLogs().AppendEmpty()
 	rl.Resource().Attributes().PutStr("blob", strings.Repeat("x", 64<<10))
 	sl := rl.ScopeLogs().AppendEmpty()
-	for range 2000 {
+	for range 5000 {
 		sl.LogRecords().AppendEmpty()
 	}
 	for _, x := range []struct {
@@ -160,9 +160,9 @@ func TestRefused(t *testing.T) {
 		{"cut gzip", asProtobuf, "gzip", gzipped(t, good)[:20], 400},
 		{"no zstd", asProtobuf, "zstd", good, 400},
 		{"large", asProtobuf, "", make([]byte, MaxBodyBytes+1), 413},
-		{"gzip bomb", asProtobuf, "gzip", gzipped(t, make([]byte, 4*MaxBodyBytes)), 413},
-		{"zstd bomb", asProtobuf, "zstd", zstded(t, make([]byte, 4*MaxBodyBytes)), 413},
-		{"JSON bomb", asJSON, "gzip", gzipped(t, bytes.Repeat([]byte("{},"), MaxBodyBytes/3)), 413},
+		{"gzip bomb", asProtobuf, "gzip", gzipped(t, make([]byte, 2*MaxBodyBytes)), 413},
+		{"zstd bomb", asProtobuf, "zstd", zstded(t, make([]byte, 2*MaxBodyBytes)), 413},
+		{"JSON bomb", asJSON, "gzip", gzipped(t, []byte(inScope(`{"attributes":[{}`+strings.Repeat(",{}", maxElements)+`]}`))), 400},
 		{"many records", asProtobuf, "", manyRecords(MaxRecords + 1), 413},
 		{"wide", asProtobuf, "", protobuf(t, wide), 413},
 	} {

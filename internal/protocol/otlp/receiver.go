@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 	"golang.org/x/time/rate"
 
-	"github.com/strandline/strandline/internal/protocol/otlprow"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/segment"
 )
@@ -59,6 +60,7 @@ type Receiver struct {
 	message   time.Duration // messageTime, less in tests
 	check     time.Duration // checkTime, likewise
 	calls     chan struct{} // places of gRPC calls: maxCalls
+	arrivals  chan struct{} // of those whose message is arriving
 	checks    chan struct{} // and of health checks, which a busy process answers, too: maxChecks
 	memory    *memlimit.Pool
 	complains *rate.Limiter
@@ -88,7 +90,7 @@ func New(d Deps) (*Receiver, error) {
 	l := limitsOf(cmp.Or(d.BodyBytes, MaxBodyBytes), cmp.Or(d.MemoryBytes, MaxMemory))
 	return &Receiver{
 		Deps: d, limits: l, largest: MaxRecordBytes, message: l.messageTime(), check: checkTime, memory: memlimit.NewPool(l.pool),
-		calls: make(chan struct{}, l.calls()), checks: make(chan struct{}, maxChecks), complains: rate.NewLimiter(rate.Every(complainEvery), 1),
+		calls: make(chan struct{}, l.calls()), arrivals: make(chan struct{}, l.arrivals()), checks: make(chan struct{}, maxChecks), complains: rate.NewLimiter(rate.Every(complainEvery), 1),
 	}, nil
 }
 
@@ -97,18 +99,18 @@ func (r *Receiver) share() *share { return &share{limits: r.limits, all: r.memor
 // BodyLimit is the largest request body, in bytes.
 func (r *Receiver) BodyLimit() int64 { return r.limits.body }
 
-// take is a whole request in protobuf: on return every record is durable, or counted as
-// rejected, or there is an error and the sender has to keep all of them.
-func (r *Receiver) take(ctx context.Context, token string, body []byte, mine *share) (rejected, error) {
-	in, err := decode(body, mine)
-	if err != nil {
-		r.end(ctx, 0, rejected{}, err)
-		return rejected{}, err
-	}
-	n := in.Logs().LogRecordCount()
-	no, err := r.takeRows(ctx, token, in, mine)
+// take is a whole body: on return every record is durable, or counted as rejected, or there is
+// an error and the sender has to keep all of them.
+func (r *Receiver) take(ctx context.Context, token string, in request, mine *share) (rejected, error) {
+	n, no, err := r.store(ctx, token, in, mine)
 	r.end(ctx, n, no, err)
 	return no, err
+}
+
+// request is a body after decompression.
+type request struct {
+	syntax syntax
+	body   []byte
 }
 
 // end counts a request, and complains of it.
@@ -119,66 +121,45 @@ func (r *Receiver) end(ctx context.Context, n int, no rejected, err error) {
 	}
 }
 
-func (r *Receiver) takeRows(ctx context.Context, token string, in plogotlp.ExportRequest, mine *share) (rejected, error) {
-	size := rowsBytes(in.Logs(), int(mine.rows))
-	if int64(size) > mine.rows {
-		return rejected{}, tooLarge("the records, each with its resource and scope, are more than %d bytes; send fewer at once", mine.rows)
+// store checks the whole body before it appends, so that a refused one stores nothing. If the rows
+// exceed one window, it then decodes the body again, and appends one window at a time.
+func (r *Receiver) store(ctx context.Context, token string, in request, mine *share) (records int, _ rejected, _ error) {
+	mine.received = int64(len(in.body))
+	now, w := r.Now(), r.newWriting(token)
+	pass := func(full func([]*group) error) (*decoder, error) {
+		s := &sorter{attribute: r.Attribute, dflt: r.Stream, largest: r.largest, now: now, of: map[string]*group{}}
+		d := &decoder{syntax: in.syntax, sorter: s, mine: mine, full: full}
+		return d, d.run(ctx, in.body)
 	}
-	if err := mine.grow(int64(size)); err != nil {
-		return rejected{}, err
+	windowed := false
+	d, err := pass(func(groups []*group) error {
+		windowed = true
+		w.announce(groups)
+		return nil
+	})
+	if err != nil {
+		return 0, rejected{}, err
 	}
-	s := &sorter{attribute: r.Attribute, dflt: r.Stream, largest: r.largest, now: r.Now(), of: map[string]*group{}}
-	if err := s.sort(in.Logs()); err != nil {
-		return rejected{}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
-	defer cancel()
 	// A crash from here on: what is durable stays, the sender was told nothing and sends
 	// the request again.
-	no, err := r.write(ctx, token, s.groups)
-	if no.records > 0 {
-		s.rejected.add(no.records, "%s", no.why)
+	last := d.sorter.take()
+	if w.announce(last); windowed {
+		if d, err = pass(func(groups []*group) error { return w.write(ctx, groups) }); err != nil {
+			return 0, rejected{}, err
+		}
+		last = d.sorter.take()
 	}
-	return s.rejected, err
-}
-
-// decode reads a request that fits the memory.
-func decode(body []byte, mine *share) (plogotlp.ExportRequest, error) {
-	in := plogotlp.NewExportRequest()
-	c, err := otlprow.Survey(body)
-	if err != nil {
-		return in, malformed("%v", err)
+	if err := w.write(ctx, last); err != nil {
+		return 0, rejected{}, err
 	}
-	if c.Records > MaxRecords {
-		return in, tooLarge("%d records; the limit is %d per request, so split them across several", c.Records, MaxRecords)
+	if w.forbidden > 0 && w.forbidden == w.groups {
+		return 0, rejected{}, &refusal{http.StatusForbidden, w.refused.why}
 	}
-	if err := mine.grow(int64(len(body)) + elementBytes*int64(c.Elements)); err != nil {
-		return in, err
+	no := d.sorter.rejected
+	if no.warnings = d.warnings(); w.refused.records > 0 {
+		no.add(w.refused.records, "%s", w.refused.why)
 	}
-	if err := in.UnmarshalProto(body); err != nil {
-		return in, malformed("not OTLP logs: %v", err)
-	}
-	return in, nil
-}
-
-// decodeJSON brings a request in JSON into protobuf, on whose bounds everything else rests.
-func decodeJSON(text []byte, mine *share) ([]byte, error) {
-	objects, err := surveyJSON(text)
-	if err != nil {
-		return nil, malformed("%v", err)
-	}
-	if err := mine.grow(2*int64(len(text)) + elementBytes*int64(objects)); err != nil {
-		return nil, err
-	}
-	in, err := unmarshalJSON(text)
-	if err != nil {
-		return nil, malformed("not OTLP logs in JSON: %v", err)
-	}
-	body, err := in.MarshalProto()
-	if err != nil {
-		return nil, fmt.Errorf("write a request as protobuf: %w", err)
-	}
-	return body, nil
+	return d.records, no, nil
 }
 
 // complain tells an operator why senders are refused, now and then. What a sender did
@@ -194,9 +175,11 @@ func (r *Receiver) complain(ctx context.Context, err error) {
 // answer is the response of a request that was taken.
 func answer(no rejected) plogotlp.ExportResponse {
 	out := plogotlp.NewExportResponse()
+	messages := no.warnings
 	if no.records > 0 {
 		out.PartialSuccess().SetRejectedLogRecords(int64(no.records))
-		out.PartialSuccess().SetErrorMessage(no.why)
+		messages = append([]string{shortened(no.why)}, messages...)
 	}
+	out.PartialSuccess().SetErrorMessage(strings.Join(messages, "; "))
 	return out
 }

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -20,6 +21,8 @@ const (
 	MaxRecordBytes = segment.MaxFrameBytes - 1<<10
 	// rowOverhead is more than what a row takes in a frame beside its payload.
 	rowOverhead = 32
+	// rowMemory and groupMemory are what a row, in a slice that grows, and a stream take besides.
+	rowMemory, groupMemory = 128, 512
 )
 
 // part is what one append takes: rows of one stream, in the request's order.
@@ -37,7 +40,7 @@ type group struct {
 	parts  []*part
 }
 
-// sorter turns a request into groups.
+// sorter turns records into groups.
 type sorter struct {
 	attribute, dflt string
 	largest         int // record, as a row
@@ -45,13 +48,22 @@ type sorter struct {
 
 	groups   []*group // in order of their first record
 	of       map[string]*group
+	held     int64 // the memory of groups
+	total    int64 // the bytes of all rows so far
 	rejected rejected
+
+	// shell holds the current resource, scope and record.
+	shell               plog.Logs
+	record              plog.LogRecord
+	byResource, byScope string // the streams that they name
 }
 
 // rejected counts the records that can never be taken, and says why of the first.
 type rejected struct {
 	records int
 	why     string
+	// warnings describe what was left out of other records.
+	warnings []string
 }
 
 func (r *rejected) add(n int, format string, args ...any) {
@@ -61,76 +73,45 @@ func (r *rejected) add(n int, format string, args ...any) {
 	r.records += n
 }
 
-// rowsBytes bounds what a request's rows take.
-func rowsBytes(logs plog.Logs, limit int) (total int) {
-	var size plog.ProtoMarshaler
-	for _, rl := range logs.ResourceLogs().All() {
-		around := size.ResourceLogsSize(rl)
-		for _, sl := range rl.ScopeLogs().All() {
-			around -= size.ScopeLogsSize(sl) // what is left is the resource
-		}
-		for _, sl := range rl.ScopeLogs().All() {
-			inner := size.ScopeLogsSize(sl)
-			for _, r := range sl.LogRecords().All() {
-				inner -= size.LogRecordSize(r)
-			}
-			n := sl.LogRecords().Len()
-			total += size.ScopeLogsSize(sl) + n*(max(around, 0)+max(inner-2*n, 0)+rowOverhead)
-			if total > limit {
-				return total
-			}
-		}
-	}
-	return total
+// startResource moves a resource without scopes into the shell.
+func (s *sorter) startResource(rl plog.ResourceLogs) {
+	s.byResource, s.shell = s.name(rl.Resource().Attributes()), plog.NewLogs()
+	rl.MoveTo(s.shell.ResourceLogs().AppendEmpty())
+	s.shell.ResourceLogs().At(0).ScopeLogs().AppendEmpty()
 }
 
-// sort takes the request apart: its parts move into the rows' shells, and it is of no use
-// afterwards.
-func (s *sorter) sort(logs plog.Logs) error {
-	for _, rl := range logs.ResourceLogs().All() {
-		shell := plog.NewLogs()
-		to := shell.ResourceLogs().AppendEmpty()
-		byResource := s.name(rl.Resource().Attributes())
-		rl.Resource().MoveTo(to.Resource())
-		to.SetSchemaUrl(rl.SchemaUrl())
-		for _, sl := range rl.ScopeLogs().All() {
-			if err := s.sortScope(shell, sl, byResource); err != nil {
-				return err
-			}
-		}
+// startScope moves a scope without records into the shell.
+func (s *sorter) startScope(sl plog.ScopeLogs) {
+	if s.byScope = s.byResource; s.byScope == "" {
+		s.byScope = s.name(sl.Scope().Attributes())
 	}
-	return nil
+	to := s.shell.ResourceLogs().At(0).ScopeLogs().At(0)
+	sl.MoveTo(to)
+	s.record = to.LogRecords().AppendEmpty()
 }
 
-// sortScope makes a row of each record of a scope, in a shell that holds the resource.
-func (s *sorter) sortScope(shell plog.Logs, sl plog.ScopeLogs, byResource string) error {
-	scopes := shell.ResourceLogs().At(0).ScopeLogs()
-	scopes.RemoveIf(func(plog.ScopeLogs) bool { return true })
-	to := scopes.AppendEmpty()
-	stream := byResource
+// addRecord makes a row of a record of the current scope.
+func (s *sorter) addRecord(r plog.LogRecord) error {
+	stream := s.byScope
 	if stream == "" {
-		stream = s.name(sl.Scope().Attributes())
+		stream = cmp.Or(s.name(r.Attributes()), s.dflt)
 	}
-	sl.Scope().MoveTo(to.Scope())
-	to.SetSchemaUrl(sl.SchemaUrl())
-	one, out := to.LogRecords().AppendEmpty(), plogotlp.NewExportRequestFromLogs(shell)
-	for _, r := range sl.LogRecords().All() {
-		of := stream
-		if of == "" {
-			of = s.name(r.Attributes())
-		}
-		if of == "" {
-			of = s.dflt
-		}
-		at, timed := timeOf(r, s.now)
-		r.MoveTo(one)
-		payload, err := out.MarshalProto()
-		if err != nil {
-			return fmt.Errorf("write a record as a row: %w", err)
-		}
-		s.add(of, segment.Row{Time: at, Payload: payload}, timed)
+	at, timed := timeOf(r, s.now)
+	r.MoveTo(s.record)
+	payload, err := plogotlp.NewExportRequestFromLogs(s.shell).MarshalProto()
+	if err != nil {
+		return fmt.Errorf("write a record as a row: %w", err)
 	}
+	s.total += int64(len(payload)) + rowOverhead
+	s.add(stream, segment.Row{Time: at, Payload: payload}, timed)
 	return nil
+}
+
+// take removes the groups.
+func (s *sorter) take() []*group {
+	groups := s.groups
+	s.groups, s.of, s.held = nil, map[string]*group{}, 0
+	return groups
 }
 
 // name is the stream that attributes name; "" if they do not.
@@ -162,6 +143,7 @@ func (s *sorter) add(stream string, row segment.Row, timed bool) {
 		g = &group{stream: stream, parts: []*part{{}}}
 		s.of[stream] = g
 		s.groups = append(s.groups, g)
+		s.held += groupMemory
 	}
 	p := g.parts[len(g.parts)-1]
 	if n := len(row.Payload) + rowOverhead; p.bytes > 0 && p.bytes+n > partBytes {
@@ -170,5 +152,6 @@ func (s *sorter) add(stream string, row segment.Row, timed bool) {
 	}
 	p.rows = append(p.rows, row)
 	p.bytes += len(row.Payload) + rowOverhead
+	s.held += int64(len(row.Payload)) + rowMemory
 	p.timeless = p.timeless || !timed
 }

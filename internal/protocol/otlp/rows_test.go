@@ -188,25 +188,3 @@ func TestParts(t *testing.T) {
 		t.Errorf("the largest record makes a frame of %d bytes, at most %d", n, segment.MaxFrameBytes)
 	}
 }
-
-// TestRowsBytes: what is reserved for a request's rows is no less than what they take.
-func TestRowsBytes(t *testing.T) {
-	for _, logs := range []plog.Logs{rich(), batch(1, "a"), batch(300, "a", "b"), plog.NewLogs()} {
-		bound := rowsBytes(logs, MaxRowsBytes)
-		s := &sorter{attribute: DefaultAttribute, dflt: "x", largest: MaxRecordBytes, now: now, of: map[string]*group{}}
-		if err := s.sort(logs); err != nil {
-			t.Fatal(err)
-		}
-		took := 0
-		for _, g := range s.groups {
-			for _, p := range g.parts {
-				for _, row := range p.rows {
-					took += len(row.Payload)
-				}
-			}
-		}
-		if took > bound {
-			t.Errorf("%d bytes of rows, %d were reserved", took, bound)
-		}
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -75,13 +76,15 @@ const (
 	maxText = 1 << 10
 )
 
+// shortened returns a text for a response. Protobuf and JSON both require valid UTF-8.
+func shortened(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxText)], "\uFFFD")
+}
+
 // verdictOf says what a sender is to do. Whatever is not known to be the request's own
 // fault may be tried again: a sender that is told otherwise drops its records.
 func verdictOf(err error) verdict {
-	v := verdict{http: http.StatusServiceUnavailable, code: codes.Unavailable, text: err.Error(), after: leastAfter}
-	if len(v.text) > maxText {
-		v.text = v.text[:maxText]
-	}
+	v := verdict{http: http.StatusServiceUnavailable, code: codes.Unavailable, text: shortened(err.Error()), after: leastAfter}
 	var no *refusal
 	if errors.As(err, &no) {
 		return verdict{http: no.http, code: codeOf(no.http), text: v.text}

@@ -6,7 +6,8 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
-	"net/http"
+	"fmt"
+	"hash"
 
 	"golang.org/x/sync/errgroup"
 
@@ -39,29 +40,61 @@ type streamWrite struct {
 	err      error
 }
 
-// write appends every group. It waits for all of them, so that one stream's failure leaves
-// no other half known; the error is of those that may be tried again.
-func (r *Receiver) write(ctx context.Context, token string, groups []*group) (rejected, error) {
-	var refused rejected
+// writing appends the rows of one request, a window at a time.
+type writing struct {
+	*Receiver
+	token string
+	// digest covers every record of the request, so that requests which share only one stream's
+	// records are not mistaken for retries of each other.
+	digest  hash.Hash
+	windows int // written
+
+	refused           rejected
+	groups, forbidden int // all, and those outside the limits of the sender's token
+}
+
+func (r *Receiver) newWriting(token string) *writing {
+	return &writing{Receiver: r, token: token, digest: sha256.New()}
+}
+
+// announce must be called with every window before the first is written.
+func (w *writing) announce(groups []*group) {
+	if w.KeepRepeats {
+		return
+	}
+	for _, g := range groups {
+		for i, p := range g.parts {
+			w.digest.Write([]byte(identity(g.stream, i, p)))
+		}
+	}
+}
+
+// write appends every group of a window. It waits for all of them, so that one stream's failure
+// leaves no other half known; the error is of those that may be tried again.
+func (w *writing) write(ctx context.Context, groups []*group) error {
+	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	defer cancel()
+	scope := w.digest.Sum(nil)
+	if w.windows > 0 { // equal windows of one request are no retries
+		scope = fmt.Appendf(scope, "~%d~", w.windows)
+	}
+	w.windows++
+	w.groups += len(groups)
 	var errs []error
-	forbidden := 0 // streams outside the limits of the sender's token
-	for _, w := range r.writeParts(ctx, token, groups) {
-		no, err := w.rejected, w.err
+	for _, done := range w.writeParts(ctx, w.token, string(scope), groups) {
+		no, err := done.rejected, done.err
 		if errors.Is(err, access.ErrLimited) {
-			no.add(w.records(), "stream %q: %v", w.stream, err)
-			forbidden, err = forbidden+1, nil
+			no.add(done.records(), "stream %q: %v", done.stream, err)
+			w.forbidden, err = w.forbidden+1, nil
 		}
 		if no.records > 0 {
-			refused.add(no.records, "%s", no.why)
+			w.refused.add(no.records, "%s", no.why)
 		}
 		if err != nil && len(errs) < maxErrors {
 			errs = append(errs, err)
 		}
 	}
-	if forbidden > 0 && forbidden == len(groups) {
-		return rejected{}, &refusal{http.StatusForbidden, refused.why}
-	}
-	return refused, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 func (g *group) records() (n int) {
@@ -77,11 +110,7 @@ const maxErrors = 8
 // writeParts appends each stream's parts in their order. A crash between two leaves the first
 // ones written; the sender was told nothing, sends all of it again, and the identities of
 // those find them.
-func (r *Receiver) writeParts(ctx context.Context, token string, groups []*group) []streamWrite {
-	request := ""
-	if !r.KeepRepeats {
-		request = requestDigest(groups)
-	}
+func (r *Receiver) writeParts(ctx context.Context, token, request string, groups []*group) []streamWrite {
 	writes := make([]streamWrite, len(groups))
 	for i, g := range groups {
 		writes[i].group = g
@@ -142,18 +171,6 @@ func (r *Receiver) writePart(ctx context.Context, token, request string, lane []
 		}
 		lane[i].err = err
 	}
-}
-
-// requestDigest covers every record of a request, so that requests which share only one
-// stream's records are not mistaken for retries of each other.
-func requestDigest(groups []*group) string {
-	sum := sha256.New()
-	for _, g := range groups {
-		for i, p := range g.parts {
-			sum.Write([]byte(identity(g.stream, i, p)))
-		}
-	}
-	return string(sum.Sum(nil))
 }
 
 // identityPrefix starts every Batch.Identity.

@@ -249,7 +249,7 @@ func TestStreamsShareCalls(t *testing.T) {
 		groups[i] = &group{stream: fmt.Sprint(i), parts: []*part{one}}
 	}
 	groups[0].parts, groups[1].parts = []*part{one, one}, []*part{one, one}
-	_, err := r.write(t.Context(), "", groups)
+	err := r.newWriting("").write(t.Context(), groups)
 	slices.Sort(sizes)
 	if !errors.Is(err, localtier.ErrBackpressure) || !slices.Equal(sizes, []int{1, 1, 1, 3, broker.MaxAppends}) {
 		t.Errorf("calls with %v batches, error %v", sizes, err)

@@ -44,7 +44,7 @@ func TestSlowStreamDoesNotDelayTheOthers(t *testing.T) {
 						t.Errorf("%d batches are stored while one stream is blocked, want %d", got, want)
 					}
 				}()
-				if _, err := r.write(t.Context(), "", groups); err != nil {
+				if err := r.newWriting("").write(t.Context(), groups); err != nil {
 					t.Error(err)
 				}
 			})

@@ -60,13 +60,13 @@ func stringLen(b []byte) int {
 	}
 }
 
-// valueLen is the length of the member value that b starts with.
+// valueLen is the length of the member value or array element that b starts with.
 func valueLen(b []byte) int {
 	for n, depth := 0, 0; ; n++ {
 		switch c := b[n]; {
 		case c == '"':
 			n += stringLen(b[n:]) - 1
-		case depth == 0 && (c == ',' || c == '}' || isSpace(c)):
+		case depth == 0 && (c == ',' || c == '}' || c == ']' || isSpace(c)):
 			return n
 		case c == '{' || c == '[':
 			depth++

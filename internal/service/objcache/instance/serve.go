@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -172,6 +173,9 @@ func keysOf(w http.ResponseWriter, r *http.Request) ([]string, error) {
 	d.DisallowUnknownFields()
 	if err := d.Decode(&body); err != nil {
 		return nil, fmt.Errorf("%w: the body: %w", objstore.ErrInvalid, err)
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%w: the body has data after its JSON document", objstore.ErrInvalid)
 	}
 	if len(body.Keys) == 0 || len(body.Keys) > wire.MaxKeys {
 		return nil, fmt.Errorf("%w: %d keys: send 1 to %d", objstore.ErrInvalid, len(body.Keys), wire.MaxKeys)
