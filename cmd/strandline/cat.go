@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/objstore"
@@ -139,7 +140,7 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 		}
 	}
 	err = a.readDirect(ctx, via, r, directRead{
-		doing: "cat " + stream, origins: direct.OfStream(stream),
+		doing: "cat " + printable.Name(stream), origins: direct.OfStream(stream),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return via.Session.Read(ctx, stream, want) },
 		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 			// A seq stays bare after a reshard, because only the owner can tell whether its epoch has reached it.

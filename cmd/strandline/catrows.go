@@ -269,7 +269,9 @@ type rowPrinter struct {
 	enc     *json.Encoder // nil: for people
 	streams bool
 	format  rowformat.Format
-	escape  bool // stream names and JSON are for a terminal, not for a program
+	escape  bool // JSON is for a terminal, not for a program
+
+	stream, shown string // the last row's stream, and how it is printed
 
 	hints   io.Writer // receives one hint about OTLP rows; nil: none is due
 	sawOTLP bool
@@ -314,11 +316,8 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 		_, err := otlprow.JSON(payload)
 		p.sawOTLP = err == nil
 	}
-	if p.escape {
-		stream = printable.Name(stream)
-		if p.format == rowformat.JSON || p.format == rowformat.OTLPJSON {
-			payload = printable.JSON(payload)
-		}
+	if p.escape && (p.format == rowformat.JSON || p.format == rowformat.OTLPJSON) {
+		payload = printable.JSON(payload)
 	}
 	if token != "" {
 		_, _ = p.out.WriteString(token + "\t") // a bufio.Writer keeps its first error for the last write
@@ -328,14 +327,16 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 
 // verbatim reports whether printing a row is the same as calling line.
 func (p *rowPrinter) verbatim() bool {
-	escapesStreams := p.streams && p.escape
-	return p.enc == nil && p.hints == nil && !escapesStreams && (p.format == rowformat.Lines || p.format == rowformat.Raw)
+	return p.enc == nil && p.hints == nil && (p.format == rowformat.Lines || p.format == rowformat.Raw)
 }
 
 // line prints a payload, after its stream if the rows are of many.
 func (p *rowPrinter) line(stream string, payload []byte) error {
 	if p.streams {
-		_, _ = p.out.WriteString(stream) // a bufio.Writer keeps its first error for the last write
+		if stream != p.stream {
+			p.stream, p.shown = stream, printable.Name(stream)
+		}
+		_, _ = p.out.WriteString(p.shown) // a bufio.Writer keeps its first error for the last write
 		_ = p.out.WriteByte('\t')
 	}
 	return p.payload(payload)

@@ -122,7 +122,7 @@ func (a *app) trim(ctx context.Context, tg target, stream, below string) error {
 			}
 			done, err := session.Trim(ctx, stream, pos, broker.DeleteOptions{})
 			if err != nil {
-				return fmt.Errorf("trim %s: %w", stream, err)
+				return fmt.Errorf("trim %s: %w", printable.Name(stream), err)
 			}
 			unchanged = done.Unchanged
 			return nil
@@ -233,7 +233,7 @@ func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteO
 		here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
 			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Force: force})
 			if skipped = done.Skipped; err != nil {
-				return fmt.Errorf("rm %s: %w", stream, err)
+				return fmt.Errorf("rm %s: %w", printable.Name(stream), err)
 			}
 			return nil
 		},

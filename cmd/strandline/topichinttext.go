@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/settings"
 	"github.com/strandline/strandline/internal/service/topics"
 )
@@ -78,6 +79,9 @@ var plainShellWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 func shellWord(text string) string {
 	if plainShellWord.MatchString(text) {
 		return text
+	}
+	if printable.Name(text) != text { // it must stay on one line
+		return "$'" + printable.Name(strings.NewReplacer(`\`, `\\`, "'", `\'`).Replace(text)) + "'"
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

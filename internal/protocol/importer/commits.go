@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/importwire"
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 const (
@@ -107,7 +108,7 @@ func (t target) copyCommits(ctx context.Context, topics topicSet, groups map[str
 		for name, got := range stored[group] {
 			err := cmp.Or(explainCommit(got.err), readBack[group].err, checkStored(groups[group][name], readBack[group].value[name]))
 			if err != nil && found[name] == nil {
-				found[name] = fmt.Errorf("group %s: %w", group, err)
+				found[name] = fmt.Errorf("group %s: %w", printable.Name(group), err)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/importer/logcopy"
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
@@ -103,7 +104,7 @@ func (r *reporter) send(e Event) {
 func someOf(names []string) string {
 	const most = 5
 	if len(names) <= most {
-		return strings.Join(names, ", ")
+		return printable.Name(strings.Join(names, ", "))
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	return fmt.Sprintf("%s and %d more", printable.Name(strings.Join(names[:most], ", ")), len(names)-most)
 }

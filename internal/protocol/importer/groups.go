@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // The types of groups.
@@ -151,7 +153,7 @@ func classicSubscription(g kmsg.DescribeGroupsResponseGroup) (subscription, erro
 		// Every version starts like version 0, and some clients omit later fields.
 		var subscribed kmsg.ConsumerMemberMetadata
 		if err := subscribed.ReadFrom(append([]byte{0, 0}, m.ProtocolMetadata[2:]...)); err != nil {
-			return s, fmt.Errorf("the subscription of client %s is unreadable: %w; stop that client", m.ClientID, err)
+			return s, fmt.Errorf("the subscription of client %s is unreadable: %w; stop that client", printable.Name(m.ClientID), err)
 		}
 		s.topics = append(s.topics, subscribed.Topics...)
 	}
@@ -182,7 +184,7 @@ func consumerSubscription(g kmsg.ConsumerGroupDescribeResponseGroup) (subscripti
 		}
 		pattern, err := regexp.Compile("^(?:" + *m.SubscribedTopicRegex + ")$")
 		if err != nil {
-			return s, fmt.Errorf("the pattern of client %s is unreadable: %w; stop that client", m.ClientID, err)
+			return s, fmt.Errorf("the pattern of client %s is unreadable: %w; stop that client", printable.Name(m.ClientID), err)
 		}
 		s.patterns = append(s.patterns, pattern)
 	}

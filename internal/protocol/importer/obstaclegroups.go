@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
 )
 
@@ -36,13 +37,13 @@ func (d *dryRun) checkGroups(ctx context.Context) map[string]groupCommits {
 	for _, group := range sortedKeys(commits) {
 		for _, name := range sortedKeys(commits[group]) {
 			if err := members[group].err; err != nil {
-				d.addForFinish(name, fmt.Errorf("group %s: %w", group, err))
+				d.addForFinish(name, fmt.Errorf("group %s: %w", printable.Name(group), err))
 			}
 			if members[group].value.uses(group, name, false) {
-				d.addForFinish(name, fmt.Errorf("group %s: %w", group, explainCommit(kerr.GroupSubscribedToTopic)))
+				d.addForFinish(name, fmt.Errorf("group %s: %w", printable.Name(group), explainCommit(kerr.GroupSubscribedToTopic)))
 			}
 			if slices.ContainsFunc(commits[group][name], commit.hasLongMetadata) {
-				d.addForFinish(name, fmt.Errorf("group %s has an offset with over %d characters of metadata; commit it again with less", group, maxCommitMetadata))
+				d.addForFinish(name, fmt.Errorf("group %s has an offset with over %d characters of metadata; commit it again with less", printable.Name(group), maxCommitMetadata))
 			}
 		}
 	}

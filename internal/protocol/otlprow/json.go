@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"go.opentelemetry.io/collector/pdata/plog"
+
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // maxRowElements bounds the memory for decoding a row, which anyone may have appended.
@@ -14,8 +16,13 @@ const maxRowElements = 1 << 19
 // deprecatedField is pdata's name for the field in which OTLP kept records before version 0.19.
 const deprecatedField = `"deprecatedScopeLogs":`
 
-// JSON converts the payload of a stored log record to one line of OTLP/JSON.
+// JSON converts the payload of a stored log record to one line of OTLP/JSON. Invalid UTF-8 becomes U+FFFD.
 func JSON(payload []byte) ([]byte, error) {
+	text, err := convert(payload)
+	return printable.ValidUTF8(text), err
+}
+
+func convert(payload []byte) ([]byte, error) {
 	switch c, err := Survey(payload); {
 	case err != nil || c.Records == 0:
 		return nil, errors.New("not an OTLP log record")

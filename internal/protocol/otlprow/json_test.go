@@ -46,3 +46,10 @@ func TestJSONRefusesOtherPayloads(t *testing.T) {
 		}
 	}
 }
+
+func TestJSONIsValidUTF8(t *testing.T) {
+	text, err := JSON(nested("5 \xe2\x82", 1, 2, 2, 5, 1))
+	if err != nil || !bytes.Contains(text, []byte("\"5 \ufffd\"")) {
+		t.Errorf("%q, %v", text, err)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // Format is a value of --format or ?format=.
@@ -48,7 +50,8 @@ func (f Format) Render(payload []byte, convertOTLP OTLPConverter) ([]byte, error
 		}
 		return convertOTLP(payload)
 	case JSON:
-		return compact(payload)
+		text, err := compact(payload)
+		return printable.ValidUTF8(text), err
 	default:
 		return payload, nil
 	}

@@ -51,7 +51,7 @@ func (st *Report) Verdict() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Needs attention: %s.\n", printable.Count(len(problems), "problem"))
 	for _, p := range problems {
-		fmt.Fprintf(&b, "  - %s\n    %s\n", strings.ReplaceAll(p.What, "\n", "; "), p.Next)
+		fmt.Fprintf(&b, "  - %s\n    %s\n", strings.ReplaceAll(p.What, "\n", "; "), printable.Name(p.Next))
 	}
 	return b.String()
 }
