@@ -161,6 +161,7 @@ func (db *DB) Flush(ctx context.Context) error {
 
 // Client returns a client that calls this DB in memory, valid until Close. It has the other jobs:
 //
+//   - bulk loads: NewAppender and NewMultiAppender, whose Send does not wait for each acknowledgement
 //   - cursors: Consume, Cursors, ResetCursor, RemoveCursor
 //   - retention: SetRetention, PreviewRetention, RetentionRules, RemoveRetention
 //   - deletion protection: SetProtection, ProtectedPrefixes

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/google/uuid"
 
@@ -13,7 +14,7 @@ import (
 // Appender appends to one stream, one call after the other, each under the next number of a
 // producer of its own: as safe to repeat as Client.Append with a key, but the shard has one
 // producer to remember, not one a call. It is not for concurrent use. Config.OnLoss reports
-// acknowledged rows that were lost afterwards. For a bulk load, use MultiAppender.Send.
+// acknowledged rows that were lost afterwards. For a bulk load, use Send.
 type Appender struct {
 	client   *Client
 	stream   string
@@ -21,6 +22,7 @@ type Appender struct {
 	producer string // empty: the next call begins a new one
 	sequence uint64 // of the last call
 	last     *lastAppend
+	bulk     *MultiAppender // of Send; may be nil
 }
 
 // NewAppender makes one; it asks nobody. Key, Producer and Sequence of the options are the
@@ -32,6 +34,9 @@ func (c *Client) NewAppender(stream string, o AppendOptions) *Appender {
 
 // Append is Client.Append. After an error the next call begins with a new number.
 func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended, err error) {
+	if a.bulk != nil && len(a.bulk.groups) > 0 {
+		return got, fmt.Errorf("%w: Append would overtake the rows of Send: call Wait first", ErrConfig)
+	}
 	if a.options.AtMostOnce {
 		got, err = a.client.Append(ctx, a.stream, rows, a.options)
 	} else {
@@ -46,6 +51,26 @@ func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended
 		a.options.IfLast = got.LastToken
 	}
 	return got, nil
+}
+
+// Send is MultiAppender.Send for one stream: it returns the appends that have been acknowledged since
+// the last call, without waiting for this one. It does not support IfLast or AtMostOnce.
+func (a *Appender) Send(ctx context.Context, rows []segment.Row) ([]Appended, error) {
+	if a.options.IfLast != "" || a.options.AtMostOnce {
+		return nil, fmt.Errorf("%w: Send does not support IfLast or AtMostOnce: use Append", ErrConfig)
+	}
+	if a.bulk == nil {
+		a.bulk = a.client.NewMultiAppender(a.options)
+	}
+	return a.bulk.Send(ctx, map[string][]segment.Row{a.stream: rows})
+}
+
+// Wait returns the outstanding appends of Send once all are acknowledged.
+func (a *Appender) Wait(ctx context.Context) ([]Appended, error) {
+	if a.bulk == nil {
+		return nil, nil
+	}
+	return a.bulk.Wait(ctx)
 }
 
 // send appends under the current sequence.

@@ -51,7 +51,7 @@ func FuzzScanSuccesses(f *testing.F) {
 	if _, ok := scanSuccesses([]byte(twoSuccesses), 2); !ok {
 		f.Fatal("the server's form was not recognised")
 	}
-	for old, changed := range map[string]string{"": "", `"a"`: `"\u003c"`, ":40": ":040", ":5": ":18446744073709551621", `"}]`: `","repeated":true}]`, ":2": ":"} {
+	for old, changed := range map[string]string{"": "", `"a"`: `"\u003c"`, ":40": ":040", ":5": ":18446744073709551621", `"}]`: `","repeated":true}]`, ":2": ":", `"},{`: `","pending":true},{`} {
 		f.Add([]byte(strings.Replace(twoSuccesses, old, changed, 1)))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {

@@ -14,6 +14,10 @@ import (
 // returns once its rows are on this disk, and one Confirm later acknowledges all of a shard's rows up
 // to a position. Until then the sender keeps the rows, because a takeover may drop them.
 
+// uploadedBacklog is the size from which a shard's unconfirmed rows skip the mirror. They have to be
+// uploaded anyway, which then takes little longer than a commit, and costs the database nothing.
+const uploadedBacklog = 2 << 20
+
 // pending reports whether the append's acknowledgement is left to Confirm.
 func (o *AppendOptions) pending() bool { return o.ConfirmLater && o.Ack != AckLocal }
 
@@ -58,10 +62,10 @@ func (w *Writer) Confirm(ctx context.Context, shard segment.Shard, term segment.
 	}
 	last = min(last, durable)
 	id := s.segmentOf(segment.Producer{First: last, Last: last})
-	s.sealer.Hurry(id)
-	if !current || ack == AckShared {
-		return current, s.acknowledge(ctx, wal.Offset{Segment: id}, last, AckShared)
+	mirrors := current && s.waitOf(raiseAck(ack, AckMirrored)) == sealing.ForMirror
+	if mirrors && s.mirror.Backlog() < uploadedBacklog {
+		return true, s.mirror.Wait(ctx, id, last)
 	}
-	// A backlog that is too large for the mirror is uploaded. That is expected, so no fallback is counted.
-	return true, s.mirror.WaitAll(ctx, id, last, 0)
+	s.sealer.Hurry(id)
+	return current, s.acknowledge(ctx, wal.Offset{Segment: id}, last, AckShared)
 }

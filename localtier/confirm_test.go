@@ -1,10 +1,12 @@
 package localtier
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -74,4 +76,45 @@ func TestConfirmLaterRefusals(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOnlyABulkLoadUploadsSmallParts(t *testing.T) {
+	t.Parallel()
+	withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
+		store := b.writer.shards[0].bucket.Set.First()
+		rows := func() []segment.Row { return []segment.Row{{Payload: incompressible(11 << 20)}} }
+		res, err := b.writer.AppendWith(t.Context(), "s", rows(), AppendOptions{Ack: AckShared, Producer: Producer{ID: "p", Sequence: 1}, ConfirmLater: true})
+		noError(t, err)
+		_, err = b.writer.Confirm(t.Context(), 0, res.Term, res.Last, AckShared)
+		noError(t, err)
+		_, err = b.writer.Append(t.Context(), "s", rows(), AckShared)
+		noError(t, err)
+		if got := store.Counters().Requests[objstore.OpUploadPart]; got != 3 {
+			t.Errorf("%d parts, want three for the first slot and none for the second", got)
+		}
+	})
+}
+
+func TestConfirmAfterARestartPublishesTheRows(t *testing.T) {
+	t.Parallel()
+	w, down := newWorldWithOutage(t)
+	a := w.open("a")
+	down.Store(true)
+	res, err := a.AppendWith(t.Context(), "s", make([]segment.Row, 2), AppendOptions{Ack: AckShared, Producer: Producer{ID: "p", Sequence: 1}, ConfirmLater: true})
+	noError(t, err)
+	abandon(t, a)
+	a = w.open("a")
+	confirm := func(ctx context.Context) error {
+		current, err := a.Confirm(ctx, 0, res.Term, res.Last, AckShared)
+		if current {
+			t.Error("the term has not ended")
+		}
+		return err
+	}
+	wantTimeout(t, "a confirmation", confirm)
+	down.Store(false)
+	if noError(t, confirm(t.Context())); w.chain(0).NextSeq != res.Last+1 {
+		t.Errorf("the chain's row is %+v", w.chain(0))
+	}
+	w.mustClose(a)
 }

@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -48,4 +49,27 @@ func TestMirroredConsumerAcksNeedNoUploadAndSurviveTheDisk(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAReplacedOwnerCannotMoveACursorInTheCatalog(t *testing.T) {
+	t.Parallel()
+	withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
+		ctx, s := t.Context(), b.writer.shards[0]
+		table := b.enableMirror()
+		mustCreate(t, b.writer, "worker", 0)
+		next := s.chainRow().NextSeq
+		for name, c := range map[string]struct {
+			term segment.Term
+			to   segment.Consumer
+			want error
+		}{
+			"another term":       {s.term + 1, segment.Consumer{Name: "worker", Cursor: 1}, catalog.ErrConflict},
+			"an unpublished row": {s.term, segment.Consumer{Name: "worker", Cursor: next}, catalog.ErrConflict},
+			"no such consumer":   {s.term, segment.Consumer{Name: "other", Cursor: 1}, catalog.ErrNotFound},
+		} {
+			if err := table.AckConsumer(ctx, s.chain, c.term, c.to); !errors.Is(err, c.want) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
 }

@@ -25,6 +25,9 @@ type parcel struct {
 	fence  bool
 	closed bool // the fence that ends the chain
 	turn   uploadTurn
+	// hurried sends small parts. A single PUT cannot begin before the previous slot is registered, so it
+	// would limit a bulk load to the speed of one connection.
+	hurried bool
 }
 
 // pack verifies a sealed segment file frame by frame and plans its slot.
@@ -71,7 +74,8 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 		awaitSync = p.turn.syncing.wait // the slot must not be visible before the log is durable
 	}
 	w := s.bucket.Set.First().NewWriter(ctx, p.key, objstore.UploadOptions{
-		Meta: s.summaries.metadata(ctx, p),
+		Meta:       s.summaries.metadata(ctx, p),
+		SmallParts: p.hurried,
 		OnCreate: func(id string) error {
 			if err := s.unfinished.recordUpload(p.key, id); err != nil {
 				return err

@@ -303,7 +303,7 @@ func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.
 	if err := s.at(StepBuilt); err != nil {
 		return absorb.Standing{}, err
 	}
-	p.turn = turn
+	p.turn, p.hurried = turn, s.sealer.Hurries(seg.ID)
 	return s.place(ctx, p)
 }
 

@@ -15,6 +15,8 @@ const (
 	// maxPart and maxParts are S3's limits.
 	maxPart  = 5 << 30
 	maxParts = 10_000
+	// smallPart is S3's minimum.
+	smallPart = 5 << 20
 )
 
 // UploadOptions are the hooks of a Writer. All may be nil.
@@ -31,6 +33,8 @@ type UploadOptions struct {
 	BeforeComplete func(ctx context.Context) error
 	// Concurrency, if positive, lowers Config.Concurrency for this upload.
 	Concurrency int
+	// SmallParts sends a medium object over several connections, which takes more requests and less time.
+	SmallParts bool
 	// BeforeVisible is called at least once before the object becomes visible; its error fails the
 	// write. It may block. A directory calls it after the object's file is written and synced, and
 	// other stores before the request that publishes.
@@ -80,6 +84,9 @@ type Writer struct {
 func (s *Store) NewWriter(ctx context.Context, key string, opts UploadOptions) *Writer {
 	w := &Writer{s: s, ctx: ctx, key: key, opts: opts, nonce: s.cfg.Nonce(), next: 1, err: CheckKey(key), caps: s.Capabilities()}
 	w.part = max(s.cfg.PartSize, w.caps.MinPart) // doctor may have found a larger minimum than the driver told
+	if opts.SmallParts && w.caps.ConditionalComplete {
+		w.part = min(w.part, max(smallPart, w.caps.MinPart))
+	}
 	w.parts, w.partCtx = errgroup.WithContext(ctx)
 	limit := s.cfg.Concurrency
 	if opts.Concurrency > 0 {

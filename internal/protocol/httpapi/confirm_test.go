@@ -196,3 +196,16 @@ func TestConfirmRefusesBadInput(t *testing.T) {
 		}
 	}
 }
+
+func TestPendingAppendsAreForwarded(t *testing.T) {
+	t.Parallel()
+	a, b := newPeerPair(t)
+	name, stream := nameOnShard("s", 1)
+	a.expect("POST "+stream+"/rows?ack=shared&confirm=later&producer=p&sequence=1", "one", http.StatusOK, `"pending":true`)
+	a.expect("POST /v1/rows?ack=shared&confirm=later", fmt.Sprintf(`{"stream":%q,"rows":1,"producer":"p","sequence":2}`+"\ntwo\n", name), http.StatusOK, `"pending":true`)
+	before := b.writer.Status()[0]
+	a.expect(fmt.Sprintf("POST %s/confirm?ack=shared&token=e1.t%d.2", stream, before.Term), "", http.StatusOK, `"through":2`)
+	if after := b.writer.Status()[0]; before.Unabsorbed != 2 || after.Unabsorbed != 0 {
+		t.Errorf("%d rows were unpublished before the confirmation, and %d after it", before.Unabsorbed, after.Unabsorbed)
+	}
+}

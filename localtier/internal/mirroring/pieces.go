@@ -27,11 +27,24 @@ func (m *Mirror) unmirrored() (spans []mirrorSpan, size int64) {
 	st := m.WAL().State() // first, so that every earlier segment is in Progress.Sealed or absorbed
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p := m.progress()
-	sent := m.sent
-	if !m.gateOpen() || m.wanted < sent.next && !m.wantsFrame() {
+	if !m.gateOpen() || m.wanted < m.sent.next && !m.wantsFrame() {
 		return nil, 0
 	}
+	return m.spansOf(&st)
+}
+
+// Backlog returns the durable bytes that are neither mirrored nor absorbed.
+func (m *Mirror) Backlog() int64 {
+	st := m.WAL().State()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, size := m.spansOf(&st)
+	return size
+}
+
+// spansOf needs the progress lock.
+func (m *Mirror) spansOf(st *wal.State) (spans []mirrorSpan, size int64) {
+	p, sent := m.progress(), m.sent
 	add := func(seg mirrortable.Segment, end int64) {
 		span := mirrorSpan{Segment: seg, to: end, first: seg.Base}
 		if seg.ID == sent.offset.Segment {

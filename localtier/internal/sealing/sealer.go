@@ -102,6 +102,13 @@ func (s *Sealer) Hurry(id segment.ID) {
 	}
 }
 
+// Hurries reports whether a bulk load waits for the upload of a sealed segment to a remote bucket.
+func (s *Sealer) Hurries(id segment.ID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return id <= s.hurried && s.opts.Pacing != PaceDirectory
+}
+
 // largeBacklog is enough bytes to pay for a slot's request and refs. Such a segment does not wait for
 // the previous upload either, so that the two overlap.
 const largeBacklog = 4 << 20

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -20,10 +21,10 @@ import (
 const safeBulkRows = 1_000_000
 
 // safeBulk compares append at each level with ack=local until uploaded, each on a new deployment.
-func safeBulk(streams int) func(context.Context, *deployment) error {
+func safeBulk(streams int, generate func(*filesBench) error) func(context.Context, *deployment) error {
 	return func(ctx context.Context, d *deployment) error {
 		input := &filesBench{deployment: d, streams: streams, rows: d.scaled(safeBulkRows), input: filepath.Join(d.dir, "events")}
-		if err := input.generate(); err != nil {
+		if err := generate(input); err != nil {
 			return err
 		}
 		var local *cost
@@ -46,6 +47,13 @@ func safeBulk(streams int) func(context.Context, *deployment) error {
 		}
 		return nil
 	}
+}
+
+// generateBase64 writes lines that hardly compress, so that the bucket's connections limit the rate.
+func (f *filesBench) generateBase64() error {
+	lines := textLines(f.rows, 256)
+	f.inputMB = float64(len(lines)) / 1e6
+	return os.WriteFile(f.input, lines, 0o600)
 }
 
 // bulkAppend measures the append command on a deployment that mirrors, and verifies the number of rows.
