@@ -3,7 +3,6 @@ package dryrun
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -27,8 +26,8 @@ type scratchCatalog struct {
 	expiry   *expiry
 }
 
-func openScratchCatalog(ctx context.Context, dir string, clock func() time.Time) (*scratchCatalog, error) {
-	db, err := sqlite.Open(ctx, sqlite.Options{Path: filepath.Join(dir, "catalog.db"), Create: true, Clock: clock, CacheBytes: scratchCacheBytes})
+func openScratchCatalog(ctx context.Context, path string, clock func() time.Time) (*scratchCatalog, error) {
+	db, err := sqlite.Open(ctx, sqlite.Options{Path: path, Create: true, Clock: clock, CacheBytes: scratchCacheBytes})
 	if err != nil {
 		return nil, fmt.Errorf("%w; set TMPDIR to a local directory with free space", err)
 	}

@@ -254,6 +254,22 @@ func TestPlanIgnoresWhatOthersDoMeanwhile(t *testing.T) {
 	}
 }
 
+func TestDryRunDeletesTheCatalogOfAKilledOne(t *testing.T) {
+	x, temp := newSite(t, onSQLite(t)), t.TempDir()
+	t.Setenv("TMPDIR", temp)
+	x.dryRun(func(ctx context.Context, n *node.Node) (auditor.Summary, error) {
+		own, err := os.ReadDir(temp)
+		x.Must(err)
+		dir := temp + "/" + own[0].Name()
+		x.Must(os.CopyFS(dir+"-killed", os.DirFS(dir)))
+		return x.audit(ctx, n)
+	})
+	x.dryRun(x.audit)
+	if left, err := os.ReadDir(temp); len(left) > 0 || err != nil {
+		t.Errorf("temporary files: %v, %v", left, err)
+	}
+}
+
 func TestNoPlanIfTheAuditorDoesNotStart(t *testing.T) {
 	x, refused := newSite(t, onSQLite(t)), errors.New("refused")
 	result, err := dryrun.Run(x.Ctx(), x.node(x.readOnly), x.cfg, func(context.Context, *node.Node) (auditor.Summary, error) {

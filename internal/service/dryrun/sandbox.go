@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -28,12 +27,12 @@ func (s *sandbox) open(ctx context.Context, live *node.Node) error {
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "strandline-dry-run-")
+	dir, err := node.NewTempDir()
 	if err != nil {
-		return fmt.Errorf("%w; set TMPDIR to a writable directory", err)
+		return err
 	}
-	s.closers = append(s.closers, func() error { return os.RemoveAll(dir) })
-	spool, err := openSpool(dir)
+	s.closers = append(s.closers, dir.Close)
+	spool, err := openSpool(dir.Path)
 	if err != nil {
 		return err
 	}
@@ -45,13 +44,13 @@ func (s *sandbox) open(ctx context.Context, live *node.Node) error {
 	if err != nil {
 		return err
 	}
-	s.catalog, err = openScratchCatalog(ctx, dir, clock)
+	s.catalog, err = openScratchCatalog(ctx, dir.CatalogPath(), clock)
 	if err != nil {
 		return err
 	}
 	s.closers = append(s.closers, s.catalog.Close)
 	if err := s.catalog.fill(ctx, live.Direct, s.buckets.classes); err != nil {
-		return fmt.Errorf("copy the catalog to %s: %w", dir, err)
+		return fmt.Errorf("copy the catalog to %s: %w", dir.Path, err)
 	}
 	if err := later.load(ctx, s.catalog); err != nil {
 		return err
