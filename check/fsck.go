@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -80,7 +81,7 @@ func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config
 		passed: map[string]bool{},
 		held:   semaphore.NewWeighted(refsAtOnce), decoding: semaphore.NewWeighted(deepBytes),
 	}
-	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.mirrored, w.transactions, w.buckets, w.uploads, w.streams, w.reclaims}
+	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.mirrored, w.transactions, w.buckets, w.uploads, w.streams, w.reclaims, w.findings}
 	if cfg.Settled {
 		steps = append(steps, w.settled)
 	}
@@ -136,4 +137,13 @@ func (w *walk) begin(ctx context.Context) error {
 		w.kept[slot.String()] = true
 	}
 	return w.cursors(ctx)
+}
+
+func (w *walk) findings(ctx context.Context) error {
+	found, err := lostrows.Unaccepted(ctx, statetable.Of(w.cat))
+	for i := range found {
+		f := &found[i]
+		w.report.Unaccepted = append(w.report.Unaccepted, DamageItem{Epoch: f.Epoch, First: f.Missing.First, Last: f.Missing.Last, Why: f.String()})
+	}
+	return err
 }

@@ -104,7 +104,10 @@ type Report struct {
 	// Unreadable are objects that could not be looked into. What else is said stands.
 	Unreadable      []UnreadableItem `json:"unreadable,omitempty"`
 	UnreadableTotal int64            `json:"unreadable_total"`
-	// Lost are spans that an operator accepted as lost. They change no verdict.
+	// Unaccepted are the losses that a rebuild found or could not rule out, and that no operator has
+	// accepted. They make the verdict Damage.
+	Unaccepted []DamageItem `json:"unaccepted,omitempty"`
+	// Lost are spans that an operator or a rebuild marked as lost. They change no verdict.
 	Lost      []DamageItem `json:"accepted_lost,omitempty"`
 	LostTotal int64        `json:"accepted_lost_total"`
 	// Missing are copies that a bucket of a set does not have yet. They change no verdict:
@@ -193,7 +196,7 @@ func (r *Report) judge() {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key))
 	})
 	switch {
-	case r.DamageTotal > 0:
+	case r.DamageTotal > 0 || len(r.Unaccepted) > 0:
 		r.Verdict = Damage
 	case r.RottenTotal > 0:
 		r.Verdict = Rotten

@@ -30,10 +30,19 @@ func (w *window) lossIn(first, last segment.Seq) *ScanError {
 		if at > min(last, ref.Last) || found != nil && at >= found.At {
 			continue
 		}
-		found = &ScanError{Chain: w.chain, At: at, Kind: ErrLost, Detail: fmt.Sprintf(
-			"rows %d to %d of stream %q were accepted as lost by an operator or a rebuild; other streams are unaffected", ref.First, ref.Last, ref.Stream)}
+		found = &ScanError{Chain: w.chain, At: at, Kind: ErrLost, Detail: lossText(ref)}
 	}
 	return found
+}
+
+func lossText(ref *catalog.Ref) string {
+	switch {
+	case ref.Stream == segment.AuditStream(ref.Shard):
+		return fmt.Sprintf("a rebuild did not find rows %d to %d, which may belong to any stream of the shard", ref.First, ref.Last)
+	case ref.Bytes == 0: // only an operator's acceptance records a size
+		return fmt.Sprintf("a rebuild marked rows %d to %d of stream %q as lost, and other streams may lack rows there too", ref.First, ref.Last, ref.Stream)
+	}
+	return fmt.Sprintf("rows %d to %d of stream %q were accepted as lost by an operator; other streams are unaffected", ref.First, ref.Last, ref.Stream)
 }
 
 // gaps are the runs of seqs of the window that have no row.

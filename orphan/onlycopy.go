@@ -6,6 +6,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -58,7 +60,9 @@ func (s *Sweeper) served(ctx context.Context, cat planner, c *segment.Chunk, exi
 			ref := &plan.Refs[i]
 			req.From = ref.LastPos().Next()
 			if ref.Kind == catalog.RefLost && ref.Bytes == 0 {
-				return false, nil // a rebuild did not find these rows, and no operator accepted their loss
+				if accepted, err := lostrows.WasAccepted(ctx, statetable.Of(s.cat), ref.Chain); !accepted {
+					return false, err // a rebuild did not find these rows, and no operator accepted their loss
+				}
 			}
 			if ref.Kind == catalog.RefLost || exists[ref.Key] {
 				continue

@@ -15,7 +15,7 @@ import (
 
 // lossFlags are how far an operator's word goes.
 type lossFlags struct {
-	yes, dryRun, withSound, unreadable, mirror bool
+	yes, dryRun, withSound, unreadable, mirror, rebuild bool
 }
 
 func (a *app) acceptLossCommand() *cobra.Command {
@@ -30,13 +30,17 @@ func (a *app) acceptLossCommand() *cobra.Command {
 			" deleted. Readable rows in the same range are lost too: copy them first, then pass --with-sound-rows.\n\n" +
 			"Without STREAM, KEY must be a void slot: a published segment that was rejected and never became part of the log.\n\n" +
 			"--mirror takes no KEY. It deletes the damaged mirrored rows that halt a takeover, and all later ones of that shard; new rows " +
-			"reuse their positions. It also releases the keys of mirrored rows that a rebuild could not publish.",
+			"reuse their positions. It also releases the keys of mirrored rows that a rebuild could not publish.\n\n" +
+			"--rebuild takes no KEY. It accepts every loss that a rebuild or restore found or could not rule out, so that fsck, status and " +
+			"reads of unmarked streams stop reporting it. Auditors then delete corrupt or restored objects with those rows, so put objects back and rebuild first.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case !f.mirror:
+			case !f.mirror && !f.rebuild:
 				return cobra.RangeArgs(1, 2)(cmd, args)
+			case f.mirror && f.rebuild:
+				return usage("use --mirror and --rebuild in separate commands")
 			case len(args) > 0 || f.unreadable || f.withSound:
-				return usage("--mirror takes no KEY, STREAM, --unreadable or --with-sound-rows")
+				return usage("--mirror and --rebuild take no KEY, STREAM, --unreadable or --with-sound-rows")
 			}
 			return nil
 		},
@@ -59,6 +63,9 @@ func (a *app) acceptLossCommand() *cobra.Command {
 			if f.mirror {
 				return a.acceptMirrorLoss(cmd.Context(), t, f)
 			}
+			if f.rebuild {
+				return a.acceptRebuildLoss(cmd.Context(), t, f)
+			}
 			return a.acceptLoss(cmd.Context(), t, f, [2]string{args[0], stream})
 		},
 	}
@@ -67,6 +74,7 @@ func (a *app) acceptLossCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "verify the loss and print the affected rows without changing anything")
 	cmd.Flags().BoolVar(&f.unreadable, "unreadable", false, "treat the object as lost if it exists but three reads of it are truncated")
 	cmd.Flags().BoolVar(&f.mirror, "mirror", false, "accept the loss of damaged mirrored rows instead of an object")
+	cmd.Flags().BoolVar(&f.rebuild, "rebuild", false, "accept the losses that a rebuild found or could not rule out, instead of an object")
 	cmd.Flags().BoolVar(&f.withSound, "with-sound-rows", false, "also delete the rows in the range that are still readable")
 	return cmd
 }

@@ -148,6 +148,7 @@ func (o restoreOutput) Text() string {
 		fmt.Fprintf(&b, "The new deployment ID is %s. Deletes and changes of access after the snapshot are undone.\n", o.Deployment)
 	}
 	b.WriteString("Start the writers on empty directories, restart Kafka clients, and start a backup to a new destination.\n")
+	rebuildOutput{node.Rebuilt{Report: o.Report}}.writeUnaccepted(&b)
 	if o.Incomplete() {
 		b.WriteString(missingRowsAdvice)
 	}

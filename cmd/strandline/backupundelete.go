@@ -34,7 +34,7 @@ func (a *app) backupUndeleteCommand() *cobra.Command {
 		Use: "undelete URL", Short: "Bring one topic or stream from a backup into the running deployment",
 		Long: "A topic returns with its offsets, configs and groups' offsets. A stream's rows get new positions. " +
 			"First stop its producers and consumers, or choose a new name with --as. A name that has other data is refused. " +
-			"After an interruption, run the same command again.\n\n" +
+			"After an interruption, run the same command again. Exit code 3 after a finished copy means that it may lack rows, or have deleted ones.\n\n" +
 			"The command only reads the backup, and opens no port. It needs a token with append, read and admin. " +
 			"For a topic, a Kafka user with All on the topic and Read on its groups also works.",
 		Args: cobra.ExactArgs(1),
@@ -128,7 +128,13 @@ func (a *app) runUndelete(cmd *cobra.Command, url string, f *undeleteFlags) erro
 		if err != nil {
 			return err
 		}
-		return a.printUndeleted(result)
+		if err := a.printUndeleted(result); err != nil {
+			return err
+		}
+		if len(result.Doubts) > 0 {
+			return &exitError{code: exitDamage, err: fmt.Errorf("the copy is finished, but not verified: %s", strings.Join(result.Doubts, "; also, "))}
+		}
+		return nil
 	})
 }
 

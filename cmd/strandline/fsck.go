@@ -124,6 +124,9 @@ func (a *app) printReport(r *check.Report) error {
 	for _, d := range r.Damage {
 		fmt.Fprintf(a.out, "damage   %s: %s%s\n", damagedText(&d), d.Why, in(d.Bucket))
 	}
+	for _, d := range r.Unaccepted {
+		fmt.Fprintf(a.out, "damage   a rebuild's loss is not accepted yet: %s\n", d.Why)
+	}
 	for _, o := range r.Rotten {
 		sound := ""
 		if o.SoundIn != "" {
@@ -186,7 +189,7 @@ func (a *app) printSum(r *check.Report) error {
 		verdict, countOf(r.Objects, "object"), bytesText(r.Bytes), countOf(r.Refs, "ref"), countOf(r.Streams, "stream"), looked,
 		countText(r.Waiting), bytesText(r.WaitingBytes))
 	_, err := fmt.Fprintf(a.out, "damage %s, corrupt %s, unreadable %s, garbage %s (pending %s, leaked %s, unknown %s), accepted as lost %s%s\n",
-		countText(r.DamageTotal), countText(r.RottenTotal), countText(r.UnreadableTotal), countText(r.GarbageTotal), countText(r.PendingTotal),
+		countText(r.DamageTotal+int64(len(r.Unaccepted))), countText(r.RottenTotal), countText(r.UnreadableTotal), countText(r.GarbageTotal), countText(r.PendingTotal),
 		countText(r.LeakedTotal), countText(r.UnknownTotal), countOf(r.LostTotal, "range"), nextStep(r))
 	return err
 }
@@ -199,6 +202,8 @@ func nextStep(r *check.Report) string {
 		return "\nnext: restore the mirror key if it is missing, or restart the old writer on its disk; otherwise save the rows that cat can read, and run strandline accept-loss --mirror"
 	case r.DamageTotal > 0:
 		return "\nnext: run strandline explain KEY for each object; restore it from a replica or backup, or run strandline accept-loss"
+	case len(r.Unaccepted) > 0:
+		return "\nnext: " + acceptRebuildAdvice
 	case r.RottenTotal > 0:
 		return "\nnext: run strandline explain KEY for each object; overwrite the corrupt copy with a valid one, or run strandline rebuild if you put a lost slot back"
 	case r.UnreadableTotal > 0:

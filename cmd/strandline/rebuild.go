@@ -35,7 +35,8 @@ func (a *app) rebuildCommand() *cobra.Command {
 		Short: "Recreate a lost, corrupt or stale catalog from the bucket",
 		Long: "Stop all Strandline processes first; the command refuses if it finds any, but can miss idle writers. Rows keep their positions, and new rows go to a new epoch. An existing catalog is " +
 			"kept under another name and can no longer be used with this bucket. No object is deleted.\n\n" +
-			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but the listed rows are missing, the listed Kafka transactions were undone, or deletes and settings may have been undone.",
+			"If the command is interrupted, run it again. Exit code 3 means that the catalog was rebuilt but rows are or may be missing, the listed Kafka transactions were undone, or deletes and settings may have been undone. " +
+			"Reads, fsck and status report such a loss until you run strandline accept-loss --rebuild.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.rebuild(cmd.Context(), &f, a.inheritedFrom(cmd, "catalog"))
@@ -95,7 +96,7 @@ func (a *app) rebuild(ctx context.Context, f *rebuildFlags, catalogSource string
 		}
 		return err
 	}
-	if err := a.printText(rebuildOutput{out}); err != nil || !out.Incomplete() && !out.ExpiryHeld && len(out.InDoubt) == 0 {
+	if err := a.printText(rebuildOutput{out}); err != nil || out.Exact() && len(out.InDoubt) == 0 {
 		return err
 	}
 	return &exitError{code: exitDamage}
@@ -186,6 +187,7 @@ func (o rebuildOutput) Text() string {
 	if slices.ContainsFunc(o.Missing, func(m rebuild.Missing) bool { return m.Possible && !strings.HasPrefix(m.Stream, "~") }) {
 		b.WriteString("Reads of a stream that may have lost rows fail at that range and report where to resume. To let them skip it, rebuild with --ignore-possible-loss.\n")
 	}
+	o.writeUnaccepted(&b)
 	if !o.DryRun && o.Epoch > 0 {
 		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories.\n"+
 			"Once strandline ready succeeds for a writer, strandline quarantine ls --dir DIR lists its unpublished rows, and strandline salvage --all --dir DIR appends them.\n",
@@ -217,6 +219,18 @@ func (o rebuildOutput) writeFindings(b *strings.Builder) {
 	}
 	for _, note := range o.Notes {
 		fmt.Fprintf(b, "Note: %s\n", note)
+	}
+}
+
+func (o rebuildOutput) writeUnaccepted(b *strings.Builder) {
+	if len(o.Unaccepted) == 0 {
+		return
+	}
+	for i := range o.Unaccepted[:min(len(o.Unaccepted), maxListed)] {
+		fmt.Fprintf(b, "Not accepted: %s\n", &o.Unaccepted[i])
+	}
+	if !o.DryRun {
+		b.WriteString("This stays reported until you " + acceptRebuildAdvice + ".\n")
 	}
 }
 

@@ -119,8 +119,13 @@ func TestRebuildNeedsThePrimaryBucket(t *testing.T) {
 	s.loseCatalog()
 	s.store = s.storeOf("two")
 	r = s.rebuild("--primary-lost")
-	r.want(t, exitOK, "unverified", "deleted rows")
+	r.want(t, exitDamage, "accept-loss --rebuild", "deleted rows")
 	r.lacks(t, "No rows are missing", "earlier release")
+	for _, read := range [][]string{{"cat", "a"}, {"scan", "0", "--epoch", "1"}, {"fsck"}} {
+		s.run(read...).want(t, exitDamage, "accept-loss --rebuild")
+	}
+	s.rebuild().want(t, exitDamage, "replica")
+	s.run("accept-loss", "--rebuild", "--yes").want(t, exitOK)
 	s.run("cat", "a").want(t, exitOK, "row")
 	s.rebuild().want(t, exitOK)
 }
@@ -137,7 +142,7 @@ func TestRebuildFindsThePrimaryOfAMovedSet(t *testing.T) {
 	s.refuses("list it first", s.dir+"/primary")
 	s.store = s.storeOf("replica")
 	s.refuses("may be a replica", "--primary-lost")
-	s.rebuild("--dry-run", "--primary-lost").want(t, exitOK, "unverified", "deleted rows")
+	s.rebuild("--dry-run", "--primary-lost").want(t, exitDamage, "Not accepted", "deleted rows")
 	for _, s.store = range []string{s.storeOf("primary"), s.storeOf("primary", "replica")} {
 		s.rebuild("--dry-run").want(t, exitOK, "1 row in 1 stream", "No rows are missing")
 	}

@@ -136,7 +136,8 @@ func (r *run) loseCatalog(stopFirst bool, lose func()) {
 		// Writers can mirror into a restored catalog before they notice that it is stale, which
 		// leaves pieces without their predecessors. The ledger decides whether those rows may be lost.
 		r.add("rebuilds without some mirrored rows", 1)
-		p = r.cli("accept-loss --mirror --yes")
+		r.ok(r.cli("accept-loss --mirror --yes"))
+		p = r.cli("accept-loss --rebuild --yes")
 	}
 	r.ok(p)
 	r.connect()

@@ -172,6 +172,10 @@ func (s *Sim) adoptRebuilt() {
 	if done.report.Incomplete() && !s.check.excused(exemptRebuildIncomplete, len(s.check.lost) > 0) {
 		s.check.violated(ruleRebuild, "no object was lost, but the rebuild reports %+v", done.report.Missing)
 	}
+	needsOperator := len(done.report.Unaccepted) > 0 || done.report.DeletedMayReturn
+	if needsOperator && !s.check.excused(exemptRebuildIncomplete, len(s.check.lost) > 0) {
+		s.check.violated(ruleRebuild, "no object was lost, but the rebuild has the findings %+v and the notes %q", done.report.Unaccepted, done.report.Notes)
+	}
 	if done.report.ExpiryHeld && !s.check.excused(exemptRebuildIncomplete, len(s.check.lost) > 0) {
 		s.check.violated(ruleRebuild, "no record was lost, but the rebuild holds expiry: %+v", done.report.Damaged)
 	}

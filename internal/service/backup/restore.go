@@ -76,7 +76,7 @@ type Restored struct {
 
 // Lossy reports whether rows or records of the snapshot may be missing.
 func (r *Restored) Lossy() bool {
-	return len(r.Skipped) > 0 || r.Incomplete() || r.ExpiryHeld
+	return len(r.Skipped) > 0 || !r.Exact()
 }
 
 // restore is one run of Restore.

@@ -116,6 +116,8 @@ type Broker struct {
 	directory   acl.Directory
 	denials     denialLog
 	revocations atomic.Uint64 // see ReadLease
+
+	noUnmarkedLoss atomic.Bool // see allUnmarkedLosses
 }
 
 // maxReads is far below the limit on followers, because each read may fetch ahead from the bucket.

@@ -107,6 +107,9 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 	if err != nil {
 		return failed(err)
 	}
+	if err := s.checkStreamLosses(ctx, id.Stream, r.From, r.To); err != nil {
+		return failed(err)
+	}
 	unread := s.unreadRows(ctx, id, s.termsOf(ctx, id.Stream))
 	return s.recordPull(ctx, id, func(yield func(Row, error) bool) {
 		empty := true

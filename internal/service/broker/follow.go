@@ -47,6 +47,9 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 		}
 		resume = &Range{From: r.From, Start: r.Start}
 	}
+	if err := s.checkStreamLosses(ctx, stream, r.From, r.To); err != nil {
+		return err
+	}
 	return s.follow(ctx, src, &r, out, resume)
 }
 
@@ -55,6 +58,9 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 func (s *Session) FollowShard(ctx context.Context, ref ShardRef, r Range, out Sink) error {
 	c := s.Chain(ref)
 	if err := cmp.Or(s.Authorize(access.View), r.checkWithin(c)); err != nil {
+		return err
+	}
+	if err := s.checkShardLosses(ctx, c); err != nil {
 		return err
 	}
 	return s.follow(ctx, &chainSource{s.epoch, c}, &r, out, nil)

@@ -180,6 +180,10 @@ func (p *consumerPull) pullClosed(ctx context.Context, closed *catalog.ChainRow)
 // coldPull yields a page that starts in the bucket, or has rows of Kafka transactions.
 func (p *consumerPull) coldPull(ctx context.Context, c segment.Chain, k localtier.ConsumerStatus) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
+		if err := p.checkShardLosses(ctx, c); err != nil {
+			yield(coldload.ShardRow{}, err)
+			return
+		}
 		empty := true
 		unread := Range{From: segment.Pos{Epoch: c.Epoch, Seq: k.Cursor + 1}, Limit: p.limit}
 		for row, err := range p.commits.rows(ctx, unread, func(r Range) iter.Seq2[Row, error] {

@@ -51,6 +51,9 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 		}
 		r.Limit = min(cmp.Or(r.Limit, rows), rows)
 	}
+	if err := s.checkStreamLosses(ctx, stream, r.From, r.To); err != nil {
+		return origin, failed(err)
+	}
 	read := func(r Range) iter.Seq2[Row, error] {
 		return s.checkedRows(ctx, stream, &r, streamOptions{origin: origin, probe: true})
 	}

@@ -160,6 +160,9 @@ func (r *prefixRead) overtaken(st *catalog.Stream) error {
 }
 
 func (r *prefixRead) run(ctx context.Context) error {
+	if err := r.checkPrefixLosses(ctx, segment.Pos{}, segment.Pos{}, func(segment.Chain) bool { return true }); err != nil {
+		return err
+	}
 	tops, err := r.catalog.Topologies(ctx)
 	if err != nil {
 		return err

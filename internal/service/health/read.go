@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 )
 
 // From a round trip of distantCatalog, a status reads concurrentParts at a time. A nearer database
@@ -115,6 +116,9 @@ func (r *reading) losses(ctx context.Context) (err error) {
 		return err
 	}
 	if r.Stranded, err = stranded.List(ctx, r.state); err != nil {
+		return err
+	}
+	if r.RebuildLosses, err = lostrows.Unaccepted(ctx, r.state); err != nil {
 		return err
 	}
 	if r.OffsetGaps, err = readOffsetGaps(ctx, r.state); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -38,6 +39,8 @@ type Status struct {
 	NoStateTable bool `json:"no_state_table,omitempty"`
 	// ExpiryHeld means that a rebuild may have lost a rule, and nothing expires until they are confirmed.
 	ExpiryHeld bool `json:"expiry_held,omitempty"`
+	// RebuildLosses are what a rebuild found or could not rule out, and no operator has accepted.
+	RebuildLosses []lostrows.Finding `json:"rebuild_losses,omitempty"`
 	// Unregistered are the keys of uploaded segments that the catalog lacks.
 	Unregistered []string `json:"unregistered,omitempty"`
 	// Dead are the deleted rows that are still stored.

@@ -162,6 +162,12 @@ func (st *Status) recoveryProblems() (out []Problem) {
 			"Start a writer or an auditor of this release. On PostgreSQL, its role needs CREATE on the schema once.",
 		})
 	}
+	if n := len(st.RebuildLosses); n > 0 {
+		out = append(out, Problem{
+			fmt.Sprintf("A rebuild found or could not rule out lost rows in %s, first in %s.", printable.Count(n, "shard"), &st.RebuildLosses[0]),
+			"Put the missing objects back and rebuild again, or salvage what you can and run: strandline accept-loss --rebuild",
+		})
+	}
 	if st.ExpiryHeld {
 		out = append(out, Problem{
 			"No rows expire, because a rebuild found a gap in the recovery journal. Recent deletes and retention rules may be lost. Any Kafka users and ACLs are suspended.",

@@ -18,6 +18,8 @@ type caveats struct {
 	Generation uint32   `json:"generation"`
 	Notes      []string `json:"notes"`
 	Promoted   bool     `json:"promoted,omitempty"` // a replica replaced a primary bucket
+	// DeletedMayReturn is as in Report.
+	DeletedMayReturn bool `json:"deleted_may_return,omitempty"`
 
 	InDoubt  []InDoubt `json:"in_doubt,omitempty"`
 	Unlisted int       `json:"unlisted,omitempty"` // further transactions in doubt, which did not fit the record
@@ -27,6 +29,12 @@ func (r *run) caveat(note string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.caveats.Notes = append(r.caveats.Notes, note)
+}
+
+// deletedMayReturn is a caveat about deleted rows that may be readable again.
+func (r *run) deletedMayReturn(note string) {
+	r.caveat(note)
+	r.caveats.DeletedMayReturn = true
 }
 
 // rebuildID is the stamp's mark of this run. It starts with the result of firstGeneration.
@@ -54,7 +62,10 @@ func (r *run) gatherCaveats() {
 		notes = append(notes, note)
 	}
 	slices.Sort(notes)
-	r.caveats = caveats{Generation: r.generation, Notes: slices.Compact(notes), Promoted: saved.Promoted || len(r.promoted) > 0, InDoubt: saved.InDoubt, Unlisted: saved.Unlisted}
+	r.caveats = caveats{
+		Generation: r.generation, Notes: slices.Compact(notes), Promoted: saved.Promoted || len(r.promoted) > 0,
+		DeletedMayReturn: saved.DeletedMayReturn || r.caveats.DeletedMayReturn, InDoubt: saved.InDoubt, Unlisted: saved.Unlisted,
+	}
 }
 
 func (r *run) saveCaveats() (err error) {

@@ -18,7 +18,8 @@
 //	verify.go    find the rows that no object holds
 //	count.go     the same where the journal does not describe the rows
 //	suspects.go  mark the streams that such rows may belong to
-//	markedlost.go tell earlier losses from new ones, to verify a backup
+//	markedlost.go tell earlier losses from new ones
+//	findings.go  record the losses until an operator accepts them
 //	transactions.go, txnoffsets.go, doubts.go
 //	             restore Kafka transactions and their offsets, and list those that are undone
 //	rows.go      turn the result into catalog rows

@@ -55,6 +55,7 @@ func (r *run) noteSettings() {
 	if !r.journaled && r.promoted[segment.ClassStandard] == "" {
 		r.caveat("This bucket has no recovery journal (an earlier release wrote it). It does not record accepted losses, " +
 			"or trims and deletes that no auditor had processed: repeat recent ones.")
+		r.caveats.DeletedMayReturn = r.caveats.DeletedMayReturn || r.exported == nil || !r.previousCurrent
 	}
 	if r.settings == nil {
 		r.settings = &journal.Settings{}

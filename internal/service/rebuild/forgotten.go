@@ -75,7 +75,7 @@ func (r *run) warnOfReturnedRows(h forgotten.Horizon) {
 		listed += fmt.Sprintf(" and %d more, which only that rebuild's report lists", len(rest))
 		r.note("Deleted rows may also have returned in these streams: %q.", rest)
 	}
-	r.caveat("Rows that an earlier rebuild did not find are readable again, and their streams may have been deleted while those rows were missing. " +
+	r.deletedMayReturn("Rows that an earlier rebuild did not find are readable again, and their streams may have been deleted while those rows were missing. " +
 		"If you deleted any of these streams, delete those rows again: " + listed + ".")
 }
 
@@ -107,7 +107,7 @@ func (s *stream) firstReturnedRow() (_ segment.Pos, found bool) {
 // an earlier rebuild did not find them.
 func (r *run) unlisted(c *chain) intervals {
 	all := interval{1, math.MaxUint64}
-	if _, unverified := r.state[unverifiedKey(c)]; unverified {
+	if _, unverified := r.state[unverifiedKey(c.Chain)]; unverified {
 		return intervals{all}
 	}
 	open := c.listed.merged().gaps(all)

@@ -107,14 +107,14 @@ func (r *run) writeHead(ctx context.Context, c *chain) error {
 
 func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 	for _, c := range r.ordered {
-		if delete(r.state, unverifiedKey(c)); c.unverified {
-			r.state[unverifiedKey(c)] = nil
+		if delete(r.state, unverifiedKey(c.Chain)); c.unverified {
+			r.state[unverifiedKey(c.Chain)] = nil
 		}
 		if err := errors.Join(r.saveLostSlots(c), r.saveSalvageable(c)); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(r.saveEstimates(), r.saveCaveats()); err != nil {
+	if err := errors.Join(r.saveEstimates(), r.saveFindings(), r.saveCaveats()); err != nil {
 		return err
 	}
 	changes := []catalog.StateChange{{Key: catalog.GenerationKey, Value: strconv.AppendUint(nil, uint64(r.generation), 10)}}

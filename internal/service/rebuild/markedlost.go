@@ -6,7 +6,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// markedLosses is what the deployment already knew to be lost. See Options.AcceptMarkedLosses.
+// markedLosses is what the deployment already knew to be lost. Without Options.AcceptMarkedLosses,
+// it has only the chains whose finding an operator has accepted.
 type markedLosses struct {
 	ranges map[*track]intervals         // marked by an earlier rebuild
 	epochs map[segment.Epoch]bool       // that have a marked or accepted loss, or that a rebuild closed
@@ -17,6 +18,9 @@ type markedLosses struct {
 func (r *run) findMarkedLosses() *markedLosses {
 	marked := &markedLosses{ranges: map[*track]intervals{}, epochs: map[segment.Epoch]bool{}, fences: map[segment.Chain]segment.ID{}}
 	for _, c := range r.ordered {
+		if !r.AcceptMarkedLosses && !c.earlier.Accepted {
+			continue
+		}
 		marked.fences[c.Chain] = c.row.AbsorbedEnd - 1
 		if c.known.Rebuilt() {
 			marked.epochs[c.Epoch] = true
@@ -36,12 +40,17 @@ func (r *run) findMarkedLosses() *markedLosses {
 	return marked
 }
 
-// acceptMarkedLosses moves the ranges that were already marked in full from Missing to Accepted.
+// isAccepted reports whether a range was already marked in full.
+func (r *run) isAccepted(m *Missing) bool {
+	located := m.Stream != "" && m.Last != 0
+	return located && len(r.report.marked.ranges[r.trackOf(m)].gaps(interval{m.First, m.Last + 1})) == 0
+}
+
+// acceptMarkedLosses moves the accepted ranges from Missing to Accepted.
 func (r *run) acceptMarkedLosses(rep *Report) {
 	missing := []Missing{}
 	for _, m := range rep.Missing {
-		located := m.Stream != "" && m.Last != 0
-		if located && len(rep.marked.ranges[r.trackOf(&m)].gaps(interval{m.First, m.Last + 1})) == 0 {
+		if r.isAccepted(&m) {
 			m.Reason = "marked as lost by an earlier rebuild or restore"
 			rep.Accepted = append(rep.Accepted, m)
 		} else {

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -182,7 +183,8 @@ type chain struct {
 	suspects   []suspect
 	knownRows  intervals // the result of accounted
 	unverified bool
-	openEnded  bool // its last seq represents the unknown number of rows of a corrupt slot
+	earlier    lostrows.Finding // of earlier rebuilds
+	openEnded  bool             // its last seq represents the unknown number of rows of a corrupt slot
 
 	beforeFence *catalog.ChainRow // nil unless this run closed the chain
 	mirrorFault string            // why mirrored rows could not be published

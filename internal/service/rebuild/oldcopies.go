@@ -34,6 +34,7 @@ func (r *run) noteOldCopies() {
 		}
 		for _, t := range s.tracks {
 			if old := r.oldCopyIn(t); old != nil {
+				r.caveats.DeletedMayReturn = true
 				r.note("Stream %q is read from %s, because a newer copy of its rows is lost. If the object in use came from a backup, "+
 					"aborted or replaced records may have returned: delete it and rebuild again.", s.name, old.key)
 				break

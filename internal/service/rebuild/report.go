@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -32,6 +33,10 @@ type Report struct {
 	Accepted []Missing `json:"accepted"` // by an operator, before this rebuild
 	Damaged  []Damaged `json:"damaged"`
 	Notes    []string  `json:"notes"`
+	// Unaccepted is what reads, fsck and status report until an operator accepts it.
+	Unaccepted []lostrows.Finding `json:"unaccepted,omitempty"`
+	// DeletedMayReturn means that deleted rows may be readable again. Notes says which.
+	DeletedMayReturn bool `json:"deleted_may_return,omitempty"`
 	// ExpiryHeld means that deletes or settings may have been undone, so nothing expires until an
 	// operator confirms the retention rules.
 	ExpiryHeld bool `json:"expiry_held,omitempty"`
@@ -41,7 +46,7 @@ type Report struct {
 	OffsetGaps []topic.ListedGap `json:"offset_gaps,omitempty"`
 
 	lossesKnown bool          // no row is missing apart from those in Missing
-	marked      *markedLosses // nil without Options.AcceptMarkedLosses
+	marked      *markedLosses // see findMarkedLosses
 }
 
 // Missing is a range of a shard in which rows could not be recovered.
@@ -62,6 +67,8 @@ type Missing struct {
 	Mirrored bool `json:"mirrored,omitempty"`
 }
 
+func (m *Missing) chain() segment.Chain { return segment.Chain{Epoch: m.Epoch, Shard: m.Shard} }
+
 // Damaged is an object that is corrupt, absent or in conflict with another.
 type Damaged struct {
 	Key    string `json:"key"`
@@ -70,6 +77,9 @@ type Damaged struct {
 
 // Incomplete reports whether rows are known to be missing.
 func (r *Report) Incomplete() bool { return len(r.Missing) > 0 }
+
+// Exact reports whether the bucket shows that no row is missing, and that no delete or setting was undone.
+func (r *Report) Exact() bool { return r.Verified && !r.ExpiryHeld && !r.DeletedMayReturn }
 
 func (r *run) note(format string, args ...any) {
 	r.mu.Lock()
@@ -135,6 +145,10 @@ func (s *stream) recoveredRows() uint64 {
 
 func (r *run) finishReport() *Report {
 	rep, next := r.report, r.nextEpoch()
+	rep.DeletedMayReturn = r.caveats.DeletedMayReturn
+	if !r.Scratch && !r.AcceptMarkedLosses {
+		rep.Unaccepted = r.findings()
+	}
 	rep.DryRun, rep.Deployment, rep.Generation, rep.Epoch, rep.Shards = r.DryRun, r.deployment, r.generation, next.Epoch, next.Shards
 	for _, s := range r.sorted {
 		if s.deleted() || segment.CheckStream(s.name) != nil { // reserved streams are not the user's
@@ -164,8 +178,6 @@ func (r *run) finishReport() *Report {
 		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.First, b.First))
 	})
 	r.reportOffsetGaps(&rep)
-	if r.AcceptMarkedLosses {
-		r.acceptMarkedLosses(&rep)
-	}
+	r.acceptMarkedLosses(&rep)
 	return &rep
 }

@@ -55,12 +55,30 @@ func (r *run) markSuspects(c *chain) {
 		for _, rest := range marked.merged().gaps(in.interval) {
 			r.markShard(c, rest, in.key)
 		}
+		r.markShard(c, in.interval, in.key) // the marked streams can be deleted
 	}
 }
 
 // markShard records a loss in the shard's reserved stream, so that shard reads still fail there.
 func (r *run) markShard(c *chain, in interval, key string) {
 	r.markUnaccounted(r.track(segment.AuditStream(c.Shard), c.Chain), in, possibleLoss(key))
+}
+
+// omitRepeatedShardMarks removes the shards' marks from the report where it has those of streams.
+func (r *run) omitRepeatedShardMarks() {
+	isShardMark := func(m *Missing) bool { return m.Stream == segment.AuditStream(m.Shard) }
+	marked := map[segment.Chain]intervals{}
+	for i := range r.estimates {
+		if m := &r.estimates[i]; m.Possible && !isShardMark(m) {
+			marked[m.chain()] = append(marked[m.chain()], interval{m.First, m.Last + 1})
+		}
+	}
+	for chain := range marked {
+		marked[chain] = marked[chain].merged()
+	}
+	r.report.Missing = slices.DeleteFunc(r.report.Missing, func(m Missing) bool {
+		return isShardMark(&m) && len(marked[m.chain()].gaps(interval{m.First, m.Last + 1})) == 0
+	})
 }
 
 // markUnaccounted marks and returns the parts of a range in which the stream may lack live rows.
@@ -209,20 +227,25 @@ func (s *stream) unlinkEstimates(rowBefore map[segment.Pos]segment.Pos) {
 
 // renewEstimates marks earlier estimates again, except where the rows have been restored.
 func (r *run) renewEstimates(estimates []Missing) {
+	var possible []Missing
 	for _, m := range estimates {
 		if o := r.objects[m.Key]; o != nil && o.kind == catalog.RefPack && len(o.pieces) > 0 {
 			continue // the pack was put back; with deleted rows, counting cannot show that
 		}
 		t := r.trackOf(&m)
 		t.chain.openEnded = t.chain.openEnded || m.OpenEnded && m.Last+1 == t.chain.row.NextSeq
-		if in := (interval{max(m.First, t.live()), m.Last + 1}); m.Possible && r.IgnorePossibleLoss {
-			r.markShard(t.chain, in, m.Key)
-		} else {
-			r.markUnaccounted(t, in, m)
+		if !m.Possible || !r.IgnorePossibleLoss {
+			r.markUnaccounted(t, interval{m.First, m.Last + 1}, m)
 		}
+		if m.Possible {
+			possible = append(possible, m)
+		}
+	}
+	for _, m := range possible { // last, so that the shard's own marks keep their bounds
+		r.markShard(r.chain(m.chain()), interval{m.First, m.Last + 1}, m.Key)
 	}
 }
 
 func (r *run) trackOf(m *Missing) *track {
-	return r.track(m.Stream, segment.Chain{Epoch: m.Epoch, Shard: m.Shard})
+	return r.track(m.Stream, m.chain())
 }

@@ -13,12 +13,13 @@ import (
 
 // verify finds missing rows and marks them lost, so that a read fails instead of skipping them.
 func (r *run) verify() {
-	if r.AcceptMarkedLosses {
-		r.report.marked = r.findMarkedLosses()
+	for _, c := range r.ordered {
+		r.readFinding(c)
 	}
+	r.report.marked = r.findMarkedLosses()
 	estimates := r.takeEstimates()
 	for _, c := range r.ordered {
-		if _, c.unverified = r.state[unverifiedKey(c)]; c.unverified {
+		if _, c.unverified = r.state[unverifiedKey(c.Chain)]; c.unverified {
 			c.described = nil
 		}
 		c.described = append(c.described, c.inSlots...).merged()
@@ -44,12 +45,14 @@ func (r *run) verify() {
 		r.markSuspects(c)
 	}
 	r.checkTips()
+	r.omitRepeatedShardMarks()
 	r.gatherCaveats()
-	r.report.lossesKnown = unverified == 0 && !r.caveats.Promoted
+	inheritsDoubt := slices.ContainsFunc(r.ordered, func(c *chain) bool { return new(c.inherited()).IsUnlocated() })
+	r.report.lossesKnown = unverified == 0 && !r.caveats.Promoted && !inheritsDoubt
 	r.report.Verified = r.report.lossesKnown && !r.report.Incomplete()
 	if unverified > 0 {
 		r.note("Completeness is unverified for %d of %s: rows were deleted there, and the bucket does not record how many, "+
-			"so a missing object may go unnoticed.", unverified, printable.Count(len(r.ordered), "shard"))
+			"so an object may be missing.", unverified, printable.Count(len(r.ordered), "shard"))
 	}
 	if unknownTerms > 0 {
 		r.note("Old position tokens of %d of %s cannot be checked for forks and are rejected. Resume from EPOCH.SEQ instead.", unknownTerms, printable.Count(len(r.ordered), "shard"))
@@ -57,7 +60,7 @@ func (r *run) verify() {
 }
 
 // unverifiedKey marks a chain whose refs, and so its spans in later checkpoints, may be incomplete.
-func unverifiedKey(c *chain) string { return statetable.Rebuild + "unverified/" + c.String() }
+func unverifiedKey(c segment.Chain) string { return statetable.Rebuild + "unverified/" + c.String() }
 
 // markLost adds a lost piece in a range that has no chosen one. m gives the details.
 func (r *run) markLost(t *track, in interval, m Missing) {

@@ -227,6 +227,9 @@ func (r *partitionRead) seekAndRead(ctx context.Context) (err error) {
 
 // read continues at r.at, and leaves a bookmark where it ends.
 func (r *partitionRead) read(ctx context.Context) error {
+	if err := r.CheckVerified(ctx, r.at.pos); err != nil {
+		return err
+	}
 	from := r.at.rowOffset()
 	err := r.crossLoss(ctx, r.readAhead(ctx))
 	for err == nil && !r.More && !r.end.Last.Less(r.at.pos) {

@@ -5,5 +5,6 @@
 // the slot's key. While that marker exists, the slot keeps its object, refs, row and settle marker,
 // and the chain's trim-check skips it. The object stays as it is, in case the diagnosis was wrong.
 //
-// A slot also stays while it may hold rows that a rebuild did not find.
+// A slot also stays while it may hold rows that a rebuild did not find, until an operator accepts
+// that rebuild's Finding.
 package lostrows

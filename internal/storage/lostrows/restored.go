@@ -46,7 +46,17 @@ func FindWanted(ctx context.Context, cat Lister, chain segment.Chain) (w Wanted,
 		return w, err
 	}
 	ranges, err := loadSalvageable(ctx, statetable.Of(cat), chain)
+	if err != nil {
+		return w, err
+	}
 	w.ranges, w.streams = withoutAccepted(ranges, lost), streams
+	if len(w.lost)+len(w.ranges) == 0 {
+		return w, nil
+	}
+	accepted, err := WasAccepted(ctx, statetable.Of(cat), chain)
+	if accepted {
+		return Wanted{}, nil
+	}
 	return w, err
 }
 

@@ -61,11 +61,13 @@ func (x *index) checkComplete() error {
 		backup.ErrDamaged, x.manifest.ID, printable.Count(len(lost), "range"), lost[0].Reason)
 }
 
-func (j *job) warnOfDoubts(x *index) {
+// doubts returns why a copy may lack rows or have deleted ones.
+func (x *index) doubts() (found []string) {
 	if !x.report.Verified {
-		j.warn("no row is known to be missing, but the snapshot's completeness could not be verified; see strandline backup verify")
+		found = append(found, "no row is known to be missing, but the snapshot's completeness could not be verified; see strandline backup verify")
 	}
-	if x.report.ExpiryHeld {
-		j.warn("the snapshot may lack a record of deletes or settings; check the copy's first rows and its retention")
+	if x.report.ExpiryHeld || x.report.DeletedMayReturn {
+		found = append(found, "the snapshot may lack a record of deletes or settings, so deleted rows may have returned; check the copy's first rows and its retention")
 	}
+	return found
 }

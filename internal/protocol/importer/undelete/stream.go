@@ -37,7 +37,7 @@ func (j streamJob) run(ctx context.Context) (*Result, error) {
 	}
 	result := j.result(m.Entry())
 	err = j.withRows(ctx, m, func(x *index, saved savedStream) error {
-		j.warnOfDoubts(x)
+		result.Doubts = x.doubts()
 		return j.copy(ctx, saved, from, result)
 	})
 	if errors.Is(err, ErrNotInSnapshot) {

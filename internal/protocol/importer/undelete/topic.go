@@ -140,7 +140,7 @@ func (j topicJob) copy(ctx context.Context, x *index, from origin, result *Resul
 	if err := x.checkComplete(); err != nil {
 		return err
 	}
-	j.warnOfDoubts(x)
+	result.Doubts = x.doubts()
 	if !x.leaveGap && len(x.report.OffsetGaps) > 0 {
 		j.warn("the snapshot does not show where every partition ended, so some may skip 2^32 offsets before their new records")
 	}

@@ -46,6 +46,8 @@ type Result struct {
 	Time     time.Time `json:"time,omitzero"` // when the snapshot began; unknown once it is pruned
 	// AlreadyRestored means that this run copied nothing. Partitions and Groups are then empty.
 	AlreadyRestored bool `json:"already_restored"`
+	// Doubts says why the copy may lack rows, or have deleted ones.
+	Doubts []string `json:"doubts,omitempty"`
 
 	Rows       int64 `json:"rows,omitempty"`        // of a stream
 	CopiedRows int64 `json:"copied_rows,omitempty"` // by this run
