@@ -2,8 +2,9 @@ package postgres
 
 import (
 	"context"
-	"errors"
+	"log/slog"
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
@@ -78,23 +79,15 @@ func TestWatchSeesLatencyAndShortages(t *testing.T) {
 	wantSame(t, "after a refused write", raise(codeDiskFull), latency.NoDisk)
 }
 
-func TestFsyncOffIsRefusedExceptOnNeon(t *testing.T) {
+func TestFsyncWarningSparesNeon(t *testing.T) {
 	t.Parallel()
-	server := pgserver.Start(t, pgserver.Options{Settings: map[string]string{"fsync": "off"}})
-	refused := func(readOnly bool) bool {
-		d, err := Open(t.Context(), Options{DSN: server.DSN(), ReadOnly: readOnly})
-		if err == nil {
-			err = d.Close()
-		}
-		if err != nil && !errors.Is(err, errNoFsync) {
-			t.Fatal(err)
-		}
-		return err != nil
+	server := pgserver.Start(t, pgserver.Options{NoSync: true})
+	warns := func() bool {
+		var log strings.Builder
+		d := openWith(t, Options{DSN: server.DSN(), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		return d.Close() == nil && strings.Contains(log.String(), "fsync")
 	}
-	wantSame(t, "a new catalog is refused", refused(false), true)
+	wantSame(t, "a warning on PostgreSQL", warns(), true)
 	run(t, server.DSN(), "ALTER DATABASE postgres SET neon.timeline_id = 'de200bd4'")
-	wantSame(t, "Neon is refused", refused(false), false)
-	run(t, server.DSN(), "ALTER DATABASE postgres RESET neon.timeline_id")
-	wantSame(t, "an existing catalog is refused", refused(false), true)
-	wantSame(t, "a reader is refused", refused(true), false)
+	wantSame(t, "a warning on Neon", warns(), false)
 }

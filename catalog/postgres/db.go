@@ -115,9 +115,6 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !found.fsync && !opt.ReadOnly {
-		return nil, errNoFsync
-	}
 	found.warn(&opt)
 	opt.Schema = found.schema
 	if opt.MustExist || opt.ReadOnly {

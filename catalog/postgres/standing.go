@@ -40,11 +40,10 @@ func (s serverInfo) warn(opt *Options) {
 	if s.schema != opt.Schema {
 		opt.Logger.Warn("an earlier version created the catalog in another schema, through a pooler that ignored search_path; set --catalog-schema to it", "schema", s.schema)
 	}
+	if !s.fsync && !opt.ReadOnly {
+		opt.Logger.Warn("PostgreSQL has fsync = off, so a power failure can corrupt the catalog; set it to on")
+	}
 }
-
-// errNoFsync refuses a server whose commits, and so mirrored rows, would not survive a power failure.
-var errNoFsync = fmt.Errorf("%w: PostgreSQL has fsync = off, so a power failure can lose acknowledged rows and corrupt the catalog; "+
-	"remove that setting (or the option -F), reload or restart PostgreSQL, and check it with SHOW fsync", catalog.ErrInvalid)
 
 // inspectServer retries while the server is unreachable.
 func inspectServer(ctx context.Context, config *connConfig, schema string, defaultSchema bool) (serverInfo, error) {

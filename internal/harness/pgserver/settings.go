@@ -44,8 +44,6 @@ func (s *Server) writeSettings() error {
 	}
 	if s.options.NoSync {
 		all["fsync"], all["full_page_writes"] = "off", "off"
-		// The catalog refuses fsync = off, except on Neon, which this server therefore imitates.
-		all["neon.timeline_id"] = "test"
 	}
 	maps.Copy(all, s.options.Settings)
 	if s.primary != nil {
