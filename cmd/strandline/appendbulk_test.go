@@ -68,7 +68,7 @@ func TestBulkAppendResendsWhatATakeoverDropped(t *testing.T) {
 
 func TestBulkAppendConfirmsTheRowsBeforeABadLine(t *testing.T) {
 	t.Parallel()
-	tier := shared(t)
+	tier := sharedFour(t)
 	w := startWriter(t, tier, t.TempDir(), "--segment-age", "1h")
 	cli(t, numberedLines(3000)+"no json\n", "append", "--key-field", "k", "--ack", "shared", "--server", w.url).
 		want(t, exitFailed, "line 3001", "acknowledged before the error: 3,000 rows")

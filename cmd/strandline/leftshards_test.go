@@ -14,8 +14,8 @@ import (
 // TestLeftShards: a writer whose disk has unpublished rows of shards that it was not started
 // with says so, at its start and in its status, until somebody published them.
 func TestLeftShards(t *testing.T) {
-	binary, tier, disk := buildBinary(t), shared(t), t.TempDir()
-	args := with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0", "--segment-age", "1h"}, tier...)
+	binary, tier, disk := buildBinary(t), sharedFour(t), t.TempDir()
+	args := with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0", "--segment-age", "1h", "--ack", "local"}, tier...)
 	stream := streamOf(4, 3)
 	left := func(url string) []node.LeftShard {
 		resp, err := http.Get(url + "/v1/status")

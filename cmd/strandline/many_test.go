@@ -173,7 +173,7 @@ func TestDriveProcesses(t *testing.T) {
 // TestFencedWriter: a writer that lost its shards to another finds out, and its next start
 // on the same disk sets the rows aside that never were published; salvage brings them back.
 func TestFencedWriter(t *testing.T) {
-	tier := shared(t)
+	tier := sharedFour(t)
 	disk := t.TempDir()
 	name := streamOf(4, 3)
 	leaveUnpublished(t, tier, disk, name, "one\ntwo\n")

@@ -150,7 +150,7 @@ func TestReaderWithABucketAway(t *testing.T) {
 
 // TestAuditorServes: health, status with what it did, explain; no rows.
 func TestAuditorServes(t *testing.T) {
-	tier := shared(t)
+	tier := sharedFour(t)
 	w := startWriter(t, tier, t.TempDir())
 	cli(t, "one\n", "append", "s", "--ack", "shared", "--server", w.url).want(t, exitOK)
 	a := start(t, with([]string{"auditor", "--settle-age", "0s"}, tier...)...)

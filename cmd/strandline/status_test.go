@@ -30,7 +30,7 @@ func TestStatusOfDeployment(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	cli(t, "", "status", "--dir", dir, "--verbose").want(t, exitOK, "Healthy.", "CONDEMNED", "OBJECTS")
-	cli(t, "", "status", "--dir", dir, "--json").want(t, exitOK, `"problems": []`, `"met": false`, "no minimum acknowledgement")
+	cli(t, "", "status", "--dir", dir, "--json").want(t, exitOK, `"problems": []`, `"met": true`, "stored in one directory")
 	up.end(t)
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "Needs attention", "shards 0-1", "strandline up")
 

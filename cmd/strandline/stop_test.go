@@ -68,7 +68,7 @@ func exitOf(err error) int {
 // way ends well, then all is published, then the lease is given up.
 func TestStopInOrder(t *testing.T) {
 	binary := buildBinary(t)
-	tier := shared(t)
+	tier := sharedFour(t)
 	w := startProcess(t, binary, with([]string{"writer", "--dir", t.TempDir(), "--http", "127.0.0.1:0", "--drain-delay", "3s", "--segment-age", "1h", "--shared-window", "10s"}, tier...)...)
 	wantReady(t, w.url, http.StatusOK, "ready")
 	cli(t, "one\n", "append", "s", "--ack", "shared", "--server", w.url).want(t, exitOK)

@@ -201,7 +201,7 @@ func TestReshardResumes(t *testing.T) {
 	t.Parallel()
 	steps := 0
 	for stopAt := 0; ; stopAt++ {
-		tier := shared(t)
+		tier := sharedFour(t)
 		w := startWriter(t, tier, t.TempDir())
 		name := streamOf(4, 1)
 		cli(t, "one\n", "append", name, "--server", w.url).want(t, exitOK)
@@ -270,7 +270,7 @@ func TestReshardTakesOver(t *testing.T) {
 		t.Skip("waits for real processes and timeouts")
 	}
 	t.Parallel()
-	tier := shared(t)
+	tier := sharedFour(t)
 	disk := t.TempDir()
 	name := streamOf(4, 2)
 	left := leaveUnpublished(t, tier, disk, name, "lost?\n")
@@ -318,7 +318,7 @@ func TestReshardTakesOver(t *testing.T) {
 func leaveUnpublished(t *testing.T, tier []string, disk, stream, rows string) int {
 	t.Helper()
 	binary := buildBinary(t)
-	c := startProcess(t, binary, with(with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0", "--segment-age", "1h"}, tier...))...)
+	c := startProcess(t, binary, with(with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0", "--segment-age", "1h", "--ack", "local"}, tier...))...)
 	if _, err := postRows(context.Background(), c.url, stream, []byte(rows)); err != nil {
 		t.Fatal(err)
 	}

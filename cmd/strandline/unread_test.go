@@ -43,7 +43,7 @@ func TestPullNotesTheEpochBefore(t *testing.T) {
 		t.Skip("waits for real processes and timeouts")
 	}
 	t.Parallel()
-	tier := shared(t)
+	tier := sharedFour(t)
 	w := startWriter(t, tier, t.TempDir())
 	name := streamOf(4, 1)
 	cons := func(args ...string) result {

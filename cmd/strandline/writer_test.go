@@ -25,6 +25,14 @@ func shared(t *testing.T) []string {
 	return []string{"--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", "standard=file://" + filepath.Join(dir, "bucket")}
 }
 
+// sharedFour is shared for a deployment that exists, with four shards.
+func sharedFour(t *testing.T) []string {
+	t.Helper()
+	tier := shared(t)
+	cli(t, "", with([]string{"topology", "set", "--shards", "4"}, tier...)...).want(t, exitOK)
+	return tier
+}
+
 // with joins arguments into one command line.
 func with(args []string, more ...string) []string { return append(slices.Clone(args), more...) }
 
@@ -71,7 +79,7 @@ func TestShardSelections(t *testing.T) {
 }
 
 func TestWriterUsage(t *testing.T) {
-	tier := shared(t)
+	tier := sharedFour(t)
 	dir := t.TempDir()
 	for name, c := range map[string]struct {
 		args  []string
@@ -139,7 +147,7 @@ func TestWritersShare(t *testing.T) {
 
 // TestSecondOwnerIsRefused: a shard that is served is held; --steal takes it.
 func TestSecondOwnerIsRefused(t *testing.T) {
-	tier := shared(t)
+	tier := sharedFour(t)
 	a := startWriter(t, tier, t.TempDir())
 	cli(t, "", with([]string{"writer", "--dir", t.TempDir(), "--shards", "1", "--http", "127.0.0.1:0"}, tier...)...).
 		want(t, exitFenced, "--steal")
@@ -214,7 +222,7 @@ func (s *signalling) Write(p []byte) (int, error) {
 // TestTokensAndProducers: a result's token reads on from there, one of a history that
 // was left is refused with the place, and a retry by number is answered as the first was.
 func TestTokensAndProducers(t *testing.T) {
-	tier := shared(t)
+	tier := sharedFour(t)
 	disk := t.TempDir()
 	w := startWriter(t, tier, disk)
 	name := streamOf(4, 0)
