@@ -262,6 +262,6 @@ func TestConsoleStorageInBrowser(t *testing.T) {
 	tab.See("Live tail")
 
 	tab.Click("Overview")
-	tab.See("unmet condition")
+	tab.See("Durability")
 	tab.Until(`[...document.querySelectorAll("main .card:not(.tile)")].every((card) => card.parentElement.matches(".region"))`)
 }
