@@ -35,6 +35,7 @@ func completeFlagValues(cmd *cobra.Command) error {
 	var errs []error
 	for name, values := range map[string][]string{
 		"ack":         {"local", "mirrored", "shared"},
+		"leave-off":   {leaveOffMirror, leaveOffMinAck},
 		"otlp-ack":    {"local", "mirrored", "shared"},
 		"format":      {"lines", "json", "envelope", "raw"},
 		"log-level":   {"debug", "info", "warn", "error"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -24,6 +25,8 @@ type writerFlags struct {
 	index   uint32
 	count   uint32
 	given   func(name string) bool
+
+	leaveOff string
 }
 
 func (a *app) writerCommand() *cobra.Command {
@@ -47,6 +50,7 @@ func (a *app) writerCommand() *cobra.Command {
 	f.StringVar(&w.shards, "shards", "", "fixed shards to own, such as 0-3,7 (default: auto, which shares them with the other writers)")
 	f.Uint32Var(&w.index, "shard-index", 0, "zero-based index of this writer among --shard-count writers")
 	f.Uint32Var(&w.count, "shard-count", 0, "number of writers that share the shards evenly")
+	f.StringVar(&w.leaveOff, "leave-off", "", "with PostgreSQL, do not turn on the minimum acknowledgement (min-ack), or it and mirroring (mirror); the catalog remembers this, and what is already on stays on")
 	a.check("writer", w.validate)
 	return cmd
 }
@@ -59,6 +63,9 @@ func (w *writerFlags) validate() error {
 	}
 	if w.shards == autoShards && w.owner.steal {
 		errs = append(errs, errors.New("--steal cannot be used with --shards auto: list the shards to take, such as --shards 0-3"))
+	}
+	if !slices.Contains([]string{"", leaveOffMirror, leaveOffMinAck}, w.leaveOff) {
+		errs = append(errs, fmt.Errorf("--leave-off %q: use %s or %s", w.leaveOff, leaveOffMirror, leaveOffMinAck))
 	}
 	byIndex := w.given("shard-index") || w.given("shard-count")
 	if byIndex && w.shards != "" {
@@ -74,6 +81,16 @@ func (w *writerFlags) validate() error {
 		return usage("%w", err)
 	}
 	return nil
+}
+
+// The values of --leave-off.
+const (
+	leaveOffMirror = "mirror"
+	leaveOffMinAck = "min-ack"
+)
+
+func (w *writerFlags) leftOff() ackdefault.Choices {
+	return ackdefault.Choices{NoMirror: w.leaveOff == leaveOffMirror, Minimum: w.leaveOff != ""}
 }
 
 // automatic reports whether the writer shares the shards. With --steal alone, it owns them all.
@@ -172,7 +189,7 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err := w.owner.listen.telemetry.start(ctx, "writer", t, log); err != nil {
 		return err
 	}
-	top, err := t.BootstrapWriter(ctx, node.WriterFlags{NeededShards: w.neededShards(), Ack: w.owner.writerConfig().Ack})
+	top, err := t.BootstrapWriter(ctx, node.WriterFlags{NeededShards: w.neededShards(), Ack: w.owner.writerConfig().Ack, LeaveOff: w.leftOff()})
 	if err != nil {
 		return err
 	}

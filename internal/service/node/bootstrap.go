@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/ackdefault"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/packing"
@@ -69,11 +70,15 @@ type WriterFlags struct {
 	// NeededShards is the fewest shards with which a new deployment fits the writer's static share.
 	NeededShards uint32
 	Ack          localtier.Ack
+	LeaveOff     ackdefault.Choices
 }
 
 // BootstrapWriter is Bootstrap for a writer with flags. Both apply the default acknowledgement.
 func (n *Node) BootstrapWriter(ctx context.Context, flags WriterFlags) (top catalog.Topology, err error) {
 	err = waiting(n.Logger, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
+		if err := n.AckDefault().LeaveOff(ctx, flags.LeaveOff); err != nil {
+			return err
+		}
 		if top, err = n.ensureEpoch(ctx, flags); err != nil {
 			return err
 		}

@@ -77,6 +77,7 @@ func owning() []Knob {
 		{Name: "shard-index", Unit: unitCount, Class: Tunable, Range: "below --shard-count", Above: "1"},
 		{Name: "shard-count", Unit: unitCount, Class: Tunable, Range: "together with --shard-index", Above: "1"},
 		{Name: "steal", Unit: unitBool, Class: Tunable},
+		{Name: "leave-off", Unit: unitWord, Class: Tunable, Range: "mirror, min-ack", Above: "maybe"},
 		{Name: "ack", Unit: unitWord, Class: Tunable, Range: "local, mirrored, shared", Above: "maybe"},
 		{Name: "segment-size", Unit: unitSize, Class: Tunable, Least: "17MiB", Most: "2GiB", Below: "16MiB", Above: "2049MiB"},
 		{Name: "segment-age", Unit: unitDuration, Class: Tunable, Least: "1s", Most: "24h", Below: "999ms", Above: "24h1s"},

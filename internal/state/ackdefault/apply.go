@@ -112,6 +112,24 @@ func (d Deployment) store(ctx context.Context, c Change) error {
 	return minack.Store(ctx, d.Catalog, c.To.Minimum)
 }
 
+// LeaveOff records as the operator's choice those of the settings in off that are off now. It is for
+// declarative tools, which cannot run a command before their first writer starts.
+func (d Deployment) LeaveOff(ctx context.Context, off Choices) error {
+	if d.Layout != Database || off == (Choices{}) {
+		return nil
+	}
+	has, err := d.settings(ctx)
+	if err != nil {
+		return err
+	}
+	recorded, err := ReadChoices(ctx, d.Catalog)
+	if err != nil {
+		return err
+	}
+	chosen := Choices{NoMirror: off.NoMirror && !has.Mirror, Minimum: off.Minimum && has.Minimum == minack.Local}
+	return chosen.record(ctx, d.Catalog, recorded)
+}
+
 // Initialize gives a catalog without epochs its settings. The journal's first checkpoint records them.
 // writerAck is the --ack of the writer that creates the deployment, or "".
 func (d Deployment) Initialize(ctx context.Context, writerAck minack.Level) error {
