@@ -160,13 +160,13 @@ func restartWithUploadsDenied(t *testing.T, s *realstore.Server) {
 
 	assumeRole(t, s, bucket, "reader")
 	w := start(t, with([]string{"writer", "--shutdown-timeout", "200ms"}, location...)...)
-	cli(t, "two\n", "append", "Orders", "--server", w.url).want(t, exitOK)
+	cli(t, "two\n", "append", "Orders", "--ack", "local", "--server", w.url).want(t, exitOK)
 	cli(t, "", "ready", "--server", w.url).want(t, exitUnavailable, "AccessDenied")
 
-	standby := start(t, with([]string{"writer", "--shards", "auto", "--dir", t.TempDir(), "--catalog", "sqlite://" + dir + "/catalog.db"}, location[2:]...)...)
+	standby := start(t, with([]string{"writer", "--dir", t.TempDir(), "--catalog", "sqlite://" + dir + "/catalog.db"}, location[2:]...)...)
 	view, err := assign.Read(t.Context(), openCatalog(t, dir), 1)
 	stopOnError(t, err)
-	if len(view.Members) != 1 {
+	if len(view.Members) != 2 {
 		t.Errorf("members: %+v", view.Members)
 	}
 	for _, m := range view.Members {

@@ -73,14 +73,13 @@ func (d *dataSet) checkRestart(t *testing.T) {
 	cli(t, "", "cat", "large", "--server", w.url).want(t, exitOK, "new row\n")
 }
 
-// startWriter starts the kind of writer that the release ran.
+// startWriter starts an automatic writer, which replaces a static one in the oldest data sets.
 func (d *dataSet) startWriter(t *testing.T, disk string) *running {
 	t.Helper()
-	if d.Features == nil {
-		return start(t, d.writerArgs(disk)...)
+	w := start(t, d.writerArgs(disk)...)
+	if d.Features != nil {
+		waitForShards(t, w.url, 2)
 	}
-	w := start(t, with(d.writerArgs(disk), "--shards", "auto")...)
-	waitForShards(t, w.url, 2)
 	return w
 }
 
