@@ -1,11 +1,12 @@
-# The recommended set-up on one machine: three automatic writers with mirroring behind nginx,
-# an auditor, a reader, SeaweedFS and PostgreSQL. It needs Compose 2.32 or newer.
+# Strandline on one machine: three writers behind nginx, an auditor, a reader, SeaweedFS and
+# PostgreSQL. It needs Compose 2.32 or newer.
 #
 #   docker compose up --build --wait --remove-orphans
+#   export STRANDLINE_TOKEN="$(docker compose run --rm -T token print)"
 #
 # nginx listens on 127.0.0.1:8420, and the reader on 127.0.0.1:8423. This is a trial: there is no TLS,
-# and the passwords and the token are in this file. See docs/guides/walkthrough.md.
-# If you ran an earlier version of this file, read docs/guides/upgrading.md first.
+# and the passwords of the database and the bucket are in this file.
+# See docs/guides/walkthrough.md. If you ran an earlier version of this file, read docs/guides/upgrading.md first.
 name: strandline
 
 x-strandline: &strandline
@@ -20,14 +21,15 @@ x-strandline: &strandline
     STRANDLINE_ALLOW_REMOTE: "true"
     STRANDLINE_ALLOW_PLAIN_TOKEN: "true"
     STRANDLINE_TOKEN_FILE: /etc/strandline/tokens
-    STRANDLINE_TOKEN: ${STRANDLINE_TOKEN:-trial-token-0123456789-change-me}
-  configs: [{source: tokens, target: /etc/strandline/tokens}]
+    STRANDLINE_TOKEN_FROM: /etc/strandline/token
+  volumes: ["access:/etc/strandline:ro"]
   tmpfs: ["/var/lib/strandline"] # otherwise the image's VOLUME becomes an anonymous volume
   stop_grace_period: 3m # longer than --shutdown-timeout: what is on a writer's disk goes to the bucket
   restart: unless-stopped
   depends_on:
     bucket: {condition: service_completed_successfully}
     postgres: {condition: service_healthy}
+    token: {condition: service_completed_successfully}
   healthcheck:
     test: ["CMD", "/strandline", "ready"]
     interval: 5s
@@ -82,20 +84,29 @@ services:
       timeout: 5s
       retries: 20
 
+  # Generates the admin token on the first start, and keeps it in a volume.
+  token:
+    image: busybox:1.37.0
+    entrypoint: ["sh", "/create-token", "/etc/strandline", "/extra-tokens"]
+    configs: [{source: create-token, target: /create-token}, {source: tokens, target: /extra-tokens}]
+    volumes: ["access:/etc/strandline"]
+    network_mode: none
+    restart: on-failure:3
+
   writer-0:
     <<: *writer
-    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto", "--advertise=http://writer-0:8420"]
-    volumes: ["writer-0:/var/lib/strandline"]
+    command: ["writer", "--dir=/var/lib/strandline", "--advertise=http://writer-0:8420"]
+    volumes: ["writer-0:/var/lib/strandline", "access:/etc/strandline:ro"]
 
   writer-1:
     <<: *writer
-    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto", "--advertise=http://writer-1:8420"]
-    volumes: ["writer-1:/var/lib/strandline"]
+    command: ["writer", "--dir=/var/lib/strandline", "--advertise=http://writer-1:8420"]
+    volumes: ["writer-1:/var/lib/strandline", "access:/etc/strandline:ro"]
 
   writer-2:
     <<: *writer
-    command: ["writer", "--dir=/var/lib/strandline", "--shards=auto", "--advertise=http://writer-2:8420"]
-    volumes: ["writer-2:/var/lib/strandline"]
+    command: ["writer", "--dir=/var/lib/strandline", "--advertise=http://writer-2:8420"]
+    volumes: ["writer-2:/var/lib/strandline", "access:/etc/strandline:ro"]
 
   auditor:
     <<: *strandline
@@ -106,21 +117,13 @@ services:
     command: ["reader"]
     ports: ["127.0.0.1:8423:8420"]
 
-  mirror: # runs once the first writer has created the deployment
-    <<: *strandline
-    command: ["mirror", "enable", "--yes", "--min-ack=mirrored"]
-    restart: on-failure
-    healthcheck: {disable: true}
-    depends_on:
-      writer-0: {condition: service_healthy}
-
   nginx:
     image: nginx:1.28.0-alpine
     configs: [{source: nginx, target: /etc/nginx/nginx.conf}]
     ports: ["127.0.0.1:8420:8420"]
     restart: unless-stopped
     depends_on:
-      mirror: {condition: service_completed_successfully}
+      writer-0: {condition: service_healthy}
     healthcheck:
       test: ["CMD", "wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8420/readyz"]
       interval: 5s
@@ -128,10 +131,12 @@ services:
       retries: 20
 
 configs:
+  create-token: {file: deploy/compose/create-token}
   nginx: {file: deploy/compose/nginx.conf}
   tokens: {file: deploy/compose/tokens}
 
 volumes:
+  access: {}
   minio: {} # empty, unless an earlier version of this file used it
   postgres: {}
   seaweedfs: {}

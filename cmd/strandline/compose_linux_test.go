@@ -7,7 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,17 +18,18 @@ import (
 	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
-var composeDefault = regexp.MustCompile(`\$\{\w+:-(.*)\}`)
-
 // composeProject runs the services of docker-compose.yml as processes. Each has a loopback address
 // of its own, and a directory for its volume.
 type composeProject struct {
 	Services map[string]struct {
+		Entrypoint  []string
 		Command     []string
 		Environment map[string]string
 	}
-	binary, dir, port, catalog string
+	binary, dir, port, catalog, token string
 }
+
+const composeTokens = "../../deploy/compose/tokens"
 
 var composeHosts = map[string]string{
 	"nginx": "127.0.0.1", "writer-0": "127.0.0.2", "writer-1": "127.0.0.3", "writer-2": "127.0.0.4", "auditor": "127.0.0.5", "reader": "127.0.0.6",
@@ -50,23 +51,36 @@ func (p *composeProject) address(service string) string {
 // command is strandline with a service's environment.
 func (p *composeProject) command(service string, args ...string) *exec.Cmd {
 	local := strings.NewReplacer("0.0.0.0:8420", p.address(service), service+":8420", p.address(service),
-		"/var/lib/strandline", filepath.Join(p.dir, service), "/etc/strandline", "../../deploy/compose")
+		"/var/lib/strandline", filepath.Join(p.dir, service), "/etc/strandline", p.dir)
 	cmd := exec.Command(p.binary)
 	for _, arg := range args {
 		cmd.Args = append(cmd.Args, local.Replace(arg))
 	}
 	for name, value := range p.Services[service].Environment {
-		cmd.Env = append(cmd.Env, name+"="+local.Replace(composeDefault.ReplaceAllString(value, "$1")))
+		cmd.Env = append(cmd.Env, name+"="+local.Replace(value))
 	}
 	cmd.Env = append(cmd.Env, "STRANDLINE_CATALOG="+p.catalog, "STRANDLINE_STORE=standard=file://"+filepath.Join(p.dir, "bucket"))
 	return cmd
 }
 
+// runTokenService returns what the service prints. extra is the path of deploy/compose/tokens.
+func (p *composeProject) runTokenService(t *testing.T, extra string, args ...string) string {
+	t.Helper()
+	local := strings.NewReplacer("/create-token", "../../deploy/compose/create-token", "/etc/strandline", p.dir, "/extra-tokens", extra)
+	for i, arg := range p.Services["token"].Entrypoint {
+		args = slices.Insert(args, i, local.Replace(arg))
+	}
+	out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", args, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
 // onHost is strandline with only the token and nginx's address.
 func (p *composeProject) onHost(input string, args ...string) *exec.Cmd {
 	cmd := exec.Command(p.binary, args...)
-	token := composeDefault.ReplaceAllString(p.Services["reader"].Environment[tokenVariable], "$1")
-	cmd.Env, cmd.Stdin = []string{"STRANDLINE_SERVER=http://" + p.address("nginx"), tokenVariable + "=" + token}, strings.NewReader(input)
+	cmd.Env, cmd.Stdin = []string{"STRANDLINE_SERVER=http://" + p.address("nginx"), tokenVariable + "=" + p.token}, strings.NewReader(input)
 	return cmd
 }
 
@@ -144,14 +158,16 @@ func TestComposeServices(t *testing.T) {
 	}
 	servers := []string{"writer-0", "writer-1", "writer-2", "auditor", "reader"}
 	up := func() (running []*processes.Process) {
+		p.runTokenService(t, composeTokens)
 		for _, service := range servers {
 			running = append(running, p.start(t, service, p.command(service, p.Services[service].Command...)))
 		}
-		wantPrinted(t, p.command("mirror", p.Services["mirror"].Command...), "enabled")
 		return running
 	}
 	running := up()
+	p.token = p.runTokenService(t, composeTokens, "print")
 	p.startNginx(t, nginx)
+	wantPrinted(t, p.command("auditor", "min-ack"), "mirrored")
 	for i := range 4 {
 		wantPrinted(t, p.onHost("a\nb\n", "append", fmt.Sprint("app/", i), "--ack", "local", "--retry-for", "2m"), "2 rows")
 	}
@@ -184,6 +200,49 @@ func TestComposeServices(t *testing.T) {
 			t.Errorf("GET %s without a token: %d %s", path, code, body)
 		}
 	}
+}
+
+func TestComposeGeneratesItsToken(t *testing.T) {
+	t.Parallel()
+	install := func() *composeProject {
+		p := &composeProject{dir: t.TempDir()}
+		stopOnError(t, yaml.Unmarshal([]byte(repositoryFile(t, "docker-compose.yml")), p))
+		if logged := p.runTokenService(t, composeTokens); logged != "" {
+			t.Errorf("the service logs %q", logged)
+		}
+		p.token = p.runTokenService(t, composeTokens, "print")
+		return p
+	}
+	wantHashes := func(p *composeProject, want int) {
+		t.Helper()
+		tokens, err := os.ReadFile(filepath.Join(p.dir, "tokens"))
+		stopOnError(t, err)
+		if n := strings.Count(string(tokens), "sha256:"); n != want {
+			t.Errorf("the servers accept %d tokens, want %d", n, want)
+		}
+	}
+	p := install()
+	if other := install(); other.token == p.token {
+		t.Error("two installations have the same token")
+	}
+	wantHashes(p, 1)
+	file, err := os.Stat(filepath.Join(p.dir, "token"))
+	stopOnError(t, err)
+	if file.Mode().Perm() != 0o600 {
+		t.Errorf("the token has the mode %v", file.Mode())
+	}
+
+	own := newKeyring(t, "app append")
+	if again := p.runTokenService(t, own.file, "print"); again != p.token {
+		t.Error("a restart changed the token")
+	}
+	wantHashes(p, 2)
+	up := startUp(t, t.TempDir(), "--token-file", filepath.Join(p.dir, "tokens"))
+	for _, token := range []string{own.from("app"), filepath.Join(p.dir, "token")} {
+		cli(t, "row\n", "append", "s", "--server", up.url, "--token-from", token).want(t, exitOK)
+	}
+	p.runTokenService(t, composeTokens)
+	wantHashes(p, 1)
 }
 
 func TestUnwritableDirectoryNamesTheUser(t *testing.T) {

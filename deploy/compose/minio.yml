@@ -33,4 +33,3 @@ services:
   writer-2: *on-minio
   auditor: *on-minio
   reader: *on-minio
-  mirror: *on-minio

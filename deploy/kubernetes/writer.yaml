@@ -73,7 +73,6 @@ spec:
           image: strandline
           args:
             - writer
-            - --shards=auto
             - --advertise=https://$(POD_NAME).strandline-writer.$(POD_NAMESPACE).svc:8420
             - --otlp-grpc=0.0.0.0:4317
           env: # kubectl exec inherits these, so commands in the pod need no flags

@@ -114,7 +114,7 @@ func TestManifestsAreRenderedFromTheChart(t *testing.T) {
 
 func TestChartLints(t *testing.T) {
 	t.Parallel()
-	if _, err := helm(t, "{catalogFailover: lossless, mirror: {enable: always}, serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}}", "lint", "--strict", chart); err != nil {
+	if _, err := helm(t, "{catalogFailover: lossless, mirror: {minAck: shared}, serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}}", "lint", "--strict", chart); err != nil {
 		t.Error(err)
 	}
 }

@@ -149,9 +149,6 @@ func inForceOnce(bin string) func(commandLine) (knobs, error) {
 func (m *member) check(f *faults) {
 	s := &m.service
 	line := commandLine{s.Command, variables(s)}
-	if isJob(m.project, m.name) {
-		return // TestComposeServices in cmd/strandline runs it
-	}
 	var err error
 	if m.in, err = m.inForce(line); err != nil {
 		f.add(m.name, "%v", err)
@@ -161,9 +158,7 @@ func (m *member) check(f *faults) {
 	if len(s.Entrypoint) > 0 {
 		f.add(m.name, "entrypoint %v instead of the image's", s.Entrypoint)
 	}
-	if tokens := line.env["STRANDLINE_TOKEN_FILE"]; !slices.ContainsFunc(s.Configs, func(c types.ServiceConfigObjConfig) bool { return c.Target == tokens }) {
-		f.add(m.name, "the token file %q is not mounted", tokens)
-	}
+	m.checkTokens(f, line.env)
 	served := slices.Collect(maps.Values(m.in.ports(f, m.name)))
 	for _, p := range s.Ports {
 		if !slices.Contains(served, strconv.Itoa(int(p.Target))) {
@@ -182,6 +177,23 @@ func (m *member) check(f *faults) {
 	m.checkReached(f, m.in["catalog"].value)
 	if line.args[0] == "writer" {
 		m.checkWriter(f)
+	}
+}
+
+// checkTokens requires the generated token and its token file. TestComposeServices in cmd/strandline runs the generator.
+func (m *member) checkTokens(f *faults, env map[string]string) {
+	if _, published := env["STRANDLINE_TOKEN"]; published {
+		f.add(m.name, "its token is published in the Compose file")
+	}
+	generated := m.project.Services["token"].Volumes[0].Source
+	for _, file := range []string{env["STRANDLINE_TOKEN_FILE"], env["STRANDLINE_TOKEN_FROM"]} {
+		holdsFile := func(v types.ServiceVolumeConfig) bool { return v.Source == generated && under(file, v.Target) }
+		if !slices.ContainsFunc(m.service.Volumes, holdsFile) {
+			f.add(m.name, "the file %q is not mounted from the volume %s", file, generated)
+		}
+	}
+	if !m.waitsFor(m.name, "token") {
+		f.add(m.name, "does not wait for token")
 	}
 }
 
@@ -250,8 +262,8 @@ func (m *member) checkWriter(f *faults) {
 	if address := m.in["advertise"].value; address != "http://"+m.name+":8420" {
 		f.add(m.name, "--advertise is %q, not its own name", address)
 	}
-	if m.in["shards"].value != "auto" {
-		f.add(m.name, "writers need --shards auto")
+	if m.in["shards"].value != "" {
+		f.add(m.name, "writers must share the shards: remove --shards")
 	}
 	if network := m.service.Networks["default"]; network == nil || !slices.Contains(network.Aliases, "writers") {
 		f.add(m.name, "nginx does not find it under the name writers")
@@ -285,7 +297,7 @@ var volumeInstruction = regexp.MustCompile(`(?m)^VOLUME (.*)$`)
 func imageVolumes(f *faults, s *types.ServiceConfig) (paths []string) {
 	if s.Build == nil {
 		name, _, _ := strings.Cut(s.Image, ":")
-		paths, known := map[string][]string{"postgres": {"/var/lib/postgresql/data"}, "nginx": nil}[name]
+		paths, known := map[string][]string{"postgres": {"/var/lib/postgresql/data"}, "nginx": nil, "busybox": nil}[name]
 		if !known {
 			f.add(s.Name, "list the volumes of the image %s in imageVolumes", name)
 		}

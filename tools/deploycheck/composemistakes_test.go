@@ -29,7 +29,10 @@ func composeMistakes() []mutation {
 		{"  postgres: {}\n", "  postgres: {}\n  spare: {}\n", "volume spare is mounted nowhere"},
 		{`"127.0.0.1:8420:8420"`, `"127.0.0.1:8431-8446:8420"`, "is not fixed"},
 		{"file: deploy/compose/nginx.conf", "file: deploy/nginx.conf", "config nginx has no file"},
-		{"target: /etc/strandline/tokens", "target: /etc/tokens", "is not mounted"},
+		{`"access:/etc/strandline:ro"`, `"access:/etc/other:ro"`, "is not mounted"},
+		{`"access:/etc/strandline:ro"`, `"access:/etc/strandline"`, "would share the volume"},
+		{"STRANDLINE_TOKEN_FROM: /etc/strandline/token", "STRANDLINE_TOKEN: a-token-that-everyone-can-read", "is published"},
+		{"    token: {condition: service_completed_successfully}\n", "", "does not wait for token"},
 		{"aliases: [writers]", "aliases: [writer]", "nginx does not find it"},
 		// Each writer gets its disk back.
 		{`"writer-1:/var/lib/strandline"`, `"writer-0:/var/lib/strandline"`, "would share the volume"},
@@ -48,8 +51,8 @@ func composeMistakes() []mutation {
 		{"8420:8420\"]\n    restart: unless-stopped\n", "8420:8420\"]\n    deploy: {restart_policy: {condition: none}}\n    restart: always\n", "nginx: does not restart"},
 		{"restart: on-failure:3", `restart: "no"`, "bucket: does not restart"},
 		// What starts the product.
-		{`"--shards=auto"`, `"--shard=auto"`, "unknown flag"},
-		{`"--shards=auto"`, `"--shards=0-3"`, "need --shards auto"},
+		{`["writer",`, `["writer", "--shard=auto",`, "unknown flag"},
+		{`["writer",`, `["writer", "--shards=0-3",`, "remove --shards"},
 		{"--advertise=http://writer-1:", "--advertise=http://writer-0:", "--advertise is"},
 		{`command: ["auditor"]`, `command: ["audit"]`, "no command strandline audit"},
 		{"STRANDLINE_HTTP: ", "STRANDLINE_HTP: ", "STRANDLINE_HTP"},

@@ -14,7 +14,7 @@ import (
 const (
 	principalRules = `RULE:^CN=([^,]+).*$/\$$1/,DEFAULT`
 	loginValues    = `
-mirror: {enable: always}
+mirror: {minAck: shared}
 kafka:
   enabled: true
   keepSessions: true
@@ -69,7 +69,7 @@ func TestLoginValuesReachTheWriter(t *testing.T) {
 
 func TestLoginSecretsExposeOnlyCertificatesToWriters(t *testing.T) {
 	t.Parallel()
-	files, plain := render(t, loginValues), render(t, "{mirror: {enable: always}, kafka: {enabled: true}}")
+	files, plain := render(t, loginValues), render(t, "{mirror: {minAck: shared}, kafka: {enabled: true}}")
 	for name := range files {
 		if name != "writer.yaml" && files[name] != plain[name] {
 			t.Errorf("the login values change %s", name)

@@ -267,8 +267,8 @@ func (p *pod) checkWriter(f *faults, k knobs, ordinal int32) {
 	if p.kind != "StatefulSet" {
 		f.add(p.name, "a writer's volume has to stand: make it a StatefulSet")
 	}
-	if k["shards"].value != "auto" {
-		f.add(p.name, "replicas need --shards auto")
+	if k["shards"].value != "" {
+		f.add(p.name, "replicas must share the shards: remove --shards")
 	}
 	s := p.cluster.service(p.workload.service)
 	if s == nil || s.Spec.ClusterIP != corev1.ClusterIPNone || !s.Spec.PublishNotReadyAddresses {

@@ -114,32 +114,40 @@ func mockCluster(t *testing.T, pods string, objects map[string]string) []string 
 	return []string{"--kubeconfig", config, "--dry-run=server", "--disable-openapi-validation"}
 }
 
-// TestMirrorIsNotEnabledBesideOlderPods checks when the chart has the hook that locks older releases out.
-func TestMirrorIsNotEnabledBesideOlderPods(t *testing.T) {
+// TestMirrorValues includes the values of release 0.6.0, which helm upgrade --reuse-values keeps.
+func TestMirrorValues(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		values string
-		flags  []string
-		hook   bool
-	}{
-		"empty namespace": {"{}", clusterWithPod(t, ""), true},
-		"unrelated pods":  {"{}", clusterWithPod(t, "postgres"), true},
-		"adoption":        {"{}", clusterWithPod(t, "strandline"), false},
-		"upgrade":         {"{}", append(clusterWithPod(t, ""), "--is-upgrade"), false},
-		"no cluster":      {"{}", nil, false},
-		"never":           {"mirror: {enable: never}", clusterWithPod(t, ""), false},
-		"always":          {"mirror: {enable: always}", nil, true},
+	for values, want := range map[string]string{
+		"{}":                          "",
+		"mirror: {enable: onInstall}": "",
+		"mirror: {enable: never}":     "mirror",
+		`mirror: {minAck: ""}`:        "min-ack",
 	} {
-		if _, hook := render(t, c.values, c.flags...)["mirror.yaml"]; hook != c.hook {
-			t.Errorf("%s: enables mirroring: %t, want %t", name, hook, c.hook)
+		for _, flags := range [][]string{nil, {"--is-upgrade"}} {
+			files := render(t, values, flags...)
+			var leftOff string
+			for _, arg := range podTemplates(t, files)["writer"].Spec.Containers[0].Args {
+				if value, ok := strings.CutPrefix(arg, "--leave-off="); ok {
+					leftOff += value
+				}
+			}
+			if leftOff != want {
+				t.Errorf("%s %v: the writers leave %q off, want %q", values, flags, leftOff, want)
+			}
+			for name, text := range files {
+				if strings.Contains(text, "helm.sh/hook") {
+					t.Errorf("%s %v: %s has a set-up step", values, flags, name)
+				}
+			}
 		}
 	}
 }
 
-func TestMirrorHook(t *testing.T) {
+func TestMinAckHook(t *testing.T) {
 	t.Parallel()
-	files := render(t, "mirror: {enable: always}")
-	job := object[batchv1.Job](t, files["mirror.yaml"], "Job").Spec.Template
+	const values, file = "mirror: {minAck: shared}", "min-ack.yaml"
+	files := render(t, values)
+	job := object[batchv1.Job](t, files[file], "Job").Spec.Template
 	writer := podTemplates(t, files)["writer"]
 	c := job.Spec.Containers[0]
 	if !reflect.DeepEqual(job.Spec.Volumes, writer.Spec.Volumes) || !reflect.DeepEqual(c.EnvFrom, writer.Spec.Containers[0].EnvFrom) {
@@ -148,12 +156,11 @@ func TestMirrorHook(t *testing.T) {
 	if reflect.DeepEqual(job.Labels, writer.Labels) {
 		t.Error("the hook's pod counts as a writer")
 	}
-	upgrade := render(t, "mirror: {enable: always}", "--is-upgrade")
-	if !slices.Contains(c.Args, "--min-ack=mirrored") || len(object[batchv1.Job](t, upgrade["mirror.yaml"], "Job").Spec.Template.Spec.Containers[0].Args) != len(c.Args)-1 {
-		t.Errorf("an install runs %v; it must set the minimum acknowledgement, and an upgrade must not", c.Args)
+	if _, hook := render(t, values, "--is-upgrade")[file]; hook {
+		t.Error("an upgrade changes the minimum acknowledgement")
 	}
 	help, err := exec.Command(product(t), append(c.Args, "--help")...).CombinedOutput()
-	if err != nil || !strings.Contains(string(help), "strandline mirror enable [flags]") {
+	if err != nil || !slices.Contains(c.Args, "shared") || !strings.Contains(string(help), "strandline min-ack [") {
 		t.Errorf("%v: %v\n%s", c.Args, err, help)
 	}
 }
@@ -161,7 +168,7 @@ func TestMirrorHook(t *testing.T) {
 func TestCatalogFailoverHook(t *testing.T) {
 	t.Parallel()
 	const file = "catalog-failover.yaml"
-	if _, hook := render(t, "mirror: {enable: always}")[file]; hook {
+	if _, hook := render(t, "{}")[file]; hook {
 		t.Error("the chart makes a declaration that the operator did not choose")
 	}
 	files := render(t, "catalogFailover: lossless", "--is-upgrade")

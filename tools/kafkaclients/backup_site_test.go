@@ -56,7 +56,7 @@ func (s *site) requireUndamaged() {
 
 // addWriter returns the writer's endpoint for a superuser.
 func (s *site) addWriter() endpoint {
-	w := serve(s.t, "", s.with("writer", "--shards", "auto", "--dir", s.t.TempDir(), "--token-file", s.tokens)...)
+	w := serve(s.t, "", s.with("writer", "--dir", s.t.TempDir(), "--token-file", s.tokens)...)
 	w.Password = s.token
 	s.writers = append(s.writers, w)
 	return w.endpoint
@@ -98,7 +98,6 @@ func startDoomedSite(t *testing.T, backupURL string) *doomedSite {
 	t.Cleanup(func() { must(t, s.minio.Kill()) })
 	s.site = newSite(t, pgserver.DSN("postgres", s.primary, s.standby), s.minio)
 	s.cli("topology", "set", "--shards", "3")
-	s.cli("mirror", "enable", "--yes", "--min-ack", "mirrored")
 	s.cli("catalog-failover", "lossless", "--yes")
 	// With this grace, the auditor deletes objects while the backup runs.
 	s.start(s.with("auditor", "--http", freeAddress(t), "--settle-age", "5s", "--auditor-read-grace", "20s", "--auditor-lease", "10s", "--settle-lease", "10s")...)

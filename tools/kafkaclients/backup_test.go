@@ -58,7 +58,6 @@ func TestStreamsResumesFromABackup(t *testing.T) {
 	strandline(t, "backup", "verify", backupURL, "--deep")
 	t.Log(restored.cli("backup", "restore", backupURL))
 	app.connect(restored.addWriter())
-	restored.cli("mirror", "enable", "--yes")
 	app.expectSurvivingClicks(required, input.outcomes())
 	app.start() // with the restored user and ACLs, and without its local state
 	app.move(2, []byte("south"))

@@ -12,7 +12,7 @@ store: []
 # The chart adds sslrootcert and passfile from the secrets below, unless the URL has them.
 # A password here or in settings makes the settings file a Secret instead of a ConfigMap.
 catalog: ""
-# lossless declares that a database failover keeps every commit; see docs/guides/production.md before you choose it.
+# Optional: lossless declares that a database failover keeps every commit; see docs/guides/production.md before you choose it.
 # A hook stores lossless or lossy after every install and upgrade, and "" leaves the declaration as it is.
 # If release 0.4.0 or older created the deployment, run strandline upgrade first, or the hook fails.
 catalogFailover: ""
@@ -36,14 +36,11 @@ secrets:
   databaseCA: strandline-database-ca # key ca.crt; "" for none
   databasePassword: strandline-database-password # key pgpass; the secret need not exist
 
+# By default, the writers turn on mirroring and make it the minimum acknowledgement. These values choose less.
+# They change no setting that is already on, and the catalog remembers them. Later changes need strandline mirror or min-ack.
 mirror:
-  # When a hook runs strandline mirror enable. Release 0.2.0 and older stop working once it has.
-  #   onInstall: in helm install, if the namespace has no Strandline pod. Never in helm template, which cannot check.
-  #   always: after every install and upgrade. Choose it only when no such release runs.
-  #   never: this does not turn mirroring off.
-  enable: onInstall
-  # The minimum acknowledgement that the hook sets, except in helm upgrade; "" leaves it as it is.
-  # Release 0.3.0 and older stop working once one is set.
+  enable: always # or never
+  # "" is no minimum, so a lost disk can lose acknowledged rows. A hook sets shared, except in helm upgrade.
   minAck: mirrored
 
 kafka:

@@ -76,7 +76,7 @@ func TestComposeParses(t *testing.T) {
 			}
 		}
 		for variable := range s.Environment {
-			if rest, ok := strings.CutPrefix(variable, "STRANDLINE_"); ok && rest != "TOKEN" && !hasFlag(t, strings.ToLower(strings.ReplaceAll(rest, "_", "-"))) {
+			if rest, ok := strings.CutPrefix(variable, "STRANDLINE_"); ok && !hasFlag(t, strings.ToLower(strings.ReplaceAll(rest, "_", "-"))) {
 				t.Errorf("%s sets %s, which is no flag", name, variable)
 			}
 		}
@@ -84,8 +84,8 @@ func TestComposeParses(t *testing.T) {
 			t.Errorf("%s has no health check", name)
 		}
 	}
-	if ours != 6 {
-		t.Errorf("%d services of ours, want three writers, an auditor, a reader and mirror enable", ours)
+	if ours != 5 {
+		t.Errorf("%d services of ours, want three writers, an auditor and a reader", ours)
 	}
 }
 

@@ -87,22 +87,3 @@ password, or after a percent-encoded query key. The settings file is then a Secr
 {{- end }}
 {{- $url }}
 {{- end }}
-
-{{/*
-Not empty if this release enables mirroring. An install can adopt the pods of an older release, so it
-looks for pods. Without a cluster, lookup returns an empty map, whereas an empty list has the key items.
-*/}}
-{{- define "strandline.enablesMirror" -}}
-{{- if eq .Values.mirror.enable "always" -}}
-true
-{{- else if and (eq .Values.mirror.enable "onInstall") .Release.IsInstall }}
-{{- $pods := lookup "v1" "Pod" .Release.Namespace "" }}
-{{- $new := hasKey $pods "items" }}
-{{- range $pods.items }}
-{{- if eq (dig "metadata" "labels" "app.kubernetes.io/name" "" .) "strandline" }}
-{{- $new = false }}
-{{- end }}
-{{- end }}
-{{- if $new }}true{{ end }}
-{{- end }}
-{{- end }}

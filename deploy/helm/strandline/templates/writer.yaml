@@ -1,5 +1,10 @@
 {{- $host := "$(POD_NAME).strandline-writer.$(POD_NAMESPACE).svc" }}
-{{- $args := list "writer" "--shards=auto" (printf "--advertise=https://%s:8420" $host) "--otlp-grpc=0.0.0.0:4317" }}
+{{- $args := list "writer" (printf "--advertise=https://%s:8420" $host) "--otlp-grpc=0.0.0.0:4317" }}
+{{- if eq .Values.mirror.enable "never" }}
+{{- $args = append $args "--leave-off=mirror" }}
+{{- else if not .Values.mirror.minAck }}
+{{- $args = append $args "--leave-off=min-ack" }}
+{{- end }}
 {{- if .Values.kafka.enabled }}
 {{- $args = concat $args (list "--kafka=0.0.0.0:9092" (printf "--kafka-advertise=%s:9092" $host)) }}
 {{- $entry := include "strandline.entry" . | default "{}" | fromJson }}
