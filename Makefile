@@ -180,7 +180,7 @@ soak: ## the simulator over random seeds, until stopped or an invariant fails
 	cd internal/harness/sim && $(CURDIR)/.cache/sim.test -test.run '^TestSim$$' -test.timeout 0 -seeds=0 -from=0
 
 soak-real: ## inject faults into real processes for DURATION (default 10m; see docs/internals/testing.md for MODES, PACE and SEED)
-	$(GO) test ./internal/harness/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),sqlite) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0) $(GAMEDAY_FLAGS)
+	$(GO) test ./internal/harness/cluster -run '^TestSoak$$' -v -count=1 -timeout 0 -modes $(or $(MODES),recommended) -pace $(or $(PACE),400ms) -duration $(or $(DURATION),10m) -seed $(or $(SEED),0) $(GAMEDAY_FLAGS)
 
 e2e: ## a longer run of the end-to-end fault test on MinIO and PostgreSQL (HOLD=15s between faults)
 	$(GO) test ./internal/harness/cluster -run '^TestEndToEnd$$' -v -count=1 -timeout 15m -hold $(or $(HOLD),15s) -streams 4

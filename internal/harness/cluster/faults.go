@@ -142,9 +142,6 @@ func (r *run) loseCatalog(stopFirst bool, lose func()) {
 	r.ok(p)
 	r.connect()
 	clear(r.watch.was)
-	if r.kafka && r.mirrored { // a rebuild turns it off
-		r.ok(r.cli("mirror enable --yes"))
-	}
 	for _, m := range up {
 		r.start(m, "")
 	}

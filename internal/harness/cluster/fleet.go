@@ -93,13 +93,13 @@ func (r *run) startFleet() {
 		return
 	}
 	r.ok(r.cli("topology set --shards %d", r.shards))
-	minAck := "shared"
-	if r.mirrored {
-		minAck = "mirrored"
-		r.ok(r.cli("mirror enable --yes"))
+	if r.Postgres && !r.minimum {
+		r.ok(r.cli("min-ack local --yes"))
+	}
+	if r.Postgres && !r.mirrored {
+		r.ok(r.cli("mirror disable --yes"))
 	}
 	if r.lossless {
-		r.ok(r.cli("min-ack %s --yes", minAck))
 		r.ok(r.cli("catalog-failover lossless --yes"))
 	}
 	if !r.kafka {
@@ -177,7 +177,7 @@ func (r *run) flagsOf(m *member) string {
 	case m.role == "auditor":
 		return commonAuditorFlags + " " + r.auditorFlags
 	case r.auto:
-		shards = "--shards auto"
+		shards = ""
 	case m.shards != nil:
 		shards = "--shards " + strings.ReplaceAll(strings.Trim(fmt.Sprint(m.shards), "[]"), " ", ",")
 	}

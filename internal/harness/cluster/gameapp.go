@@ -160,6 +160,15 @@ func (a *application) advance(s stage, o observation) {
 	*last = now
 }
 
+// allowGaps sets how often each partition's offsets may skip from now on.
+func (a *application) allowGaps(n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for p := range a.ledgers {
+		a.ledgers[p].allowGaps(n)
+	}
+}
+
 // await waits for a condition on the fields that mu guards.
 func (a *application) await(limit time.Duration, holds func() bool) bool {
 	return a.run.within(limit, 100*time.Millisecond, func() bool {

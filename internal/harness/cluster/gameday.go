@@ -18,8 +18,8 @@ import (
 type setup string
 
 const (
-	setupMirrored setup = "mirrored" // the recommended configuration
-	setupPlain    setup = "plain"    // the same with min-ack shared, and no mirror
+	setupMirrored setup = "mirrored" // the default configuration
+	setupPlain    setup = "plain"    // the same after mirror disable
 	setupKafka    setup = "kafka"
 	setupDirect   setup = "direct" // mirrored, with links between the writers that can fail
 	setupEntry    setup = "entry"  // the same, and the application knows only an entryService
@@ -40,7 +40,7 @@ func (s setup) scenario() scenario {
 	}
 	return scenario{
 		Servers: Servers{Postgres: true, Managed: true}, shards: gameShards,
-		auto: true, kafka: true, lossless: true, mirrored: s != setupPlain,
+		auto: true, kafka: true, minimum: true, mirrored: s != setupPlain,
 	}
 }
 
@@ -120,6 +120,9 @@ func (g *gameDay) open() {
 func (g *gameDay) playRound(plays ...play) *outcome {
 	o := &outcome{plays: plays, period: window{from: time.Now()}, balancedBefore: g.round.balancedAfter}
 	g.round = o
+	if g.ours != nil {
+		g.app.allowGaps(o.jointFailures())
+	}
 	var playing sync.WaitGroup
 	for _, p := range plays {
 		playing.Go(func() { g.playEvent(p) })
@@ -130,6 +133,7 @@ func (g *gameDay) playRound(plays ...play) *outcome {
 		g.fault("no recovery", "the application has not recovered after %v", patience)
 	}
 	if g.ours != nil {
+		g.ours.settlePromotions(o)
 		g.ours.awaitHealth()
 		o.balancedAfter = g.ours.awaitLastMove()
 	}
@@ -217,6 +221,24 @@ func (e experience) errorsText() string {
 
 func (o *outcome) mayMoveShards() bool {
 	return slices.ContainsFunc(o.plays, func(p play) bool { return !p.has(movesNothing) })
+}
+
+// jointFailures counts the database failovers in a round that may also replace a writer. Unless failovers
+// are declared lossless, each may skip offsets and fence transactional producers.
+func (o *outcome) jointFailures() int {
+	if !o.mayMoveShards() {
+		return 0
+	}
+	return o.promotions()
+}
+
+func (o *outcome) promotions() (n int) {
+	for _, p := range o.plays {
+		if p.has(promotes) {
+			n++
+		}
+	}
+	return n
 }
 
 // rereadIfDue reads the topics again often enough to check records before they expire.

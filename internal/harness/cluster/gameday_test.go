@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -48,7 +49,7 @@ func BenchmarkGameDay(b *testing.B) {
 	}
 }
 
-// soakGameDay overlaps the game day's events on the recommended configuration.
+// soakGameDay overlaps the game day's events on the default configuration.
 func soakGameDay(t *testing.T) {
 	runGameDay(t, &gameDay{setup: setupMirrored, soaking: true}, os.Stdout, func(g *gameDay, events []gameEvent) {
 		g.event("seed %d", g.seed)
@@ -111,9 +112,11 @@ func newGameDir(on setup) (string, error) {
 func TestGameLedger(t *testing.T) {
 	type sightings [][2]int // tick and offset
 	whole, withoutSecond := sightings{{1, 0}, {2, 1}, {3, 2}}, sightings{{1, 0}, {3, 1}}
+	gapped := sightings{{1, 0}, {2, 1}, {3, 2 + topic.LossGap}}
 	for name, c := range map[string]struct {
 		acked, read, output, stored sightings
 		aborted                     bool
+		gaps                        int
 		want                        string
 	}{
 		"whole":            {},
@@ -127,11 +130,17 @@ func TestGameLedger(t *testing.T) {
 		"moved later":      {stored: withoutSecond, want: "moved"},
 		"jump":             {read: sightings{{1, 0}, {2, 2}}, want: "jump"},
 		"jump in the copy": {output: sightings{{1, 1 << 30}}, want: "jump"},
+		"gap":              {read: sightings{{1, 0}, {2, 1 + topic.LossGap}}, want: "jump"},
+		"allowed gap":      {acked: gapped, read: gapped, output: gapped, gaps: 1},
+		"two gaps":         {read: sightings{{1, topic.LossGap}, {2, 1 + 2*topic.LossGap}}, gaps: 1, want: "jump"},
+		"more than a gap":  {read: sightings{{1, 0}, {2, 2 + topic.LossGap}}, gaps: 1, want: "jump"},
+		"lost in a gap":    {acked: gapped, read: sightings{{1, 0}, gapped[2]}, output: gapped, gaps: 1, want: "jump"},
 		"reordered":        {read: sightings{{2, 0}, {1, 1}}, want: "order"},
 		"aborted":          {aborted: true, want: "aborted"},
 	} {
 		var first string
 		l := gameLedger{complain: func(format string, _ ...any) { first = cmp.Or(first, format) }}
+		l.allowGaps(c.gaps)
 		observed := func(choices ...sightings) (out []observation) {
 			for _, s := range choices[slices.IndexFunc(choices, func(s sightings) bool { return s != nil })] {
 				out = append(out, observation{Number: s[0], Offset: int64(s[1]), Text: "t"})

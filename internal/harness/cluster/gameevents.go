@@ -22,6 +22,7 @@ const (
 	movesNothing                    // no shard may move
 	fixedTarget                     // its target includes the outage
 	usesPeerLinks                   // it breaks the links between writers
+	promotes                        // it replaces PostgreSQL's primary
 
 	killsOne = hitsOne | endsVictim
 )
@@ -54,9 +55,9 @@ func gameEvents() []gameEvent {
 		{"peers-stale", 10, usesPeerLinks | hitsOne, (*gameDay).stalePeers, "The other brokers' open connections to a broker go silent"},
 		{"cut-peers", 10, usesPeerLinks | hitsOne, (*gameDay).cutPeers, "The other brokers cannot reach a broker for 20 s"},
 		{"pg-restart", 5, databaseOnly, (*gameDay).restartPrimary, "The primary restarts cleanly"},
-		{"promote", 5, databaseOnly, (*gameDay).crashPrimary, "The primary crashes, and is replaced after 5 s"},
-		{"promote-silent", 15, databaseOnly, (*gameDay).losePrimaryHost, "The primary's host vanishes, and is replaced after 5 s"},
-		{"zone", 12, onKafka | killsOne | usesDatabase | fixedTarget, (*gameDay).loseZone, "A broker, its disk and the primary (or active controller) are lost"},
+		{"promote", 5, databaseOnly | promotes, (*gameDay).crashPrimary, "The primary crashes, and is replaced after 5 s"},
+		{"promote-silent", 15, databaseOnly | promotes, (*gameDay).losePrimaryHost, "The primary's host vanishes, and is replaced after 5 s"},
+		{"zone", 12, onKafka | killsOne | usesDatabase | fixedTarget | promotes, (*gameDay).loseZone, "A broker, its disk and the primary (or active controller) are lost"},
 		{"standby-dies", 5, databaseOnly, (*gameDay).crashStandby, "The only synchronous standby is down for 30 s"},
 		{"bucket-stale", 10, hitsOne, (*gameDay).staleBucket, "A broker's open connections to the bucket go silent"},
 		{"cut-bucket", 15, hitsOne, (*gameDay).cutBucket, "A broker cannot reach the bucket for 45 s"},
@@ -64,13 +65,13 @@ func gameEvents() []gameEvent {
 		{"slow-catalog-all", 15, movesNothing, slowDatabase(300 * time.Millisecond), "All round trips to the database take 0.3 s longer"},
 		{"slow-bucket", 15, hitsOne, slowBucket(3 * time.Second), "A broker's requests to the bucket take 3 s longer"},
 		{"slow-bucket-all", 15, movesNothing, slowBucket(2 * time.Second), "All requests to the bucket take 2 s longer"},
-		{"primary-isolated", 10, databaseOnly, (*gameDay).promoteAfterIsolation, "The primary loses its standby, which is promoted after 40 s"},
+		{"primary-isolated", 10, databaseOnly | promotes, (*gameDay).promoteAfterIsolation, "The primary loses its standby, which is promoted after 40 s"},
 		{"cut-catalog", 15, hitsOne, (*gameDay).cutCatalog, "A broker cannot reach the database for 70 s"},
 		{"bucket-60", 10, movesNothing, (*gameDay).bucketOutage, "The bucket is unreachable for 60 s"},
 		{"freeze", 5, onKafka | hitsOne, (*gameDay).freezeBroker, "A broker is frozen for 30 s"},
-		{"pg-60", 10, onKafka | databaseOnly, catalogOutage(time.Minute), "The database (or every controller) is unreachable for 60 s"},
+		{"pg-60", 10, onKafka | databaseOnly | promotes, catalogOutage(time.Minute), "The database (or every controller) is unreachable for 60 s"},
 		{"quick-restart", 15, onKafka | killsOne, (*gameDay).quickRestart, "A broker is killed, and starts 1 s later"},
-		{"pg-180", 10, onKafka | databaseOnly, catalogOutage(3 * time.Minute), "The database (or every controller) is unreachable for 180 s"},
+		{"pg-180", 10, onKafka | databaseOnly | promotes, catalogOutage(3 * time.Minute), "The database (or every controller) is unreachable for 180 s"},
 		{"power", 30, onKafka | endsAll | usesDatabase, (*gameDay).killEverything, "All servers but the bucket are killed, and start 5 s later"},
 	}
 }

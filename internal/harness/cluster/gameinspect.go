@@ -17,7 +17,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/localtier/wal"
 )
 
 var (
@@ -29,7 +32,7 @@ var (
 )
 
 func (s *strandlinePlatform) inspect(o *outcome) {
-	if len(o.fatal) > 0 {
+	if o.hasUnexplainedFatal() {
 		s.fault("fatal error", "the application saw %s", o.errorsText())
 	}
 	s.readLogs(o)
@@ -38,6 +41,42 @@ func (s *strandlinePlatform) inspect(o *outcome) {
 	}
 	if o.moves > 0 && o.balancedBefore && !o.mayMoveShards() {
 		s.fault("shards moved", "%d moves in a round that should cause none", o.moves)
+	}
+}
+
+// hasUnexplainedFatal accepts only the error of a producer that a joint failure has fenced.
+func (o *outcome) hasUnexplainedFatal() bool {
+	for exception := range o.fatal {
+		if o.jointFailures() == 0 || exception != "InvalidPidMappingException" {
+			return true
+		}
+	}
+	return false
+}
+
+// settlePromotions keeps a database failover out of the next round, by waiting until the rows that were
+// mirrored before it are uploaded. After a joint failure, status reports that mirrored rows may be
+// missing. The operator dismisses that, and the ledger checks that none is.
+func (s *strandlinePlatform) settlePromotions(o *outcome) {
+	if o.promotions() == 0 {
+		return
+	}
+	s.sleep(wal.DefaultSegmentAge + 2*time.Second)
+	if o.jointFailures() == 0 {
+		return
+	}
+	failovers := retry(s.run, "list the failovers", func(ctx context.Context) ([]stranded.Failover, error) {
+		return stranded.List(ctx, catalog.StateOf(s.catalog))
+	})
+	dismissed := map[string]bool{}
+	for _, f := range failovers {
+		if !f.Mirrored || dismissed[f.Name()] {
+			continue
+		}
+		dismissed[f.Name()] = true
+		s.event("  the failover from %s is dismissed", f.Name())
+		_, err := s.operator(time.Minute, "quarantine", "dismiss", f.Name())
+		s.must(err)
 	}
 }
 

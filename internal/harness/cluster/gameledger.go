@@ -4,6 +4,8 @@ package cluster
 
 import (
 	"slices"
+
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // stage is a step in the life of one of the application's records.
@@ -35,7 +37,14 @@ type gameLedger struct {
 	records  []gameRecord  // by tick
 	newest   [stages]int   // tick
 	next     [stages]int64 // offset
+	gaps     [stages]int64 // how often the offsets may still skip by topic.LossGap
 	judged   int           // tick
+}
+
+func (l *gameLedger) allowGaps(n int) {
+	for s := range l.gaps {
+		l.gaps[s] = int64(n)
+	}
 }
 
 func (l *gameLedger) record(tick int) *gameRecord {
@@ -69,7 +78,12 @@ func (l *gameLedger) enter(s stage, o observation) bool {
 }
 
 func (l *gameLedger) checkOrder(s stage, o observation, maySkip int64) {
-	if skipped := o.Offset - l.next[s]; skipped < 0 || skipped > maySkip {
+	skipped := o.Offset - l.next[s]
+	if gaps := skipped / topic.LossGap; gaps > 0 && gaps <= l.gaps[s] {
+		l.gaps[s] -= gaps
+		skipped %= topic.LossGap
+	}
+	if skipped < 0 || skipped > maySkip {
 		l.complain("jump: the %s saw offset %d after %d", s, o.Offset, l.next[s]-1)
 	}
 	if o.Number < l.newest[s] {

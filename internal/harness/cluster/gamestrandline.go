@@ -65,7 +65,7 @@ func (g *gameDay) startStrandline() {
 
 func (s *strandlinePlatform) newWriter(i int) *host {
 	name, address := fmt.Sprint("writer-", i), s.reserveAddress()
-	h := s.newHost(name, "writer", "--shards", "auto", "--dir", name, "--zone", fmt.Sprint("zone-", i%3), "--kafka", address)
+	h := s.newHost(name, "writer", "--dir", name, "--zone", fmt.Sprint("zone-", i%3), "--kafka", address)
 	h.kafkaAddress = address
 	if s.setup.hasPeerLinks() {
 		h.peers = s.openGate(strings.TrimPrefix(h.url, "http://"))

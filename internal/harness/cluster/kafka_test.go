@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"context"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -39,14 +38,11 @@ func TestKafkaFaults(t *testing.T) {
 	s.test(t, map[string]int{"records consumed": 1, "rows compared at the end": 1}, func(r *run) {
 		r.produceAndConsume()
 		c := &chaos{run: r, rng: rand.New(rand.NewPCG(r.seed, 0))}
-		drop := func(ctx context.Context, database string) error {
-			r.mirrored = false // the remaining faults meet shared records
-			return r.site.primary.Recreate(ctx, database)
-		}
 		for _, f := range []fault{
 			{name: "lose a busy disk", inject: c.loseBusyDisk},
 			{name: "replace a consumer", inject: c.replaceConsumer},
-			{name: "drop the catalog", inject: func() { c.replaceCatalog(true, drop) }},
+			{name: "drop the catalog", inject: func() { c.replaceCatalog(true, r.site.primary.Recreate) }},
+			{name: "turn mirroring off", inject: c.switchMirroring},
 			{name: "kill and restart", inject: func() { r.restart(r.writers[0], true) }},
 			{name: "stop and restart", inject: func() { r.restart(r.writers[1], false) }},
 			{name: "reshard", inject: func() { r.ok(r.cli("topology set --shards 3")) }},

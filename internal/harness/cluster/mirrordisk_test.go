@@ -117,7 +117,6 @@ func TestMirroredRowsSurviveTheirDisk(t *testing.T) {
 
 	m.run("topology", "set", "--shards", "2")
 	first, c := m.writer("lost")
-	m.run("mirror", "enable", "--yes")
 	m.appendUntilMirrored(c)
 	m.must(first.Kill())
 	m.must(os.RemoveAll(site.Dir("lost")))

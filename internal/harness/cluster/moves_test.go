@@ -35,7 +35,7 @@ func BenchmarkShardMoves(b *testing.B) {
 			must(err)
 			site.proxy.SetProfile(faultproxy.S3Profile())
 			start := func(name string) *Process {
-				p, err := site.Start(b.Context(), name, "writer", "--shards", "auto", "--dir", name, "--http", "127.0.0.1:0")
+				p, err := site.Start(b.Context(), name, "writer", "--dir", name, "--http", "127.0.0.1:0")
 				must(err)
 				return p
 			}

@@ -10,13 +10,20 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/localtier/wal"
 )
 
-// soakRecommended runs the recommended deployment through events in which the database keeps every
-// commit that it acknowledged. No offset may skip, and no producer may be fenced.
-func soakRecommended(t *testing.T) {
+// soakRecommended runs the default deployment. No writer fails together with the primary.
+func soakRecommended(t *testing.T) { soakMaintenance(t, false) }
+
+// soakLossless declares failovers lossless, so a writer may also fail together with the primary.
+func soakLossless(t *testing.T) { soakMaintenance(t, true) }
+
+// soakMaintenance injects events in which the database keeps every commit that it acknowledged.
+// No offset may skip, and no producer may be fenced.
+func soakMaintenance(t *testing.T, lossless bool) {
 	s := kafkaScenario()
-	s.Managed, s.mirrored, s.lossless = true, true, true
+	s.Managed, s.mirrored, s.minimum, s.lossless = true, true, true, lossless
 	least := map[string]int{"records consumed": 1, "rows compared at the end": 1, "takeovers": 1, transactionsCommitted: 1, transactionsAborted: 1}
 	s.test(t, least, func(r *run) {
 		r.startTransactors()
@@ -36,9 +43,13 @@ func soakRecommended(t *testing.T) {
 }
 
 func (c *chaos) maintenanceFaults() []fault {
+	loseDisk := fault{"lose mirrored rows", 3, func() { c.loseMirroredRows(func() {}) }}
+	if c.lossless {
+		loseDisk = fault{"lose a disk, promote", 3, func() { c.loseMirroredRows(c.promote) }}
+	}
 	return []fault{
 		{"kill PostgreSQL", 3, c.killPostgres},
-		{"lose a disk, promote", 3, func() { c.loseMirroredRows(c.promote) }},
+		loseDisk,
 		{"isolate the primary", 3, c.isolatePrimary},
 		{"kill all but the bucket", 3, func() { c.withoutWriters(func(w *member) { c.must(w.kill()) }, c.killPostgres) }},
 		{"stop all, promote", 3, func() { c.withoutWriters(func(w *member) { c.stop(w) }, c.switchOver) }},
@@ -55,6 +66,11 @@ func (c *chaos) isolatePrimary() {
 	c.sleep(between(c.rng, 2*time.Second, 5*time.Second))
 	c.must(errors.Join(c.site.primary.Kill(), c.site.standby.Restart(c.ctx)))
 	c.switchOver()
+	if !c.lossless { // otherwise the next fault would count as part of this failover
+		c.awaitAppends()
+		c.transactors.awaitCommits(1)
+		c.sleep(wal.DefaultSegmentAge + 2*time.Second)
+	}
 }
 
 // withoutWriters ends every writer, and starts them again after the event.

@@ -30,10 +30,12 @@ type scenario struct {
 	auto bool
 	// sharedOnly makes every append ack=shared, so that no row may be missing or doubled.
 	sharedOnly bool
-	// mirrored enables the mirror and sends ack=mirrored in place of ack=shared. The ledger
+	// mirrored keeps the mirror on and sends ack=mirrored in place of ack=shared. The ledger
 	// demands the same of both.
 	mirrored bool
-	// lossless sets a minimum acknowledgement, and declares that failovers lose no commit.
+	// minimum keeps PostgreSQL's minimum acknowledgement. With mirrored, no setting is changed.
+	minimum bool
+	// lossless declares that failovers lose no commit.
 	lossless bool
 	// kafka gives the writers a listener. Its topic replaces the usual streams.
 	kafka bool

@@ -16,7 +16,7 @@ import (
 var (
 	duration = flag.Duration("duration", 30*time.Second, "minimum time of random faults; each kind occurs at least once")
 	pace     = flag.Duration("pace", 400*time.Millisecond, "a producer's longest pause; a longer one lightens all load")
-	modes    = flag.String("modes", "auto+rebuild,recommended,sqlite", "soaks to run, each recommended, gameday, sqlite, postgres, auto, rebuild, auto+rebuild, managed, mirror, kafka or transactions")
+	modes    = flag.String("modes", "recommended,auto+rebuild,sqlite", "soaks to run, each recommended, lossless, gameday, sqlite, postgres, auto, rebuild, auto+rebuild, managed, mirror, kafka or transactions")
 )
 
 func staticSoak() scenario {
@@ -51,7 +51,8 @@ func TestSoak(t *testing.T) {
 	t.Parallel()
 	least := map[string]int{"rows compared under load": 1, "rows compared at the end": 1, "objects reaped": 1, "takeovers": 1}
 	special := map[string]func(*testing.T){
-		"recommended": soakRecommended, "gameday": soakGameDay, "managed": soakManaged, "mirror": soakMirror, "kafka": soakKafka, "transactions": soakTransactions,
+		"recommended": soakRecommended, "lossless": soakLossless, "gameday": soakGameDay, "managed": soakManaged,
+		"mirror": soakMirror, "kafka": soakKafka, "transactions": soakTransactions,
 	}
 	for mode := range strings.SplitSeq(*modes, ",") {
 		t.Run(mode, func(t *testing.T) {
