@@ -15,7 +15,7 @@ import (
 
 // RemoveQuarantine gives up what lies in a quarantined directory.
 func RemoveQuarantine(ctx context.Context, q Quarantine) error {
-	return removeAside(ctx, wal.OSFS(false), q)
+	return removeAside(ctx, wal.OSFS(true), q)
 }
 
 // removedPrefix marks a quarantined directory that is being removed.

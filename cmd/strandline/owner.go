@@ -46,7 +46,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	o.writer.WAL.Preallocate, o.writer.WAL.SpareFiles = wal.PreallocateAuto, wal.DefaultSpareFiles
 	f.StringVar((*string)(&o.writer.WAL.Preallocate), "preallocate", string(wal.PreallocateAuto), "auto preallocates and reuses segment files; use off on copy-on-write file systems (btrfs, zfs)")
 	f.IntVar(&o.writer.WAL.SpareFiles, "spare-files", wal.DefaultSpareFiles, "old segment files kept for reuse by each of the two most recently busy shards, 1 to 64")
-	f.BoolVar(&o.writer.WAL.FullFsync, "full-fsync", false, "on macOS, flush the drive's cache on every fsync")
+	f.BoolVar(&o.writer.WAL.FullFsync, "full-fsync", true, "on macOS, flush the drive's cache on every fsync of the log; with false, a power cut can lose acknowledged rows")
 	f.DurationVar(&o.writer.Housekeeping, "housekeeping", localtier.DefaultHousekeeping, "interval between cleanups of local segments that are already uploaded, 1s to 1h")
 	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; if unset, 1ms for a directory bucket, and clients that wait for each upload may shorten it")
 	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer; if unset, 500 for a directory bucket")

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -99,7 +100,7 @@ func (n *Node) Stores() (all []*objstore.Store) {
 func (n *Node) WriterOptions(top catalog.Topology) localtier.Options {
 	return localtier.Options{
 		Dir: filepath.Join(n.Dir, WriterDir), Catalog: n.monitored(n.Catalog), Classes: n.Classes, Topology: top, Logger: n.Logger, Now: n.Now,
-		Config: n.heap.Writer(localtier.Config{}, top.Shards), ProducerCache: n.producerCache,
+		Config: n.heap.Writer(localtier.Config{WAL: wal.Config{FullFsync: true}}, top.Shards), ProducerCache: n.producerCache,
 		UnmirroredAck: localtier.Ack(cmp.Or(n.unmirroredAck, n.Layout.Ack())),
 	}
 }

@@ -66,7 +66,7 @@ func (c *Config) openSQLite(ctx context.Context, m Mode) (catalog.Catalog, error
 		cacheBytes = heap.Share(18, cmp.Or(cacheBytes, 128<<20))
 	}
 	opt := sqlite.Options{
-		Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: cacheBytes, FullFsync: c.FullFsync,
+		Path: u.Path, ReadOnly: m.readsOnly(), Create: m == ModeCreate, CacheBytes: cacheBytes, FullFsync: true,
 		ReserveBytes: catalogReserveBytes,
 	}
 	if m == ModeCreate && c.bucketSharesDisk(u.Path) {

@@ -159,7 +159,7 @@ func createID(dir string) (string, error) {
 	var raw [idBytes]byte
 	_, _ = rand.Read(raw[:]) // it never fails
 	id := hex.EncodeToString(raw[:])
-	if err := wal.ReplaceFile(wal.OSFS(false), filepath.Join(dir, IDFile), []byte(id+"\n")); err != nil {
+	if err := wal.ReplaceFile(wal.OSFS(true), filepath.Join(dir, IDFile), []byte(id+"\n")); err != nil {
 		return "", err
 	}
 	return id, nil
