@@ -1,7 +1,6 @@
 package printable
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"unicode"
@@ -25,14 +24,6 @@ func JSON(text []byte) []byte {
 		return text
 	}
 	return append(out, text[copied:]...)
-}
-
-// ValidUTF8 replaces invalid UTF-8 with U+FFFD. It copies only such text.
-func ValidUTF8(text []byte) []byte {
-	if utf8.Valid(text) {
-		return text
-	}
-	return bytes.ToValidUTF8(text, []byte(string(utf8.RuneError)))
 }
 
 // JSONWriter applies JSON to each write, which must not end within a character.

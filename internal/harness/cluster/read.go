@@ -97,10 +97,11 @@ func (r *run) sightings(who string, rows []row) map[string][]sighting {
 
 func (r *run) readHTTP(server, stream, query string) ([]row, error) {
 	text, err := r.fetch(4*callTimeout, http.MethodGet, server+streamPath(stream)+query, nil)
-	if err != nil {
+	rows, last := decode(string(text))
+	if _, reported := errors.AsType[*client.Problem](last); err != nil && !reported { // a response breaks off after its error line
 		return nil, err
 	}
-	return decode(string(text))
+	return rows, last
 }
 
 // readServer reads the end of a stream over HTTP. On a writer, local and published rows meet there.

@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"go.opentelemetry.io/collector/pdata/plog"
-
-	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // maxRowElements bounds the memory for decoding a row, which anyone may have appended.
@@ -19,7 +17,10 @@ const deprecatedField = `"deprecatedScopeLogs":`
 // JSON converts the payload of a stored log record to one line of OTLP/JSON. Invalid UTF-8 becomes U+FFFD.
 func JSON(payload []byte) ([]byte, error) {
 	text, err := convert(payload)
-	return printable.ValidUTF8(text), err
+	if err != nil {
+		return nil, err
+	}
+	return bytes.ToValidUTF8(text, []byte("\uFFFD")), nil
 }
 
 func convert(payload []byte) ([]byte, error) {

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-
-	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // Format is a value of --format or ?format=.
@@ -51,7 +49,10 @@ func (f Format) Render(payload []byte, convertOTLP OTLPConverter) ([]byte, error
 		return convertOTLP(payload)
 	case JSON:
 		text, err := compact(payload)
-		return printable.ValidUTF8(text), err
+		if err != nil {
+			return nil, err
+		}
+		return bytes.ToValidUTF8(text, []byte("\uFFFD")), nil
 	default:
 		return payload, nil
 	}
