@@ -24,12 +24,17 @@ type accessFlags struct {
 }
 
 func (f *accessFlags) register(fs *pflag.FlagSet) {
+	f.registerGuards(fs)
+	fs.BoolVar(&f.profiles, "pprof", false, "serve Go's profiles at /debug/pprof/ to unlimited admin tokens; without --token-file, only on a loopback address")
+}
+
+// registerGuards adds the flags of every listener.
+func (f *accessFlags) registerGuards(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tokens, "token-file", "", "file of accepted bearer tokens (see strandline token); reloaded on change")
 	fs.StringVar(&f.tls.Cert, "tls-cert", "", "PEM certificate chain for serving TLS; reloaded on change")
 	fs.StringVar(&f.tls.Key, "tls-key", "", "PEM private key for --tls-cert")
 	fs.StringVar(&f.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in this PEM file; reloaded on change")
 	f.hosts.register(fs)
-	fs.BoolVar(&f.profiles, "pprof", false, "serve Go's profiles at /debug/pprof/ to unlimited admin tokens; without --token-file, only on a loopback address")
 }
 
 // validate joins every fault.

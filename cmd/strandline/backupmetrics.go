@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/objstore"
 )
@@ -50,7 +52,7 @@ func (a *app) serveBackupMetrics(ctx context.Context, t *tier, f *backupRunFlags
 	if err := watch.start(ctx, telemetry.Backup, t, log); err != nil {
 		return err
 	}
-	open, err := (&accessFlags{hosts: f.hosts}).open(reach{addresses: []string{f.metricsListen}, remote: f.allowRemote}, log)
+	open, err := f.access.open(reach{addresses: []string{f.metricsListen}, remote: f.allowRemote}, log)
 	if err != nil {
 		return err
 	}
@@ -61,8 +63,15 @@ func (a *app) serveBackupMetrics(ctx context.Context, t *tier, f *backupRunFlags
 	}
 	t.watch.Watch(sources)
 	t.watch.SetAddress(withHostName(listener.Addr().String()))
+	metrics, scheme := t.watch.Metrics(), "http"
+	if open.tokens != nil {
+		metrics = open.tokens.Guard(access.Read, metrics)
+	}
+	if config := open.httpTLS(); config != nil {
+		listener, scheme = tls.NewListener(listener, config), "https"
+	}
 	routes := http.NewServeMux()
-	routes.Handle("GET /metrics", t.watch.Metrics())
+	routes.Handle("GET /metrics", metrics)
 	for _, probe := range []string{"GET /healthz", "GET /readyz"} {
 		routes.HandleFunc(probe, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	}
@@ -79,6 +88,6 @@ func (a *app) serveBackupMetrics(ctx context.Context, t *tier, f *backupRunFlags
 		<-stopped
 		return err
 	})
-	a.sayListening("http", listener.Addr())
+	a.sayListening(scheme, listener.Addr())
 	return nil
 }

@@ -27,7 +27,7 @@ type backupRunFlags struct {
 	every         time.Duration
 	metricsListen string
 	allowRemote   bool
-	hosts         allowedHosts
+	access        accessFlags
 }
 
 func (a *app) backupRunCommand() *cobra.Command {
@@ -47,13 +47,13 @@ func (a *app) backupRunCommand() *cobra.Command {
 	flags.StringVar(&f.to, "to", "", "the destination, which is empty or has this deployment's backup: "+node.StoreURLs)
 	flags.DurationVar(&f.every, "every", 0, "keep running, start a snapshot at this interval (at least 1s), and retry failures")
 	flags.StringVar(&f.metricsListen, "metrics-listen", "", "with --every, serve /metrics and /healthz at this HOST:PORT")
-	flags.BoolVar(&f.allowRemote, "allow-remote", false, "allow a non-loopback --metrics-listen, which has no authentication or TLS")
-	f.hosts.register(flags)
+	flags.BoolVar(&f.allowRemote, "allow-remote", false, "allow a non-loopback --metrics-listen without authentication and TLS")
+	f.access.registerGuards(flags)
 	return cmd
 }
 
 func (f *backupRunFlags) validate() error {
-	host, _, addressErr := net.SplitHostPort(f.metricsListen)
+	_, _, addressErr := net.SplitHostPort(f.metricsListen)
 	switch {
 	case f.to == "":
 		return usage("--to is required: %s", node.StoreURLs)
@@ -65,10 +65,11 @@ func (f *backupRunFlags) validate() error {
 		return usage("--metrics-listen needs --every")
 	case addressErr != nil:
 		return usage("--metrics-listen %q: use HOST:PORT", f.metricsListen)
-	case !loopback(host) && !f.allowRemote:
-		return usage("--metrics-listen %s is not loopback, and has no authentication; pass --allow-remote to serve it anyway", f.metricsListen)
 	}
-	if err := f.hosts.validate(); err != nil {
+	if err := f.access.exposed("--metrics-listen", f.metricsListen); err != nil && !f.allowRemote {
+		return usage("%w", err)
+	}
+	if err := f.access.validate(); err != nil {
 		return usage("%w", err)
 	}
 	return nil

@@ -34,7 +34,8 @@ func TestBackupPodsHaveOnlyTheirOwnCredentials(t *testing.T) {
 	files := render(t, backupValues)
 	account := object[corev1.ServiceAccount](t, files["backup.yaml"], "ServiceAccount")
 	want := map[string]string{
-		"run":   "backup run --to=s3://vault/prod --every=1m --metrics-listen=0.0.0.0:8420 --allow-remote --store=standard=s3://a,s3://b --store=cold=s3://c",
+		"run": "backup run --to=s3://vault/prod --every=1m --metrics-listen=0.0.0.0:8420 --token-file=/etc/strandline/access/tokens " +
+			"--tls-cert=/etc/strandline/listener/tls.crt --tls-key=/etc/strandline/listener/tls.key --store=standard=s3://a,s3://b --store=cold=s3://c",
 		"prune": "backup prune s3://vault/prod --keep=7d",
 	}
 	for command, pod := range backupPods(t, files) {
@@ -45,8 +46,15 @@ func TestBackupPodsHaveOnlyTheirOwnCredentials(t *testing.T) {
 		if len(c.EnvFrom) != 1 || c.EnvFrom[0].SecretRef.Name != command || pod.Spec.ServiceAccountName != account.Name {
 			t.Errorf("%s uses %v and the account %s", command, c.EnvFrom, pod.Spec.ServiceAccountName)
 		}
-		if volumes := pod.Spec.Volumes; len(volumes) != 1 || volumes[0].EmptyDir == nil {
-			t.Errorf("%s mounts %v", command, volumes)
+		var secrets []string
+		for _, v := range pod.Spec.Volumes {
+			if v.EmptyDir == nil {
+				secrets = append(secrets, v.Secret.SecretName)
+			}
+		}
+		// The metrics need the tokens' hashes and the certificate.
+		if want := map[string]string{"run": "strandline-access strandline-tls"}[command]; strings.Join(secrets, " ") != want {
+			t.Errorf("%s mounts %v, want %q", command, secrets, want)
 		}
 	}
 	// helm upgrade --reuse-values omits the defaults that an older chart lacked.
@@ -87,8 +95,8 @@ func TestBackupIsScraped(t *testing.T) {
 		JobLabel  string
 		Selector  metav1.LabelSelector
 		Endpoints []struct {
-			Port, Interval string
-			Relabelings    runtime.RawExtension
+			Port, Scheme, Interval                string
+			Authorization, TLSConfig, Relabelings runtime.RawExtension
 		}
 	}]](t, files["backup.yaml"], "ServiceMonitor").Spec
 	matches := func(selector, set labels.Set) bool { return selector.AsSelector().Matches(set) }
@@ -99,6 +107,13 @@ func TestBackupIsScraped(t *testing.T) {
 	}
 	if monitor.Endpoints[0].Port != port.Name || port.TargetPort.StrVal != pods["run"].Spec.Containers[0].Ports[0].Name {
 		t.Errorf("%+v does not reach the pod's port", monitor)
+	}
+	endpoint, run := monitor.Endpoints[0], pods["run"].Spec.Containers[0]
+	if endpoint.Scheme != "https" || !strings.Contains(string(endpoint.Authorization.Raw), "strandline-metrics") || !strings.Contains(string(endpoint.TLSConfig.Raw), "strandline-tls") {
+		t.Errorf("%+v lacks TLS or a token", endpoint)
+	}
+	if run.StartupProbe.HTTPGet.Scheme != corev1.URISchemeHTTPS || run.LivenessProbe.HTTPGet.Scheme != corev1.URISchemeHTTPS {
+		t.Error("a probe does not use TLS")
 	}
 	for command, pod := range pods {
 		if matches(service.Spec.Selector, pod.Labels) != (command == "run") || matches(servers.Spec.Selector, pod.Labels) {

@@ -34,7 +34,7 @@
 {app.kubernetes.io/name: strandline-backup, app.kubernetes.io/component: {{ . }}}
 {{- end }}
 
-{{/* A pod template without the servers' settings and secrets. The argument has root, command (run or prune) and args. */}}
+{{/* A pod template without the servers' settings or credentials for the bucket and the catalog. The argument has root, command (run or prune) and args. */}}
 {{- define "strandline.backupPod" -}}
 {{- $image := .root.Values.image }}
 {{- $backup := .root.Values.backup }}
@@ -85,11 +85,15 @@ spec:
       {{- if eq .command "run" }}
       ports:
         - {name: metrics, containerPort: 8420}
-      startupProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 5, failureThreshold: 60}
-      livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+      startupProbe: {httpGet: {path: /healthz, port: metrics, scheme: HTTPS}, periodSeconds: 5, failureThreshold: 60}
+      livenessProbe: {httpGet: {path: /healthz, port: metrics, scheme: HTTPS}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
       {{- end }}
       volumeMounts:
         - {name: tmp, mountPath: /tmp}
+        {{- if eq .command "run" }}
+        - {name: access, mountPath: /etc/strandline/access, readOnly: true}
+        - {name: listener, mountPath: /etc/strandline/listener, readOnly: true}
+        {{- end }}
         {{- if $role.googleCredentialsSecret }}
         - {name: google, mountPath: /etc/strandline/google, readOnly: true}
         {{- end }}
@@ -98,6 +102,10 @@ spec:
         {{- end }}
   volumes:
     - {name: tmp, emptyDir: {sizeLimit: {{ $role.tmpSize | default "5Gi" }}}}
+    {{- if eq .command "run" }}
+    - {name: access, secret: {secretName: {{ quote .root.Values.secrets.access }}, items: [{key: tokens, path: tokens}]}}
+    - {name: listener, secret: {secretName: {{ quote .root.Values.secrets.tls }}, items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]}}
+    {{- end }}
     {{- with $role.googleCredentialsSecret }}
     - {name: google, secret: {secretName: {{ quote . }}, items: [{key: credentials.json, path: credentials.json}]}}
     {{- end }}

@@ -17,7 +17,8 @@ spec:
   selector:
     matchLabels: {{ include "strandline.backupLabels" "run" }}
   template:
-    {{- $args := list (print "--to=" .to) (print "--every=" .every) "--metrics-listen=0.0.0.0:8420" "--allow-remote" }}
+    {{- $args := list (print "--to=" .to) (print "--every=" .every) "--metrics-listen=0.0.0.0:8420" }}
+    {{- $args = concat $args (list "--token-file=/etc/strandline/access/tokens" "--tls-cert=/etc/strandline/listener/tls.crt" "--tls-key=/etc/strandline/listener/tls.key") }}
     {{- range $.Values.store }}
     {{- $args = append $args (print "--store=" .) }}
     {{- end }}
@@ -66,7 +67,14 @@ spec:
     matchLabels: {{ include "strandline.labels" "backup-metrics" }}
   endpoints:
     - port: metrics
+      scheme: https
       interval: {{ $.Values.serviceMonitor.interval }}
+      authorization:
+        credentials: {name: {{ $.Values.serviceMonitor.tokenSecret }}, key: token}
+      tlsConfig:
+        serverName: strandline.{{ $.Release.Namespace }}.svc
+        ca:
+          secret: {name: {{ $.Values.secrets.tls }}, key: ca.crt}
       relabelings:
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
 {{- end }}
