@@ -13,6 +13,8 @@ import (
 
 func (a Ack) known() bool { return a == AckLocal || a == AckMirrored || a == AckShared }
 
+func (a Ack) needsOnlyDisk() bool { return a == AckLocal || a == ackLeader }
+
 // acknowledge says yes to rows that are durable up to end, as asked. last is the last of them.
 func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment.Seq, ack Ack) error {
 	if ack == AckMirrored {
@@ -35,6 +37,7 @@ func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment
 		if err := s.acks.Withdraw(ctx); err != nil {
 			return err
 		}
+		s.index.reveal(last + 1) // a retry can be local although its original was not
 	}
 	if ack == ackLeader {
 		s.sealer.Want(end.Segment)

@@ -154,7 +154,9 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 		if previous = b.First; i == 0 {
 			first = b.First
 		}
-		s.index.queue(pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), bytes: int64(segment.PackedBytes(&b, packed))})
+		s.index.queue(pendingFrame{
+			ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), local: q.Ack.needsOnlyDisk(), bytes: int64(segment.PackedBytes(&b, packed)),
+		})
 		if q.partition != nil {
 			s.partitions.Queued(q.partition, first, b.Last())
 		}

@@ -249,10 +249,14 @@ func (s *shardLog) confirmTip(ctx context.Context, stream string, tip *streamTip
 }
 
 // reportMismatch returns the ConditionError once the position in it is as durable as the
-// append would have been.
+// append would have been, and visible.
 func (s *shardLog) reportMismatch(ctx context.Context, q *request) error {
 	tip := q.tip
-	if tip.unshared != 0 && q.Ack != AckLocal && s.acknowledge(ctx, wal.Offset{Segment: tip.unshared}, tip.last.Seq, q.Ack) != nil {
+	ack := q.Ack
+	if ack == AckLocal && tip.unshared != 0 && tip.last.Seq >= s.visibleNext() {
+		ack = AckMirrored // the last row's own append is waiting for at least that
+	}
+	if tip.unshared != 0 && ack != AckLocal && s.acknowledge(ctx, wal.Offset{Segment: tip.unshared}, tip.last.Seq, ack) != nil {
 		return fmt.Errorf("nothing was appended: publish the end of stream %q: %w", q.stream, cmp.Or(context.Cause(ctx), s.refusal()))
 	}
 	// A replaced owner does not know its successor's producers, and would refuse the winner's retry.

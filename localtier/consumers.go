@@ -15,7 +15,7 @@ import (
 type ConsumerStatus struct {
 	Name   string
 	Cursor segment.Seq // last acknowledged; 0: none
-	Lag    uint64      // durable rows after it
+	Lag    uint64      // visible rows after it
 }
 
 // controlRoom is what consumer frames may add to the unpublished bytes beyond the cap
@@ -282,7 +282,7 @@ func (s *shardLog) controlRefusal() error {
 // consumers is the durable ones, by name.
 func (s *shardLog) consumers() []ConsumerStatus {
 	cs := s.carried.consumers()
-	last := s.lastDurable() // after the cursors, none of which is beyond it
+	last := s.lastVisible()
 	out := make([]ConsumerStatus, len(cs))
 	for i, c := range cs {
 		out[i] = ConsumerStatusOf(c, last)
@@ -291,7 +291,7 @@ func (s *shardLog) consumers() []ConsumerStatus {
 }
 
 func (s *shardLog) lagging(c segment.Consumer) ConsumerStatus {
-	return ConsumerStatusOf(c, s.lastDurable())
+	return ConsumerStatusOf(c, s.lastVisible())
 }
 
 // ConsumerStatusOf is a consumer's status on a chain that ends with the row last; 0 if

@@ -28,7 +28,8 @@ type index struct {
 	budget *indexBudget // shared by the writer's shards; may be nil
 	shard  segment.Shard
 
-	settled atomic.Uint64 // end, for those who need not know more
+	settled  atomic.Uint64 // end, for those who need not know more
+	revealed atomic.Uint64 // rows before it are visible even if only this disk has them; changed under mu
 
 	mu      sync.Mutex
 	log     segmentOpener
@@ -162,6 +163,9 @@ func (x *index) add(f *pendingFrame, end wal.Offset) {
 	seg := x.segs[n-1]
 	seg.next = f.first + segment.Seq(f.rows) + segment.Seq(f.hole)
 	x.end = seg.next // settle has it known
+	if f.local {
+		x.revealLocked(seg.next)
+	}
 	if t := seg.table; t == nil || (t.n > 0 && f.first <= seg.base+t.firstOf(t.n-1)) {
 		return // it stood here at the start: whoever reads or read it through finds the frame
 	}

@@ -12,7 +12,7 @@ import (
 
 // compareMirrored reports whether the directory holds every mirrored row. An old copy of it may not.
 //
-// It also sets s.contested. An interrupted takeover may still be uploading the mirrored part of a
+// It also makes those rows visible, and sets s.contested. An interrupted takeover may still be uploading the mirrored part of a
 // segment. If that upload takes the slot, all later rows in this directory lose their seqs.
 func (s *shardLog) compareMirrored(ctx context.Context, row catalog.ChainRow) (complete bool, _ error) {
 	extents, err := s.inheritedExtents(ctx, row)
@@ -29,6 +29,7 @@ func (s *shardLog) compareMirrored(ctx context.Context, row catalog.ChainRow) (c
 	if i < 0 || local[i].Next < last.Next {
 		return false, nil
 	}
+	s.index.reveal(last.Next)
 	if partlyMirrored := local[i].Next > last.Next; partlyMirrored && skipsTerm(local[i:], s.term) {
 		s.contested = local[i].ID
 	}

@@ -28,8 +28,7 @@ func (l partitionLog) AwaitQueued(ctx context.Context, match func(stream string)
 }
 
 func (l partitionLog) Unpublished(ctx context.Context) (map[string]segment.Seq, error) {
-	ends, _, err := l.s.streamEnds(ctx, 0)
-	return ends, err
+	return l.s.streamEnds(ctx, 0)
 }
 
 func (l partitionLog) Publish(ctx context.Context, stream string) error {

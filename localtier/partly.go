@@ -85,7 +85,11 @@ func (s *shardLog) partly(ctx context.Context, first segment.Seq, frames [][]seg
 func (s *shardLog) secureDurablePart(ctx context.Context, last segment.Seq) error {
 	ack := raiseAck(AckLocal, Ack(s.witness.MinAck()))
 	if ack == AckLocal {
-		return s.acks.Withdraw(ctx)
+		if err := s.acks.Withdraw(ctx); err != nil {
+			return err
+		}
+		s.index.reveal(last + 1)
+		return nil
 	}
 	end := wal.Offset{Segment: s.segmentOf(segment.Producer{First: last, Last: last})}
 	return s.acknowledge(ctx, end, last, ack)

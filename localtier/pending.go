@@ -14,6 +14,7 @@ type pendingFrame struct {
 	stream string
 	first  segment.Seq
 	rows   uint32
+	local  bool   // its acknowledgement needs only this disk
 	hole   uint64 // the seqs of a gap frame, which has no rows
 	bytes  int64  // of its payload
 }

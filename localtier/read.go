@@ -15,7 +15,8 @@ import (
 )
 
 // Read yields the rows of a stream from seq `from` to `to` (inclusive; 0: to the
-// end) that this directory has, durable ones only, in order. They begin where the
+// end) that this directory has, in order. It omits those that are not yet as durable as
+// their acknowledgement requires, unless a later row of the shard is local. They begin where the
 // bucket's may end: rows that are not absorbed yet can be read only here. The
 // reserved stream of a shard (segment.AuditStream) is read like any other.
 //
@@ -37,7 +38,7 @@ func (l topicLog) ReadWatched(ctx context.Context, stream string, from, to segme
 	return func(yield func(segment.Row, error) bool) {
 		s, err := l.w.routeRead(ctx, stream)
 		if err == nil {
-			reader := s.reader(stream, from, to)
+			reader := s.visibleReader(stream, from, to)
 			reader.watcher = watcher
 			err = s.readWith(ctx, reader, func(_ string, r segment.Row) bool { return yield(r, nil) })
 		}
@@ -62,8 +63,7 @@ func (s *shardLog) localSpan() (first, next segment.Seq, err error) {
 	if err := s.unreadableNow(); err != nil {
 		return 0, 0, err
 	}
-	s.index.settle()
-	r := s.reader("", 0, 0)
+	r := s.visibleReader("", 0, 0)
 	first, next = r.span()
 	return first, next, nil
 }
@@ -134,6 +134,8 @@ type rowReader struct {
 	watermark func() segment.Seq
 	watcher   *records.Watcher // may be nil
 
+	visibleNext segment.Seq // the read ends before it; 0 includes all durable rows
+
 	// ReadFrames sets these, in place of a function that takes each row.
 	yieldFrame func(*segment.Frame) bool
 	scratch    *readScratch
@@ -142,6 +144,9 @@ type rowReader struct {
 // span is what can be read: from first to before next.
 func (r *rowReader) span() (first, next segment.Seq) {
 	first, next = r.index.span()
+	if r.visibleNext != 0 {
+		next = min(next, r.visibleNext)
+	}
 	return max(first, r.watermark()+1), next
 }
 

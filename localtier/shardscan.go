@@ -14,7 +14,7 @@ type ShardRow struct {
 }
 
 // ReadShard yields the rows of a shard in seq order, all streams together, from seq
-// `from` to `to` (inclusive; 0: to the end), with the contract of Read: durable rows
+// `from` to `to` (inclusive; 0: to the end), with the contract of Read: visible rows
 // that are local and above the watermark, *NotLocalError for what is before them.
 //
 // Rows of reserved streams (~audit/<shard>) are left out, as seed 000's scan has events
@@ -36,5 +36,5 @@ func (w *Writer) ReadShard(ctx context.Context, shard segment.Shard, from, to se
 
 // readShard is ReadShard on one shard.
 func (s *shardLog) readShard(ctx context.Context, from, to segment.Seq, yield func(ShardRow) bool) error {
-	return s.read(ctx, "", from, to, func(stream string, r segment.Row) bool { return yield(ShardRow{stream, r}) })
+	return s.readWith(ctx, s.visibleReader("", from, to), func(stream string, r segment.Row) bool { return yield(ShardRow{stream, r}) })
 }

@@ -31,8 +31,7 @@ func (v shardView) QueueChanged() <-chan struct{} {
 }
 
 func (v shardView) StreamEnds(ctx context.Context, from segment.Seq) (map[string]segment.Seq, error) {
-	ends, _, err := v.s.streamEnds(ctx, from)
-	return ends, err
+	return v.s.streamEnds(ctx, from)
 }
 
 func (v shardView) TrimCatalog(ctx context.Context) (catalog.Catalog, error) {

@@ -8,24 +8,35 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// StreamEnds returns the last seq of each stream that has durable rows in a shard from a seq on,
-// and the seq after the shard's last row. With from 0 it covers the unpublished rows. It uses the
+// StreamEnds returns the last seq of each stream that has visible rows in a shard from a seq on,
+// and the seq after the last such row. With from 0 it covers the unpublished rows. It uses the
 // index and reads no rows. Reserved streams are included. Its errors are those of ReadShard.
 func (w *Writer) StreamEnds(ctx context.Context, shard segment.Shard, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error) {
 	s, err := w.served(ctx, shard)
 	if err != nil {
 		return nil, 0, err
 	}
-	return s.streamEnds(ctx, from)
-}
-
-func (s *shardLog) streamEnds(ctx context.Context, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error) {
 	if _, next, err = s.localSpan(); err != nil {
 		return nil, 0, err
 	}
+	ends, err = s.streamEndsBefore(ctx, from, next)
+	return ends, next, err
+}
+
+// streamEnds is StreamEnds for all durable rows.
+func (s *shardLog) streamEnds(ctx context.Context, from segment.Seq) (map[string]segment.Seq, error) {
+	if err := s.unreadableNow(); err != nil {
+		return nil, err
+	}
+	s.index.settle()
+	_, next := s.index.span()
+	return s.streamEndsBefore(ctx, from, next)
+}
+
+func (s *shardLog) streamEndsBefore(ctx context.Context, from, next segment.Seq) (map[string]segment.Seq, error) {
 	h := s.index.holds.begin()
 	defer h.end()
-	ends = map[string]segment.Seq{}
+	ends := map[string]segment.Seq{}
 	for seq := cmp.Or(from, s.chainRow().NextSeq, 1); seq < next; {
 		v, err := s.index.look(ctx, seq, "", h)
 		switch first, _ := s.index.span(); {
@@ -33,14 +44,14 @@ func (s *shardLog) streamEnds(ctx context.Context, from segment.Seq) (ends map[s
 			seq = first // published and deleted meanwhile
 			continue
 		case errors.Is(err, errNotHere):
-			return nil, 0, &NotLocalError{Chain: s.chain, First: first}
+			return nil, &NotLocalError{Chain: s.chain, First: first}
 		case err != nil:
-			return nil, 0, err
+			return nil, err
 		}
 		for i := range v.all(seq, next-1) {
 			ends[v.stream(i)] = v.end(i) - 1
 		}
 		seq = v.next
 	}
-	return ends, next, nil
+	return ends, nil
 }

@@ -164,7 +164,7 @@ func (s *shardLog) lastUnpublished(ctx context.Context, p *streamPause) (segment
 		_, id, err := s.lastLocal(ctx, p.names[0], s.chainRow().NextSeq)
 		return id, err
 	}
-	ends, _, err := s.streamEnds(ctx, 0)
+	ends, err := s.streamEnds(ctx, 0)
 	var last segment.Seq
 	for stream, end := range ends {
 		if p.covers(stream) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -13,7 +12,7 @@ import (
 // durable is settled by the next one who looks.
 const tailLook = time.Second
 
-// Await returns once row seq of a shard, of whatever stream, is durable and can be read
+// Await returns once row seq of a shard, of whatever stream, is visible and can be read
 // here: the log wakes it. A shard that is not served here is a *NotOwnerError without a stream;
 // one that stopped or whose lease ran out is the error that a read would get.
 func (w *Writer) Await(ctx context.Context, shard segment.Shard, seq segment.Seq) error {
@@ -21,30 +20,7 @@ func (w *Writer) Await(ctx context.Context, shard segment.Shard, seq segment.Seq
 	if err != nil {
 		return err
 	}
-	look := time.NewTicker(tailLook)
-	defer look.Stop()
-	for {
-		// Both channels are taken before the looks, so that no change in between is missed.
-		moved := s.index.moves()
-		s.progress.mu.Lock()
-		changed := s.progress.changed
-		s.progress.mu.Unlock()
-		if err := s.unreadableNow(); err != nil {
-			return err
-		}
-		s.index.settle()
-		if s.index.has(seq) {
-			return nil
-		}
-		select {
-		case <-moved:
-		case <-changed:
-		case <-look.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		wakeup.Yield(ctx)
-	}
+	return s.awaitVisible(ctx, seq)
 }
 
 // LocalShard is Local for a shard: first to before next can be read here.
@@ -56,7 +32,7 @@ func (w *Writer) LocalShard(ctx context.Context, shard segment.Shard) (first, ne
 	return s.localSpan()
 }
 
-// moves is closed when the end of what is durable and known moves.
+// moves is closed when the end of what is durable and known moves, or rows are revealed.
 func (x *index) moves() <-chan struct{} {
 	x.mu.Lock()
 	defer x.mu.Unlock()

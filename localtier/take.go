@@ -37,8 +37,12 @@ func (s *shardLog) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.localMark.ReportStranded(ctx); err != nil || s.unchecked {
+	if err := s.localMark.ReportStranded(ctx); err != nil {
 		return err
+	}
+	s.revealInheritedLocalRows()
+	if s.unchecked {
+		return nil
 	}
 	s.unfinished.abortLeftovers(ctx)
 	// Behind the fence, so that what is in the chain by now is all that ever will be.
