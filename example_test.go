@@ -45,7 +45,7 @@ func ExampleOpen_readOnly() {
 
 	_, err = db.Append(ctx, "orders", []byte("placed"))
 	must(err)
-	must(db.Flush(ctx)) // readers see only what is in the bucket
+	must(db.Flush(ctx)) // another process cannot ask an embedded writer for its local rows
 
 	reader, err := strandline.Open(ctx, strandline.Options{Dir: dir, ReadOnly: true})
 	must(err)

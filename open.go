@@ -44,7 +44,7 @@ type Options struct {
 	// Shards is the shard count of a new deployment (default 4, or 1 with SQLite and a bucket
 	// outside Dir). An existing one keeps its own.
 	Shards int
-	// ReadOnly reads published rows from the bucket and changes nothing.
+	// ReadOnly reads from the bucket and changes nothing. It asks a running server for its local rows.
 	ReadOnly bool
 	// NoCatalog, with ReadOnly, needs only read access to the buckets, and ignores Catalog. Open indexes them into
 	// a temporary catalog, at one GET per object. The DB then shows a fixed moment: see DB.AsOf.
@@ -161,12 +161,13 @@ func (db *DB) open(ctx context.Context, o Options) error {
 		return err
 	}
 	role := broker.RoleWriter
+	var owners broker.Remote
 	if o.ReadOnly {
-		role = broker.RoleReader
+		role, owners = broker.RoleReader, ownersOf(n.Deployment)
 	}
 	if db.broker, err = broker.New(n, role, broker.Options{
-		LocalUser: journal.LocalUser(),
-		Reads:     memlimit.Current().Reader(), Process: health.Process{Shards: db.shards},
+		LocalUser: journal.LocalUser(), Remote: owners,
+		Reads: memlimit.Current().Reader(), Process: health.Process{Shards: db.shards},
 	}); err != nil {
 		return err
 	}
@@ -174,7 +175,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
 	db.client, err = client.New(client.Config{
 		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: db.transportTo(routes)}, Encoding: client.Identity, Patience: db.index.patience(),
-		OnOpenTransaction: db.warnings.openTransaction, OnIncomplete: db.warnings.unpublished,
+		OnOpenTransaction: db.warnings.openTransaction,
 	})
 	if err != nil {
 		return err

@@ -144,6 +144,7 @@ func TestErrors(t *testing.T) {
 	_, err = reader.Append(ctx, "s", nil)
 	is(err, strandline.ErrReadOnly)
 	noError(t, db.Trim(ctx, "s", at.LastToken))
+	noError(t, db.Flush(ctx))
 	_, err = strandline.Open(ctx, strandline.Options{Dir: dir})
 	is(err, wal.ErrLocked)
 	for _, source := range []*strandline.DB{reader, db} {

@@ -3,13 +3,10 @@ package strandline
 import (
 	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"strconv"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
@@ -24,8 +21,6 @@ type reading struct {
 
 	rest *broker.Range // what remains to be read; nil before the first attempt
 	done bool          // the caller's loop has ended
-	// incomplete means that another process may have unpublished rows that the read selects.
-	incomplete bool
 }
 
 func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
@@ -48,9 +43,6 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	var last segment.Token
 	defer func() { r.resumeAfter(last) }()
 	for row, err := range r.rows(ctx, s) {
-		if r.needsOwner() && (r.options.Tail > 0 || errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted)) {
-			return nil
-		}
 		if err == nil {
 			err = r.db.life.Err()
 		}
@@ -70,7 +62,6 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 		last = row.Token()
 		r.done = !r.yield(Row{Stream: r.stream, Epoch: row.Epoch, Term: row.Term, Row: row.Row, Kafka: kafka}, nil)
 		if r.done || r.rest.Limit == 1 {
-			r.incomplete = false
 			break
 		}
 		r.rest.Limit = max(r.rest.Limit-1, 0)
@@ -78,21 +69,19 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	if s.StoppedAtTransaction() {
 		r.db.warnings.openTransaction(r.op())
 	}
-	if r.incomplete && !r.options.Owner {
-		r.db.warnings.unpublished(r.op())
-	}
 	return nil
 }
 
 func (r *reading) op() string { return "read " + strconv.Quote(r.stream) }
 
-// needsOwner reports whether the read must end with client.ErrIncomplete.
-func (r *reading) needsOwner() bool { return r.options.Owner && r.incomplete }
+// incompleteError is client.ErrUnpublished for a read, which also matches client.ErrIncomplete.
+type incompleteError struct{ error }
+
+func (e incompleteError) Unwrap() []error { return []error{e.error, client.ErrIncomplete} }
 
 func (r *reading) rows(ctx context.Context, s *broker.Session) iter.Seq2[broker.Row, error] {
 	if !r.options.Follow {
-		origin, rows := s.Read(ctx, r.stream, *r.rest)
-		r.incomplete = !origin.Complete()
+		_, rows := s.Read(ctx, r.stream, *r.rest)
 		return rows
 	}
 	return s.FollowRows(ctx, r.stream, *r.rest, func(start broker.Start) {
@@ -119,6 +108,7 @@ func rangeOf(o *ReadOptions, epoch segment.Epoch) (broker.Range, error) {
 	}
 	r, err := broker.ParseRange(from, o.After, o.To, epoch)
 	r.Limit, r.Since, r.Until, r.FromEnd, r.Tail = o.Limit, o.Since, o.Until, fromEnd, o.Tail
+	r.Published = o.Published
 	if o.Tail > 0 && !o.Follow {
 		r.Limit = min(cmp.Or(r.Limit, o.Tail), o.Tail) // a resumed read must not run on into newer rows
 	}

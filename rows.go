@@ -113,8 +113,8 @@ func (db *DB) append(ctx context.Context, stream string, rows []Record, o *Appen
 }
 
 // Rows yields a stream's rows in order, each once, or ends with an error. The caller may keep
-// them. A writable DB includes rows that are not in the bucket yet. A read-only DB does not; with
-// ReadOptions.Owner, it ends with client.ErrIncomplete if a writer may have such rows.
+// them. They include every row that was acknowledged before the call. If another process has local
+// rows and cannot be asked, the error is client.ErrIncomplete; ReadOptions.Published omits those rows.
 //
 // Adjacent recent rows share an allocation. To keep only a few of many, keep their Clone.
 func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[Row, error] {
@@ -128,8 +128,8 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 			return
 		}
 		r := &reading{db: db, stream: stream, options: o, yield: yield}
-		if err = db.call(ctx, op, r.attempt); err == nil && r.needsOwner() {
-			err = op.failed(client.ErrIncomplete, false)
+		if err = db.call(ctx, op, r.attempt); errors.Is(err, client.ErrUnpublished) {
+			err = incompleteError{err}
 		}
 		if err != nil && !r.done {
 			yield(Row{}, r.explainOutdated(err))

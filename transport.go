@@ -2,10 +2,14 @@ package strandline
 
 import (
 	"fmt"
+	"net"
 	"net/http"
+	"time"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/segment"
 )
 
 // embeddedHost names the DB in the client's errors. It is never resolved.
@@ -22,6 +26,16 @@ func (db *DB) transportTo(routes http.Handler) http.RoundTripper {
 		return httpapi.NoRetry{RoundTripper: transport{db, routes}}
 	}
 	return transport{db, routes}
+}
+
+// ownerDialTime limits the wait for an owner's address that drops packets.
+const ownerDialTime = 2 * time.Second
+
+// ownersOf lets a read-only DB ask running writers for their local rows. It has no credentials, and
+// keeps no connection open.
+func ownersOf(deployment segment.UUID) broker.Remote {
+	dialer := &net.Dialer{Timeout: ownerDialTime}
+	return &httpapi.Remote{Deployment: deployment, Transport: &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}}
 }
 
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -77,15 +77,12 @@ type Config struct {
 	// Setting it adds one read per shard after a change of owner. Without the read scope, a loss
 	// is found only if the same stream's next append reveals it.
 	OnLoss func(stream string, last segment.Token)
-	// OnIncomplete is called when a read, pull or stream list was served without a shard's owner,
-	// so that recently acknowledged rows may be missing. op names the call, as in its errors. It
-	// runs before that call ends, and must not block. See also ReadOptions.Owner.
-	OnIncomplete func(op string)
-	// OnOpenTransaction is called, like OnIncomplete, when a read stopped at an open Kafka transaction,
-	// so that later acknowledged rows may be missing.
+	// OnOpenTransaction is called when a read stopped at an open Kafka transaction, so that later
+	// acknowledged rows may be missing. op names the call, as in its errors. It runs before that call
+	// ends, and must not block.
 	OnOpenTransaction func(op string)
-	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that may
-	// be incomplete, are warnings. Default: none.
+	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that stops
+	// at an open transaction, are warnings. Default: none.
 	Logger *slog.Logger
 	// PartitionTxn, if set, supplies the Txn of each row that is read from a Kafka partition. It gets
 	// the row's NDJSON line, which has the offset, key and headers that Row lacks, and must not keep it.
@@ -104,9 +101,8 @@ type Client struct {
 	// loopbackDefaults means that compression is not configured, and all known servers are on this machine.
 	loopbackDefaults atomic.Bool
 	// reached says that some server answered once.
-	reached          atomic.Bool
-	warnedIncomplete atomic.Bool
-	warnedOpen       atomic.Bool
+	reached    atomic.Bool
+	warnedOpen atomic.Bool
 
 	forwarding   forwarding
 	checkedPaths checkedPaths

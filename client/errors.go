@@ -37,7 +37,8 @@ var (
 	ErrTooLarge = errors.New("too large")
 	// ErrBeyondTip: a trim to above the stream's last row.
 	ErrBeyondTip = errors.New("beyond the tip")
-	// ErrUnpublished: a delete would miss rows of a writer that cannot be reached; see DeleteOptions.Force.
+	// ErrUnpublished: a delete or a read would miss rows of a writer that cannot be reached; see
+	// DeleteOptions.Force. For a read, the error also matches ErrIncomplete.
 	ErrUnpublished = errors.New("unpublished rows")
 	// ErrUnauthenticated: no token, or one that the server does not know.
 	ErrUnauthenticated = errors.New("unauthenticated")
@@ -66,7 +67,7 @@ var (
 	ErrCut = errors.New("the response was truncated")
 	// ErrOrder: a server sent a row that was delivered before, or belongs before one that was.
 	ErrOrder = errors.New("row out of order")
-	// ErrIncomplete: a read with ReadOptions.Owner could not reach the owner, which may have more rows.
+	// ErrIncomplete: a read or a list needs rows that only an unreachable owner has; see ReadOptions.Published.
 	ErrIncomplete = errors.New("the shard's owner is unreachable, so recent rows may be missing")
 	// ErrAnswer: an answer that is not what the routes give; is the URL a Strandline server's?
 	ErrAnswer = errors.New("invalid response")

@@ -12,7 +12,7 @@ import (
 )
 
 // PrefixRows yields the rows of all streams whose name starts with prefix, each stream in order. Of
-// the options it takes Since, Until, Limit and Owner. Unlike Rows, it cannot resume: a response
+// the options it takes Since, Until, Limit and Published. Unlike Rows, it cannot resume: a response
 // that is interrupted ends with ErrCut.
 func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) iter.Seq2[Row, error] {
 	op := "read prefix " + strconv.Quote(prefix)
@@ -31,17 +31,16 @@ func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) i
 	if o.Limit > 0 {
 		query.Set("limit", strconv.Itoa(o.Limit))
 	}
+	if o.Published {
+		query.Set(publishedParameter, "true")
+	}
 	return func(yield func(Row, error) bool) {
 		q := call{op: op, method: http.MethodGet, path: "/v1/rows", query: query, header: http.Header{"Accept": {ndjsonType}}, repeat: true, streams: true}
 		switch err := c.readOnce(ctx, &q, yield); {
-		case errors.Is(err, ErrUnpublished) && o.Owner:
-			yield(Row{}, fmt.Errorf("%s: %w (if the server is a reader, use a writer: a reader does not ask the owners for a prefix)", op, ErrIncomplete))
-		case errors.Is(err, ErrUnpublished): // all other rows were delivered
-			c.reportIncomplete(op)
 		case errors.Is(err, ErrCut):
 			yield(Row{}, fmt.Errorf("%w; repeat the read, and take its rows without long pauses: a server disconnects a reader that stalls", err))
 		case err != nil:
-			yield(Row{}, err)
+			yield(Row{}, markIncomplete(err))
 		}
 	}
 }

@@ -19,7 +19,7 @@ type reading struct {
 	*Client
 	q      call
 	follow bool
-	owner  bool   // rather at the shard's owner
+	owner  bool   // follow at the shard's owner
 	went   string // the owner that was gone to last
 	limit  int    // rows; 0: none
 	pulls  bool   // the rows behind a cursor: asked for again, they begin where they began
@@ -27,7 +27,7 @@ type reading struct {
 	since, until time.Time
 	filters      bool // the server does not support time bounds, so they are applied here
 	pinned       bool // the server chose the start; see pinStart
-	reported     bool // Config.OnIncomplete was called
+	published    bool // see ReadOptions.Published
 
 	yield func(Row, error) bool
 	over  bool // the caller's loop ended, or the limit is met
@@ -43,28 +43,30 @@ func (r *reading) run(ctx context.Context) error {
 	for {
 		r.ask()
 		a, err := r.do(ctx, &r.q)
-		if r.filterLocally(err) || r.restartAtFork(err) {
+		if r.filterLocally(err) || r.restartAtFork(err) || dropPublished(r.q.query, err) {
 			continue
 		}
 		if p, ok := errors.AsType[*Problem](err); ok && (errors.Is(p, ErrNoStream) || errors.Is(p, ErrDeleted)) {
-			if r.toOwner(p.origin, p.Server) { // it may have the stream's first rows
+			if r.prefersOwner(p.origin) && r.toOwner(p.origin.owner, p.Server) { // it may have the stream's first rows
 				continue
 			}
 			return cmp.Or(r.checkComplete(p.origin), err)
 		}
-		if p, ok := errors.AsType[*Problem](err); ok && errors.Is(p, ErrUnpublished) && r.toOwner(p.origin, p.Server) {
-			continue // it may have the offset
+		// A server asks the owner for rows itself, but not for an offset.
+		needsOwner := errors.Is(err, ErrUnpublished) && (r.owner || r.q.query.Has(offsetParameter))
+		if p, ok := errors.AsType[*Problem](err); ok && needsOwner && r.toOwner(p.origin.owner, p.Server) {
+			continue
 		}
 		if err != nil {
 			return explainOffsetRefusal(err)
 		}
 		from := originOf(a.header)
-		if r.toOwner(from, a.server) {
+		if r.prefersOwner(from) && r.toOwner(from.owner, a.server) {
 			a.close()
 			continue
 		}
 		// Missing rows also change which rows are the last, so a limit does not make these complete.
-		if r.follow || r.q.query.Has("tail") {
+		if r.q.query.Has("tail") {
 			if err := r.checkComplete(from); err != nil {
 				a.close()
 				return err
@@ -162,13 +164,27 @@ func originOf(h http.Header) origin {
 	}
 }
 
+// mayLackRows reports a response that is not complete. Servers up to 0.6.0 send those without an
+// error. A follow, or a pull that waits, gets the other rows later.
+func (r *reading) mayLackRows(from origin) bool {
+	waits := r.follow || r.q.query.Has("wait")
+	return from.cold && !from.published && !r.published && !waits
+}
+
+func (r *reading) prefersOwner(from origin) bool {
+	if r.owner {
+		return r.follow || !from.published
+	}
+	return r.mayLackRows(from)
+}
+
 // toOwner reports whether to repeat the request at the owner. It tries each owner once.
-func (r *reading) toOwner(from origin, server string) bool {
-	if !r.owner || from.owner == "" || from.owner == r.went || from.published && !r.follow {
+func (r *reading) toOwner(owner, server string) bool {
+	if r.published || owner == "" || owner == r.went {
 		return false
 	}
-	r.went = from.owner
-	base, err := trusted(from.owner, server)
+	r.went = owner
+	base, err := trusted(owner, server)
 	if err != nil || base == server {
 		return false
 	}
@@ -176,26 +192,12 @@ func (r *reading) toOwner(from origin, server string) bool {
 	return true
 }
 
-// checkComplete fails or reports a read that may lack acknowledged rows.
+// checkComplete fails a read that may lack acknowledged rows.
 func (r *reading) checkComplete(from origin) error {
-	switch {
-	case !from.cold || from.published:
-	case r.owner && !r.follow:
+	if r.mayLackRows(from) {
 		return fmt.Errorf("%s: %w", r.q.op, ErrIncomplete)
-	case !r.reported:
-		r.reported = true
-		r.reportIncomplete(r.q.op)
 	}
 	return nil
-}
-
-func (c *Client) reportIncomplete(op string) {
-	if !c.warnedIncomplete.Swap(true) {
-		c.log.Warn("recent rows may be missing: the server answered without the shard's owner", "op", op)
-	}
-	if c.cfg.OnIncomplete != nil {
-		c.cfg.OnIncomplete(op)
-	}
 }
 
 // ask sets where the next answer begins.

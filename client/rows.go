@@ -44,10 +44,13 @@ type ReadOptions struct {
 	After string // the row before the first; instead of From
 	To    string // the last row; empty: the tip. Not with Follow
 	Limit int    // rows; 0: no limit
-	// Owner asks the shard's owner, which has the rows that are not in the bucket yet. The read then
-	// includes every acknowledged row, or ends with ErrIncomplete. A follow continues from the
-	// bucket instead. Without Owner, any server will do; see Config.OnIncomplete.
+	// Owner moves a follow to the shard's owner, which has local rows before they are uploaded.
+	// Other reads include those rows without it.
 	Owner bool
+	// Published omits the rows that only the shard's owner has: those acknowledged as local and not
+	// uploaded yet. Without it, a read fails with ErrIncomplete if that owner cannot be asked. It
+	// cannot be used with Owner or Follow.
+	Published bool
 	// Follow goes on behind the tip, until the context ends.
 	Follow bool
 	// Since omits rows with an earlier timestamp; they do not count toward Limit.
@@ -67,8 +70,8 @@ type ReadOptions struct {
 const FromNow = "now"
 
 // Rows yields a stream's rows in order, each once. The last pair carries an error if the read is
-// not whole; without one, everything up to the tip (or To, or Limit) was delivered. Its row's
-// bytes are the caller's.
+// not whole; without one, every row that was acknowledged before the call (up to To or Limit) was
+// delivered. Its row's bytes are the caller's.
 //
 // An answer that is cut, or a server that stops, is gone on from behind the last row, at whatever
 // server answers then. That is given up with ErrCut or ErrUnreachable if no row and no heartbeat
@@ -145,11 +148,14 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}
+	if o.Published {
+		q.query.Set(publishedParameter, "true")
+	}
 	return func(yield func(Row, error) bool) {
-		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, limit: o.Limit, since: o.Since, until: o.Until, yield: yield}
+		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, published: o.Published, limit: o.Limit, since: o.Since, until: o.Until, yield: yield}
 		r.q.query = cloned(q.query) // each range over the rows is a read of its own
 		if err := r.run(ctx); err != nil && !r.over {
-			yield(Row{}, err)
+			yield(Row{}, markIncomplete(err))
 		}
 	}
 }
@@ -163,6 +169,8 @@ func (o *ReadOptions) Validate() error {
 		return fmt.Errorf("%w: Offset cannot be used with From, After or Tail", ErrConfig)
 	case o.Offset != nil && *o.Offset < 0:
 		return fmt.Errorf("%w: Offset %d is negative", ErrConfig, *o.Offset)
+	case o.Published && (o.Follow || o.Owner):
+		return fmt.Errorf("%w: Published cannot be used with Follow or Owner", ErrConfig)
 	case o.Follow && o.To != "":
 		return fmt.Errorf("%w: To cannot be used with Follow", ErrConfig)
 	case o.Follow && !o.Until.IsZero():

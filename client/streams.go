@@ -96,6 +96,9 @@ type ListOptions struct {
 	Live bool
 	// Details fills in StreamInfo.Details, at one catalog query per stream.
 	Details bool
+	// Published omits the streams whose rows only a shard's owner has. Without it, the list fails
+	// with ErrIncomplete if an owner that may have such rows cannot be asked.
+	Published bool
 }
 
 // ListStreams is Streams with options.
@@ -143,12 +146,18 @@ func (c *Client) streamsPage(ctx context.Context, o ListOptions, after string) (
 	if after != "" {
 		q.query.Set("after", after)
 	}
-	a, err := c.do(ctx, q)
-	if err != nil {
-		return nil, err
+	if o.Published {
+		q.query.Set(publishedParameter, "true")
 	}
-	if a.header.Get("Strandline-Skipped-Shards") != "" {
-		c.reportIncomplete(q.op)
+	a, err := c.do(ctx, q)
+	if dropPublished(q.query, err) {
+		a, err = c.do(ctx, q)
+	}
+	if err != nil {
+		return nil, markIncomplete(err)
+	}
+	if a.header.Get("Strandline-Skipped-Shards") != "" && !o.Published { // from a server up to 0.6.0
+		return nil, fmt.Errorf("%s: %w", q.op, ErrIncomplete)
 	}
 	var page []StreamInfo
 	d := json.NewDecoder(bytes.NewReader(a.body))

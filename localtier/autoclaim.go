@@ -25,6 +25,7 @@ type claimedShard interface {
 	stop(err error)
 	flush(ctx context.Context) error
 	close(ctx context.Context) error
+	stoppedBy() error
 }
 
 // autoShard owns the claim and the handover of an automatically assigned shard.
@@ -192,12 +193,14 @@ func (a *autoShard) allowLocal(ctx context.Context) error {
 }
 
 // localIdle reports whether all local rows are published and none came for a whole lease.
-// Clearing Local any sooner would make more local appends depend on the catalog.
+// Clearing Local any sooner would make more local appends depend on the catalog. A writer without
+// an address does not wait, because other processes cannot read the shard while Local is set.
 func (a *autoShard) localIdle() bool {
 	if a.used.Swap(false) {
 		a.lastLocal, a.localEnd = time.Now(), a.WAL().State().DurableNext
 	}
-	return time.Since(a.lastLocal) >= a.cfg.LeaseTime && a.shard.chainRow().NextSeq >= a.localEnd
+	quiet := a.Address == "" || time.Since(a.lastLocal) >= a.cfg.LeaseTime
+	return quiet && a.shard.chainRow().NextSeq >= a.localEnd
 }
 
 // syncClaim rewrites the claim, and clears Local if the shard is still idle.
@@ -210,6 +213,29 @@ func (a *autoShard) syncClaim(ctx context.Context, idle bool) error {
 		}
 		if err := a.putClaim(ctx, assign.Claim{Member: a.member, Local: !idle}); err != nil || !idle {
 			return err
+		}
+		return a.localMark.Unmark(ctx)
+	})
+}
+
+// clearLocalIfPublished lets other processes read the shard of a writer without an address as soon as
+// it has been flushed. It accepts the nil autoShard of a static writer.
+func (a *autoShard) clearLocalIfPublished(ctx context.Context) error {
+	if a == nil || a.Address != "" || !a.local.Load() {
+		return nil
+	}
+	return a.withClaim(ctx, func(ctx context.Context) error {
+		if a.shard.stoppedBy() != nil { // its claim may have been released
+			return nil
+		}
+		// From here on endAppend waits for this lock, so every acknowledged row is already durable.
+		wasLocal := a.local.Swap(false)
+		if a.shard.chainRow().NextSeq < a.WAL().State().DurableNext {
+			a.local.Store(wasLocal)
+			return nil
+		}
+		if err := a.putClaim(ctx, assign.Claim{Member: a.member}); err != nil {
+			return fmt.Errorf("record that chain %s has no local rows: %w", a.Chain, err)
 		}
 		return a.localMark.Unmark(ctx)
 	})

@@ -219,6 +219,9 @@ func (w *Writer) Append(ctx context.Context, stream string, rows []segment.Row, 
 func (w *Writer) Flush(ctx context.Context) error {
 	return w.each(func(s *shardLog) error {
 		err := s.flush(ctx)
+		if err == nil {
+			err = s.auto.clearLocalIfPublished(ctx)
+		}
 		if err != nil && s.handover() != nil {
 			// A handover removes the shard only after publishing its rows.
 			if now, waitErr := w.awaitShard(ctx, s.chain.Shard); waitErr == nil && now != s {

@@ -55,7 +55,7 @@ func (b *backendFlags) register(f *pflag.FlagSet) {
 	b.maxConnsFlag = f.Lookup("catalog-max-conns")
 }
 
-// cold reports whether reads use only the catalog and bucket, and ask no writer.
+// cold reports whether reads use the catalog and bucket, and ask a writer only for its local rows.
 func (b *backendFlags) cold() bool {
 	hasStoreAndCatalog := len(b.stores) > 0 && b.catalog != ""
 	return b.source.indexed() || hasStoreAndCatalog

@@ -23,9 +23,8 @@ import (
 )
 
 // whereRowsComeFrom is part of the help of the commands that read.
-const whereRowsComeFrom = "With a data directory, reads the bucket and asks the running writer for rows that are not uploaded yet. " +
-	"If it cannot, it warns that recent rows may be missing. With no deployment in the current directory, it uses the same server " +
-	"as append. With --catalog and --store, it reads only uploaded and mirrored rows."
+const whereRowsComeFrom = "Reads the bucket, and asks the running writer if it may have local rows that are not uploaded yet. " +
+	"If it cannot, the command exits 5. With no deployment in the current directory, it uses the same server as append."
 
 func (a *app) catCommand() *cobra.Command {
 	var r readFlags
@@ -100,7 +99,7 @@ func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag strin
 		if r.server != "" {
 			return r.watched(cmd.Context(), a.catFrom(cmd.Context(), args[0], r))
 		}
-		if !r.follow && (r.backend.cold() || !r.fromEnd) { // the owner serves a tail, if it is known
+		if !r.follow {
 			r.backend.stream = args[0]
 		}
 		r.backend.source.only.Streams = args
@@ -139,6 +138,7 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 			return err
 		}
 	}
+	want.Published = true // readDirect asks the owner
 	err = a.readDirect(ctx, via, r, directRead{
 		doing: "cat " + printable.Name(stream), origins: direct.OfStream(stream),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return via.Session.Read(ctx, stream, want) },
@@ -233,7 +233,7 @@ func (a *app) noSuchStream(name string) error {
 	if a.hint != nil && a.hint.shown.Load() {
 		return fmt.Errorf("%q: no such stream", name)
 	}
-	return fmt.Errorf("%q: no such stream; a read without its writer finds it only after an upload, or append --ack shared; see strandline streams", name)
+	return fmt.Errorf("%q: no such stream; see strandline streams", name)
 }
 
 // explainNoStream rewords a server's error about an unknown stream, and keeps its problem code.

@@ -57,17 +57,13 @@ func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err er
 	}
 	defer a.limitMemory(bulkHeap)() // after the broker has sized its buffers
 
-	if !r.backend.cold() && (r.owner || !via.AllPublished(ctx)) { // a running writer serves all of it, because it has the recent rows
-		c, err := a.readClient(via, &r.backend, direct.OfAllShards)
-		if err != nil {
-			return err
-		}
-		return a.copyRows(c, r, rows)
+	via.PreferOwner = r.owner || !r.backend.cold()
+	if !r.omitsLocalRows() && via.AsksOwner(ctx) { // a running writer serves all of it, because it has the recent rows
+		return a.copyThrough(via, r, direct.OfAllShards, rows)
 	}
-	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit}
+	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit, Published: r.published}
 	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, r.exposed(ctx, t, via.Session.ReadPrefix(ctx, q))); errors.Is(err, broker.ErrUnpublished) {
-		a.warnIncomplete(errors.New("a writer may have rows that are not uploaded yet; to include them, name it with --server"))
-		return nil
+		return &exitError{code: exitUnavailable, err: err}
 	}
 	if via.Session.StoppedAtTransaction() {
 		a.warnIncomplete(errStoppedAtTransaction)

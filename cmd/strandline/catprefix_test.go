@@ -21,17 +21,15 @@ func TestCatPrefix(t *testing.T) {
 	cat := func(where []string, args string) result {
 		return cli(t, "", with(strings.Fields("cat "+args), where...)...)
 	}
-	for _, where := range [][]string{{"--dir", dir}, {"--server", up.url}} {
+	for _, where := range [][]string{{"--dir", dir}, {"--server", up.url}, cold, reader} {
 		cat(where, "--prefix p/ --owner --since 1h").wantRows(t, "p/1 a p/2 b", false)
 		cat(where, "--prefix p/ --until 1h").wantRows(t, "", false)
 		cat(where, "--prefix= --limit 2").wantRows(t, "p/1 a q x", false)
 		cat(where, "--prefix p/ --format raw").wantRows(t, "ab", false)
 		cat(where, "--prefix p/2 --ndjson").want(t, exitOK, `"stream":"p/2"`)
 	}
-	cat(cold, "--prefix p/").wantRows(t, "p/1 a", true)
-	cat(reader, "--prefix p/").wantRows(t, "p/1 a", true)
-	cat(reader, "--prefix p/2").wantRows(t, "", true)
-	cat(reader, "--prefix p/ --owner").want(t, exitUnavailable)
+	cat(cold, "--prefix p/ --published").wantRows(t, "p/1 a", false)
+	cat(reader, "--prefix p/2 --published").wantRows(t, "", false)
 	for _, args := range []string{"", "q --prefix p", "--prefix p -f", "--prefix p --from 1", "--prefix p --tail 0"} {
 		cat(cold, args).want(t, exitUsage, "--prefix")
 	}
@@ -48,13 +46,13 @@ func TestCatIgnoresThePrefixSetting(t *testing.T) {
 	cli(t, "", "cat", "q", "--server", up.url).wantRows(t, "x", false)
 }
 
-func TestReaderRefersPrefixReadsAndOTLPToAWriter(t *testing.T) {
+func TestReaderRefersOTLPToAWriter(t *testing.T) {
 	t.Parallel()
 	tier := shared(t)
 	writer := startWriter(t, tier, t.TempDir(), "--segment-age", "1h")
 	cli(t, "row\n", "append", "logs/a", "--server", writer.url).want(t, exitOK)
 	reader := start(t, with([]string{"reader"}, tier...)...)
-	cli(t, "", "cat", "--prefix", "logs/", "--owner", "--server", reader.url).want(t, exitUnavailable, "use a writer")
+	cli(t, "", "cat", "--prefix", "logs/", "--server", reader.url).wantRows(t, "logs/a row", false)
 
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, reader.url+"/v1/logs", strings.NewReader("{}"))
 	stopOnError(t, err)

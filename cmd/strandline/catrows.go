@@ -38,6 +38,7 @@ type readFlags struct {
 	offset                offsetFlag
 	ndjson                bool
 	follow, owner         bool
+	published             bool
 	untilText, formatText string
 	limit, tail           int
 
@@ -49,6 +50,11 @@ type readFlags struct {
 	byPrefix bool      // and they have no common order
 }
 
+const publishedHelp = "omit local rows that are not uploaded yet, instead of asking their writer"
+
+// omitsLocalRows reports whether a read without --server is the weaker one, which needs no writer.
+func (r *readFlags) omitsLocalRows() bool { return r.published || r.backend.source.indexed() }
+
 func (r *readFlags) register(f *pflag.FlagSet) {
 	r.backend.register(f)
 	r.backend.cache.register(f)
@@ -59,7 +65,8 @@ func (r *readFlags) register(f *pflag.FlagSet) {
 	f.Var((*positionFlag)(&r.to), "to", "last position to read (inclusive)")
 	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m or 7d, a date, or a time such as 2026-01-02T15:04:05Z")
 	f.StringVar(&r.untilText, "until", "", "only rows before this time, written as for --since")
-	f.BoolVar(&r.owner, "owner", false, "read from the shard's owner, and exit 5 instead of warning if acknowledged rows may be missing")
+	f.BoolVar(&r.owner, "owner", false, "follow at the shard's owner, which has local rows before they are uploaded")
+	f.BoolVar(&r.published, "published", false, publishedHelp)
 	r.registerOutput(f)
 }
 
@@ -79,8 +86,8 @@ func (r *readFlags) check(a *app, cmd *cobra.Command) (err error) {
 		return usage("--follow and --to cannot be used together")
 	case r.follow && r.untilText != "":
 		return usage("--follow and --until cannot be used together")
-	case r.owner && (a.defaultServer || r.server == "" && r.backend.cold()):
-		return usage("--owner requires --server or a data directory")
+	case r.published && (r.follow || r.owner):
+		return usage("--published cannot be used with --follow or --owner")
 	case f.Changed("limit") && r.limit < 1:
 		return usage("--limit %d: use a number of rows from 1", r.limit)
 	}
@@ -188,36 +195,42 @@ type directRead struct {
 }
 
 // readDirect prints the published rows straight from the bucket, which is fastest, and then asks
-// the owner for the rest. The owner serves all of a follow, and of a read relative to the end
-// or from an offset that the bucket lacks.
+// the owner for the rest. The owner serves all of a follow, of a read from an offset that the bucket
+// lacks, and of a read relative to the end if it may have local rows.
 func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d directRead) error {
-	c, err := a.readClient(via, &r.backend, d.origins)
-	if err != nil {
-		return err
-	}
-	if r.follow || r.offset.value != nil || r.fromEnd && !r.backend.cold() {
-		return a.copyRows(c, r, d.rest)
+	if r.follow || r.offset.value != nil {
+		return a.copyThrough(via, r, d.origins, d.rest)
 	}
 	origin, rows := d.bucket()
+	complete := origin.Complete() || r.omitsLocalRows()
+	if r.fromEnd && !complete {
+		return a.copyThrough(via, r, d.origins, d.rest)
+	}
 	last, n, err := a.printRows(d.doing, r, r.exposed(ctx, via.tier, rows))
 	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
 	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
-	if r.backend.cold() || origin.Complete() || err != nil && !absent || n > 0 && n == r.limit {
-		stoppedAtLimit := n > 0 && n == r.limit && !r.fromEnd
-		if err == nil && !origin.Complete() && !stoppedAtLimit {
-			fmt.Fprintf(a.err, "strandline: note: the writer of shard %d may have rows that are not uploaded yet; to include them, name it with --server\n", origin.Chain.Shard)
-		}
+	if complete || err != nil && !absent || n > 0 && n == r.limit {
 		if via.Session.StoppedAtTransaction() {
 			a.warnIncomplete(errStoppedAtTransaction)
 		}
 		return err
 	}
-	return a.copyRows(c, r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+	return a.copyThrough(via, r, d.origins, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 		if n > 0 {
 			o.From, o.After, o.Limit = "", tokenOf(&last), max(o.Limit-n, 0)
 		}
 		return d.rest(c, o)
 	})
+}
+
+// copyThrough copies rows out from the owner of some chains, or else from this process.
+func (a *app) copyThrough(via *route, r *readFlags, origins direct.Origins, rows rowSource) error {
+	via.PreferOwner = r.owner
+	c, err := a.readClient(via, &r.backend, origins)
+	if err != nil {
+		return err
+	}
+	return via.ExplainIncomplete(a.copyRows(c, r, rows))
 }
 
 // exposed adds the offsets, keys and headers of partitions to rows from the bucket, if they are printed.
@@ -237,7 +250,7 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 }
 
 func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
-	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
+	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
 	o.From, o.After, o.Offset, o.To = r.start(), r.after, r.offset.value, r.to
 	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {
 		return err

@@ -65,7 +65,7 @@ func (r *readFlags) seekOffset(ctx context.Context, s *broker.Session, stream st
 		return nil
 	}
 	want.From, err = stack.New(s.Broker).Topics.For(s).StartAtOffset(ctx, stream, *r.offset.value)
-	if errors.Is(err, broker.ErrUnpublished) && !r.backend.cold() {
+	if errors.Is(err, broker.ErrUnpublished) && !r.omitsLocalRows() {
 		return nil
 	}
 	r.offset.value = nil

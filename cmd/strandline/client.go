@@ -53,12 +53,9 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
 		PartitionTxn:      httpapi.ExplicitTxn,
-		OnIncomplete:      func(string) { a.warnIncomplete(errServedCold) },
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
 	}, nil
 }
-
-var errServedCold = errors.New("the server answered without the shard's owner, which may have rows that are not uploaded yet")
 
 var errStoppedAtTransaction = errors.New("the read stopped at an open Kafka transaction; retry when it has ended, or see strandline transactions list")
 
@@ -112,6 +109,8 @@ var exitOfCode = map[string]int{
 func exitOfClient(err error) (int, bool) {
 	var p *client.Problem
 	switch {
+	case errors.Is(err, client.ErrIncomplete):
+		return exitUnavailable, true
 	case errors.As(err, &p):
 		if code, ok := exitOfCode[p.Code]; ok {
 			return code, true
@@ -122,7 +121,7 @@ func exitOfClient(err error) (int, bool) {
 		return exitFailed, true
 	case errors.Is(err, client.ErrConfig):
 		return exitUsage, true
-	case errors.Is(err, client.ErrUnreachable), errors.Is(err, client.ErrUnknown), errors.Is(err, client.ErrCut), errors.Is(err, client.ErrIncomplete):
+	case errors.Is(err, client.ErrUnreachable), errors.Is(err, client.ErrUnknown), errors.Is(err, client.ErrCut):
 		return exitUnavailable, true
 	case errors.Is(err, client.ErrOrder):
 		return exitDamage, true
@@ -145,8 +144,8 @@ func asked(err error) error {
 		return fmt.Errorf("%w; the server does not use TLS: use an http:// URL", err)
 	case errors.Is(err, client.ErrUnknown):
 		return fmt.Errorf("%w; check whether it took effect before retrying", err)
-	case errors.Is(err, client.ErrIncomplete):
-		return fmt.Errorf("%w; see strandline status, or omit --owner to accept that", err)
+	case errors.Is(err, client.ErrIncomplete) && !errors.Is(err, client.ErrUnpublished): // which has advice
+		return fmt.Errorf("%w; see strandline status, or use --published to read without those rows", err)
 	case errors.Is(err, client.ErrUnreachable):
 		return fmt.Errorf("%w; is strandline up or writer running there?", err)
 	}

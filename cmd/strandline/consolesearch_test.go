@@ -110,7 +110,6 @@ func (s searchedTopic) checkFailures() {
 	s.tab.See("Searched the whole topic. 10 of 180 records")
 
 	s.onSearch("/2/rows", func(w http.ResponseWriter, r *http.Request) bool {
-		w.Header().Set("Strandline-Served-By", "non_owner_cold_load")
 		if r.URL.Query().Has("from") {
 			fmt.Fprintln(w, `{"end":true,"searched":{"rows":0}}`)
 		} else {
@@ -119,7 +118,7 @@ func (s searchedTopic) checkFailures() {
 		return true
 	})
 	s.tab.Submit("filter", "row 39")
-	s.tab.See("The search is incomplete.", "Partition 2: lost", "Partition 2: the writer was not reached")
+	s.tab.See("The search is incomplete.", "Partition 2: lost")
 	s.front.intercept.Store(nil)
 }
 

@@ -22,13 +22,12 @@ func (a *app) confirmStreamDelete(ctx context.Context, tg target, stream string,
 	if err := segment.CheckStream(stream); err != nil {
 		return err
 	}
-	asksOwner := tg.at.server != "" || !tg.backend.cold()
 	var size deleteSize
 	err := a.withReader(ctx, tg, node.ModeRead, direct.OfStream(stream), func(c *client.Client) error {
 		if err := refuseProtected(ctx, c, stream); err != nil {
 			return err
 		}
-		size = measureStream(ctx, c, stream, asksOwner && !f.Force)
+		size = measureStream(ctx, c, stream, !f.Force)
 		return size.fatal()
 	})
 	if err != nil {

@@ -78,7 +78,7 @@ func wantDeletesRefused(t *testing.T, dir, cause string) {
 	}
 	direct("rm --prefix none --dry-run").want(t, exitOK, incompleteWarning)
 	direct("trim s --before 2000-01-01").want(t, exitOK)
-	direct("cat s").wantRows(t, "a", true)
+	direct("cat s --published").wantRows(t, "a", false)
 	direct("cursors reset s c --to end").want(t, exitFailed, "not moved", cause)
 	direct("cursors reset s c").want(t, exitOK)
 	direct("rm unpublished").want(t, exitFailed, "--force")

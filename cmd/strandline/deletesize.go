@@ -25,7 +25,7 @@ func measureStream(ctx context.Context, c *client.Client, stream string, fromOwn
 	ctx, cancel := context.WithTimeout(ctx, countTimeAsking)
 	defer cancel()
 	listed := client.Stream{Name: stream}
-	for s, err := range c.ListStreams(ctx, client.ListOptions{Prefix: stream, Details: true}) {
+	for s, err := range c.ListStreams(ctx, client.ListOptions{Prefix: stream, Details: true, Published: true}) {
 		if err != nil {
 			return deleteSize{err: err}
 		}
@@ -38,7 +38,7 @@ func measureStream(ctx context.Context, c *client.Client, stream string, fromOwn
 		}
 	}
 	size.complete = fromOwner
-	err := size.addRecent(ctx, c, &listed, fromOwner)
+	err := size.addRecent(ctx, c, &listed, !fromOwner)
 	switch {
 	case errors.Is(err, client.ErrNoStream):
 		size.missing = fromOwner
@@ -48,18 +48,27 @@ func measureStream(ctx context.Context, c *client.Client, stream string, fromOwn
 	return size
 }
 
-// measurePrefix counts the uploaded rows, and the recent ones of the writer that lists the streams.
-func measurePrefix(ctx context.Context, c *client.Client, prefix string) (size deleteSize) {
+// measurePrefix counts the uploaded rows, and the recent ones if their writers can be asked.
+func measurePrefix(ctx context.Context, c *client.Client, prefix string) deleteSize {
 	ctx, cancel := context.WithTimeout(ctx, countTimeAsking)
 	defer cancel()
-	for s, err := range c.ListStreams(ctx, client.ListOptions{Prefix: prefix, Details: true, Live: true}) {
+	o := client.ListOptions{Prefix: prefix, Details: true, Live: true}
+	if size := measureListed(ctx, c, o); !errors.Is(size.err, client.ErrIncomplete) {
+		return size
+	}
+	o.Published = true
+	return measureListed(ctx, c, o)
+}
+
+func measureListed(ctx context.Context, c *client.Client, o client.ListOptions) (size deleteSize) {
+	for s, err := range c.ListStreams(ctx, o) {
 		if err != nil {
 			size.err = err
 			break
 		}
 		size.addUploaded(&s.Details)
 		if s.Unpublished != (client.Position{}) && size.err == nil {
-			size.err = size.addRecent(ctx, c, &s.Stream, false)
+			size.err = size.addRecent(ctx, c, &s.Stream, o.Published)
 		}
 	}
 	return size
@@ -73,8 +82,8 @@ func (s *deleteSize) addUploaded(d *client.StreamDetails) {
 }
 
 // addRecent reads the rows after the last uploaded one, which no listing counts.
-func (s *deleteSize) addRecent(ctx context.Context, c *client.Client, stream *client.Stream, fromOwner bool) error {
-	o := client.ReadOptions{Owner: fromOwner}
+func (s *deleteSize) addRecent(ctx context.Context, c *client.Client, stream *client.Stream, published bool) error {
+	o := client.ReadOptions{Published: published}
 	if stream.Last != (client.Position{}) {
 		o.After = segment.Pos(stream.Last).String()
 	}

@@ -135,7 +135,7 @@ func (a *app) confirmTrimAtDate(ctx context.Context, tg target, yes bool, stream
 
 // mayStartBefore reads only the first row, because a count by timestamp would download all that are due.
 func (a *app) mayStartBefore(ctx context.Context, tg target, stream string, t time.Time) bool {
-	older := tg.at.server == "" && tg.backend.cold() // then a read omits unpublished rows
+	older := false
 	err := a.withReader(ctx, tg, node.ModeRead, direct.OfStream(stream), func(c *client.Client) error {
 		for row, err := range c.Rows(ctx, stream, client.ReadOptions{Limit: 1}) {
 			if err != nil {

@@ -235,7 +235,7 @@ func TestReadByServer(t *testing.T) {
 	cli(t, "", with([]string{"cat", "big"}, server...)...).want(t, exitFailed, "stream deleted", "start at 1.")
 	cli(t, "", with([]string{"cat", "none"}, server...)...).want(t, exitFailed, "no-such-stream")
 	cli(t, "", with([]string{"cat", "a/b", "--from", "x"}, server...)...).want(t, exitUsage, "token")
-	cli(t, "", "cat", "a/b", "--owner").want(t, exitUsage, "--server")
+	cli(t, "", "cat", "a/b", "--owner", "--published").want(t, exitUsage, "--owner")
 	cli(t, "", with([]string{"cat", "a/b", "--follow", "--to", "3"}, server...)...).want(t, exitUsage, "--follow")
 	cli(t, "", with([]string{"cat", "a/b", "--since", "soon"}, server...)...).want(t, exitUsage, "--since")
 	for _, args := range [][]string{{"cat", "s"}, {"scan", "0"}, {"streams"}, {"trim", "s", "1"}, {"rm", "s"}, {"consumers", "ls", "0"}} {

@@ -35,6 +35,8 @@ func (c *namesCatalog) Stream(_ context.Context, name string) (catalog.Stream, e
 	return catalog.Stream{Name: name}, nil
 }
 
+func (*namesCatalog) Chains(context.Context) ([]catalog.ChainRow, error) { return nil, nil }
+
 func (c *namesCatalog) Streams(_ context.Context, after string, limit int) (page []catalog.Stream, _ error) {
 	c.queries++
 	for _, name := range c.names {

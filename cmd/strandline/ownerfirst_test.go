@@ -1,7 +1,6 @@
 package main
 
 import (
-	"crypto/rand"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -16,7 +15,7 @@ import (
 
 const incompleteWarning = "recent rows may be missing"
 
-// wantRows fails unless a command succeeded, printed these rows, and warned as expected.
+// wantRows fails unless a command succeeded, printed these rows, and warned of an open transaction as expected.
 func (r result) wantRows(t *testing.T, rows string, warns bool) {
 	t.Helper()
 	if got := strings.Join(strings.Fields(r.out), " "); r.code != exitOK || got != rows || strings.Contains(r.err, incompleteWarning) != warns {
@@ -24,70 +23,105 @@ func (r result) wantRows(t *testing.T, rows string, warns bool) {
 	}
 }
 
+// waysToRead returns a function that runs a command for each way to reach a data directory without naming its writer.
+func waysToRead(t *testing.T, dir string) map[string]func(args string) result {
+	t.Helper()
+	cold := []string{"--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", "standard=file://" + filepath.Join(dir, "bucket")}
+	reader := start(t, with([]string{"reader"}, cold...)...)
+	ways := map[string]func(string) result{}
+	for name, flags := range map[string][]string{"dir": {"--dir", dir}, "catalog": cold, "reader": {"--server", reader.url}} {
+		ways[name] = func(args string) result { return cli(t, "", with(strings.Fields(args), flags...)...) }
+	}
+	return ways
+}
+
+// readOnlyRows reads a stream through the embedded library.
+func readOnlyRows(t *testing.T, dir, stream string) (rows string, _ error) {
+	t.Helper()
+	db, err := strandline.Open(t.Context(), strandline.Options{Dir: dir, ReadOnly: true})
+	stopOnError(t, err)
+	defer func() { stopOnError(t, db.Close()) }()
+	for row, err := range db.Rows(t.Context(), stream, strandline.ReadOptions{}) {
+		if err != nil {
+			return rows, err
+		}
+		rows += string(row.Payload)
+	}
+	return rows, nil
+}
+
 func TestReadsIncludeAcknowledgedRows(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	up := startUp(t, dir, "--shards", "1", "--segment-age", "1h")
-	read := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
+	ways := waysToRead(t, dir)
 	cli(t, "a\nb\n", "append", "old", "--server", up.url, "--ack", "shared").want(t, exitOK)
 	cli(t, "c\nd\n", "append", "old", "--server", up.url).want(t, exitOK)
 	cli(t, "e\n", "append", "new", "--server", up.url).want(t, exitOK)
-	for args, rows := range map[string]string{
-		"cat old": "a b c d", "cat old --owner": "a b c d", "cat old --limit 3": "a b c", "cat old --limit 2": "a b",
-		"cat old --from 2 --to 3": "b c", "cat old --from 4": "d", "cat old --from e1.t1.4": "d", "cat old --since 1h": "a b c d",
-		"cat old --tail 3": "b c d", "tail old -n 1": "d", "cat old --from now": "", "tail old -f -n 2 --limit 2": "c d",
-		"cat new": "e", "cat new --since 1h": "e", "tail new": "e", "consume new --name c": "e",
-		"scan 0 --from 2": "old b old c old d new e",
-	} {
-		t.Run(args, func(t *testing.T) { read(args).wantRows(t, rows, false) })
+	for way, read := range ways {
+		for args, rows := range map[string]string{
+			"cat old": "a b c d", "cat old --owner": "a b c d", "cat old --limit 3": "a b c", "cat old --limit 2": "a b",
+			"cat old --from 2 --to 3": "b c", "cat old --from 4": "d", "cat old --from e1.t1.4": "d", "cat old --since 1h": "a b c d",
+			"cat old --until 1h": "", "cat old --tail 3": "b c d", "tail old -n 1": "d", "cat old --from now": "",
+			"tail old -f -n 2 --limit 2 --owner": "c d", "cat new": "e", "cat new --since 1h": "e", "tail new": "e",
+			"consume new --name " + way: "e", "scan 0 --from 2": "old b old c old d new e", "cat --prefix ne": "new e",
+			"cat old --published": "a b", "tail old -n 1 --published": "b", "scan 0 --published": "old a old b", "cat --prefix= --published": "old a old b",
+		} {
+			t.Run(way+" "+args, func(t *testing.T) { read(args).wantRows(t, rows, false) })
+		}
+		read("streams").wantOut(t, "STREAM LIVE FROM LAST STATE new start 1.5 live old start 1.4 live")
+		read("streams --published").wantOut(t, "STREAM LIVE FROM LAST STATE old start 1.2 live")
+		read("cat none").want(t, exitFailed, "no such stream")
+		read("cat old -f --published").want(t, exitUsage, "--published")
 	}
+	cli(t, "", "cat", "old", "--published", "--server", up.url).wantRows(t, "a b", false)
+	if rows, err := readOnlyRows(t, dir, "old"); err != nil || rows != "abcd" {
+		t.Errorf("a read-only DB returned %q, %v", rows, err)
+	}
+
+	read := ways["dir"]
 	read("consume old --name c --limit 1").wantRows(t, "a", false)
 	read("cursors ls old --json").want(t, exitOK, `"lag": 3`)
 	read("cursors ls --json").want(t, exitOK, `"lag": 3`)
-	read("streams").wantOut(t, "STREAM LIVE FROM LAST STATE new start 1.5 live old start 1.4 live")
-	read("cat none").want(t, exitFailed, "no such stream")
-
-	cold := []string{"--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", "standard=file://" + filepath.Join(dir, "bucket")}
-	cli(t, "", with(cold, "cat", "old")...).wantRows(t, "a b", false)
-	cli(t, "", with(cold, "cat", "old", "--owner")...).want(t, exitUsage, "--server")
-
-	reader := start(t, with([]string{"reader"}, cold...)...)
-	served := func(args string) result { return cli(t, "", with(strings.Fields(args), "--server", reader.url)...) }
-	served("cat old").wantRows(t, "a b", true)
-	served("tail old -n 1").wantRows(t, "b", true)
-	served("streams").want(t, exitOK, incompleteWarning)
-	served("cat old --to 2").wantRows(t, "a b", false)
-	served("cat old --owner").wantRows(t, "a b c d", false)
-	served("cat new --owner").wantRows(t, "e", false)
-	served("cat new").want(t, exitFailed, "no such stream", incompleteWarning)
-
 	read("rm new").want(t, exitOK)
 	cli(t, "f\n", "append", "new", "--server", up.url).want(t, exitOK)
-	read("cat new").wantRows(t, "f", false)
+	for _, read := range ways {
+		read("cat new").wantRows(t, "f", false)
+	}
 
 	up.end(t)
-	for _, via := range []func(string) result{read, served} {
-		via("cat old").wantRows(t, "a b c d", false)
-		via("tail old -n 1 --owner").wantRows(t, "d", false)
+	for _, read := range ways {
+		read("cat old").wantRows(t, "a b c d", false)
+		read("tail old -n 1 --owner").wantRows(t, "d", false)
+		read("streams").want(t, exitOK)
 	}
-	read("streams").wantNot(t, incompleteWarning)
 }
 
-// wantWarnings checks each reading command on a directory whose stream s has the published row a.
-func wantWarnings(t *testing.T, dir, cause string) {
+// wantIncomplete checks each reading command on a directory whose stream s has the published row a, and a local one.
+func wantIncomplete(t *testing.T, dir, cause string) {
 	t.Helper()
-	read := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
-	for _, args := range []string{"cat s", "tail s", "tail s -f --limit 1", "consume s --name " + rand.Text()} {
-		read(args).wantRows(t, "a", true)
+	ways := waysToRead(t, dir)
+	for way, read := range ways {
+		for _, args := range []string{"cat s", "cat unknown", "tail s", "scan 0", "cat --prefix s", "streams", "streams --long"} {
+			t.Run(way+" "+args, func(t *testing.T) { read(args).want(t, exitUnavailable, "--published") })
+		}
+		for _, args := range []string{"cat s --published", "tail s --published", "cat s --limit 1", "cat s --to 1", "tail s -f --limit 1"} {
+			t.Run(way+" "+args, func(t *testing.T) { read(args).wantRows(t, "a", false) })
+		}
+		read("streams --published").want(t, exitOK)
 	}
-	for _, args := range []string{"scan 0", "streams", "streams --long", "cursors ls"} {
-		read(args).want(t, exitOK, incompleteWarning, cause)
+	read := ways["dir"]
+	read("cat s").want(t, exitUnavailable, cause)
+	if r := read("consume s --name c"); r.code != exitUnavailable || r.out != "a\n" {
+		t.Errorf("consume: exit %d, rows %q, stderr %q", r.code, r.out, r.err)
 	}
-	read("cat s --owner").want(t, exitUnavailable)
-	read("tail s --owner").want(t, exitUnavailable)
+	read("cursors ls --json").want(t, exitOK, `"estimated": true`)
+	if rows, err := readOnlyRows(t, dir, "s"); !errors.Is(err, client.ErrIncomplete) {
+		t.Errorf("a read-only DB returned %q, %v", rows, err)
+	}
 }
 
-func TestReadsWarnWithoutTheOwner(t *testing.T) {
+func TestReadsFailWithoutTheOwnerOfLocalRows(t *testing.T) {
 	t.Parallel()
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	t.Cleanup(refusing.Close)
@@ -103,22 +137,25 @@ func TestReadsWarnWithoutTheOwner(t *testing.T) {
 			dir := t.TempDir()
 			up := startUp(t, dir, "--shards", "1", "--segment-age", "1h", "--advertise", c.advertise)
 			cli(t, "a\n", "append", "s", "--server", up.url, "--ack", "shared").want(t, exitOK)
+			for _, read := range waysToRead(t, dir) { // without local rows, nobody needs the owner
+				read("cat s").wantRows(t, "a", false)
+				read("streams").want(t, exitOK)
+			}
 			cli(t, "b\n", "append", "s", "--server", up.url).want(t, exitOK)
-			wantWarnings(t, dir, c.cause)
+			wantIncomplete(t, dir, c.cause)
 		})
 	}
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
 		dir := t.TempDir()
 		db, err := strandline.Open(t.Context(), strandline.Options{Dir: dir, Shards: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
+		stopOnError(t, err)
+		defer func() { stopOnError(t, db.Close()) }()
 		_, err = db.AppendRows(t.Context(), "s", []strandline.Record{{Payload: []byte("a")}}, strandline.AppendOptions{Ack: client.AckShared})
-		wantWarnings(t, dir, "embeds")
-		if err := errors.Join(err, db.Close()); err != nil {
-			t.Fatal(err)
-		}
+		stopOnError(t, err)
+		_, err = db.Append(t.Context(), "other", []byte("b"))
+		stopOnError(t, err)
+		wantIncomplete(t, dir, "embeds")
 	})
 }
 

@@ -45,12 +45,16 @@ func (s *service) newRemote() (*httpapi.Remote, error) {
 	if err != nil {
 		return nil, err
 	}
-	relay := *own
-	if relay.tls = relay.tls.Clone(); relay.tls != nil && s.flags.listen.access.tls.ClientCA == "" {
-		relay.tls.Certificates, relay.tls.GetClientCertificate = nil, nil
-	}
 	return &httpapi.Remote{
-		Transport: peerTransport(relay), Own: httpapi.Identity{Transport: peerTransport(*own), Token: own.token},
+		Transport: relayTransport(*own, &s.flags.listen), Own: httpapi.Identity{Transport: peerTransport(*own), Token: own.token},
 		EffectiveAck: s.effectiveAck,
 	}, nil
+}
+
+// relayTransport presents a server's client certificate only if its callers had to present one too.
+func relayTransport(own caller, listen *listenFlags) http.RoundTripper {
+	if own.tls = own.tls.Clone(); own.tls != nil && listen.access.tls.ClientCA == "" {
+		own.tls.Certificates, own.tls.GetClientCertificate = nil, nil
+	}
+	return peerTransport(own)
 }

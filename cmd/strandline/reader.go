@@ -21,6 +21,7 @@ import (
 type readerFlags struct {
 	backend backendFlags
 	listen  listenFlags
+	caller  callerFlags
 	poll    time.Duration
 }
 
@@ -37,7 +38,7 @@ func (a *app) readerCommand() *cobra.Command {
 		Use:   "reader",
 		Short: "Run a stateless, read-only HTTP server",
 		Long: "Serves rows, stream listings, status and explain from the catalog and bucket. Any number of readers can run, and none " +
-			"needs a local disk. Rows appear once their writer has uploaded or mirrored them. Reads continue if one bucket of a replicated set is" +
+			"needs a local disk. If a writer may have local rows, a read asks it for them, or fails. Reads continue if one bucket of a replicated set is" +
 			" unreachable.\n\n" +
 			"Appends, trims, deletes and consumer requests return 421 with the owner's address, or 501.",
 		Args: cobra.NoArgs,
@@ -47,6 +48,7 @@ func (a *app) readerCommand() *cobra.Command {
 	r.backend.register(f)
 	r.backend.cache.register(f)
 	r.listen.register(f, defaultHTTP)
+	r.caller.register(f)
 	f.DurationVar(&r.poll, "follow-poll", defaultFollowPoll, "interval between catalog polls for new rows when following, 50ms to 1m")
 	a.check("reader", r.validate)
 	return cmd
@@ -54,7 +56,7 @@ func (a *app) readerCommand() *cobra.Command {
 
 // validate reports every fault at once.
 func (r *readerFlags) validate() error {
-	errs := []error{r.backend.validate(), r.listen.validate()}
+	errs := []error{r.backend.validate(), r.listen.validate(), r.caller.validate()}
 	if r.listen.http == "" {
 		errs = append(errs, errors.New("--http: a listen address is required"))
 	}
@@ -124,7 +126,12 @@ type readService struct {
 func (s *readService) run(ctx context.Context) (err error) {
 	s.pulse = newPulse(s.tier.readerProbe(), readerLooks, func() time.Duration { return readerPatience })
 	s.stopping = newStopping()
+	own, err := s.flags.caller.open()
+	if err != nil {
+		return err
+	}
 	s.broker, err = s.around.newBroker(s.tier, broker.RoleReader, broker.Options{
+		Remote: &httpapi.Remote{Transport: relayTransport(*own, &s.flags.listen), Deployment: s.tier.Deployment},
 		Logger: s.log, FollowPoll: s.flags.poll, Stopping: s.stopping.drains, ReadyCheck: func(context.Context) error { return s.pulse.ready() },
 	})
 	if err != nil {

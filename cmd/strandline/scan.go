@@ -73,6 +73,7 @@ func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFla
 			return usage("position %s is from another epoch than the shard's (%d): set --epoch", p, chain.Epoch)
 		}
 	}
+	want.Published = true // readDirect asks the owner
 	return a.readDirect(ctx, via, r, directRead{
 		doing: fmt.Sprintf("scan shard %d", chain.Shard), origins: direct.OfChain(chain),
 		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) {

@@ -91,7 +91,7 @@ func (l *streamList) flush() (err error) {
 
 func (l *streamList) finish() error {
 	if !l.started && len(l.page) == 0 {
-		fmt.Fprintln(l.stderr, "strandline: no streams found; a list without the writers has a new stream only after an upload, or append --ack shared")
+		fmt.Fprintln(l.stderr, "strandline: no streams found")
 		if l.live && !l.json {
 			fmt.Fprintln(l.stderr, "strandline: use --all to include deleted and emptied streams")
 		}

@@ -45,7 +45,7 @@ func (a *app) streamsCommand() *cobra.Command {
 	var b backendFlags
 	var from clientFlags
 	var prefix string
-	var long, all, live bool
+	var long, all, live, published bool
 	cmd := &cobra.Command{
 		Use:   "streams",
 		Short: "List streams with their first and last positions",
@@ -59,14 +59,17 @@ func (a *app) streamsCommand() *cobra.Command {
 				return usage("use either --all or --live")
 			}
 			b.source.selectPrefix(prefix)
-			o := client.ListOptions{Prefix: prefix, Details: long, Live: live || !all && !a.json}
-			return a.withReader(cmd.Context(), target{backend: &b, at: &from}, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
-				return a.listStreams(cmd.Context(), c, o)
-			})
+			o := client.ListOptions{Prefix: prefix, Details: long, Live: live || !all && !a.json, Published: published}
+			tg, list := target{backend: &b, at: &from}, func(c *client.Client) error { return a.listStreams(cmd.Context(), c, o) }
+			if published {
+				return a.withTarget(cmd.Context(), tg, node.ModeRead, list)
+			}
+			return a.withReader(cmd.Context(), tg, node.ModeRead, direct.OfAllStreams, list)
 		},
 	}
 	b.register(cmd.Flags())
 	b.source.register(cmd.Flags())
+	cmd.Flags().BoolVar(&published, "published", false, publishedHelp)
 	from.register(cmd.Flags(), "", askServer)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "list only streams whose name starts with this prefix")
 	cmd.Flags().BoolVar(&all, "all", false, "include deleted and emptied streams (the default with --json)")

@@ -102,15 +102,18 @@ func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f reque
 
 // withReader is withTarget for a command that should see unpublished rows.
 func (a *app) withReader(ctx context.Context, tg target, mode node.Mode, origins direct.Origins, f request) error {
-	return a.withRoute(ctx, tg, mode, f, func(via *route) error { return f.on(a.readClient(via, tg.backend, origins)) })
+	return a.withRoute(ctx, tg, mode, f, func(via *route) error {
+		return via.ExplainIncomplete(f.on(a.readClient(via, tg.backend, origins)))
+	})
 }
 
-// readClient returns a client for reads. Only a data directory asks the owner.
+// readClient returns a client for reads. With a data directory it prefers the owner, which is on this machine.
 func (a *app) readClient(via *route, b *backendFlags, origins direct.Origins) (*client.Client, error) {
-	if b.cold() {
+	if b.source.indexed() {
 		return via.Local()
 	}
-	return via.Reader(origins, a.warnIncomplete, sync.OnceFunc(func() {
+	via.PreferOwner = via.PreferOwner || !b.cold()
+	return via.Reader(origins, sync.OnceFunc(func() {
 		fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
 	}))
 }
@@ -120,11 +123,9 @@ func (a *app) readClient(via *route, b *backendFlags, origins direct.Origins) (*
 func (a *app) withStreamOwner(ctx context.Context, tg target, stream string, f request) error {
 	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
 		if o := via.Session.Origin(ctx, stream); o.Leased && o.Owner != "" {
-			served, err := via.Admin(ctx, o.Owner, f)
-			if served {
+			if served, err := via.Admin(ctx, o.Owner, f); served {
 				return err
 			}
-			a.warnIncomplete(fmt.Errorf("cannot query the writer at %s: %w", o.Owner, err))
 		}
 		return f.on(via.Local())
 	})

@@ -41,7 +41,8 @@ func TestBrokers(t *testing.T) {
 	}
 	for _, what := range coverage.Missing([]string{
 		"broker forwarded append fine", "broker forwarded pull fine", "broker forwarded ack fine", "broker forwarded read fine",
-		"broker read at the owner", "broker follow fine", "broker follow forked", "probe fine", "probe failed", "handover", "slow failover", "row lost with its disk",
+		"broker read at the owner", "broker read without the owner", "broker read unpublished-rows",
+		"broker follow fine", "broker follow forked", "probe fine", "probe failed", "handover", "slow failover", "row lost with its disk",
 	}) {
 		t.Errorf("no seed had: %s", what)
 	}

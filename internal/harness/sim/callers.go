@@ -32,13 +32,14 @@ type httpClient struct {
 	stream string
 	turn   int
 
+	revealed  map[got]bool // rows that it got early, which a local row explains
 	producer  localtier.Producer
 	followed  []line      // what a follower has, less what it was told is lost
 	processed map[got]int // the turn in which a consumer first acknowledged a row
 }
 
 func (p *process) runCaller() {
-	c := &httpClient{p: p, rng: p.rand("caller", 0), stream: streamNames[0], processed: map[got]int{}}
+	c := &httpClient{p: p, rng: p.rand("caller", 0), stream: streamNames[0], processed: map[got]int{}, revealed: map[got]bool{}}
 	for ; c.pause(3 * time.Second); c.turn++ {
 		p.sim.cfg.callers()[p.name](c)
 	}
@@ -68,6 +69,7 @@ func (c *httpClient) do(method, path, body string, header http.Header) (r reply)
 		return r
 	}
 	req.Header = header
+	unpublished := c.p.sim.check.watchUnpublished()
 	resp, err := transport{c.p}.RoundTrip(req)
 	if err != nil {
 		return r
@@ -84,6 +86,7 @@ func (c *httpClient) do(method, path, body string, header http.Header) (r reply)
 	if r.lines, r.end, err = linesOf(resp.StatusCode, r.body); err != nil {
 		c.p.sim.check.violated(ruleResponse, "%s: %s %s: %v", c.p.name, method, target, err)
 	}
+	c.p.sim.check.received(c, r.lines, unpublished)
 	if interrupted && r.end.Code == "fine" {
 		r.end.Code = codeNoResponse
 	}
@@ -128,7 +131,7 @@ func (c *httpClient) append() {
 		c.producer.Sequence++
 		path += fmt.Sprintf("&producer=%s&sequence=%d", c.producer.ID, c.producer.Sequence)
 	}
-	recs, body := s.model.attempt(c.p, c.stream, 1+c.rng.IntN(3), 20), ""
+	recs, body := s.model.attemptAs(c.p, ack, c.stream, 1+c.rng.IntN(3), 20), ""
 	for _, r := range recs {
 		body += r.payload + "\n"
 	}
@@ -173,14 +176,14 @@ func (c *httpClient) follow() {
 // consume pulls rows from a cursor and acknowledges some or all of them.
 func (c *httpClient) consume() {
 	k, cursor := c.p.sim.check, "cursors/"+c.p.name
-	published := k.publishedEnd(c.stream)
+	published, before := k.publishedEnd(c.stream), k.acknowledgedIn(c.stream)
 	r := c.do(http.MethodPost, fmt.Sprintf("%s/pull?limit=%d", cursor, 1+c.rng.IntN(30)), "", http.Header{})
 	k.consecutive(ruleCursor, c, r.lines, false)
-	switch code := c.outcome("pull", &r, "no-such-stream", "forked", "trimmed", "deleted"); {
+	switch code := c.outcome("pull", &r, "no-such-stream", "unpublished-rows", "forked", "trimmed", "deleted"); {
 	case len(r.lines) > 0:
-		k.cursorPulled(c, &r.lines[0], published)
+		k.cursorPulled(c, &r.lines[0], published, nil)
 	case code == "fine":
-		k.cursorPulled(c, nil, published)
+		k.cursorPulled(c, nil, published, before)
 	case code == "trimmed" || code == "deleted":
 		r := c.do(http.MethodPut, cursor+"?to=start", "", http.Header{})
 		c.outcome("reset", &r)
@@ -210,10 +213,15 @@ func (c *httpClient) read() {
 	before := k.acknowledgedIn(c.stream)
 	r := c.do(http.MethodGet, "rows", "", http.Header{"Strandline-Forward": {strconv.FormatBool(c.rng.IntN(3) > 0)}})
 	k.consecutive(ruleRead, c, r.lines, true)
-	code := c.outcome("read", &r, "no-such-stream", "not-owner", "trimmed", "deleted")
-	if owner, err := segment.ParseToken("e" + r.header.Get("Strandline-Epoch") + ".t" + r.header.Get("Strandline-Term") + ".1"); err == nil && (code == "fine" || code == "no-such-stream") {
-		c.p.hit("broker read at the owner")
-		k.readAtOwner(c, owner, before, r.lines)
+	code := c.outcome("read", &r, "no-such-stream", "not-owner", "unpublished-rows", "trimmed", "deleted")
+	if code == "fine" || code == "no-such-stream" {
+		owner, err := segment.ParseToken("e" + r.header.Get("Strandline-Epoch") + ".t" + r.header.Get("Strandline-Term") + ".1")
+		if err == nil {
+			c.p.hit("broker read at the owner")
+		} else {
+			c.p.hit("broker read without the owner")
+		}
+		k.readEverything(c, owner, before, r.lines)
 	}
 	c.pause(3 * time.Second)
 }

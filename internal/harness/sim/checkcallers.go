@@ -3,19 +3,21 @@ package sim
 import (
 	"slices"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
-// Clients of brokers receive rows that are not published yet, and that a takeover may drop. Most
+// Clients of brokers receive local rows, which a takeover may drop. Most
 // checks therefore wait until the history is final: every disk is reopened, and nothing is salvaged.
 const (
 	ruleResponse Rule = "response" // it is well-formed, and an error has a cause
 	ruleFollow   Rule = "follow"   // every row arrives once and in order, or a fork or trim is reported
 	ruleCursor   Rule = "cursor"   // no live row is skipped without an error
-	ruleRead     Rule = "read"     // a read at the owner has every row acknowledged before it began
+	ruleRead     Rule = "read"     // a read has every row acknowledged before it began, or fails
+	ruleVisible  Rule = "visible"  // a row is read only once it is published or mirrored, or a local one needs it
 )
 
 const codeNoResponse = "no response"
@@ -75,6 +77,39 @@ func (k *checker) appended(p *process, recs []*record, a *httpapi.Appended, ack 
 	k.acknowledged(owner.p, recs, res, ack)
 }
 
+// watchUnpublished returns a function that yields the records which were not published at this call,
+// including later ones. That function needs the sim's applying lock.
+func (k *checker) watchUnpublished() func() []*record {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	known := len(k.model.records)
+	pending := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.inHistory })
+	return func() []*record { return slices.Concat(pending, k.model.records[known:]) }
+}
+
+// received checks that each row of a response is published or mirrored, unless its shard had an
+// unpublished local row during the request.
+func (k *checker) received(c *httpClient, lines []line, unpublished func() []*record) {
+	epochs := k.sim.epochs()
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	pending := unpublished()
+	for i := range lines {
+		rec, top := k.model.byPayload[lines[i].text()], catalog.EpochIn(epochs, lines[i].Epoch)
+		if rec == nil || top == nil {
+			continue // it is no row, or consecutive reports it
+		}
+		row, shard := lines[i].row(), segment.ShardOf(rec.stream, top.Shards)
+		if k.model.stream(rec.stream).has(row) {
+			continue
+		}
+		c.revealed[row] = slices.ContainsFunc(pending, func(r *record) bool { return r.askedLocal && segment.ShardOf(r.stream, top.Shards) == shard })
+		if !c.revealed[row] && !rec.mirrored && !rec.was {
+			k.violated(ruleVisible, "%s received %s of %q before it was published or mirrored", c.p.name, row.at, rec.stream)
+		}
+	}
+}
+
 // consecutive checks rows that a client received with no error between them.
 func (k *checker) consecutive(rule Rule, c *httpClient, lines []line, fromStart bool) {
 	who, stream := c.p.name, c.stream
@@ -90,8 +125,9 @@ func (k *checker) consecutive(rule Rule, c *httpClient, lines []line, fromStart 
 			case i > 0 && row.at.Less(next):
 				k.violated(rule, "%s received %s of %q twice or out of order", who, row.at, stream)
 			case !t.has(row):
-				if !k.excused(exemptDroppedRead, lines[i].Token == "" || k.superseded(stream, lines[i].Token)) {
-					k.violated(rule, "%s received %s of %q, which the history lacks although no takeover followed", who, lines[i].Token, stream)
+				takenOver := lines[i].Token == "" || k.superseded(stream, lines[i].Token)
+				if !k.excused(exemptDroppedRead, takenOver && c.revealed[row]) {
+					k.violated(rule, "%s received %s of %q, which the history lacks although no takeover dropped a local row", who, lines[i].Token, stream)
 				}
 			case i > 0 && !t.has(lines[i-1].row()):
 				k.violated(rule, "%s received %s of %q and was not told that a takeover dropped its previous row, %s", who, row.at, stream, lines[i-1].row().at)
@@ -145,15 +181,20 @@ func (k *checker) publishedEnd(stream string) int {
 }
 
 // cursorPulled checks that a consumer has acknowledged every live row before the first of a pull. If the
-// pull was empty, that applies to the rows that were published when it began.
-func (k *checker) cursorPulled(c *httpClient, first *line, published int) {
+// pull was empty, that applies to the rows that were published or acknowledged when it began.
+func (k *checker) cursorPulled(c *httpClient, first *line, published int, acknowledged []*record) {
 	turn := c.turn
 	k.atEnd(c.stream, func(t *timeline, live segment.Pos) {
 		if first != nil {
-			if k.excused(exemptDroppedRead, !t.has(first.row())) {
+			if !t.has(first.row()) { // consecutive decides whether it may have been dropped
 				return
 			}
 			published = t.find(first.row().at)
+		}
+		for _, r := range acknowledged {
+			if r.keptItsPosition() {
+				published = max(published, t.find(segment.Pos{Epoch: r.chain.Epoch, Seq: r.seq}.Next()))
+			}
 		}
 		for i := t.find(live); i < published; i++ {
 			if when, ok := c.processed[t.row(i)]; !ok || when >= turn {
@@ -171,9 +212,12 @@ func (k *checker) acknowledgedIn(stream string) []*record {
 	return slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.stream != stream || r.acked == "" })
 }
 
-// readAtOwner checks a complete read that reported an owner's term. It may lack only deleted rows,
-// and those of other terms that a takeover dropped.
-func (k *checker) readAtOwner(c *httpClient, owner segment.Token, acknowledged []*record, lines []line) {
+// keptItsPosition reports whether the history has a row where its acknowledgement placed it.
+func (r *record) keptItsPosition() bool { return r.inHistory && r.in == r.chain && r.at == r.seq }
+
+// readEverything checks a read that succeeded. It may lack only deleted rows, and those that a takeover
+// dropped, unless they are of the term that served it. owner is zero if it reported none.
+func (k *checker) readEverything(c *httpClient, owner segment.Token, acknowledged []*record, lines []line) {
 	read := map[segment.Pos]string{}
 	for i := range lines {
 		read[lines[i].row().at] = lines[i].text()
@@ -181,7 +225,7 @@ func (k *checker) readAtOwner(c *httpClient, owner segment.Token, acknowledged [
 	k.atEnd(c.stream, func(_ *timeline, live segment.Pos) {
 		for _, r := range acknowledged {
 			at := segment.Pos{Epoch: r.chain.Epoch, Seq: r.seq}
-			kept := r.inHistory && r.in == r.chain && r.at == r.seq || at.Epoch == owner.Epoch && r.term == owner.Term
+			kept := r.keptItsPosition() || at.Epoch == owner.Epoch && r.term == owner.Term
 			if kept && !at.Less(live) && read[at] != r.payload {
 				k.violated(ruleRead, "%s read %q in epoch %d term %d without %s, acknowledged earlier in term %d", c.p.name, r.stream, owner.Epoch, owner.Term, at, r.term)
 				return

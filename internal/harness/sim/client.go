@@ -108,7 +108,7 @@ func (c *client) append(ctx context.Context) {
 	if rng.IntN(6) == 0 {
 		size = 2000
 	}
-	recs := s.model.attempt(p, stream, n, size)
+	recs := s.model.attemptAs(p, ack, stream, n, size)
 	rows := make([]segment.Row, n)
 	for i, r := range recs {
 		rows[i] = segment.Row{Payload: []byte(r.payload)}

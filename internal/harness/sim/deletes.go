@@ -42,7 +42,7 @@ func (c *httpClient) appendIfLast() {
 	c.stream = deletedStream
 	for n := 0; n < 8 && c.pause(200*time.Millisecond); n++ {
 		ack := s.drawAck(c.rng)
-		recs := s.model.attempt(c.p, c.stream, 1, 20)
+		recs := s.model.attemptAs(c.p, ack, c.stream, 1, 20)
 		s.check.conditional(recs[0], last)
 		r := c.do(http.MethodPost, "rows?ack="+string(ack)+"&if_last="+last, recs[0].payload+"\n", http.Header{"Content-Type": {"text/plain"}})
 		switch res := new(httpapi.Appended); c.outcome("conditional append", &r, "condition-failed") {

@@ -66,7 +66,7 @@ var exemptions = [...]Exemption{
 	exemptSalvageUnproven: {causeOneDisk, "salvage-unproven", "Salvage skips a record whose commit it cannot verify"},
 	exemptSalvageOutdated: {causeOneDisk, "salvage-outdated", "Salvage skips a compacted partition that has newer records"},
 	exemptSalvageTwice:    {causeOneDisk, "salvage-twice", "Salvage repeats a row whose first copy is expired or lost"},
-	exemptDroppedRead:     {causeOneDisk, "dropped-read", "A client has read a row that a takeover then dropped"},
+	exemptDroppedRead:     {causeOneDisk, "dropped-read", "A client has read a `local` row, or one before it, that a takeover then dropped"},
 	exemptForcedKeeps:     {causeOneDisk, "forced-keeps", "A forced delete keeps a row, and reports it"},
 	exemptForcedSkips:     {causeOneDisk, "forced-skips", "Salvage skips a row from before the end of a forced delete"},
 	exemptBatchLost:       {causeOneDisk, "batch-lost", "A producer gets a sequence error after a batch that only one disk had"},

@@ -43,6 +43,8 @@ type record struct {
 	removedEarly bool
 	pulled       bool // by the cursor of a run with transactions
 
+	askedLocal bool // its append asked for ack=local
+
 	acked localtier.Ack // "": nobody was told that it is there
 	chain segment.Chain // where it was said to be
 	term  segment.Term
@@ -58,6 +60,17 @@ type record struct {
 	at        segment.Seq
 
 	laterLife int // see enterLaterTopic
+}
+
+// attemptAs is attempt for a client that draws its acknowledgement.
+func (m *model) attemptAs(p *process, ack localtier.Ack, stream string, n, size int) []*record {
+	recs := m.attempt(p, stream, n, size)
+	p.sim.applying.Lock()
+	defer p.sim.applying.Unlock()
+	for _, r := range recs {
+		r.askedLocal = ack == localtier.AckLocal
+	}
+	return recs
 }
 
 // history is a chain's rows, from seq 1 on.

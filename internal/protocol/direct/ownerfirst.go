@@ -23,22 +23,22 @@ import (
 // ownerCheckEvery is how long the result of a search for the owner is reused.
 const ownerCheckEvery = time.Second
 
-// ownerFirst is the transport of a command that reads a data directory. It sends each request to
+// ownerFirst is the transport of a command that reads without a server. It sends each request to
 // the running writer, which has the unpublished rows. If there is none to ask, it serves the
-// request from the catalog and bucket, and warns if that may omit rows.
+// request from the catalog and bucket, which fails if that may omit rows.
 type ownerFirst struct {
 	router      *Router
 	origins     Origins
 	remote      client.Config
 	cold        http.RoundTripper
-	warn        func(cause error)
 	warnLimited func()
 	limited     atomic.Bool // the writer treats the token as limited
 
 	mu      sync.Mutex
 	checked time.Time
 	owner   *url.URL // nil if there is none to ask
-	cause   error    // why not; nil if the bucket has every row
+	cause   error    // why a running one cannot be asked
+	needed  bool     // the bucket and the mirror may lack rows
 }
 
 // Origins returns the chains that a command reads, in order of preference.
@@ -71,20 +71,36 @@ func OfAllShards(ctx context.Context, s *broker.Session) (origins []broker.Origi
 	return origins, nil
 }
 
-// AllPublished reports whether no shard of the epoch has an owner that Reader would ask or warn about.
-func (r *Router) AllPublished(ctx context.Context) bool {
+// AsksOwner reports whether Reader would try to ask the owner of some shard of the epoch.
+func (r *Router) AsksOwner(ctx context.Context) bool {
 	origins, err := OfAllShards(ctx, r.Session)
-	return err == nil && !slices.ContainsFunc(origins, func(o broker.Origin) bool { return !o.Published })
+	return err != nil || slices.ContainsFunc(origins, r.asks)
 }
 
-// Reader returns a client that prefers the running owner of the selected chains. warn reports why rows
-// may be missing, and warnLimited that the writer has omitted what the token does not cover.
-func (r *Router) Reader(origins Origins, warn func(cause error), warnLimited func()) (*client.Client, error) {
+func (r *Router) asks(o broker.Origin) bool {
+	if r.PreferOwner {
+		return o.Term == 0 && !o.Published
+	}
+	return !o.Complete()
+}
+
+// ExplainIncomplete adds to a client.ErrIncomplete why Reader could not ask the owner.
+func (r *Router) ExplainIncomplete(err error) error {
+	cause := r.unasked.Load()
+	if cause == nil || !errors.Is(err, client.ErrIncomplete) {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, (*cause).Error())
+}
+
+// Reader returns a client that prefers the running owner of the selected chains. warnLimited reports
+// that the writer has omitted what the token does not cover.
+func (r *Router) Reader(origins Origins, warnLimited func()) (*client.Client, error) {
 	cfg, err := r.Caller()
 	if err != nil {
 		return nil, err
 	}
-	cfg.HTTP = &http.Client{Transport: &ownerFirst{router: r, origins: origins, remote: cfg, cold: r.local(), warn: warn, warnLimited: warnLimited}}
+	cfg.HTTP = &http.Client{Transport: &ownerFirst{router: r, origins: origins, remote: cfg, cold: r.local(), warnLimited: warnLimited}}
 	cfg.URL, cfg.Patience, cfg.WaitForServer, cfg.OnRetry = localURL, r.Patience, true, nil
 	return client.New(cfg)
 }
@@ -106,7 +122,7 @@ func (o *ownerFirst) RoundTrip(r *http.Request) (*http.Response, error) {
 		o.mu.Unlock()
 	}
 	if cause != nil && r.Context().Err() == nil {
-		o.warn(cause)
+		o.router.unasked.Store(&cause)
 	}
 	if q := r.URL.Query(); q.Has("follow") || q.Has("wait") {
 		return o.untilOwner(r)
@@ -150,9 +166,11 @@ func (o *ownerFirst) frozenAndReplaced(ctx context.Context, owner *url.URL) bool
 	if _, err := o.router.probe(ctx, o.remote, owner.String(), access.Read); err == nil || time.Since(began) < probeTime {
 		return false
 	}
-	current, incomplete := o.find(ctx)
+	current, _ := o.find(ctx)
 	if current == nil {
-		return incomplete == nil
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		return !o.needed
 	}
 	return current.String() != owner.String()
 }
@@ -202,7 +220,7 @@ func (b stoppingBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// find returns a writer to ask. Without one, it returns why rows may be missing, if they may.
+// find returns a writer to ask. Without one, it returns why a running writer that is needed cannot be asked.
 func (o *ownerFirst) find(ctx context.Context) (*url.URL, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -215,6 +233,7 @@ func (o *ownerFirst) find(ctx context.Context) (*url.URL, error) {
 }
 
 func (o *ownerFirst) search(ctx context.Context) (_ *url.URL, cause error) {
+	o.needed = true
 	if err := o.router.Session.Refresh(ctx); err != nil {
 		return nil, err
 	}
@@ -222,30 +241,23 @@ func (o *ownerFirst) search(ctx context.Context) (_ *url.URL, cause error) {
 	if err != nil {
 		return nil, err
 	}
+	o.needed = slices.ContainsFunc(origins, func(origin broker.Origin) bool { return !origin.Complete() })
 	failed := map[string]error{} // by owner
 	for _, origin := range origins {
-		var why error
-		switch {
-		case origin.Term != 0, origin.Published:
+		if !o.router.asks(origin) || !origin.Leased || origin.Owner == "" {
 			continue
-		case !origin.Leased:
-			why = fmt.Errorf("the writer of shard %d stopped before it uploaded everything; restart it, or see strandline status", origin.Chain.Shard)
-		case origin.Owner == "":
-			why = fmt.Errorf("the writer of shard %d has no address, so it is probably a program that embeds Strandline; its rows appear once they are uploaded", origin.Chain.Shard)
-		case failed[origin.Owner] != nil:
-			why = failed[origin.Owner]
-		default:
+		}
+		if failed[origin.Owner] == nil {
 			address := strings.TrimSuffix(origin.Owner, "/")
 			limited, err := o.router.probe(ctx, o.remote, address, access.Read)
 			if err == nil {
 				o.limited.Store(limited)
 				return url.Parse(address)
 			}
-			why = fmt.Errorf("cannot query the writer at %s: %w", address, err)
-			failed[origin.Owner] = why
+			failed[origin.Owner] = fmt.Errorf("cannot query the writer at %s: %w", address, err)
 		}
 		if !origin.Complete() {
-			cause = why
+			cause = failed[origin.Owner]
 		}
 	}
 	return nil, cause

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/client"
@@ -28,6 +29,10 @@ type Router struct {
 	Patience  time.Duration                 // of the clients from Local and Reader
 	// FixedSnapshot means that the catalog never changes; see httpapi.NoRetry.
 	FixedSnapshot bool
+	// PreferOwner makes Reader ask a running owner even if it has no local rows.
+	PreferOwner bool
+
+	unasked atomic.Pointer[error] // see ExplainIncomplete
 }
 
 func (r *Router) local() http.RoundTripper {

@@ -51,7 +51,8 @@ func TestDeleteRefusesToMissUnpublishedRows(t *testing.T) {
 			a.expect("POST "+stream+"/trim", `{"below":3}`, http.StatusConflict, "unpublished-rows")
 			a.expect("DELETE "+stream+"?force=true&if_last=1.1", "", http.StatusConflict, "unpublished-rows")
 			a.expect("DELETE /v1/streams?prefix=s&dry_run=true", "", http.StatusOK, `"skipped_shards":[1]`)
-			a.expect("GET "+stream+"/rows", "", http.StatusOK, "published")
+			a.expect("GET "+stream+"/rows", "", http.StatusConflict, "unpublished-rows")
+			a.expect("GET "+stream+"/rows?published=true", "", http.StatusOK, "published")
 			a.expect("GET "+other+"/rows", "", http.StatusOK, "kept")
 
 			a.expect("POST "+stream+"/trim", `{"before":"2000-01-01"}`, http.StatusOK, `"unchanged":true`)

@@ -215,8 +215,9 @@ func TestFollowDeleted(t *testing.T) {
 		_, err := s.cat.DeleteStream(t.Context(), name)
 		s.must(err)
 		rows := "/v1/streams/" + name + "/rows"
-		for query, code := range map[string]string{"": "deleted", "?from=" + fmt.Sprint(res.First): "deleted", "?from=" + fmt.Sprint(res.Last+1): ""} {
-			w, p := ask(t, s, name == "owner", "GET", rows+query, "")
+		read := rows + "?published=" + fmt.Sprint(name == "reader") // it cannot ask the owner
+		for query, code := range map[string]string{"": "deleted", "&from=" + fmt.Sprint(res.First): "deleted", "&from=" + fmt.Sprint(res.Last+1): ""} {
+			w, p := ask(t, s, name == "owner", "GET", read+query, "")
 			if p.Code != code || code != "" && (w.Code != 410 || p.First == nil || *p.First != res.Last+1 || p.From != fmt.Sprintf("1.%d", res.Last+1)) {
 				t.Errorf("%s%s: %d %+v", name, query, w.Code, p)
 			}
@@ -229,7 +230,7 @@ func TestFollowDeleted(t *testing.T) {
 		s.append(name, "again")
 		s.flush()
 		mustNext(t, f, "again")
-		if w, p := ask(t, s, name == "owner", "GET", rows, ""); w.Code != 200 {
+		if w, p := ask(t, s, name == "owner", "GET", read, ""); w.Code != 200 {
 			t.Errorf("%s: made again: %+v", name, p)
 		}
 	}
@@ -383,7 +384,7 @@ func TestFollowPlaces(t *testing.T) {
 	if err != nil || p == nil || p.Code != "busy" {
 		t.Errorf("a third: %+v, %v", p, err)
 	}
-	for _, path := range []string{"/v1/status", "/v1/streams/a/rows", "/v1/shards"} {
+	for _, path := range []string{"/v1/status", "/v1/streams/a/rows?published=true", "/v1/shards"} {
 		res, err := http.Get(s.other.URL + path)
 		if err != nil {
 			t.Fatal(err)

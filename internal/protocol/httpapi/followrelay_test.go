@@ -145,7 +145,7 @@ func TestListIncludesUnpublishedStreams(t *testing.T) {
 	_, deleted := nameOnShard("1", 1)
 	a.expect("DELETE "+deleted, "", http.StatusOK, "")
 	a.expect("POST "+deleted+"/rows", "again", http.StatusOK, "")
-	list := func(query string) (got []string, skipped string) {
+	list := func(query string) (got []string) {
 		t.Helper()
 		w, _ := do(t, a, "GET", "/v1/streams?"+query, "", nil)
 		for d := json.NewDecoder(w.Body); d.More(); {
@@ -155,19 +155,18 @@ func TestListIncludesUnpublishedStreams(t *testing.T) {
 				got = append(got, st.Stream)
 			}
 		}
-		return got, w.Header().Get(skippedHeader)
+		return got
 	}
 	for query, want := range map[string][]string{
 		"": names, "limit=4": names[:4], "prefix=5": names[5:], "limit=2&after=" + url.QueryEscape(names[2]): names[3:5],
 	} {
-		if got, skipped := list(query); !slices.Equal(got, want) || skipped != "" {
-			t.Errorf("%q: got %q, skipped %q; want %q", query, got, skipped, want)
+		if got := list(query); !slices.Equal(got, want) {
+			t.Errorf("%q: got %q, want %q", query, got, want)
 		}
 	}
 	b.Close()
-	if _, skipped := list(""); skipped != "1" {
-		t.Errorf("skipped %q with the owner of shard 1 down", skipped)
-	}
+	a.expect("GET /v1/streams", "", http.StatusConflict, "unpublished-rows")
+	a.expect("GET /v1/streams?published=true", "", http.StatusOK, "")
 }
 
 func FuzzDecodeLine(f *testing.F) {

@@ -46,7 +46,7 @@ func TestFollowAtFormerOwnerOutlivesTheNextOwner(t *testing.T) {
 	expect("two")
 }
 
-func TestReadAtFormerOwnerIsMarkedAsPublishedRowsOnly(t *testing.T) {
+func TestUnforwardedReadAtFormerOwnerNamesTheOwner(t *testing.T) {
 	t.Parallel()
 	a, b := newPeerPair(t)
 	s := a.site
@@ -59,8 +59,8 @@ func TestReadAtFormerOwnerIsMarkedAsPublishedRowsOnly(t *testing.T) {
 	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodGet, stream+"/rows", http.NoBody), httptest.NewRecorder()
 	r.Header.Set(forwardHeader, forwardOff)
 	a.ServeHTTP(w, r)
-	if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "one") || w.Header().Get(servedByHeader) != byColdLoad {
-		t.Errorf("%d %s with %v; want the published row, marked %s", w.Code, w.Body, w.Header(), byColdLoad)
+	if w.Code != http.StatusConflict || w.Header().Get(ownerHeader) != b.URL {
+		t.Errorf("%d %s with %v; want a refusal that names the owner of the local row", w.Code, w.Body, w.Header())
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *server) atOwner(route route, next http.Handler) http.Handler {
 			err = f.deliver(session)
 		case !session.Forwards() && session.Automatic() && !appends && !isFollow(r):
 			err = f.run(session)
-		case !session.Forwards(), isFollow(r):
+		case !session.Forwards(), isFollow(r), isPublishedRead(r):
 			next.ServeHTTP(w, r)
 		case here:
 			err = f.run(session)
@@ -100,6 +100,12 @@ func isFollow(r *http.Request) bool {
 	}
 	follows, _ := strconv.ParseBool(r.URL.Query().Get("follow")) // the route rejects a bad value
 	return follows
+}
+
+// isPublishedRead reports whether a request is for rows that any server has.
+func isPublishedRead(r *http.Request) bool {
+	published, _ := strconv.ParseBool(r.URL.Query().Get("published")) // the route rejects a bad value
+	return published
 }
 
 // forwarding is one HTTP request that may be served here or by another writer.

@@ -169,7 +169,8 @@ func TestOwnerBoundRoutesAreForwarded(t *testing.T) {
 	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, "not-owner", forwardHeader, forwardDone)
 
 	b.Close()
-	a.expect("GET "+stream+"/rows", "", http.StatusOK, "three")
+	a.expect("GET "+stream+"/rows", "", http.StatusConflict, "unpublished-rows")
+	a.expect("GET "+stream+"/rows?published=true", "", http.StatusOK, "three")
 	a.expect("POST /v1/flush", "", http.StatusServiceUnavailable, b.URL)
 }
 

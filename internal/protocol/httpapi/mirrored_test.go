@@ -187,13 +187,14 @@ func TestReadsWithoutTheOwnerReturnMirroredRows(t *testing.T) {
 		if strings.Count(w.Body.String(), "mirrored") != 2 || s.table.reads.Load() != reads {
 			t.Errorf("the owner read the mirror %d times, and returned %s", s.table.reads.Load()-reads, w.Body)
 		}
-		if w := s.expect("GET /v1/streams", "", http.StatusOK, `"stream":"s"`); w.Header().Get(skippedHeader) != "0" {
-			t.Errorf("a listing does not name the shard whose owner it could not ask: %v", w.Header())
-		}
+		s.expect("GET /v1/streams", "", http.StatusOK, `"stream":"s"`)
 		s.append("s", "local")
-		if w := s.expect("GET /v1/streams/s/rows", "", http.StatusOK, "mirrored"); w.Header().Get(completeHeader) != "" {
-			t.Error("a read that lacks a local row is marked complete")
+		for _, path := range []string{"/v1/streams/s/rows?", "/v1/streams/s/rows?tail=1&", "/v1/shards/0/rows?"} {
+			s.expect("GET "+path, "", http.StatusConflict, "unpublished-rows")
+			s.expect("GET "+path+"published=true", "", http.StatusOK, fmt.Sprintf(`"token":%q`, two))
 		}
+		s.expect("GET /v1/streams", "", http.StatusConflict, "unpublished-rows")
+		s.expect("GET /v1/streams?published=true", "", http.StatusOK, `"stream":"s"`)
 	})
 }
 

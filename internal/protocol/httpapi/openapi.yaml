@@ -5,7 +5,7 @@ info:
   summary: Append rows to streams, read and follow them.
   description: |
     Send any request to any writer, which forwards it to the shard's owner unless the request has the
-    header `Strandline-Forward: false`. Readers serve published rows. Every error is a
+    header `Strandline-Forward: false`. Readers serve only reads. Every error is a
     problem+json document with a stable code; docs/reference/http.md describes each route with an example.
 
     Under a minimum acknowledgement, automatic writers add the response header `Strandline-Failover: true`.
@@ -120,6 +120,7 @@ paths:
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
+        - $ref: "#/components/parameters/published"
         - $ref: "#/components/parameters/lastEventId"
         - $ref: "#/components/parameters/endMarker"
       responses:
@@ -131,7 +132,7 @@ paths:
       x-scope: view
       x-kind: filtered
       summary: Read all streams with a name prefix, each in order
-      description: If a shard's owner cannot be asked, the response has all other rows and ends with the error unpublished-rows.
+      description: If the owner of a shard with local rows cannot be asked, the response has all other rows and ends with the error unpublished-rows.
       parameters:
         - name: prefix
           in: query
@@ -143,10 +144,7 @@ paths:
         - $ref: "#/components/parameters/until"
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
-        - name: published
-          in: query
-          description: Return only published and mirrored rows, without asking the owners for the rest.
-          schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/published"
         - name: shard
           in: query
           description: With from, read only this shard, which the server must own. Writers use it to call each other.
@@ -310,6 +308,7 @@ paths:
           in: query
           description: The last name on the previous page.
           schema: {type: string}
+        - $ref: "#/components/parameters/published"
         - name: live
           in: query
           description: Omit deleted and emptied streams. The limit counts only the others. A stream with unpublished rows is live.
@@ -328,7 +327,7 @@ paths:
         - $ref: "#/components/parameters/endMarker"
       responses:
         "200":
-          description: One stream per line (schema StreamOut). A writer includes streams that have only unpublished rows.
+          description: One stream per line (schema StreamOut). It includes streams that have only unpublished rows.
           headers:
             Strandline-End-Marker: {$ref: "#/components/headers/endMarker"}
             X-Request-Id: {$ref: "#/components/headers/requestId"}
@@ -336,7 +335,7 @@ paths:
               description: owner_resident if the server is a writer.
               schema: {type: string}
             Strandline-Skipped-Shards:
-              description: The shards whose owner could not be asked, such as 0,3. Their unpublished streams may be missing.
+              description: Only between servers. The shards that this writer should list but cannot, such as 0,3.
               schema: {type: string}
           content:
             application/x-ndjson: {schema: {type: string}}
@@ -908,6 +907,7 @@ paths:
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
+        - $ref: "#/components/parameters/published"
         - $ref: "#/components/parameters/lastEventId"
         - $ref: "#/components/parameters/endMarker"
       responses:
@@ -1257,6 +1257,11 @@ components:
       in: query
       description: Proceed without a writer that cannot be reached, instead of failing with unpublished-rows. A delete then takes up to 8 seconds, and also covers the rows on its disk, except those that it accepted while cut off from the catalog.
       schema: {type: boolean, default: false}
+    published:
+      name: published
+      in: query
+      description: Omit local rows that are not uploaded yet. Without it, the request fails with unpublished-rows if their owner cannot be asked. Not with follow.
+      schema: {type: boolean, default: false}
     wait:
       name: wait
       in: query
@@ -1394,7 +1399,7 @@ components:
           description: Whether the response comes from the shard's owner, which also has rows not uploaded yet.
           schema: {type: string, enum: [owner_resident, non_owner_cold_load]}
         Strandline-Complete:
-          description: With non_owner_cold_load, every acknowledged row that was requested is published or mirrored. Without this header, recent rows may be missing.
+          description: With non_owner_cold_load, the response has every acknowledged row that was requested, or ends with an error. It can be absent with published, follow or wait.
           schema: {type: string, enum: ["true"]}
         Strandline-Open-Transaction:
           description: The read stopped at an open Kafka transaction, so later rows are missing. A long response has it only as a trailer. The end marker then has "open_transaction":true.

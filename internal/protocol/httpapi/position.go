@@ -65,6 +65,12 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	if follow && (!b.Until.IsZero() || b.format != rowformat.Envelope) {
 		return b, fmt.Errorf("%w: follow cannot be combined with until, or with a format other than envelope", broker.ErrInvalid)
 	}
+	if b.Published, err = boolParam(q, "published"); err != nil {
+		return b, err
+	}
+	if follow && b.Published {
+		return b, fmt.Errorf("%w: follow cannot be combined with published; a follow already continues without the owner", broker.ErrInvalid)
+	}
 	if r.Method == http.MethodHead && !follow {
 		b.Limit = 1
 	}

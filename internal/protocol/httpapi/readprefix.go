@@ -26,12 +26,7 @@ func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *bro
 		return err
 	}
 	noteAssumedUTC(w, b.assumedUTC)
-	q := broker.PrefixRead{Prefix: query.Get("prefix"), Since: b.Since, Until: b.Until, Limit: b.Limit}
-	if text := query.Get("published"); text != "" {
-		if q.Published, err = strconv.ParseBool(text); err != nil {
-			return fmt.Errorf("%w: published=%q: use true or false", broker.ErrInvalid, text)
-		}
-	}
+	q := broker.PrefixRead{Prefix: query.Get("prefix"), Since: b.Since, Until: b.Until, Limit: b.Limit, Published: b.Published}
 	if !query.Has("shard") && !query.Has("from") {
 		s.sendRows(w, r, session, b.format, session.ReadPrefix(r.Context(), q))
 		return nil

@@ -60,6 +60,9 @@ type Remote struct {
 	// EffectiveAck is that of this writer, which the owner is assumed to share. It only selects
 	// time limits, and may be nil.
 	EffectiveAck func(localtier.Ack) localtier.Ack
+	// Deployment, if set, makes reads refuse the response of a server of another one. After a
+	// crash, such a server may be listening at the owner's address.
+	Deployment segment.UUID
 }
 
 // appendTime returns the time limit of a forwarded append.
@@ -130,6 +133,8 @@ func (p *Remote) Flush(ctx context.Context, owner string, c broker.Caller) ([]se
 	got, err := callPeer[flushResult](ctx, p, owner, callFor(c, http.MethodPost, "/v1/flush"))
 	return got.Shards, err
 }
+
+var errOtherDeployment = errors.New("that address now serves another deployment")
 
 // errBadAddress means that no request was sent.
 var errBadAddress = errors.New("invalid writer address")
@@ -220,6 +225,9 @@ func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Resp
 			idle.CloseIdleConnections() // they are probably dead too
 		}
 		return nil, &broker.UnreachableError{Owner: owner, Cause: err, Sent: connected.Load()}
+	}
+	if theirs := resp.Header.Get(DeploymentHeader); theirs != "" && p.Deployment != (segment.UUID{}) && theirs != p.Deployment.String() {
+		return nil, &broker.UnreachableError{Owner: owner, Cause: errors.Join(errOtherDeployment, resp.Body.Close())}
 	}
 	if resp.StatusCode == http.StatusMisdirectedRequest {
 		_, _ = readResponse(owner, resp) // only frees the connection

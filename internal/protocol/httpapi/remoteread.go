@@ -40,13 +40,28 @@ func (p *Remote) Read(ctx context.Context, owner string, c broker.Caller, read b
 		u.start, err = startOf(resp.Header, read.Chain.Shard)
 	}
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s refused the read with status %d", owner, resp.StatusCode)
+		err = readRefusal(owner, resp)
 	}
 	if err != nil {
 		u.Close()
 		return nil, err
 	}
 	return u, nil
+}
+
+// readRefusal returns the owner's problem, unless that says nothing about the rows.
+func readRefusal(owner string, resp *http.Response) error {
+	body, err := readResponse(owner, resp)
+	if err != nil {
+		return err
+	}
+	refusal := &ownerRefusal{}
+	denied := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
+	if denied || json.Unmarshal(body, &refusal.problem) != nil || refusal.Code == "" {
+		return fmt.Errorf("it refused the read with status %d", resp.StatusCode)
+	}
+	refusal.Status = resp.StatusCode
+	return refusal
 }
 
 func readTarget(read *broker.RemoteRead) string {
@@ -64,6 +79,12 @@ func readTarget(read *broker.RemoteRead) string {
 	}
 	if !r.Since.IsZero() {
 		q.Set("since", r.Since.UTC().Format(time.RFC3339Nano))
+	}
+	if !r.Until.IsZero() {
+		q.Set("until", r.Until.UTC().Format(time.RFC3339Nano))
+	}
+	if r.Limit > 0 && !read.Follow {
+		q.Set("limit", strconv.Itoa(r.Limit))
 	}
 	if r.FromEnd {
 		q.Set("tail", strconv.Itoa(r.Tail))

@@ -89,11 +89,11 @@ func (s *server) table() []route {
 		named(appends(rowsPattern, s.append, "ack", "confirm", "producer", "sequence", "if_last", "format", "time_field", "txn")),
 		named(appends("/v1/rows", s.appendMany, "ack", "confirm", "key_field", "default_stream", "strict", "format", "time_field", "txn")),
 		named(appends(streamPattern+"/confirm", replying(s, s.confirm), "token", "ack")),
-		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains")),
+		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains", "published")),
 		filtered(rows("GET", "/v1/rows", s.reading(s.readPrefix).ServeHTTP, "prefix", "since", "until", "format", "limit", "published", "shard", "from")),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force")),
 		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "if_last", "force")),
-		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "live", "details", "cursors"))),
+		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "live", "details", "cursors", "published"))),
 		filtered(managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "force", "owned"))),
 		filtered(managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules)))),
 		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run"))),
@@ -122,7 +122,7 @@ func (s *server) table() []route {
 		global(managed(unary("GET", "/v1/users", ScopeAdmin, replying(s, s.listUsers)))),
 		global(unary("GET", "/v1/entry", ScopeRead, replying(s, s.kafkaEntry))),
 		global(unary("GET", "/v1/shards", ScopeRead, replying(s, s.served))),
-		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch")),
+		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch", "published")),
 		global(onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers)),
 		global(onShard("GET", consumerPattern, ScopeRead, s.getConsumer)),
 		global(onShard("PUT", consumerPattern, ScopeRead, s.putConsumer, "after")),
@@ -189,6 +189,8 @@ func (s *server) around(r route) http.Handler {
 	}
 	if r.String() == "GET /v1/shards" {
 		h = s.namingDeployment(h)
+	} else if r.Method == http.MethodGet {
+		h = s.namingDeploymentToPeers(h)
 	}
 	if s.Wrap != nil {
 		h = s.Wrap(r.String(), h)

@@ -35,3 +35,15 @@ func (s *server) namingDeployment(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r)
 	})
 }
+
+// namingDeploymentToPeers lets Remote notice that an owner's address now serves another deployment.
+func (s *server) namingDeploymentToPeers(next http.Handler) http.Handler {
+	named := s.namingDeployment(next)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if headerValue(r.Header, forwardHeader) == forwardDone {
+			named.ServeHTTP(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}

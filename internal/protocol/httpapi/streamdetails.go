@@ -26,6 +26,9 @@ func streamQueryOf(q url.Values) (query broker.StreamQuery, err error) {
 	if query.Details, err = boolParam(q, "details"); err != nil {
 		return query, err
 	}
+	if query.Published, err = boolParam(q, "published"); err != nil {
+		return query, err
+	}
 	query.Cursors, err = boolParam(q, "cursors")
 	return query, err
 }

@@ -40,7 +40,7 @@ const (
 	maxTrimBody = 4 << 10
 )
 
-// skippedHeader lists the shards whose unpublished streams may be missing from a list.
+// skippedHeader tells another server which of its shards a writer could not list.
 const skippedHeader = "Strandline-Skipped-Shards"
 
 // list streams the names that begin with ?prefix= and come behind ?after=, in order.

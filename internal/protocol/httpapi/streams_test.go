@@ -75,7 +75,7 @@ func TestTrimAndDelete(t *testing.T) {
 		t.Errorf("%+v %+v %v", got, p, err)
 	}
 	for _, owner := range []bool{true, false} {
-		if w, p := ask(t, s, owner, "GET", "/v1/streams/a/rows", ""); w.Code != 410 || p.Code != "deleted" || p.From != "1.5" {
+		if w, p := ask(t, s, owner, "GET", "/v1/streams/a/rows?published="+fmt.Sprint(!owner), ""); w.Code != 410 || p.Code != "deleted" || p.From != "1.5" {
 			t.Errorf("owner %t: %d %+v", owner, w.Code, p)
 		}
 	}
@@ -101,7 +101,7 @@ func TestList(t *testing.T) {
 	for _, name := range []string{"b", "a/1", "a", "a/2", "ab", "a/3"} {
 		s.append(name, "row")
 	}
-	s.flush()
+	s.must(s.writer.Close(t.Context())) // so that a list needs no owner
 	for q, want := range map[string]string{
 		"": "[a a/1 a/2 a/3 ab b]", "?prefix=a": "[a a/1 a/2 a/3 ab]", "?prefix=a/": "[a/1 a/2 a/3]", "?prefix=a/&after=a/1": "[a/2 a/3]", "?prefix=a&limit=1": "[a]",
 		"?limit=2": "[a a/1]", "?after=a/1&limit=2": "[a/2 a/3]", "?prefix=c": "[]", "?prefix=a&after=a": "[a/1 a/2 a/3 ab]", "?prefix=a&after=b": "[]", "?prefix=b": "[b]",

@@ -31,7 +31,7 @@ type Role int
 
 // The roles.
 const (
-	// RoleReader serves published rows and changes nothing.
+	// RoleReader serves reads and changes nothing.
 	RoleReader Role = iota
 	// RoleWriter owns shards; see Broker.Serve.
 	RoleWriter
@@ -49,7 +49,7 @@ type Options struct {
 	// LocalUser is the principal in events if all callers are in this process.
 	LocalUser string
 	// Remote reaches other writers. Without it, requests for their shards fail with
-	// localtier.ErrNotOwner.
+	// localtier.ErrNotOwner. A reader uses it only to get local rows.
 	Remote Remote
 	// AutoAddress is the address that an automatic writer advertises. It is empty for a static one.
 	AutoAddress string

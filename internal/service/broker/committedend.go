@@ -22,7 +22,7 @@ func (e *epoch) findCommittedEnd(ctx context.Context, stream string, r *Range, f
 	if err != nil || !used {
 		return raw, err
 	}
-	end, window := streamEnd{start: raw.start}, Range{From: r.From, To: r.To, Since: r.Since, Until: r.Until, Tail: r.Tail}
+	end, window := streamEnd{start: raw.start}, Range{From: r.From, To: r.To, Since: r.Since, Until: r.Until, Tail: r.Tail, Published: r.Published}
 	if end.open = open != (segment.Pos{}); end.open {
 		if window.To = (segment.Pos{Epoch: open.Epoch, Seq: open.Seq - 1}); open.Less(end.start) {
 			end.start = open

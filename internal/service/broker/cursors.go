@@ -19,7 +19,7 @@ import (
 
 // Cursors returns a page of cursors, and q.After for the next page. Their lag includes the
 // unpublished rows on this process's disk, or else the mirrored ones. With q.CatalogOnly it
-// includes neither, so every process reports the same.
+// includes neither, so every process reports the same. It is an estimate if another process may have local rows.
 func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []streamops.CursorStatus, next string, _ error) {
 	r, err := s.Rights(access.View)
 	if err == nil && q.Stream != "" {
@@ -56,20 +56,29 @@ func (s *Session) checkCursor(ctx context.Context, scope string, id streamops.Cu
 
 // PullCursor yields up to r.Limit rows after a cursor, which is created if necessary and does not
 // move, unless only aborted rows follow it. With r.From, it yields the rest of an interrupted pull
-// instead. If there is no row, or no stream yet, it waits for one up to wait.
+// instead. If there is no row, or no stream yet, it waits for one up to wait. A pull that does not
+// wait ends with ErrUnpublished if it may have stopped before another process's local rows.
 func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range, wait time.Duration) iter.Seq2[Row, error] {
 	if err := s.checkCursor(ctx, access.Read, id); err != nil {
 		return failed(err)
 	}
+	var origin Origin
+	if wait <= 0 {
+		origin = s.Origin(ctx, id.Stream) // before the rows, so that an upload in between hides none
+	}
 	likelyIdle := wait > 0 && r.From == segment.Pos{}
 	commits := &commitFilter{broker: s.Broker}
-	return waitingPull{Session: s, commits: commits, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
+	rows := waitingPull{Session: s, commits: commits, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
 		idle := likelyIdle && s.isIdle(ctx, id)
 		if likelyIdle = false; idle {
 			return func(func(Row, error) bool) {}
 		}
 		return s.pullCursor(ctx, id, r, commits)
 	}}.rows(ctx, wait)
+	if wait > 0 { // like a follow, it does not claim to have reached the end
+		return rows
+	}
+	return s.unlessIncomplete(origin, r.Limit, rows)
 }
 
 // isIdle reports that no row follows a cursor, if the stream's owner can tell that cheaply.
@@ -213,7 +222,7 @@ func (s *Session) ackRow(ctx context.Context, id streamops.CursorID, row Positio
 		}
 		localEnd = log.token(max(end, 1) - 1)
 	}
-	if next, err = s.streams.Ack(ctx, id, last, localEnd); localEnd.Term != 0 || !errors.Is(err, catalog.ErrBeyondTip) {
+	if next, err = s.streams.Ack(ctx, id, last, localEnd); !errors.Is(err, catalog.ErrBeyondTip) {
 		return next, err
 	}
 	return s.ackMirrored(ctx, id, last, err)

@@ -20,7 +20,7 @@ import (
 // and no append comes in between. The shard's owner ensures both. Without an owner, the last one
 // must be known to have published everything. Mirrored rows have their own rule; see mirrored.go.
 
-// ErrUnpublished means that a shard may have acknowledged rows that a delete or a read by prefix would miss.
+// ErrUnpublished means that a shard may have acknowledged rows that a delete or a read would miss.
 var ErrUnpublished = errors.New("a shard may have unpublished rows")
 
 // holder is who may have a chain's unpublished rows.

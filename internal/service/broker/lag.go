@@ -74,10 +74,25 @@ func (e *epoch) readTails(ctx context.Context, streams []*streamops.Backlog) err
 			s.Tail.Failed = log.readTail(ctx, s, row.NextSeq) != nil
 		}
 	}
+	e.markLocalRowsElsewhere(ctx, others)
 	if len(others) == 0 || !e.Mirrors(ctx) {
 		return nil
 	}
 	return e.readMirroredTails(ctx, others)
+}
+
+// markLocalRowsElsewhere makes the lag of a stream an estimate if another process may have local rows of it.
+func (e *epoch) markLocalRowsElsewhere(ctx context.Context, streams map[string]*streamops.Backlog) {
+	complete := map[segment.Chain]bool{}
+	for name, s := range streams {
+		chain := e.ChainOf(name)
+		if _, known := complete[chain]; !known {
+			origin, _ := e.chainOrigin(ctx, chain, segment.Pos{})
+			complete[chain] = e.needsNoOwner(origin)
+		}
+		// Groups do not fetch local rows.
+		s.Tail.Failed = s.Tail.Failed || !complete[chain] && !mayBePartition(name)
+	}
 }
 
 func (l Log) readTail(ctx context.Context, s *streamops.Backlog, from segment.Seq) error {

@@ -26,14 +26,18 @@ type Origin struct {
 	// Published means that no owner needs to be asked: the bucket and the mirror are known to have
 	// every acknowledged row that was requested.
 	Published bool
-	// Mirrored means the same of a chain whose owner has a lease, and may take local rows later.
-	Mirrored bool
+	// NoLocalRows means the same of a chain whose owner has a lease, and may take local rows later.
+	NoLocalRows bool
+	// Relayed means that the read gets the remaining rows from the owner, or fails.
+	Relayed bool
 	// Indexed means that the read shows a snapshot, so a position beyond its end may exist.
 	Indexed bool
+
+	err error // why the catalog did not show whether there are local rows
 }
 
 // Complete reports whether a read includes every row that was acknowledged before it began.
-func (o Origin) Complete() bool { return o.Term != 0 || o.Published || o.Mirrored }
+func (o Origin) Complete() bool { return o.Term != 0 || o.Published || o.NoLocalRows || o.Relayed }
 
 func (o Origin) termIn(e segment.Epoch) segment.Term {
 	if e == o.Chain.Epoch {
@@ -64,7 +68,7 @@ func (s *Session) Incomplete(ctx context.Context) (out []Origin, _ error) {
 	for i := range rows {
 		o := s.originOf(ctx, &rows[i])
 		if slices.ContainsFunc(mirrored, func(e mirrortable.Extent) bool { return e.Chain == o.Chain }) {
-			o.Published, o.Mirrored = false, false
+			o.Published = false
 		}
 		if !s.serves(ctx, o.Chain) && !o.Published {
 			out = append(out, o)
@@ -81,7 +85,7 @@ func (e *epoch) streamOrigin(ctx context.Context, stream string, to segment.Pos)
 		return o
 	}
 	tops, err := e.catalog.Topologies(ctx)
-	o.Published = err == nil
+	o.Published, o.err = err == nil, err
 	for i := range tops {
 		if t := &tops[i]; t.Epoch != e.number && t.State != catalog.TopologyClosed {
 			other, _ := e.chainOrigin(ctx, segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(stream, t.Shards)}, to)
@@ -102,7 +106,7 @@ func (b *Broker) chainOrigin(ctx context.Context, c segment.Chain, to segment.Po
 	}
 	row, err := b.catalog.Chain(ctx, c)
 	if err != nil {
-		return Origin{Chain: c}, false
+		return Origin{Chain: c, err: err}, false
 	}
 	row.Chain = c
 	o := b.originOf(ctx, &row)
@@ -115,9 +119,31 @@ func (b *Broker) originOf(ctx context.Context, row *catalog.ChainRow) Origin {
 		return Origin{Chain: row.Chain, Published: true, Indexed: b.indexed}
 	}
 	o := Origin{Chain: row.Chain, Owner: row.Address, Leased: time.Now().Before(row.LeaseEnd), Indexed: b.indexed}
-	o.Published = !o.Leased && b.leftNoRows(ctx, row)
-	o.Mirrored = o.Leased && b.Mirrors(ctx) && b.leftNoRows(ctx, row)
+	local, err := b.mayHaveLocalRows(ctx, row, o.Leased)
+	if o.err = err; err == nil && !local {
+		o.Published, o.NoLocalRows = !o.Leased, o.Leased
+	}
 	return o
+}
+
+// mayHaveLocalRows reports whether a chain's owner may have acknowledged rows that only its disk has.
+// A writer stores its mark before the first such row, and an automatic one also changes its claim,
+// except for Kafka's acks=1.
+func (b *Broker) mayHaveLocalRows(ctx context.Context, row *catalog.ChainRow, leased bool) (bool, error) {
+	if row.Owner == (segment.UUID{}) {
+		return false, nil
+	}
+	mark := stranded.Holder{Epoch: row.Epoch, Shard: row.Shard, Writer: row.Owner}.Mark()
+	switch _, err := catalog.StateOf(b.catalog).GetState(ctx, mark.Key); {
+	case err == nil:
+		return true, nil
+	case errors.Is(err, catalog.ErrNoState): // the catalog is older than marks
+		return leased, nil
+	case !errors.Is(err, catalog.ErrNotFound):
+		return false, fmt.Errorf("look up the local rows of shard %d: %w", row.Shard, err)
+	}
+	shard, err := b.withClaim(ctx, row)
+	return shard.Current() && shard.Claim.Local, err
 }
 
 // leftNoRows reports whether a chain's last owner published or mirrored every row that it acknowledged.

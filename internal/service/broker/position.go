@@ -70,6 +70,8 @@ type Range struct {
 	// FromEnd starts Tail rows before the end of a stream.
 	FromEnd bool
 	Tail    int
+	// Published omits the rows that only a shard's owner has, so that the read needs no owner.
+	Published bool
 	// BareFrom and BareTo are the bounds that were given without an epoch; see CheckStreamEpoch.
 	BareFrom, BareTo BareSeq
 

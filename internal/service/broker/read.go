@@ -33,34 +33,43 @@ func CheckReadable(stream string) error {
 	return nil
 }
 
-// Read yields a stream's rows in order, each once, or ends with an error. It includes mirrored
-// rows, and all other unpublished ones if this process owns the stream's shard, which the Origin reports.
+// Read yields a stream's rows in order, each once, or ends with an error. It includes every row that was
+// acknowledged before it began, unless r.Published is set. If only an owner that cannot be asked may
+// have some, the error is ErrUnpublished.
 // Like every read of a session, it omits aborted Kafka transactions and ends before an open one.
 func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
 	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return Origin{}, failed(err)
 	}
-	origin := s.streamOrigin(ctx, stream, r.To)
+	return completeRead{
+		Session: s, stream: stream,
+		locate: func() Origin { return s.streamOrigin(ctx, stream, r.To) },
+		here:   func(origin Origin, r Range) iter.Seq2[Row, error] { return s.readHere(ctx, stream, origin, r) },
+	}.start(ctx, r)
+}
+
+// readHere reads a stream without asking another process.
+func (s *Session) readHere(ctx context.Context, stream string, origin Origin, r Range) iter.Seq2[Row, error] {
 	if r.FromEnd {
 		rows, err := s.seekEnd(ctx, stream, &r, false)
 		if err != nil {
-			return origin, failed(err)
+			return failed(err)
 		}
 		if rows == 0 {
-			return origin, func(func(Row, error) bool) {}
+			return func(func(Row, error) bool) {}
 		}
 		r.Limit = min(cmp.Or(r.Limit, rows), rows)
 	}
 	if err := s.checkStreamLosses(ctx, stream, r.From, r.To); err != nil {
-		return origin, failed(err)
+		return failed(err)
 	}
 	read := func(r Range) iter.Seq2[Row, error] {
 		return s.checkedRows(ctx, stream, &r, streamOptions{origin: origin, probe: true})
 	}
 	if !mayBePartition(stream) {
-		return origin, read(r)
+		return read(r)
 	}
-	return origin, s.completeRows(ctx, r, read)
+	return s.completeRows(ctx, r, read)
 }
 
 func failed(err error) iter.Seq2[Row, error] {

@@ -36,7 +36,7 @@ func (s *Session) seekEnd(ctx context.Context, stream string, r *Range, follow b
 	end, err := s.findCommittedEnd(ctx, stream, r, follow)
 	switch {
 	case err == nil, follow && IsAbsent(err):
-	case errors.Is(err, catalog.ErrNotFound) && s.writer != nil && end.claim == nil:
+	case errors.Is(err, catalog.ErrNotFound) && s.writer != nil && end.claim == nil && !r.Published:
 		return 0, cmp.Or(s.servedElsewhere(ctx, stream), noStream(stream)) // its owner may have unpublished rows
 	default:
 		return 0, asNoStream(stream, err)
@@ -57,7 +57,7 @@ func IsAbsent(err error) bool {
 
 func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bool) (end streamEnd, err error) {
 	search := localSearch{log: b.StreamLog(stream), stream: stream, want: r, cold: r.bounds()}
-	if search.log.Exists() {
+	if search.log.Exists() && !r.Published {
 		switch err := search.run(ctx); {
 		case err == nil:
 			end, search.cold.PublishedOnly = search.end, true

@@ -192,8 +192,7 @@ func (r *prefixRead) run(ctx context.Context) error {
 		}
 	}
 	if err == nil && len(r.skipped) > 0 {
-		err = fmt.Errorf("%w: the owners of shards %v could not be asked, so recent rows may be missing; "+
-			"read from a writer, see strandline status, or set published=true to do without them", ErrUnpublished, r.skipped)
+		err = ownersNeeded(r.skipped)
 	}
 	return err
 }

@@ -35,9 +35,11 @@ func (r *prefixRead) readRecent(ctx context.Context) error {
 		switch {
 		case origin.Term != 0:
 			err = r.readDisk(ctx, r.LogOf(r.chain))
-		case origin.Complete():
+		case r.needsNoOwner(origin):
 			return r.readBucket(ctx, 0)
-		case !r.Forwards() || !origin.Leased || owner == "" || slices.Contains(r.unreachable, owner) || r.peers.silent(ctx, owner):
+		case origin.err != nil:
+			return origin.err
+		case !r.asksOwners() || !origin.Leased || owner == "" || slices.Contains(r.unreachable, owner) || r.peers.silent(ctx, owner):
 			return r.skipOwner(ctx)
 		default:
 			err = r.readOwner(ctx, owner)

@@ -35,12 +35,26 @@ func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin,
 	if err := s.checkShardLosses(ctx, c); err != nil {
 		return Origin{}, failed(err)
 	}
-	origin, _ := s.chainOrigin(ctx, c, r.To)
+	return completeRead{
+		Session: s,
+		locate: func() Origin {
+			origin, _ := s.chainOrigin(ctx, c, r.To)
+			return origin
+		},
+		here: func(origin Origin, r Range) iter.Seq2[Row, error] { return s.readShardHere(ctx, c, origin, r) },
+	}.start(ctx, r)
+}
+
+// readShardHere reads a chain without asking another process.
+func (s *Session) readShardHere(ctx context.Context, c segment.Chain, origin Origin, r Range) iter.Seq2[Row, error] {
 	src := s.shardSource(c)
+	if r.Published {
+		src.Local = nil
+	}
 	if origin.Term != 0 && src.Local != nil {
 		src.handedOver = s.handoverCheck(ctx, origin, r.To.Seq)
 	}
-	return origin, s.completeRows(ctx, r, func(r Range) iter.Seq2[Row, error] {
+	return s.completeRows(ctx, r, func(r Range) iter.Seq2[Row, error] {
 		rows := coldload.Checked(src.RowsWithin(ctx, c, r.From.Seq, r.bounds()), r.Token, func(tok segment.Token) error {
 			return s.reader.CheckShard(ctx, c.Shard, tok)
 		})

@@ -25,10 +25,13 @@ type streamOptions struct {
 	origin Origin // gives the rows their term
 	shared bool   // the read may use sharedRefs
 	probe  bool   // ErrNoStream requires that the disk has no row outside the range either
+
+	published bool // see Range.Published
 }
 
 // checkedRows is streamRows, and checks the range's token against the history.
 func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range, o streamOptions) iter.Seq2[Row, error] {
+	o.published = r.Published
 	return coldload.Checked(e.streamRows(ctx, stream, r.From, r.bounds(), o), r.Token, func(tok segment.Token) error {
 		return e.reader.Check(ctx, stream, tok)
 	})
@@ -81,6 +84,13 @@ type streamRead struct {
 }
 
 func (r *streamRead) run(ctx context.Context) error {
+	if r.published {
+		r.bucketOnly = true
+		if err := r.readPublished(ctx); err != nil || r.done {
+			return err
+		}
+		return r.ifAbsent(nil)
+	}
 	end := r.localEnd(ctx)
 	r.owned = r.Owns(r.ChainOf(r.stream))
 	for range MaxTurns {

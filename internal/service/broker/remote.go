@@ -34,7 +34,7 @@ type RemoteRead struct {
 	Stream string // empty for all streams of Chain
 	Chain  segment.Chain
 	Prefix *string // limits a read of Chain to some streams; see Session.ReadPrefixOwned
-	Range  Range   // without Limit, Until and Start
+	Range  Range   // without Start and Published
 	Follow bool
 }
 

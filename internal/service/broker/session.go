@@ -59,5 +59,10 @@ func (s *Session) Outdated() bool { return s.epoch != s.current.Load() }
 
 // Forwards reports whether the session's requests may be sent on to another writer.
 func (s *Session) Forwards() bool {
+	return s.role != RoleReader && s.asksOwners()
+}
+
+// asksOwners reports whether the session's reads may get rows from another process.
+func (s *Session) asksOwners() bool {
 	return s.peers != nil && s.caller.Forwarding != ForwardDeclined && s.caller.Forwarding != ForwardDone
 }

@@ -22,6 +22,10 @@ type StreamQuery struct {
 	Live bool
 	// Details adds sizes and the retention rule, and Cursors also the first cursors. Neither reads the bucket.
 	Details, Cursors bool
+	// Published omits the streams whose rows only an owner has, instead of asking for them.
+	Published bool
+	// Partial returns the shards that could not be listed completely, instead of an error.
+	Partial bool
 }
 
 // Stream is a listed stream.
@@ -37,7 +41,8 @@ type Stream struct {
 const listedCursors = 100
 
 // Streams calls each for the selected streams, by name, including those with only unpublished rows.
-// The skipped shards may have more of those. Another writer's request gets only such streams.
+// If an owner that cannot be asked may have more of those, it fails with ErrUnpublished. Another writer's
+// request gets only such streams, and the shards that this process should list but cannot.
 func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream) error) (skipped []segment.Shard, _ error) {
 	r, err := s.Rights(access.View)
 	if err != nil {
@@ -49,6 +54,9 @@ func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream)
 	}
 	if err != nil {
 		return nil, err
+	}
+	if len(pending.Skipped) > 0 && !q.Partial && s.caller.Forwarding != ForwardDone {
+		return nil, ownersNeeded(pending.Skipped)
 	}
 	return pending.Skipped, s.listStreams(ctx, q, r.Limits, pending.Last, each)
 }

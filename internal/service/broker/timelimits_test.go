@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/limittest"
+	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -117,8 +118,11 @@ func TestTimeLimitOfAPrefixDeletesWaitForOwners(t *testing.T) {
 	})
 }
 
+var localWriter = segment.UUID{2}
+
 func (o *movingOwner) Chain(ctx context.Context, _ segment.Chain) (catalog.ChainRow, error) {
 	rows, err := o.Chains(ctx)
+	rows[0].Owner = localWriter
 	return rows[0], err
 }
 
@@ -133,6 +137,9 @@ func TestTimeLimitOfAPrefixReadsWaitForOwners(t *testing.T) {
 		b := forwardingBroker(t, c)
 		owner := &movingOwner{remoteOwner: b.peers.remote.(*remoteOwner), until: time.Now().Add(c.Takes)}
 		b.peers.remote, b.catalog, b.reader = owner, c.Catalog(owner), nothingPublished{}
+		if _, err := catalog.StateOf(b.catalog).UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: localWriter}.Mark()); err != nil {
+			t.Fatal(err)
+		}
 		r := &prefixRead{Session: b.As(Caller{}), chain: segment.Chain{Epoch: 1}}
 		if err := r.readRecent(t.Context()); err != nil || len(r.skipped) != 1 {
 			t.Errorf("skipped the shards %v: %v", r.skipped, err)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/segment"
@@ -35,85 +37,128 @@ func (u *Unpublished) merge(other Unpublished) {
 
 // unpublished asks this process's writer, and the other owners if the session may.
 func (s *Session) unpublished(ctx context.Context, q *StreamQuery) (Unpublished, error) {
-	all := s.unpublishedHere(ctx, q)
-	if s.role == RoleReader {
-		incomplete, err := s.Incomplete(ctx)
-		for _, o := range incomplete {
-			if !o.Mirrored {
-				all.Skipped = append(all.Skipped, o.Chain.Shard)
-			}
-		}
-		return all, err
-	}
-	if !s.Forwards() {
+	all := Unpublished{Last: map[string]segment.Pos{}}
+	if q.Published || s.indexed {
 		return all, nil
 	}
-	owners, rows, err := s.peers.readOwners(ctx)
+	if s.caller.Forwarding == ForwardDone {
+		return s.unpublishedForPeer(ctx, q)
+	}
+	rows, err := s.catalog.Chains(ctx)
 	if err != nil {
 		return all, err
 	}
-	others := map[string][]catalog.ChainRow{}
+	others := map[string][]catalog.ChainRow{} // by address
 	for _, row := range rows {
-		if !row.Closed && row.Term > 0 && !s.Owns(row.Chain) {
-			others[owners[row.Chain]] = append(others[owners[row.Chain]], row)
+		if row.Closed || row.Term == 0 {
+			continue
 		}
+		if log := s.LogOf(row.Chain); log.term >= row.Term && all.addLog(ctx, log, q) == nil {
+			continue
+		}
+		owner := ""
+		if time.Now().Before(row.LeaseEnd) && s.asksOwners() {
+			owner = strings.TrimSuffix(row.Address, "/")
+		}
+		others[owner] = append(others[owner], row)
 	}
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var asking errgroup.Group
 	for owner, rows := range others {
-		asking.Go(func() {
-			got := s.unpublishedAt(ctx, owner, rows, q)
+		asking.Go(func() error {
+			got, err := s.unpublishedAt(ctx, owner, rows, q)
 			mu.Lock()
 			defer mu.Unlock()
 			all.merge(got)
+			return err
 		})
 	}
-	asking.Wait()
+	err = asking.Wait()
 	slices.Sort(all.Skipped)
 	all.Skipped = slices.Compact(all.Skipped)
-	return all, nil
+	return all, err
 }
 
-func (e *epoch) unpublishedHere(ctx context.Context, q *StreamQuery) Unpublished {
-	here := Unpublished{Last: map[string]segment.Pos{}}
-	for shard := range segment.Shard(e.shards) {
-		log := e.LogOf(segment.Chain{Epoch: e.number, Shard: shard})
-		if !log.Exists() {
-			continue
+// addLog adds the streams on this process's disk.
+func (u *Unpublished) addLog(ctx context.Context, log Log, q *StreamQuery) error {
+	ends, _, err := log.epoch.writer.StreamEnds(ctx, log.chain.Shard, 0)
+	if err != nil {
+		return err
+	}
+	u.answered = append(u.answered, log.chain)
+	for name, last := range ends {
+		if q.selects(name) {
+			u.Last[name] = later(u.Last[name], log.pos(last))
 		}
-		ends, _, err := log.epoch.writer.StreamEnds(ctx, shard, 0)
-		if err != nil && !Moved(err) {
+	}
+	return nil
+}
+
+// unpublishedForPeer skips the shards that the peer expects here, but that are starting or have stopped.
+func (s *Session) unpublishedForPeer(ctx context.Context, q *StreamQuery) (Unpublished, error) {
+	here := Unpublished{Last: map[string]segment.Pos{}}
+	for shard := range segment.Shard(s.shards) {
+		log := s.LogOf(segment.Chain{Epoch: s.number, Shard: shard})
+		if log.Exists() && here.addLog(ctx, log, q) != nil {
 			here.Skipped = append(here.Skipped, shard)
 		}
-		if err == nil {
-			here.answered = append(here.answered, segment.Chain{Epoch: e.number, Shard: shard})
-		}
-		for name, last := range ends {
-			if q.selects(name) {
-				here.Last[name] = log.pos(last)
-			}
+	}
+	if !s.Automatic() {
+		return here, nil
+	}
+	rows, err := s.catalog.Chains(ctx)
+	for i := range rows {
+		row := &rows[i]
+		if !row.Closed && row.Address == s.opts.AutoAddress && !slices.Contains(here.answered, row.Chain) {
+			here.Skipped = append(here.Skipped, row.Shard)
 		}
 	}
-	return here
+	return here, err
 }
 
-func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalog.ChainRow, q *StreamQuery) (got Unpublished) {
-	if owner != "" && !s.peers.silent(ctx, owner) {
-		call, cancel := context.WithTimeout(ctx, s.Delays().ForCatalog(listTime))
-		defer cancel()
-		if got, err := s.peers.remote.Unpublished(call, owner, s.caller, *q); err == nil {
-			for i := range rows {
-				got.answered = append(got.answered, rows[i].Chain)
-			}
-			return got
-		}
+// unpublishedAt lists the chains of one owner, whose address is empty if it cannot be asked. It skips
+// those that may have local rows and got no response.
+func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalog.ChainRow, q *StreamQuery) (got Unpublished, _ error) {
+	var response *Unpublished
+	// A writer asks first, which is cheaper than reading the mirror. A reader asks only for local rows.
+	ask := sync.OnceFunc(func() { response = s.listAt(ctx, owner, q) })
+	if s.role == RoleWriter {
+		ask()
 	}
+	answers := func(shard segment.Shard) bool { return response != nil && !slices.Contains(response.Skipped, shard) }
 	for i := range rows {
-		if !s.leftNoRows(ctx, &rows[i]) {
-			got.Skipped = append(got.Skipped, rows[i].Shard)
+		row := &rows[i]
+		if !answers(row.Shard) {
+			origin := s.originOf(ctx, row)
+			if origin.err != nil {
+				return got, origin.err
+			}
+			if origin.Complete() {
+				continue
+			}
+			ask()
+		}
+		if answers(row.Shard) {
+			got.Last, got.answered = response.Last, append(got.answered, row.Chain)
+		} else {
+			got.Skipped = append(got.Skipped, row.Shard)
 		}
 	}
-	return got
+	return got, nil
+}
+
+// listAt returns nil if an owner does not respond in time.
+func (s *Session) listAt(ctx context.Context, owner string, q *StreamQuery) *Unpublished {
+	if owner == "" || s.peers.silent(ctx, owner) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Delays().ForCatalog(listTime))
+	defer cancel()
+	got, err := s.peers.remote.Unpublished(ctx, owner, s.caller, *q)
+	if err != nil {
+		return nil
+	}
+	return &got
 }
 
 func (q *StreamQuery) selects(name string) bool {
@@ -132,7 +177,7 @@ func (s *Session) addMirrored(ctx context.Context, q *StreamQuery, to *Unpublish
 		}
 		// Pieces list only the hashes of their streams.
 		for row, err := range s.reader.ScanWithin(ctx, c.Chain, c.Base, coldload.Bounds{}) {
-			if err != nil && s.role == RoleCommand { // only a server's skipped shards are reported
+			if err != nil && !q.Partial {
 				return fmt.Errorf("list the streams with mirrored rows in shard %d: %w", c.Chain.Shard, err)
 			}
 			if err != nil {
@@ -152,5 +197,5 @@ func (s *Session) addMirrored(ctx context.Context, q *StreamQuery, to *Unpublish
 func (b *Broker) MirroredStreams(ctx context.Context, prefix string) (last map[string]segment.Pos, complete bool) {
 	found := Unpublished{Last: map[string]segment.Pos{}}
 	err := b.As(Caller{}).addMirrored(ctx, &StreamQuery{Prefix: prefix}, &found)
-	return found.Last, err == nil && len(found.Skipped) == 0
+	return found.Last, err == nil
 }

@@ -78,7 +78,7 @@ func (s *Session) Partitions(ctx context.Context, name string, first, limit int)
 
 func (s *Session) addSizes(ctx context.Context, prefix string, partitions []PartitionStatus) error {
 	listed := map[string]*broker.Stream{}
-	unasked, err := s.caller.Streams(ctx, broker.StreamQuery{Prefix: prefix, Live: true}, func(st *broker.Stream) error {
+	unasked, err := s.caller.Streams(ctx, broker.StreamQuery{Prefix: prefix, Live: true, Partial: true}, func(st *broker.Stream) error {
 		listed[st.Name] = st
 		return nil
 	})

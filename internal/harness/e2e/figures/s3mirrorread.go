@@ -56,7 +56,7 @@ func (p *keyedProducer) verify(ctx context.Context) (misplaced, extra int, err e
 		}
 	}
 	misplaced = len(p.acked)
-	for row, err := range p.client.Rows(ctx, p.stream, client.ReadOptions{Owner: true}) {
+	for row, err := range p.client.Rows(ctx, p.stream, client.ReadOptions{}) {
 		if err != nil {
 			return 0, 0, err
 		}

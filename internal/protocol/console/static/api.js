@@ -103,8 +103,8 @@ export class Client {
     return this.lines(path, params, onHeaders, onEnd, { "Strandline-Decode": "true" });
   }
 
-  streams(params, onHeaders) {
-    return Array.fromAsync(this.lines("v1/streams", { ...params, details: true, cursors: true }, onHeaders));
+  streams(params) {
+    return Array.fromAsync(this.lines("v1/streams", { ...params, details: true, cursors: true }));
   }
 
   // Returns the status, with the writers' newer view of their shards merged into the chains.

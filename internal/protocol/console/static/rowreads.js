@@ -20,8 +20,6 @@ export const isAbsent = (error) => Boolean(error.headers) && ["no-such-stream", 
 // Estimates the memory of a row, or of a part of one.
 export const rowSize = (part) => (typeof part === "string" ? part.length : 8 + sum(Object.values(part ?? {}), rowSize));
 
-export const isPartial = (headers) => headers.get("Strandline-Served-By") === "non_owner_cold_load" && !headers.has("Strandline-Complete");
-
 // Compares two positions of the form EPOCH.SEQ.
 export function precedes(a, b) {
   const [[epochA, seqA], [epochB, seqB]] = [a, b].map((text) => text.split(".").map(Number));
@@ -29,10 +27,10 @@ export function precedes(a, b) {
 }
 
 // Reads up to size consecutive rows, oldest first, and converts each with keep. gaps describes the
-// deleted or lost rows among them, partial means that unpublished rows may be missing, open that the
-// read stopped at an open transaction, and next continues after the last row.
+// deleted or lost rows among them, open means that the read stopped at an open transaction, and
+// next continues after the last row.
 export function readPage(api, { stream, topic }, place, keep, size = PAGE) {
-  return readRows(api, stream, place, keep, size).catch((error) => (topic && isAbsent(error) ? { rows: [], gaps: [], partial: isPartial(error.headers) } : Promise.reject(error)));
+  return readRows(api, stream, place, keep, size).catch((error) => (topic && isAbsent(error) ? { rows: [], gaps: [] } : Promise.reject(error)));
 }
 
 async function readRows(api, name, { from, after, before, since, offset }, keep, size) {
@@ -40,7 +38,7 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
   const onEnd = (marker) => (page.open = marker.open_transaction);
   if (since || offset) {
     // Timestamps need not be in order, so a time filter on the page itself would skip rows.
-    const [first] = await Array.fromAsync(api.lines(rowsPath(name), { since, offset, limit: 1 }, (headers) => (page.partial = isPartial(headers)), onEnd));
+    const [first] = await Array.fromAsync(api.lines(rowsPath(name), { since, offset, limit: 1 }, undefined, onEnd));
     if (!first) return page;
     from = position(first);
   }
@@ -48,7 +46,7 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
   const end = from || after ? {} : { tail: before ? size + 1 : size, to: before };
   for (let start = after ? { after } : { from: from === "start" ? null : from }; start; ) {
     let epoch, term;
-    const onHeaders = (headers) => ([page.partial, epoch, term] = [isPartial(headers), Number(headers.get("Strandline-Epoch")), headers.get("Strandline-Term")]);
+    const onHeaders = (headers) => ([epoch, term] = [Number(headers.get("Strandline-Epoch")), headers.get("Strandline-Term")]);
     try {
       for await (const row of api.records(rowsPath(name), { ...start, ...end, limit: end.tail ?? size - page.rows.length }, onHeaders, onEnd)) {
         if (position(row) === before) continue;
@@ -70,17 +68,14 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
 // Returns a range as NDJSON, or throws if any of its rows could be missing. open is as for readPage.
 export async function readRange(api, name, range, progress) {
   const parts = [], lines = [];
-  let rows = 0, size = 0, partial, open;
-  const onHeaders = (headers) => (partial = isPartial(headers));
+  let rows = 0, size = 0, open;
   const encoder = new TextEncoder();
-  for await (const row of api.lines(rowsPath(name), range, onHeaders, (marker) => (open = marker.open_transaction))) {
-    if (partial) break;
+  for await (const row of api.lines(rowsPath(name), range, undefined, (marker) => (open = marker.open_transaction))) {
     lines.push(encoder.encode(`${stringify(row)}\n`));
     if ((size += lines.at(-1).length) > MAX_DOWNLOAD) throw new Error(`the range exceeds ${bytes(MAX_DOWNLOAD)}; narrow it, or use strandline cat`);
     if (++rows % BLOB_ROWS) continue;
     parts.push(new Blob(lines.splice(0)));
     progress(rows);
   }
-  if (partial) throw new Error("the stream's writer was not reached, and may have more rows; end the range at an uploaded position");
   return { rows, open, blob: new Blob([...parts, ...lines], { type: "application/x-ndjson" }) };
 }

@@ -16,9 +16,7 @@ const READ_ERRORS = {
 const OPEN_TRANSACTION = "The read stopped at an open Kafka transaction. Later records appear once it commits or aborts.";
 
 // Returns what a reader must know about a result of readPage.
-export const readWarnings = ({ gaps, partial, open }) => [
-  ...gaps.map(sentence), partial && "The stream's writer was not reached, so rows that are not uploaded yet may be missing.", open && OPEN_TRANSACTION,
-].filter(Boolean);
+export const readWarnings = ({ gaps, open }) => [...gaps.map(sentence), open && OPEN_TRANSACTION].filter(Boolean);
 
 // RowList shows the loaded rows, newest first, that match the filter.
 export class RowList {

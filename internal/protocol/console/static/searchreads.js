@@ -1,9 +1,8 @@
 // The reads of a topic's search. The server does the matching, for about two seconds per request.
-import { isAbsent, isPartial, precedes, rowsPath } from "./rowreads.js";
+import { isAbsent, precedes, rowsPath } from "./rowreads.js";
 
 const STEP_MATCHES = 50;
 
-const UNREACHED = "the writer was not reached, so records that are not uploaded yet were not searched";
 const OPEN = "the search stopped at an open Kafka transaction";
 const LOST = "lost or corrupt records were skipped";
 
@@ -73,10 +72,9 @@ export class PartitionSearch {
 
   async #read(api, range) {
     let marker;
-    const onHeaders = (headers) => isPartial(headers) && this.omissions.add(UNREACHED);
     try {
       const params = { ...range, contains: this.text, limit: STEP_MATCHES };
-      const matches = await Array.fromAsync(api.records(rowsPath(this.source.stream), params, onHeaders, (end) => (marker = end)));
+      const matches = await Array.fromAsync(api.records(rowsPath(this.source.stream), params, undefined, (end) => (marker = end)));
       if (marker.open_transaction) this.omissions.add(OPEN);
       return { matches, searched: marker.searched };
     } catch (error) {

@@ -1,5 +1,5 @@
 import { cursorTable, lag, LagHistory } from "./cursors.js";
-import { badge, card, code, field, form, h, link, note, pager, patch, table, tile, tiles, warning, withQuery } from "./dom.js";
+import { badge, card, code, field, form, h, link, note, pager, patch, table, tile, tiles, withQuery } from "./dom.js";
 import { bytes, count, number, position, retention } from "./format.js";
 import { firstRow } from "./overview.js";
 import { rowBrowser, RowList } from "./rows.js";
@@ -43,8 +43,7 @@ export function streams(page) {
   const search = form((values) => (location.hash = withQuery("streams", { ...values, all })),
     field("Name prefix", { name: "prefix", type: "search", value: prefix, placeholder: "Press / to search" }), h("button", {}, "Search"));
   return [h("h1", {}, "Streams"), search, page.poll(async () => {
-    let skipped;
-    const listing = page.api.streams({ prefix, after, limit: PAGE + 1, live: !all }, (headers) => (skipped = headers.get("Strandline-Skipped-Shards")));
+    const listing = page.api.streams({ prefix, after, limit: PAGE + 1, live: !all });
     const [status, found] = await Promise.all([statusFor(page), listing]);
     const rows = found.slice(0, PAGE).map((s) => [
       [link(s.stream, "stream", { name: s.stream }, "name"), s.deleted && [" ", badge("deleted")]],
@@ -52,7 +51,6 @@ export function streams(page) {
       s.details.shard, keptFor(status, s), worstLag(s),
     ]);
     return (!found.length && status && firstRow(status)) || card(null,
-      skipped && warning(`Streams with no uploaded rows may be missing for shards ${skipped}, whose writers were not reached.`),
       table(["Stream", ">Uploaded rows", ">Stored size", ">Last position", ">Shard", ">Retention", ">Cursor lag"], rows,
         ["No streams found. ", prefix && link(`Open “${prefix}” anyway`, "stream", { name: prefix })]),
       note("Counts, sizes and lag cover uploaded rows, and can be estimates. A stream without a retention rule shows its shard's policy. ",

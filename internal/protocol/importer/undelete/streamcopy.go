@@ -25,7 +25,7 @@ const (
 // storedRows yields the target's live rows. A stream that wrongly seems empty fails the first append's condition.
 func (j streamJob) storedRows(ctx context.Context, limit int) iter.Seq2[client.Row, error] {
 	return func(yield func(client.Row, error) bool) {
-		for row, err := range j.target.Rows(ctx, j.As, client.ReadOptions{Owner: true, Limit: limit}) {
+		for row, err := range j.target.Rows(ctx, j.As, client.ReadOptions{Limit: limit}) {
 			if errors.Is(err, client.ErrNoStream) || errors.Is(err, client.ErrDeleted) || !yield(row, err) {
 				return
 			}
