@@ -15,7 +15,7 @@ func (a *app) retentionProtect() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "protect [PREFIX]", Short: "Protect matching streams from deletion, or list the protected prefixes",
 		Long: "Every request to trim or delete a stream whose name starts with PREFIX is then refused, even with --force. Retention still applies. " +
-			"To protect a topic, use strandline topics alter TOPIC --set deletion.protection=true.",
+			"The name of an unprotected topic is refused. To protect a topic, use strandline topics alter TOPIC --set deletion.protection=true.",
 		Args: cobra.MaximumNArgs(1),
 	}
 	tg := newTarget(cmd.Flags())

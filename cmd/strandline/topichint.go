@@ -24,7 +24,7 @@ import (
 )
 
 // topicHint prints a note if a command was given a Kafka topic's name instead of a stream's.
-// It also checks a partition's name against its topic. A failed lookup is ignored.
+// It also tells an empty partition from a missing stream. A failed lookup is ignored.
 type topicHint struct {
 	app  *app
 	cmd  *cobra.Command
@@ -82,7 +82,7 @@ func (h *topicHint) fromCatalog(ctx context.Context, cat catalog.Catalog) {
 // show prints at once, so that the note precedes a confirmation prompt or the wait of --follow.
 func (h *topicHint) show(found topics.Namesake) {
 	if h.asPartition {
-		h.checkPartition(found)
+		h.notePartition(found)
 		return
 	}
 	includesTopic := h.byPrefix && strings.HasPrefix(found.Stream, h.given)

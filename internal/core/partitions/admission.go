@@ -18,8 +18,8 @@ const (
 	policyRetry = 30 * time.Second
 )
 
-// topicPolicies remembers which native rows the topics accept. A topic costs one query, and another
-// whenever the witness reports that some topic has become compacted or has begun an import.
+// topicPolicies remembers which native rows the topics accept. A topic costs one query per partition
+// that is loaded, and another whenever the witness reports that some topic has become compacted or has begun an import.
 type topicPolicies struct {
 	mu     sync.Mutex
 	byName map[string]topicPolicy
@@ -28,6 +28,7 @@ type topicPolicies struct {
 type topicPolicy struct {
 	topic.Admission
 	asOf    string    // Witness.Compacted before the lookup
+	found   time.Time // when the last lookup succeeded
 	retry   time.Time // zero unless the lookup failed
 	imports uint64    // counts the topic's imported appends, each of which outdates earlier lookups
 }
@@ -124,7 +125,7 @@ type policyLookup struct {
 
 // forPartition returns the part of a policy that applies to the append's partition.
 func (l policyLookup) forPartition(p topicPolicy) topic.Admission {
-	return topic.Admission{NeedsKeys: p.NeedsKeys, Copying: p.Copying && l.mayImport}
+	return topic.Admission{NeedsKeys: p.NeedsKeys, Copying: p.Copying && l.mayImport, Partitions: p.Partitions}
 }
 
 // requirePolicy looks up a topic and caches its policy. With an error, ImportEnded means that the
@@ -138,7 +139,7 @@ func (s *Shard) requirePolicy(ctx context.Context, l policyLookup) (topic.Admiss
 		}
 		return topic.Admission{ImportEnded: awaitsJournal}, err
 	}
-	p := topicPolicy{Admission: found, asOf: l.asOf, imports: l.cached.imports}
+	p := topicPolicy{Admission: found, asOf: l.asOf, found: s.opts.Now(), imports: l.cached.imports}
 	s.opts.Topics.policies.put(l.topic, p)
 	return l.forPartition(p), nil
 }
@@ -154,6 +155,7 @@ func (s *Shard) refreshPolicy(ctx context.Context, l policyLookup) (topic.Admiss
 	p := l.cached
 	p.asOf, p.retry = l.asOf, s.opts.Now().Add(policyRetry)
 	s.opts.Topics.policies.put(l.topic, p)
+	p.Partitions = 0 // the topic may have grown
 	return l.forPartition(p), nil
 }
 

@@ -39,10 +39,18 @@ func (s *Shard) Classify(ctx context.Context, n Native) (*Append, error) {
 		if explicit {
 			return nil, &InvalidError{topic.NoAttributes(n.Stream)}
 		}
-		return nil, nil
+		if n.Salvaged {
+			return nil, nil
+		}
+		return nil, s.checkMisnumbered(ctx, n.Stream)
 	}
 	name, _, _ := s.opts.Topics.prefix.Get().Parse(n.Stream)
 	before := s.opts.Topics.policies.current(name)
+	if !n.Salvaged { // salvaged rows were acknowledged
+		if err := s.checkExists(ctx, n.Stream); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.checkAdmission(ctx, name, n); err != nil {
 		return nil, err
 	}
@@ -61,7 +69,9 @@ func (s *Shard) MayQuery(stream string, rows []segment.Row) bool {
 			return true
 		}
 	}
-	return s.opts.Topics.prefix.Get().Has(stream)
+	prefix := s.opts.Topics.prefix.Get()
+	_, misnumbered := prefix.Misnumbered(stream)
+	return misnumbered || prefix.Has(stream)
 }
 
 // isPartition queries the catalog only while the prefix is unknown. Rows with attributes must never be

@@ -3,9 +3,14 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // ProtectedPrefixes returns the protected prefixes that can apply to the caller's streams.
@@ -23,9 +28,48 @@ func (s *Session) SetProtection(ctx context.Context, prefix string, on bool) err
 	if err := cmp.Or(s.AuthorizeStream(access.Admin, prefix), s.CheckChange()); err != nil {
 		return err
 	}
+	if on {
+		if err := s.checkNoExposedTopic(ctx, prefix); err != nil {
+			return err
+		}
+	}
 	e, change := event{eventRule, prefix, "deletion protection turned on"}, s.streams.Protect
 	if !on {
 		e.detail, change = "deletion protection turned off", s.streams.Unprotect
 	}
 	return s.RecordChange(ctx, e.outcome(nil), func(ctx context.Context) error { return change(ctx, prefix) })
+}
+
+// checkNoExposedTopic refuses a prefix that is the name of an unprotected topic. Its streams have
+// other names, so the topic would only seem to be protected.
+func (s *Session) checkNoExposedTopic(ctx context.Context, prefix string) error {
+	name := strings.TrimSuffix(prefix, "/")
+	if topic.Prefix("").CheckName(name) != nil {
+		return nil
+	}
+	topics, err := s.prefix.Load(ctx, s.State())
+	if err != nil {
+		return err
+	}
+	rights, err := s.Rights(access.Admin)
+	if err != nil {
+		return err
+	}
+	first := topics.Stream(name, 0)
+	if topics == "" || strings.HasPrefix(first, prefix) || !rights.Streams.Has(first) {
+		return nil
+	}
+	found, err := topics.LoadAdmission(ctx, s.State(), name)
+	if err != nil {
+		return err
+	}
+	if found.Partitions == 0 {
+		return nil
+	}
+	err = streamops.CheckStreamUnprotected(ctx, s.State(), first)
+	if errors.Is(err, streamops.ErrProtected) {
+		return nil
+	}
+	return cmp.Or(err, fmt.Errorf("%w: %q is a Kafka topic, which this prefix would not protect; nothing was changed: run strandline topics alter %[2]s --set deletion.protection=true, and then repeat this if you also have streams with the prefix",
+		ErrInvalid, name))
 }

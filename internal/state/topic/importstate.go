@@ -11,11 +11,12 @@ import (
 	"github.com/strandline/strandline/internal/state/statetable"
 )
 
-// importRecord is the part of a topic's record that imports need.
+// importRecord is the part of a topic's record that imports and native appends need.
 type importRecord struct {
-	ID       string           `json:"id"`
-	Deleting bool             `json:"deleting"`
-	Import   importwire.State `json:"import"`
+	ID         string           `json:"id"`
+	Deleting   bool             `json:"deleting"`
+	Import     importwire.State `json:"import"`
+	Partitions int32            `json:"partitions"`
 }
 
 func (t importRecord) copying() bool { return t.Import.Phase == importwire.Copying && !t.Deleting }
@@ -40,7 +41,10 @@ func HasImport(ctx context.Context, state catalog.StateStore, name string) (bool
 }
 
 // Admission is what a topic requires of native appends.
-type Admission struct{ NeedsKeys, Copying, ImportEnded bool }
+type Admission struct {
+	NeedsKeys, Copying, ImportEnded bool
+	Partitions                      int32 // 0 if there is no such topic
+}
 
 // LoadAdmission reads one topic with one query. A topic that does not exist requires nothing.
 func (p Prefix) LoadAdmission(ctx context.Context, state catalog.StateStore, name string) (Admission, error) {
@@ -51,7 +55,7 @@ func (p Prefix) LoadAdmission(ctx context.Context, state catalog.StateStore, nam
 	_, compacted, err := p.decodeCompacted(found[TopicKeys+name], defaults)
 	var t importRecord
 	imported := json.Unmarshal(found[TopicKeys+name].Value, &t) == nil && t.Import.Phase != ""
-	return Admission{NeedsKeys: compacted, Copying: imported && t.copying(), ImportEnded: imported && !t.copying()}, err
+	return Admission{NeedsKeys: compacted, Copying: imported && t.copying(), ImportEnded: imported && !t.copying(), Partitions: t.Partitions}, err
 }
 
 // Start is the first offset of an imported partition that has no records yet.

@@ -80,6 +80,19 @@ func (p Prefix) Parse(stream string) (name string, partition int32, ok bool) {
 	return name, partition, true
 }
 
+// Misnumbered returns the topic of a stream that is named like a partition, but with a number that
+// none can have, such as 07 or -1.
+func (p Prefix) Misnumbered(stream string) (name string, ok bool) {
+	rest, ok := strings.CutPrefix(stream, string(p))
+	if !ok || p == "" {
+		return "", false
+	}
+	name, number, _ := strings.Cut(rest, "/")
+	digits := strings.TrimPrefix(number, "-")
+	isNumber := digits != "" && strings.Trim(digits, "0123456789") == ""
+	return name, isNumber && p.allows(name) && !p.Has(stream)
+}
+
 // Has reports whether a stream is a partition, and its rows therefore have attributes.
 func (p Prefix) Has(stream string) bool {
 	_, _, ok := p.Parse(stream)
