@@ -173,6 +173,8 @@ func TestMarkedLossFailsOnlyTheReadsAcrossIt(t *testing.T) {
 	stopOnError(t, errors.Join(os.Remove(slots[len(slots)-1]), os.Remove(filepath.Join(dir, "catalog.db"))))
 	run("fsck --json --no-catalog --dir "+dir).want(t, exitDamage, `"verdict": "damage"`)
 	run("rebuild --yes --assume-stopped --dir "+dir).want(t, exitDamage)
+	run("fsck --no-catalog --dir "+dir).want(t, exitDamage, "Not accepted")
+	run("accept-loss --rebuild --yes --dir "+dir).want(t, exitOK)
 	run("backup run --to "+backupURL+" --dir "+dir).want(t, exitOK)
 	for _, source := range []string{" --no-catalog --dir " + dir, " --backup " + backupURL} {
 		run("cat s --from 1.3"+source).wantOut(t, "c")

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 )
 
 // fsckWithoutCatalog runs the check of backup verify.
@@ -37,6 +38,7 @@ func (a *app) verifyBuckets(ctx context.Context, b *backendFlags, deep bool) (er
 	if err != nil {
 		return fmt.Errorf("fsck could not finish, no verdict: %w", err)
 	}
+	v.Verified = v.Verified && len(v.Unaccepted) == 0
 	if err := a.printText(bucketVerificationOutput{v, verificationVerdict(v.Verified)}); err != nil || v.Verified {
 		return err
 	}
@@ -52,6 +54,7 @@ func (o bucketVerificationOutput) Text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Checked the bucket as of %s: %s in %s.\n", o.AsOf.Format(snapshotTimeLayout), countOf(o.Rows, "row"), countOf(o.Streams, "stream"))
 	writeSnapshotFindings(&b, *o.Report)
+	writeLabelled(&b, "Not accepted", o.Unaccepted, (*lostrows.Finding).String)
 	if o.Verified && o.Deep {
 		b.WriteString("The bucket is complete, and every object is intact.\n")
 	} else if o.Verified {

@@ -15,8 +15,13 @@ import (
 
 func (d *dataSet) rebuild(t *testing.T) (out node.Rebuilt) {
 	t.Helper()
+	return d.rebuildExiting(t, exitOK)
+}
+
+func (d *dataSet) rebuildExiting(t *testing.T, code int) (out node.Rebuilt) {
+	t.Helper()
 	r := cli(t, "", d.args("rebuild", "--yes", "--assume-stopped", "--json")...)
-	r.want(t, exitOK)
+	r.want(t, code)
 	stopOnError(t, json.Unmarshal([]byte(r.out), &out))
 	return out
 }
@@ -37,20 +42,21 @@ func TestRebuildReleasedBucket(t *testing.T) {
 	for _, c := range []struct {
 		name, engine string
 		kept         bool
+		code         int // only the first release's catalog has its latest deletes
 		damage       func(*testing.T, *dataSet)
 	}{
-		{"corrupt file", "sqlite", true, func(t *testing.T, d *dataSet) {
+		{"corrupt file", "sqlite", true, exitDamage, func(t *testing.T, d *dataSet) {
 			stopOnError(t, os.RemoveAll(filepath.Join(d.dir, "catalog.db-wal")))
 			stopOnError(t, os.WriteFile(filepath.Join(d.dir, "catalog.db"), []byte(strings.Repeat("junk", 2000)), 0o600))
 		}},
-		{"to PostgreSQL", "sqlite", false, func(t *testing.T, d *dataSet) { d.catalog = pgserver.NewDatabase(t) }},
-		{"existing schema", "postgres", true, func(*testing.T, *dataSet) {}},
+		{"to PostgreSQL", "sqlite", false, exitDamage, func(t *testing.T, d *dataSet) { d.catalog = pgserver.NewDatabase(t) }},
+		{"existing schema", "postgres", true, exitOK, func(*testing.T, *dataSet) {}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := openDataSet(t, c.engine)
 			want := d.allRows(t)
 			c.damage(t, d)
-			if out := d.rebuild(t); (out.KeptAs != "") != c.kept || len(out.Notes) == 0 {
+			if out := d.rebuildExiting(t, c.code); (out.KeptAs != "") != c.kept || len(out.Unaccepted) > 0 || len(out.Notes) == 0 {
 				t.Errorf("kept as %q: %+v", out.KeptAs, out.Report)
 			}
 			cli(t, "", d.settleArgs()...).want(t, exitOK)

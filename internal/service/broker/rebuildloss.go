@@ -35,9 +35,7 @@ func (b *Broker) allUnmarkedLosses(ctx context.Context) ([]lostrows.Finding, err
 	if err != nil {
 		return nil, err
 	}
-	found = slices.DeleteFunc(found, func(f lostrows.Finding) bool {
-		return f.Ignored || !f.IsUnlocated() && f.Unattributed == lostrows.Span{}
-	})
+	found = slices.DeleteFunc(found, func(f lostrows.Finding) bool { return !f.HasUnmarkedRows() })
 	if len(found) == 0 {
 		b.noUnmarkedLoss.Store(true)
 	}

@@ -35,6 +35,16 @@ func (c *chain) inherited() lostrows.Finding {
 	return lostrows.Finding{PrimaryLost: c.earlier.PrimaryLost, Unpublished: c.earlier.Unpublished}
 }
 
+// earlierFindings returns those of earlier rebuilds that no operator has accepted.
+func (r *run) earlierFindings() (found []lostrows.Finding) {
+	for _, c := range r.ordered {
+		if c.earlier.HasLoss() && !c.earlier.Accepted {
+			found = append(found, c.earlier)
+		}
+	}
+	return found
+}
+
 // findings returns the losses that an operator has yet to accept.
 func (r *run) findings() (found []lostrows.Finding) {
 	byChain := map[segment.Chain]*lostrows.Finding{}

@@ -33,7 +33,8 @@ type Report struct {
 	Accepted []Missing `json:"accepted"` // by an operator, before this rebuild
 	Damaged  []Damaged `json:"damaged"`
 	Notes    []string  `json:"notes"`
-	// Unaccepted is what reads, fsck and status report until an operator accepts it.
+	// Unaccepted is what reads, fsck and status report until an operator accepts it. A run that only
+	// verifies or indexes a bucket lists what the deployment has recorded.
 	Unaccepted []lostrows.Finding `json:"unaccepted,omitempty"`
 	// DeletedMayReturn means that deleted rows may be readable again. Notes says which.
 	DeletedMayReturn bool `json:"deleted_may_return,omitempty"`
@@ -146,7 +147,9 @@ func (s *stream) recoveredRows() uint64 {
 func (r *run) finishReport() *Report {
 	rep, next := r.report, r.nextEpoch()
 	rep.DeletedMayReturn = r.caveats.DeletedMayReturn
-	if !r.Scratch && !r.AcceptMarkedLosses {
+	if r.Scratch || r.AcceptMarkedLosses {
+		rep.Unaccepted = r.earlierFindings()
+	} else {
 		rep.Unaccepted = r.findings()
 	}
 	rep.DryRun, rep.Deployment, rep.Generation, rep.Epoch, rep.Shards = r.DryRun, r.deployment, r.generation, next.Epoch, next.Shards

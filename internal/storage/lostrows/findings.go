@@ -60,6 +60,11 @@ func (f *Finding) Chain() segment.Chain { return segment.Chain{Epoch: f.Epoch, S
 // IsUnlocated reports whether any stream of the chain may lack rows that no lost ref marks.
 func (f *Finding) IsUnlocated() bool { return f.Unverified || f.PrimaryLost || f.Unpublished }
 
+// HasUnmarkedRows reports whether a read of a stream could lack rows and still succeed, against the operator's will.
+func (f *Finding) HasUnmarkedRows() bool {
+	return !f.Ignored && (f.IsUnlocated() || f.Unattributed != Span{})
+}
+
 // HasLoss reports whether there is anything to accept.
 func (f *Finding) HasLoss() bool { return f.IsUnlocated() || f.Missing != Span{} }
 

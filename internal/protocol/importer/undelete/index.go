@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/storage/lostrows"
 )
 
 // selection is the part of a snapshot to index.
@@ -63,7 +64,8 @@ func (x *index) checkComplete() error {
 
 // doubts returns why a copy may lack rows or have deleted ones.
 func (x *index) doubts() (found []string) {
-	if !x.report.Verified {
+	hasUnmarkedRows := func(f lostrows.Finding) bool { return f.HasUnmarkedRows() }
+	if !x.report.Verified || slices.ContainsFunc(x.report.Unaccepted, hasUnmarkedRows) {
 		found = append(found, "no row is known to be missing, but the snapshot's completeness could not be verified; see strandline backup verify")
 	}
 	if x.report.ExpiryHeld || x.report.DeletedMayReturn {

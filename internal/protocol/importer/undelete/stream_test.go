@@ -42,7 +42,7 @@ func TestDeletedStreamReturns(t *testing.T) {
 	s.wantError(err, ErrNotInSnapshot, "--snapshot "+before.ID)
 	o.Choice.At = before.Finished
 	for _, copied := range []int64{3, 0} {
-		if got := must(Stream(s.ctx, s.http, o)); got.Rows != 3 || got.CopiedRows != copied {
+		if got := must(Stream(s.ctx, s.http, o)); got.Rows != 3 || got.CopiedRows != copied || len(got.Doubts) > 0 {
 			t.Fatalf("got %+v", got)
 		}
 		s.wantRows("log", rows...)
