@@ -18,11 +18,10 @@ import (
 
 // backendFlags say where bucket and catalog are.
 type backendFlags struct {
-	dir       string
-	stores    []string
-	catalog   string
-	schema    string
-	fullFsync bool
+	dir     string
+	stores  []string
+	catalog string
+	schema  string
 	// maxConns bounds the connections to PostgreSQL
 	maxConns     int
 	maxConnsFlag *pflag.Flag
@@ -77,7 +76,7 @@ func (b *backendFlags) config() (node.Config, error) {
 	cache, err := b.cache.config()
 	return node.Config{
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
-		CatalogSchema: b.schema, FullFsync: b.fullFsync, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
+		CatalogSchema: b.schema, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
 		Check: b.prove, FirstCheck: b.firstCheck, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream, AllShards: b.allShards,
 	}, err
 }

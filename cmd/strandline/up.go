@@ -76,7 +76,6 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 	if err := free(ctx, u.owner.ports()...); err != nil {
 		return err
 	}
-	u.owner.backend.fullFsync = u.owner.writer.WAL.FullFsync
 	u.proving.on(&u.owner.backend, log, false)
 	u.owner.backend.cache.log, u.owner.backend.patient = log, true
 	t, err := u.owner.backend.open(ctx, a, node.ModeCreate)

@@ -178,7 +178,6 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err := free(ctx, w.owner.ports()...); err != nil {
 		return err
 	}
-	w.owner.backend.fullFsync = w.owner.writer.WAL.FullFsync
 	w.proving.on(&w.owner.backend, log, false)
 	w.owner.backend.cache.log, w.owner.backend.patient = log, true
 	t, err := w.owner.backend.open(ctx, a, node.ModeCreate)

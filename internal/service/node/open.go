@@ -33,8 +33,6 @@ type Config struct {
 	CatalogSchema string
 	// CatalogSource is the variable or file that set Catalog, if the user did not type it. Only Rebuild uses it.
 	CatalogSource string
-	// FullFsync makes a SQLite catalog flush the drive's cache on macOS.
-	FullFsync bool
 	// SQLiteCacheBytes is the page cache of a SQLite catalog; 0 is the default.
 	SQLiteCacheBytes int64
 	// Check runs before anything is written to the buckets. It may be nil. See BucketCheck.
