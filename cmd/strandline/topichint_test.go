@@ -45,8 +45,9 @@ func TestStreamCommandsPointToTheTopic(t *testing.T) {
 			check(line, target, exitFailed, "row")
 		}
 		check("trim NAME 1", target, exitFailed, "k/"+name+"/0")
-		check("retention set NAME --age 7d --yes", target, exitOK, "retention.ms")
+		check("retention set NAME --age 7d --yes", target, exitUsage, "retention.ms")
 		check("append NAME --ack shared", "--server "+up.url, exitOK, "k/"+name+"/0")
+		check("retention set NAME --age 7d --yes", target, exitOK, "retention.ms")
 		check("cat --prefix NAME", target, exitOK, "record")
 		check("cursors reset NAME c", target, exitOK, "k/"+name+"/0")
 		check("rm NAME", target, exitOK, name)

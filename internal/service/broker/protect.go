@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // ProtectedPrefixes returns the protected prefixes that can apply to the caller's streams.
@@ -43,27 +41,11 @@ func (s *Session) SetProtection(ctx context.Context, prefix string, on bool) err
 // checkNoExposedTopic refuses a prefix that is the name of an unprotected topic. Its streams have
 // other names, so the topic would only seem to be protected.
 func (s *Session) checkNoExposedTopic(ctx context.Context, prefix string) error {
-	name := strings.TrimSuffix(prefix, "/")
-	if topic.Prefix("").CheckName(name) != nil {
-		return nil
-	}
-	topics, err := s.prefix.Load(ctx, s.State())
+	name, first, err := s.topicMissedBy(ctx, prefix)
 	if err != nil {
 		return err
 	}
-	rights, err := s.Rights(access.Admin)
-	if err != nil {
-		return err
-	}
-	first := topics.Stream(name, 0)
-	if topics == "" || strings.HasPrefix(first, prefix) || !rights.Streams.Has(first) {
-		return nil
-	}
-	found, err := topics.LoadAdmission(ctx, s.State(), name)
-	if err != nil {
-		return err
-	}
-	if found.Partitions == 0 {
+	if name == "" {
 		return nil
 	}
 	err = streamops.CheckStreamUnprotected(ctx, s.State(), first)

@@ -195,6 +195,9 @@ func (s *Session) ChangeRule(ctx context.Context, change streamops.RuleChange) e
 	if err := cmp.Or(s.AuthorizeStream(access.Admin, change.Prefix), s.CheckChange()); err != nil {
 		return err
 	}
+	if err := s.checkRuleMissesNoTopic(ctx, change); err != nil {
+		return err
+	}
 	e := event{eventRule, change.Prefix, "set to " + streamops.FormatAge(change.Age)}
 	if change.Remove {
 		e.detail = "deleted"
