@@ -69,7 +69,7 @@ type Status struct {
 	Mirror *Mirror `json:"mirror,omitempty"`
 	// Untaken are the shards of the open epoch that no living writer has; nil: each is taken.
 	Untaken *Untaken `json:"untaken,omitempty"`
-	// Members are the writers started with --shards auto.
+	// Members are the automatic writers.
 	Members []Member `json:"members,omitempty"`
 	// Volumes are the writers' data directories. Nothing is known about one that is not listed.
 	Volumes []Volume `json:"volumes,omitempty"`
