@@ -57,7 +57,7 @@ type Options struct {
 	// the objects of other streams, and tolerates damage to them.
 	Prefix string
 	// Logger receives background events, and warnings about reads that may omit rows. The default
-	// discards all but those about an earlier epoch, which go to slog.Default.
+	// sends warnings and errors to slog.Default.
 	Logger *slog.Logger
 	// Credentials supplies the keys of the buckets; see StaticCredentials. Keys, region and endpoint are
 	// then not looked up in the environment, in ~/.aws or in instance metadata.
@@ -135,8 +135,8 @@ func (o Options) config() (node.Config, error) {
 }
 
 func (db *DB) open(ctx context.Context, o Options) error {
+	o.Logger = cmp.Or(o.Logger, defaultLogger())
 	db.warnings.log = o.Logger
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	cfg, err := o.config()
 	if err != nil {
 		return err
