@@ -126,6 +126,7 @@ type dataSet struct {
 	Features  *recordedFeatures // nil for the first release
 	Topics    *recordedTopics   // replaces the fields above in the data set of writeTopics
 	Ledger    *recordedLedger   // likewise for writeLedger; writeMigration sets this and Published
+	Backups   *recordedBackups  // for writeBackups, which also sets Published
 
 	dir, engine, catalog string
 }

@@ -108,7 +108,7 @@ var releasedLevels = map[string]struct {
 	sqlite, postgres int // schema versions
 }{
 	firstWithImports: {formatlevel.Release05, 3004, 1003},
-	"bb9627a6":       {formatlevel.Release06, 4004, 1004},
+	firstWithBackups: {formatlevel.Release06, 4004, 1004},
 }
 
 // checkLevel requires the format level and the schema version of a release.
