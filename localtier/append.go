@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -107,8 +108,13 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 	if err := checkPredecessor(s, q); err != nil {
 		return 0, queued, err
 	}
-	if p.ID != "" && !s.takeSequence(q) {
+	if p.ID != "" && !s.takeSequence(q) || !s.requestUnchanged(q.inRequest) {
 		return 0, queued, errTaken
+	}
+	joins := q.inRequest != nil && q.inRequest.joins
+	if joins {
+		entry := &q.inRequest.entry
+		digest, p.ID = entry.nextDigest(p, len(q.rows)), namespace.InRequest(entry.ID, p.ID)
 	}
 	if err := s.aliases.checkOrigin(q); err != nil {
 		return 0, queued, err
@@ -162,10 +168,13 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 		}
 		if p.ID != "" {
 			change := carriedChange{ticket: ticket, kind: segment.KindBatch, producer: segment.Producer{
-				ID: p.ID, Sequence: p.Sequence, First: b.First, Last: b.Last(),
+				ID: namespace.Entry(p.ID), Sequence: p.Sequence, First: b.First, Last: b.Last(),
 			}}
 			if digest != nil {
 				change.digest = *digest
+			}
+			if joins {
+				q.inRequest.entry.Producer, q.inRequest.entry.Digest = change.producer, change.digest
 			}
 			s.carried.queue(change)
 			s.aliases.note(p, false)

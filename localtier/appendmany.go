@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/segment"
 )
@@ -41,6 +42,8 @@ func (w *Writer) groupAppends(appends []StreamAppend) (groups []*appendGroup) {
 	type key struct {
 		shard segment.Shard
 		ack   Ack
+		// A request is within a namespace.
+		namespace, request string
 	}
 	byKey := map[key]*appendGroup{}
 	for i := range appends {
@@ -53,7 +56,10 @@ func (w *Writer) groupAppends(appends []StreamAppend) (groups []*appendGroup) {
 		if err != nil {
 			continue
 		}
-		k := key{segment.ShardOf(a.Stream, w.opts.Topology.Shards), ack}
+		k := key{shard: segment.ShardOf(a.Stream, w.opts.Topology.Shards), ack: ack, request: a.Options.Request}
+		if k.request != "" {
+			k.namespace, _ = namespace.Split(a.Options.Producer.ID)
+		}
 		g := byKey[k]
 		if g == nil {
 			g = &appendGroup{w: w, ack: ack}
@@ -67,6 +73,7 @@ func (w *Writer) groupAppends(appends []StreamAppend) (groups []*appendGroup) {
 // appendGroup is one shard's part of AppendMany. It stores the appends that can be queued at once.
 // One that has to wait or is refused has written nothing, and leaves the group for AppendWith. So
 // retries, conditions and errors are decided in one place, and no stream holds up another.
+// Only the retry of a whole Request is answered in the group, by the function that AppendWith uses.
 type appendGroup struct {
 	w       *Writer
 	ack     Ack
@@ -86,6 +93,11 @@ func (g *appendGroup) run(ctx context.Context) {
 	defer g.alone.Wait()
 	write := newSharedWrite(s, g.ack, len(g.appends))
 	defer write.release()
+	if first := &g.appends[0].Options; first.Request != "" {
+		write.request = first.requestName()
+		// Appends that waited by themselves would each take an entry. They report the error.
+		_ = s.awaitWindow(ctx, first.Producer.ID)
+	}
 	var left []*StreamAppend
 	for _, a := range g.appends {
 		if !write.add(ctx, a) {

@@ -117,7 +117,8 @@ type Config struct {
 	WriterVersion string
 	// ProducerWindow bounds the producers that the writer remembers beyond each shard's last
 	// segment.MaxProducers. By default that is five minutes, for 1,000,000 pairs of Kafka producer
-	// and partition and 500,000 other producers.
+	// and partition and 4,000,000 other producers and keyed requests. At a limit, new ones are refused
+	// until others expire.
 	ProducerWindow producerwindow.Limits
 	// RefLimits must equal the auditors'. Leave it zero, except in the simulator.
 	RefLimits reflimit.Limits

@@ -289,7 +289,7 @@ func (s *shardLog) serve() {
 	s.end = end
 	s.boundSpares()
 	s.aliases.begin(s.wal.State().Next)
-	s.producers.Begin(s.unchecked)
+	s.producers.Begin()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealer.Run, s.deletes.Run} {
 		s.running.Go(func() { loop(ctx) })
 	}

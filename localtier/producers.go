@@ -47,12 +47,15 @@ func (w *Writer) AppendAs(ctx context.Context, p Producer, stream string, rows [
 func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 	ack := q.Ack
 	for {
-		if err := s.awaitAdmission(ctx, q); err != nil {
+		if err := s.awaitWindow(ctx, q.Producer.ID); err != nil {
 			return Result{}, err
 		}
 		res, err := s.appendAsAlias(ctx, q)
 		if err == nil && res.Last == 0 {
 			res, err = s.retryOfAncestor(ctx, q)
+		}
+		if err == nil && res.Last == 0 {
+			res, err = s.retryInRequest(ctx, q)
 		}
 		if err != nil || res.Last != 0 {
 			return res, s.confirmRefusal(ctx, q.stream, err)
@@ -103,6 +106,9 @@ func (s *shardLog) nextOf(p Producer) bool {
 
 // appendNext is the append; errTaken if another attempt was faster.
 func (s *shardLog) appendNext(ctx context.Context, q *request) (Result, error) {
+	if err := s.admitEntry(q.stream, q.Producer.ID); err != nil {
+		return Result{}, err
+	}
 	first, queued, err := s.enqueueOneFrame(ctx, q)
 	if err != nil {
 		return Result{}, err
@@ -141,15 +147,9 @@ func (s *shardLog) appendAgain(ctx context.Context, q *request, ack Ack) (Result
 	if !known {
 		return Result{}, errTaken
 	}
-	end := wal.Offset{}
-	if pending != nil {
-		var err error
-		if end, err = pending.ticket.Wait(ctx); err != nil {
-			if writeFailed(pending.ticket, err) && !errors.Is(err, wal.ErrPoisoned) {
-				return Result{}, errTaken // it was taken back, and this may be made
-			}
-			return Result{}, s.notDurable("append: the rows", pending.ticket, err)
-		}
+	end, err := s.awaitPending(ctx, pending)
+	if err != nil {
+		return Result{}, err
 	}
 	switch {
 	case p.follows(last.Sequence):
@@ -180,6 +180,22 @@ func (s *shardLog) repeated(q *request, original Result) Result {
 	}
 	original.Repeated = q.ReportRepeat
 	return original
+}
+
+// awaitPending returns the end of a producer's frame once that is durable, or zero without one. errTaken
+// means that the frame was taken back.
+func (s *shardLog) awaitPending(ctx context.Context, pending *carriedChange) (wal.Offset, error) {
+	if pending == nil {
+		return wal.Offset{}, nil
+	}
+	end, err := pending.ticket.Wait(ctx)
+	if err == nil {
+		return end, nil
+	}
+	if writeFailed(pending.ticket, err) && !errors.Is(err, wal.ErrPoisoned) {
+		return end, errTaken
+	}
+	return end, s.notDurable("append: the rows", pending.ticket, err)
 }
 
 // isRetry reports whether q has the rows of a durable append. It returns errTaken if the

@@ -77,18 +77,9 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 		return err
 	}
 	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}
-	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	plan, err := s.planWithForgotten(ctx, cat, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
+	if err != nil {
 		return err
-	}
-	if len(plan.Refs) == 0 { // the append was to another stream, or to one that is forgotten
-		h, err := forgotten.Of(ctx, statetable.Of(s.catalog), c.q.stream)
-		if err != nil {
-			return err
-		}
-		if end := h.End(c.q.stream); plan.LiveFrom.Less(end) {
-			plan.LiveFrom = end
-		}
 	}
 	if to.Less(plan.LiveFrom) {
 		c.from = c.last.Last + 1
@@ -103,6 +94,25 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 		}
 	}
 	return nil
+}
+
+// planWithForgotten returns an empty plan for an unknown stream. If the stream may be forgotten, LiveFrom is after its rows.
+func (s *shardLog) planWithForgotten(ctx context.Context, cat planner, r catalog.PlanRequest) (catalog.Plan, error) {
+	plan, err := cat.Plan(ctx, r)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return plan, err
+	}
+	if len(plan.Refs) > 0 {
+		return plan, nil
+	}
+	h, err := forgotten.Of(ctx, statetable.Of(s.catalog), r.Stream)
+	if err != nil {
+		return plan, err
+	}
+	if end := h.End(r.Stream); plan.LiveFrom.Less(end) {
+		plan.LiveFrom = end
+	}
+	return plan, nil
 }
 
 func (s *shardLog) compareRef(ctx context.Context, c *comparison, ref *catalog.Ref) error {

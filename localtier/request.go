@@ -22,6 +22,9 @@ type AppendOptions struct {
 	// Keyed declares that Producer is derived from a digest of the request, so that equal
 	// producers and sequences imply equal rows. The writer stores no digest of its own.
 	Keyed bool
+	// Request identifies the request of a Keyed append whose Producer makes no other. Its appends to one
+	// shard in AppendMany take one entry of the producer window. Every attempt must have the same Request.
+	Request string
 	// ExactTimes stores a Time of 0 as 1970-01-01T00:00:00Z. Only rows with NoTime get
 	// the writer's time.
 	ExactTimes bool
@@ -74,6 +77,9 @@ func (w *Writer) checkOptions(o *AppendOptions) (Ack, error) {
 	if o.ConfirmLater && (o.Producer.ID == "" || o.IfLast != "") {
 		return "", fmt.Errorf("%w: an append that is confirmed later needs a producer and a sequence, and cannot have a condition", ErrInvalid)
 	}
+	if err := checkRequestNames(o); err != nil {
+		return "", err
+	}
 	ack := w.EffectiveAck(o.Ack)
 	if !ack.known() {
 		return "", fmt.Errorf("%w: acknowledgement %q: use local, mirrored or shared", ErrInvalid, ack)
@@ -90,6 +96,8 @@ type request struct {
 	paused <-chan struct{} // see errPaused
 
 	partition *partitions.Append // nil unless the stream is a partition of a topic
+
+	inRequest *requestState // nil unless the append was not found in its Request
 
 	salvage stranded.SalvageRequest // zero unless salvage sent the rows
 	// aliasesSeen is one more than aliases.added when the request looked for its alias, or 0.

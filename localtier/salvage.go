@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier/wal"
@@ -245,6 +246,17 @@ type leftFrame struct {
 	ordinal uint64
 	// digest is the last one before the frame. It is the frame's own if First is the same.
 	digest segment.RowsDigest
+	// request is the name of the request whose entry the frame shared, if it did.
+	request string
+}
+
+// newLeftFrame describes a batch that shared its request's entry as if it had its own, which its retry may have.
+func newLeftFrame(b segment.Batch, of leftOver, ordinal uint64, digest segment.RowsDigest) *leftFrame {
+	f := &leftFrame{Batch: b, of: of, ordinal: ordinal, digest: digest, request: namespace.RequestOf(b.Producer)}
+	if f.request != "" {
+		f.Producer, f.digest = namespace.WithoutRequest(b.Producer), segment.RowsDigest{}
+	}
+	return f
 }
 
 // asLive is the producer that sends the frame.
@@ -337,7 +349,7 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 		if b.First < l.Base {
 			b.Rows, b.First = b.Rows[l.Base-b.First:], l.Base // a trim can end inside a frame
 		}
-		if err := visit(ctx, &leftFrame{b, l, ordinals[shard], digest}); err != nil {
+		if err := visit(ctx, newLeftFrame(b, l, ordinals[shard], digest)); err != nil {
 			return fmt.Errorf("salvage rows %d to %d of stream %q: %w", b.First, b.Last(), b.Stream, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/resumed"
@@ -30,8 +31,9 @@ func aliasOf(o stranded.SalvageOrigin) Producer {
 	if isAlias(o.Producer) { // a salvage that was itself quarantined
 		return Producer{ID: o.Producer, Sequence: o.Sequence}
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d,%d,%s", o.Sum, o.Sequence, o.Producer))
-	return Producer{ID: aliasPrefix + base64.RawURLEncoding.EncodeToString(sum[:16]), Sequence: aliasSequence(o.Producer, o.Sequence)}
+	producer := namespace.WithoutRequest(o.Producer) // a retry need not share an entry as the first attempt did
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d,%d,%s", o.Sum, o.Sequence, producer))
+	return Producer{ID: aliasPrefix + base64.RawURLEncoding.EncodeToString(sum[:16]), Sequence: aliasSequence(producer, o.Sequence)}
 }
 
 // aliasSequence does not depend on the rows, so any owner can tell that the client's next append leaves no gap.
@@ -159,7 +161,7 @@ func (s *shardLog) appendAsAlias(ctx context.Context, q *request) (Result, error
 		return Result{}, nil
 	}
 	alias := *q
-	alias.Producer, alias.Keyed = producer, true
+	alias.Producer, alias.Keyed, alias.Request = producer, true, ""
 	res, err := s.appendAs(ctx, &alias)
 	if err != nil {
 		return res, err
@@ -195,10 +197,12 @@ func (a *salvageAliases) checkOrigin(q *request) error {
 	if o == nil || !o.Unsent {
 		return nil
 	}
-	last, known, _ := a.carried.producer(o.Producer)
+	last, known, _ := a.carried.producer(namespace.WithoutRequest(o.Producer))
+	request := namespace.RequestOf(o.Producer)
+	_, requestResent, _ := a.carried.producer(request)
 	_, renamed, _ := a.carried.producer(resumed.Name(o.Producer, o.Sequence))
 	reachedSequence := known && partitions.NotAfter(o.Producer, o.Sequence, last.Sequence)
-	if renamed || reachedSequence {
+	if renamed || reachedSequence || request != "" && requestResent {
 		return errResent
 	}
 	return nil

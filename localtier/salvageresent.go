@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/resumed"
@@ -130,6 +131,9 @@ func (r *resentFinder) originOf(f *leftFrame) (o stranded.SalvageOrigin, ok bool
 	undecided := r.pending[f.Stream][o.Producer]
 	o.Aliased = r.leading[f.First] || r.trailing[f.First]
 	o.Unsent = r.trailing[f.First] && len(undecided) > 0 && undecided[0].first <= f.First
+	if f.request != "" {
+		o.Producer = namespace.InRequest(f.request, o.Producer)
+	}
 	return o, true
 }
 
@@ -211,7 +215,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		if err != nil || !ok || p.First < first || p.First > ref.Last {
 			return true, err
 		}
-		if p.ID, p.Sequence = resumed.Original(p.ID, p.Sequence); wanted[p.ID] == nil {
+		if p.ID, p.Sequence = resumed.Original(namespace.WithoutRequest(p.ID), p.Sequence); wanted[p.ID] == nil {
 			return true, nil
 		}
 		b, err := segment.DecodeBatch(f.Payload)

@@ -20,6 +20,9 @@ type sharedWrite struct {
 	members []writeMember
 	bytes   int64
 	rows    int
+
+	request string          // the name of the members' Request, if they have one
+	repeats []*StreamAppend // that an earlier attempt of it has stored
 }
 
 // writeMember is one append of a sharedWrite.
@@ -85,7 +88,7 @@ func (w *sharedWrite) ordinaryProducer(q *request) bool {
 	if q.Producer.ID == "" {
 		return true
 	}
-	if isSalvage(q.Producer) || w.s.admitProducer(q) != nil {
+	if isSalvage(q.Producer) || w.s.producers.Ready(q.Producer.ID) != nil || !w.ordinaryEntry(q) {
 		return false
 	}
 	if _, salvaged := w.s.aliases.aliasFor(q); salvaged {
@@ -93,6 +96,15 @@ func (w *sharedWrite) ordinaryProducer(q *request) bool {
 	}
 	ancestor, _ := w.s.ancestorToCheck(q)
 	return ancestor == nil
+}
+
+// ordinaryEntry leaves the window's limit to answerRetries if there is a request, since that may be a retry.
+func (w *sharedWrite) ordinaryEntry(q *request) bool {
+	if w.request == "" {
+		return w.s.producers.Admit(q.stream, q.Producer.ID) == nil
+	}
+	_, hasOwnEntry, _ := w.s.carried.producer(q.Producer.ID)
+	return !hasOwnEntry
 }
 
 func (w *sharedWrite) trace(ctx context.Context) (context.Context, func(error)) {
@@ -108,8 +120,10 @@ func (w *sharedWrite) trace(ctx context.Context) (context.Context, func(error)) 
 
 // commit queues the members. It removes and returns those that the shard did not accept.
 func (w *sharedWrite) commit(ctx context.Context) (refused []*StreamAppend) {
-	if len(w.members) > 0 && w.s.refusal() == nil && w.s.admitBytes(w.s.now(), w.bytes) == nil {
-		w.enqueue(ctx)
+	for again := true; again; {
+		w.answerRetries(ctx)
+		admitted := len(w.members) > 0 && w.s.refusal() == nil && w.s.admitBytes(w.s.now(), w.bytes) == nil
+		again = admitted && !w.enqueue(ctx)
 	}
 	for i := range w.members {
 		if m := &w.members[i]; m.ticket == (wal.Ticket{}) {
@@ -128,13 +142,17 @@ func (w *sharedWrite) commit(ctx context.Context) (refused []*StreamAppend) {
 	return refused
 }
 
-func (w *sharedWrite) enqueue(ctx context.Context) {
+// enqueue returns false, and queues nothing, if another attempt of the request has stored rows meanwhile.
+func (w *sharedWrite) enqueue(ctx context.Context) bool {
 	s := w.s
 	s.acks.Retry(ctx)
 	s.number.Lock()
 	defer s.number.Unlock()
 	if ctx.Err() != nil || s.unstall() != nil {
-		return
+		return true
+	}
+	if !s.requestUnchanged(w.members[0].inRequest) {
+		return false
 	}
 	s.wal.Together(func() {
 		for i := range w.members {
@@ -145,6 +163,7 @@ func (w *sharedWrite) enqueue(ctx context.Context) {
 			}
 		}
 	})
+	return true
 }
 
 var errNoneAcknowledged = errors.New("no append was acknowledged")
@@ -154,6 +173,9 @@ var errNoneAcknowledged = errors.New("no append was acknowledged")
 // first, so that its upload or mirroring is requested at once.
 func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 	outcome := errNoneAcknowledged
+	if len(w.repeats) > 0 {
+		outcome = nil
+	}
 	for rest := w.members; len(rest) > 0; {
 		last := &rest[len(rest)-1]
 		from := slices.IndexFunc(rest, func(m writeMember) bool { return m.ticket.Done() == last.ticket.Done() })
@@ -167,6 +189,11 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 		rest = rest[:from]
 	}
 	outcome = w.s.auto.endAppend(ctx, w.ack, outcome)
+	if outcome != nil {
+		for _, a := range w.repeats {
+			a.Result, a.Err, failure = Result{}, outcome, outcome
+		}
+	}
 	for i := range w.members {
 		m := &w.members[i]
 		m.of.Err = cmp.Or(m.of.Err, outcome)

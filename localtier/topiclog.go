@@ -22,8 +22,6 @@ func (l topicLog) Prefix() *topic.PrefixCache { return l.w.limits.topics.Prefix(
 
 func (l topicLog) NoteImport(name string) { l.w.limits.topics.NoteImport(name) }
 
-func (l topicLog) Evictions() int64 { return l.w.limits.windows.Forgotten() }
-
 // check returns ErrInvalid unless a stream is a partition.
 func (l topicLog) check(ctx context.Context, stream string) error {
 	prefix, err := l.Prefix().Load(ctx, statetable.Of(l.w.opts.Catalog))

@@ -2,30 +2,43 @@ package localtier
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"time"
 
 	"github.com/strandline/strandline/internal/storage/producerwindow"
-	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/segment"
 )
 
-// admitProducer fails with a *BackpressureError until the window is restored, and with partitions.ErrProducerLimit.
+// admitProducer is for a Kafka batch. It fails with a *BackpressureError until the window is restored,
+// and with partitions.ErrProducerLimit.
 func (s *shardLog) admitProducer(q *request) error {
-	err := s.producers.Admit(q.stream, q.Producer.ID, q.Ack == AckLocal)
-	if errors.Is(err, producers.ErrRestoring) {
+	if q.Producer.ID == "" {
+		return nil
+	}
+	if err := s.producers.Ready(q.Producer.ID); err != nil {
 		return &BackpressureError{Chain: s.chain, Reason: err.Error(), RetryAfter: retryFlush}
 	}
-	return err
+	return s.producers.Admit(q.stream, q.Producer.ID)
 }
 
-// awaitAdmission is admitProducer for a native append, which waits instead of failing.
-func (s *shardLog) awaitAdmission(ctx context.Context, q *request) error {
+// retryFullWindow paces new senders. Entries expire only twice a minute.
+const retryFullWindow = time.Second
+
+// admitEntry fails with a *BackpressureError if a native append needs a new entry, and the window is full.
+func (s *shardLog) admitEntry(stream, name string) error {
+	if err := s.producers.Admit(stream, name); err != nil {
+		return &BackpressureError{Chain: s.chain, Reason: err.Error(), RetryAfter: retryFullWindow}
+	}
+	return nil
+}
+
+// awaitWindow waits until the shard can tell whether a producer's append is a retry.
+func (s *shardLog) awaitWindow(ctx context.Context, producer string) error {
 	for {
 		if err := s.refusal(); err != nil {
 			return err
 		}
-		if admitted := s.admitProducer(q) == nil; admitted {
+		if ready := s.producers.Ready(producer) == nil; ready {
 			return nil
 		}
 		if !pause(ctx, retryFlush) {

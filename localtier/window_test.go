@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
-	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -180,18 +179,20 @@ func TestOnlyUnknownProducersWaitForTheWindow(t *testing.T) {
 			o.Classes = objstore.Classes{string(segment.ClassStandard): {newStore(f.T, faults)}}
 		})
 		appendsOnce(f.T, w.Writer, 9, 10, AckShared)
-		appendsOnce(f.T, w.Writer, 10, 11, AckLocal)
 		noError(f.T, w.put(AckShared))
-		ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
-		defer cancel()
-		if got, err := appendAs(ctx, w.Writer, "p0", 1, "s", "x", AckShared); !errors.Is(err, context.DeadlineExceeded) {
-			f.Errorf("a retry that cannot be checked: %+v, %v", got, err)
+		for _, ack := range []Ack{AckShared, AckLocal} {
+			ctx, cancel := context.WithTimeout(f.Context(), time.Minute)
+			got, err := appendAs(ctx, w.Writer, "p0", 1, "s", "x", ack)
+			cancel()
+			if !errors.Is(err, context.DeadlineExceeded) {
+				f.Errorf("a retry with ack=%s that cannot be checked: %+v, %v", ack, got, err)
+			}
 		}
-		if st := w.Status()[0]; st.ProducerWindow != 0 || st.ProducerWarning == "" {
-			f.Errorf("a window of %v: %q", st.ProducerWindow, st.ProducerWarning)
+		if w.Status()[0].ProducerWarning == "" {
+			f.Error("the status does not report the unreadable window")
 		}
 		faults.repaired.Store(true)
-		appendsOnce(f.T, w.Writer, 0, 11, AckShared)
+		appendsOnce(f.T, w.Writer, 0, 10, AckShared)
 	})
 }
 
@@ -209,7 +210,7 @@ func TestKafkaBatchIsNeverStoredUnchecked(t *testing.T) {
 		w = f.start("b", smallWindow(producerwindow.Limits{}), func(o *Options) {
 			o.Classes = objstore.Classes{string(segment.ClassStandard): {newStore(f.T, faults)}}
 		})
-		time.AfterFunc(2*producers.LocalPatience, func() { faults.repaired.Store(true) })
+		time.AfterFunc(10*time.Second, func() { faults.repaired.Store(true) })
 		retry := firstBatchOf(0)
 		retry.AckAll = false // the level that is closest to ack=local
 		producesAt(f.T, w.Writer, retry, 0)
@@ -260,16 +261,28 @@ func TestFullWindowDelaysNewKafkaProducersUntilOthersExpire(t *testing.T) {
 	})
 }
 
-func TestFullWindowForgetsNativeProducersAndReportsIt(t *testing.T) {
+func TestFullWindowDelaysNewNativeProducersAndForgetsNone(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		w := f.start("a", smallWindow(producerwindow.Limits{Native: 8}))
-		appendsOnce(f.T, w.Writer, 0, 30, AckShared)
-		appendsOnce(f.T, w.Writer, 20, 30, AckShared)
-		if st := w.Status()[0]; st.ProducerWindow > time.Minute || st.ProducerWarning == "" || w.Topics().Evictions() < 18 {
-			f.Errorf("a window of %v after %d evictions: %q", st.ProducerWindow, w.Topics().Evictions(), st.ProducerWarning)
+		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
+		small := smallWindow(producerwindow.Limits{Native: 8})
+		w := f.start("a", small)
+		appendsOnce(f.T, w.Writer, 0, 12, AckShared)
+		wantFull := func(when string) {
+			_, err := appendAs(f.Context(), w.Writer, "p12", 1, "s", "x", AckShared)
+			if st := w.Status()[0]; !errors.Is(err, ErrBackpressure) || st.ProducerWindow != producerwindow.DefaultTime || st.ProducerWarning == "" {
+				f.Fatalf("%s: a new producer got %v, with a window of %v: %q", when, err, st.ProducerWindow, st.ProducerWarning)
+			}
+			appendsOnce(f.T, w.Writer, 0, 12, AckShared)
 		}
-		time.Sleep(producerwindow.DefaultTime + time.Second)
+		wantFull("at the limit")
+		w.kill()
+		w = f.start("b", small)
+		time.Sleep(producerwindow.DefaultTime)
+		wantFull("five minutes after a takeover")
+
+		time.Sleep(70 * time.Second)
+		appendsOnce(f.T, w.Writer, 12, 13, AckShared)
 		if st := w.Status()[0]; st.ProducerWarning != "" {
 			f.Errorf("the warning stays: %s", st.ProducerWarning)
 		}

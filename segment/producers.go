@@ -155,7 +155,9 @@ func (s *Producers) List() []Producer {
 // chain remembers: it is the producer's last append, and the producer the most
 // recently used one. Beyond MaxProducers the least recently used is forgotten,
 // but the producers of limited tokens keep a share for each set of stream prefixes.
+// The batches of a request to many streams count as one producer.
 func ApplyProducer(s *Producers, p Producer) {
+	p.ID = namespace.Entry(p.ID)
 	s.uses++
 	e, ok := s.byID[p.ID]
 	if ok {

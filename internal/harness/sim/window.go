@@ -11,7 +11,7 @@ import (
 
 // WithSmallWindow shrinks the recent producer tables to a few entries, so that most retries depend on
 // the producer window and its checkpoints. Some runs also reach the limit that delays Kafka producers.
-// Call it after Recommended, because salvage and ack=local rely on the recent table.
+// Call it after Recommended, because salvage relies on the recent table.
 func (c Config) WithSmallWindow() Config {
 	rng := rand.New(rand.NewPCG(c.Seed, 64))
 	// Clients retry until the end of the run, so nothing may expire before that.

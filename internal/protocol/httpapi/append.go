@@ -46,6 +46,7 @@ func appendOptionsOf(r *http.Request, q url.Values) (a broker.Append, err error)
 	if a.ConfirmLater, err = confirmLater(q); err != nil {
 		return a, err
 	}
+	a.Request = headerValue(r.Header, producersOfHeader)
 	a.Key, err = idempotencyKey(r.Header)
 	if err == nil && a.Key != "" && a.ConfirmLater {
 		return a, fmt.Errorf("%w: confirm=later needs producer= and sequence=, not %s", broker.ErrInvalid, idempotencyHeader)

@@ -143,7 +143,7 @@ func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values
 				return parsedAppends{}, nil, fmt.Errorf("stream %q: %w", a.Stream, err)
 			}
 		}
-		a.Ack, a.Key, a.ConfirmLater = common.Ack, common.Key, common.ConfirmLater
+		a.Ack, a.Key, a.Request, a.ConfirmLater = common.Ack, common.Key, common.Request, common.ConfirmLater
 	}
 	noteAssumedUTC(w, parsed.assumedUTC)
 	results, err := session.AppendWide(r.Context(), parsed.appends)

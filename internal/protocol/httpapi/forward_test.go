@@ -68,7 +68,7 @@ func (p *peer) own(shard segment.Shard) {
 	var err error
 	p.writer, err = localtier.Open(s.t.Context(), localtier.Options{
 		Dir: s.t.TempDir(), Catalog: s.cat, Classes: s.classes, Topology: s.topo, Shards: []segment.Shard{shard}, Address: p.URL, Steal: p.steal,
-		Config: localtier.Config{MinFreeDisk: -1, WAL: wal.Config{Preallocate: wal.PreallocateOff, SegmentAge: time.Hour}},
+		Config: localtier.Config{MinFreeDisk: -1, WAL: wal.Config{Preallocate: wal.PreallocateOff, SegmentAge: time.Hour}, ProducerWindow: s.window},
 	})
 	s.must(err)
 	p.serve()

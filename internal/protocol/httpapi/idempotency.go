@@ -10,6 +10,8 @@ import (
 const (
 	idempotencyHeader = "Idempotency-Key"
 	maxKeyBytes       = 200
+	// producersOfHeader forwards broker.Append.Request to a shard's owner. Older releases ignore it.
+	producersOfHeader = "Strandline-Producers-Of"
 )
 
 // idempotencyKey is the header's; empty: there is none.

@@ -48,7 +48,7 @@ const (
 // forwardedHeaders are the request headers that an owner receives.
 var forwardedHeaders = []string{
 	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate", "User-Agent",
-	idempotencyHeader, lastEventHeader, endMarkerHeader, requestHeader, decodeHeader,
+	idempotencyHeader, producersOfHeader, lastEventHeader, endMarkerHeader, requestHeader, decodeHeader,
 }
 
 // Remote is the broker's transport between writers.

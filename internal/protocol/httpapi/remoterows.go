@@ -79,6 +79,9 @@ func appendCall(c broker.Caller, a *broker.Append, path string, query url.Values
 	if a.Key != "" {
 		call.header.Set(idempotencyHeader, a.Key)
 	}
+	if a.Request != "" {
+		call.header.Set(producersOfHeader, a.Request)
+	}
 	return call
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -37,6 +38,7 @@ type site struct {
 	reader  *coldload.Reader
 	dir     string
 	dirs    int
+	window  producerwindow.Limits // of new peers
 
 	writer *localtier.Writer
 	served *server                      // of the writer

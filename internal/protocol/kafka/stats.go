@@ -33,7 +33,6 @@ type Stats struct {
 	PendingBytes int64 // held by Produce requests
 	Produced     int64 // records
 	Fetched      int64
-	Evictions    int64            // from the shards' producer tables
 	Requests     map[string]int64 // by name
 	Closed       map[string]int64 // by reason
 	Errors       map[PartitionError]int64
@@ -120,8 +119,8 @@ func (s *Server) Stats() Stats {
 	st := &s.stats
 	return Stats{
 		Connections: st.connections.Load(), Produced: st.produced.Load(), Fetched: st.fetched.Load(),
-		Evictions: s.stack.Topics.ProducerEvictions(), PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
-		Requests: st.requests.snapshot(), Closed: st.closed.snapshot(), Errors: st.errors.snapshot(),
+		PendingBytes: s.memory.produce.used.Load() + s.memory.records.used.Load(),
+		Requests:     st.requests.snapshot(), Closed: st.closed.snapshot(), Errors: st.errors.snapshot(),
 		Fenced: s.stack.Transactions.Fenced(), FailedLogins: st.failedLogins.snapshot(),
 	}
 }

@@ -39,7 +39,7 @@ func AppendTo(b *broker.Broker, ack localtier.Ack) func(context.Context, []Batch
 }
 
 func appendOf(batch Batch, ack localtier.Ack) broker.Append {
-	a := broker.Append{Stream: batch.Stream, Rows: batch.Rows, Ack: ack}
+	a := broker.Append{Stream: batch.Stream, Rows: batch.Rows, Ack: ack, Request: batch.Request}
 	if batch.Identity != "" {
 		a.Producer = localtier.Producer{ID: batch.Identity, Sequence: onlyAppend}
 	}

@@ -22,7 +22,9 @@ type Batch struct {
 	// Identity is made of the whole request: the same batch again, on whatever process, is to
 	// be answered as the first was, and not appended twice. Empty: append it in any case.
 	Identity string
-	Rows     []segment.Row
+	// Request is the same for all batches of a request, which then share an entry of each shard's producer window.
+	Request string
+	Rows    []segment.Row
 	// Token is the one that the sender presented, or empty.
 	Token string
 }
@@ -156,10 +158,13 @@ func lanesOf(writes []streamWrite) (lanes [][]*streamWrite) {
 
 // writePart appends one part of each stream of a lane.
 func (r *Receiver) writePart(ctx context.Context, token, request string, lane []*streamWrite, index int) {
-	batches := make([]Batch, len(lane))
+	batches, shared := make([]Batch, len(lane)), ""
+	if !r.KeepRepeats {
+		shared = identity(request, index, &part{})
+	}
 	for i, w := range lane {
 		p := w.parts[index]
-		batches[i] = Batch{Stream: w.stream, Rows: p.rows, Token: token}
+		batches[i] = Batch{Stream: w.stream, Rows: p.rows, Token: token, Request: shared}
 		if !p.timeless && !r.KeepRepeats {
 			batches[i].Identity = identity(request+w.stream, index, p)
 		}

@@ -9,7 +9,6 @@ import (
 func observeKafka(s sink, st kafka.Stats) {
 	s.put("strandline_kafka_connections", float64(st.Connections))
 	s.put("strandline_kafka_pending_bytes", float64(st.PendingBytes))
-	s.put("strandline_kafka_producer_evictions_total", float64(st.Evictions))
 	s.put("strandline_kafka_records_total", float64(st.Produced), "Produce")
 	s.put("strandline_kafka_records_total", float64(st.Fetched), "Fetch")
 	for cause, n := range st.Fenced {

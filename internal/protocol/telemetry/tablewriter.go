@@ -26,7 +26,6 @@ func writerTable() []Group {
 		{Title: "Kafka listener", From: from, Metrics: []Metric{
 			{Name: "strandline_kafka_connections", Kind: Gauge, Unit: None, Help: "Open Kafka connections.", optional: true},
 			{Name: "strandline_kafka_pending_bytes", Kind: Gauge, Unit: Bytes, Help: "Memory held by Produce requests that are not acknowledged yet.", optional: true},
-			{Name: "strandline_kafka_producer_evictions_total", Kind: Counter, Unit: None, Help: "Native producers and idempotency keys that a shard forgot early because its producer window was full. Their retries may be stored twice.", optional: true},
 			{Name: "strandline_kafka_producers_fenced_total", Kind: Counter, Unit: None, Labels: []string{"cause"}, Help: "Transactional producers that were fenced other than by their timeout or a successor: requests-lost, requests-in-doubt, rows-in-doubt, offsets-in-doubt, no-coordinator, rebuild or operator.", optional: true},
 			{Name: "strandline_kafka_requests_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Kafka requests by name, such as Produce.", optional: true},
 			{Name: "strandline_kafka_records_total", Kind: Counter, Unit: None, Labels: []string{"request"}, Help: "Records acknowledged by Produce, including retries, and returned by Fetch.", optional: true},

@@ -23,6 +23,8 @@ type Append struct {
 	Key      string
 	// Unique promises that Producer's sequence is never used for other rows, which saves their digest.
 	Unique bool
+	// Request names the request of a Producer that makes only this append; see localtier.AppendOptions. A Key is one too.
+	Request string
 	// IfLast is a condition, as in localtier.AppendOptions.
 	IfLast string
 	// ConfirmLater leaves the acknowledgement to Session.Confirm, as in localtier.AppendOptions.
@@ -117,19 +119,33 @@ func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, er
 
 // options leaves missing times to the writer, which needs to see them to verify a retry.
 func (a *Append) options() localtier.AppendOptions {
-	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Key != "" || a.Unique, ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
+	request := a.request()
+	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Unique || request != "", ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
 	o.ConfirmLater = a.ConfirmLater
 	if a.Key != "" {
 		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
 	}
+	if o.Producer.ID != "" {
+		o.Request = request
+	}
 	o.Producer.ID = storedProducer(a.namespace, o.Producer.ID)
 	return o
+}
+
+// request returns what identifies the append's request, or "" if its producer may make other appends.
+func (a *Append) request() string {
+	if a.Key != "" || a.Producer.Sequence != 1 {
+		return a.Key
+	}
+	return cmp.Or(a.Request, namespace.OneTimeRequest(a.Producer.ID))
 }
 
 // explain restates the writer's error in terms of the caller's key or producer.
 func (a *Append) explain(err error) error {
 	switch {
 	case err == nil:
+	case a.Key != "" && errors.Is(err, localtier.ErrRetryUnverifiable):
+		err = fmt.Errorf("%w, or the stream's rows were deleted since its first use: nothing was appended; to store these rows, use a new key", ErrKeyReused)
 	case a.Key != "" && errors.Is(err, localtier.ErrSequence):
 		err = fmt.Errorf("%w: nothing was appended: retry with the original rows, or use a new key for these rows", ErrKeyReused)
 	case a.Limited() && errors.Is(err, localtier.ErrSequence):

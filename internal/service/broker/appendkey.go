@@ -13,6 +13,8 @@ import (
 // and the key, and its sequence from the rows. The shard itself can therefore tell a retry from
 // other rows under the same key, durably and on whichever process owns it by then.
 //
+// The appends of a multi-stream request share one entry of that table; see localtier.AppendOptions.Request.
+//
 // A shard remembers its segment.MaxProducers most recently used producers, including keys, and others
 // within its producer window. A later retry is stored again. Rows that are lost with a disk take their key with them.
 

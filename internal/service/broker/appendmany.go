@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// MaxAppends keeps a request well within the segment.MaxProducers that a shard remembers, so
-	// that all of it can be retried.
+	// MaxAppends bounds the memory of a request, and the time for which it holds a shard's lock.
 	MaxAppends = 1000
 	// AppendOverhead is the most memory for one append of AppendMany. One that has to wait by
 	// itself, such as a retry, needs a goroutine.
@@ -32,7 +31,7 @@ type AppendResult struct {
 }
 
 // AppendMany runs up to MaxAppends independent appends to different streams, which share fsyncs
-// and slots. They must have the same Ack, Key and ConfirmLater. After an error, nothing was appended. An
+// and slots. They must have the same Ack, Key, Request and ConfirmLater. After an error, nothing was appended. An
 // append outside the caller's limits fails by itself.
 func (s *Session) AppendMany(ctx context.Context, appends []Append) ([]AppendResult, error) {
 	r, err := s.Rights(access.Append)

@@ -13,7 +13,7 @@ import (
 type Remote interface {
 	Append(ctx context.Context, owner string, c Caller, a *Append) (localtier.Result, error)
 	// AppendMany returns a result for each append, or errors.ErrUnsupported if the owner can only take
-	// them singly. The appends have the same Ack, Key and ConfirmLater.
+	// them singly. The appends have the same Ack, Key, Request and ConfirmLater.
 	AppendMany(ctx context.Context, owner string, c Caller, appends []Append) ([]AppendResult, error)
 	// Flush returns the shards that the owner published. A nil list means all that it owns.
 	Flush(ctx context.Context, owner string, c Caller) ([]segment.Shard, error)

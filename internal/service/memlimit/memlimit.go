@@ -79,7 +79,7 @@ func (h Heap) Writer(c localtier.Config, shards uint32) localtier.Config {
 		c.IndexBytes = cmp.Or(c.IndexBytes, h.localIndex())
 		// An entry takes about 55 bytes, and 30 more during a checkpoint.
 		c.ProducerWindow.Kafka = cmp.Or(c.ProducerWindow.Kafka, h.tasks(384, producerwindow.DefaultKafka))
-		c.ProducerWindow.Native = cmp.Or(c.ProducerWindow.Native, h.tasks(768, producerwindow.DefaultNative))
+		c.ProducerWindow.Native = cmp.Or(c.ProducerWindow.Native, h.tasks(192, producerwindow.DefaultNative))
 	}
 	return c
 }

@@ -159,12 +159,3 @@ func (p *partition) enqueue(ctx context.Context, namespace string, b topic.Batch
 
 // topicSalt makes every producer new to a topic that was deleted and created again.
 func topicSalt(topicID string) int64 { return int64(xxhash.Sum64String(topicID) >> 1) }
-
-// ProducerEvictions counts the producers and keys that this process's shards have forgotten for
-// lack of space, since the last reshard.
-func (s *Service) ProducerEvictions() int64 {
-	if log := s.broker.TopicLog(); log != nil {
-		return log.Evictions()
-	}
-	return 0
-}

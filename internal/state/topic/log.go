@@ -143,6 +143,4 @@ type Log interface {
 	Reload(stream string)
 	// Pause is the writer's PauseStreams for the prefixes of many topics, at the cost of one.
 	Pause(ctx context.Context, prefixes []string) (shards []segment.Shard, resume func(), err error)
-	// Evictions counts the producers that the writer's shards have forgotten for lack of space.
-	Evictions() int64
 }

@@ -32,8 +32,8 @@ type clock struct {
 
 // mark says that the rows before a seq were published by a tick.
 type mark struct {
-	next            segment.Seq
-	elapsed, served int
+	next   segment.Seq
+	served int
 }
 
 func (c *clock) tick(published segment.Seq, counts bool) {
@@ -43,7 +43,7 @@ func (c *clock) tick(published segment.Seq, counts bool) {
 	}
 	n := len(c.marks)
 	if n == 0 || c.marks[n-1].next < published {
-		c.marks = append(c.marks[:min(n, maxMarks)], mark{published, c.elapsed, c.served})
+		c.marks = append(c.marks[:min(n, maxMarks)], mark{published, c.served})
 	}
 }
 
@@ -57,14 +57,4 @@ func (c *clock) horizon() segment.Seq {
 		c.marks = c.marks[1:]
 	}
 	return c.marks[0].next
-}
-
-// publishedAt returns a tick by which the rows before a seq were published.
-func (c *clock) publishedAt(next segment.Seq) int {
-	for _, m := range c.marks {
-		if m.next >= next {
-			return m.elapsed
-		}
-	}
-	return c.elapsed
 }

@@ -14,8 +14,9 @@ const (
 	DefaultTime = 5 * time.Minute
 	// DefaultKafka lets 200 producers on 2,000 partitions all restart within the window, in about 55 MB.
 	DefaultKafka = 1_000_000
-	// DefaultNative is five minutes of 1,600 idempotency keys per second.
-	DefaultNative = 500_000
+	// DefaultNative is twice what 5,000 keyed requests per second need, because an entry stays for up to
+	// six minutes, and a new owner keeps it for that long again. It takes about 220 MB.
+	DefaultNative = 4_000_000
 )
 
 // Limits bound the windows of one writer. Zero fields take the defaults.
@@ -24,7 +25,7 @@ type Limits struct {
 	Time time.Duration
 	// Kafka is the number of pairs of producer and partition at which new ones are delayed.
 	Kafka int
-	// Native is the number of other producers and keys at which the oldest are forgotten early.
+	// Native is the number of other producers and keyed requests at which new ones are delayed.
 	Native int
 	// Recent is the size of each shard's recent table. Only tests change it, in all processes alike.
 	Recent int

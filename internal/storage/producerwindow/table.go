@@ -127,12 +127,12 @@ func (t *Table) forgetNative(before segment.Seq) {
 	}
 }
 
-// Shed forgets the oldest native appends until at most limit remain, and returns their number. It
-// frees an eighth at a time, because each round reads the whole table.
-func (t *Table) Shed(limit int) (forgotten int) {
+// DropExpired bounds a table that is read from the bucket, where appends have no age. An owner admits at
+// most Limits.Native of them at a time, so one that precedes far more than that had expired.
+// It frees an eighth at a time, because each round reads the whole table.
+func (t *Table) DropExpired(l Limits) {
 	const sampleSize = 1024
-	had := t.native.len
-	for t.native.len > limit {
+	for limit := max(l.Native, DefaultNative) * 3 / 2; t.native.len > limit; {
 		var sample []segment.Seq
 		for e := range t.native.all() {
 			if sample = append(sample, e.first); len(sample) == sampleSize {
@@ -142,7 +142,6 @@ func (t *Table) Shed(limit int) (forgotten int) {
 		slices.Sort(sample)
 		t.forgetNative(sample[len(sample)/8] + 1)
 	}
-	return had - t.native.len
 }
 
 // Open is the set of open transactions.

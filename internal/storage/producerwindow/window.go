@@ -11,22 +11,30 @@ import (
 // Budget is the memory that the windows of a writer share.
 type Budget struct {
 	Limits
-	kafka     atomic.Int64 // entries
-	sharing   atomic.Int64 // windows with native entries
-	forgotten atomic.Int64
+	kafka, native atomic.Int64 // entries
 }
 
 // NewBudget applies the defaults to l.
 func NewBudget(l Limits) *Budget { return &Budget{Limits: l.WithDefaults()} }
 
-// Forgotten counts the native producers and keys that were forgotten early.
-func (b *Budget) Forgotten() int64 { return b.forgotten.Load() }
+// Delays reports whether a producer that would need a new entry has to wait. Nothing is ever forgotten to make space.
+func (b *Budget) Delays(producer string) bool {
+	if isKafka(producer) {
+		return b.KafkaFull()
+	}
+	return b.NativeFull()
+}
 
-// Delays reports whether a producer that would need a new entry has to wait.
-func (b *Budget) Delays(producer string) bool { return b.Full() && isKafka(producer) }
+// KafkaFull reports whether Limits.Kafka is reached.
+func (b *Budget) KafkaFull() bool { return b.kafka.Load() >= int64(b.Kafka) }
 
-// Full reports whether Limits.Kafka is reached.
-func (b *Budget) Full() bool { return b.kafka.Load() >= int64(b.Kafka) }
+// NativeFull reports whether Limits.Native is reached.
+func (b *Budget) NativeFull() bool { return b.native.Load() >= int64(b.Native) }
+
+// crowded reports whether the memory will soon be needed.
+func (b *Budget) crowded() bool {
+	return b.kafka.Load() > int64(b.Kafka/2) || b.native.Load() > int64(b.Native/2)
+}
 
 // Ancestor is a closed chain. Its table includes its recent table, and is read-only.
 type Ancestor struct {
@@ -51,14 +59,14 @@ type Window struct {
 	table     *Table
 	ancestors []Epoch // newest first
 	open      Open    // as of the last expiry, or the restore
-	charged   struct{ kafka, sharing int64 }
+	charged   struct{ kafka, native int64 }
 	evicted   bool
 	closed    bool
 
 	clock  clock
 	quiet  int // ticks since the last request
 	swept  int // clock.served
-	intact int // clock.elapsed since which nothing is forgotten
+	intact int // clock.elapsed since which no append is missing
 }
 
 // New returns an empty window.
@@ -81,27 +89,21 @@ func (w *Window) Add(p segment.Producer, d segment.RowsDigest) {
 	w.charge()
 }
 
-// charge updates the budget after a change, and keeps the native entries within this shard's share.
+// charge updates the budget after a change.
 func (w *Window) charge() {
-	if w.closed {
-		return
-	}
-	w.setCharge(int64(w.table.kafka.len), int64(min(w.table.native.len, 1)))
-	forgotten := w.table.Shed(w.budget.Native / int(max(w.budget.sharing.Load(), 1)))
-	if forgotten > 0 {
-		w.budget.forgotten.Add(int64(forgotten))
-		w.intact = max(w.intact, w.clock.publishedAt(w.table.nativeFrom))
+	if !w.closed {
+		w.setCharge(int64(w.table.kafka.len), int64(w.table.native.len))
 	}
 }
 
-func (w *Window) setCharge(kafka, sharing int64) {
+func (w *Window) setCharge(kafka, native int64) {
 	if kafka != w.charged.kafka {
 		w.budget.kafka.Add(kafka - w.charged.kafka)
 	}
-	if sharing != w.charged.sharing {
-		w.budget.sharing.Add(sharing - w.charged.sharing)
+	if native != w.charged.native {
+		w.budget.native.Add(native - w.charged.native)
 	}
-	w.charged.kafka, w.charged.sharing = kafka, sharing
+	w.charged.kafka, w.charged.native = kafka, native
 }
 
 // Close gives the window's share of the budget back. Requests in flight can still use the window.
@@ -170,6 +172,25 @@ func (w *Window) Inherited(stream, producer string) (*Ancestor, Append) {
 	return nil, Append{}
 }
 
+// Found is an append in a closed chain.
+type Found struct {
+	Ancestor *Ancestor
+	Last     Append
+}
+
+// AllInherited returns a producer's last append in each chain that held a stream before, even if it is outdated.
+func (w *Window) AllInherited(stream, producer string) (all []Found) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, epoch := range w.ancestors {
+		chain := epoch.Chains[segment.ShardOf(stream, epoch.Shards)]
+		if last, found := chain.Table.Get(producer); found {
+			all = append(all, Found{chain, last})
+		}
+	}
+	return all
+}
+
 // Heard notes a request from an idempotent producer.
 func (w *Window) Heard() {
 	if !w.heard.Load() {
@@ -188,10 +209,8 @@ func (w *Window) Tick(published segment.Seq, healthy bool) (expire bool) {
 	if w.quiet++; w.heard.Swap(false) {
 		w.quiet = 0
 	}
-	crowded := w.budget.kafka.Load() > int64(w.budget.Kafka/2)
-	inUse := w.quiet < quietTicks || crowded
+	inUse := w.quiet < quietTicks || w.budget.crowded()
 	w.clock.tick(published, healthy && inUse && !w.expiryDue())
-	w.charge() // other shards may have reduced this one's share
 	return w.expiryDue()
 }
 

@@ -69,6 +69,39 @@ func TestTableIsCompactAndKeepsTheLastAppends(t *testing.T) {
 	}
 }
 
+func TestWindowHoldsFiveThousandKeysPerSecond(t *testing.T) {
+	if testing.Short() {
+		t.Skip("adds two million keys")
+	}
+	const perTick, ticks = 5000, windowTicks + slackTicks + 2*sweepTicks + 1
+	budget := NewBudget(Limits{})
+	w := New(budget)
+	var most, memory int
+	for tick := range ticks {
+		for n := tick * perTick; n < (tick+1)*perTick; n++ {
+			w.Add(segment.Producer{ID: fmt.Sprint("~k", n), Sequence: 1 << 62, First: segment.Seq(n + 1), Last: segment.Seq(n + 1)}, segment.RowsDigest{})
+		}
+		if entries := w.State().Entries; entries > most {
+			most, memory = entries, 0
+			for _, b := range w.table.native.buckets {
+				memory += cap(b) * int(unsafe.Sizeof(entry{}))
+			}
+		}
+		if w.Heard(); w.Tick(segment.Seq((tick+1)*perTick+1), true) {
+			w.Expire(nil)
+		}
+		if _, found := w.Get(fmt.Sprint("~k", max(tick-windowTicks, 0)*perTick)); !found || budget.Delays("~knew") {
+			t.Fatalf("second %d: a key of five minutes ago is known: %v; new keys wait: %v", tick, found, budget.Delays("~knew"))
+		}
+	}
+	checkpoint := len(w.Encode(Position{}, Recent{})) / w.State().Entries
+	t.Logf("at most %d entries, with %d bytes of memory each, and %d in a checkpoint", most, memory/most, checkpoint)
+	// A new owner keeps the entries that it restores for a whole window.
+	if 2*most > DefaultNative || memory > 56*most || checkpoint > usualEntryBytes {
+		t.Error("that exceeds the budget")
+	}
+}
+
 func TestRecentTableEvictsNothingFromCompleteFrom(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for limit := 1; limit < 20; limit++ {

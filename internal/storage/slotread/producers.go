@@ -194,6 +194,7 @@ func (p *slotProducers) chunk(c *segment.Chunk, raw []byte) error {
 			if err != nil {
 				return err
 			}
+			x.ID = namespace.Entry(x.ID)
 			if ok && p.each != nil {
 				p.each(producerwindow.Append{Producer: x, Digest: p.digestOf(x)})
 			} else if ok {

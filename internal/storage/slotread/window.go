@@ -206,5 +206,5 @@ func (r *windowReplay) passed(p *slotProducers) {
 		r.snapshot(producerwindow.Recent{Producers: p.start, Digests: p.digests[:p.startDigests]})
 	}
 	r.complete = r.complete || slot.Base <= r.checkpoint.Next
-	r.table.Shed(2 * r.Limits.Native) // only a bound on memory: the owner applies and reports its own limit
+	r.table.DropExpired(r.Limits)
 }

@@ -182,6 +182,26 @@ func (w *Window) AncestorOf(stream, producer string) (*producerwindow.Ancestor, 
 	return w.evicted.Inherited(stream, producer)
 }
 
+// AllAncestorsOf is AncestorOf for a request, whose batches can be in several epochs.
+func (w *Window) AllAncestorsOf(stream, request string) []producerwindow.Found {
+	if w.Chain.Epoch == 1 {
+		return nil
+	}
+	all := w.evicted.AllInherited(stream, request)
+	for _, epoch := range w.ancestors {
+		c := epoch.chains[segment.ShardOf(stream, epoch.shards)]
+		last, ok := c.table.Get(request)
+		if !ok || slices.ContainsFunc(all, func(f producerwindow.Found) bool { return f.Ancestor.Chain == c.chain }) {
+			continue
+		}
+		digest, _ := c.table.Digest(last)
+		all = append(all, producerwindow.Found{
+			Ancestor: &producerwindow.Ancestor{Chain: c.chain, Term: c.term}, Last: producerwindow.Append{Producer: last, Digest: digest},
+		})
+	}
+	return all
+}
+
 // EachAncestorTable visits the recent producers of each closed chain that LoadAncestors has read.
 func (w *Window) EachAncestorTable(visit func([]segment.Producer)) {
 	for _, epoch := range w.ancestors {

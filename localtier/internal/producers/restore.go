@@ -25,12 +25,8 @@ type inheritedWindow struct {
 
 // Begin runs before the shard serves, and does no I/O. If the recent tables may have evicted
 // producers, it leaves the restore to Run, and only unknown producers wait for that.
-func (w *Window) Begin(bucketDown bool) {
+func (w *Window) Begin() {
 	limit := w.budget.Recent
-	w.started = time.Now()
-	if bucketDown {
-		w.started = w.started.Add(-LocalPatience)
-	}
 	remembered := w.recent.Len()
 	for _, epoch := range w.ancestors {
 		_, most := epoch.sizes()

@@ -2,6 +2,7 @@ package producers
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
@@ -48,12 +49,11 @@ type Shared struct {
 	budget *producerwindow.Budget
 	reads  chan struct{}
 	closed closedTables
+
+	sharesEntries atomic.Bool // see Window.SharesEntries
 }
 
 // NewShared limits the size of a writer's windows, and how many are read at once.
 func NewShared(limits producerwindow.Limits, reads int) *Shared {
 	return &Shared{budget: producerwindow.NewBudget(limits), reads: make(chan struct{}, reads)}
 }
-
-// Forgotten counts the native producers and keys that were forgotten early.
-func (s *Shared) Forgotten() int64 { return s.budget.Forgotten() }

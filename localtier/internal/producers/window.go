@@ -1,9 +1,11 @@
 package producers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -16,9 +18,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// LocalPatience is how long after a shard's start an ack=local append waits for the window. Such
-// appends must continue without the bucket.
-const LocalPatience = 5 * time.Second
+// levelTicks is the interval at which a busy shard checks whether the format level was raised.
+const levelTicks = 10
 
 // ErrRestoring means that the shard cannot tell yet whether it knows a producer.
 var ErrRestoring = errors.New("its earlier producers are still being read from the bucket")
@@ -34,14 +35,14 @@ type Window struct {
 
 	evicted   *producerwindow.Window // has its own lock
 	ancestors []ancestorEpoch        // newest first; read-only after LoadAncestors
-	started   time.Time
 	restoring atomic.Bool
 	failure   atomic.Pointer[error] // of the last restore or checkpoint
 
 	// The fields below belong to Run.
 	inherited *inheritedWindow // nil unless it is restoring
 	held      []*closedProducers
-	upgraded  bool
+	level     formatlevel.Level // as last read
+	ticks     int
 	saves     windowSaves
 }
 
@@ -51,38 +52,65 @@ func NewWindow(env *shardenv.Env, shard Shard, recent Recent, o Options) *Window
 	return &Window{Env: env, shard: shard, recent: recent, opts: o, budget: budget, evicted: producerwindow.New(budget)}
 }
 
-// Admit decides whether the shard can tell now if a request is a retry, and can remember it if not.
-// It fails with ErrRestoring until the window is restored, and with partitions.ErrProducerLimit.
-func (w *Window) Admit(stream, id string, localAck bool) error {
-	if id == "" {
-		return nil
-	}
+// Ready fails with ErrRestoring unless the shard can tell now whether a producer's request is a retry.
+func (w *Window) Ready(id string) error {
 	w.evicted.Heard()
-	restoring := w.restoring.Load()
-	if !restoring && !w.budget.Delays(id) {
-		return nil
-	}
-	if w.recent.Has(id) {
-		return nil
-	}
-	if restoring && w.awaitsRestore(localAck) {
+	if w.restoring.Load() && !w.recent.Has(id) {
 		return ErrRestoring
-	}
-	if earlier, _ := w.AncestorOf(stream, id); earlier != nil {
-		return nil
-	}
-	if w.budget.Delays(id) && w.recent.Len() >= w.budget.Recent {
-		return fmt.Errorf("%w: %s", partitions.ErrProducerLimit, w.limitText())
 	}
 	return nil
 }
 
-func (w *Window) awaitsRestore(localAck bool) bool {
-	return !localAck || time.Since(w.started) < LocalPatience
+// Admit fails with partitions.ErrProducerLimit if the producer is new, and the writer has no space to remember it.
+func (w *Window) Admit(stream, id string) error {
+	if !w.budget.Delays(id) || w.recent.Len() < w.budget.Recent || w.recent.Has(id) {
+		return nil
+	}
+	if earlier, _ := w.AncestorOf(stream, id); earlier != nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", partitions.ErrProducerLimit, w.limitText())
 }
 
+// limitText names each limit that is reached.
 func (w *Window) limitText() string {
-	return fmt.Sprintf("the writer remembers %d pairs of Kafka producer and partition, so new ones wait until others expire; reuse producers, or add writers", w.budget.Kafka)
+	var reached []string
+	if w.budget.KafkaFull() {
+		reached = append(reached, fmt.Sprintf("%d pairs of Kafka producer and partition", w.budget.Kafka))
+	}
+	if w.budget.NativeFull() {
+		reached = append(reached, fmt.Sprintf("%d idempotency keys and producers", w.budget.Native))
+	}
+	return fmt.Sprintf("the writer remembers %s, so new ones wait until others expire; reuse producers, send larger requests, or add writers",
+		cmp.Or(strings.Join(reached, " and "), "too many producers"))
+}
+
+// SharesEntries reports whether the batches of a request may share one entry, which release 0.6.0 would
+// not find. A writer checks that once one of its shards has filled its recent table.
+func (w *Window) SharesEntries() bool { return w.opts.Shared.sharesEntries.Load() }
+
+// watchLevel runs once per tick. After an error, entries stay separate until the next check.
+func (w *Window) watchLevel(ctx context.Context) {
+	due := w.ticks%levelTicks == 0
+	w.ticks++
+	if !due || w.SharesEntries() {
+		return
+	}
+	if err := w.readLevel(ctx); err != nil {
+		w.Logger.Debug("cannot read the format level; retrying", "chain", w.Chain.String(), "error", err)
+	}
+}
+
+func (w *Window) readLevel(ctx context.Context) error {
+	level, err := formatlevel.ReadState(ctx, statetable.Of(w.Catalog))
+	if err != nil {
+		return err
+	}
+	w.level = level
+	if level >= formatlevel.Release07 {
+		w.opts.Shared.sharesEntries.Store(true)
+	}
+	return nil
 }
 
 // Run restores, expires and saves the window. It sleeps until the shard needs one.
@@ -94,6 +122,7 @@ func (w *Window) Run(ctx context.Context) {
 	} else if !w.awaitUse(ctx) {
 		return
 	}
+	w.watchLevel(ctx)
 	var published segment.ID
 	wakeup.Poll{Every: w.budget.Tick()}.Run(ctx, func(ctx context.Context) error {
 		if w.shard.StoppedBy() != nil {
@@ -105,6 +134,7 @@ func (w *Window) Run(ctx context.Context) {
 		if w.evicted.Tick(row.NextSeq, !stuck && w.shard.Refusal() == nil) {
 			w.expire(ctx)
 		}
+		w.watchLevel(ctx)
 		w.save(ctx)
 		return nil
 	})
@@ -136,12 +166,11 @@ func (w *Window) expire(ctx context.Context) {
 
 // hasCheckpoints reports whether the format level allows them. Older auditors would not advance them.
 func (w *Window) hasCheckpoints(ctx context.Context) (bool, error) {
-	if w.upgraded {
+	if w.level >= formatlevel.Release05 {
 		return true, nil
 	}
-	level, err := formatlevel.ReadState(ctx, statetable.Of(w.Catalog))
-	w.upgraded = err == nil && level >= formatlevel.Release05
-	return w.upgraded, err
+	err := w.readLevel(ctx)
+	return w.level >= formatlevel.Release05, err
 }
 
 // failed records the result of a restore or a checkpoint, and logs the first of a series of failures.
@@ -164,17 +193,14 @@ func (w *Window) lastFailure() error {
 func (w *Window) Status() (length time.Duration, warning string) {
 	limits := w.budget
 	length = w.evicted.State().Length
-	if w.restoring.Load() && time.Since(w.started) >= LocalPatience {
-		length = 0
-	}
 	switch err := w.lastFailure(); {
 	case err != nil:
 		warning = fmt.Sprintf("shard %d cannot read or save its producer window, which delays new producers after a restart or failover; check the bucket, and the writer's access to %s (%v)",
 			w.Chain.Shard, segment.ProducersPrefix, err)
-	case limits.Full():
+	case limits.KafkaFull(), limits.NativeFull():
 		warning = w.limitText()
 	case length < limits.Time:
-		warning = fmt.Sprintf("shard %d recognises retries for %v instead of %v, and may store later ones twice; use named producers instead of idempotency keys, add writers, or run strandline upgrade if you have not",
+		warning = fmt.Sprintf("shard %d recognises retries for %v instead of %v, because it could not restore its earlier producers; run strandline fsck, and strandline upgrade if you have not",
 			w.Chain.Shard, length, limits.Time)
 	}
 	return length, warning
