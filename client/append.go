@@ -27,6 +27,7 @@ const (
 
 // AppendOptions of one append. The zero value is for rows that must not come in twice and must
 // not be lost: the client makes an Idempotency-Key and repeats the append until it has an answer.
+// After its first 1,000 appends, it reuses a few producers instead.
 type AppendOptions struct {
 	Ack Ack
 	// Key is the Idempotency-Key, 1 to 200 printable ASCII bytes: for a caller that itself
@@ -76,6 +77,14 @@ type Appended struct {
 // any other kind: the rows may be there; the same call with the same Key or Sequence answers what
 // became of them. ErrKeyReused and ErrSequence: other rows stand under this number, or a gap would.
 func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
+	if o.Key == "" && o.Producer == "" && o.Sequence == 0 && !o.AtMostOnce {
+		return c.appendPooled(ctx, stream, rows, o)
+	}
+	return c.appendOnce(ctx, stream, rows, o)
+}
+
+// appendOnce appends under the key or producer of the options, or else under a new key.
+func (c *Client) appendOnce(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
 	q, err := c.appendCall(stream, rows, o)
 	if err != nil {
 		return Appended{}, fmt.Errorf("append to %q: %w", stream, err)

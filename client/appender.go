@@ -23,6 +23,7 @@ type Appender struct {
 	sequence uint64 // of the last call
 	last     *lastAppend
 	bulk     *MultiAppender // of Send; may be nil
+	borrows  bool           // the next call uses one of the client's producers, because no other may follow
 }
 
 // NewAppender makes one; it asks nobody. Key, Producer and Sequence of the options are the
@@ -37,7 +38,8 @@ func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended
 	if a.bulk != nil && len(a.bulk.groups) > 0 {
 		return got, fmt.Errorf("%w: Append would overtake the rows of Send: call Wait first", ErrConfig)
 	}
-	if a.options.AtMostOnce {
+	if a.options.AtMostOnce || a.borrows {
+		a.borrows = false
 		got, err = a.client.Append(ctx, a.stream, rows, a.options)
 	} else {
 		a.advance()

@@ -40,6 +40,8 @@ type Batcher struct {
 	// idle are those of streams without one: a stream stays one producer.
 	idle    map[string]*Appender
 	senders sync.WaitGroup
+	// overflowed means that there are more streams than idle keeps, so most would use a new producer only once.
+	overflowed bool
 }
 
 // maxIdle bounds what is kept; without it a stream gets a new producer.
@@ -102,6 +104,7 @@ func (b *Batcher) Append(ctx context.Context, stream string, row segment.Row) (s
 	if s == nil {
 		if s = (&stack{to: b.idle[stream]}); s.to == nil {
 			s.to = b.client.NewAppender(stream, b.cfg.Append)
+			s.to.borrows = b.overflowed
 		}
 		b.waiting[stream] = s
 		b.senders.Go(func() { b.send(stream, s) })
@@ -173,6 +176,7 @@ func (b *Batcher) next(stream string, s *stack, cancel context.CancelFunc) []*wa
 		delete(b.waiting, stream)
 		if len(b.idle) >= maxIdle {
 			clear(b.idle)
+			b.overflowed = true
 		}
 		b.idle[stream] = s.to
 	}

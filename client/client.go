@@ -107,6 +107,7 @@ type Client struct {
 	forwarding   forwarding
 	checkedPaths checkedPaths
 	atRisk       appendsAtRisk
+	producers    producerPool
 
 	mu     sync.Mutex
 	owners map[place]string   // where a place was served last

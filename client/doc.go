@@ -9,7 +9,7 @@
 //
 //   - Which server. Any configured URL will do: one that does not serve a shard says who does
 //     (421), the client goes there and remembers it, and forgets it when that server stops.
-//   - Lost answers. An append carries an Idempotency-Key of the client's making, so that it may be
+//   - Lost answers. An append carries a key or producer of the client's making, so that it may be
 //     sent again without coming in twice, also to another server. See AppendOptions for producers
 //     with numbers of their own, and for appends that are sent once at most.
 //   - Refusals that pass. A server that is busy or has to wait for its bucket says when to come

@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -22,7 +22,7 @@ const (
 	// multiPosts limits concurrent multi-stream requests.
 	multiPosts = 4
 	// maxMultiProducers bounds the streams whose producers are kept between calls, at about 300
-	// bytes each. A new producer costs its shard another table entry.
+	// bytes each.
 	maxMultiProducers = 100_000
 	// multiHops is how often an append is sent in a multi-stream request: once, then to its owner.
 	multiHops = 2
@@ -30,7 +30,7 @@ const (
 	singlePosts = 8
 )
 
-// MultiAppender appends to many streams in few requests. Each stream has its own producer, as
+// MultiAppender appends to many streams in few requests. Each append has a producer, as
 // with an Appender, so retries store nothing twice. With an older server it sends one request per
 // stream. A call may have any size, and is cheapest with many rows per stream. It is not safe for
 // concurrent use.
@@ -45,6 +45,8 @@ type MultiAppender struct {
 
 	producerPrefix string // random
 	producers      uint64 // named so far
+	own            int    // streams that got their own producer since ownSince
+	ownSince       time.Time
 
 	mu          sync.Mutex // guards the fields below while requests are in flight
 	shards      uint32     // as last reported by a server
@@ -60,6 +62,9 @@ type pendingAppend struct {
 	shard     segment.Shard // as expected
 	result    Appended
 	uncertain bool // an attempt may have stored the rows
+
+	firstOfStream bool
+	oneTime       bool // see chooseProducers
 
 	producer    string // and sequence, of the last attempt
 	sequence    uint64
@@ -88,6 +93,9 @@ func (c *Client) NewMultiAppender(o AppendOptions) *MultiAppender {
 // A large call waits for the mirror or the bucket only once. After Send, Append includes Wait.
 func (m *MultiAppender) Append(ctx context.Context, rows map[string][]segment.Row) ([]Appended, error) {
 	todo, err := m.pending(rows)
+	if err == nil {
+		err = m.chooseProducers(ctx, todo, false)
+	}
 	if err == nil {
 		large := len(m.nextBatch(todo)) < len(todo) || memoryOf(todo) > multiPosts*proxyBodyBytes
 		err = m.sendAll(ctx, todo, large || len(m.groups) > 0)
@@ -125,7 +133,7 @@ func (m *MultiAppender) pending(rows map[string][]segment.Row) ([]*pendingAppend
 			return nil, fmt.Errorf("append to %q: %w", stream, err)
 		}
 		if p.to == nil {
-			p.to = m.client.NewAppender(stream, m.options)
+			p.to, p.firstOfStream = m.client.NewAppender(stream, m.options), true
 			m.streams[stream] = p.to
 		}
 		todo[i] = p
@@ -148,18 +156,20 @@ func watchForLoss(ctx context.Context, batch []*pendingAppend) {
 // producers and sequences, and so gets all the retries and errors of a single append.
 func (m *MultiAppender) send(ctx context.Context, batch []*pendingAppend, later bool) (err error) {
 	for _, p := range batch {
-		if p.to.producer == "" { // the name is short because it is stored with every append
-			m.producers++
-			p.to.producer, p.to.sequence = m.producerPrefix+strconv.FormatUint(m.producers, 36), 0
+		if p.later = later; !p.unnamed() {
+			m.takeSequence(p)
 		}
-		p.to.advance()
-		p.producer, p.sequence, p.later = p.to.producer, p.to.sequence, later
 	}
 	todo := batch
 	for range multiHops {
 		todo, err = m.sendTogether(ctx, todo)
 		if err != nil {
 			return err
+		}
+	}
+	for _, p := range batch {
+		if p.unnamed() { // by itself it takes an entry anyway
+			m.takeSequence(p)
 		}
 	}
 	return sendSingly(ctx, batch)
@@ -175,6 +185,7 @@ func (m *MultiAppender) sendTogether(ctx context.Context, todo []*pendingAppend)
 		for len(appends) > 1 {
 			r := nextRequest(owner, appends)
 			appends = appends[len(r.appends):]
+			m.nameRequest(r.appends)
 			g.Go(func() error {
 				if failed.Load() {
 					return nil

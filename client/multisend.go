@@ -45,6 +45,9 @@ const (
 func (m *MultiAppender) Send(ctx context.Context, rows map[string][]segment.Row) ([]Appended, error) {
 	todo, err := m.pending(rows)
 	if err == nil {
+		err = m.chooseProducers(ctx, todo, true)
+	}
+	if err == nil {
 		err = m.sendAll(ctx, todo, true)
 	}
 	if err == nil {
@@ -193,6 +196,9 @@ func (m *MultiAppender) finishCall(ctx context.Context, failure error) ([]Append
 	acked := make([]Appended, len(done))
 	for i, p := range done {
 		acked[i] = p.result
+		if p.to.producer == p.producer && p.to.hasOneTimeProducer() {
+			p.to.producer = ""
+		}
 	}
 	watchForLoss(ctx, done)
 	return acked, failure
