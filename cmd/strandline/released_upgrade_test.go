@@ -24,7 +24,7 @@ import (
 const lastOfOlderLevel = "3d20cae4"
 
 // TestRollingUpgrade replaces two writers of the newest release, while an idempotent producer
-// and a group stay connected. Each version takes a shard from the other, forwards requests to it,
+// and a group stay connected, and a shipper sends and retries keyed requests. Each version takes a shard from the other, forwards requests to it,
 // and compacts and reads its rows. On PostgreSQL, appends are mirrored.
 // It does the same from lastOfOlderLevel. Both runs end by raising the format level.
 func TestRollingUpgrade(t *testing.T) {
@@ -70,6 +70,7 @@ type upgrade struct {
 	acknowledged atomic.Int64 // records in each partition
 	pauseAt      atomic.Int64 // the producer waits when it has sent this many, unless it is 0
 	stopProducer func()
+	shipped      []string // the events of each of shippedStreams; read it after stopProducer
 	member       ordersClient
 	committed    orderOffsets
 	rows         string // appended over HTTP to one stream of each shard
@@ -94,6 +95,7 @@ func startUpgrade(t *testing.T, engine, binary string) *upgrade {
 	c, stop := newOrdersClient(t, u.kafka[:], kgo.StopProducerOnDataLossDetected()), make(chan struct{})
 	var producer sync.WaitGroup
 	producer.Go(func() { u.produce(c, stop) })
+	producer.Go(func() { u.ship(stop) })
 	u.stopProducer = sync.OnceFunc(func() { close(stop); producer.Wait() })
 	t.Cleanup(func() { c.Close(); u.stopProducer() }) // only Close interrupts an idempotent batch
 	return u
@@ -150,6 +152,53 @@ func (u *upgrade) produce(c ordersClient, stop <-chan struct{}) {
 		}
 		u.acknowledged.Add(1)
 	}
+}
+
+func shippedStreams() (streams []string) {
+	for i := range 8 {
+		streams = append(streams, fmt.Sprint("shipped-", i))
+	}
+	return streams
+}
+
+// ship sends each request to both writers until they have acknowledged it, so the second is a retry.
+func (u *upgrade) ship(stop <-chan struct{}) {
+	for pace := time.Tick(100 * time.Millisecond); ; {
+		select {
+		case <-stop:
+			return
+		case <-pace:
+		}
+		if u.pauseAt.Load() != 0 {
+			continue
+		}
+		event := fmt.Sprint(len(u.shipped))
+		var body strings.Builder
+		for _, stream := range shippedStreams() {
+			fmt.Fprintf(&body, `{"stream":%q,"rows":1}`+"\n%s\n", stream, event)
+		}
+		for _, address := range u.http {
+			for !u.acceptsKeyed(address, event, body.String()) && u.t.Context().Err() == nil {
+				<-pace
+			}
+		}
+		u.shipped = append(u.shipped, event)
+	}
+}
+
+func (u *upgrade) acceptsKeyed(address, key, body string) bool {
+	req, err := http.NewRequestWithContext(u.t.Context(), http.MethodPost, "http://"+address+"/v1/rows?ack=shared", strings.NewReader(body))
+	if err != nil {
+		u.t.Error(err)
+		return true
+	}
+	req.Header.Set("Idempotency-Key", key)
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return false // the writer is being replaced
+	}
+	return resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 }
 
 // consume has the group read and commit beyond the records that are in flight now.
@@ -213,6 +262,11 @@ func (u *upgrade) finish(binaries ...string) {
 			n := strings.Count(string(runProgram(u.t, binary, u.args("scan", fmt.Sprint(shard), "--ndjson")...)), `"topics/`+ordersTopic)
 			if records += int64(n); n == 0 {
 				u.t.Errorf("shard %d has no partition", shard)
+			}
+		}
+		for _, stream := range shippedStreams() {
+			if got := strings.Fields(string(runProgram(u.t, binary, u.args("cat", stream)...))); len(got) == 0 || !slices.Equal(got, u.shipped) {
+				u.t.Errorf("%s reads %q in %s, want %q", binary, got, stream, u.shipped)
 			}
 		}
 		if records != end*ordersPartitions {
