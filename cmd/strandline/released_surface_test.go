@@ -114,6 +114,9 @@ func TestReleasedSurface(t *testing.T) {
 			t.Fatalf("read %d bytes of the interface of %s: %v; for a new release, run make released-data", len(released), release, err)
 		}
 		for line := range strings.Lines(string(released)) {
+			if slices.Contains(removed, strings.TrimSpace(line)) {
+				continue
+			}
 			kept := slices.DeleteFunc(strings.Fields(line), func(name string) bool { return slices.Contains(removed, name) })
 			if gone := s.lacks(strings.Join(kept, " ")); gone != "" {
 				t.Errorf("removed or changed since %s: %s\nreleased: %s", release, gone, line)

@@ -94,7 +94,7 @@ func TestProducersOfAForwardedRequestShareAnEntry(t *testing.T) {
 				producer := localtier.Producer{ID: fmt.Sprint(n, "-", i), Sequence: 1}
 				appends = append(appends, broker.Append{Stream: fmt.Sprint("s", i), Rows: oneRow(), Producer: producer, Request: fmt.Sprint(n)})
 			}
-			results, err := p.served.Broker.As(broker.Caller{Forwarding: broker.ForwardAsWriter}).AppendMany(t.Context(), appends)
+			results, err := p.served.Broker.As(broker.Caller{}).AppendMany(t.Context(), appends)
 			a.site.must(err)
 			for _, res := range results {
 				if res.Err != nil || res.Repeated != (attempt > 0) {
