@@ -108,7 +108,10 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 	if err := checkPredecessor(s, q); err != nil {
 		return 0, queued, err
 	}
-	if p.ID != "" && !s.takeSequence(q) || !s.requestUnchanged(q.inRequest) {
+	if !(requestFinder{s}).requestUnchanged(q.inRequest) {
+		return 0, queued, errTaken
+	}
+	if p.ID != "" && !s.takeSequence(q) {
 		return 0, queued, errTaken
 	}
 	joins := q.inRequest != nil && q.inRequest.joins

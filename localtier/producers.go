@@ -55,7 +55,7 @@ func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {
 			res, err = s.retryOfAncestor(ctx, q)
 		}
 		if err == nil && res.Last == 0 {
-			res, err = s.retryInRequest(ctx, q)
+			res, err = requestFinder{s}.retryInRequest(ctx, q)
 		}
 		if err != nil || res.Last != 0 {
 			return res, s.confirmRefusal(ctx, q.stream, err)

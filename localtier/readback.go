@@ -77,7 +77,7 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 		return err
 	}
 	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}
-	plan, err := s.planWithForgotten(ctx, cat, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
+	plan, err := planWithForgotten(ctx, s, cat, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 }
 
 // planWithForgotten returns an empty plan for an unknown stream. If the stream may be forgotten, LiveFrom is after its rows.
-func (s *shardLog) planWithForgotten(ctx context.Context, cat planner, r catalog.PlanRequest) (catalog.Plan, error) {
+func planWithForgotten(ctx context.Context, s *shardLog, cat planner, r catalog.PlanRequest) (catalog.Plan, error) {
 	plan, err := cat.Plan(ctx, r)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return plan, err

@@ -103,30 +103,33 @@ func (o *AppendOptions) requestName() string {
 	return namespace.Request(own, o.Request)
 }
 
+// requestFinder finds the batches that a shard has stored for a request.
+type requestFinder struct{ s *shardLog }
+
 // requestUnchanged reports whether no batch has joined a request since it was searched. The number lock is held.
-func (s *shardLog) requestUnchanged(r *requestState) bool {
-	if r == nil {
+func (r requestFinder) requestUnchanged(state *requestState) bool {
+	if state == nil {
 		return true
 	}
-	last, _, _ := s.carried.producer(r.entry.ID)
-	return last.First == r.entry.First
+	last, _, _ := r.s.carried.producer(state.entry.ID)
+	return last.First == state.entry.First
 }
 
 // durableEntry returns this chain's entry for a request, and the end of its last batch if that was still being written.
-func (s *shardLog) durableEntry(ctx context.Context, name string) (requestEntry, wal.Offset, error) {
+func (r requestFinder) durableEntry(ctx context.Context, name string) (requestEntry, wal.Offset, error) {
 	for {
-		last, known, pending := s.carried.producer(name)
+		last, known, pending := r.s.carried.producer(name)
 		if !known {
 			return requestEntry{producerwindow.Append{Producer: segment.Producer{ID: name}}}, wal.Offset{}, nil
 		}
-		end, err := s.awaitPending(ctx, pending)
+		end, err := r.s.awaitPending(ctx, pending)
 		if errors.Is(err, errTaken) {
 			continue
 		}
 		if err != nil {
 			return requestEntry{}, end, err
 		}
-		if digest, _, current := s.carried.digest(last); current {
+		if digest, _, current := r.s.carried.digest(last); current {
 			return requestEntry{producerwindow.Append{Producer: last, Digest: digest}}, end, nil
 		}
 	}

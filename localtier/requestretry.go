@@ -44,16 +44,16 @@ func (p *requestPart) decide(chain segment.Chain, term segment.Term) {
 
 // findParts decides the parts that a request's entries cover, once those are as durable as ack asks.
 // The other parts are new while the returned state is unchanged.
-func (s *shardLog) findParts(ctx context.Context, name string, ack Ack, parts []*requestPart) (*requestState, error) {
-	entry, end, err := s.durableEntry(ctx, name)
+func (r requestFinder) findParts(ctx context.Context, name string, ack Ack, parts []*requestPart) (*requestState, error) {
+	entry, end, err := r.durableEntry(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	for _, earlier := range s.earlierEntries(name, parts) {
-		s.findInChain(ctx, earlier.chain.Chain, earlier.chain.Term, &earlier.entry, earlier.parts)
+	for _, earlier := range r.earlierEntries(name, parts) {
+		r.findInChain(ctx, earlier.chain.Chain, earlier.chain.Term, &earlier.entry, earlier.parts)
 	}
 	if entry.First != 0 {
-		s.findInChain(ctx, s.chain, s.term, &entry, parts)
+		r.findInChain(ctx, r.s.chain, r.s.term, &entry, parts)
 	}
 	for _, p := range parts {
 		if !p.decided() {
@@ -61,20 +61,20 @@ func (s *shardLog) findParts(ctx context.Context, name string, ack Ack, parts []
 		}
 	}
 	state := &requestState{entry: entry}
-	storedHere := func(p *requestPart) bool { return p.stored.Epoch == s.chain.Epoch }
+	storedHere := func(p *requestPart) bool { return p.stored.Epoch == r.s.chain.Epoch }
 	if !slices.ContainsFunc(parts, storedHere) {
 		return state, nil
 	}
 	if ack != AckLocal && end.Segment == 0 {
-		end.Segment = s.segmentOf(entry.Producer)
+		end.Segment = r.s.segmentOf(entry.Producer)
 	}
-	return state, s.acknowledge(ctx, end, entry.Last, ack)
+	return state, r.s.acknowledge(ctx, end, entry.Last, ack)
 }
 
-func (s *shardLog) findInChain(ctx context.Context, chain segment.Chain, term segment.Term, entry *requestEntry, parts []*requestPart) {
+func (r requestFinder) findInChain(ctx context.Context, chain segment.Chain, term segment.Term, entry *requestEntry, parts []*requestPart) {
 	parts = slices.DeleteFunc(slices.Clone(parts), (*requestPart).decided)
 	if !entry.place(parts) {
-		s.searchParts(ctx, chain, entry, parts)
+		r.searchParts(ctx, chain, entry, parts)
 	}
 	for _, p := range parts {
 		p.decide(chain, term)
@@ -89,10 +89,10 @@ type earlierEntry struct {
 }
 
 // earlierEntries returns the oldest epoch first, because a retry stores only what earlier attempts have left.
-func (s *shardLog) earlierEntries(name string, parts []*requestPart) (entries []*earlierEntry) {
+func (r requestFinder) earlierEntries(name string, parts []*requestPart) (entries []*earlierEntry) {
 	byChain := map[segment.Chain]*earlierEntry{}
 	for _, p := range parts {
-		for _, found := range s.producers.AllAncestorsOf(p.stream, name) {
+		for _, found := range r.s.producers.AllAncestorsOf(p.stream, name) {
 			e := byChain[found.Ancestor.Chain]
 			if e == nil {
 				e = &earlierEntry{chain: found.Ancestor, entry: requestEntry{found.Last}}
@@ -107,16 +107,16 @@ func (s *shardLog) earlierEntries(name string, parts []*requestPart) (entries []
 
 // retryInRequest returns the original result if q is a batch of its request. The zero Result leaves q
 // to its own producer.
-func (s *shardLog) retryInRequest(ctx context.Context, q *request) (Result, error) {
+func (r requestFinder) retryInRequest(ctx context.Context, q *request) (Result, error) {
 	q.inRequest = nil
 	if q.Request == "" {
 		return Result{}, nil
 	}
-	if _, known, _ := s.carried.producer(q.Producer.ID); known {
+	if _, known, _ := r.s.carried.producer(q.Producer.ID); known {
 		return Result{}, nil
 	}
 	part := partOf(q)
-	state, err := s.findParts(ctx, q.requestName(), q.Ack, []*requestPart{part})
+	state, err := r.findParts(ctx, q.requestName(), q.Ack, []*requestPart{part})
 	if err != nil {
 		return Result{}, err
 	}
@@ -124,7 +124,7 @@ func (s *shardLog) retryInRequest(ctx context.Context, q *request) (Result, erro
 		return Result{}, part.err
 	}
 	if part.decided() {
-		return s.repeated(q, part.stored), nil
+		return r.s.repeated(q, part.stored), nil
 	}
 	q.inRequest = state
 	return Result{}, nil
@@ -139,7 +139,7 @@ func (w *sharedWrite) answerRetries(ctx context.Context) {
 	for i := range w.members {
 		parts[i] = partOf(&w.members[i].request)
 	}
-	state, err := s.findParts(ctx, w.request, w.ack, parts)
+	state, err := requestFinder{s}.findParts(ctx, w.request, w.ack, parts)
 	if err != nil {
 		w.failAll(err)
 		return

@@ -26,12 +26,12 @@ const (
 var ErrRetryUnverifiable = fmt.Errorf("%w: the stream's rows from the time of the earlier request are deleted", ErrSequence)
 
 // searchParts reads each part's stream within the range of a request's entry.
-func (s *shardLog) searchParts(ctx context.Context, chain segment.Chain, entry *requestEntry, parts []*requestPart) {
+func (r requestFinder) searchParts(ctx context.Context, chain segment.Chain, entry *requestEntry, parts []*requestPart) {
 	var g errgroup.Group
 	g.SetLimit(partSearches)
 	for _, p := range parts {
 		search := batchSearch{
-			s: s, chain: chain, stream: p.stream, producer: namespace.InRequest(entry.ID, p.producer.ID), from: entry.start(), to: entry.Last,
+			s: r.s, chain: chain, stream: p.stream, producer: namespace.InRequest(entry.ID, p.producer.ID), from: entry.start(), to: entry.Last,
 		}
 		ctx := wakeup.Of(ctx).Start(ctx, "search "+p.stream)
 		g.Go(func() error {
@@ -116,7 +116,7 @@ func (b *batchSearch) inBucket(ctx context.Context, to segment.Seq) error {
 	epoch, deleted := b.chain.Epoch, false
 	page := catalog.PlanRequest{Stream: b.stream, From: segment.Pos{Epoch: epoch, Seq: b.from}, To: segment.Pos{Epoch: epoch, Seq: to}, Limit: searchPage}
 	for more := true; more; {
-		plan, err := b.s.planWithForgotten(ctx, cat, page)
+		plan, err := planWithForgotten(ctx, b.s, cat, page)
 		if err != nil {
 			return err
 		}

@@ -151,7 +151,7 @@ func (w *sharedWrite) enqueue(ctx context.Context) bool {
 	if ctx.Err() != nil || s.unstall() != nil {
 		return true
 	}
-	if !s.requestUnchanged(w.members[0].inRequest) {
+	if !(requestFinder{s}).requestUnchanged(w.members[0].inRequest) {
 		return false
 	}
 	s.wal.Together(func() {
