@@ -29,7 +29,7 @@ func TestAppendReportsLostRows(t *testing.T) {
 			t.Parallel()
 			tier := shared(t)
 			cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, exitOK)
-			old := startWriter(t, tier, t.TempDir(), "--segment-age", "1h")
+			old := startWriter(t, tier, t.TempDir(), "--segment-age", "1h", "--ack", "local")
 			balancer, sendTo := switchingProxy(t, old.url)
 			in, pipe := io.Pipe()
 			var out, errs lockedBuffer

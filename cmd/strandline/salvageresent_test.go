@@ -21,7 +21,7 @@ func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
 	t.Parallel()
 	tier, live, disk := shared(t), t.TempDir(), t.TempDir()
 	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, tier...)...).want(t, exitOK)
-	old := startWriter(t, tier, live, "--segment-age", "1h")
+	old := startWriter(t, tier, live, "--segment-age", "1h", "--ack", "local")
 
 	var owner atomic.Pointer[string]
 	var loseResponse atomic.Bool
