@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -153,10 +153,10 @@ func TestAppendManyHoldsOnlyAPausedStream(t *testing.T) {
 }
 
 func TestAppendManyMeetsTheMinimumAck(t *testing.T) {
-	for level, mirrored := range map[minack.Level]int64{minack.Mirrored: 5, minack.Shared: 0} {
+	for level, mirrored := range map[acklevel.Level]int64{acklevel.Mirrored: 5, acklevel.Shared: 0} {
 		withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
 			b.enableMirror()
-			noError(t, minack.Set(t.Context(), b.writer.opts.Catalog.(catalog.Catalog), level))
+			noError(t, acklevel.SetMinimum(t.Context(), b.writer.opts.Catalog.(catalog.Catalog), level))
 			time.Sleep(2 * witnessEvery)
 			before, _, _ := b.mirrorCounts()
 			mustAppendMany(t, b.writer, manyAppends(5, 1, AckLocal))

@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/powercut"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,7 +19,7 @@ func TestMirroredConsumerAcksNeedNoUploadAndSurviveTheDisk(t *testing.T) {
 		withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
 			ctx, o := t.Context(), b.writer.opts
 			b.enableMirror()
-			noError(t, minack.Set(ctx, o.Catalog.(catalog.Catalog), minack.Mirrored))
+			noError(t, acklevel.SetMinimum(ctx, o.Catalog.(catalog.Catalog), acklevel.Mirrored))
 			time.Sleep(2 * witnessEvery)
 			first := b.writer.Status()[0].NextSeq
 			for range published {

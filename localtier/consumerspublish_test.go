@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
@@ -141,11 +141,11 @@ func TestUnpublishedConsumerStartsAfterExpiredRows(t *testing.T) {
 
 func TestConsumerChangesObeyTheMinimumAck(t *testing.T) {
 	t.Parallel()
-	for _, level := range []minack.Level{minack.Mirrored, minack.Shared} {
+	for _, level := range []acklevel.Level{acklevel.Mirrored, acklevel.Shared} {
 		t.Run(string(level), func(t *testing.T) {
 			t.Parallel()
 			w, down := newWorldWithOutage(t)
-			noError(t, minack.Set(t.Context(), w.cat, level))
+			noError(t, acklevel.SetMinimum(t.Context(), w.cat, level))
 			a := w.open("a")
 			w.mustAppend(a, "s", AckShared, "one", "two")
 			mustCreate(t, a, "kept", 0)

@@ -13,10 +13,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/logtest"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/catalogfailover"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/lostcommits"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
@@ -26,8 +26,8 @@ import (
 )
 
 // setMinimum returns once running writers have applied the level.
-func (f *fleet) setMinimum(level minack.Level) {
-	noError(f.T, minack.Set(f.Context(), f.cat, level))
+func (f *fleet) setMinimum(level acklevel.Level) {
+	noError(f.T, acklevel.SetMinimum(f.Context(), f.cat, level))
 	time.Sleep(2 * (witnessEvery + pressureLook))
 }
 
@@ -68,7 +68,7 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 	}
 	promote := func(f *fleet, _ *shardLog) { f.promoteDatabase() }
 	localRow := func(f *fleet, a *fleetWriter) {
-		f.setMinimum(minack.Local)
+		f.setMinimum(acklevel.Local)
 		a.noBucket.Store(true)
 		noError(f.T, a.put(AckLocal))
 		// As after quarantine dismiss, only the disk knows of the row.
@@ -94,7 +94,7 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 		"minimum lowered": {running: localRow, kept: 2},
 		"minimum set after a local row": {kept: 2, running: func(f *fleet, a *fleetWriter) {
 			localRow(f, a)
-			f.setMinimum(minack.Shared)
+			f.setMinimum(acklevel.Shared)
 		}},
 		"the mirror had the row": {kept: 1, dead: func(f *fleet, s *shardLog) {
 			write(f, s, mirroring.ReceiptFile, mirroring.Receipt{Next: 3, Session: record(f, s).Server.Session}.Encode())
@@ -111,7 +111,7 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 			withFleet(t, 1, func(f *fleet) {
 				a := f.start("a", static)
 				s := a.shard(0)
-				f.setMinimum(minack.Shared)
+				f.setMinimum(acklevel.Shared)
 				noError(f.T, a.put(AckLocal))
 				if c.running != nil {
 					c.running(f, a)
@@ -135,7 +135,7 @@ func TestInterruptedDeletionOfUnacknowledgedRowsCompletes(t *testing.T) {
 	t.Parallel()
 	for _, step := range []Step{StepSetAside, StepJudged} {
 		withFleet(t, 1, func(f *fleet) {
-			f.setMinimum(minack.Shared)
+			f.setMinimum(acklevel.Shared)
 			f.start("a", static).kill()
 			f.dieUnacknowledged(f.start("a", static))
 			f.start("b", stealing)
@@ -179,9 +179,9 @@ func (f *fleet) startMirroring(configure func(*Options)) *fleetWriter {
 	noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 	noError(f.T, catalogfailover.Set(f.Context(), f.cat, lostcommits.Lossless))
 	a := f.start("a", configure)
-	f.setMinimum(minack.Shared) // so that the record is older than the mirror
+	f.setMinimum(acklevel.Shared) // so that the record is older than the mirror
 	noError(f.T, a.opts.mirror.Enable(f.Context()))
-	f.setMinimum(minack.Mirrored)
+	f.setMinimum(acklevel.Mirrored)
 	noError(f.T, a.put(AckShared))
 	noError(f.T, a.put(AckMirrored))
 	noError(f.T, a.Flush(f.Context()))
@@ -276,7 +276,7 @@ func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
 		s := f.start("a", static).shard(0)
-		for _, level := range []minack.Level{minack.Shared, minack.Local} {
+		for _, level := range []acklevel.Level{acklevel.Shared, acklevel.Local} {
 			f.setMinimum(level)
 			frames := [][]segment.Row{{{Time: 1}}, {{Time: 2}}}
 			first, queued, err := s.enqueue(f.Context(), &request{stream: "s"}, frames[:1], 100)
@@ -287,7 +287,7 @@ func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
 			r, err := ackrecord.Read(s.fs(), s.dir)
 			noError(f.T, err)
 			recorded, published := r != nil && r.From <= first, s.chainRow().NextSeq > first
-			if want := level == minack.Shared; recorded != want || published != want {
+			if want := level == acklevel.Shared; recorded != want || published != want {
 				f.Errorf("minimum %q: record kept %t, row published %t", level, recorded, published)
 			}
 		}
@@ -296,7 +296,7 @@ func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
 
 func TestReshardLogsAQuarantineOnlyForRowsThatItKeeps(t *testing.T) {
 	t.Parallel()
-	for level, kept := range map[minack.Level]bool{minack.Shared: false, minack.Local: true} {
+	for level, kept := range map[acklevel.Level]bool{acklevel.Shared: false, acklevel.Local: true} {
 		withFleet(t, 1, func(f *fleet) {
 			f.setMinimum(level)
 			var log logtest.Journal

@@ -5,21 +5,21 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/topic"
 )
 
 func TestMinAckRaisesEveryAppend(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		least                 minack.Level
+		least                 acklevel.Level
 		mirror                bool
 		mirrored, unpublished int64 // rows, of three
 	}{
-		{minack.Local, false, 0, 3},
-		{minack.Mirrored, false, 0, 0},
-		{minack.Mirrored, true, 3, 3},
-		{minack.Shared, true, 0, 0},
+		{acklevel.Local, false, 0, 3},
+		{acklevel.Mirrored, false, 0, 0},
+		{acklevel.Mirrored, true, 3, 3},
+		{acklevel.Shared, true, 0, 0},
 	} {
 		withSlowBucket(t, 1, Config{Ack: AckLocal}, func(t *testing.T, b *slowBucket) {
 			ctx, cat := t.Context(), b.writer.opts.Catalog.(catalog.Catalog)
@@ -28,8 +28,8 @@ func TestMinAckRaisesEveryAppend(t *testing.T) {
 			if c.mirror {
 				b.enableMirror()
 			}
-			for _, level := range []minack.Level{minack.Shared, c.least} {
-				noError(t, minack.Set(ctx, cat, level))
+			for _, level := range []acklevel.Level{acklevel.Shared, c.least} {
+				noError(t, acklevel.SetMinimum(ctx, cat, level))
 				time.Sleep(2 * witnessEvery)
 			}
 			before, _, _ := b.mirrorCounts()
@@ -40,7 +40,7 @@ func TestMinAckRaisesEveryAppend(t *testing.T) {
 			_, err = pending.Wait(ctx)
 			noError(t, err)
 			s, marked := b.writer.Status()[0], b.writer.shards[0].localMark.MayExist()
-			if s.MirrorAcks-before != c.mirrored || int64(s.Unabsorbed) != c.unpublished || marked != (c.least == minack.Local) {
+			if s.MirrorAcks-before != c.mirrored || int64(s.Unabsorbed) != c.unpublished || marked != (c.least == acklevel.Local) {
 				t.Errorf("%+v: %d mirrored, %d unpublished, marked as local: %t", c, s.MirrorAcks-before, s.Unabsorbed, marked)
 			}
 			if got := b.writer.EffectiveAck(AckShared); got != AckShared {

@@ -9,14 +9,14 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/localtier"
 )
 
 // ackSettings is what status says about acknowledgements.
 type ackSettings struct {
 	ack     localtier.Ack
-	minimum minack.Level
+	minimum acklevel.Level
 	mirror  bool
 	shards  int
 	unmet   int
@@ -44,9 +44,9 @@ func wantAcks(t *testing.T, want ackSettings, dir string, args ...string) {
 }
 
 var (
-	oneDirectoryAcks   = ackSettings{ack: localtier.AckLocal, minimum: minack.Local, shards: 4, oneDisk: true}
-	separateBucketAcks = ackSettings{ack: localtier.AckShared, minimum: minack.Local, shards: 1}
-	postgresAcks       = ackSettings{ack: localtier.AckMirrored, minimum: minack.Mirrored, mirror: true, shards: 4}
+	oneDirectoryAcks   = ackSettings{ack: localtier.AckLocal, minimum: acklevel.Local, shards: 4, oneDisk: true}
+	separateBucketAcks = ackSettings{ack: localtier.AckShared, minimum: acklevel.Local, shards: 1}
+	postgresAcks       = ackSettings{ack: localtier.AckMirrored, minimum: acklevel.Mirrored, mirror: true, shards: 4}
 )
 
 func storeIn(dir string) []string { return []string{"--store", "standard=file://" + dir} }
@@ -61,7 +61,7 @@ func TestDefaultAckOnSQLite(t *testing.T) {
 	linked := t.TempDir()
 	stopOnError(t, os.Symlink(t.TempDir(), filepath.Join(linked, "bucket")))
 	wantAcks(t, separateBucketAcks, linked)
-	wantAcks(t, ackSettings{ack: localtier.AckLocal, minimum: minack.Local, shards: 1, unmet: 1}, linked, "--ack", "local")
+	wantAcks(t, ackSettings{ack: localtier.AckLocal, minimum: acklevel.Local, shards: 1, unmet: 1}, linked, "--ack", "local")
 }
 
 func TestANewDeploymentHasTheShardsThatItsFlagsNeed(t *testing.T) {
@@ -102,7 +102,7 @@ func TestDefaultAckOnPostgres(t *testing.T) {
 		wantAcks(t, postgresAcks, t.TempDir(), rebuilt...)
 		dir := t.TempDir()
 		rebuild(t, with(store, "--dir", dir))
-		wantAcks(t, ackSettings{ack: localtier.AckShared, minimum: minack.Local, shards: 4}, dir, store...)
+		wantAcks(t, ackSettings{ack: localtier.AckShared, minimum: acklevel.Local, shards: 4}, dir, store...)
 	})
 	t.Run("restored from one directory", func(t *testing.T) {
 		t.Parallel()
@@ -120,16 +120,16 @@ func TestDefaultAckOnPostgres(t *testing.T) {
 		for _, command := range []string{"topology set --shards 4", "mirror disable --yes", "min-ack local", "upgrade --yes"} {
 			cli(t, "", with(strings.Fields(command), tier...)...).want(t, exitOK)
 		}
-		less := ackSettings{ack: localtier.AckLocal, minimum: minack.Local, shards: 4, unmet: 2}
+		less := ackSettings{ack: localtier.AckLocal, minimum: acklevel.Local, shards: 4, unmet: 2}
 		wantAcks(t, less, t.TempDir(), tier...)
 		wantAcks(t, less, t.TempDir(), rebuild(t, onPostgres(t, store))...)
 	})
 	t.Run("--ack local", func(t *testing.T) {
 		t.Parallel()
 		tier, dir := onPostgres(t, storeIn(t.TempDir())), t.TempDir()
-		less := ackSettings{ack: localtier.AckLocal, minimum: minack.Local, shards: 4, unmet: 2}
+		less := ackSettings{ack: localtier.AckLocal, minimum: acklevel.Local, shards: 4, unmet: 2}
 		wantAcks(t, less, dir, with(tier, "--ack", "local")...)
 		cli(t, "", with([]string{"upgrade", "--yes"}, tier...)...).want(t, exitOK)
-		wantAcks(t, ackSettings{ack: localtier.AckMirrored, minimum: minack.Local, mirror: true, shards: 4, unmet: 1}, dir, tier...)
+		wantAcks(t, ackSettings{ack: localtier.AckMirrored, minimum: acklevel.Local, mirror: true, shards: 4, unmet: 1}, dir, tier...)
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -15,8 +15,8 @@ func TestLeaveOff(t *testing.T) {
 		t.Skip("needs PostgreSQL")
 	}
 	for value, want := range map[string]ackSettings{
-		leaveOffMirror: {ack: localtier.AckLocal, minimum: minack.Local, shards: 4, unmet: 2},
-		leaveOffMinAck: {ack: localtier.AckMirrored, minimum: minack.Local, mirror: true, shards: 4, unmet: 1},
+		leaveOffMirror: {ack: localtier.AckLocal, minimum: acklevel.Local, shards: 4, unmet: 2},
+		leaveOffMinAck: {ack: localtier.AckMirrored, minimum: acklevel.Local, mirror: true, shards: 4, unmet: 1},
 	} {
 		t.Run(value, func(t *testing.T) {
 			t.Parallel()

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 )
@@ -20,10 +20,10 @@ const minAckEffects = `A minimum acknowledgement has these effects:
 
 // minAckReport is what min-ack prints with --json.
 type minAckReport struct {
-	Level minack.Level `json:"min_ack"`
+	Level acklevel.Level `json:"min_ack"`
 }
 
-func minAckText(level minack.Level) string {
+func minAckText(level acklevel.Level) string {
 	return fmt.Sprintf("The minimum acknowledgement is %s.", level)
 }
 
@@ -51,14 +51,14 @@ func (a *app) minAckCommand() *cobra.Command {
 		}
 		defer func() { err = closing(err, t) }()
 		if len(args) > 0 {
-			if err := a.setMinAck(ctx, t, minack.Level(args[0]), yes); err != nil {
+			if err := a.setMinAck(ctx, t, acklevel.Level(args[0]), yes); err != nil {
 				return err
 			}
 			if err := mirror.AwaitWriters(ctx, t.Catalog); err != nil {
 				return err
 			}
 		}
-		level, err := minack.Read(ctx, t.Catalog)
+		level, err := acklevel.ReadMinimum(ctx, t.Catalog)
 		if err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func (a *app) minAckCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if level == minack.Mirrored && table.Known() != mirrortable.Enabled {
+		if level == acklevel.Mirrored && table.Known() != mirrortable.Enabled {
 			fmt.Fprintln(a.err, "strandline: warning: mirroring is off, so every append waits for an upload; see strandline mirror enable")
 		}
 		return printResult(a, minAckReport{level}, minAckText(level))
@@ -74,21 +74,21 @@ func (a *app) minAckCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) setMinAck(ctx context.Context, t *tier, level minack.Level, yes bool) error {
+func (a *app) setMinAck(ctx context.Context, t *tier, level acklevel.Level, yes bool) error {
 	if !level.Valid() {
 		return usage("minimum acknowledgement %q: use local, mirrored or shared", level)
 	}
-	before, err := minack.Read(ctx, t.Catalog)
+	before, err := acklevel.ReadMinimum(ctx, t.Catalog)
 	if err != nil {
 		return err
 	}
-	if level != before && level != minack.Local {
+	if level != before && level != acklevel.Local {
 		fmt.Fprint(a.err, minAckEffects)
 		if !yes && !a.confirmed(ctx, "Set the minimum?") {
 			return usage("nothing was changed: pass --yes to confirm")
 		}
 	}
-	if err := minack.Set(ctx, t.Catalog, level); err != nil {
+	if err := acklevel.SetMinimum(ctx, t.Catalog, level); err != nil {
 		return fmt.Errorf("set the minimum acknowledgement: %w", err)
 	}
 	return nil

@@ -10,8 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/ackdefault"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 )
@@ -125,11 +124,11 @@ func (a *app) enableMirror(ctx context.Context, r *mirrorRun) error {
 		}
 	}
 	if r.flags.minAck != "" {
-		if err := a.setMinAck(ctx, r.tier, minack.Level(r.flags.minAck), r.flags.yes); err != nil {
+		if err := a.setMinAck(ctx, r.tier, acklevel.Level(r.flags.minAck), r.flags.yes); err != nil {
 			return err
 		}
 	}
-	if err := ackdefault.ChooseMirror(ctx, r.Catalog, true); err != nil {
+	if err := acklevel.ChooseMirror(ctx, r.Catalog, true); err != nil {
 		return fmt.Errorf("enable the mirror: %w", err)
 	}
 	changed, err := mirror.Enable(ctx, r.Catalog, r.Classes)
@@ -151,7 +150,7 @@ func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
 		}
 	}
 	if !r.unsupported {
-		if err := ackdefault.ChooseMirror(ctx, r.Catalog, false); err != nil {
+		if err := acklevel.ChooseMirror(ctx, r.Catalog, false); err != nil {
 			return fmt.Errorf("disable the mirror: %w", err)
 		}
 	}

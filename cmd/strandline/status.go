@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/segment"
 )
@@ -75,7 +75,7 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 		fmt.Fprintln(a.out, "Mirroring is being turned off; see strandline mirror status.")
 	} else if m != nil && m.Enabled {
 		fmt.Fprintln(a.out, "Mirroring is on.")
-	} else if st.MinAck == minack.Mirrored {
+	} else if st.MinAck == acklevel.Mirrored {
 		fmt.Fprintln(a.out, "Mirroring is off, so every append waits for the bucket.")
 	}
 	warned := map[string]bool{"": true}
@@ -87,7 +87,7 @@ func (a *app) printStatus(report *health.Report, verbose bool) error {
 			}
 		}
 	}
-	if st.MinAck != "" && st.MinAck != minack.Local {
+	if st.MinAck != "" && st.MinAck != acklevel.Local {
 		fmt.Fprintln(a.out, minAckText(st.MinAck))
 	}
 	a.printPromise(report)

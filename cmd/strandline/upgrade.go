@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -19,7 +19,7 @@ import (
 )
 
 // upgradeEffects leaves out what the deployment already has.
-func upgradeEffects(level formatlevel.Level, keepsCompression bool, acks ackdefault.Change) string {
+func upgradeEffects(level formatlevel.Level, keepsCompression bool, acks acklevel.Change) string {
 	text := "The upgrade has these effects:\n"
 	if !keepsCompression {
 		text += "  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.\n"
@@ -119,7 +119,7 @@ func (a *app) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ e
 }
 
 // upgradeAcks returns once running writers apply the new settings.
-func upgradeAcks(ctx context.Context, t *tier, acks ackdefault.Change) error {
+func upgradeAcks(ctx context.Context, t *tier, acks acklevel.Change) error {
 	if err := t.AckDefault().Apply(ctx, acks); err != nil {
 		return fmt.Errorf("set the default acknowledgement: %w; run strandline upgrade again", err)
 	}

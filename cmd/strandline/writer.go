@@ -13,7 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -89,8 +89,8 @@ const (
 	leaveOffMinAck = "min-ack"
 )
 
-func (w *writerFlags) leftOff() ackdefault.Choices {
-	return ackdefault.Choices{NoMirror: w.leaveOff == leaveOffMirror, Minimum: w.leaveOff != ""}
+func (w *writerFlags) leftOff() acklevel.Choices {
+	return acklevel.Choices{NoMirror: w.leaveOff == leaveOffMirror, Minimum: w.leaveOff != ""}
 }
 
 // automatic reports whether the writer shares the shards. With --steal alone, it owns them all.

@@ -4,9 +4,9 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/catalogfailover"
 	"github.com/strandline/strandline/internal/state/lostcommits"
-	"github.com/strandline/strandline/internal/state/minack"
 )
 
 // maintenanceLoad is how often the database is interrupted without losing an acknowledged commit.
@@ -48,10 +48,10 @@ func (c Config) Recommended() Config {
 		c.Span, c.Events = 3*time.Minute, 12
 		c.Rates.Wait, c.Rates.Crash = 10, min(c.Rates.Crash, 1) // as in WithAutoWriters
 	}
-	c.strict, c.auto, c.probes, c.load.minAck = true, true, true, minack.Mirrored
+	c.strict, c.auto, c.probes, c.load.minAck = true, true, true, acklevel.Mirrored
 	switch rng.IntN(6) {
 	case 0:
-		c.lossless, c.load.minAck = true, minack.Shared
+		c.lossless, c.load.minAck = true, acklevel.Shared
 	case 1:
 		c = c.WithMirror()
 		c.lossless = true
@@ -74,15 +74,15 @@ func (c Config) WithStandbyOutages() Config {
 // chooseSettings stores what the operator wants other than the defaults, before any writer starts.
 func (p *process) chooseSettings() error {
 	s := p.sim
-	wanted, byDefault := minack.Local, minack.Local
+	wanted, byDefault := acklevel.Local, acklevel.Local
 	if s.cfg.strict {
 		wanted, s.minAckSet = s.cfg.load.minAck, true
 	}
 	if s.cfg.mirror {
-		byDefault = minack.Mirrored
+		byDefault = acklevel.Mirrored
 	}
 	if wanted != byDefault {
-		if err := minack.Set(p.ctx, p.catalog, wanted); err != nil {
+		if err := acklevel.SetMinimum(p.ctx, p.catalog, wanted); err != nil {
 			return err
 		}
 	}

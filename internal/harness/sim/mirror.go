@@ -8,10 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/rebuild"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
@@ -71,11 +70,11 @@ type droppedRow struct {
 }
 
 // layout makes the product turn mirroring on in the runs that have it.
-func (c *Config) layout() ackdefault.Layout {
+func (c *Config) layout() acklevel.Layout {
 	if c.mirror {
-		return ackdefault.Database
+		return acklevel.Database
 	}
-	return ackdefault.OneDirectory
+	return acklevel.OneDirectory
 }
 
 // mirrorAfterRebuild checks that the rebuild has enabled mirroring. The operator does so instead if the
@@ -85,7 +84,7 @@ func (s *Sim) mirrorAfterRebuild(report *rebuild.Report) error {
 		return err
 	}
 	advised := slices.ContainsFunc(report.Notes, func(note string) bool { return strings.Contains(note, "strandline upgrade") })
-	if !advised && s.cfg.load.minAck != minack.Shared {
+	if !advised && s.cfg.load.minAck != acklevel.Shared {
 		return mirrortable.ErrOff
 	}
 	return s.check.mirror.table.Enable(context.Background())

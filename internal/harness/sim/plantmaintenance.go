@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/verbs"
@@ -16,7 +16,7 @@ import (
 func losesZone(cfg *Config) {
 	onlyTransactions(cfg)
 	failsOver(cfg)
-	cfg.lossless, cfg.auto, cfg.Writers, cfg.load.minAck = true, true, 3, minack.Mirrored
+	cfg.lossless, cfg.auto, cfg.Writers, cfg.load.minAck = true, true, 3, acklevel.Mirrored
 	cfg.SegmentAge, cfg.load.diesWithCatalog = time.Minute, true
 	cfg.failoverAt, cfg.failoverSteps = "AppendMirror", 200 // enough for a heartbeat of every writer
 }
@@ -26,7 +26,7 @@ func maintenancePlants() []Plant {
 	plant := func(name string, rule Rule, bug, tune func(*Config)) Plant {
 		return Plant{Name: "maintenance: " + name, Rules: []Rule{rule}, plant: bug, tune: func(cfg *Config) {
 			onlyTransactions(cfg)
-			cfg.strict, cfg.lossless, cfg.auto, cfg.load.minAck = true, true, true, minack.Mirrored
+			cfg.strict, cfg.lossless, cfg.auto, cfg.load.minAck = true, true, true, acklevel.Mirrored
 			cfg.Span, cfg.txns.readers = 50*time.Second, 0
 			cfg.maintenance = maintenanceLoad{outage: time.Second, writers: []writerFate{writersRun}}
 			tune(cfg)

@@ -11,7 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/groups/membership"
 	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -85,7 +85,7 @@ func topicPlants() []Plant {
 		plant("an append in two quarantines is stored twice", "I1", overlooksOtherQuarantines, topicLoad{ownerCrashes: 3, lostAcks: 100}, uploadsLate, uploadsFail, func(cfg *Config) {
 			cfg.Writers, cfg.Auditors, cfg.Lease, cfg.load.outage = 3, 0, 3*time.Second, time.Second
 		}),
-		plant("the minimum acknowledgement is ignored", "I8", dropping(statetable.RebuildMinAck), topicLoad{ownerCrashes: 3, minAck: minack.Shared}),
+		plant("the minimum acknowledgement is ignored", "I8", dropping(statetable.RebuildMinAck), topicLoad{ownerCrashes: 3, minAck: acklevel.Shared}),
 		plant("an auditor overlooks a failover", "I4", above(func(c *verbs.Forwarder) catalog.Catalog { return oneSession{c} }), topicLoad{diesWithCatalog: true}, func(cfg *Config) {
 			cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.ReadGrace = true, "CommitRewrite", 1, time.Hour
 			cfg.Steps, cfg.auditPause, cfg.OrphanGrace = 2000, 0, 15*time.Second

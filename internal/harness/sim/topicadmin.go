@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/localtier"
@@ -220,7 +220,7 @@ func (s *Sim) expireTopic() {
 
 func (s *Sim) setMinAck() {
 	s.operate("min-ack", 3, func(ctx context.Context, p *process) error {
-		err := minack.Set(ctx, p.catalog, s.cfg.load.minAck)
+		err := acklevel.SetMinimum(ctx, p.catalog, s.cfg.load.minAck)
 		s.applying.Lock()
 		defer s.applying.Unlock()
 		s.minAckSet = s.minAckSet || err == nil

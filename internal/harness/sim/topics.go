@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/witness"
@@ -45,12 +45,12 @@ type topicLoad struct {
 	ownerCrashes, topicDeletes, recordDeletes, expiries, removals, purgedJobs, earlyPurges int
 
 	members      int
-	newProtocol  int           // the percentage of them that use the consumer protocol
-	minAck       minack.Level  // that the operator sets; empty for none
-	outage       time.Duration // of the bucket before an owner's crash, at most
-	unrelated    int           // the percentage of deletes that do not follow such a crash
-	lostAcks     int           // the percentage of responses that producers miss, besides the network's faults
-	hastyDeletes int           // the percentage of requests with acks=1 that DeleteRecords follows at once
+	newProtocol  int            // the percentage of them that use the consumer protocol
+	minAck       acklevel.Level // that the operator sets; empty for none
+	outage       time.Duration  // of the bucket before an owner's crash, at most
+	unrelated    int            // the percentage of deletes that do not follow such a crash
+	lostAcks     int            // the percentage of responses that producers miss, besides the network's faults
+	hastyDeletes int            // the percentage of requests with acks=1 that DeleteRecords follows at once
 	// dropsLast destroys the catalog when the faults end.
 	dropsLast bool
 	// diesWithCatalog kills a writer and the auditor when the catalog is rolled back.
@@ -68,7 +68,7 @@ func (c Config) WithTopics() Config {
 		purgedJobs: rng.IntN(3), newProtocol: []int{0, 50, 50, 100}[rng.IntN(4)], members: 2 + rng.IntN(2), diesWithCatalog: rng.IntN(2) == 0,
 	}
 	if rng.IntN(5) == 0 {
-		c.load.minAck = []minack.Level{minack.Mirrored, minack.Shared}[rng.IntN(2)]
+		c.load.minAck = []acklevel.Level{acklevel.Mirrored, acklevel.Shared}[rng.IntN(2)]
 	}
 	if rng.IntN(4) == 0 {
 		c = c.WithMirror()

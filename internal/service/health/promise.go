@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -49,10 +48,10 @@ func (st *Status) promise() *Promise {
 		add(conditionAutomatic, fmt.Sprintf("The writer of %s is static, so no other takes over if it fails.", ShardList(st.staticShards)),
 			"Restart it without --shards, --shard-index, --shard-count and --steal.")
 	}
-	if st.layout == ackdefault.Database && st.MinAck == minack.Local {
+	if st.layout == acklevel.Database && st.MinAck == acklevel.Local {
 		add(conditionMinAck, "There is no minimum acknowledgement, so a lost disk can lose the rows of a client that asks for local.", st.minAckRemedy())
 	}
-	if st.layout == ackdefault.OneDirectory {
+	if st.layout == acklevel.OneDirectory {
 		p.Note = oneDirectoryNote
 	} else if local := st.localByDefault(); len(local) > 0 {
 		add(conditionDefaultAck, fmt.Sprintf("The writer of %s acknowledges rows that are only on its own disk.", ShardList(local)), st.defaultAckRemedy())
@@ -78,7 +77,7 @@ func (st *Status) mirroring() bool { return st.Mirror != nil && st.Mirror.Enable
 
 func (st *Status) minAckRemedy() string {
 	switch {
-	case st.chosen == ackdefault.Choices{}:
+	case st.chosen == acklevel.Choices{}:
 		return "Upgrade every process, then run: strandline upgrade"
 	case st.mirroring():
 		return "Run: strandline min-ack mirrored"
@@ -87,7 +86,7 @@ func (st *Status) minAckRemedy() string {
 }
 
 func (st *Status) defaultAckRemedy() string {
-	if st.layout != ackdefault.Database {
+	if st.layout != acklevel.Database {
 		return "Start it without --ack local, and with a bucket outside its --dir."
 	}
 	if st.mirroring() {

@@ -6,10 +6,9 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/lostcommits"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -17,7 +16,7 @@ import (
 func recommended() *Status {
 	return &Status{
 		Auditors: 1, Epochs: []Epoch{{Epoch: 1, State: catalog.TopologyOpen, Shards: 1}}, Members: []Member{{State: memberServing}},
-		MinAck: minack.Mirrored, CatalogFailover: lostcommits.Lossy, layout: ackdefault.Database, level: formatlevel.Newest,
+		MinAck: acklevel.Mirrored, CatalogFailover: lostcommits.Lossy, layout: acklevel.Database, level: formatlevel.Newest,
 	}
 }
 
@@ -32,14 +31,14 @@ func TestPromiseNamesEachUnmetCondition(t *testing.T) {
 	}{
 		"default":        {change: func(*Status) {}},
 		"no writer":      {change: func(s *Status) { s.Members = nil }},
-		"SQLite and S3":  {change: func(s *Status) { s.layout, s.MinAck = ackdefault.SeparateBucket, minack.Local }},
-		"one directory":  {change: func(s *Status) { s.layout, s.MinAck, s.Shards = ackdefault.OneDirectory, minack.Local, local }, remedy: "one directory"},
-		"--ack local":    {func(s *Status) { s.layout, s.MinAck, s.Shards = ackdefault.SeparateBucket, minack.Local, local }, conditionDefaultAck, "--ack local", 0},
+		"SQLite and S3":  {change: func(s *Status) { s.layout, s.MinAck = acklevel.SeparateBucket, acklevel.Local }},
+		"one directory":  {change: func(s *Status) { s.layout, s.MinAck, s.Shards = acklevel.OneDirectory, acklevel.Local, local }, remedy: "one directory"},
+		"--ack local":    {func(s *Status) { s.layout, s.MinAck, s.Shards = acklevel.SeparateBucket, acklevel.Local, local }, conditionDefaultAck, "--ack local", 0},
 		"mixed writers":  {func(s *Status) { s.staticShards = []segment.Shard{1} }, conditionAutomatic, "--shards", 0},
-		"before upgrade": {func(s *Status) { s.MinAck = minack.Local }, conditionMinAck, "strandline upgrade", 0},
-		"no mirror":      {func(s *Status) { s.MinAck, s.chosen.NoMirror = minack.Local, true }, conditionMinAck, "mirror enable", 0},
+		"before upgrade": {func(s *Status) { s.MinAck = acklevel.Local }, conditionMinAck, "strandline upgrade", 0},
+		"no mirror":      {func(s *Status) { s.MinAck, s.chosen.NoMirror = acklevel.Local, true }, conditionMinAck, "mirror enable", 0},
 		"only mirror": {
-			func(s *Status) { s.MinAck, s.chosen.Minimum, s.Mirror = minack.Local, true, &Mirror{Enabled: true} }, conditionMinAck, "strandline min-ack mirrored", 0,
+			func(s *Status) { s.MinAck, s.chosen.Minimum, s.Mirror = acklevel.Local, true, &Mirror{Enabled: true} }, conditionMinAck, "strandline min-ack mirrored", 0,
 		},
 		"old level":     {func(s *Status) { s.level = formatlevel.Release04 }, conditionLevel, "strandline upgrade", 0},
 		"forced delete": {change: func(s *Status) { s.ForcedDeletes = []segment.Shard{0} }, problems: 1},

@@ -13,9 +13,8 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/volumes"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/cleaned"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/lostrows"
@@ -145,12 +144,12 @@ func (r *reading) settings(ctx context.Context) error {
 		return err
 	}
 	r.NoStateTable = missing
-	if r.MinAck, err = minack.Read(ctx, r.node.Catalog); err != nil {
+	if r.MinAck, err = acklevel.ReadMinimum(ctx, r.node.Catalog); err != nil {
 		return err
 	}
 	r.layout = r.node.Layout
-	if r.layout == ackdefault.Database && r.MinAck == minack.Local {
-		r.chosen, err = ackdefault.ReadChoices(ctx, r.node.Catalog)
+	if r.layout == acklevel.Database && r.MinAck == acklevel.Local {
+		r.chosen, err = acklevel.ReadChoices(ctx, r.node.Catalog)
 	}
 	return err
 }

@@ -7,11 +7,10 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/cleaned"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/lostcommits"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
@@ -50,7 +49,7 @@ type Status struct {
 	// Lag is the latest sample of all groups and cursors, without its series, or nil.
 	Lag *streamops.LagSample `json:"lag,omitempty"`
 	// MinAck is the level to which writers raise every append.
-	MinAck minack.Level `json:"min_ack,omitempty"`
+	MinAck acklevel.Level `json:"min_ack,omitempty"`
 	// CatalogFailover is what the operator has declared about the database's failovers.
 	CatalogFailover lostcommits.Failover `json:"catalog_failover,omitempty"`
 	// LostCommits is the evidence of a loss that no operator has dismissed, or nil.
@@ -109,8 +108,8 @@ type Status struct {
 	reached      bool            // a read of the catalog has succeeded
 	needToken    []string        // addresses in Silent
 	staticShards []segment.Shard // leased to writers that are not automatic
-	layout       ackdefault.Layout
-	chosen       ackdefault.Choices
+	layout       acklevel.Layout
+	chosen       acklevel.Choices
 	level        formatlevel.Level
 }
 

@@ -5,38 +5,37 @@ import (
 	"net/url"
 	"path/filepath"
 
-	"github.com/strandline/strandline/internal/state/ackdefault"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/localtier"
 )
 
-// AckDefault returns the deployment for package ackdefault.
-func (n *Node) AckDefault() ackdefault.Deployment {
-	return ackdefault.Deployment{Catalog: n.Catalog, Classes: n.Classes, Layout: n.Layout}
+// AckDefault returns the deployment for package acklevel.
+func (n *Node) AckDefault() acklevel.Deployment {
+	return acklevel.Deployment{Catalog: n.Catalog, Classes: n.Classes, Layout: n.Layout}
 }
 
 // startAckDefault lets a writer start even if it cannot enable mirroring, as during a bucket outage.
 // Its appends then wait for the bucket, which is as safe.
 func (n *Node) startAckDefault(ctx context.Context, writerAck localtier.Ack) {
 	var err error
-	if n.unmirroredAck, err = n.AckDefault().StartWriter(ctx, minack.Level(writerAck)); err != nil {
+	if n.unmirroredAck, err = n.AckDefault().StartWriter(ctx, acklevel.Level(writerAck)); err != nil {
 		n.log().Warn("could not enable mirroring, so appends wait for the bucket; fix the cause, then run strandline mirror enable", "error", err)
 	}
 }
 
 // layoutOf requires a completed Config.
-func (c *Config) layoutOf(stores []ClassSpec) ackdefault.Layout {
+func (c *Config) layoutOf(stores []ClassSpec) acklevel.Layout {
 	if IsPostgres(c.Catalog) {
-		return ackdefault.Database
+		return acklevel.Database
 	}
 	for _, class := range stores {
 		for _, bucket := range class.URLs {
 			if !isInside(c.Dir, bucket) {
-				return ackdefault.SeparateBucket
+				return acklevel.SeparateBucket
 			}
 		}
 	}
-	return ackdefault.OneDirectory
+	return acklevel.OneDirectory
 }
 
 // isInside reports whether a bucket is a directory below dir, and not a link to another place.

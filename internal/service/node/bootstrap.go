@@ -10,9 +10,8 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -70,7 +69,7 @@ type WriterFlags struct {
 	// NeededShards is the fewest shards with which a new deployment fits the writer's static share.
 	NeededShards uint32
 	Ack          localtier.Ack
-	LeaveOff     ackdefault.Choices
+	LeaveOff     acklevel.Choices
 }
 
 // BootstrapWriter is Bootstrap for a writer with flags. Both apply the default acknowledgement.
@@ -120,7 +119,7 @@ func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, t
 	if err := packing.Allow(ctx, n.Catalog); err != nil {
 		return top, err
 	}
-	if err := n.AckDefault().Initialize(ctx, minack.Level(writerAck)); err != nil {
+	if err := n.AckDefault().Initialize(ctx, acklevel.Level(writerAck)); err != nil {
 		return top, err
 	}
 	return check.EnsureEpoch(ctx, n.Catalog, classes, top)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -34,7 +34,7 @@ func TestLeftShardsOmitsOnlyRowsWrittenUnderAMinimum(t *testing.T) {
 			for range localRows {
 				sitetest.Must(w.Append(t.Context(), "s", rows, localtier.AckLocal))(t)
 			}
-			x.Must(minack.Set(t.Context(), n.Catalog, minack.Shared))
+			x.Must(acklevel.SetMinimum(t.Context(), n.Catalog, acklevel.Shared))
 			time.Sleep(time.Minute)
 			dead.Store(true)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

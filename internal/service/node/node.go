@@ -13,8 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/state/ackdefault"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -37,7 +36,7 @@ type Node struct {
 	Credentials Credentials
 
 	// Layout decides the default acknowledgement. Open derives it from the URLs.
-	Layout ackdefault.Layout
+	Layout acklevel.Layout
 
 	// Deployment is the ID that the catalog and the buckets share. Only Open sets it.
 	Deployment segment.UUID
@@ -67,7 +66,7 @@ type Node struct {
 	lastUsed      lastUsed
 	deferred      []*away
 	producerCache string
-	unmirroredAck minack.Level // see BootstrapWriter
+	unmirroredAck acklevel.Level // see BootstrapWriter
 }
 
 // OnClose registers a function for Close, which calls them in reverse order.

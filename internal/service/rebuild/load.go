@@ -12,10 +12,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/state/ackdefault"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/streambatch"
@@ -63,7 +62,7 @@ func (r *run) loadFormatLevel(ctx context.Context, cat catalog.Catalog) error {
 }
 
 func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
-	return minack.Restore(ctx, cat, r.state[statetable.RebuildMinAck])
+	return acklevel.RestoreMinimum(ctx, cat, r.state[statetable.RebuildMinAck])
 }
 
 // applyAckDefault runs once the deployment is up again. A mirror in an unfinished catalog would make
@@ -72,9 +71,9 @@ func (r *run) applyAckDefault(ctx context.Context) error {
 	if r.Scratch {
 		return nil
 	}
-	d := ackdefault.Deployment{Catalog: journal.New(r.created, r.Classes).Catalog(), Classes: r.Classes, Layout: ackdefault.SeparateBucket}
+	d := acklevel.Deployment{Catalog: journal.New(r.created, r.Classes).Catalog(), Classes: r.Classes, Layout: acklevel.SeparateBucket}
 	if r.CanMirror {
-		d.Layout = ackdefault.Database
+		d.Layout = acklevel.Database
 	}
 	change, err := d.Plan(ctx)
 	if err == nil {

@@ -19,9 +19,9 @@ import (
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/service/topics"
 	"github.com/strandline/strandline/internal/service/users"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/acl"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -100,7 +100,7 @@ func TestEventsShareTheirChangesEntryAndSurviveRebuilds(t *testing.T) {
 			{"user-set", func() error {
 				return sitetest.ErrOf(w.AlterCredentials(ctx, []users.CredentialChange{password("alice", "salt")}))
 			}},
-			{"min-ack", func() error { return minack.Set(ctx, x.Node(nil).Catalog, minack.Shared) }},
+			{"min-ack", func() error { return acklevel.SetMinimum(ctx, x.Node(nil).Catalog, acklevel.Shared) }},
 			{"accept-loss", func() error { return acceptLoss(x, "lost") }},
 		} {
 			time.Sleep(time.Millisecond)

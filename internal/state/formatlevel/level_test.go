@@ -8,9 +8,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/packing"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
@@ -33,7 +33,7 @@ func TestANewDeploymentHasTheNewestLevel(t *testing.T) {
 
 func TestAnExistingDeploymentIsRaisedOnlyOnRequest(t *testing.T) {
 	setAndUnset := func(ctx context.Context, cat catalog.Catalog) error {
-		return errors.Join(minack.Set(ctx, cat, minack.Shared), minack.Set(ctx, cat, minack.Local))
+		return errors.Join(acklevel.SetMinimum(ctx, cat, acklevel.Shared), acklevel.SetMinimum(ctx, cat, acklevel.Local))
 	}
 	for name, c := range map[string]struct {
 		raise func(context.Context, catalog.Catalog) error

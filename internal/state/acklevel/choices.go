@@ -1,11 +1,10 @@
-package ackdefault
+package acklevel
 
 import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/statetable"
 )
@@ -85,7 +84,7 @@ func (c Choices) withEvents(ctx context.Context, cat catalog.Catalog) (Choices, 
 		}
 		for _, e := range events {
 			switch after = e.Seq; e.Kind {
-			case minack.EventKind:
+			case minimumEvent:
 				c.Minimum = true
 			case mirror.EventKind:
 				disabled = e.Subject == mirror.EventDisabled

@@ -1,11 +1,10 @@
-package ackdefault_test
+package acklevel_test
 
 import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/state/ackdefault"
-	"github.com/strandline/strandline/internal/state/minack"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 )
@@ -16,30 +15,30 @@ func TestExistingDeployments(t *testing.T) {
 	enabled, disabled := event{mirror.EventKind, "enabled"}, event{mirror.EventKind, mirror.EventDisabled}
 	for name, c := range map[string]struct {
 		events    []event
-		minimum   minack.Level
-		writerAck minack.Level
+		minimum   acklevel.Level
+		writerAck acklevel.Level
 		// wantAck is the new writer's default, and want the settings after strandline upgrade.
-		wantAck minack.Level
-		want    ackdefault.Settings
+		wantAck acklevel.Level
+		want    acklevel.Settings
 	}{
-		"never chose":          {wantAck: minack.Mirrored, want: ackdefault.Settings{Mirror: true, Minimum: minack.Mirrored}},
-		"mirror disable":       {events: []event{enabled, disabled}, wantAck: minack.Local, want: ackdefault.Settings{Minimum: minack.Local}},
-		"rebuilt while on":     {events: []event{enabled, disabled, enabled}, wantAck: minack.Mirrored, want: ackdefault.Settings{Mirror: true, Minimum: minack.Mirrored}},
-		"min-ack local":        {events: []event{{minack.EventKind, "local"}}, wantAck: minack.Mirrored, want: ackdefault.Settings{Mirror: true, Minimum: minack.Local}},
-		"min-ack shared":       {minimum: minack.Shared, wantAck: minack.Shared, want: ackdefault.Settings{Minimum: minack.Shared}},
-		"writer --ack local":   {writerAck: minack.Local, wantAck: minack.Shared, want: ackdefault.Settings{Minimum: minack.Local}},
-		"writer --ack shared":  {writerAck: minack.Shared, wantAck: minack.Shared, want: ackdefault.Settings{Mirror: true, Minimum: minack.Mirrored}},
-		"disable with minimum": {events: []event{disabled}, minimum: minack.Mirrored, wantAck: minack.Local, want: ackdefault.Settings{Minimum: minack.Mirrored}},
+		"never chose":          {wantAck: acklevel.Mirrored, want: acklevel.Settings{Mirror: true, Minimum: acklevel.Mirrored}},
+		"mirror disable":       {events: []event{enabled, disabled}, wantAck: acklevel.Local, want: acklevel.Settings{Minimum: acklevel.Local}},
+		"rebuilt while on":     {events: []event{enabled, disabled, enabled}, wantAck: acklevel.Mirrored, want: acklevel.Settings{Mirror: true, Minimum: acklevel.Mirrored}},
+		"min-ack local":        {events: []event{{"min-ack", "local"}}, wantAck: acklevel.Mirrored, want: acklevel.Settings{Mirror: true, Minimum: acklevel.Local}},
+		"min-ack shared":       {minimum: acklevel.Shared, wantAck: acklevel.Shared, want: acklevel.Settings{Minimum: acklevel.Shared}},
+		"writer --ack local":   {writerAck: acklevel.Local, wantAck: acklevel.Shared, want: acklevel.Settings{Minimum: acklevel.Local}},
+		"writer --ack shared":  {writerAck: acklevel.Shared, wantAck: acklevel.Shared, want: acklevel.Settings{Mirror: true, Minimum: acklevel.Mirrored}},
+		"disable with minimum": {events: []event{disabled}, minimum: acklevel.Mirrored, wantAck: acklevel.Local, want: acklevel.Settings{Minimum: acklevel.Mirrored}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 				ctx, n := t.Context(), x.Node(nil)
-				n.Layout = ackdefault.Database
+				n.Layout = acklevel.Database
 				for _, e := range c.events {
 					x.Must(x.Cat.Audit(ctx, e.kind, e.subject, ""))
 				}
 				if c.minimum != "" {
-					x.Must(minack.Store(ctx, x.Cat, c.minimum))
+					x.Must(acklevel.StoreMinimum(ctx, x.Cat, c.minimum))
 				}
 				d := n.AckDefault()
 				before := sitetest.Must(d.Plan(ctx))(t).From
@@ -47,7 +46,7 @@ func TestExistingDeployments(t *testing.T) {
 				ack := sitetest.Must(d.StartWriter(ctx, c.writerAck))(t)
 				plan := sitetest.Must(d.Plan(ctx))(t)
 				if plan.From.Mirror {
-					ack = minack.Mirrored
+					ack = acklevel.Mirrored
 				}
 				if ack != c.wantAck || plan.From.Minimum != before.Minimum {
 					t.Errorf("a new writer has the default %s and leaves %+v, want %s and the minimum %s", ack, plan.From, c.wantAck, before.Minimum)
@@ -65,7 +64,7 @@ func TestExistingDeployments(t *testing.T) {
 func TestAWriterDoesNotEndADrain(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 		ctx, n := t.Context(), x.Node(nil)
-		n.Layout = ackdefault.Database
+		n.Layout = acklevel.Database
 		table := sitetest.Must(mirrortable.Of(ctx, x.Cat))(t)
 		x.Must(table.Enable(ctx))
 		x.Must(table.Drain(ctx))
@@ -79,9 +78,9 @@ func TestAWriterDoesNotEndADrain(t *testing.T) {
 func TestAWriterThatCannotEnableMirroringWaitsForTheBucket(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 		n := x.Node(nil)
-		n.Layout = ackdefault.Database
+		n.Layout = acklevel.Database
 		x.PutsFail.Store(true)
-		if ack, err := n.AckDefault().StartWriter(t.Context(), ""); ack != minack.Shared || err == nil {
+		if ack, err := n.AckDefault().StartWriter(t.Context(), ""); ack != acklevel.Shared || err == nil {
 			t.Errorf("got %s and the error %v", ack, err)
 		}
 	})

@@ -1,4 +1,4 @@
-package ackdefault
+package acklevel
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/formatlevel"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/minack"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/objstore"
@@ -25,7 +24,7 @@ type Change struct {
 	From, To Settings
 
 	recorded, chosen Choices
-	unmirrored       minack.Level
+	unmirrored       Level
 }
 
 // Needed reports whether Apply would change a setting.
@@ -37,14 +36,14 @@ func (c Change) EnablesMirror() bool { return c.To.Mirror && !c.From.Mirror }
 // Plan compares the settings with the default. It changes nothing.
 func (d Deployment) Plan(ctx context.Context) (Change, error) {
 	c, err := d.plan(ctx, "", Change.Needed)
-	if c.chosen.LocalWriter && c.From.Minimum == minack.Local {
+	if c.chosen.LocalWriter && c.From.Minimum == Local {
 		c.To.Mirror = c.From.Mirror // only a writer knows whether its --ack has a use for the mirror
 	}
 	return c, err
 }
 
 // plan takes the --ack of the calling writer, if any. acts reports whether the caller would act on a change.
-func (d Deployment) plan(ctx context.Context, writerAck minack.Level, acts func(Change) bool) (c Change, err error) {
+func (d Deployment) plan(ctx context.Context, writerAck Level, acts func(Change) bool) (c Change, err error) {
 	if c.From, err = d.settings(ctx); err != nil {
 		return c, err
 	}
@@ -52,7 +51,7 @@ func (d Deployment) plan(ctx context.Context, writerAck minack.Level, acts func(
 		return c, err
 	}
 	c.chosen = c.recorded
-	if writerAck == minack.Local && c.From.Minimum == minack.Local {
+	if writerAck == Local && c.From.Minimum == Local {
 		c.chosen.LocalWriter = true
 	}
 	if c.decide(d.Layout); !acts(c) {
@@ -71,7 +70,7 @@ func (c *Change) decide(layout Layout) {
 }
 
 func (d Deployment) settings(ctx context.Context) (s Settings, err error) {
-	if s.Minimum, err = minack.Read(ctx, d.Catalog); err != nil {
+	if s.Minimum, err = ReadMinimum(ctx, d.Catalog); err != nil {
 		return s, err
 	}
 	table, err := mirrortable.Of(ctx, d.Catalog)
@@ -109,7 +108,7 @@ func (d Deployment) store(ctx context.Context, c Change) error {
 	if level < formatlevel.Release04 {
 		return nil // older processes would ignore a minimum, and only strandline upgrade excludes them
 	}
-	return minack.Store(ctx, d.Catalog, c.To.Minimum)
+	return StoreMinimum(ctx, d.Catalog, c.To.Minimum)
 }
 
 // LeaveOff records as the operator's choice those of the settings in off that are off now. It is for
@@ -126,13 +125,13 @@ func (d Deployment) LeaveOff(ctx context.Context, off Choices) error {
 	if err != nil {
 		return err
 	}
-	chosen := Choices{NoMirror: off.NoMirror && !has.Mirror, Minimum: off.Minimum && has.Minimum == minack.Local}
+	chosen := Choices{NoMirror: off.NoMirror && !has.Mirror, Minimum: off.Minimum && has.Minimum == Local}
 	return chosen.record(ctx, d.Catalog, recorded)
 }
 
 // Initialize gives a catalog without epochs its settings. The journal's first checkpoint records them.
 // writerAck is the --ack of the writer that creates the deployment, or "".
-func (d Deployment) Initialize(ctx context.Context, writerAck minack.Level) error {
+func (d Deployment) Initialize(ctx context.Context, writerAck Level) error {
 	if d.Layout != Database {
 		return nil
 	}
@@ -140,7 +139,7 @@ func (d Deployment) Initialize(ctx context.Context, writerAck minack.Level) erro
 	if err != nil {
 		return err
 	}
-	if c.EnablesMirror() && writerAck != minack.Local {
+	if c.EnablesMirror() && writerAck != Local {
 		table, err := mirrortable.Of(ctx, d.Catalog)
 		if err != nil {
 			return err
@@ -154,12 +153,12 @@ func (d Deployment) Initialize(ctx context.Context, writerAck minack.Level) erro
 
 // StartWriter enables mirroring if a writer with this --ack, or "", should use it. It returns the
 // writer's default acknowledgement while mirroring is off, which is safe to use after an error too.
-func (d Deployment) StartWriter(ctx context.Context, writerAck minack.Level) (minack.Level, error) {
+func (d Deployment) StartWriter(ctx context.Context, writerAck Level) (Level, error) {
 	safe := d.Layout.Ack()
 	if d.Layout != Database {
 		return safe, nil
 	}
-	usesMirror := writerAck == "" || writerAck == minack.Mirrored
+	usesMirror := writerAck == "" || writerAck == Mirrored
 	enables := func(c Change) bool { return usesMirror && c.EnablesMirror() }
 	c, err := d.plan(ctx, writerAck, enables)
 	if err != nil {

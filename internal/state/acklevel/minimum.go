@@ -1,4 +1,4 @@
-package minack
+package acklevel
 
 import (
 	"context"
@@ -22,14 +22,14 @@ const (
 	Shared   Level = "shared"
 )
 
-// EventKind is the kind of the event that Set records.
-const EventKind = "min-ack"
+// minimumEvent is the kind of the event that SetMinimum records.
+const minimumEvent = "min-ack"
 
 // Valid reports whether l is one of the levels.
 func (l Level) Valid() bool { return l == Local || l == Mirrored || l == Shared }
 
-// Read returns the minimum.
-func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
+// ReadMinimum returns the minimum.
+func ReadMinimum(ctx context.Context, cat catalog.Catalog) (Level, error) {
 	r, err := catalog.StateOf(cat).GetState(ctx, statetable.WitnessMinAck)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return Local, nil
@@ -37,10 +37,10 @@ func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
 	return Level(r.Value), err
 }
 
-// Set changes the minimum in a journaled catalog, as the operator's choice. After an error it can be called again.
+// SetMinimum changes the minimum in a journaled catalog, as the operator's choice. After an error it can be called again.
 // Any level above Local makes releases up to 0.3.0 refuse the catalog, because they would ignore it.
-func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
-	before, err := Read(ctx, cat)
+func SetMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
+	before, err := ReadMinimum(ctx, cat)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
 		if err != nil || level == before {
 			return err
 		}
-		return cat.Audit(ctx, EventKind, string(level), fmt.Sprint("the minimum acknowledgement was ", before))
+		return cat.Audit(ctx, minimumEvent, string(level), fmt.Sprint("the minimum acknowledgement was ", before))
 	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return errors.New("a process of an older release uses the catalog and would ignore the minimum; upgrade or stop it first")
@@ -63,17 +63,17 @@ func Set(ctx context.Context, cat catalog.Catalog, level Level) error {
 	return err
 }
 
-// Restore puts the value of statetable.RebuildMinAck, if any, into effect in a rebuilt catalog.
+// RestoreMinimum puts the value of statetable.RebuildMinAck, if any, into effect in a rebuilt catalog.
 // The caller has restored the format level.
-func Restore(ctx context.Context, cat catalog.Catalog, value []byte) error {
+func RestoreMinimum(ctx context.Context, cat catalog.Catalog, value []byte) error {
 	if len(value) == 0 {
 		return nil
 	}
-	return Store(ctx, cat, Level(value))
+	return StoreMinimum(ctx, cat, Level(value))
 }
 
-// Store changes the minimum without recording a choice. The caller has checked the format level.
-func Store(ctx context.Context, cat catalog.Catalog, level Level) error {
+// StoreMinimum changes the minimum without recording a choice. The caller has checked the format level.
+func StoreMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
 	_, err := catalog.StateOf(cat).UpdateState(ctx, records(level)...)
 	return err
 }
