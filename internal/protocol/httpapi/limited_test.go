@@ -371,7 +371,11 @@ func TestOwnerThatDoesNotKnowTheToken(t *testing.T) {
 	x.fill("shared", "a/")
 	_, path := x.stream("a/", 1)
 	for _, request := range []string{"POST " + path + "/rows", "GET " + path + "/rows", "DELETE " + path, "DELETE /v1/streams?prefix=a"} {
-		if got := x.want(401, "a", request, "row"); !strings.Contains(got, x.far.URL) {
+		body := ""
+		if strings.HasPrefix(request, "POST") {
+			body = "row"
+		}
+		if got := x.want(401, "a", request, body); !strings.Contains(got, x.far.URL) {
 			t.Errorf("%s does not name the owner: %s", request, got)
 		}
 	}
