@@ -253,7 +253,7 @@ func (s *shardLog) confirmTip(ctx context.Context, stream string, tip *streamTip
 func (s *shardLog) reportMismatch(ctx context.Context, q *request) error {
 	tip := q.tip
 	ack := q.Ack
-	if ack == AckLocal && tip.unshared != 0 && tip.last.Seq >= s.visibleNext() {
+	if ack == AckLocal && tip.unshared != 0 && tip.last.Seq >= s.visible.next() {
 		ack = AckMirrored // the last row's own append is waiting for at least that
 	}
 	if tip.unshared != 0 && ack != AckLocal && s.acknowledge(ctx, wal.Offset{Segment: tip.unshared}, tip.last.Seq, ack) != nil {

@@ -282,7 +282,7 @@ func (s *shardLog) controlRefusal() error {
 // consumers is the durable ones, by name.
 func (s *shardLog) consumers() []ConsumerStatus {
 	cs := s.carried.consumers()
-	last := s.lastVisible()
+	last := s.visible.last()
 	out := make([]ConsumerStatus, len(cs))
 	for i, c := range cs {
 		out[i] = ConsumerStatusOf(c, last)
@@ -291,7 +291,7 @@ func (s *shardLog) consumers() []ConsumerStatus {
 }
 
 func (s *shardLog) lagging(c segment.Consumer) ConsumerStatus {
-	return ConsumerStatusOf(c, s.lastVisible())
+	return ConsumerStatusOf(c, s.visible.last())
 }
 
 // ConsumerStatusOf is a consumer's status on a chain that ends with the row last; 0 if

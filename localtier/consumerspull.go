@@ -66,7 +66,7 @@ func (s *shardLog) pullLive(ctx context.Context, cursor segment.Seq, limit int) 
 	const skipRows = 1024 // read at a time once deleted rows were found
 	trims, bytes := catalog.Trims{}, 0
 	last = cursor
-	next := s.visibleNext()
+	next := s.visible.next()
 	for n := limit; len(live) < limit && bytes < pullBytes; n = max(limit, skipRows) {
 		rows, err := s.pull(ctx, last+1, n)
 		if len(live) > 0 && errors.Is(err, ErrNotLocal) {

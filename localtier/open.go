@@ -92,6 +92,7 @@ type shardLog struct {
 	summaries  *slotSummaries
 	unfinished *uploadRecords
 	pauses     *streamPauses
+	visible    *visibility
 	hydrator   *hydrator
 
 	carried   carried

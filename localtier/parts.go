@@ -57,6 +57,7 @@ func (s *shardLog) assemble(o Options) {
 	s.uploads = &uploadPipeline{queue: &s.progress, budget: &shared.uploads, build: s.build}
 	s.summaries = &slotSummaries{Env: env, shard: s}
 	s.unfinished = &uploadRecords{env}
+	s.visible = &visibility{progress: &s.progress, mirror: s.mirror, index: &s.index, localMark: s.localMark, unreadable: s.unreadableNow}
 	s.pauses = &streamPauses{number: &s.number}
 	s.hydrator = &hydrator{Env: env, shard: s, cfg: &s.cfg, index: &s.index, consumers: s.carried.consumers, fetch: shared.fetch}
 }

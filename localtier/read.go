@@ -38,7 +38,7 @@ func (l topicLog) ReadWatched(ctx context.Context, stream string, from, to segme
 	return func(yield func(segment.Row, error) bool) {
 		s, err := l.w.routeRead(ctx, stream)
 		if err == nil {
-			reader := s.visibleReader(stream, from, to)
+			reader := s.visible.limit(s.reader(stream, from, to))
 			reader.watcher = watcher
 			err = s.readWith(ctx, reader, func(_ string, r segment.Row) bool { return yield(r, nil) })
 		}
@@ -63,7 +63,7 @@ func (s *shardLog) localSpan() (first, next segment.Seq, err error) {
 	if err := s.unreadableNow(); err != nil {
 		return 0, 0, err
 	}
-	r := s.visibleReader("", 0, 0)
+	r := s.visible.limit(s.reader("", 0, 0))
 	first, next = r.span()
 	return first, next, nil
 }

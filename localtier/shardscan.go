@@ -36,5 +36,5 @@ func (w *Writer) ReadShard(ctx context.Context, shard segment.Shard, from, to se
 
 // readShard is ReadShard on one shard.
 func (s *shardLog) readShard(ctx context.Context, from, to segment.Seq, yield func(ShardRow) bool) error {
-	return s.readWith(ctx, s.visibleReader("", from, to), func(stream string, r segment.Row) bool { return yield(ShardRow{stream, r}) })
+	return s.readWith(ctx, s.visible.limit(s.reader("", from, to)), func(stream string, r segment.Row) bool { return yield(ShardRow{stream, r}) })
 }

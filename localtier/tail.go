@@ -20,7 +20,7 @@ func (w *Writer) Await(ctx context.Context, shard segment.Shard, seq segment.Seq
 	if err != nil {
 		return err
 	}
-	return s.awaitVisible(ctx, seq)
+	return s.visible.await(ctx, seq)
 }
 
 // LocalShard is Local for a shard: first to before next can be read here.

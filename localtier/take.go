@@ -40,7 +40,7 @@ func (s *shardLog) take(ctx context.Context) error {
 	if err := s.localMark.ReportStranded(ctx); err != nil {
 		return err
 	}
-	s.revealInheritedLocalRows()
+	s.visible.revealInheritedLocalRows()
 	if s.unchecked {
 		return nil
 	}

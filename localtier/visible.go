@@ -5,65 +5,93 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/localtier/internal/marks"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/segment"
 )
 
+// visibility decides which of a shard's rows clients may read. It is safe for concurrent use.
+//
 // A row is visible once it is as durable as its acknowledgement requires. That is when it is
 // published or mirrored, except that a local row only needs this disk. The visible rows are a prefix
 // of the shard, so a local row also reveals those before it. Kafka's fetches make no such exception.
 //
 // The writer's own checks, such as those of retries and deletes, use all durable rows.
+type visibility struct {
+	progress   *progress
+	mirror     *mirroring.Mirror
+	index      *index
+	localMark  *marks.Local
+	unreadable func() error // why the shard serves no rows, or nil
+}
 
 // sharedNextLocked returns the seq after the published and mirrored rows. The progress lock is held.
-func (s *shardLog) sharedNextLocked() segment.Seq {
-	return max(s.progress.row.NextSeq, s.mirror.NextLocked(), 1)
+func (v *visibility) sharedNextLocked() segment.Seq {
+	return max(v.progress.row.NextSeq, v.mirror.NextLocked(), 1)
 }
 
-// visibleNext returns the seq after the last row that a reader may get from this disk.
-func (s *shardLog) visibleNext() segment.Seq {
-	s.progress.mu.Lock()
-	shared := s.sharedNextLocked()
-	s.progress.mu.Unlock()
-	s.index.settle() // second, so that the index has every shared row
-	return s.index.visibleNext(shared)
+// next returns the seq after the last row that a reader may get from this disk.
+func (v *visibility) next() segment.Seq {
+	v.progress.mu.Lock()
+	shared := v.sharedNextLocked()
+	v.progress.mu.Unlock()
+	v.index.settle() // second, so that the index has every shared row
+	return v.index.visibleNext(shared)
 }
 
-func (s *shardLog) lastVisible() segment.Seq { return max(s.visibleNext(), 1) - 1 }
+func (v *visibility) last() segment.Seq { return max(v.next(), 1) - 1 }
 
-// visibleReader is reader for clients.
-func (s *shardLog) visibleReader(stream string, from, to segment.Seq) rowReader {
-	r := s.reader(stream, from, to)
-	r.visibleNext = s.visibleNext()
+// limit makes a reader end with the visible rows.
+func (v *visibility) limit(r rowReader) rowReader {
+	r.visibleNext = v.next()
 	return r
 }
 
 // revealInheritedLocalRows follows a restart. The log does not record how each row was acknowledged,
 // so all count as local if the last run may have left any such row.
-func (s *shardLog) revealInheritedLocalRows() {
-	if s.localMark.MayExist() {
-		_, next := s.index.span()
-		s.index.reveal(next)
+func (v *visibility) revealInheritedLocalRows() {
+	if v.localMark.MayExist() {
+		_, next := v.index.span()
+		v.index.reveal(next)
 	}
 }
 
-// awaitVisible returns once a row is visible, or the shard can no longer be read.
-func (s *shardLog) awaitVisible(ctx context.Context, seq segment.Seq) error {
+// await returns once a row is visible, or the shard can no longer be read.
+func (v *visibility) await(ctx context.Context, seq segment.Seq) error {
+	return v.until(ctx, v.index.moves, func() bool { return v.next() > seq })
+}
+
+// awaitShared returns the seq after the published and mirrored rows, once they include seq.
+func (v *visibility) awaitShared(ctx context.Context, seq segment.Seq) (next segment.Seq, _ error) {
+	never := func() <-chan struct{} { return nil }
+	err := v.until(ctx, never, func() bool {
+		v.progress.mu.Lock()
+		defer v.progress.mu.Unlock()
+		next = v.sharedNextLocked()
+		return next > seq
+	})
+	return next, err
+}
+
+// until checks a condition after each upload or mirror write, and whenever the channel from also is closed.
+func (v *visibility) until(ctx context.Context, also func() <-chan struct{}, holds func() bool) error {
 	poll := time.NewTicker(tailLook)
 	defer poll.Stop()
-	for p := &s.progress; ; {
+	for p := v.progress; ; {
 		// The channels are taken before the check, so that no change in between is missed.
-		moved := s.index.moves()
+		other := also()
 		p.mu.Lock()
-		absorbed, mirrored := p.changed, s.mirror.ChangedLocked()
+		absorbed, mirrored := p.changed, v.mirror.ChangedLocked()
 		p.mu.Unlock()
-		if err := s.unreadableNow(); err != nil {
+		done := holds()
+		if err := v.unreadable(); err != nil {
 			return err
 		}
-		if s.visibleNext() > seq {
+		if done {
 			return nil
 		}
 		select {
-		case <-moved:
+		case <-other:
 		case <-absorbed:
 		case <-mirrored:
 		case <-poll.C:
@@ -79,24 +107,7 @@ func (l topicLog) AwaitVisible(ctx context.Context, shard segment.Shard, seq seg
 	if err != nil {
 		return 0, err
 	}
-	poll := time.NewTicker(tailLook)
-	defer poll.Stop()
-	for p := &s.progress; ; {
-		p.mu.Lock()
-		next, absorbed, mirrored := s.sharedNextLocked(), p.changed, s.mirror.ChangedLocked()
-		p.mu.Unlock()
-		if err := s.unreadableNow(); err != nil || next > seq {
-			return next, err
-		}
-		select {
-		case <-absorbed:
-		case <-mirrored:
-		case <-poll.C:
-		case <-ctx.Done():
-			return 0, context.Cause(ctx)
-		}
-		wakeup.Yield(ctx)
-	}
+	return s.visible.awaitShared(ctx, seq)
 }
 
 // visibleNext limits the shard's end to the shared rows and those that were revealed.
