@@ -127,9 +127,6 @@ func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) err
 	if err := via.Session.CheckStreamEpoch(ctx, stream, want); err != nil {
 		return err
 	}
-	if r.after != "" {
-		a.warnBeyondEnd(ctx, via, stream, want.From)
-	}
 	if err := r.seekOffset(ctx, via.Session, stream, &want); err != nil {
 		return err
 	}

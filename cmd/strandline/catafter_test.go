@@ -84,7 +84,22 @@ func TestResumeAtTheEndsOfAStream(t *testing.T) {
 	run := func(args string) result { return cli(t, "", with(strings.Fields(args), "--dir", dir)...) }
 	run("cat s --after=").wantNot(t, "warning")
 	run("cat s --after 1.5").wantNot(t, "warning")
-	run("cat s --after 1.6").want(t, exitOK, "beyond the end")
+	run("cat s --after 1.6").want(t, exitUsage, "beyond the end")
+	run("cat s --after 1.6 --no-catalog").want(t, exitOK)
 	run("trim s 1.4 --yes").want(t, exitOK)
 	run("cat s --after 1.1").want(t, exitFailed, "trimmed")
+}
+
+func TestOwnerRefusesToResumeBeyondTheEnd(t *testing.T) {
+	t.Parallel()
+	up := startUp(t, t.TempDir(), "--shards", "1")
+	run := func(args string) result { return cli(t, "a\nb\n", with(strings.Fields(args), "--server", up.url)...) }
+	run("append s").want(t, exitOK)
+	for _, read := range []string{"cat s", "scan 0"} {
+		run(read+" --after e1.t1.2").want(t, exitOK)
+		run(read+" --from 1.9").want(t, exitOK)
+		for _, after := range []string{"3", "1.3", "e1.t1.3", "e1.t1.3 --follow"} {
+			run(read+" --after "+after).want(t, exitUsage, "beyond the end")
+		}
+	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/stack"
-	"github.com/strandline/strandline/segment"
 )
 
 // offsetFlag is a Kafka offset, or nil. Unlike pflag's integers, it does not read 010 as octal.
@@ -75,17 +74,4 @@ func (r *readFlags) seekOffset(ctx context.Context, s *broker.Session, stream st
 // tokenOf returns what --after takes to continue after a row.
 func tokenOf(row *coldload.Row) string {
 	return (&client.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row}).Position()
-}
-
-// warnBeyondEnd reports an --after that no row has had. The catalog shows that only if all rows are uploaded.
-func (a *app) warnBeyondEnd(ctx context.Context, via *route, stream string, from segment.Pos) {
-	origin := via.Session.Origin(ctx, stream)
-	endIsKnown := origin.Published && !origin.Indexed && !via.Session.Mirrors(ctx)
-	if !endIsKnown || origin.Chain.Epoch != from.Epoch {
-		return
-	}
-	chain, err := via.tier.Catalog.Chain(ctx, origin.Chain) // if this fails, so does the read
-	if err == nil && from.Seq > max(chain.NextSeq, 1) {
-		a.warnf("--after is beyond the end of shard %d, so new rows before %s are skipped; check that the token is from this stream and deployment", origin.Chain.Shard, from)
-	}
 }

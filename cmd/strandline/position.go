@@ -75,6 +75,6 @@ func (r *readFlags) rangeIn(tops []catalog.Topology, epoch segment.Epoch) (broke
 	if err == nil && len(tops) > 0 && catalog.EpochIn(tops, after.From.Epoch) == nil {
 		err = usage("--after %s: there is no epoch %d; see strandline topology show", r.after, after.From.Epoch)
 	}
-	want.From, want.Token, want.BareFrom = after.From, after.Token, after.BareFrom
+	want.From, want.Token, want.BareFrom, want.Resumed = after.From, after.Token, after.BareFrom, true
 	return want, err
 }

@@ -16,18 +16,24 @@ import (
 const assumedEpochHeader = "Strandline-Assumed-Epoch"
 
 func checkStreamEpoch(w http.ResponseWriter, r *http.Request, session *broker.Session, rows broker.Range) error {
-	if rows.BareFrom.Seq == 0 && rows.BareTo.Seq == 0 {
+	isBare := rows.BareFrom.Seq != 0 || rows.BareTo.Seq != 0
+	if !isBare && !rows.Resumed {
 		return nil
 	}
-	noteAssumedEpoch(w, session.Epoch())
+	if isBare {
+		noteAssumedEpoch(w, session.Epoch())
+	}
 	return session.CheckStreamEpoch(r.Context(), r.PathValue("stream"), rows)
 }
 
 func checkShardEpoch(w http.ResponseWriter, r *http.Request, session *broker.Session, ref broker.ShardRef, rows broker.Range) error {
-	if ref.Epoch != 0 || rows.NamesEpoch() {
+	isBare := ref.Epoch == 0 && !rows.NamesEpoch()
+	if !isBare && !rows.Resumed {
 		return nil
 	}
-	noteAssumedEpoch(w, session.Epoch())
+	if isBare {
+		noteAssumedEpoch(w, session.Epoch())
+	}
 	return session.CheckShardEpoch(r.Context(), ref, rows)
 }
 

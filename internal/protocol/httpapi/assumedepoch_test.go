@@ -61,7 +61,7 @@ func TestRequestsWithoutAnEpoch(t *testing.T) {
 		{request: "GET streams/s/rows?after=1.6", rows: 2},
 		{request: "GET streams/s/rows?from=1.5", rows: 4},
 		{request: "GET streams/s/rows?from=3.5"},
-		{request: "GET streams/s/rows?after=7"},
+		{request: "GET streams/s/rows?after=7", refuses: "beyond the end"},
 		{request: "GET streams/s/rows?from=2", refuses: "1.2"},
 		{request: "GET streams/s/rows?from=2&follow=true&limit=1", refuses: "1.2"},
 		{request: "GET streams/s/rows?after=3", refuses: "1.3"},

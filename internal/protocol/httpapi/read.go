@@ -62,6 +62,9 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = s.startAtOffset(w, r, session, &b)
 	}
+	if b.follow && b.Token == nil {
+		b.Resumed = false // it may be the start that this server announced, before a takeover lost rows
+	}
 	if err == nil {
 		err = checkStreamEpoch(w, r, session, b.Range)
 	}

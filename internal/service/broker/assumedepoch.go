@@ -50,7 +50,7 @@ func (r *Range) NamesEpoch() bool {
 }
 
 // CheckStreamEpoch returns ErrInvalid if a bare bound of a range could mean a stream's live rows in
-// an earlier epoch.
+// an earlier epoch, or if the range resumes after a position that its epoch has not reached.
 func (s *Session) CheckStreamEpoch(ctx context.Context, stream string, r Range) error {
 	if err := s.AuthorizeStream(access.View, stream); err != nil {
 		return err
@@ -58,7 +58,10 @@ func (s *Session) CheckStreamEpoch(ctx context.Context, stream string, r Range) 
 	if err := s.checkBareSeq(ctx, stream, r.BareFrom); err != nil {
 		return err
 	}
-	return s.checkBareSeq(ctx, stream, r.BareTo)
+	if err := s.checkBareSeq(ctx, stream, r.BareTo); err != nil {
+		return err
+	}
+	return s.checkResume(ctx, s.ChainOf(stream), r)
 }
 
 func (e *epoch) checkBareSeq(ctx context.Context, stream string, seq BareSeq) error {
@@ -76,11 +79,18 @@ func (e *epoch) checkBareSeq(ctx context.Context, stream string, seq BareSeq) er
 	})
 }
 
-// CheckShardEpoch is CheckStreamEpoch for a range of a shard, if neither names an epoch.
+// CheckShardEpoch is CheckStreamEpoch for a range of a shard.
 func (s *Session) CheckShardEpoch(ctx context.Context, ref ShardRef, r Range) error {
 	if err := s.Authorize(access.View); err != nil {
 		return err
 	}
+	if err := s.checkBareShard(ctx, ref, r); err != nil {
+		return err
+	}
+	return s.checkResume(ctx, s.Chain(ref), r)
+}
+
+func (s *Session) checkBareShard(ctx context.Context, ref ShardRef, r Range) error {
 	if ref.Epoch != 0 || r.NamesEpoch() || s.number <= 1 {
 		return nil
 	}

@@ -61,6 +61,8 @@ type Range struct {
 	From, To segment.Pos // inclusive; zero is no bound
 	// Token is the token that From was derived from. A read fails if the log diverged before it.
 	Token *segment.Token
+	// Resumed means that the caller claims to have seen the position before From; see checkResume.
+	Resumed bool
 	// Start replaces Token for a follower that has received no row yet. If the log diverged before
 	// it, the follower starts at that point instead of failing.
 	Start *segment.Token
@@ -104,7 +106,7 @@ func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error
 	if err == nil && to != "" && after == "" && last.Less(first.Pos) {
 		err = fmt.Errorf("%w: to=%d is before from=%d", ErrInvalid, last.Seq, first.Seq)
 	}
-	return Range{From: first.Pos, To: last.Pos, Token: first.Token, BareFrom: bare, BareTo: last.BareEnd()}, err
+	return Range{From: first.Pos, To: last.Pos, Token: first.Token, Resumed: after != "", BareFrom: bare, BareTo: last.BareEnd()}, err
 }
 
 func (r *Range) bounds() coldload.Bounds {
