@@ -34,8 +34,10 @@ func TestAppendAdvice(t *testing.T) {
 	stopOnError(t, os.WriteFile(file, []byte(xz), 0o600))
 	add("", "--file", file).want(t, exitFailed, "xz -dc", "--format raw", "acknowledged before the error: 0 rows")
 	add("", "--file", file, "--format", "raw").want(t, exitOK, "1 row, seq 1 to 1")
-	add(xz).want(t, exitOK, "warning", "xz -dc")
-	add("a"+strings.Repeat("\x00", 256)+"ustar\x0000").want(t, exitOK, "warning", "tar -x")
+	add(xz).want(t, exitFailed, "xz -dc", "--format lines")
+	add(xz, "--producer", "p", "--sequence", "1").want(t, exitFailed, "xz -dc")
+	add(xz, "--format", "lines").want(t, exitOK, "1 row, seq 2 to 2")
+	add("a"+strings.Repeat("\x00", 256)+"ustar\x0000").want(t, exitFailed, "tar -x")
 	add("row", "--file", "").want(t, exitUsage, "--file")
 
 	add(`{"payload":"p","ts":"2020-01-02 10:00"}`, "--format", "envelope").want(t, exitOK, `"ts"`, "UTC")

@@ -139,6 +139,9 @@ func (a *app) appendFile(ctx context.Context, ap *appender, o *appendFlags, path
 	}
 	defer in.close()
 	in.checkIndent = !o.formatGiven && ap.decoder.Format == rowformat.Lines && o.keyField == "" && o.timeField == ""
+	if o.formatGiven && ap.decoder.Format == rowformat.Lines {
+		in.sniff = false
+	}
 	in.notedUTC = ap.decoder.AssumedUTC
 	return ap.run(ctx, in)
 }

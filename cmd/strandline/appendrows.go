@@ -75,7 +75,9 @@ func (ap *appender) takeWhole(ctx context.Context, in *appendSource, chunks <-ch
 	if !open {
 		return context.Cause(ctx)
 	}
-	in.inspect(c)
+	if err := in.inspect(c); err != nil {
+		return err
+	}
 	if c.err == nil {
 		return tooMuch()
 	}
@@ -107,7 +109,9 @@ func (ap *appender) sendChunks(ctx context.Context, in *appendSource, chunks <-c
 				<-ctx.Done()
 				return firstOf(p.abandon(ctx), context.Cause(ctx))
 			}
-			in.inspect(c)
+			if err := in.inspect(c); err != nil {
+				return ap.finish(ctx, err)
+			}
 			err := ap.take(ctx, in, c)
 			if err != nil || c.err != nil {
 				return ap.finish(ctx, err)

@@ -103,22 +103,25 @@ func (in *appendSource) showProgress() {
 	_ = in.bar.Set64(in.counted.bytes.Load()) // as in close
 }
 
-// inspect warns of input that is probably not in the chosen format.
-func (in *appendSource) inspect(c chunk) {
-	in.warnIfEncoded(c.head)
+// inspect refuses or warns of input that is probably not in the chosen format.
+func (in *appendSource) inspect(c chunk) error {
+	if err := in.refuseEncoded(c.head); err != nil {
+		return err
+	}
 	in.warnIfIndented(c.records)
+	return nil
 }
 
-func (in *appendSource) warnIfEncoded(head []byte) {
+func (in *appendSource) refuseEncoded(head []byte) error {
 	encoding := rowformat.Sniff(head)
 	if !in.sniff || encoding == "" {
-		return
+		return nil
 	}
 	advice := "use --file PATH or --file - to decode it"
 	if command := encoding.Converter(); command != "" {
-		advice = fmt.Sprintf("pipe the output of %q into --file -, or use --format raw to store it as one row", command)
+		advice = fmt.Sprintf("pipe the output of %q into --file -", command)
 	}
-	fmt.Fprintf(in.stderr, "strandline: warning: standard input looks like %s and is not decoded; %s\n", encoding, advice)
+	return fmt.Errorf("standard input looks like %s; %s, or use --format raw to store it as one row, or --format lines to split it as it is", encoding, advice)
 }
 
 // warnIfIndented collects lines across chunks, because a pipe may deliver them one by one.

@@ -130,6 +130,9 @@ func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier
 	}
 	// The writer keeps none of the rows' bytes after its return.
 	defer done()
+	if err := refuseEncoded(r.Header, &decoder, body); err != nil {
+		return res, 0, "", err
+	}
 	rows, err := rowsOf(&decoder, body, held, nil)
 	noteAssumedUTC(w, decoder.AssumedUTC)
 	if err != nil {

@@ -41,18 +41,28 @@ func fromGoClient(h http.Header, body []byte) bool {
 		(h.Get(endMarkerHeader) != "" || mayBeReleasedClient(h))
 }
 
-// splitWarning describes a body that was probably split into lines by mistake, or returns "".
+// splitsByDefault reports whether a body becomes one row per line although no format asked for that.
+func splitsByDefault(d *rowformat.Decoder) bool { return d.Detect && d.Format == rowformat.Lines }
+
+// refuseEncoded fails for a compressed or otherwise encoded body, whose lines would be useless as rows.
+func refuseEncoded(h http.Header, d *rowformat.Decoder, body []byte) error {
+	if !splitsByDefault(d) {
+		return nil
+	}
+	encoding := rowformat.Sniff(body)
+	if encoding == "" || fromGoClient(h, body) {
+		return nil
+	}
+	return fmt.Errorf("%w: the body looks like %s, so no rows were stored; declare a charset in Content-Type, or gzip or zstd in Content-Encoding, "+
+		"or set format=raw to store it as one row, or format=lines to split it as it is", broker.ErrInvalid, encoding)
+}
+
+// splitWarning describes a body that was probably split into lines by mistake, or returns "". That is
+// no error, because a shipper's batch of log lines can begin with indented JSON.
 func splitWarning(d *rowformat.Decoder, body []byte) string {
-	if !d.Detect || d.Format != rowformat.Lines {
+	if !splitsByDefault(d) || !rowformat.IsIndentedJSON(body) {
 		return ""
 	}
-	if rowformat.IsIndentedJSON(body) {
-		return "the body looks like indented JSON, but each line was stored as a row; " +
-			"send Content-Type: application/json or set format=json to store each value or array element whole"
-	}
-	if encoding := rowformat.Sniff(body); encoding != "" {
-		return fmt.Sprintf("the body looks like %s, but was split into rows without decoding; "+
-			"declare a charset in Content-Type, or gzip or zstd in Content-Encoding, or set format=raw to store it as one row", encoding)
-	}
-	return ""
+	return "the body looks like indented JSON, but each line was stored as a row; " +
+		"send Content-Type: application/json or set format=json to store each value or array element whole"
 }

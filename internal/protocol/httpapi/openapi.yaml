@@ -1484,7 +1484,7 @@ components:
           description: The rows are not acknowledged until they are confirmed. Only with confirm=later.
           type: boolean
         warning:
-          description: The rows were stored, but the body looks like indented JSON or encoded data and was split into lines. Setting format suppresses it.
+          description: The rows were stored, but the body looks like indented JSON and was split into lines. Setting format suppresses it.
           type: string
     AppendHeader:
       description: A stream or producer may appear only once in a request.
