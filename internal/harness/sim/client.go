@@ -26,7 +26,7 @@ func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topo
 			break
 		}
 		n := p.served*clients + i
-		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n), many: i == clients-1}
+		c := &client{p: p, w: w, rng: p.rand("client", n), name: fmt.Sprintf("%s-%d-%d", p.name, p.life, n), many: i == clients-1, bulk: i == 1}
 		p.done.Go(func() { c.run(named(ctx, c.name)) })
 	}
 	rng := p.rand("consumer", p.served)
@@ -81,6 +81,7 @@ type client struct {
 	rng  *rand.Rand
 	name string
 	many bool      // it uses AppendMany
+	bulk bool      // it confirms its producers' appends later
 	told [5]uint64 // by stream, the producer's last sequence
 	gave int       // how often it gave a batch up: another producer begins
 }
@@ -151,12 +152,37 @@ func (c *client) ask(ctx context.Context, as localtier.Producer, stream string, 
 }
 
 func (c *client) send(ctx context.Context, as localtier.Producer, stream string, rows []segment.Row, ack localtier.Ack) (localtier.Result, error) {
+	if c.bulk && as.ID != "" {
+		return c.sendAndConfirm(ctx, as, stream, rows, ack)
+	}
 	if !c.many {
 		return c.w.AppendAs(ctx, as, stream, rows, ack)
 	}
 	appends := []localtier.StreamAppend{{Stream: stream, Rows: rows, Options: localtier.AppendOptions{Ack: ack, Producer: as}}}
 	c.w.AppendMany(ctx, appends)
 	return appends[0].Result, appends[0].Err
+}
+
+// sendAndConfirm takes the two steps of a bulk load, so that faults can fall between them.
+func (c *client) sendAndConfirm(ctx context.Context, as localtier.Producer, stream string, rows []segment.Row, ack localtier.Ack) (localtier.Result, error) {
+	res, err := c.w.AppendWith(ctx, stream, rows, localtier.AppendOptions{Ack: ack, Producer: as, ConfirmLater: true})
+	if err != nil {
+		return res, err
+	}
+	if !res.Pending {
+		return res, nil
+	}
+	if !c.p.pause(ctx, time.Duration(1+c.rng.Int64N(int64(time.Second)))) {
+		return res, context.Cause(ctx)
+	}
+	current, err := c.w.Confirm(ctx, res.Shard, res.Term, res.Last, ack)
+	if err != nil {
+		return res, err
+	}
+	if !current {
+		return res, localtier.ErrFenced // the retry finds out whether the rows survived
+	}
+	return res, nil
 }
 
 // consume is a durable consumer's life.
