@@ -19,11 +19,11 @@ import (
 // and they are sent again under their original producers and sequences.
 
 const (
-	// maxUnconfirmed is the memory that a MultiAppender keeps after Send returns. It covers about half
-	// a second of a fast load, which is the time of a large upload.
-	maxUnconfirmed = 112 << 20
-	// groupMemory starts a confirmation early enough for several uploads to overlap.
-	groupMemory = 32 << 20
+	// maxUnconfirmed is the memory that a MultiAppender keeps, with space for another call like the last.
+	// It covers about half a second of a fast load, which is the time of a large upload.
+	maxUnconfirmed = 152 << 20
+	// groupMemory lets three groups overlap. Smaller ones would be limited by the latency of their uploads.
+	groupMemory = 48 << 20
 	// Each upload costs the catalog a row per stream, so a group also has groupMemoryPerStream.
 	groupMemoryPerStream = 8 << 10
 	// The memory of a row and of an append, without payloads.
@@ -38,7 +38,7 @@ const (
 //
 // It returns the appends of this and earlier calls that have been acknowledged meanwhile, oldest first.
 // Until an append is returned, its rows must not be changed, and readers may not see them. Send waits
-// while such rows take more than 112 MiB.
+// until such rows and another call of this size fit in 152 MiB.
 //
 // An error ends all outstanding appends. Those that were never returned were not stored, unless the
 // error matches ErrUnknown.
@@ -51,7 +51,7 @@ func (m *MultiAppender) Send(ctx context.Context, rows map[string][]segment.Row)
 		err = m.sendAll(ctx, todo, true)
 	}
 	if err == nil {
-		err = m.confirmDownTo(ctx, maxUnconfirmed)
+		err = m.confirmDownTo(ctx, max(maxUnconfirmed-memoryOf(todo), 0))
 	}
 	return m.finishCall(ctx, err)
 }

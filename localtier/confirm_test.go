@@ -89,8 +89,8 @@ func TestOnlyABulkLoadUploadsSmallParts(t *testing.T) {
 		noError(t, err)
 		_, err = b.writer.Append(t.Context(), "s", rows(), AckShared)
 		noError(t, err)
-		if got := store.Counters().Requests[objstore.OpUploadPart]; got != 3 {
-			t.Errorf("%d parts, want three for the first slot and none for the second", got)
+		if got := store.Counters().Requests[objstore.OpUploadPart]; got != 2 {
+			t.Errorf("%d parts, want two for the first slot and none for the second", got)
 		}
 	})
 }

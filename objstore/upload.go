@@ -15,8 +15,8 @@ const (
 	// maxPart and maxParts are S3's limits.
 	maxPart  = 5 << 30
 	maxParts = 10_000
-	// smallPart is S3's minimum.
-	smallPart = 5 << 20
+	// Up to smallPart, one PUT is faster than the three steps of an upload in parts.
+	smallPart = 8 << 20
 )
 
 // UploadOptions are the hooks of a Writer. All may be nil.

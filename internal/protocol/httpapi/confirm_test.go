@@ -151,7 +151,7 @@ func TestSendBoundsItsUnacknowledgedRows(t *testing.T) {
 		t.Skip("uses large inputs")
 	}
 	t.Parallel()
-	const calls, callMiB, mostMiB = 20, 8, 112
+	const calls, callMiB, mostMiB = 24, 8, 144
 	l := newBulkLoad(t, 1, sdk.AckShared)
 	rows := map[string][]segment.Row{"s": {{Payload: make([]byte, callMiB<<20)}}}
 	for sent := 1; sent <= calls; sent++ {
@@ -159,7 +159,7 @@ func TestSendBoundsItsUnacknowledgedRows(t *testing.T) {
 			t.Fatalf("%d of %d calls are acknowledged", len(l.acked), sent)
 		}
 	}
-	if l.keep(l.to.Wait(t.Context())); len(l.acked) != calls || l.confirms.Load() != calls*callMiB/32 {
+	if l.keep(l.to.Wait(t.Context())); len(l.acked) != calls || l.confirms.Load() != calls*callMiB/48 {
 		t.Errorf("%d appends were acknowledged by %d confirmations", len(l.acked), l.confirms.Load())
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // These scenarios measure what the acknowledgements that survive a disk cost, without tuning flags.
 
-// safeBulkRows take about 250 MB, which is more than twice what a client keeps unacknowledged.
+// safeBulkRows take about 250 MB, which is about twice what a client keeps unacknowledged.
 const safeBulkRows = 1_000_000
 
 // safeBulk compares append at each level with ack=local until uploaded, each on a new deployment.
