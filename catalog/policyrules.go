@@ -82,7 +82,7 @@ func DescribeLoss(lost []Ref) string {
 		rows += lost[i].Rows
 	}
 	first, last := &lost[0], &lost[len(lost)-1]
-	return fmt.Sprintf("stream %s: %s in %s, %s to %s, marked lost", printable.Name(first.Stream), printable.Count(rows, "row"), printable.Count(len(lost), "ref"), first.FirstPos(), last.LastPos())
+	return fmt.Sprintf("stream %s: %s in %s, %s to %s, marked lost", first.Stream, printable.Count(rows, "row"), printable.Count(len(lost), "ref"), first.FirstPos(), last.LastPos())
 }
 
 // NothingToLose is AcceptLoss's answer where neither a ref nor a void slot's marker

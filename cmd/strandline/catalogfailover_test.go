@@ -40,7 +40,7 @@ func TestStatusReportsLostCommitsAndGaps(t *testing.T) {
 	w := start(t, with(d.writerArgs(t.TempDir()), "--shards", "auto", "--kafka", freeAddress(t))...)
 	waitForShards(t, w.url, 2)
 	cli(t, "", "topics", "create", "orders", "--server", w.url).want(t, exitOK)
-	run("status").want(t, exitOK, "meets the conditions")
+	run("status --json").want(t, exitOK, `"met": true`)
 
 	d.withNode(t, func(n *node.Node) {
 		stopOnError(t, lostcommits.Report(t.Context(), n.Catalog, "row 1.7 is missing"))
@@ -71,7 +71,7 @@ func TestStatusNamesAMissingStandby(t *testing.T) {
 	tier := []string{"--catalog", primary.DSN(), "--store", "standard=file://" + t.TempDir()}
 	run := func(args string) result { return cli(t, "", with(strings.Fields(args), tier...)...) }
 	run("topology set --shards 1").want(t, exitOK)
-	run("status").want(t, exitOK, "strandline catalog-failover lossless")
+	run("status --json").want(t, exitOK, `"met": true`)
 	run("catalog-failover lossless --yes").want(t, exitOK, "no synchronous standby")
 	run("status").want(t, exitOK, "no synchronous standby")
 	run("mirror enable --yes").want(t, exitOK)

@@ -255,7 +255,7 @@ func TestEstimatedCursorLagIsTheSameOnEveryWriter(t *testing.T) {
 	other := startWriter(t, tier, t.TempDir(), "--shards", "2-3")
 	cli(t, numberedRows(1, 5), "append", name, "--ack", "shared", "--server", owner.url).want(t, exitOK)
 	cli(t, "", "consume", name, "--name", "c", "--limit", "1", "--server", owner.url).want(t, exitOK)
-	cli(t, numberedRows(6, 8), "append", name, "--server", owner.url).want(t, exitOK)
+	cli(t, numberedRows(6, 8), "append", name, "--ack", "local", "--server", owner.url).want(t, exitOK)
 	for address, want := range map[string]int{
 		owner.url + "/v1/cursors": 7, owner.url + "/v1/cursors?estimate=true": 4, other.url + "/v1/cursors?estimate=true": 4,
 	} {

@@ -49,7 +49,7 @@ func TestInterruptedIsNotUnavailable(t *testing.T) {
 		}
 	}
 	said := cli(t, "", "cat", "nothing", "--dir", dir)
-	said.want(t, exitFailed, "no such stream", "--ack shared")
+	said.want(t, exitFailed, "no such stream", "strandline streams")
 }
 
 // TestNoLeaseYet: a chain that nobody ever had has no lease that ended.

@@ -110,9 +110,9 @@ func TestRebuildPublishesMirroredRows(t *testing.T) {
 	}
 	d.run("explain", key).want(t, exitOK, "mirror key")
 
-	d.run("rebuild", "--yes", "--assume-stopped").want(t, exitOK, "4 rows", "strandline mirror enable")
+	d.run("rebuild", "--yes", "--assume-stopped").want(t, exitOK, "4 rows")
 	d.wantRows("published one two three")
-	d.run("mirror", "status", "--json").want(t, exitOK, `"enabled": false`)
+	d.run("mirror", "status", "--json").want(t, exitOK, `"enabled": true`)
 }
 
 func TestOldDiskEndsAHaltedTakeover(t *testing.T) {

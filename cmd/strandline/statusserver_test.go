@@ -18,7 +18,7 @@ func TestDiagnosisThroughOneWriter(t *testing.T) {
 	via := func(args string) result { return cli(t, "", with(strings.Fields(args), "--server", a.url)...) }
 	stream := streamOf(4, 3)
 	cli(t, "a\n", "append", stream, "--server", b.url, "--ack", "shared").want(t, exitOK)
-	cli(t, "b\nc\n", "append", stream, "--server", b.url).want(t, exitOK)
+	cli(t, "b\nc\n", "append", stream, "--server", b.url, "--ack", "local").want(t, exitOK)
 	eventually(t, "the auditor is running", func() bool { return strings.HasPrefix(via("status").out, "Healthy.") })
 	via("status").want(t, exitOK, "2 rows waiting for upload")
 	via("status --verbose").want(t, exitOK, "OBJECTS")

@@ -20,7 +20,7 @@ func failOver(t *testing.T) failedOver {
 	t.Helper()
 	d, live := failedOver{tier: shared(t), disk: t.TempDir()}, t.TempDir()
 	d.cli(t, "topology", "set", "--shards", "1").want(t, exitOK)
-	old := startWriter(t, d.tier, live, "--segment-age", "1h")
+	old := startWriter(t, d.tier, live, "--segment-age", "1h", "--ack", "local")
 	cli(t, "old", "append", "alice", "--ack", "shared", "--server", old.url).want(t, exitOK)
 	cli(t, "secret", "append", "alice", "--server", old.url).want(t, exitOK)
 	cli(t, "keep", "append", "bob", "--server", old.url).want(t, exitOK)

@@ -101,7 +101,7 @@ func TestRetentionSet(t *testing.T) {
 // are whole across both.
 func TestReshard(t *testing.T) {
 	t.Parallel()
-	tier := shared(t)
+	tier := sharedFour(t)
 	a := startWriter(t, tier, t.TempDir(), "--shard-index", "0", "--shard-count", "2")
 	b := startWriter(t, tier, t.TempDir(), "--shard-index", "1", "--shard-count", "2")
 	owner := func(shards uint32, name string) *running {

@@ -24,7 +24,7 @@ func TestReshardWarnings(t *testing.T) {
 		"healthy":         {func(*assign.View) {}, 2, ""},
 		"down, shared":    {func(v *assign.View) { v.Members[1].Age = time.Minute }, 1, ""},
 		"down, local":     {func(v *assign.View) { v.Members[1].Age, v.Shards[1].Claim.Local = time.Minute, true }, 1, "30s (--drain)"},
-		"static and auto": {func(v *assign.View) { v.Shards[1].Claim = assign.Claim{} }, 2, "--shards auto"},
+		"static and auto": {func(v *assign.View) { v.Shards[1].Claim = assign.Claim{} }, 2, "without shard flags"},
 		"only static ones": {func(v *assign.View) {
 			v.Members, v.Shards[0].Claim, v.Shards[1].Claim = nil, assign.Claim{}, assign.Claim{}
 		}, 2, ""},

@@ -21,6 +21,7 @@ func (s *site) readAll(server string, o sdk.ReadOptions) (rows []sdk.Row) {
 	s.t.Helper()
 	c, err := sdk.New(sdk.Config{URL: server})
 	s.must(err)
+	o.Published = server == s.other.URL // it cannot ask the owner
 	for row, err := range c.Rows(s.t.Context(), "s", o) {
 		if err != nil {
 			s.t.Fatalf("%+v: %v", o, err)

@@ -44,6 +44,14 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 			}
 			return results[0].Err
 		}},
+		"AppendWide": {NamesStreams, access.Append, func(s *Session) error {
+			results, err := s.AppendWide(ctx, []Append{{Stream: other}})
+			if err != nil {
+				return err
+			}
+			return results[0].Err
+		}},
+		"Confirm":      {NamesStreams, access.Append, func(s *Session) error { return sitetest.ErrOf(s.Confirm(ctx, other, segment.Token{}, "")) }},
 		"Read":         {NamesStreams, access.View, func(s *Session) error { return readErr(s.Read(ctx, other, Range{})) }},
 		"Follow":       {NamesStreams, access.View, func(s *Session) error { return s.Follow(ctx, other, Range{}, nil) }},
 		"FollowRows":   {NamesStreams, access.View, func(s *Session) error { return firstErr(s.FollowRows(ctx, other, Range{}, nil)) }},

@@ -67,7 +67,7 @@ func TestRebuildPublishesMirroredRows(t *testing.T) {
 		report := s.rebuild(s.withPrevious, func(o *rebuild.Options) {
 			o.Wait = func(context.Context, time.Duration) error { s.mirrored("b"); return nil } // the writer is still running
 		})
-		if !report.Verified || report.Rows != 6 || !hasNote(report, "strandline mirror enable") || hasNote(report, "salvage") {
+		if !report.Verified || report.Rows != 6 || hasNote(report, "salvage") {
 			s.Errorf("report: %+v", report)
 		}
 		if gate := must(table.Status(s.ctx)).Gates[0]; gate.Term != 0 {
@@ -163,7 +163,7 @@ func TestRebuildWithoutTheMirrorAsksForSalvage(t *testing.T) {
 	onSite(t, func(s *site) {
 		s.enableMirror()
 		s.mirrored("b")
-		if report := s.rebuild(); !hasNote(report, "salvage") || !hasNote(report, "strandline mirror enable") {
+		if report := s.rebuild(); !hasNote(report, "salvage") {
 			s.Errorf("notes: %q", report.Notes)
 		}
 		if s.abandon(); s.quarantined() != 1 {
