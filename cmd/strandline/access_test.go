@@ -222,7 +222,8 @@ func TestMutualTLS(t *testing.T) {
 	cli(t, "three\n", append([]string{"append", "s", "--server", up.url}, m.callingFlags...)...).want(t, exitFailed, "unauthenticated")
 	t.Setenv(tokenVariable, k.tokens["all"])
 	cli(t, "three\n", append([]string{"append", "s", "--server", up.url}, m.callingFlags...)...).want(t, exitOK)
-	cli(t, "", "cat", "s", "--dir", dir).want(t, exitOK, "one", "two")
+	cli(t, "", "cat", "s", "--dir", dir).want(t, exitUnavailable, "--ca")
+	cli(t, "", as("r", "cat", "s", "--dir", dir)...).wantOut(t, "one two three")
 	// Who is not let in learns which certificate is missing, and that nothing was sent.
 	other := tlstest.NewAuthority(t, "another's")
 	cert, key := other.Issue(t, t.TempDir(), "client", time.Hour)

@@ -97,10 +97,17 @@ func TestReadsIncludeAcknowledgedRows(t *testing.T) {
 	}
 }
 
-// wantIncomplete checks each reading command on a directory whose stream s has the published row a, and a local one.
-func wantIncomplete(t *testing.T, dir, cause string) {
+// wantIncomplete checks each reading command on a directory whose stream s has the published row a, and a
+// local one. renew runs before each read, for a writer that would upload that row after some seconds.
+func wantIncomplete(t *testing.T, dir, cause string, renew func()) {
 	t.Helper()
 	ways := waysToRead(t, dir)
+	for way, read := range ways {
+		ways[way] = func(args string) result {
+			renew()
+			return read(args)
+		}
+	}
 	for way, read := range ways {
 		for _, args := range []string{"cat s", "cat unknown", "tail s", "scan 0", "cat --prefix s", "streams", "streams --long"} {
 			t.Run(way+" "+args, func(t *testing.T) { read(args).want(t, exitUnavailable, "--published") })
@@ -116,6 +123,7 @@ func wantIncomplete(t *testing.T, dir, cause string) {
 		t.Errorf("consume: exit %d, rows %q, stderr %q", r.code, r.out, r.err)
 	}
 	read("cursors ls --json").want(t, exitOK, `"estimated": true`)
+	renew()
 	if rows, err := readOnlyRows(t, dir, "s"); !errors.Is(err, client.ErrIncomplete) {
 		t.Errorf("a read-only DB returned %q, %v", rows, err)
 	}
@@ -142,7 +150,7 @@ func TestReadsFailWithoutTheOwnerOfLocalRows(t *testing.T) {
 				read("streams").want(t, exitOK)
 			}
 			cli(t, "b\n", "append", "s", "--server", up.url).want(t, exitOK)
-			wantIncomplete(t, dir, c.cause)
+			wantIncomplete(t, dir, c.cause, func() {})
 		})
 	}
 	t.Run("embedded", func(t *testing.T) {
@@ -153,9 +161,12 @@ func TestReadsFailWithoutTheOwnerOfLocalRows(t *testing.T) {
 		defer func() { stopOnError(t, db.Close()) }()
 		_, err = db.AppendRows(t.Context(), "s", []strandline.Record{{Payload: []byte("a")}}, strandline.AppendOptions{Ack: client.AckShared})
 		stopOnError(t, err)
-		_, err = db.Append(t.Context(), "other", []byte("b"))
-		stopOnError(t, err)
-		wantIncomplete(t, dir, "embeds")
+		wantIncomplete(t, dir, "embeds", func() {
+			flushed := db.Flush(t.Context())
+			if _, err := db.Append(t.Context(), "other", []byte("b")); errors.Join(flushed, err) != nil {
+				t.Error(flushed, err)
+			}
+		})
 	})
 }
 

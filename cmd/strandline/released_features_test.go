@@ -89,11 +89,12 @@ func (d *dataSet) checkWitness(t *testing.T) {
 	}
 }
 
+// checkRules does not start the released writer, whose disk has local rows.
 func (d *dataSet) checkRules(t *testing.T) {
-	cli(t, "", d.args("cat", expiringStream)...).wantOut(t, "one two")
+	cli(t, "", d.args("cat", expiringStream, "--published")...).wantOut(t, "one two")
 	cli(t, "", d.args("auditor", "--once", "--linger", "0s", "--duty", "reclaim")...).want(t, exitOK)
-	cli(t, "", d.args("cat", expiringStream)...).wantOut(t, "")
-	cli(t, "", d.args("cat", exemptStream)...).wantOut(t, "one two")
+	cli(t, "", d.args("cat", expiringStream, "--published")...).wantOut(t, "")
+	cli(t, "", d.args("cat", exemptStream, "--published")...).wantOut(t, "one two")
 }
 
 func (d *dataSet) checkPurge(t *testing.T) {
