@@ -164,9 +164,9 @@ func (d *dataSet) checkKeptSlot(t *testing.T) {
 		t.Fatalf("kept slots %q, released %q", kept, d.Backups.KeptSlot)
 	}
 	cli(t, "", d.args("fsck")...).want(t, exitDamage, d.Backups.KeptSlot)
-	cli(t, "", d.args("cat", protectedStream)...).wantOut(t, "one two three four")
+	cli(t, "", d.args("cat", protectedStream, "--published")...).wantOut(t, "one two three four")
 	d.repairKeptSlot(t)
-	cli(t, "", d.args("cat", damagedStream)...).wantOut(t, "kept")
+	cli(t, "", d.args("cat", damagedStream, "--published")...).wantOut(t, "kept")
 	if testing.Short() {
 		return // the rest waits for read graces
 	}
@@ -174,7 +174,7 @@ func (d *dataSet) checkKeptSlot(t *testing.T) {
 		cli(t, "", d.settleArgs()...).want(t, exitOK)
 		return len(d.keptSlots(t)) == 0
 	})
-	cli(t, "", d.args("cat", damagedStream)...).wantOut(t, "kept")
+	cli(t, "", d.args("cat", damagedStream, "--published")...).wantOut(t, "kept")
 }
 
 func (d *dataSet) restartBackups(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"regexp"
 	"strconv"
+	"slices"
 	"strings"
 	"testing"
 
@@ -105,7 +106,20 @@ func (d *dataSet) checkPurge(t *testing.T) {
 		cli(t, "", with(d.args("auditor", "--once"), keepDeletedRows...)...).want(t, exitOK)
 		return findPayload(d.dir, purgedPayload) == nil && d.status(t).Markers.Purge.Standing == 0
 	})
-	d.checkBucket(t, d.Published)
+	d.checkBucket(t, d.Published.withoutLocalRows())
+}
+
+// withoutLocalRows returns reads that do not need the released writer, whose disk has local rows.
+func (s recordedState) withoutLocalRows() recordedState {
+	s.Reads = slices.Clone(s.Reads)
+	for i := range s.Reads {
+		call := &s.Reads[i]
+		path, query, _ := strings.Cut(call.Path, "?")
+		if path == "/v1/streams" || strings.HasSuffix(path, "/rows") {
+			call.Path = strings.TrimSuffix(path+"?published=true&"+query, "&")
+		}
+	}
+	return s
 }
 
 // checkRebuild loses the catalog. The rules, the cursor, the graces and the last trim and delete
