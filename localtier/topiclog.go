@@ -90,6 +90,14 @@ func (l topicLog) End(ctx context.Context, stream string) (topic.End, error) {
 	return s.End(ctx, stream)
 }
 
+func (l topicLog) NextOffset(ctx context.Context, stream string) (int64, error) {
+	s, err := l.route(ctx, stream)
+	if err != nil {
+		return 0, err
+	}
+	return s.NextOffset(ctx, stream)
+}
+
 func (l topicLog) Begins(ctx context.Context, stream string, ended func(uint64) bool) (topic.Begins, error) {
 	s, err := l.route(ctx, stream)
 	if err != nil {

@@ -21,6 +21,17 @@ func (s *Shard) End(ctx context.Context, stream string) (topic.End, error) {
 	return c.end(unabsorbed, unseen), nil
 }
 
+// NextOffset returns the offset after all queued records, whether or not consumers may see them.
+func (s *Shard) NextOffset(ctx context.Context, stream string) (int64, error) {
+	c, err := s.loadCounter(ctx, stream)
+	if err != nil {
+		return 0, err
+	}
+	s.counters.mu.Lock()
+	defer s.counters.mu.Unlock()
+	return c.next(), nil
+}
+
 // Begins is End with the transactions that this owner has appended to. It first forgets those for
 // which ended, which must not block, reports true.
 func (s *Shard) Begins(ctx context.Context, stream string, ended func(uint64) bool) (topic.Begins, error) {

@@ -58,7 +58,7 @@ func (s *holeSite) start() {
 		return ctx, func(error) {}
 	}
 	s.writer = must(localtier.Open(s.ctx, o))
-	s.slot("a")
+	s.mirrored("a") // its upload opens the mirror
 }
 
 func (s *holeSite) topology() catalog.Topology {
@@ -68,8 +68,7 @@ func (s *holeSite) topology() catalog.Topology {
 
 // add imports n records, and then a hole. A record's value starts with its key.
 func (s *holeSite) add(stream string, n int, hole int64, packed bool) {
-	_, seq, err := s.writer.LocalShard(s.ctx, 0)
-	s.ok(err)
+	seq := s.writer.Status()[0].NextSeq
 	from, b := s.next[stream], topic.Batch{SentBytes: 100}
 	var wire []byte
 	for i := range int64(n) {
@@ -86,7 +85,6 @@ func (s *holeSite) add(stream string, n int, hole int64, packed bool) {
 	}
 	s.next[stream] = from + int64(n) + hole
 	must(s.writer.Topics().Import(s.ctx, stream, topic.Imported{From: from, To: s.next[stream], Batches: []topic.Batch{b}}))
-	s.ok(s.writer.Await(s.ctx, 0, seq+segment.Seq(s.next[stream]-from)-1))
 }
 
 // addUnpublished leaves records and holes on the disk and in the mirror.

@@ -131,16 +131,12 @@ func (r *partitionRead) checkUnpublished(ctx context.Context) error {
 	if r.open.record.Load().copying() || r.offset <= r.end.RefillTo {
 		return nil
 	}
-	_, next, err := r.open.log.Span(ctx)
+	next, err := r.open.log.Topics().NextOffset(ctx, r.stream)
 	if err != nil {
 		return err
 	}
-	if ahead := r.offset - r.End; ahead < int64(next) {
-		all := r.open.log.View(r.stream, segment.Pos{Epoch: r.open.log.Chain().Epoch, Seq: next - 1})
-		_, rows, err := all.CountBack(ctx, bookmarkAtEnd(r.end).pos, ahead, nil)
-		if rows == ahead || err != nil && !overtaken(err) {
-			return err
-		}
+	if r.offset <= next {
+		return nil
 	}
 	return cmp.Or(r.confirmLeader(ctx), r.outOfRange(r.offset))
 }

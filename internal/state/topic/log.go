@@ -119,6 +119,8 @@ type Log interface {
 	// End returns the end of the rows that consumers may see, which are the absorbed and the
 	// mirrored ones. Imported rows must be absorbed. Only a partition's first use makes requests.
 	End(ctx context.Context, stream string) (End, error)
+	// NextOffset returns the offset that the partition's next record will get, which can be beyond End.
+	NextOffset(ctx context.Context, stream string) (int64, error)
 	// Begins is End with the transactions that the writer has appended to. It first forgets those
 	// for which ended, which must not block, reports true.
 	Begins(ctx context.Context, stream string, ended func(transaction uint64) bool) (Begins, error)
