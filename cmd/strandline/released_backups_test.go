@@ -158,6 +158,7 @@ func (d *dataSet) keptSlots(t *testing.T) (keys []string) {
 }
 
 // checkKeptSlot requires the slot to stay while it is damaged, and to be deleted after its repair.
+// It does not start the released writer, whose disk may have local rows.
 func (d *dataSet) checkKeptSlot(t *testing.T) {
 	cli(t, "", d.settleArgs()...).want(t, exitDamage)
 	if kept := d.keptSlots(t); !slices.Equal(kept, []string{d.Backups.KeptSlot}) {
