@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -122,12 +123,19 @@ func (a *app) readClient(via *route, b *backendFlags, origins direct.Origins) (*
 // because it has the unpublished rows. If it cannot be asked, f runs on the catalog.
 func (a *app) withStreamOwner(ctx context.Context, tg target, stream string, f request) error {
 	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
-		if o := via.Session.Origin(ctx, stream); o.Leased && o.Owner != "" {
-			if served, err := via.Admin(ctx, o.Owner, f); served {
-				return err
-			}
+		o := via.Session.Origin(ctx, stream)
+		if !o.Leased || o.Owner == "" {
+			return f.on(via.Local())
 		}
-		return f.on(via.Local())
+		served, cause := via.Admin(ctx, o.Owner, f)
+		if served {
+			return cause
+		}
+		err := f.on(via.Local())
+		if errors.Is(err, client.ErrUnpublished) {
+			return fmt.Errorf("%w; cannot query the writer at %s: %s", err, o.Owner, cause.Error())
+		}
+		return err
 	})
 }
 
