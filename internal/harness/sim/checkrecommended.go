@@ -20,11 +20,10 @@ const (
 
 // promisesContinuity reports whether ruleNoSkip, ruleNoFencing and ruleUnattended apply. Unless failovers
 // are declared lossless, docs/guarantees.md does not promise them once a writer and the primary have both failed.
-func (k *checker) promisesContinuity() bool {
-	if !k.sim.cfg.strict {
-		return false
-	}
-	return k.sim.cfg.lossless || !k.sim.db.writerChangedAfterPromotion(k.rows)
+func (k *checker) promisesContinuity() bool { return k.sim.cfg.strict && !k.writerFailedWithPrimary() }
+
+func (k *checker) writerFailedWithPrimary() bool {
+	return !k.sim.cfg.lossless && k.sim.db.writerChangedAfterPromotion(k.rows)
 }
 
 // offsetFollows checks a record that enters the history.

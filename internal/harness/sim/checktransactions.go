@@ -32,9 +32,10 @@ func (k *checker) decided(d *decision) {
 	switch t := m.latest[p.Identity]; {
 	case d.beginVanished && d.outcome.Hidden():
 	case p.Number != d.number || p.State != txn.CompleteCommit:
+		mayAbort := d.abortRequested || m.aborting[d.id] != 0 || k.writerFailedWithPrimary()
 		if s.databaseNow().After(d.deadline) {
 			s.cover.hitLocked(s, "transaction timed out")
-		} else if !d.abortRequested && m.aborting[d.id] == 0 && !k.excused(exemptEarlyAbort, s.back.behind) && !k.excusedByClock() {
+		} else if !mayAbort && !k.excused(exemptEarlyAbort, s.back.behind) && !k.excusedByClock() {
 			k.violated(ruleEnds, "%v before its timeout, and nobody asked for that", d)
 		}
 	case t != nil && t.committed(): // a late request has begun an empty one, and a retry has committed that
