@@ -30,6 +30,9 @@ var (
 	effectiveConfigs  = slices.Concat(generalConfigs, retentionConfigs, compactionConfigs)
 )
 
+// deletionConfigs decide which records a topic keeps.
+var deletionConfigs = slices.Concat([]string{topic.PolicyConfig}, retentionConfigs, compactionConfigs)
+
 // clusterBoundConfigs mean nothing in another cluster.
 var clusterBoundConfigs = []string{importwire.Config, "leader.replication.throttled.replicas", "follower.replication.throttled.replicas"}
 

@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -107,6 +108,29 @@ func (r *run) applyOverrides(t *topicPair) {
 // sets reports whether a --set option names a config of a topic.
 func (o Overrides) sets(topic, name string) bool {
 	return slices.ContainsFunc(o.of(topic), func(s setting) bool { return s.name == name && !s.reset })
+}
+
+// checkOmittedOverrides refuses to continue an earlier run's copy if that would change which records
+// it keeps. Overrides are not stored, so an omitted one looks like a change in the source.
+func (r *run) checkOmittedOverrides(t *topicPair) error {
+	continuesEarlierRun := t.state.Phase == importwire.Copying && r.copying[t.name] == nil
+	if !continuesEarlierRun || r.restoring {
+		return nil
+	}
+	var errs []error
+	for _, change := range t.changes {
+		name := change.name
+		overridden := slices.ContainsFunc(r.Overrides.of(t.name), func(s setting) bool { return s.name == name })
+		decidesDeletion := slices.Contains(deletionConfigs, name) && t.wanted.hasEffect(name)
+		_, listed := t.wanted[name]
+		have, want := t.target.configs.value(name), t.wanted.value(name)
+		if overridden || !decidesDeletion || !listed || sameValue(have, want) {
+			continue
+		}
+		errs = append(errs, fmt.Errorf("the copy has %[2]s=%[3]s, but the source has %[4]s, so an earlier --set or --reset may be missing; "+
+			"keep the copy's value with --set %[1]s:%[2]s=%[3]s, or take the source's with --set %[1]s:%[2]s=%[4]s", t.name, name, have, want))
+	}
+	return errors.Join(errs...)
 }
 
 // warnOfLateOverrides is for a finished topic. If this run was copying it, the overrides were applied.

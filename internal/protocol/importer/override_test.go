@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/base/importwire"
 )
 
 func TestRedpandaValuesAreTranslatedAndAccepted(t *testing.T) {
@@ -106,6 +109,43 @@ func TestOverridesReachTheTarget(t *testing.T) {
 	o.Overrides = must(ParseOverrides(nil, []string{"retention.ms"})) // inherited
 	check(Finish(ctx, o))
 	m.want(Warning, "a", "topics alter")
+}
+
+func TestOmittedOverrideIsRefused(t *testing.T) {
+	m, ctx := newMigration(t), t.Context()
+	m.from.create("set", "reset", "plain")
+	for _, name := range []string{"set", "reset", "plain"} {
+		m.from.configure(name, kadm.AlterConfig{Name: "retention.ms", Value: new("86400000")})
+	}
+	o := m.options()
+	o.Overrides = must(ParseOverrides([]string{"set:retention.ms=-1"}, []string{"reset:retention.ms"}))
+	following, stop := context.WithCancel(ctx)
+	defer stop()
+	done := make(chan error, 1)
+	go func() { done <- Follow(following, o) }()
+	for _, name := range []string{"set", "reset", "plain"} {
+		m.await(Copying, name, "copying")
+	}
+	stop()
+	t.Log(<-done)
+
+	if err := Finish(ctx, m.options("set", "reset")); err == nil {
+		t.Error("a run without the overrides finished")
+	}
+	for _, name := range []string{"set", "reset"} {
+		m.want(Failed, name, "--set "+name+":retention.ms=-1")
+		m.to.wantPhase(importwire.Copying, name)
+		if got := m.to.config(name, "retention.ms").value; got != "-1" {
+			t.Errorf("%s has retention.ms=%s", name, got)
+		}
+	}
+
+	o.Overrides = must(ParseOverrides([]string{"set:retention.ms=-1", "reset:retention.ms=86400000"}, nil))
+	check(Finish(ctx, o))
+	m.to.wantPhase(importwire.Finished, "set", "reset", "plain")
+	if kept, taken := m.to.config("set", "retention.ms").value, m.to.config("reset", "retention.ms").value; kept != "-1" || taken != "86400000" {
+		t.Errorf("retention.ms is %s and %s", kept, taken)
+	}
 }
 
 func TestTheComparisonAllowsForBothPolicies(t *testing.T) {

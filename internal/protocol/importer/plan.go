@@ -100,6 +100,7 @@ func (r *run) plan(ctx context.Context, names []string) plan {
 	for _, t := range p.topics {
 		t.changes = configChanges(t.wanted, t.target.configs, r.defaults)
 		r.omitUnsupported(t)
+		p.exclude(t.name, r.checkOmittedOverrides(t))
 	}
 	r.validate(ctx, p)
 	for name, grown := range r.target.grow(ctx, p.topics, validateOnly) {
