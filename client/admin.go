@@ -102,14 +102,16 @@ func (c *Client) get(ctx context.Context, op, path string, query url.Values, out
 // Flush returns when every row that servers acknowledged to this Client is in the bucket and
 // absorbed; a Client without appends asks the first URL that answers. An error names the servers
 // that could not say so: their rows may be on their disks only. Rows that a takeover has lost
-// cannot be flushed; Config.OnLoss reports them before Flush returns.
+// cannot be flushed; Config.OnLoss reports them before Flush returns, or else Flush returns ErrDamage.
 func (c *Client) Flush(ctx context.Context) error {
 	unconfirmed, servers := c.atRisk.snapshot(), c.takers()
 	if len(servers) == 0 {
 		q := flushCall(anywhere)
 		q.direct = true
-		_, err := c.do(ctx, q)
-		return err
+		if _, err := c.do(ctx, q); err != nil {
+			return err
+		}
+		return c.takeLoss()
 	}
 	var errs []error
 	var current []shardTerm

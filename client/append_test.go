@@ -328,7 +328,7 @@ func TestAppender(t *testing.T) {
 	}
 	n := &hosts{}
 	n.set("a", steps(t, ok(), ok(), gap(2), ok(), ok(), gap(9), ok(), gap(0), gap(0)))
-	a := n.client(t, Config{}).NewAppender("s", AppendOptions{})
+	a := n.client(t, recordLosses(new([]string))).NewAppender("s", AppendOptions{})
 	for i, want := range []error{nil, nil, nil, nil, ErrSequence, nil, ErrSequence} {
 		if _, err := a.Append(t.Context(), rowsOf("x", "y")); !errors.Is(err, want) {
 			t.Errorf("append %d: %v, want %v", i, err, want)

@@ -38,6 +38,9 @@ func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended
 	if a.bulk != nil && len(a.bulk.groups) > 0 {
 		return got, fmt.Errorf("%w: Append would overtake the rows of Send: call Wait first", ErrConfig)
 	}
+	if err := a.client.takeLoss(); err != nil {
+		return got, err
+	}
 	if a.options.AtMostOnce || a.borrows {
 		a.borrows = false
 		got, err = a.client.Append(ctx, a.stream, rows, a.options)

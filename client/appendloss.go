@@ -50,7 +50,24 @@ func (c *Client) reportLoss(l *lastAppend) {
 	c.log.Warn("acknowledged rows were lost in a takeover or rebuild", "stream", l.stream, "last", l.token().String())
 	if c.cfg.OnLoss != nil {
 		c.cfg.OnLoss(l.stream, l.token())
+		return
 	}
+	c.unreported.CompareAndSwap(nil, l)
+}
+
+// takeLoss returns an error, once, for the losses that no OnLoss has received. The append that
+// revealed them does not fail, because its caller would store its rows again.
+func (c *Client) takeLoss() error {
+	if c.unreported.Load() == nil {
+		return nil
+	}
+	l := c.unreported.Swap(nil)
+	if l == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: a takeover or rebuild lost earlier acknowledged rows of stream %q, up to %s, and possibly of others; "+
+		"this call appended nothing and can be repeated; recover them with strandline salvage, or set Config.OnLoss to handle losses yourself",
+		ErrDamage, l.stream, l.token())
 }
 
 // acknowledged records a successful append, and detects the loss of earlier ones. A new owner that
@@ -61,7 +78,7 @@ func (a *Appender) acknowledged(ctx context.Context, got Appended) {
 	}
 	a.last = &lastAppend{shardTerm: shardTerm{got.Epoch, got.Shard, got.Term}, stream: a.stream, last: got.Last}
 	// Mirrored rows are watched too: they are lost if the catalog loses them and the writer fails.
-	if c := a.client; c.cfg.OnLoss != nil && a.options.Ack != AckShared {
+	if c := a.client; a.options.Ack != AckShared {
 		for _, ended := range c.atRisk.add(a.last) {
 			if err := c.checkForLoss(ctx, ended); err != nil {
 				c.log.Warn("cannot check whether acknowledged rows were lost", "err", err)
@@ -130,12 +147,14 @@ func (c *Client) confirmFlushed(ctx context.Context, appends map[shardTerm][]*la
 	}
 	var errs []error
 	for _, ofTerm := range appends {
-		// With an older server, a token that cannot read has no way to check.
-		if err := c.checkForLoss(ctx, ofTerm); err != nil && (len(current) > 0 || !errors.Is(err, ErrForbidden)) {
+		// A token that cannot read has no way to check. It would fail after every clean handover,
+		// and with an older server always.
+		needsReadScope := len(current) > 0 && c.cfg.OnLoss != nil
+		if err := c.checkForLoss(ctx, ofTerm); err != nil && (needsReadScope || !errors.Is(err, ErrForbidden)) {
 			errs = append(errs, fmt.Errorf("a takeover may have lost acknowledged rows; see strandline status: %w", err))
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.takeLoss())...)
 }
 
 // appendsAtRisk has each stream's last append, for the terms that are not known to have ended.

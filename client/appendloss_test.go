@@ -63,6 +63,36 @@ func TestOnLoss(t *testing.T) {
 	}
 }
 
+func TestLossFailsTheNextCallWithoutOnLoss(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"Appender", "MultiAppender", "Batcher"} {
+		n := &hosts{}
+		n.set("a", steps(t, storedAt(1, 1, 5), storedAt(1, 2, 9), forkedAt(5), storedAt(1, 2, 10)))
+		appendRow := rowAppender(t, n.client(t, Config{}), kind)
+		for i, want := range []error{nil, nil, ErrDamage, nil} {
+			if err := appendRow(); !errors.Is(err, want) {
+				t.Errorf("%s, append %d: %v, want %v", kind, i+1, err, want)
+			}
+		}
+		if got := len(n.requests()); got != 4 {
+			t.Errorf("%s sent %d requests, want three appends and a check", kind, got)
+		}
+	}
+}
+
+func TestLossFailsFlushWithoutOnLoss(t *testing.T) {
+	t.Parallel()
+	n := &hosts{}
+	n.set("a", steps(t, storedAt(1, 1, 5), answering(200, nil, `{"terms":[{"epoch":1,"shard":0,"term":2}]}`), forkedAt(5)))
+	c := n.client(t, Config{})
+	if err := rowAppender(t, c, "Appender")(); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Flush(t.Context()); !errors.Is(err, ErrDamage) {
+		t.Errorf("got %v, want ErrDamage", err)
+	}
+}
+
 func rowAppender(t *testing.T, c *Client, kind string) func() error {
 	t.Helper()
 	single, multi := c.NewAppender("s", AppendOptions{}), c.NewMultiAppender(AppendOptions{})

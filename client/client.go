@@ -74,7 +74,10 @@ type Config struct {
 	// may be lost too. The append that reveals the loss still succeeds. OnLoss runs before that
 	// append returns, possibly in several goroutines at once, and must not block.
 	//
-	// Setting it adds one read per shard after a change of owner. Without the read scope, a loss
+	// If it is nil, the Client's next call of an appender, a Batcher or Flush fails once with
+	// ErrDamage instead, and appends nothing.
+	//
+	// The check costs one read per shard after a change of owner. Without the read scope, a loss
 	// is found only if the same stream's next append reveals it.
 	OnLoss func(stream string, last segment.Token)
 	// OnOpenTransaction is called when a read stopped at an open Kafka transaction, so that later
@@ -107,6 +110,7 @@ type Client struct {
 	forwarding   forwarding
 	checkedPaths checkedPaths
 	atRisk       appendsAtRisk
+	unreported   atomic.Pointer[lastAppend] // a loss; see takeLoss
 	producers    producerPool
 
 	mu     sync.Mutex

@@ -120,6 +120,9 @@ func (m *MultiAppender) forgetProducers() {
 
 // pending validates a call's appends, and returns them in order of stream name.
 func (m *MultiAppender) pending(rows map[string][]segment.Row) ([]*pendingAppend, error) {
+	if err := m.client.takeLoss(); err != nil {
+		return nil, err
+	}
 	if m.options.IfLast != "" {
 		return nil, fmt.Errorf("%w: a MultiAppender does not support IfLast: use Client.Append or an Appender", ErrConfig)
 	}

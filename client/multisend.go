@@ -58,7 +58,11 @@ func (m *MultiAppender) Send(ctx context.Context, rows map[string][]segment.Row)
 
 // Wait returns the outstanding appends of Send once all are acknowledged. Errors are as for Send.
 func (m *MultiAppender) Wait(ctx context.Context) ([]Appended, error) {
-	return m.finishCall(ctx, m.confirmDownTo(ctx, 0))
+	done, err := m.finishCall(ctx, m.confirmDownTo(ctx, 0))
+	if err != nil {
+		return done, err
+	}
+	return done, m.client.takeLoss()
 }
 
 // sendAll sends a call's appends, and adds them to the groups. later leaves them unconfirmed.
