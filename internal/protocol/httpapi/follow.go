@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
@@ -15,13 +16,16 @@ import (
 const resumeHeader = "Strandline-Resume"
 
 // follow serves a request with follow=true.
-func (s *server) follow(w http.ResponseWriter, r *http.Request, run func(broker.Sink) error) {
+func (s *server) follow(w http.ResponseWriter, r *http.Request, b *bounds, run func(broker.Sink) error) {
 	events, err := wantsEvents(r.Header)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	out := &outlet{rowWriter: newRowWriter(w, r), events: events, decoder: s.decoderFor(w, r, s.session(w, r))}
+	if b.relativeSince {
+		out.startID = "since=" + b.Since.UTC().Format(time.RFC3339Nano)
+	}
 	out.expose = func(stream string, row *segment.Row) { s.Broker.Expose(context.Background(), stream, row) }
 	if !take(s.places.follows, func() { err = run(out) }) {
 		busy(w)

@@ -1353,7 +1353,7 @@ components:
     lastEventId:
       name: Last-Event-ID
       in: header
-      description: The id of the last row or start event. With follow, overrides from, after and tail.
+      description: The id of the last row or start event. With follow, overrides from, after, tail and a relative since.
       schema: {type: string}
   responses:
     appendResults:

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"sync"
@@ -96,6 +97,7 @@ type outlet struct {
 	decoder recordDecoder
 	events  bool
 	begun   bool
+	startID string // of the start event, if there is no position to resume at
 }
 
 // Format implements broker.Sink. Server-sent events carry the same lines as NDJSON.
@@ -140,7 +142,7 @@ func (o *outlet) head() {
 	h.Set("X-Accel-Buffering", "no") // a proxy that gathers shows nothing for a long time
 	o.w.WriteHeader(http.StatusOK)
 	// An EventSource cannot read headers, and some implementations ignore an id without data.
-	if start := h.Get(resumeHeader); o.events && start != "" {
+	if start := cmp.Or(h.Get(resumeHeader), o.startID); o.events && start != "" {
 		o.buf = append(o.buf, "id: "+start+"\nevent: start\ndata: {}\n\n"...)
 	}
 }

@@ -24,6 +24,8 @@ type bounds struct {
 	format     rowformat.Format
 	offset     *int64 // replaces From, once it is looked up
 	search     *search
+	// relativeSince means that the same request would start later if it were repeated.
+	relativeSince bool
 }
 
 // lastEventHeader is what a browser sends when it connects to server-sent events again: the id
@@ -54,6 +56,7 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	if b, err = boundsOf(q, epoch); err != nil {
 		return b, err
 	}
+	b.relativeSince = isRelative(q.Get("since"))
 	if atStart { // no row was delivered, so a takeover moves the start back instead of failing
 		b.Start, b.Token = b.Token, nil
 	}
@@ -80,9 +83,22 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	return b, nil
 }
 
-// resumeAt replaces the start in q with an event's id: a row's token, or the value of resumeHeader
-// if it is the start event.
+// isRelative reports whether the text of a time counts from now.
+func isRelative(text string) bool {
+	_, err := timetext.ParseDuration(strings.TrimPrefix(text, "-"))
+	return err == nil || text == "now"
+}
+
+// resumeAt replaces the start in q with an event's id. That is a row's token, or for the start event
+// the value of resumeHeader or the time that a relative since stood for.
 func resumeAt(q url.Values, id string) (atStart bool, err error) {
+	if since, ok := strings.CutPrefix(id, "since="); ok {
+		q.Set("since", since)
+		return false, nil
+	}
+	if isRelative(q.Get("since")) {
+		q.Del("since") // by now it could omit rows after the position
+	}
 	q.Del("from")
 	q.Del("after")
 	q.Del("tail")

@@ -74,7 +74,7 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	}
 	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
-		s.follow(w, r, func(out broker.Sink) error { return session.Follow(r.Context(), stream, b.Range, out) })
+		s.follow(w, r, &b, func(out broker.Sink) error { return session.Follow(r.Context(), stream, b.Range, out) })
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {

@@ -53,7 +53,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	}
 	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
-		s.follow(w, r, func(out broker.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })
+		s.follow(w, r, &b, func(out broker.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })
 		return nil
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
