@@ -55,4 +55,17 @@ func TestExpiringBucket(t *testing.T) {
 	expire("exports/")
 	run("auditor", "--once").want(t, exitOK)
 	run("status").wantNot(t, "lifecycle")
+
+	bucket = s.NewBucket(t)
+	tier = with(tier, "--store", "express=minio://"+s.Endpoint+"/"+bucket+"?tls=false")
+	expire("")
+	run("up", "--http", "127.0.0.1:0").want(t, exitFailed, `"tidy"`)
+	run("topology", "set", "--class", "express").want(t, exitFailed, `"tidy"`)
+	if n := objectsIn(t, owner, bucket); n != 0 {
+		t.Errorf("refused starts left %d objects in the added bucket", n)
+	}
+	expire("exports/")
+	start(t, with([]string{"up"}, tier...)...).end(t)
+	expire("")
+	start(t, with([]string{"up"}, tier...)...).end(t)
 }

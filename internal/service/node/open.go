@@ -37,7 +37,7 @@ type Config struct {
 	SQLiteCacheBytes int64
 	// Check runs before anything is written to the buckets. It may be nil. See BucketCheck.
 	Check CheckFunc
-	// FirstCheck, if set, replaces Check when Open creates the deployment.
+	// FirstCheck, if set, replaces Check when Open creates the deployment, and for a bucket that it adds.
 	FirstCheck CheckFunc
 	// Cache may be nil.
 	Cache CacheFunc
@@ -162,7 +162,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 // stamped proves the stores and holds their stamps against the catalog, or sets them.
 func (c *Config) stamped(ctx context.Context, n *Node, m Mode) error {
 	if m == ModeCreate {
-		if err := c.checkBuckets(ctx, n); err != nil {
+		if err := c.checkBuckets(ctx, n, m); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (c *Config) stamped(ctx context.Context, n *Node, m Mode) error {
 	if err := check.Verify(ctx, n.Catalog, classes); err != nil {
 		return err
 	}
-	return c.checkBuckets(ctx, n)
+	return c.checkBuckets(ctx, n, m)
 }
 
 // storeMode is m, but that a deployment with an epoch has its buckets: one that is missing

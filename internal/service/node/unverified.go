@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 const (
@@ -24,17 +27,15 @@ const (
 
 // checkBuckets runs Config.Check on each reachable bucket. One whose check is inconclusive stays
 // readable, but is not written to until a background check passes.
-func (c *Config) checkBuckets(ctx context.Context, n *Node) error {
-	if c.Check == nil {
-		return nil
-	}
+func (c *Config) checkBuckets(ctx context.Context, n *Node, m Mode) error {
+	configs := c.configsOfBuckets(ctx, n, m)
 	results := map[string][]error{}
 	var checks errgroup.Group
 	for class, set := range n.Classes {
 		errs := make([]error, len(set))
 		results[class] = errs
 		for i, store := range set {
-			if _, away := awayOf(store); !away { // checked when it returns
+			if c := configs[store]; c != nil && c.Check != nil {
 				checks.Go(func() error {
 					errs[i] = c.Check(ctx, objstore.Classes{class: {store}}, c.use)
 					return context.Cause(ctx)
@@ -49,12 +50,39 @@ func (c *Config) checkBuckets(ctx context.Context, n *Node) error {
 	for class, errs := range results {
 		for i, err := range errs {
 			if errors.Is(err, errUnverified) {
-				err = c.suspendWrites(ctx, n, class, i, err)
+				err = configs[n.Classes[class][i]].suspendWrites(ctx, n, class, i, err)
 			}
 			failed = errors.Join(failed, err)
 		}
 	}
 	return failed
+}
+
+// configsOfBuckets returns the Config that checks each reachable bucket. The others are checked when
+// they return. A bucket that this start adds to the deployment is checked like the first one.
+func (c *Config) configsOfBuckets(ctx context.Context, n *Node, m Mode) map[*objstore.Store]*Config {
+	added := *c
+	added.use.First = true
+	if c.FirstCheck != nil {
+		added.Check = c.FirstCheck
+	}
+	stores := slices.Concat(slices.Collect(maps.Values(n.Classes))...)
+	mayAdd := m == ModeCreate && !c.use.First && added.Check != nil && len(stores) > 1
+	configs := map[*objstore.Store]*Config{}
+	for _, store := range stores {
+		if _, away := awayOf(store); away {
+			continue
+		}
+		configs[store] = c
+		if !mayAdd {
+			continue
+		}
+		// check.Ensure reads the same object, and reports any other failure.
+		if _, err := store.Head(ctx, segment.StampKey()); errors.Is(err, objstore.ErrNotFound) {
+			configs[store] = &added
+		}
+	}
+	return configs
 }
 
 func (c *Config) suspendWrites(ctx context.Context, n *Node, class string, i int, cause error) error {

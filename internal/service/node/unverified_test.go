@@ -53,7 +53,7 @@ func (b *awkwardBucket) open(t *testing.T, log io.Writer) (*Node, error) {
 		}
 	})
 	c := Config{Check: BucketCheck(doctor.Options{}, slog.New(slog.NewTextHandler(log, nil)))}
-	return n, c.checkBuckets(t.Context(), n)
+	return n, c.checkBuckets(t.Context(), n, ModeWrite)
 }
 
 func TestSlowBucketIsWrittenOnlyIfFit(t *testing.T) {
