@@ -103,6 +103,12 @@ func (e *epoch) checkPrefixLosses(ctx context.Context, from, to segment.Pos, wan
 	return err
 }
 
+// CheckChainLosses is checkPrefixLosses for one chain from a seq on. It also applies if the catalog
+// lists no rows to read there, because a lost stream is not listed.
+func (s *Session) CheckChainLosses(ctx context.Context, c segment.Chain, from segment.Seq) error {
+	return s.checkPrefixLosses(ctx, segment.Pos{Epoch: c.Epoch, Seq: from}, segment.Pos{}, func(lossy segment.Chain) bool { return lossy == c })
+}
+
 // CheckVerified returns coldload.ErrLost if a partition's rows from a position on may have a gap that
 // a rebuild could not locate. Offsets skip the other losses.
 func (v *StreamView) CheckVerified(ctx context.Context, from segment.Pos) error {

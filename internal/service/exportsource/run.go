@@ -74,6 +74,11 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	if err := r.addChains(rows, tops); err != nil {
 		return nil, err
 	}
+	for _, c := range r.chains {
+		if err := r.session.CheckChainLosses(ctx, c.row.Chain, c.at.Next); err != nil {
+			return nil, err
+		}
+	}
 	return r, r.listStreams(ctx)
 }
 
