@@ -18,9 +18,6 @@ import (
 // nameInEvent matches the ways in which an event names a stream: by an object's key, or in quotes.
 var nameInEvent = regexp.MustCompile(`obj/[0-9a-f]{3}/[^/\s]+/|"(?:[^"\\]|\\.)*"`)
 
-// eventsOnStreams are the kinds of events whose subject can be a stream's name.
-var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-kept", "delete-prefix", "purge-versions", "retention-rule", "trim"}
-
 const purgedName = journal.PurgedName
 
 // eraseFromCatalog removes the names from events and burned keys, which would otherwise age out.
@@ -119,12 +116,7 @@ func (r *redactor) text(text string) string {
 }
 
 func (r *redactor) event(e catalog.AuditRow) catalog.AuditRow {
-	if slices.Contains(eventsOnStreams, e.Kind) && r.covers(e.Subject, e.Seq) {
-		e.Detail = strings.ReplaceAll(e.Detail, strconv.Quote(e.Subject), purgedName) // an error can quote it
-		e.Subject = purgedName
-	} else if r.covers(journal.StreamOf(e), e.Seq) {
-		e = journal.ReplaceStream(e, purgedName)
-	}
+	e = journal.EraseName(e, func(name string) bool { return r.covers(name, e.Seq) })
 	e.Subject, e.Detail = r.text(e.Subject), r.text(e.Detail)
 	return e
 }

@@ -101,7 +101,7 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	if len(searched) == 0 {
 		return 0, nil
 	}
-	var done []string
+	done := 0
 	switch erased, err := p.forgetPurged(ctx, streams); {
 	case errors.Is(err, forgotten.ErrOlderProcess):
 		a.Logger.Warn("purged rows are deleted, but the purge stays pending", "reason", err)
@@ -113,12 +113,10 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	case !erased:
 		a.settleAll(ctx, markers, searched, func(i int) error { return a.leave(ctx, markers[i], eraseEvery(grace)) })
 	default:
-		for _, i := range a.settleAll(ctx, markers, searched, func(i int) error { return p.resolve(ctx, markers[i], names[i]) }) {
-			done = append(done, cmp.Or(names[i], purgedName))
-		}
+		done = len(a.settleAll(ctx, markers, searched, func(i int) error { return p.resolve(ctx, markers[i], names[i]) }))
 	}
-	a.ledger.count(string(catalog.DutyGC), "streams purged", len(done))
-	return len(done), a.reportPurged(ctx, done, caveats)
+	a.ledger.count(string(catalog.DutyGC), "streams purged", done)
+	return done, a.reportPurged(ctx, done, caveats)
 }
 
 // settleAll runs a step for some markers, a few at once so that the catalog can group their

@@ -104,20 +104,19 @@ func (a *Auditor) alarmVersioned(ctx context.Context, name string, cause error) 
 }
 
 // reportPurged logs finished purges, and records an event if a bucket may still hold their rows.
-func (a *Auditor) reportPurged(ctx context.Context, streams, caveats []string) error {
-	caveat := strings.Join(caveats, "; ")
-	for _, name := range streams {
-		if caveat == "" {
-			a.Logger.Info("purge complete", "stream", name)
-		} else {
-			a.Logger.Warn("purge complete, but the bucket may keep old versions", "stream", name, "detail", caveat)
-		}
-	}
-	if caveat == "" || len(streams) == 0 {
+// Neither has the names, which the purge has just erased.
+func (a *Auditor) reportPurged(ctx context.Context, streams int, caveats []string) error {
+	if streams == 0 {
 		return nil
 	}
-	if len(streams) > 1 {
-		caveat = fmt.Sprintf("also for %s: %s", printable.Count(len(streams)-1, "other stream"), caveat)
+	caveat := strings.Join(caveats, "; ")
+	if caveat == "" {
+		a.Logger.Info("purge complete", "streams", streams)
+		return nil
+	}
+	a.Logger.Warn("purge complete, but the bucket may keep old versions", "streams", streams, "detail", caveat)
+	if streams > 1 {
+		caveat = fmt.Sprintf("also for %s: %s", printable.Count(streams-1, "other stream"), caveat)
 	}
 	return a.Catalog.Audit(ctx, "purge-versions", purgedName, caveat)
 }

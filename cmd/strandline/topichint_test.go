@@ -46,6 +46,9 @@ func TestStreamCommandsPointToTheTopic(t *testing.T) {
 		}
 		check("trim NAME 1", target, exitFailed, "k/"+name+"/0")
 		check("retention set NAME --age 7d --yes", target, exitUsage, "retention.ms")
+		for _, line := range []string{"rm --prefix NAME", "rm --prefix NAME/ --yes --purge", "rm --prefix NAME --dry-run"} {
+			run(line, target).want(t, exitUsage, "topics delete "+name)
+		}
 		check("append NAME --ack shared", "--server "+up.url, exitOK, "k/"+name+"/0")
 		check("retention set NAME --age 7d --yes", target, exitOK, "retention.ms")
 		check("cat --prefix NAME", target, exitOK, "record")

@@ -52,6 +52,8 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 	if err := streamops.CheckPrefixesUnprotected(ctx, s.State(), prefixes); err != nil {
 		return out, err
 	}
+	requested := q.Prefix
+	var unmatched []string // prefixes that no stream has
 	for i := 0; i < len(prefixes) && err == nil; i++ {
 		var part PrefixDeleted
 		q.Prefix = prefixes[i]
@@ -60,11 +62,25 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 		if out.Streams > 0 && !q.DryRun {
 			err = partlyDeleted(err)
 		}
+		if part.Streams == 0 && len(part.Skipped) == 0 {
+			unmatched = append(unmatched, q.Prefix)
+		}
 		out.Add(part.Deletion)
 		out.Skipped = slices.Compact(slices.Sorted(slices.Values(append(out.Skipped, part.Skipped...))))
 		out.Owned = slices.DeleteFunc(part.Owned, func(c segment.Chain) bool { return i > 0 && !slices.Contains(out.Owned, c) })
 	}
-	return out, err
+	if err != nil || q.OwnedOnly {
+		return out, err
+	}
+	if len(unmatched) == len(prefixes) {
+		if err := s.checkDeleteMissesNoTopic(ctx, requested); err != nil {
+			return out, err
+		}
+	}
+	if q.Purge && !q.DryRun && len(unmatched) > 0 {
+		return out, s.streams.EraseFromEvents(ctx, unmatched)
+	}
+	return out, nil
 }
 
 func (s *Session) deleteWholePrefix(ctx context.Context, q PrefixDelete) (PrefixDeleted, error) {

@@ -67,3 +67,14 @@ func (s *Session) checkRuleMissesNoTopic(ctx context.Context, change streamops.R
 	return fmt.Errorf("%w: a rule for %q would not apply to the Kafka topic %s, and no uploaded stream has that prefix, so nothing was changed; "+
 		"set the topic's retention.ms, or repeat this once such a stream exists", ErrInvalid, change.Prefix, name)
 }
+
+// checkDeleteMissesNoTopic fails a delete that matched no stream if its prefix names a topic, whose
+// records the caller would take for deleted.
+func (s *Session) checkDeleteMissesNoTopic(ctx context.Context, prefix string) error {
+	name, _, err := s.topicMissedBy(ctx, prefix)
+	if err != nil || name == "" {
+		return err
+	}
+	return fmt.Errorf("%w: no stream has the prefix %q, and it does not cover the Kafka topic %s, so nothing was deleted; "+
+		"to delete the topic, use strandline topics delete %[3]s", ErrInvalid, prefix, name)
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -43,6 +44,22 @@ const PurgedVerb = "deleted and purged"
 // PurgesPrefix reports whether an event records the purge of a prefix that it still names.
 func PurgesPrefix(r catalog.AuditRow) bool {
 	return r.Kind == "delete-prefix" && !isPlaceholder(r.Subject) && strings.Contains(r.Detail, PurgedVerb)
+}
+
+// eventsOnStreams are the kinds of events whose subject can be a stream's name.
+var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-kept", "delete-prefix", "purge-versions", "retention-rule", "trim"}
+
+// EraseName returns an event with PurgedName in place of the stream or prefix that it is about, if that is purged.
+func EraseName(r catalog.AuditRow, purged func(name string) bool) catalog.AuditRow {
+	if slices.Contains(eventsOnStreams, r.Kind) && purged(r.Subject) {
+		r.Detail = strings.ReplaceAll(r.Detail, strconv.Quote(r.Subject), PurgedName) // an error can quote it
+		r.Subject = PurgedName
+		return r
+	}
+	if purged(StreamOf(r)) {
+		return ReplaceStream(r, PurgedName)
+	}
+	return r
 }
 
 // ReplaceStream returns an event with a placeholder for the name that StreamOf has found.
