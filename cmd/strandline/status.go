@@ -26,8 +26,8 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: "Prints a verdict, the settings that weaken the durability promise and any gaps in Kafka offsets. Then it prints the Kafka addresses and topics, retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
 			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
 			"that for you. It does not verify stored data: use fsck for that.\n\n" +
-			"Responds within 15 s, apart from counting the objects of a large bucket. If the database or the bucket is too slow for that, it names the cause and marks the status as incomplete. With --json, it then exits with 5.\n\n" +
-			"Exits 0 whenever the status could be read, whatever the verdict. For a health check, use ready.",
+			"Responds within 15 s, apart from counting the objects of a large bucket. If the database or the bucket is too slow for that, it names the cause, marks the status as incomplete and exits with 5.\n\n" +
+			"Exits 0 whenever the whole status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			read := a.catalogStatus
@@ -49,10 +49,7 @@ func (a *app) statusCommand() *cobra.Command {
 			if !report.Incomplete.CatalogResponds {
 				return fmt.Errorf("%w: the status could not be read; check that the database is running and reachable", catalog.ErrUnavailable)
 			}
-			if a.json { // a script would take the unread fields for zeros
-				return &exitError{exitUnavailable, fmt.Errorf("the status is incomplete; its problems name the cause: %s", report.Incomplete.Reason)}
-			}
-			return nil
+			return &exitError{exitUnavailable, fmt.Errorf("the status is incomplete; its problems name the cause: %s", report.Incomplete.Reason)}
 		},
 	}
 	tg = newTarget(cmd.Flags())

@@ -41,6 +41,16 @@ func TestStatusOfAServerWithoutTheProbe(t *testing.T) {
 	cli(t, "", "status", "--server", older.URL).want(t, exitOK, "Healthy.")
 }
 
+func TestIncompleteStatusFails(t *testing.T) {
+	t.Parallel()
+	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"problems":[],"incomplete":{"reason":"out of time","catalog_responds":true}}`))
+	}))
+	defer slow.Close()
+	cli(t, "", "status", "--server", slow.URL).want(t, exitUnavailable, "out of time")
+	cli(t, "", "status", "--server", slow.URL, "--json").want(t, exitUnavailable, "out of time")
+}
+
 func TestLivenessCarriesTheLatency(t *testing.T) {
 	t.Parallel()
 	up := startUp(t, t.TempDir())
