@@ -59,14 +59,19 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 		if len(found.SkippedShards) > 0 {
 			a.warnIncomplete(fmt.Errorf("the writers of shards %v could not be asked", found.SkippedShards))
 		}
-		if f.DryRun || found.Streams == 0 && len(found.SkippedShards) == 0 {
+		matchesNothing := found.Streams == 0 && len(found.SkippedShards) == 0
+		if f.DryRun || matchesNothing && !f.Purge {
 			return printResult(a, found, describeMatches(found)+"Nothing was deleted.")
 		}
 		fmt.Fprint(a.err, describeMatches(found))
 		if err := a.showPrefixSize(ctx, tg, f.prefix); err != nil {
 			return err
 		}
-		if !a.confirmed(ctx, "Permanently delete "+countOf(found.Streams, "stream")+"?") {
+		question := "Permanently delete " + countOf(found.Streams, "stream") + "?"
+		if matchesNothing {
+			question = "Permanently erase the prefix from events?"
+		}
+		if !a.confirmed(ctx, question) {
 			return usage("nothing was deleted: answer y, or pass --yes")
 		}
 	}
@@ -123,7 +128,7 @@ func (a *app) trimBefore(ctx context.Context, tg target, stream, text string, ye
 		return err
 	}
 	if age, err := timetext.ParseDuration(strings.TrimPrefix(text, "-")); err == nil {
-		if err := a.confirmTrim(ctx, tg, yes, stream, age); err != nil {
+		if err := a.confirmTrim(ctx, tg, consent{yes, text}, stream, age); err != nil {
 			return err
 		}
 	} else if err := a.confirmTrimAtDate(ctx, tg, yes, stream, before); err != nil {

@@ -42,7 +42,7 @@ func (a *app) chooseServer(cmd *cobra.Command) error {
 		return nil
 	}
 	if _, err := os.Stat(node.DefaultDir()); !errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return a.refuseIgnoredServer(cmd)
 	}
 	appendCmd, _, err := cmd.Root().Find([]string{"append"})
 	if err != nil {
@@ -56,6 +56,21 @@ func (a *app) chooseServer(cmd *cobra.Command) error {
 		return server.Value.Set(configured)
 	}
 	return nil
+}
+
+// refuseIgnoredServer keeps a command that changes data from using the default directory when the
+// settings name a server, which may belong to another deployment.
+func (a *app) refuseIgnoredServer(cmd *cobra.Command) error {
+	needsCatalog := cmd.Flag("server") == nil && cmd.Flag("dir") != nil
+	if !needsCatalog || readOnly(cmd) || slices.Contains(services(), pathOf(cmd)) {
+		return nil
+	}
+	source, found := a.set.Offered(pathOf(cmd), "server")
+	if !found {
+		return nil
+	}
+	return usage("nothing was changed: %s names a server, but this command needs the catalog; to use the deployment here, pass --dir %s, and otherwise set --catalog and --store",
+		source, node.DefaultDir())
 }
 
 // checkNewDeployment keeps a command from creating a deployment in the default directory when the

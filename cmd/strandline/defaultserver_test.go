@@ -29,4 +29,9 @@ func TestCatalogCommandsWithOnlyAServerSet(t *testing.T) {
 	if got := cli(t, "", "topology", "set", "--shards", "8"); got.code != exitOK || !strings.Contains(got.err, node.DefaultDir()) {
 		t.Errorf("before the server runs: %+v", got)
 	}
+
+	expire := []string{"topology", "set", "--retention", "interest", "--retain-age", "1h"}
+	cli(t, "", expire...).want(t, exitUsage, "STRANDLINE_SERVER", "--dir")
+	cli(t, "", "topology", "show").want(t, exitOK, "forever")
+	cli(t, "", with(expire, "--dir", node.DefaultDir())...).want(t, exitOK)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -27,6 +28,32 @@ func yesFlag(f *pflag.FlagSet) *bool {
 	return f.Bool("yes", false, "do not ask on a terminal before existing rows are deleted")
 }
 
+// consent is what the user gave for a command that may delete existing rows.
+type consent struct {
+	yes bool
+	age string // as it was written, if the command has one
+}
+
+var bareMinutes = regexp.MustCompile(`^-?[0-9.]+m$`)
+
+// mayMeanMonths reports whether an age such as 6m is unconfirmed.
+func (c consent) mayMeanMonths() bool { return !c.yes && bareMinutes.MatchString(c.age) }
+
+func (c consent) refuseMinutes(notice string) error {
+	return usage("%snothing was changed, because %s means minutes, not months; for months use days, such as 180d; for minutes write %[2]s0s, or pass --yes", notice, c.age)
+}
+
+// writtenAge is a duration flag that also keeps its text.
+type writtenAge struct {
+	pflag.Value
+	text *string
+}
+
+func (w writtenAge) Set(text string) error {
+	*w.text = text
+	return w.Value.Set(text)
+}
+
 // interactive reports whether someone can see a question and answer it.
 func (a *app) interactive() bool { return isTerminal(a.in) && isTerminal(a.err) }
 
@@ -39,10 +66,11 @@ func (a *app) askToDelete(ctx context.Context, notice string) error {
 
 // confirmExpiry precedes every change of retention. effect describes the change in whole lines. On
 // a terminal it asks unless count shows that no rows are due. Otherwise it returns the lines to
-// print after the change, and never fails, so that scripts do not depend on the count.
-func (a *app) confirmExpiry(ctx context.Context, yes bool, effect string, count func(context.Context) (client.Expiring, error)) (notice string, _ error) {
-	ask, limit := !yes && a.interactive(), countTimeScript
-	if ask {
+// print after the change. A script depends on the count only if its age may mean months.
+func (a *app) confirmExpiry(ctx context.Context, given consent, effect string, count func(context.Context) (client.Expiring, error)) (notice string, _ error) {
+	ask, limit := !given.yes && a.interactive(), countTimeScript
+	needsCount := ask || given.mayMeanMonths()
+	if needsCount {
 		limit = countTimeAsking
 	} else if a.json {
 		return "", nil
@@ -56,7 +84,7 @@ func (a *app) confirmExpiry(ctx context.Context, yes bool, effect string, count 
 		return effect + "No uploaded rows are due now.\n", nil
 	case err == nil:
 		notice = fmt.Sprintf("%sDue now: about %s, not counting rows that await upload.\n", effect, expiringText(due))
-	case ask && refused && (problem.Status == http.StatusBadRequest || problem.Status == http.StatusUnauthorized || problem.Status == http.StatusNotFound):
+	case needsCount && refused && (problem.Status == http.StatusBadRequest || problem.Status == http.StatusUnauthorized || problem.Status == http.StatusNotFound):
 		return "", err // the change would fail in the same way
 	case counting.Err() != nil:
 		notice = fmt.Sprintf("%sRows may be due now; counting them took more than %s.\n", effect, spell(limit))
@@ -65,6 +93,9 @@ func (a *app) confirmExpiry(ctx context.Context, yes bool, effect string, count 
 	}
 	if ask {
 		return "", a.askToDelete(ctx, notice)
+	}
+	if given.mayMeanMonths() {
+		return "", given.refuseMinutes(notice)
 	}
 	return notice, nil
 }
@@ -84,7 +115,7 @@ func ageEffect(age time.Duration) string {
 func withNotice(result, notice string) string { return strings.TrimSuffix(result+"\n"+notice, "\n") }
 
 // confirmRule confirms a rule with this age, or its removal if the age is 0.
-func (a *app) confirmRule(ctx context.Context, c *client.Client, yes bool, rule client.RetentionRule, age time.Duration) (notice string, _ error) {
+func (a *app) confirmRule(ctx context.Context, c *client.Client, given consent, rule client.RetentionRule, age time.Duration) (notice string, _ error) {
 	effect := ageEffect(age) + "A rule for a longer prefix overrides this.\n"
 	switch age {
 	case streamops.Forever:
@@ -92,7 +123,7 @@ func (a *app) confirmRule(ctx context.Context, c *client.Client, yes bool, rule 
 	case 0:
 		effect = "Without the rule, its streams follow the next shorter prefix, or their shard's retention.\n"
 	}
-	return a.confirmExpiry(ctx, yes, effect, func(ctx context.Context) (client.Expiring, error) { return c.PreviewRetention(ctx, rule) })
+	return a.confirmExpiry(ctx, given, effect, func(ctx context.Context) (client.Expiring, error) { return c.PreviewRetention(ctx, rule) })
 }
 
 // confirmPolicy confirms the shard retention of a plan.
@@ -104,7 +135,7 @@ func (a *app) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, poli
 	if policy.Age > 0 { // consumers, rules and the size floor can keep rows for longer
 		effect = fmt.Sprintf("This retention lets existing and new rows be permanently deleted %s after their arrival.\n", spell(policy.Age))
 	}
-	notice, err := a.confirmExpiry(ctx, *f.yes || f.dryRun, effect, func(ctx context.Context) (client.Expiring, error) {
+	notice, err := a.confirmExpiry(ctx, consent{*f.yes || f.dryRun, f.ageText}, effect, func(ctx context.Context) (client.Expiring, error) {
 		due, err := streamops.New(t.Catalog, t.Classes, nil).PreviewPolicy(ctx, policy)
 		return client.Expiring(due), err
 	})
@@ -113,11 +144,15 @@ func (a *app) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, poli
 }
 
 // confirmTrim confirms a trim before a time that was given as a duration.
-func (a *app) confirmTrim(ctx context.Context, tg target, yes bool, stream string, age time.Duration) error {
+func (a *app) confirmTrim(ctx context.Context, tg target, given consent, stream string, age time.Duration) error {
 	before := time.Now().Add(-age)
 	notice := fmt.Sprintf("This trims rows older than %s, from before %s.\n", spell(age), before.UTC().Format(time.RFC3339))
-	if !yes && a.interactive() && a.mayStartBefore(ctx, tg, stream, before) {
-		return a.askToDelete(ctx, notice)
+	ask := !given.yes && a.interactive()
+	if (ask || given.mayMeanMonths()) && a.mayStartBefore(ctx, tg, stream, before) {
+		if ask {
+			return a.askToDelete(ctx, notice)
+		}
+		return given.refuseMinutes(notice)
 	}
 	if !a.json {
 		fmt.Fprint(a.err, notice)

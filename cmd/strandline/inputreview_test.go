@@ -139,6 +139,7 @@ func TestEnvironmentDeletesNothingByMistake(t *testing.T) {
 		{"STRANDLINE_DRY_RUN", "true", "trim s 2 --server " + up.url},
 		{"STRANDLINE_DRY_RUN", "true", "topics delete t --server " + up.url},
 		{"STRANDLINE_SERVER", up.url, "rm s --dir " + other},
+		{"STRANDLINE_AGE", "7d", "topics alter t --partitions 2 --server " + up.url},
 		{"STRANDLINE_CONFIG", "", "rm s --server " + up.url},
 		{"STRANDLINE_DIR", "", "rm s"},
 		{"STRANDLINE_TOKEN_FILE", "", "config up"},

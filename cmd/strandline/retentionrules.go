@@ -49,7 +49,7 @@ func (a *app) retentionSet() *cobra.Command {
 			return a.previewRule(cmd.Context(), tg, rule, age)
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
-			notice, err := a.confirmRule(cmd.Context(), c, *yes, rule, age)
+			notice, err := a.confirmRule(cmd.Context(), c, consent{*yes, *text}, rule, age)
 			if err != nil {
 				return err
 			}
@@ -83,7 +83,7 @@ func (a *app) retentionRm() *cobra.Command {
 			return a.previewRule(cmd.Context(), tg, rule, 0)
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
-			notice, err := a.confirmRule(cmd.Context(), c, *yes, rule, 0)
+			notice, err := a.confirmRule(cmd.Context(), c, consent{yes: *yes}, rule, 0)
 			if err != nil {
 				return err
 			}

@@ -109,5 +109,6 @@ func TestDeletingByAgeOrLimitAsksOnATerminal(t *testing.T) {
 	declined("trim unpublished --before 6m", "6 minutes")
 	declined("trim unpublished --before 2021-01-01", "2021-01-01")
 	unasked("trim unpublished --before 200y", "200 years", "nothing was deleted")
-	script("trim unpublished --before 6m").want(t, exitOK, "6 minutes", "trimmed")
+	script("trim unpublished --before 6m").want(t, exitUsage, "6 minutes", "6m0s")
+	script("trim unpublished --before 6m0s").want(t, exitOK, "6 minutes", "trimmed")
 }

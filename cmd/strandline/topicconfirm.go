@@ -46,7 +46,7 @@ func topicEffect(configs map[string]string) string {
 }
 
 // confirmTopic confirms a change of a topic that can delete its records.
-func (a *app) confirmTopic(ctx context.Context, c *client.Client, yes bool, name string, change client.TopicChange) (notice string, _ error) {
+func (a *app) confirmTopic(ctx context.Context, c *client.Client, given consent, name string, change client.TopicChange) (notice string, _ error) {
 	changed := map[string]string{}
 	valid := httpapi.AddConfigs(changed, change.Configs) == nil // otherwise the change itself fails
 	for name := range strings.SplitSeq(change.Reset, ",") {
@@ -62,7 +62,7 @@ func (a *app) confirmTopic(ctx context.Context, c *client.Client, yes bool, name
 		return "", nil
 	}
 	var exempt map[string]string // the new configs, if retention applies neither before nor after
-	notice, err := a.confirmExpiry(ctx, yes, topicEffect(changed), func(ctx context.Context) (client.Expiring, error) {
+	notice, err := a.confirmExpiry(ctx, given, topicEffect(changed), func(ctx context.Context) (client.Expiring, error) {
 		t, err := c.DescribeTopic(ctx, name)
 		if err != nil {
 			return client.Expiring{}, err

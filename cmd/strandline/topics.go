@@ -79,7 +79,9 @@ func (a *app) topicsAlter() *cobra.Command {
 	reset := f.StringArray("reset", nil, "the name of a config that returns to its default; can be repeated")
 	age := f.String("age", "", "set retention.ms to an age, such as 12h or 7d, or forever")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		given := consent{yes: *yes}
 		if a.typed(cmd, "age") {
+			given.age = *age
 			d, err := streamops.ParseAge(*age)
 			if err != nil {
 				return usage("--age %q: %w", *age, err)
@@ -87,13 +89,20 @@ func (a *app) topicsAlter() *cobra.Command {
 			*set = append(*set, "retention.ms="+topics.RetentionMillis(d))
 		}
 		change := client.TopicChange{Partitions: *partitions, Configs: strings.Join(*set, ","), Reset: strings.Join(*reset, ",")}
+		namesRetention := slices.ContainsFunc(strings.Split(change.Configs+","+change.Reset, ","), func(item string) bool {
+			name, _, _ := strings.Cut(item, "=")
+			return name == topic.RetentionConfig
+		})
+		if source := a.inheritedFrom(cmd, "age"); source != "" && !namesRetention {
+			return usage("nothing was changed: %s sets an age, which topics alter takes only from its command line; pass --age, or remove that setting", source)
+		}
 		if f.Changed("partitions") && (*partitions < 1 || *partitions > topics.MaxPartitions) {
 			return usage("--partitions %d: use 1 to %d", *partitions, topics.MaxPartitions)
 		} else if change == (client.TopicChange{}) {
 			return usage("nothing to change; use --set, --reset, --age or --partitions")
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
-			notice, err := a.confirmTopic(cmd.Context(), c, *yes, args[0], change)
+			notice, err := a.confirmTopic(cmd.Context(), c, given, args[0], change)
 			if err != nil {
 				return err
 			}

@@ -24,6 +24,7 @@ type topologyFlags struct {
 	rows     uint64
 	bytes    sizeFlag
 	age      time.Duration
+	ageText  string
 	segments uint64
 	size     sizeFlag
 	least    uint64
@@ -95,6 +96,8 @@ func (f *topologyFlags) register(fs *pflag.FlagSet) {
 	fs.Uint64Var(&f.rows, "retain-rows", 0, "keep the newest N rows per shard; older rows expire once all consumers acknowledge them")
 	fs.Var(&f.bytes, "retain-bytes", "keep this many bytes per shard, such as 10GiB")
 	fs.DurationVar(&f.age, "retain-age", 0, "keep rows for this long after their segment is sealed, such as 168h")
+	age := fs.Lookup("retain-age")
+	age.Value = writtenAge{age.Value, &f.ageText}
 	fs.Uint64Var(&f.segments, "retain-segments", 0, "keep this many full segments per shard")
 	fs.Var(&f.size, "retain-segment-size", "size that counts as one full segment for retention (default 64MiB)")
 	fs.Uint64Var(&f.least, "min-retained-segments", 0, "always keep this many full segments per shard (default 2)")

@@ -25,6 +25,15 @@ func (s *Set) offers(c Invocation, flag string) []offer {
 	return slices.DeleteFunc(slices.Clone(s.offered), func(o offer) bool { return o.command != c.Path || o.flag != flag })
 }
 
+// Offered returns the variable or file entry that has a value for a command's flag, even if the command lacks that flag.
+func (s *Set) Offered(path, flag string) (_ Source, found bool) {
+	offers := s.offers(Invocation{Command: Command{Path: path}}, flag)
+	if len(offers) == 0 || offers[0].text == "" {
+		return Source{}, false
+	}
+	return offers[0].source, true
+}
+
 // Findings are the problems of input that parses, but would be ignored or not read as it was meant.
 // They repeat only numbers and flag names, because any other value may be a secret.
 type Findings struct {
