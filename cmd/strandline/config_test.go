@@ -53,7 +53,6 @@ func TestRangesAreKept(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for real processes and timeouts")
 	}
-	t.Setenv(settings.FileVariable, "")
 	// What has to be given beside a value that is at the end of its range.
 	beside := map[string][]string{
 		"drain-delay":          {"--shutdown-timeout", "1h"},

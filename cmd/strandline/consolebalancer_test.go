@@ -78,7 +78,7 @@ func seeRows(tab *browsertest.Tab, first, last int) {
 func TestConsoleFiguresBehindBalancer(t *testing.T) {
 	t.Parallel()
 	tab := browsertest.Start(t)
-	tier := with(shared(t), "--segment-age", "1h")
+	tier := with(shared(t), "--segment-age", "1h", "--ack", "local")
 	a := startWriter(t, tier, t.TempDir(), "--shards", "0-1")
 	// The other writers reach b through a proxy, which can make it silent while its lease is valid.
 	toB := newRoundRobin(t, a.url)
@@ -143,7 +143,7 @@ func TestConsoleBrowsesBehindBalancer(t *testing.T) {
 	b := startWriter(t, tier, t.TempDir(), "--shards", "1", "--segment-age", "1h")
 	write(b.url, name, 131, 200)
 	b.flush(t)
-	write(b.url, name, 201, 330) // not published
+	write(b.url, name, 201, 330, "--ack", "local") // not published
 
 	front := newRoundRobin(t, a.url, b.url)
 	tab.Open(front.url + "/#stream?name=" + name)
@@ -160,7 +160,7 @@ func TestConsoleBrowsesBehindBalancer(t *testing.T) {
 	step("Newer", 31, 130)
 	step("Newer", 131, 230)
 	step("Newer", 231, 330)
-	write(a.url, name, 331, 333)
+	write(a.url, name, 331, 333, "--ack", "local")
 	step("Newer", 331, 333)
 	step("Older", 231, 330)
 	tab.Until("history.back() ?? true")
@@ -196,13 +196,10 @@ func TestConsoleBrowsesBehindBalancer(t *testing.T) {
 	tab.See("truncated. No file was saved")
 	front.intercept.Store(nil)
 
-	// A reader lacks the unpublished rows.
+	// A reader gets the unpublished rows from their writer.
 	front.use(start(t, with(tier, "reader")...).url)
-	tab.Submit("last", "")
-	tab.See("may have more rows")
 	tab.Open(front.url + "/#stream?name=" + name)
-	seeRows(tab, 101, 200)
-	tab.See("may be missing")
+	seeRows(tab, 234, 333)
 	front.use(a.url, b.url)
 
 	step("Oldest", 1, 100)

@@ -24,7 +24,7 @@ func exhaustDisk(t *testing.T, dir string) {
 func TestUpPublishesWithItsCatalogOnAFullDisk(t *testing.T) {
 	dir, bucket := mountSmall(t, "16m"), filepath.Join(t.TempDir(), "bucket")
 	store := []string{"--store", "standard=file://" + bucket}
-	flags := with(store, "--shards", "1", "--min-free-disk", "1MiB", "--preallocate", "off", "--segment-age", "1h")
+	flags := with(store, "--shards", "1", "--min-free-disk", "1MiB", "--preallocate", "off", "--segment-age", "1h", "--ack", "local")
 	up := startUp(t, dir, with(flags, "--shutdown-timeout", "200ms")...)
 	cli(t, "row\n", "append", "s", "--server", up.url).want(t, exitOK)
 	stopOnError(t, os.Rename(bucket, bucket+".away"))

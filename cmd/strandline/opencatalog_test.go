@@ -94,10 +94,8 @@ func TestPostgresProcesses(t *testing.T) {
 			t.Fatalf("the auditor settles nothing\n%s", a.log)
 		}
 	}
-	// Standard error follows the rows, and says that the running writer was not asked.
-	got, note, _ := strings.Cut(run("cat", "one"), "strandline: note: ")
-	if got != want.String() || !strings.Contains(note, "not uploaded yet") {
-		t.Errorf("cat: %d bytes, not %d, and the note %q", len(got), want.Len(), note)
+	if got := run("cat", "one"); got != want.String() {
+		t.Errorf("cat: %d bytes, not %d", len(got), want.Len())
 	}
 	run("rm", "two")
 	for _, p := range []*child{w, a} {

@@ -129,7 +129,7 @@ func TestStopWithTheBucketAway(t *testing.T) {
 	server := realstore.Own(t, realstore.KindMinio, false)
 	bucket := server.NewBucket(t)
 	dir := t.TempDir()
-	args := []string{"writer", "--dir", dir, "--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", "standard=minio://" + server.Endpoint + "/" + bucket + "?tls=false", "--segment-age", "1h"}
+	args := []string{"writer", "--dir", dir, "--catalog", "sqlite://" + filepath.Join(dir, "catalog.db"), "--store", "standard=minio://" + server.Endpoint + "/" + bucket + "?tls=false", "--segment-age", "1h", "--ack", "local"}
 	w := startProcess(t, binary, with(args, "--http", "127.0.0.1:0", "--shutdown-timeout", "3s")...)
 	cli(t, "kept\n", "append", "s", "--server", w.url).want(t, exitOK)
 	if err := server.Stop(); err != nil {

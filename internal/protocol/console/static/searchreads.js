@@ -79,7 +79,6 @@ export class PartitionSearch {
       return { matches, searched: marker.searched };
     } catch (error) {
       if (!isAbsent(error)) throw error;
-      onHeaders(error.headers);
       return { matches: [], searched: { rows: 0 } };
     }
   }
