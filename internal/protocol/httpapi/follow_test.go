@@ -70,7 +70,7 @@ func cloneQuery(q url.Values) url.Values {
 
 // next is the next row, or the problem that ends the answer. io.EOF: it was cut.
 func (f *following) next() (l Line, p *problem, err error) {
-	id := ""
+	id, event := "", ""
 	for f.lines.Scan() {
 		text := f.lines.Text()
 		if f.events {
@@ -80,8 +80,11 @@ func (f *following) next() (l Line, p *problem, err error) {
 			if v, ok := strings.CutPrefix(text, "id: "); ok {
 				id = v
 			}
+			if v, ok := strings.CutPrefix(text, "event: "); ok {
+				event = v
+			}
 			data, ok := strings.CutPrefix(text, "data: ")
-			if !ok {
+			if !ok || event == "start" {
 				continue
 			}
 			text = data
