@@ -144,7 +144,13 @@ func (a *app) enableMirror(ctx context.Context, r *mirrorRun) error {
 }
 
 func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
-	if r.status.Enabled {
+	chosen, err := acklevel.ReadChoices(ctx, r.Catalog)
+	if err != nil {
+		return err
+	}
+	// Without this choice, the next writer would enable the mirror.
+	keepsOff := !r.unsupported && !chosen.NoMirror
+	if r.status.Enabled || keepsOff {
 		if err := a.confirmMirror(ctx, r, disableEffects, "Disable the mirror?"); err != nil {
 			return err
 		}
@@ -166,10 +172,10 @@ func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
 		return err
 	case err != nil:
 		return fmt.Errorf("disable the mirror: %w; run strandline mirror disable again to finish", err)
-	case !changed:
+	case !changed && !keepsOff:
 		return printResult(a, mirrorSwitched{}, "The mirror is already disabled.")
 	}
-	return printResult(a, mirrorSwitched{Changed: true}, "The mirror is disabled. Appends now wait for the bucket. If strandline min-ack is local, writers without --ack use local instead.")
+	return printResult(a, mirrorSwitched{Changed: true}, "The mirror is disabled, and stays so until you run mirror enable. Appends wait for the bucket. If strandline min-ack is local, writers without --ack use local instead.")
 }
 
 // requestUploads reports what disable waits for, and spares it the wait for --segment-age.

@@ -34,6 +34,7 @@ func TestMirrorAsksFirst(t *testing.T) {
 		return cli(t, input, with(with([]string{"mirror"}, args...), tier...)...)
 	}
 	mirror("", "disable", "--yes").want(t, exitOK)
+	mirror("", "disable").want(t, exitOK, "already disabled")
 	mirror("", "enable").want(t, exitUsage, "synchronous standby", "--yes")
 	mirror("", "status").want(t, exitOK, "is disabled")
 	mirror("y\n", "enable", "--json").want(t, exitOK, `"changed": true`)

@@ -92,7 +92,7 @@ func (st *Status) defaultAckRemedy() string {
 	if st.mirroring() {
 		return "Start it without --ack local."
 	}
-	return "Start it without --ack local, and run: strandline mirror enable"
+	return "Mirroring is off. Run strandline mirror enable, and remove the writer's --ack local if it has one."
 }
 
 // String is the promise's paragraph in status. It is empty for a default deployment with two places for its rows.

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/localtier"
 )
 
 // AckDefault returns the deployment for package acklevel.
@@ -16,10 +15,10 @@ func (n *Node) AckDefault() acklevel.Deployment {
 
 // startAckDefault lets a writer start even if it cannot enable mirroring, as during a bucket outage.
 // Its appends then wait for the bucket, which is as safe.
-func (n *Node) startAckDefault(ctx context.Context, writerAck localtier.Ack) {
+func (n *Node) startAckDefault(ctx context.Context, writer acklevel.Writer) {
 	var err error
-	if n.unmirroredAck, err = n.AckDefault().StartWriter(ctx, acklevel.Level(writerAck)); err != nil {
-		n.log().Warn("could not enable mirroring, so appends wait for the bucket; fix the cause, then run strandline mirror enable", "error", err)
+	if n.unmirroredAck, err = n.AckDefault().StartWriter(ctx, writer); err != nil {
+		n.log().Warn("could not enable mirroring or record the choice against it, so appends without a level wait for the bucket; fix the cause, then restart the writer", "error", err)
 	}
 }
 

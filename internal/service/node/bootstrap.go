@@ -72,16 +72,17 @@ type WriterFlags struct {
 	LeaveOff     acklevel.Choices
 }
 
+func (f WriterFlags) acks() acklevel.Writer {
+	return acklevel.Writer{Ack: acklevel.Level(f.Ack), LeaveOff: f.LeaveOff}
+}
+
 // BootstrapWriter is Bootstrap for a writer with flags. Both apply the default acknowledgement.
 func (n *Node) BootstrapWriter(ctx context.Context, flags WriterFlags) (top catalog.Topology, err error) {
 	err = waiting(n.Logger, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
-		if err := n.AckDefault().LeaveOff(ctx, flags.LeaveOff); err != nil {
-			return err
-		}
 		if top, err = n.ensureEpoch(ctx, flags); err != nil {
 			return err
 		}
-		n.startAckDefault(ctx, flags.Ack)
+		n.startAckDefault(ctx, flags.acks())
 		return nil
 	})
 	return top, err
@@ -109,17 +110,17 @@ func (n *Node) ensureEpoch(ctx context.Context, flags WriterFlags) (catalog.Topo
 	}
 	top := n.FirstTopology()
 	top.Shards = cmp.Or(shards, max(top.Shards, flags.NeededShards))
-	return n.createFirstEpoch(ctx, here, top, flags.Ack)
+	return n.createFirstEpoch(ctx, here, top, flags.acks())
 }
 
-func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, top catalog.Topology, writerAck localtier.Ack) (catalog.Topology, error) {
+func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, top catalog.Topology, writer acklevel.Writer) (catalog.Topology, error) {
 	if err := formatlevel.Initialize(ctx, n.Catalog); err != nil {
 		return top, err
 	}
 	if err := packing.Allow(ctx, n.Catalog); err != nil {
 		return top, err
 	}
-	if err := n.AckDefault().Initialize(ctx, acklevel.Level(writerAck)); err != nil {
+	if err := n.AckDefault().Initialize(ctx, writer); err != nil {
 		return top, err
 	}
 	return check.EnsureEpoch(ctx, n.Catalog, classes, top)

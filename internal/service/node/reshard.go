@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/statetable"
@@ -126,7 +127,7 @@ func (r *Reshard) Apply(ctx context.Context, p Plan) error {
 func (r *Reshard) applyPlan(ctx context.Context, p Plan) (err error) {
 	switch {
 	case p.First:
-		_, err = r.Node.createFirstEpoch(ctx, r.Node.Classes, *p.Next, localtier.AckDefault)
+		_, err = r.Node.createFirstEpoch(ctx, r.Node.Classes, *p.Next, acklevel.Writer{})
 	case p.Next != nil:
 		err = r.change(ctx, p.Close, *p.Next)
 	case p.alreadyOpen != 0:

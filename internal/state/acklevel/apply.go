@@ -19,6 +19,26 @@ type Deployment struct {
 	Layout  Layout
 }
 
+// Writer holds the flags by which a writer chooses less than the default.
+type Writer struct {
+	Ack Level // "" without --ack
+	// LeaveOff makes it the operator's choice that these settings are off, if they are off now. It is
+	// for declarative tools, which cannot run a command before their first writer starts.
+	LeaveOff Choices
+}
+
+// addChoices returns c with what the flags choose in a deployment that has these settings.
+func (w Writer) addChoices(c Choices, has Settings) Choices {
+	if has.Minimum == Local {
+		c.LocalWriter = c.LocalWriter || w.Ack == Local
+		c.Minimum = c.Minimum || w.LeaveOff.Minimum
+	}
+	if !has.Mirror {
+		c.NoMirror = c.NoMirror || w.LeaveOff.NoMirror
+	}
+	return c
+}
+
 // Change is the difference between a deployment's settings and the default.
 type Change struct {
 	From, To Settings
@@ -35,25 +55,22 @@ func (c Change) EnablesMirror() bool { return c.To.Mirror && !c.From.Mirror }
 
 // Plan compares the settings with the default. It changes nothing.
 func (d Deployment) Plan(ctx context.Context) (Change, error) {
-	c, err := d.plan(ctx, "", Change.Needed)
+	c, err := d.plan(ctx, Writer{}, Change.Needed)
 	if c.chosen.LocalWriter && c.From.Minimum == Local {
 		c.To.Mirror = c.From.Mirror // only a writer knows whether its --ack has a use for the mirror
 	}
 	return c, err
 }
 
-// plan takes the --ack of the calling writer, if any. acts reports whether the caller would act on a change.
-func (d Deployment) plan(ctx context.Context, writerAck Level, acts func(Change) bool) (c Change, err error) {
+// plan takes the flags of the calling writer, if any. acts reports whether the caller would act on a change.
+func (d Deployment) plan(ctx context.Context, w Writer, acts func(Change) bool) (c Change, err error) {
 	if c.From, err = d.settings(ctx); err != nil {
 		return c, err
 	}
 	if c.recorded, err = ReadChoices(ctx, d.Catalog); err != nil {
 		return c, err
 	}
-	c.chosen = c.recorded
-	if writerAck == Local && c.From.Minimum == Local {
-		c.chosen.LocalWriter = true
-	}
+	c.chosen = w.addChoices(c.recorded, c.From)
 	if c.decide(d.Layout); !acts(c) {
 		return c, nil
 	}
@@ -95,7 +112,7 @@ func (d Deployment) Apply(ctx context.Context, c Change) error {
 
 // store writes the choices and the minimum.
 func (d Deployment) store(ctx context.Context, c Change) error {
-	if err := c.chosen.record(ctx, d.Catalog, c.recorded); err != nil {
+	if err := c.chosen.record(ctx, d.Catalog); err != nil {
 		return err
 	}
 	if c.To.Minimum == c.From.Minimum {
@@ -111,35 +128,17 @@ func (d Deployment) store(ctx context.Context, c Change) error {
 	return StoreMinimum(ctx, d.Catalog, c.To.Minimum)
 }
 
-// LeaveOff records as the operator's choice those of the settings in off that are off now. It is for
-// declarative tools, which cannot run a command before their first writer starts.
-func (d Deployment) LeaveOff(ctx context.Context, off Choices) error {
-	if d.Layout != Database || off == (Choices{}) {
-		return nil
-	}
-	has, err := d.settings(ctx)
-	if err != nil {
-		return err
-	}
-	recorded, err := ReadChoices(ctx, d.Catalog)
-	if err != nil {
-		return err
-	}
-	chosen := Choices{NoMirror: off.NoMirror && !has.Mirror, Minimum: off.Minimum && has.Minimum == Local}
-	return chosen.record(ctx, d.Catalog, recorded)
-}
-
 // Initialize gives a catalog without epochs its settings. The journal's first checkpoint records them.
-// writerAck is the --ack of the writer that creates the deployment, or "".
-func (d Deployment) Initialize(ctx context.Context, writerAck Level) error {
+// w is the writer that creates the deployment, if any.
+func (d Deployment) Initialize(ctx context.Context, w Writer) error {
 	if d.Layout != Database {
 		return nil
 	}
-	c, err := d.plan(ctx, writerAck, Change.Needed)
+	c, err := d.plan(ctx, w, Change.Needed)
 	if err != nil {
 		return err
 	}
-	if c.EnablesMirror() && writerAck != Local {
+	if c.EnablesMirror() && w.Ack != Local {
 		table, err := mirrortable.Of(ctx, d.Catalog)
 		if err != nil {
 			return err
@@ -151,21 +150,23 @@ func (d Deployment) Initialize(ctx context.Context, writerAck Level) error {
 	return d.store(ctx, c)
 }
 
-// StartWriter enables mirroring if a writer with this --ack, or "", should use it. It returns the
+// StartWriter records the writer's choices, and enables mirroring if it should use it. It returns the
 // writer's default acknowledgement while mirroring is off, which is safe to use after an error too.
-func (d Deployment) StartWriter(ctx context.Context, writerAck Level) (Level, error) {
+func (d Deployment) StartWriter(ctx context.Context, w Writer) (Level, error) {
 	safe := d.Layout.Ack()
 	if d.Layout != Database {
 		return safe, nil
 	}
-	usesMirror := writerAck == "" || writerAck == Mirrored
+	usesMirror := w.Ack == "" || w.Ack == Mirrored
 	enables := func(c Change) bool { return usesMirror && c.EnablesMirror() }
-	c, err := d.plan(ctx, writerAck, enables)
+	c, err := d.plan(ctx, w, enables)
 	if err != nil {
 		return safe, err
 	}
-	if err := c.chosen.record(ctx, d.Catalog, c.recorded); err != nil {
-		return safe, err
+	if c.chosen != c.recorded {
+		if err := journal.Batch(ctx, func(ctx context.Context) error { return c.chosen.record(ctx, d.Catalog) }); err != nil {
+			return safe, err
+		}
 	}
 	if enables(c) {
 		if _, err := mirror.TurnOn(ctx, d.Catalog, d.Classes); err != nil {

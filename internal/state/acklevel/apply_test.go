@@ -43,7 +43,7 @@ func TestExistingDeployments(t *testing.T) {
 				d := n.AckDefault()
 				before := sitetest.Must(d.Plan(ctx))(t).From
 
-				ack := sitetest.Must(d.StartWriter(ctx, c.writerAck))(t)
+				ack := sitetest.Must(d.StartWriter(ctx, acklevel.Writer{Ack: c.writerAck}))(t)
 				plan := sitetest.Must(d.Plan(ctx))(t)
 				if plan.From.Mirror {
 					ack = acklevel.Mirrored
@@ -61,6 +61,27 @@ func TestExistingDeployments(t *testing.T) {
 	}
 }
 
+// No auditor runs here, so only the writer can have journaled its choice.
+func TestAWritersChoiceSurvivesARebuild(t *testing.T) {
+	for name, writer := range map[string]acklevel.Writer{
+		"--ack local": {Ack: acklevel.Local},
+		"--leave-off": {LeaveOff: acklevel.Choices{NoMirror: true, Minimum: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+				ctx, n := t.Context(), x.Node(nil)
+				n.Layout = acklevel.Database
+				sitetest.Must(n.AckDefault().StartWriter(ctx, writer))(t)
+				x.Rebuild(true)
+				got := sitetest.Must(x.Node(nil).AckDefault().Plan(ctx))(t).From
+				if want := (acklevel.Settings{Minimum: acklevel.Local}); got != want {
+					t.Errorf("the rebuild leaves %+v, want %+v", got, want)
+				}
+			})
+		})
+	}
+}
+
 func TestAWriterDoesNotEndADrain(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 		ctx, n := t.Context(), x.Node(nil)
@@ -68,7 +89,7 @@ func TestAWriterDoesNotEndADrain(t *testing.T) {
 		table := sitetest.Must(mirrortable.Of(ctx, x.Cat))(t)
 		x.Must(table.Enable(ctx))
 		x.Must(table.Drain(ctx))
-		sitetest.Must(n.AckDefault().StartWriter(ctx, ""))(t)
+		sitetest.Must(n.AckDefault().StartWriter(ctx, acklevel.Writer{}))(t)
 		if !sitetest.Must(table.Status(ctx))(t).Draining {
 			t.Error("the mirror no longer drains")
 		}
@@ -80,7 +101,7 @@ func TestAWriterThatCannotEnableMirroringWaitsForTheBucket(t *testing.T) {
 		n := x.Node(nil)
 		n.Layout = acklevel.Database
 		x.PutsFail.Store(true)
-		if ack, err := n.AckDefault().StartWriter(t.Context(), ""); ack != acklevel.Shared || err == nil {
+		if ack, err := n.AckDefault().StartWriter(t.Context(), acklevel.Writer{}); ack != acklevel.Shared || err == nil {
 			t.Errorf("got %s and the error %v", ack, err)
 		}
 	})

@@ -50,16 +50,16 @@ func mark(key string) catalog.StateChange {
 	return catalog.StateChange{Key: key, Value: []byte("true"), Expect: catalog.AnyVersion}
 }
 
-// record stores the choices that known lacks. Outside a journal batch, an auditor journals them.
-func (c Choices) record(ctx context.Context, cat catalog.Catalog, known Choices) error {
+// record stores every choice, also one that the catalog has, because its journal entry may have failed.
+func (c Choices) record(ctx context.Context, cat catalog.Catalog) error {
 	var changes []catalog.StateChange
-	if c.Minimum && !known.Minimum {
+	if c.Minimum {
 		changes = append(changes, mark(statetable.ChosenMinAck))
 	}
-	if c.NoMirror && !known.NoMirror {
+	if c.NoMirror {
 		changes = append(changes, mark(statetable.ChosenNoMirror))
 	}
-	if c.LocalWriter && !known.LocalWriter {
+	if c.LocalWriter {
 		changes = append(changes, mark(statetable.ChosenLocalWriter))
 	}
 	if len(changes) == 0 {
