@@ -56,7 +56,8 @@ func TestInputAndOutputFormats(t *testing.T) {
 	}
 	served("", "cat e --until 2020-01-02").want(t, exitOK, "UTC")
 
-	served(packed, "append undecoded").want(t, exitOK, "zstd", "--file")
+	served(packed, "append undecoded").want(t, exitFailed, "zstd", "--file")
+	served(packed, "append undecoded --format lines").want(t, exitOK)
 	prints(served("", "cat undecoded"), strings.TrimSuffix(packed, "\n")+"\n")
 	served("", "append e --format raw --file "+file).want(t, exitOK, "1 row")
 	prints(served("", "tail e -n 1 --format raw"), packed)

@@ -62,6 +62,7 @@ func scenarios() []scenario {
 		{"safe-bulk-base64", 1, safeBulk(1, (*filesBench).generateBase64)},
 		{"safe-sequential", 1, sequentialCaller},
 		{"safe-consumer", 1, onDisk(nil, consumerAcks)},
+		{"safe-keyed", 4, onDisk(nil, keyedRequests)},
 		{"kafka-acks", 4, kafkaAcks},
 		{"kafka-mirror", 4, onDisk(nil, kafkaMirroredAcks)},
 		{"kafka-bulk", 1, kafkaBulk},

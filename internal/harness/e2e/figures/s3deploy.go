@@ -237,15 +237,21 @@ func (d *deployment) request(ctx context.Context, method, address string, body [
 	if err != nil {
 		return 0, err
 	}
+	text, err := d.send(req)
+	return bytes.Count(text, []byte{'\n'}), err
+}
+
+// send returns the response's body, and an error for any status but 200.
+func (d *deployment) send(req *http.Request) ([]byte, error) {
 	resp, err := d.http.Do(req)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	text, err := io.ReadAll(resp.Body)
 	if err = errors.Join(err, resp.Body.Close()); err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s %s: %s: %.300s", method, req.URL.Path, resp.Status, text)
+		err = fmt.Errorf("%s %s: %s: %.300s", req.Method, req.URL.Path, resp.Status, text)
 	}
-	return bytes.Count(text, []byte{'\n'}), err
+	return text, err
 }
 
 // settle measures an auditor that settles all slots without waiting for their age.
