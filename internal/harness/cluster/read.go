@@ -117,7 +117,7 @@ func (r *run) readServer(rng *rand.Rand, server, stream string) {
 		query += "&to=" + r.ledger.tip(stream).String()
 	}
 	rows, err := r.readHTTP(server, stream, query)
-	if errors.Is(err, client.ErrIncomplete) && !r.sharedOnly { // fetch forbids a static writer to ask the owner
+	if errors.Is(err, client.ErrUnpublished) && !r.sharedOnly { // fetch forbids a static writer to ask the owner
 		rows, err = r.readHTTP(server, stream, query+"&published=true")
 	}
 	seen := r.sightings("an HTTP read", rows)
