@@ -124,7 +124,7 @@ func TestVolumeAcrossAReshardAndARebuild(t *testing.T) {
 	other := shared(t)
 	cli(t, "", with([]string{"topology", "set", "--shards", "1"}, other...)...).want(t, exitOK)
 	w = startWriter(t, other, crashed, "--segment-age", "1h")
-	cli(t, "lost", "append", "s", "--server", w.url).want(t, exitOK)
+	cli(t, "lost", "append", "s", "--ack", "local", "--server", w.url).want(t, exitOK)
 	old := filepath.Join("writer", "00000001.00000000")
 	if err := os.RemoveAll(filepath.Join(disk, old)); err != nil {
 		t.Fatal(err)
