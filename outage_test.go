@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline"
+	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
@@ -23,7 +24,7 @@ func TestOpenDuringABucketOutage(t *testing.T) {
 
 	noError(t, s.Kill())
 	db = open(t, o)
-	_, err = db.Append(ctx, "s", []byte("during"))
+	_, err = db.AppendRows(ctx, "s", []strandline.Record{{Payload: []byte("during")}}, strandline.AppendOptions{Ack: client.AckLocal})
 	noError(t, err)
 	noError(t, s.Restart(ctx))
 	noError(t, db.Flush(ctx))

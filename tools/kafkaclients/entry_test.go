@@ -94,7 +94,11 @@ func behindEntry(t *testing.T, ca string, args ...string) server {
 		viewer, line, _ = strings.Cut(strandline(t, "token", "new", "metrics", "--scopes", "view"), "\n")
 		appendFile(t, tokens, line)
 	}
-	owner := serve(t, ca, slices.Concat(args, hiddenListener(t))...)
+	var static []string
+	if args[0] == "up" {
+		static = []string{"--steal"} // or it would share its shards with the entry
+	}
+	owner := serve(t, ca, slices.Concat(args, static, hiddenListener(t))...)
 	standby := serveEntry(t, ca, standbyArgs(t, args)...)
 	standby.Password = viewer
 	t.Cleanup(func() {

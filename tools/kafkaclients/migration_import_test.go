@@ -37,7 +37,7 @@ func (m *migration) topicAdmin() endpoint {
 
 func (m *migration) startImport() {
 	m.page.run(m.page.dryRun, 0, "orders", "max.message.bytes=3000000", "1.9 MiB")
-	m.page.run(m.page.follow+" --from strandline.properties --to "+m.source.superuserFile(), 2, "--to")
+	m.page.run("strandline topics import --from strandline.properties --to "+m.source.superuserFile(), 2, "--to")
 	if created := m.target.partitions(); len(created) > 0 {
 		m.t.Fatalf("the dry run created %v", created)
 	}

@@ -78,7 +78,8 @@ func (a *movingApp) switchOver() {
 	a.click()
 	m.page.run(m.page.finishImport+" clicks", exitInUse, "active group (app)")
 	a.leave(m.source)
-	m.page.run(m.page.finishImport+" --acls --to "+m.target.superuserFile()+" "+strings.Join(streamsTopics, " "), 0, a.login.User)
+	finishAsSuperuser := strings.Replace(m.page.finishImport, "strandline.properties", m.target.superuserFile(), 1)
+	m.page.run(finishAsSuperuser+" --acls "+strings.Join(streamsTopics, " "), 0, a.login.User)
 	m.requireSame(streamsTopics...)
 
 	putUser(a.t, m.target.endpoint, a.login)
