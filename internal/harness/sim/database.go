@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/segment"
 )
 
 // database is the catalog's server, with a synchronous standby. As in PostgreSQL, a restart changes its
