@@ -225,7 +225,7 @@ func (a *autoShard) clearLocalIfPublished(ctx context.Context) error {
 		return nil
 	}
 	return a.withClaim(ctx, func(ctx context.Context) error {
-		if a.shard.stoppedBy() != nil { // its claim may have been released
+		if running := a.shard.stoppedBy() == nil; !running { // its claim may have been released
 			return nil
 		}
 		// From here on endAppend waits for this lock, so every acknowledged row is already durable.

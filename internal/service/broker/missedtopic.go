@@ -15,7 +15,7 @@ import (
 // stream. The name is empty if the caller administers no such topic.
 func (s *Session) topicMissedBy(ctx context.Context, prefix string) (name, first string, _ error) {
 	name = strings.TrimSuffix(prefix, "/")
-	if topic.Prefix("").CheckName(name) != nil {
+	if isTopicName := topic.Prefix("").CheckName(name) == nil; !isTopicName {
 		return "", "", nil
 	}
 	topics, err := s.prefix.Load(ctx, s.State())
