@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/namelog"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
@@ -90,6 +91,9 @@ func (a *Auditor) eraseLateTrims(ctx context.Context, chain segment.Chain) error
 // forgetPurged forgets those of the streams that are finished, with their cursors. The search has
 // found none of their rows in an object. It reports whether their names are erased.
 func (p *purge) forgetPurged(ctx context.Context, streams []catalog.Stream) (erased bool, _ error) {
+	if err := namelog.RecordPurges(ctx, p.Catalog, streams); err != nil {
+		return false, err
+	}
 	f, err := p.newFinished(ctx)
 	for i := 0; err == nil && i < len(streams); i++ {
 		if s := &streams[i]; s.Last.Less(s.LiveFrom) { // the search covered all its rows
@@ -97,6 +101,7 @@ func (p *purge) forgetPurged(ctx context.Context, streams []catalog.Stream) (era
 		}
 	}
 	if err == nil && len(f.streams) > 0 {
+		f.reason = forgotten.Purged
 		err = f.erase(ctx)
 	}
 	if err != nil {

@@ -79,6 +79,7 @@ type finished struct {
 	watermarks map[segment.Chain]segment.Seq
 	storedFrom map[segment.Chain]segment.Seq
 	streams    map[string]catalog.Stream
+	reason     forgotten.Reason
 }
 
 func (a *Auditor) newFinished(ctx context.Context) (*finished, error) {
@@ -175,7 +176,7 @@ func (f *finished) forgetAll(ctx context.Context) error {
 	if err := f.witness.Check(ctx); err != nil {
 		return err
 	}
-	n, err := forgotten.Forget(ctx, f.Catalog, sortedValues(f.streams))
+	n, err := forgotten.Forget(ctx, f.Catalog, sortedValues(f.streams), f.reason)
 	f.ledger.count(string(catalog.DutyGC), "streams forgotten", n)
 	if err != nil {
 		return err

@@ -154,7 +154,7 @@ func TestSalvageIsExactUntilTheFailoverIsDismissed(t *testing.T) {
 			f.remove(sharing)
 			gone, err := f.cat.Stream(f.Context(), sharing)
 			noError(f.T, err)
-			_, err = forgotten.Forget(f.Context(), f.cat, []catalog.Stream{gone})
+			_, err = forgotten.Forget(f.Context(), f.cat, []catalog.Stream{gone}, forgotten.Finished)
 			noError(f.T, err)
 		}, 1},
 		"unknown stream": {func(f *fleet, _ *fleetWriter) { noError(f.T, stranded.RecordUnknown(f.Context(), f.cat, sharing)) }, 1},

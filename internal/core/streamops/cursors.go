@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/state/namelog"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -247,7 +248,8 @@ var End = segment.Pos{Epoch: math.MaxUint32, Seq: math.MaxUint64}
 // position. Zero, like any deleted position, means the first live row.
 func (m *Manager) ResetCursor(ctx context.Context, id CursorID, to segment.Pos) (segment.Pos, error) {
 	_, err := m.cursorRecord(ctx, id)
-	if errors.Is(err, ErrNoCursor) {
+	created := errors.Is(err, ErrNoCursor)
+	if created {
 		err = m.checkCursorCount(ctx, id.Stream)
 	}
 	if err != nil {
@@ -263,7 +265,16 @@ func (m *Manager) ResetCursor(ctx context.Context, id CursorID, to segment.Pos) 
 		return to, fmt.Errorf("%w: stream %q ends at %s, before %s; reset the cursor to an earlier position", catalog.ErrBeyondTip, id.Stream, plan.Stream.Last, to)
 	}
 	c := cursor{id: id, Next: later(to, plan.LiveFrom), version: catalog.AnyVersion}
-	return c.Next, m.saveCursorDurably(ctx, &c)
+	resumesCopy := !created && len(plan.Refs) > 0
+	if !namelog.IsUndelete(id.Name) || resumesCopy {
+		return c.Next, m.saveCursorDurably(ctx, &c)
+	}
+	return c.Next, journal.Batch(ctx, func(ctx context.Context) error {
+		if err := namelog.RecordUndelete(ctx, m.cat, &plan.Stream); err != nil {
+			return err
+		}
+		return m.saveCursor(ctx, &c)
+	})
 }
 
 // RemoveCursor deletes a cursor.

@@ -29,7 +29,7 @@ func (s *site) forget(name string) {
 	teardown, err := s.cat.Marker(ctx, catalog.DutyTeardown, catalog.StreamID(deleted.ID))
 	s.must(err)
 	s.must(s.cat.Resolve(ctx, teardown.MarkerRef))
-	if n, err := forgotten.Forget(ctx, s.cat, []catalog.Stream{deleted}); n != 1 || err != nil {
+	if n, err := forgotten.Forget(ctx, s.cat, []catalog.Stream{deleted}, forgotten.Finished); n != 1 || err != nil {
 		s.t.Fatalf("%d streams were forgotten: %v", n, err)
 	}
 }

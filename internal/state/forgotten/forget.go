@@ -100,9 +100,19 @@ func Prepare(ctx context.Context, c catalog.Catalog) (bool, error) {
 	return err == nil, err
 }
 
+// Reason is why streams are forgotten.
+type Reason int
+
+const (
+	// Finished streams have only rows that expired or were deleted.
+	Finished Reason = iota
+	// Purged streams leave no trace of their prefixes.
+	Purged
+)
+
 // Forget raises the horizon and removes streams. The caller has verified that the bucket holds
 // none of their rows.
-func Forget(ctx context.Context, c catalog.Catalog, streams []catalog.Stream) (removed int, _ error) {
+func Forget(ctx context.Context, c catalog.Catalog, streams []catalog.Stream, why Reason) (removed int, _ error) {
 	if len(streams) == 0 {
 		return 0, nil
 	}
@@ -112,7 +122,7 @@ func Forget(ctx context.Context, c catalog.Catalog, streams []catalog.Stream) (r
 	state := catalog.StateOf(c)
 	epochs, err := c.Topologies(ctx)
 	if err == nil {
-		err = raise(ctx, c, epochs, streams)
+		err = raise(ctx, c, epochs, streams, why)
 	}
 	if err != nil {
 		return 0, err

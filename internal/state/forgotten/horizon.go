@@ -35,6 +35,11 @@ type mark struct {
 	Unnamed *segment.Seq `json:"unnamed,omitempty"`
 	// Deletion is the latest of their deletion records in this chain.
 	Deletion stranded.Deletion `json:"deletion,omitzero"`
+	// Untraced is the summary's Last without the streams that are purged or in Prefixes. Nil means Last,
+	// because release 0.6.0 records no prefixes.
+	Untraced *segment.Seq `json:"untraced,omitempty"`
+	// Prefixes has the highest last row of each cell. It is set only in the record of prefixesKey.
+	Prefixes map[cell]segment.Seq `json:"prefixes,omitempty"`
 }
 
 func (m *mark) has(name string) bool { return segment.ShardOf(name, m.Shards) == m.Chain.Shard }
@@ -201,7 +206,7 @@ func (u *update) commit(ctx context.Context) error {
 }
 
 // raise adds streams to the horizon.
-func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, streams []catalog.Stream) error {
+func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, streams []catalog.Stream, why Reason) error {
 	records := make(map[string]stranded.Record, len(streams))
 	for i := range streams {
 		records[stranded.Hash(streams[i].Name)] = stranded.Record{}
@@ -219,7 +224,7 @@ func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, st
 		return err
 	}
 	for i := range streams {
-		u.add(&streams[i], records[stranded.Hash(streams[i].Name)], epochs)
+		u.add(&streams[i], records[stranded.Hash(streams[i].Name)], epochs, why)
 	}
 	return u.commit(ctx)
 }
@@ -227,14 +232,19 @@ func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, st
 // add keeps a record by name if any rows may yet be salvaged. The horizon would
 // make salvage skip those of other streams too. The stream's shard does not matter: after a reshard,
 // its mark also covers names that were in other shards.
-func (u *update) add(s *catalog.Stream, r stranded.Record, epochs []catalog.Topology) {
+func (u *update) add(s *catalog.Stream, r stranded.Record, epochs []catalog.Topology, why Reason) {
 	named, shards := u.disks.Any(), uint32(1)
 	if top := catalog.EpochIn(epochs, s.Last.Epoch); top != nil {
 		shards = top.Shards
 	}
 	chain := segment.Chain{Epoch: s.Last.Epoch, Shard: segment.ShardOf(s.Name, shards)}
 	u.mark(keyOf(s.Name), chain, shards).add(s.Last.Seq, named)
-	u.mark(summaryKey, chain, shards).add(s.Last.Seq, false)
+	summary := u.mark(summaryKey, chain, shards)
+	summary.Untraced = new(summary.lastUntraced())
+	summary.add(s.Last.Seq, false)
+	if why != Purged {
+		u.mark(prefixesKey(chain), chain, shards).addPrefixes(s.Name, s.Last.Seq)
+	}
 	switch r.Detach(s.Name, epochs); {
 	case named:
 		if r.End.Less(s.Last.Next()) {

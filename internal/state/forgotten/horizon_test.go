@@ -54,7 +54,7 @@ func TestForgettingInAnotherShardHidesNoStrandedRows(t *testing.T) {
 			noError(t, err)
 
 			last := segment.Pos{Epoch: epoch, Seq: 50}
-			_, err = forgotten.Forget(ctx, cat, []catalog.Stream{{ID: 1, Name: neighbour, Last: last}, {ID: 2, Name: other, Last: last}})
+			_, err = forgotten.Forget(ctx, cat, []catalog.Stream{{ID: 1, Name: neighbour, Last: last}, {ID: 2, Name: other, Last: last}}, forgotten.Finished)
 			noError(t, err)
 
 			horizon, err := forgotten.Of(ctx, cat, live)
