@@ -17,13 +17,13 @@ func (a *app) backupPruneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune URL",
 		Short: "Permanently delete old snapshots and the objects that only they need",
-		Long: "Keeps every snapshot of the last two hours, and then one per hour up to --keep. Ages count back from the newest snapshot, " +
-			"so nothing expires after backups stop. It is safe while a backup runs, and if it is interrupted.\n\n" +
+		Long: "Keeps every snapshot of the last two hours, one per hour up to --keep, and the newest one before that period, so that any time in it can be restored. " +
+			"Ages count back from the newest snapshot, so nothing expires after backups stop. It is safe while a backup runs, and if it is interrupted.\n\n" +
 			"Exit code 3 means that nothing was deleted, because the newest snapshot failed verification or a manifest is unreadable.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if o.Keep <= 0 {
-				return usage("--keep must be a positive period, such as 7d")
+			if err := o.Validate(); err != nil {
+				return err
 			}
 			o.Work = a.backupWork()
 			return a.withBackup(cmd.Context(), args[0], node.ModeWrite, func(d *backup.Destination) error {
@@ -35,7 +35,7 @@ func (a *app) backupPruneCommand() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Var((*timetext.Duration)(&o.Keep), "keep", "keep hourly snapshots for this long before the newest, such as 7d (required)")
+	cmd.Flags().Var((*timetext.Duration)(&o.Keep), "keep", "how far back from the newest snapshot a restore can go, such as 7d; at least 2h (required)")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "report what would be deleted and change nothing")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "do not verify the newest snapshot first; this can delete the last complete one")
 	return cmd

@@ -133,6 +133,7 @@ func TestBackupRefusesBadValues(t *testing.T) {
 		"backup.to=s3://key:secret@vault":          "pattern",
 		"backup.every=0s":                          "every",
 		"backup.keep=0d":                           "keep",
+		"backup.keep=1h":                           "keep",
 		"backup.run.replicas=2":                    "replicas",
 		"backup.run.envSecret=":                    "backup.run.envSecret",
 		"backup.prune.envSecret=run":               "backup.prune.envSecret",

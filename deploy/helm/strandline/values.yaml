@@ -95,7 +95,7 @@ backup:
   enabled: false
   to: "" # required: the destination, such as s3://vault/prod?region=eu-west-1
   every: 1m # in s, m or h. StrandlineBackupStale allows three intervals, and at least 15 minutes
-  keep: 7d # in h or d
+  keep: 7d # in h or d, and at least 2h
   pruneSchedule: "17 3 * * *" # in UTC
   suspendPrune: false # set it during a restore
   caSecret: "" # an existing secret whose key ca.crt has the stores' private CAs, for URLs with ca=/etc/strandline/tls/ca.crt

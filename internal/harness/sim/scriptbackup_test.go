@@ -206,7 +206,7 @@ func (s *backupScript) prune() int {
 	vault, err := s.openVault(context.Background())
 	var pruned *backup.Pruned
 	if err == nil {
-		pruned, err = vault.Prune(context.Background(), backup.PruneOptions{Work: backup.Work{Concurrency: 1}, Keep: time.Hour, Now: time.Now})
+		pruned, err = vault.Prune(context.Background(), backup.PruneOptions{Work: backup.Work{Concurrency: 1}, Keep: backup.MinKeep, Now: time.Now})
 	}
 	if err != nil {
 		s.must(err)

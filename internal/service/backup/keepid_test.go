@@ -110,12 +110,12 @@ func TestOnlyNewLossesStopAPrune(t *testing.T) {
 					if v := got(s.vault.Verify(s.Context(), s.backUp(), backup.VerifyOptions{})); !v.OK() || len(v.Accepted) == 0 {
 						s.Fatalf("report: %+v", v.Report)
 					}
-					got(s.vault.Prune(s.Context(), keepFor(time.Hour)))
+					got(s.vault.Prune(s.Context(), keepFor(backup.MinKeep)))
 					s.drain(&s.Node)
 				}
 				s.loseFirstObject("a")
 				s.backUp()
-				_, err := s.vault.Prune(s.Context(), keepFor(time.Hour))
+				_, err := s.vault.Prune(s.Context(), keepFor(backup.MinKeep))
 				s.wantErr(err, backup.ErrUnverified)
 			})
 		})

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -23,12 +25,20 @@ const pruneBatch = 1000
 // PruneOptions configure Prune.
 type PruneOptions struct {
 	Work
-	// Keep is how far back from the newest snapshot one snapshot per hour is kept.
+	// Keep is how far back from the newest snapshot any time stays restorable, from one snapshot per hour.
 	Keep time.Duration
 	// Force skips the verification of the newest snapshot.
 	Force  bool
 	DryRun bool
 	Now    func() time.Time
+}
+
+// Validate refuses a period that would have no effect of its own, and is probably in the wrong unit.
+func (o PruneOptions) Validate() error {
+	if o.Keep < MinKeep {
+		return node.Usagef("--keep must be at least %s, such as 7d; m means minutes, so use 90d for three months", timetext.FormatDuration(MinKeep))
+	}
+	return nil
 }
 
 // Pruned is what a prune deleted, or would delete.
@@ -66,6 +76,9 @@ type prune struct {
 // Prune deletes old snapshots, and then the objects that only they named. It needs no lock, and can be
 // interrupted at any point. It deletes nothing unless it can read every manifest that it keeps.
 func (d *Destination) Prune(ctx context.Context, o PruneOptions) (*Pruned, error) {
+	if err := o.Validate(); err != nil {
+		return nil, err
+	}
 	newest, err := d.Choose(ctx, Choice{})
 	if errors.Is(err, ErrNoSnapshot) {
 		return &Pruned{DryRun: o.DryRun, Notes: []string{"No backup has finished yet, so everything is kept."}}, nil
@@ -119,8 +132,28 @@ func (p *prune) setPolicy(ctx context.Context) error {
 		return err
 	}
 	now, byStore := p.Now(), info.Modified.Add(p.newest.Began.Sub(p.newest.Finished))
-	p.policy = prunePolicy{newest: slices.MinFunc([]time.Time{p.newest.Began, byStore, now}, time.Time.Compare), now: now, keep: p.Keep}
+	p.policy = prunePolicy{newest: slices.MinFunc([]time.Time{p.newest.Began, byStore, now}, time.Time.Compare)}
 	return nil
+}
+
+// lastBeforePeriod returns the ID of the snapshot that Choose selects for the start of the period, or "".
+// It takes only the round's duration from a manifest, whose clock may have been fast.
+func (p *prune) lastBeforePeriod(ctx context.Context, entries []Entry) (string, error) {
+	start := p.policy.newest.Add(-p.Keep)
+	for _, e := range slices.Backward(entries) {
+		if p.expired[e.ID] || e.Began.After(start) {
+			continue
+		}
+		s, err := p.from.Summary(ctx, e)
+		if err != nil {
+			return "", explainUnreadable(err)
+		}
+		finished := e.Began.Add(s.Finished.Sub(s.Began))
+		if !finished.After(start) {
+			return e.ID, nil
+		}
+	}
+	return "", nil
 }
 
 // listManifests refuses an unknown key, because it may be the manifest of a newer release.
@@ -144,6 +177,10 @@ func (p *prune) planManifests(ctx context.Context) (err error) {
 		return err
 	}
 	entries, err := p.listManifests(ctx)
+	if err != nil {
+		return err
+	}
+	p.policy.oldest, err = p.lastBeforePeriod(ctx, entries)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package backup_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ func (s *restoreSite) outliveDeletedStream() string {
 	s.drain(&s.Node)
 	time.Sleep(5 * time.Hour)
 	s.backUp()
-	time.Sleep(90 * time.Minute)
+	time.Sleep(backup.MinKeep + time.Minute)
 	s.backUp()
 	return backup.DataPrefix + segment.StreamPrefix("secret")
 }
@@ -57,9 +58,50 @@ func TestPruneThinsByAgeBeforeTheNewest(t *testing.T) {
 		planned := got(s.vault.Prune(s.Context(), dry))
 		pruned := got(s.vault.Prune(s.Context(), keepFor(5*time.Hour)))
 		again := got(s.vault.Prune(s.Context(), keepFor(100*time.Hour)))
-		// Seven from 05:40 on, and those of 02:40, 03:40 and 04:40.
+		// Seven from 05:40 on, and those of 02:40, 03:40 and 04:40. The first of these finished as the period began.
 		if planned.DeletedSnapshots != 14 || pruned.DeletedSnapshots != 14 || again.KeptSnapshots != 10 || s.verifyAll() != 10 {
 			s.Errorf("planned %+v, pruned %+v, and then %+v", planned, pruned, again)
+		}
+	})
+}
+
+func TestPruneKeepsTheWholePeriodRestorable(t *testing.T) {
+	const day = 24 * time.Hour
+	onRestoreSite(t, func(s *restoreSite) {
+		s.write("a")
+		var weekly []*backup.Manifest
+		for range 7 {
+			time.Sleep(7 * day)
+			weekly = append(weekly, s.backUp())
+		}
+		_, err := s.vault.Prune(s.Context(), keepFor(3*time.Minute))
+		if err == nil || !strings.Contains(err.Error(), "--keep") || s.verifyAll() != 7 {
+			s.Errorf("a period of three minutes: %v", err)
+		}
+		pruned := got(s.vault.Prune(s.Context(), keepFor(30*day)))
+		chosen, err := s.vault.Choose(s.Context(), backup.Choice{At: time.Now().Add(-30 * day)})
+		s.wantErr(err, nil)
+		if chosen.ID != weekly[1].ID || pruned.DeletedSnapshots != 1 {
+			s.Errorf("chose %s after %+v", chosen.ID, pruned)
+		}
+	})
+}
+
+func TestPruneKeepsASnapshotThatHadFinishedBeforeThePeriod(t *testing.T) {
+	onRestoreSite(t, func(s *restoreSite) {
+		s.write("a")
+		finished := s.backUp()
+		time.Sleep(10 * time.Minute)
+		slow := *finished
+		slow.ID, slow.Began, slow.Finished = backup.NewID(time.Now(), uuid.New()), time.Now(), time.Now().Add(20*time.Minute)
+		s.wantErr(s.vault.Save(s.Context(), &slow, nil), nil)
+		time.Sleep(backup.MinKeep + 10*time.Minute)
+		s.backUp()
+		got(s.vault.Prune(s.Context(), keepFor(backup.MinKeep)))
+		chosen, err := s.vault.Choose(s.Context(), backup.Choice{At: time.Now().Add(-backup.MinKeep)})
+		s.wantErr(err, nil)
+		if chosen.ID != finished.ID {
+			s.Errorf("chose %s, want %s", chosen.ID, finished.ID)
 		}
 	})
 }
@@ -70,7 +112,7 @@ func TestPruneRemovesDeletedRowsDespiteCrashes(t *testing.T) {
 		crashes := 0
 		for ; crashes < 10; crashes++ {
 			failing, _ := crashAtWrite(s.vault.Store, 1, true)
-			_, err := (&backup.Destination{Store: failing}).Prune(s.Context(), keepFor(time.Hour))
+			_, err := (&backup.Destination{Store: failing}).Prune(s.Context(), keepFor(backup.MinKeep))
 			if err == nil {
 				break
 			}
@@ -82,13 +124,14 @@ func TestPruneRemovesDeletedRowsDespiteCrashes(t *testing.T) {
 
 		time.Sleep(48 * time.Hour)
 		s.backUp()
-		if pruned := got(s.vault.Prune(s.Context(), keepFor(time.Hour))); pruned.KeptSnapshots != 2 {
-			s.Errorf("a running round may need the previous snapshot: %+v", pruned)
+		if pruned := got(s.vault.Prune(s.Context(), keepFor(backup.MinKeep))); pruned.KeptSnapshots != 2 {
+			s.Errorf("the period begins with the previous snapshot: %+v", pruned)
 		}
-		time.Sleep(backup.MaxRound)
-		got(s.vault.Prune(s.Context(), keepFor(time.Hour)))
+		time.Sleep(backup.MinKeep)
+		s.backUp()
+		got(s.vault.Prune(s.Context(), keepFor(backup.MinKeep)))
 		left := append(s.keys(s.vault.Store, backup.SnapshotsPrefix), s.keys(s.vault.Store, "expired/")...)
-		if !slices.Equal(left[1:], []string{"expired/last-prune"}) || s.verifyAll() != 1 {
+		if !slices.Equal(left[2:], []string{"expired/last-prune"}) || s.verifyAll() != 2 {
 			s.Errorf("the backup has %q", left)
 		}
 	})
@@ -101,7 +144,7 @@ func TestPruneKeepsWhatItCannotCheck(t *testing.T) {
 		put("data/notes.txt")
 		secret := s.outliveDeletedStream()
 		put(backup.DataKey(snapshot.Object{Key: segment.TopologyKey(9)})) // by a running round
-		forced := keepFor(time.Hour)
+		forced := keepFor(backup.MinKeep)
 		forced.Force = true
 		refuses := func(o backup.PruneOptions, want error) {
 			s.Helper()
@@ -120,7 +163,7 @@ func TestPruneKeepsWhatItCannotCheck(t *testing.T) {
 		refuses(forced, segment.ErrUnknownKey)
 		s.damage("snapshots/of-a-newer-release", dropAll)
 		s.damage(s.keys(s.vault.Store, backup.DataPrefix+segment.StreamPrefix("a"))[0], dropAll)
-		refuses(keepFor(time.Hour), backup.ErrUnverified)
+		refuses(keepFor(backup.MinKeep), backup.ErrUnverified)
 
 		pruned := got(s.vault.Prune(s.Context(), forced))
 		if pruned.RecentObjects != 1 || pruned.UnknownObjects != 1 || len(s.keys(s.vault.Store, secret)) > 0 {
@@ -132,7 +175,7 @@ func TestPruneKeepsWhatItCannotCheck(t *testing.T) {
 func TestPruneDistrustsAFastClock(t *testing.T) {
 	onRestoreSite(t, func(s *restoreSite) {
 		s.write("a")
-		m, o := *s.backUp(), keepFor(time.Hour)
+		m, o := *s.backUp(), keepFor(backup.MinKeep)
 		m.Began = m.Began.AddDate(1, 0, 0)
 		m.Finished, m.ID = m.Began, backup.NewID(m.Began, uuid.New())
 		s.wantErr(s.vault.Save(s.Context(), &m, nil), nil)
@@ -148,7 +191,7 @@ func TestPruneDistrustsAFastClock(t *testing.T) {
 				s.Errorf("chose %s, want %s", chosen.ID, later.ID)
 			}
 		}
-		if pruned := got(s.vault.Prune(s.Context(), o)); pruned.KeptSnapshots != 1 {
+		if pruned := got(s.vault.Prune(s.Context(), o)); pruned.KeptSnapshots != 2 {
 			s.Errorf("with IDs from the future, pruned %+v", pruned)
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 )
@@ -64,7 +63,7 @@ func nextPruneThins(restorable []Entry, id string) bool {
 		return false
 	}
 	newest := restorable[len(restorable)-1].Began
-	plan := prunePolicy{newest: newest, now: newest, keep: math.MaxInt64}.plan(restorable, nil)
+	plan := prunePolicy{newest: newest}.plan(restorable, nil)
 	return slices.ContainsFunc(slices.Concat(plan.bases, plan.deleted), func(e Entry) bool { return e.ID == id })
 }
 

@@ -19,6 +19,8 @@ func (s *restoreSite) thinnedSnapshots() []*backup.Manifest {
 	s.backUp() // the last of its hour
 	s.drain(&s.Node)
 	time.Sleep(5 * time.Hour)
+	s.backUp() // the last before the period
+	time.Sleep(backup.MinKeep)
 	later := *s.backUp()
 	got(s.vault.Store.Delete(s.Context(), []string{later.Entry().Key()}))
 	s.wantErr(s.vault.Save(s.Context(), &later, thinned[0]), nil)
@@ -59,7 +61,7 @@ func (s *restoreSite) pruneBefore(matches func(faultstore.Call) bool) {
 			s.Errorf("a reader changes the backup: %v", c)
 		}
 		if matches(c) {
-			f.Before = func() { got(writable.Prune(s.Context(), keepFor(time.Hour))) }
+			f.Before = func() { got(writable.Prune(s.Context(), keepFor(backup.MinKeep))) }
 		}
 		return f
 	}))}
@@ -115,7 +117,7 @@ func TestPruneDuringListOrChoose(t *testing.T) {
 	onRestoreSite(t, func(s *restoreSite) {
 		s.thinnedSnapshots()
 		s.pruneBefore(firstGetUnder(s.keys(s.vault.Store, backup.SnapshotsPrefix)[1]))
-		if listed := got(s.vault.List(s.Context())); len(listed) != 1 || listed[0].Error != "" {
+		if listed := got(s.vault.List(s.Context())); len(listed) != 2 || listed[0].Error != "" {
 			s.Errorf("listed %+v", listed)
 		}
 	})

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// keepAllFor is how long every snapshot is kept, whatever PruneOptions.Keep is.
-const keepAllFor = 2 * time.Hour
+// MinKeep is how long every snapshot is kept, and so the least PruneOptions.Keep.
+const MinKeep = 2 * time.Hour
 
 // prunePolicy decides which snapshots to keep.
 type prunePolicy struct {
 	// newest is when the verified snapshot began. Ages count from there, so nothing expires after the source dies.
 	newest time.Time
-	now    time.Time
-	keep   time.Duration
+	// oldest is the ID of the snapshot that restores the start of the period. It is empty if none had finished by then.
+	oldest string
 }
 
 // prunePlan has each manifest in one list.
@@ -24,22 +24,22 @@ type prunePlan struct {
 }
 
 // plan takes the entries oldest first, and the IDs of those that an earlier prune expired.
+//
+// A round that began up to MaxRound before the newest snapshot may still be running, and rely on the
+// snapshot before its start. That one is either within MinKeep or the last of its hour, so it is kept.
 func (p prunePolicy) plan(entries []Entry, expired map[string]bool) (plan prunePlan) {
-	// A round that began before the newest one may still be running, and rely on the snapshot before its start.
-	roundMayNeedOne := p.now.Sub(p.newest) < MaxRound
 	hours, bases := map[int64]bool{}, map[string]bool{}
 	var others []Entry
 	for _, e := range slices.Backward(entries) {
 		age, hour := p.newest.Sub(e.Began), e.Began.Truncate(time.Hour).Unix()
-		lastOfHour := age <= p.keep && !hours[hour]
-		wanted := age <= keepAllFor || lastOfHour || roundMayNeedOne
+		lastOfHour := e.ID > p.oldest && !hours[hour]
+		wanted := age <= MinKeep || lastOfHour || e.ID == p.oldest
 		if expired[e.ID] || !wanted {
 			others = append(others, e)
 			continue
 		}
 		plan.kept = append(plan.kept, e)
 		hours[hour], bases[e.Base] = true, true
-		roundMayNeedOne = roundMayNeedOne && age <= MaxRound
 	}
 	for _, e := range others {
 		if bases[e.ID] {

@@ -22,19 +22,19 @@ func (s *restoreSite) wantLastPrune(want time.Time) {
 func TestOnlyAFinishedPruneIsRecorded(t *testing.T) {
 	onRestoreSite(t, func(s *restoreSite) {
 		oldest := s.thinnedSnapshots()[0].Began
-		dry := keepFor(time.Hour)
+		dry := keepFor(backup.MinKeep)
 		dry.DryRun = true
 		got(s.vault.Prune(s.Context(), dry))
 		s.wantLastPrune(oldest)
 
 		failing, _ := crashAtWrite(s.vault.Store, 3, false)
-		if _, err := (&backup.Destination{Store: failing}).Prune(s.Context(), keepFor(time.Hour)); err == nil {
+		if _, err := (&backup.Destination{Store: failing}).Prune(s.Context(), keepFor(backup.MinKeep)); err == nil {
 			s.Fatal("the prune did not fail")
 		}
 		s.wantLastPrune(oldest)
 
 		for range 2 {
-			got(s.vault.Prune(s.Context(), keepFor(time.Hour)))
+			got(s.vault.Prune(s.Context(), keepFor(backup.MinKeep)))
 			s.wantLastPrune(time.Now())
 		}
 	})
