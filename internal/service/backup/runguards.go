@@ -52,6 +52,9 @@ func (r *Runner) open(ctx context.Context) error {
 		r.opts.Log.WarnContext(ctx, "skipping a damaged snapshot", "error", err)
 	}
 	r.setNewest(newest)
+	if err := r.checkLifecycle(ctx); err != nil {
+		return err
+	}
 	r.opened = true
 	return nil
 }

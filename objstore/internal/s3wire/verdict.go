@@ -181,8 +181,10 @@ func kindOfCode(op objstore.Op, code string) (hint string, kind error) {
 	case "RequestTimeTooSkewed":
 		return "this machine's clock and the store's differ by more than 15 minutes: set the clock", objstore.ErrDenied
 	case "AccessDenied", "SignatureDoesNotMatch", "InvalidAccessKeyId", "XAdminUserNotFound",
-		"ExpiredToken", "InvalidToken", "InvalidSecurity", "AccountProblem", "AllAccessDisabled", "InvalidObjectState", "AuthorizationQueryParametersError":
+		"ExpiredToken", "InvalidToken", "InvalidSecurity", "AccountProblem", "AllAccessDisabled", "AuthorizationQueryParametersError":
 		return "check the credentials and their permissions on this bucket", objstore.ErrDenied
+	case "InvalidObjectState":
+		return "the object is archived: restore it to a readable storage class, and remove the lifecycle rule or tiering that archived it", objstore.ErrDenied
 	case codeSpeaksTLS:
 		return plainHint, objstore.ErrInvalid
 	case "AuthorizationHeaderMalformed", "PermanentRedirect", "IllegalLocationConstraintException":

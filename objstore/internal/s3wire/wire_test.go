@@ -50,6 +50,13 @@ func FuzzContentRange(f *testing.F) {
 	})
 }
 
+func TestArchivedObjectDoesNotBlameTheCredentials(t *testing.T) {
+	hint, kind := kindOfCode(objstore.OpGet, "InvalidObjectState")
+	if !errors.Is(kind, objstore.ErrDenied) || !strings.Contains(hint, "archived") || strings.Contains(hint, "credentials") {
+		t.Errorf("got %v with %q", kind, hint)
+	}
+}
+
 func TestSpace(t *testing.T) {
 	for prefix, want := range map[string]string{"": "k", "p": "p/k", "/p/q/": "p/q/k"} {
 		s, err := NewSpace("b", prefix)
