@@ -28,6 +28,8 @@
 // upload.go and complete.go (uploads), dirs.go (what is durable), lock.go, errors.go,
 // identity_*.go (two paths, one directory?), settings.go (what doctor asks).
 //
+// Downloaded and Uploaded read the copies that sync tools make between a bucket and a directory.
+//
 // Absence is believed only while DIR/@tmp stands: a file system that was unmounted
 // leaves an empty directory, which is an error here and not an empty bucket.
 package fsstore

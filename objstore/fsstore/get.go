@@ -30,14 +30,23 @@ func (d *Driver) Get(ctx context.Context, key string, r objstore.Range, ifMatch 
 }
 
 func section(f *os.File, info objstore.Info, r objstore.Range, ifMatch string) (io.ReadCloser, error) {
-	if ifMatch != "" && ifMatch != info.ETag {
-		return nil, &objstore.Error{Op: "get", Key: info.Key, Kind: objstore.ErrPrecondition, Err: fmt.Errorf("the ETag is %s", info.ETag)}
-	}
-	off, n, err := r.Resolve(info.Size)
+	off, n, err := resolve(info, r, ifMatch)
 	if err != nil {
-		return nil, &objstore.Error{Op: "get", Key: info.Key, Kind: err, Err: fmt.Errorf("%+v of %d bytes", r, info.Size)}
+		return nil, err
 	}
 	return &body{f: f, key: info.Key, off: off, left: n}, nil
+}
+
+// resolve checks a read's condition, and returns the offset and length of its range.
+func resolve(info objstore.Info, r objstore.Range, ifMatch string) (off, n int64, err error) {
+	if ifMatch != "" && ifMatch != info.ETag {
+		return 0, 0, &objstore.Error{Op: "get", Key: info.Key, Kind: objstore.ErrPrecondition, Err: fmt.Errorf("the ETag is %s", info.ETag)}
+	}
+	off, n, err = r.Resolve(info.Size)
+	if err != nil {
+		return 0, 0, &objstore.Error{Op: "get", Key: info.Key, Kind: err, Err: fmt.Errorf("%+v of %d bytes", r, info.Size)}
+	}
+	return off, n, nil
 }
 
 // body reads a range of a file.

@@ -15,11 +15,16 @@ import (
 // List implements objstore.Driver. It reads only directories that can hold a key
 // of the page, from the deepest one that prefix names.
 func (d *Driver) List(ctx context.Context, prefix, startAfter, token string, limit int) (objstore.Page, error) {
+	return d.list(ctx, d.walk(prefix, max(startAfter, token)), limit)
+}
+
+func (d *Driver) list(ctx context.Context, w *walk, limit int) (objstore.Page, error) {
 	const op = objstore.OpList
+	prefix := w.prefix
 	if limit <= 0 || limit > 1000 {
 		return objstore.Page{}, invalid(op, prefix, "a page of %d: must be 1 to 1,000", limit)
 	}
-	page, err := d.walk(prefix, max(startAfter, token)).page(ctx, limit)
+	page, err := w.page(ctx, limit)
 	if err == nil {
 		// What was found missing on the way was deleted, if the bucket still stands.
 		err = d.stands(op, prefix)
@@ -30,22 +35,34 @@ func (d *Driver) List(ctx context.Context, prefix, startAfter, token string, lim
 	return page, nil
 }
 
+// layout is how a directory's files represent objects.
+type layout struct {
+	dirPath  func(segments string) string
+	entryKey func(name string, dir bool) (add string, ok bool)
+	describe func(node) (objstore.Info, error)
+}
+
 // walk visits the keys under prefix that are greater than after, in key order.
 type walk struct {
+	layout
 	prefix, after string
 	todo          frontier
 	opened        int // directories read
 }
 
-// walk begins at the deepest directory that holds all keys under prefix.
 func (d *Driver) walk(prefix, after string) *walk {
-	w := &walk{prefix: prefix, after: after}
+	return newWalk(layout{d.dirPath, entryKey, listed}, prefix, after)
+}
+
+// newWalk begins at the deepest directory that holds all keys under prefix.
+func newWalk(l layout, prefix, after string) *walk {
+	w := &walk{layout: l, prefix: prefix, after: after}
 	i := strings.LastIndexByte(prefix, '/')
 	switch {
 	case i < 0:
-		w.todo = frontier{{path: d.root, dir: true}}
+		w.todo = frontier{{path: l.dirPath(""), dir: true}}
 	case objstore.CheckKey(prefix[:i]) == nil:
-		w.todo = frontier{{key: prefix[:i+1], path: d.dirPath(prefix[:i]), dir: true}}
+		w.todo = frontier{{key: prefix[:i+1], path: l.dirPath(prefix[:i]), dir: true}}
 	default: // no key begins so, and no path may be formed of it
 	}
 	return w
@@ -90,7 +107,7 @@ func (w *walk) page(ctx context.Context, limit int) (objstore.Page, error) {
 			}
 			continue
 		}
-		info, err := listed(n)
+		info, err := w.describe(n)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // deleted since its directory was read
 		}
@@ -121,7 +138,7 @@ func (w *walk) open(dir node) error {
 		if !isDir && !e.Type().IsRegular() {
 			continue // nothing that this package makes
 		}
-		add, ok := entryKey(e.Name(), isDir)
+		add, ok := w.entryKey(e.Name(), isDir)
 		n := node{key: dir.key + add, path: filepath.Join(dir.path, e.Name()), dir: isDir}
 		if ok && w.wants(n) {
 			heap.Push(&w.todo, n)

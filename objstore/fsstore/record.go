@@ -112,7 +112,19 @@ func readRecord(f *os.File) (record, error) {
 			return record{}, readError(err)
 		}
 	}
-	return parseTail(b[int64(len(b))-footerSize-m:], st.Size())
+	return parseEnd(b, st.Size())
+}
+
+// parseEnd is parseTail for bytes that may begin before the metadata.
+func parseEnd(b []byte, fileSize int64) (record, error) {
+	if len(b) < footerSize {
+		return record{}, errRecord
+	}
+	length := int64(binary.LittleEndian.Uint32(b[len(b)-footerSize+40:])) + footerSize
+	if length > int64(len(b)) {
+		return record{}, errRecord
+	}
+	return parseTail(b[int64(len(b))-length:], fileSize)
 }
 
 // readError takes a file that shrank under the read as damage: files of the

@@ -89,6 +89,19 @@ func CheckDirectory(to string) error {
 	return nil
 }
 
+// downloadedTo returns the directory of a file:// URL if it has a bucket's backup as plain files.
+func downloadedTo(raw string) (dir string, ok bool) {
+	u, _ := url.Parse(raw) // opening the backup reports a malformed URL
+	if u == nil || u.Scheme != "file" || u.Host+u.RawQuery+u.Fragment != "" || u.Path == "" {
+		return "", false
+	}
+	isFile := func(name string) bool {
+		info, err := os.Stat(filepath.Join(u.Path, name))
+		return err == nil && info.Mode().IsRegular()
+	}
+	return u.Path, isFile(ownerKey) && !isFile(ownerKey+"@")
+}
+
 // OwnerKey is the object that marks the root of a backup.
 const OwnerKey = ownerKey
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -77,6 +78,24 @@ func (r *copyReader) copyTo(ctx context.Context, o snapshot.Object, to *objstore
 	if !wasCorrupt(o) {
 		job.Inspect = func(objstore.Info) io.WriteCloser { return r.checker(ctx, o) }
 	}
+	if o.Parsed().Kind == segment.KeySlot && !wasCorrupt(o) {
+		var footerErr error
+		job.Meta = func(meta map[string]string) { footerErr = r.completeSlotMeta(ctx, o, meta) }
+		job.Accept = func(objcopy.Result) error { return footerErr }
+	}
 	_, err := r.copier.Copy(ctx, job)
 	return err
+}
+
+// completeSlotMeta adds the metadata that a sync tool has dropped. Without it, a slot reads as corrupt.
+func (r *copyReader) completeSlotMeta(ctx context.Context, o snapshot.Object, meta map[string]string) error {
+	if meta[segment.MetaSegmentUUID] != "" {
+		return nil
+	}
+	footer, err := footerAt(ctx, r.from, r.keyOf(o), o, nil)
+	if err != nil {
+		return err
+	}
+	maps.Copy(meta, footer.Slot.Meta().Map())
+	return nil
 }
