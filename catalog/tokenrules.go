@@ -19,9 +19,26 @@ type ForkedError struct {
 	Token  segment.Token
 	Forked segment.Seq  // first seq that is not the token's history any more
 	Term   segment.Term // the later term that wrote it
+	// Undone means that a restore from a backup removed the rows. Token.Term may then be 0.
+	Undone bool
+	// From is the first position that such a restore did not keep, or zero if that is unknown. It can be
+	// in an earlier epoch than Token.
+	From segment.Pos
+}
+
+func (e *ForkedError) undoneText() string {
+	if e.From == (segment.Pos{}) {
+		return fmt.Sprintf("%v: a restore from a backup undid epoch %d: discard results derived from its rows, and continue in an epoch that strandline topology show lists",
+			ErrForked, e.Token.Epoch)
+	}
+	return fmt.Sprintf("%v: a restore from a backup undid position %s: read again from %s, and discard results derived from the rows from there on",
+		ErrForked, e.Token.Pos(), e.From)
 }
 
 func (e *ForkedError) Error() string {
+	if e.Undone {
+		return e.undoneText()
+	}
 	return fmt.Sprintf("%v: position %s follows rows of term %d that never reached the bucket; from seq %d the log belongs to term %d: read "+
 		"again from %d.%d, and discard results derived from the replaced rows", ErrForked, e.Token, e.Token.Term, e.Forked, e.Term, e.Token.Epoch, e.Forked)
 }

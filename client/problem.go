@@ -24,7 +24,8 @@ type Problem struct {
 	// First is the first seq that remains (ErrTrimmed, ErrDeleted; ErrDamage, where an operator
 	// accepted the loss).
 	First *segment.Seq `json:"first,omitempty"`
-	// From is First with its epoch, as ReadOptions.From takes it.
+	// From is First with its epoch, as ReadOptions.From takes it. With ErrForked, it is the first
+	// position that a restore from a backup did not keep.
 	From string `json:"from,omitempty"`
 	// Forked is the first seq that is not the token's history (ErrForked).
 	Forked *segment.Seq `json:"forked,omitempty"`

@@ -1,6 +1,7 @@
 package coldload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,10 +62,22 @@ func (r *Reader) Check(ctx context.Context, stream string, tok segment.Token) er
 	if err != nil {
 		return fmt.Errorf("look up position %s: %w", tok, err)
 	}
-	if top := catalog.EpochIn(tops, tok.Epoch); top != nil {
-		return r.CheckShard(ctx, segment.ShardOf(stream, top.Shards), tok)
+	undone := catalog.CheckUndone(ctx, r.catalog, tops, stream, tok)
+	top := catalog.EpochIn(tops, tok.Epoch)
+	if top == nil {
+		return cmp.Or[error](undone, &catalog.NoPositionError{Token: tok, Never: fmt.Sprintf("there is no epoch %d, see strandline topology show", tok.Epoch)})
 	}
-	return &catalog.NoPositionError{Token: tok, Never: fmt.Sprintf("there is no epoch %d, see strandline topology show", tok.Epoch)}
+	return earlierFork(undone, r.CheckShard(ctx, segment.ShardOf(stream, top.Shards), tok))
+}
+
+// earlierFork prefers a restore's error, unless a takeover had replaced even earlier rows.
+func earlierFork(undone, replaced error) error {
+	byRestore, isUndone := errors.AsType[*catalog.ForkedError](undone)
+	byTakeover, isReplaced := errors.AsType[*catalog.ForkedError](replaced)
+	if isUndone && isReplaced && byTakeover.Forked < byRestore.Forked {
+		return replaced
+	}
+	return cmp.Or(undone, replaced)
 }
 
 // CheckShard is Check for a shard scan.

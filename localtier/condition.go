@@ -159,7 +159,7 @@ func (s *shardLog) readTip(ctx context.Context, stream string, want segment.Toke
 		tip.matches = tip.since == 0
 	case tip.deleted || want.Seq != tip.last.Seq:
 	case want.Epoch == 0:
-		tip.matches, err = true, checkBareSeq(ctx, cat, stream, tip)
+		tip.matches, err = true, s.checkBareSeq(ctx, cat, stream, tip)
 	case want.Epoch == tip.last.Epoch:
 		tip.matches, err = s.inHistory(ctx, stream, want)
 	}
@@ -189,8 +189,19 @@ func (s *shardLog) lastLocal(ctx context.Context, stream string, from segment.Se
 }
 
 // checkBareSeq refuses a seq without an epoch that may also name an older row of the stream.
-func checkBareSeq(ctx context.Context, cat planner, stream string, tip *streamTip) error {
-	for old := (segment.Pos{Epoch: tip.since, Seq: tip.last.Seq}); old.Epoch != 0 && old.Epoch < tip.last.Epoch; old.Epoch++ {
+func (s *shardLog) checkBareSeq(ctx context.Context, cat planner, stream string, tip *streamTip) error {
+	if tip.since == 0 || tip.since == tip.last.Epoch {
+		return nil
+	}
+	epochs, err := s.catalog.Topologies(ctx)
+	if err != nil {
+		return fmt.Errorf("list the epochs of stream %q: %w", stream, err)
+	}
+	for i := range epochs {
+		old := segment.Pos{Epoch: epochs[i].Epoch, Seq: tip.last.Seq}
+		if old.Epoch < tip.since || old.Epoch >= tip.last.Epoch {
+			continue
+		}
 		plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: old, To: old, Limit: 1})
 		if err != nil {
 			return fmt.Errorf("read stream %q at %s: %w", stream, old, err)

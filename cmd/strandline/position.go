@@ -26,10 +26,16 @@ func position(tops []catalog.Topology, epoch segment.Epoch, flag, text string) (
 	switch {
 	case err != nil:
 		return p, badPosition(flag, text)
-	case text != "" && len(tops) > 0 && catalog.EpochIn(tops, p.Epoch) == nil:
+	case text != "" && isUnknownEpoch(tops, p.Epoch):
 		return p, usage("%s %s: there is no epoch %d; see strandline topology show", flag, text, p.Epoch)
 	}
 	return p, nil
+}
+
+// isUnknownEpoch is false for an epoch that a restore skipped, because its positions are reported as forked.
+func isUnknownEpoch(tops []catalog.Topology, e segment.Epoch) bool {
+	_, beforeRestore := catalog.RestoreAfter(tops, e)
+	return len(tops) > 0 && catalog.EpochIn(tops, e) == nil && !beforeRestore
 }
 
 func badPosition(flag, text string) error {
@@ -72,7 +78,7 @@ func (r *readFlags) rangeIn(tops []catalog.Topology, epoch segment.Epoch) (broke
 		return want, err
 	}
 	after, err := broker.ParseRange("", r.after, "", epoch)
-	if err == nil && len(tops) > 0 && catalog.EpochIn(tops, after.From.Epoch) == nil {
+	if err == nil && isUnknownEpoch(tops, after.From.Epoch) {
 		err = usage("--after %s: there is no epoch %d; see strandline topology show", r.after, after.From.Epoch)
 	}
 	want.From, want.Token, want.BareFrom, want.Resumed = after.From, after.Token, after.BareFrom, true

@@ -62,7 +62,7 @@ func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.T
 		moved, err := c.movedPast(&s, last, localEnd)
 		if last.Term != 0 {
 			err = cmp.Or(h.check(ctx, last), err)
-		} else if err == nil {
+		} else if err = cmp.Or(h.checkUndone(ctx, last), err); err == nil {
 			err = c.checkUnambiguous(ctx, h, last.Pos(), localEnd)
 		}
 		if next = later(c.Next, moved.Next); err != nil {

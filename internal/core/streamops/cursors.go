@@ -141,7 +141,7 @@ func (c *cursor) rewind(ctx context.Context, h *history) error {
 	epoch := c.Next.Epoch
 	switch err := h.check(ctx, *c.token()); {
 	case errors.As(err, &forked):
-		c.Next, c.Term = later(c.Uploaded, segment.Pos{Epoch: epoch, Seq: forked.Forked}), 0
+		c.Next, c.Term = later(c.Uploaded, cmp.Or(forked.From, segment.Pos{Epoch: epoch, Seq: forked.Forked})), 0
 		c.rewound = epochTerm{epoch, forked.Term}
 	case errors.Is(err, catalog.ErrNoPosition): // a rebuilt catalog may not know the term
 		c.Next, c.Term = c.Uploaded, 0

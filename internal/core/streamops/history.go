@@ -1,6 +1,7 @@
 package streamops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,9 +62,18 @@ func (h *history) check(ctx context.Context, tok segment.Token) error {
 		return err
 	}
 	if _, exists := h.terms[tok.Epoch]; !exists {
-		return &catalog.NoPositionError{Token: tok, Never: fmt.Sprintf("there is no epoch %d, see strandline topology show", tok.Epoch)}
+		return cmp.Or[error](h.checkUndone(ctx, tok), &catalog.NoPositionError{Token: tok, Never: fmt.Sprintf("there is no epoch %d, see strandline topology show", tok.Epoch)})
 	}
 	return catalog.CheckToken(terms, tok)
+}
+
+// checkUndone is catalog.CheckUndone. The manager's list of epochs may predate a reshard, but not a
+// restore, which no process outlives.
+func (h *history) checkUndone(ctx context.Context, seen segment.Token) error {
+	if _, err := h.m.topology(ctx, seen.Epoch); err != nil {
+		return err
+	}
+	return catalog.CheckUndone(ctx, h.m.cat, *h.m.epochs.Load(), h.stream, seen)
 }
 
 // takeover is a term whose owner may have reused seqs, starting at first.

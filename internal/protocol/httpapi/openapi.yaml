@@ -1929,7 +1929,7 @@ components:
         owner: {type: string}
         first: {$ref: "#/components/schemas/Seq"}
         from:
-          description: The position at which to resume, in the format of the from parameter (codes trimmed and deleted, and lost after accept-loss).
+          description: The position at which to resume, in the format of the from parameter (codes trimmed and deleted, lost after accept-loss, and forked after a restore).
           type: string
           pattern: "^[0-9]+\\.[0-9]+$"
         forked: {$ref: "#/components/schemas/Seq"}

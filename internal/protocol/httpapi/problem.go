@@ -197,6 +197,9 @@ func problemOf(err error) problem {
 	var forked *catalog.ForkedError
 	if errors.As(err, &forked) {
 		p.Forked = &forked.Forked
+		if forked.From != (segment.Pos{}) {
+			p.From = forked.From.String()
+		}
 	}
 	var sequence *localtier.SequenceError
 	if errors.As(err, &sequence) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -63,7 +64,10 @@ func (d *Destination) restoreIntoBuckets(ctx context.Context, cfg node.Config, b
 		},
 		Rebuild: func(ctx context.Context) (_ *rebuild.Report, err error) {
 			rebuilt, err = node.Rebuild(ctx, cfg, rebuild.Options{Classes: cached, Progress: req.Progress, Concurrency: req.Concurrency})
-			return rebuilt.Report, err
+			if err != nil {
+				return nil, err
+			}
+			return rebuilt.Report, wakeup.Sleep(ctx, rebuild.UntilEpochIsPast(rebuilt.Epoch, time.Now()))
 		},
 	}
 	if checkBuckets := cfg.Check; checkBuckets != nil {

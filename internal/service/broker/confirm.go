@@ -47,6 +47,9 @@ func (s *Session) survivors(ctx context.Context, stream string, last segment.Tok
 		return 0, err
 	}
 	top := catalog.EpochIn(epochs, last.Epoch)
+	if _, undone := catalog.RestoreAfter(epochs, last.Epoch); top == nil && undone {
+		return 0, nil // a restore kept no row of that epoch
+	}
 	if top == nil {
 		return 0, fmt.Errorf("%w: there is no epoch %d; confirm the last_token of an append", ErrInvalid, last.Epoch)
 	}

@@ -62,6 +62,9 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 	if err := s.checkCursor(ctx, access.Read, id); err != nil {
 		return failed(err)
 	}
+	if err := s.checkUndone(ctx, id.Stream, lastSeen(r.From, r.Token)); err != nil {
+		return failed(err)
+	}
 	var origin Origin
 	if wait <= 0 {
 		origin = s.Origin(ctx, id.Stream) // before the rows, so that an upload in between hides none
@@ -305,11 +308,11 @@ func (e *epoch) publishedStableEnd(ctx context.Context, stream string) (segment.
 	return cmp.Or(open, st.Last.Next()), err
 }
 
-func (b *Broker) checkToken(ctx context.Context, stream string, p Position) error {
+func (e *epoch) checkToken(ctx context.Context, stream string, p Position) error {
 	if p.Token == nil {
-		return nil
+		return e.checkUndone(ctx, stream, lastSeen(p.Pos, nil))
 	}
-	return b.reader.Check(ctx, stream, *p.Token)
+	return e.reader.Check(ctx, stream, *p.Token)
 }
 
 // RemoveCursor deletes a cursor.

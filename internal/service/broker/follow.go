@@ -39,6 +39,9 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return err
 	}
+	if err := s.checkUndone(ctx, stream, lastSeen(r.From, r.Token)); err != nil {
+		return err
+	}
 	src := &streamSource{s.epoch, stream}
 	var resume *Range
 	if r.FromEnd {
@@ -58,6 +61,9 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 func (s *Session) FollowShard(ctx context.Context, ref ShardRef, r Range, out Sink) error {
 	c := s.Chain(ref)
 	if err := cmp.Or(s.Authorize(access.View), r.checkWithin(c)); err != nil {
+		return err
+	}
+	if err := s.checkUndoneInShard(ctx, c.Shard, lastSeen(r.From, r.Token)); err != nil {
 		return err
 	}
 	if err := s.checkShardLosses(ctx, c); err != nil {

@@ -41,6 +41,9 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return Origin{}, failed(err)
 	}
+	if err := s.checkUndone(ctx, stream, lastSeen(r.From, r.Token)); err != nil {
+		return Origin{}, failed(err)
+	}
 	return completeRead{
 		Session: s, stream: stream,
 		locate: func() Origin { return s.streamOrigin(ctx, stream, r.To) },

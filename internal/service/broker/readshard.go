@@ -32,6 +32,9 @@ func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin,
 	if err := cmp.Or(s.Authorize(access.View), r.checkWithin(c)); err != nil {
 		return Origin{}, failed(err)
 	}
+	if err := s.checkUndoneInShard(ctx, c.Shard, lastSeen(r.From, r.Token)); err != nil {
+		return Origin{}, failed(err)
+	}
 	if err := s.checkShardLosses(ctx, c); err != nil {
 		return Origin{}, failed(err)
 	}

@@ -27,6 +27,11 @@ func (s *Session) checkResume(ctx context.Context, c segment.Chain, r Range) err
 	if replaced || anotherTerm || last.Seq < row.NextSeq {
 		return nil
 	}
+	if row.Closed {
+		if err := s.checkRestoredEnd(ctx, c.Shard, lastSeen(r.From, nil)); err != nil {
+			return err
+		}
+	}
 	return fmt.Errorf("%w: after %s is beyond the end of shard %d, so new rows would be skipped; "+
 		"check that the position is from this stream and deployment, or start at a future position with from", ErrInvalid, last, c.Shard)
 }

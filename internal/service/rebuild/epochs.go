@@ -3,9 +3,12 @@ package rebuild
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/journal"
@@ -48,6 +51,9 @@ func (r *run) findEpochs(context.Context) error {
 		}
 	}
 	r.placeTips()
+	if r.fromBackup && r.writesBuckets() && len(r.epochs) > 0 {
+		r.restoreEpoch = epochAfterRestore(r.epochs[len(r.epochs)-1].Epoch, r.Now(), r.NewID())
+	}
 	return nil
 }
 
@@ -137,6 +143,36 @@ func (r *run) nextEpoch() catalog.Topology {
 		return catalog.Topology{}
 	}
 	t := r.epochs[len(r.epochs)-1]
-	t.Epoch, t.State, t.Buckets = t.Epoch+1, catalog.TopologyOpening, r.bucketNames(t.Class)
+	t.Epoch, t.State, t.Buckets = cmp.Or(r.restoreEpoch, t.Epoch+1), catalog.TopologyOpening, r.bucketNames(t.Class)
 	return t
+}
+
+// A snapshot cannot show which epochs were opened after it, by the original or by other restores. A
+// restore therefore takes its epoch from the clock: the seconds since 2020, which fit until 2087.
+const (
+	epochClockStart = 1_577_836_800
+	// maxClockEpoch leaves room for later epochs in PostgreSQL's signed 32 bits.
+	maxClockEpoch = math.MaxInt32 - 1<<24
+	// epochClockSlack is how far quick reshards, or the clock of another machine, can put an epoch ahead of the clock.
+	epochClockSlack = 60
+)
+
+// epochAfterRestore returns the epoch that a restore opens. It always leaves a gap; see catalog.Restore.
+func epochAfterRestore(last segment.Epoch, now time.Time, random segment.UUID) segment.Epoch {
+	least := max(last+2, catalog.MinRestoredEpoch)
+	clock := now.Unix() - epochClockStart
+	if int64(least)-epochClockSlack <= clock && clock <= maxClockEpoch {
+		return max(least, segment.Epoch(clock)) //nolint:gosec // checked above
+	}
+	// The clock is wrong, so a random number is the best that is left.
+	return least + segment.Epoch(binary.BigEndian.Uint32(random[:]))%catalog.MinRestoredEpoch
+}
+
+// UntilEpochIsPast returns how long it takes until no restore can open an epoch that one has just opened.
+func UntilEpochIsPast(e segment.Epoch, now time.Time) time.Duration {
+	left := time.Unix(epochClockStart+int64(e)+1, 0).Sub(now)
+	if left > (epochClockSlack+1)*time.Second { // it was not taken from this clock
+		return 0
+	}
+	return max(left, 0)
 }

@@ -84,6 +84,7 @@ type run struct {
 	promoted        map[segment.Class]string // a note for each class whose primary bucket is lost
 	marked          bool                     // a bucket is marked as rebuilding
 	fromBackup      bool                     // the bucket has RestoreKey
+	restoreEpoch    segment.Epoch            // the epoch that a restore opens, or 0
 	mirror          previousMirror
 	created         catalog.Catalog               // set by load
 	survivors       map[segment.Chain][]savedHole // see findSurvivors

@@ -113,9 +113,8 @@ func (v *partitionView) countTo(ctx context.Context, offset int64) (at bookmark,
 	return at, false, nil
 }
 
-// seqBits is enough for every seq, so that positions of several epochs can be bisected as numbers.
-// The holes of imports can take a shard to 2^48.
-const seqBits = 49
+// seqLimit is above every seq. The holes of imports can take a shard to 2^48.
+const seqLimit = 1 << 49
 
 // bisect searches by the stored offsets, for when rows cannot be counted.
 func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, error) {
@@ -123,11 +122,9 @@ func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, err
 	if err != nil {
 		return at, err
 	}
-	number := func(p segment.Pos) uint64 { return uint64(p.Epoch)<<seqBits | uint64(p.Seq) }
-	for hi := number(v.end.Last.Next()); at.offset < offset && number(at.pos) < hi; {
-		mid := number(at.pos) + (hi-1-number(at.pos))/2
-		from := segment.Pos{Epoch: segment.Epoch(mid >> seqBits), Seq: segment.Seq(mid & (1<<seqBits - 1))}
-		switch row, found, err := v.firstKeptRow(ctx, from); {
+	for hi := v.end.Last.Next(); at.offset < offset && at.pos.Less(hi); {
+		mid := between(at.pos, hi)
+		switch row, found, err := v.firstKeptRow(ctx, mid); {
 		case err != nil && !Unreadable(err):
 			return at, err
 		case !found || row.offset >= offset:
@@ -137,6 +134,19 @@ func (v *partitionView) bisect(ctx context.Context, offset int64) (bookmark, err
 		}
 	}
 	return at, nil
+}
+
+// between returns a position from lo up to, but excluding, hi. Epochs are tried in turn, because a
+// restore leaves a gap in their numbers. Within one, it halves the seqs.
+func between(lo, hi segment.Pos) segment.Pos {
+	if next := (segment.Pos{Epoch: lo.Epoch + 1}); next.Less(hi) {
+		return next
+	}
+	end := hi.Seq
+	if hi.Epoch > lo.Epoch {
+		end = max(seqLimit, lo.Seq+1)
+	}
+	return segment.Pos{Epoch: lo.Epoch, Seq: lo.Seq + (end-1-lo.Seq)/2}
 }
 
 // firstUpTo returns the first readable row. It fails if an offset is before that, and so is deleted or lost.
