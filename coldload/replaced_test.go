@@ -53,7 +53,7 @@ func TestRefOfAReplacedSlot(t *testing.T) {
 		t.Fatal(err)
 	}
 	ref := &plan.Refs[0]
-	slotread.PickRows(t.Context(), x.Classes, []slotread.Pick{{Ref: ref, From: ref.First, Found: func(row segment.Row) {
+	slotread.PickRows(t.Context(), x.Classes, []slotread.Pick{{Ref: ref, From: ref.First, Found: func(row segment.Row, _ int64) {
 		t.Errorf("picked %q from another segment", row.Payload)
 	}}})
 

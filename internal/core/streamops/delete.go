@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/dbsession"
+	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -88,44 +89,83 @@ func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o D
 	return g.Wait()
 }
 
-// RepeatTrim journals how far a stream is trimmed or expired. A request that finds its rows deleted calls
-// it, because an earlier attempt may have failed between its commit and its journal entry.
-func (m *Manager) RepeatTrim(ctx context.Context, stream string) error {
-	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error { return m.repeatTrim(ctx, stream) })
-}
-
-func (m *Manager) repeatTrim(ctx context.Context, stream string) error {
-	err := journal.Batch(ctx, func(ctx context.Context) error {
-		plan, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
-		if err == nil {
-			err = m.recordExpiry(ctx, &plan)
-		}
-		if err == nil && plan.Stream.LiveFrom != (segment.Pos{}) {
-			_, err = m.cat.TrimStream(ctx, stream, plan.Stream.LiveFrom)
-		}
-		return err
-	})
-	if errors.Is(err, catalog.ErrNotFound) {
+// RepeatTrims journals how far up to catalog.MaxPage distinct streams are trimmed or expired. A request that finds
+// its rows deleted calls it, because an earlier attempt may have failed between its commit and its journal entry.
+func (m *Manager) RepeatTrims(ctx context.Context, streams []string) error {
+	if len(streams) == 0 {
 		return nil
 	}
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error { return m.repeatTrims(ctx, streams) })
+}
+
+func (m *Manager) repeatTrims(ctx context.Context, streams []string) error {
+	attempt := func(ctx context.Context) error { return m.tryRepeatTrims(ctx, streams) }
+	if err := journal.Batch(ctx, attempt); !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	return journal.Batch(ctx, attempt) // without the stream that was forgotten meanwhile
+}
+
+func (m *Manager) tryRepeatTrims(ctx context.Context, streams []string) error {
+	requests := make([]catalog.PlanRequest, len(streams))
+	for i, stream := range streams {
+		requests[i] = catalog.PlanRequest{Stream: stream, Limit: 1}
+	}
+	plans, err := streambatch.PlanStreams(ctx, m.cat, requests)
+	if err != nil {
+		return err
+	}
+	if err := m.recordExpiry(ctx, plans...); err != nil {
+		return err
+	}
+	var cuts []catalog.StreamCut
+	for i, stream := range streams {
+		if liveFrom := plans[i].Stream.LiveFrom; liveFrom != (segment.Pos{}) {
+			cuts = append(cuts, catalog.StreamCut{Name: stream, Below: liveFrom})
+		}
+	}
+	_, err = catalog.TrimStreams(ctx, m.cat, cuts)
 	return err
 }
 
 // recordExpiry keeps a rebuild from restoring rows that a delete skips because their shard's retention
 // has expired them. A trim to the watermark would also make salvage skip rows that nobody deleted.
-func (m *Manager) recordExpiry(ctx context.Context, plan *catalog.Plan) error {
-	if len(plan.Cuts) == 0 {
+func (m *Manager) recordExpiry(ctx context.Context, plans ...catalog.Plan) error {
+	var expired []*catalog.Stream
+	for i := range plans {
+		if len(plans[i].Cuts) > 0 {
+			expired = append(expired, &plans[i].Stream)
+		}
+	}
+	if len(expired) == 0 {
 		return nil
 	}
 	return journal.Batch(ctx, func(ctx context.Context) error {
-		epochs, err := m.cat.Topologies(ctx) // the plan omits epochs that expired long before its first row
-		for i := 0; err == nil && i < len(epochs); i++ {
-			if e, s := &epochs[i], &plan.Stream; s.LiveFrom.Epoch <= e.Epoch && e.Epoch <= s.Last.Epoch {
-				err = journal.RecordWatermark(ctx, m.cat, segment.Chain{Epoch: e.Epoch, Shard: segment.ShardOf(s.Name, e.Shards)})
+		epochs, err := m.cat.Topologies(ctx) // a plan omits epochs that expired long before its first row
+		if err != nil {
+			return err
+		}
+		for _, chain := range chainsOf(expired, epochs) {
+			if err := journal.RecordWatermark(ctx, m.cat, chain); err != nil {
+				return err
 			}
 		}
-		return err
+		return nil
 	})
+}
+
+// chainsOf returns the distinct chains that can have untrimmed rows of some streams.
+func chainsOf(streams []*catalog.Stream, epochs []catalog.Topology) (chains []segment.Chain) {
+	for i := range epochs {
+		for _, s := range streams {
+			e := &epochs[i]
+			chain := segment.Chain{Epoch: e.Epoch, Shard: segment.ShardOf(s.Name, e.Shards)}
+			if s.LiveFrom.Epoch <= e.Epoch && e.Epoch <= s.Last.Epoch && !slices.Contains(chains, chain) {
+				chains = append(chains, chain)
+			}
+		}
+	}
+	return chains
 }
 
 // TrimBefore deletes a stream's uploaded and stranded rows up to the first whose timestamp is t or later.
@@ -165,7 +205,7 @@ func (m *Manager) tryTrimBefore(ctx context.Context, stream string, t time.Time,
 	}
 	if s.Last.Less(s.LiveFrom) {
 		if _, err = m.trimStranded(ctx, &s, t, End); err == nil {
-			err = m.repeatTrim(ctx, stream)
+			err = m.repeatTrims(ctx, []string{stream})
 		}
 		return s, err == nil, err
 	}
@@ -228,7 +268,7 @@ func (m *Manager) trimStranded(ctx context.Context, s *catalog.Stream, t time.Ti
 	from := ref.FirstPos()
 	if plan.Dead(from) {
 		from = segment.Pos{} // the first live row
-		if err := m.recordExpiry(ctx, &plan); err != nil {
+		if err := m.recordExpiry(ctx, plan); err != nil {
 			return below, err
 		}
 	}

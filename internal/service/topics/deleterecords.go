@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -143,16 +144,62 @@ func (s *Session) DeleteRecordsOf(ctx context.Context, requests []*RecordDeletio
 		}
 		d.Err = cmp.Or(d.Err, d.checkRefill())
 	}
-	s.inSession(ctx, where(active(all), (*partitionDelete).deletesMore), s.trimPartitions)
-	all.each(ctx, func(ctx context.Context, d *partitionDelete) (err error) {
-		d.open.forgetLosses()
-		if d.Start, err = s.start(ctx, d.open, &d.view); err == nil {
-			d.noteFinal()
+	trimming := where(active(all), (*partitionDelete).deletesMore)
+	s.finishDeletes(ctx, where(all, func(d *partitionDelete) bool { return !d.deletesMore() })) // first, in case time runs out
+	for page := range slices.Chunk(trimming, topic.Page) {
+		s.deleteRecordsIn(ctx, page)
+	}
+}
+
+// deleteRecordsIn first deletes in the partitions that can be searched together. The others follow in
+// rounds that double in size, so that a request that times out leaves less for its retry.
+func (s *Session) deleteRecordsIn(ctx context.Context, all partitionDeletes) {
+	var left partitionDeletes
+	s.inSession(ctx, all, func(ctx context.Context, all partitionDeletes) error {
+		mayStrand, err := s.prepareTrims(ctx, all)
+		if err != nil {
+			return err
 		}
-		if err == nil && d.limit != nil {
+		if left, err = s.seekTogether(ctx, active(all), mayStrand); err != nil {
+			return err
+		}
+		return s.trimPartitions(ctx, without(active(all), left), mayStrand)
+	})
+	s.finishDeletes(ctx, without(all, left))
+	for size := 1; len(left) > 0; size *= 2 {
+		round := active(left[:min(size, len(left))])
+		left = left[min(size, len(left)):]
+		s.inSession(ctx, round, s.trimAfterOwnSearches)
+		s.finishDeletes(ctx, round)
+	}
+}
+
+func without(all, some partitionDeletes) partitionDeletes {
+	return where(all, func(d *partitionDelete) bool { return !slices.Contains(some, d) })
+}
+
+// finishDeletes looks up the first offsets that remain.
+func (s *Session) finishDeletes(ctx context.Context, all partitionDeletes) {
+	all = active(all)
+	partitions := make([]*partition, len(all))
+	for i, d := range all {
+		d.open.forgetLosses()
+		partitions[i] = d.open
+	}
+	for i, start := range s.starts(ctx, partitions) {
+		all[i].Start = start
+	}
+	all.each(ctx, func(ctx context.Context, d *partitionDelete) (err error) {
+		if d.Start < 0 {
+			if d.Start, err = s.start(ctx, d.open, &d.view); err != nil {
+				return err
+			}
+		}
+		d.noteFinal()
+		if d.limit != nil {
 			return errResultsUnpublished
 		}
-		return err
+		return nil
 	})
 }
 
@@ -175,7 +222,7 @@ func (s *Session) openDeletes(ctx context.Context, requests []*RecordDeletion) (
 	for i, r := range requests {
 		partitions[i], r.Start = r.Partition, -1
 	}
-	s = s.preload(ctx, toDeleteRecords, partitions, loadPatience)
+	s = s.preload(ctx, toDeleteRecords, partitions, readTime) // single loads would take longer still
 	readProtection := s.newProtectionReader(ctx)
 	current := map[string]Definition{} // a partition's copy of the policy can be a second old
 	for _, r := range requests {
@@ -230,8 +277,9 @@ func (d *partitionDelete) noteFinal() {
 	})
 }
 
-// trimPartitions writes one journal entry. Its error applies to all partitions.
-func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) error {
+// prepareTrims fails the deletes whose shard cannot upload. mayStrand means that a delete by offset
+// can affect records that await salvage.
+func (s *Session) prepareTrims(ctx context.Context, all partitionDeletes) (mayStrand bool, _ error) {
 	checked := map[broker.Log]error{}
 	for _, d := range all {
 		if _, done := checked[d.open.log]; !done {
@@ -239,14 +287,28 @@ func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) erro
 		}
 		d.Err = checked[d.open.log]
 	}
-	all.each(ctx, seekFirstKept)
-	besideStranded, err := s.affectingStranded(ctx, active(all))
+	if !slices.ContainsFunc(active(all), (*partitionDelete).isByOffset) {
+		return false, nil
+	}
+	return s.broker.Parts().Streams.MayHaveStrandedRows(ctx)
+}
+
+// trimAfterOwnSearches is for partitions whose rows are cleaned, unreadable or changing. It makes
+// several queries for each.
+func (s *Session) trimAfterOwnSearches(ctx context.Context, all partitionDeletes) error {
+	mayStrand, err := s.prepareTrims(ctx, all)
 	if err != nil {
 		return err
 	}
-	besideStranded.each(ctx, stopAfterLastDeleted)
-	repeats := where(active(all), func(d *partitionDelete) bool { return d.keep == segment.Pos{} })
-	trims := where(active(all), func(d *partitionDelete) bool { return d.keep != segment.Pos{} })
+	all.each(ctx, seekFirstKept)
+	affectingStranded(all, mayStrand).each(ctx, stopAfterLastDeleted)
+	return s.trimPartitions(ctx, active(all), mayStrand)
+}
+
+// trimPartitions writes one journal entry. Its error applies to all partitions.
+func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes, mayStrand bool) error {
+	repeats := where(all, func(d *partitionDelete) bool { return d.keep == segment.Pos{} })
+	trims := where(all, func(d *partitionDelete) bool { return d.keep != segment.Pos{} })
 	below := map[string]segment.Pos{}
 	for _, d := range trims {
 		if below[d.open.stream].Less(d.keep) { // a request can name a partition twice
@@ -254,22 +316,16 @@ func (s *Session) trimPartitions(ctx context.Context, all partitionDeletes) erro
 		}
 	}
 	return journal.Batch(ctx, func(ctx context.Context) error {
-		repeats.each(ctx, func(ctx context.Context, d *partitionDelete) error {
-			return s.broker.Parts().Streams.RepeatTrim(ctx, d.open.stream)
-		})
+		failAll(repeats, s.broker.Parts().Streams.RepeatTrims(ctx, repeats.streams()))
 		failed := s.caller.TrimOwned(ctx, below)
 		for _, d := range trims {
 			d.Err = failed[d.open.stream]
 		}
-		return s.recordOffsets(ctx, where(active(besideStranded), (*partitionDelete).mayMissStranded))
+		return s.recordOffsets(ctx, where(active(affectingStranded(all, mayStrand)), (*partitionDelete).mayMissStranded))
 	})
 }
 
 func seekFirstKept(ctx context.Context, d *partitionDelete) error {
-	if d.offset() == d.view.end.Next {
-		d.keep = bookmarkAtEnd(d.view.end).pos
-		return nil
-	}
 	at, err := d.view.seek(ctx, d.offset())
 	if errors.Is(err, ErrOffsetRange) {
 		return nil

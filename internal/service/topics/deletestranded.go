@@ -13,21 +13,19 @@ import (
 // Salvage skips a partition's stranded records if it is trimmed past the position of the takeover.
 // A delete by offset must have that effect exactly if its offset is after the takeover's.
 
+func (d *partitionDelete) isByOffset() bool { return d.Before != Latest }
+
 // affectingStranded returns the deletes by offset, or none if no records can be stranded.
-func (s *Session) affectingStranded(ctx context.Context, all partitionDeletes) (partitionDeletes, error) {
-	byOffset := where(all, func(d *partitionDelete) bool { return d.Before != Latest })
-	if len(byOffset) == 0 {
-		return nil, nil
+func affectingStranded(all partitionDeletes, mayStrand bool) partitionDeletes {
+	if !mayStrand {
+		return nil
 	}
-	if possible, err := s.broker.Parts().Streams.MayHaveStrandedRows(ctx); err != nil || !possible {
-		return nil, err
-	}
-	return byOffset, nil
+	return where(all, (*partitionDelete).isByOffset)
 }
 
 // stopAfterLastDeleted lowers a trim from the first kept record, because a takeover can lie between the two.
 func stopAfterLastDeleted(ctx context.Context, d *partitionDelete) error {
-	if d.keep == (segment.Pos{}) || d.offset() == d.view.end.Next {
+	if d.keep == (segment.Pos{}) {
 		return nil
 	}
 	var lowered segment.Pos // stays zero if no earlier record is live

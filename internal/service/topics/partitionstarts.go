@@ -89,8 +89,9 @@ func (s *Service) confirmStarts(ctx context.Context, searches []startSearch) (le
 }
 
 func (s *Service) readStarts(ctx context.Context, searches []startSearch) error {
-	requests := make([]catalog.PlanRequest, len(searches))
+	requests, disks := make([]catalog.PlanRequest, len(searches)), diskStarts{}
 	for i, p := range searches {
+		disks.add(ctx, p.log)
 		requests[i] = catalog.PlanRequest{Stream: p.stream, Limit: 1}
 	}
 	plans, err := streambatch.PlanStreams(ctx, s.broker.Catalog(), requests)
@@ -101,22 +102,33 @@ func (s *Service) readStarts(ctx context.Context, searches []startSearch) error 
 		case len(plan.Refs) == 0:
 			if plan.Stream.Last == p.end.Last && plan.Dead(p.end.Last) {
 				p.found(bookmark{offset: p.end.Next})
+			} else if plan.Stream.Last != (segment.Pos{}) && plan.Dead(plan.Stream.Last) {
+				p.firstOnDisk(ctx, disks.after(p.log, plan.Stream.Last))
 			}
 		case p.end.Next > 0 && rows[p.stream] == p.end.Next:
 			p.found(bookmark{pos: plan.Refs[0].FirstPos()})
 		case plan.Linked(&plan.Refs[0], plan.LiveFrom, true):
-			picks = append(picks, p.firstRowIn(plan))
+			if pick := p.firstRowIn(plan); !disks.pick(ctx, p.partition, pick) {
+				picks = append(picks, pick)
+			}
 		}
 	}
-	if len(picks) == 0 {
-		return err
+	return cmp.Or(err, s.pickRows(ctx, picks))
+}
+
+// firstOnDisk finds the start of a partition whose published rows are all deleted.
+func (s startSearch) firstOnDisk(ctx context.Context, from segment.Pos) {
+	eachOnDisk(ctx, s.partition, from, s.end.Last, func(row segment.Row) bool {
+		s.foundRow(from.Epoch, &row)
+		return false
+	})
+}
+
+func (s startSearch) foundRow(epoch segment.Epoch, row *segment.Row) {
+	at := segment.Pos{Epoch: epoch, Seq: row.Seq}
+	if r, numbered := topic.FromRow(*row); numbered && !s.end.Last.Less(at) {
+		s.found(bookmark{offset: r.Offset, pos: at, rowBytes: fetchedBytes(row)})
 	}
-	if err := s.admitLookups(ctx, slotread.PickAtOnce); err != nil {
-		return err
-	}
-	defer s.lookups.Release(slotread.PickAtOnce)
-	slotread.PickRows(ctx, s.broker.Parts().Classes, picks)
-	return ctx.Err()
 }
 
 // worthCounting reports whether a partition may have all its rows in the catalog, and its first chunk is
@@ -158,15 +170,8 @@ func (s *Service) countRows(ctx context.Context, searches []startSearch, plans [
 
 func (s startSearch) firstRowIn(plan *catalog.Plan) slotread.Pick {
 	ref := &plan.Refs[0]
-	from := ref.First
-	if live := plan.LiveIn(ref.Epoch); live.Epoch == ref.Epoch {
-		from = max(from, live.Seq)
-	}
-	return slotread.Pick{Ref: ref, From: from, Found: func(row segment.Row) {
-		at := segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}
-		if r, numbered := topic.FromRow(row); numbered && !s.end.Last.Less(at) {
-			s.found(bookmark{offset: r.Offset, pos: at, rowBytes: fetchedBytes(&row)})
-		}
+	return slotread.Pick{Ref: ref, From: firstLiveSeq(plan), Found: func(row segment.Row, _ int64) {
+		s.foundRow(ref.Epoch, &row)
 	}, Cleaned: func(g segment.Gap) {
 		if at := (segment.Pos{Epoch: ref.Epoch, Seq: g.First}); g.Offset >= 0 && !s.end.Last.Less(at) {
 			s.found(bookmark{offset: g.Offset, pos: at})

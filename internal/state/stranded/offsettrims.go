@@ -33,18 +33,32 @@ func RecordOffsetTrims(ctx context.Context, cat catalog.Catalog, cuts []OffsetCu
 	if err != nil {
 		return notRecorded(err)
 	}
+	var keys []string
+	changes := map[string][]func(*Record){} // a request can name a partition twice
 	for i := range cuts {
 		s := &cuts[i].Stream
 		o, err := owners.of(ctx, s.Name)
 		if err != nil {
 			return notRecorded(err)
 		}
-		err = updateRecord(ctx, statetable.Writable(cat), Name(s.Name), func(r *Record, _ bool) {
+		key := string(Name(s.Name))
+		if changes[key] == nil {
+			keys = append(keys, key)
+		}
+		changes[key] = append(changes[key], func(r *Record) {
 			r.addOffsetTrim(offsetTrim{o.Deletion, cuts[i].Before})
 			owners.add(r, s, Deletion{})
 		})
+	}
+	for page := range slices.Chunk(keys, catalog.MaxPage) {
+		err := statetable.UpdateAll(ctx, statetable.Writable(cat), page, func(i int, r *Record, _ bool) (bool, error) {
+			for _, change := range changes[page[i]] {
+				change(r)
+			}
+			return true, nil
+		})
 		if err != nil {
-			return err
+			return notRecorded(err)
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 			report(saved)
 		default:
 			lasts = append(lasts, catalog.PlanRequest{Stream: stream, From: last, To: last, Limit: 1})
-			picks = append(picks, slotread.Pick{From: last.Seq, Found: func(row segment.Row) {
+			picks = append(picks, slotread.Pick{From: last.Seq, Found: func(row segment.Row, _ int64) {
 				if r, numbered := FromRow(row); numbered && row.Seq == last.Seq {
 					report(End{Last: last, Next: r.Offset + 1})
 				}

@@ -74,7 +74,7 @@ func (f Finder) KeepTrimmed(ctx context.Context, refs []*catalog.Ref) error {
 func (f Finder) endsOfRefs(ctx context.Context, refs []*catalog.Ref) (map[string]End, error) {
 	picked, picks := make([]End, len(refs)), make([]slotread.Pick, len(refs))
 	for i, ref := range refs {
-		picks[i] = slotread.Pick{Ref: ref, From: ref.Last, Found: func(row segment.Row) {
+		picks[i] = slotread.Pick{Ref: ref, From: ref.Last, Found: func(row segment.Row, _ int64) {
 			if r, numbered := FromRow(row); numbered {
 				picked[i] = End{Last: ref.LastPos(), Next: r.Offset + 1}
 			}

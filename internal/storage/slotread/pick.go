@@ -22,10 +22,25 @@ const (
 type Pick struct {
 	Ref  *catalog.Ref
 	From segment.Seq
-	// Found may run in another goroutine. The row's bytes are valid only during the call.
-	Found func(segment.Row)
+	// Skip also passes so many of the ref's first rows. It is only for a ref without gaps.
+	Skip int64
+	// Found may run in another goroutine. The row's bytes are valid only during the call. In a ref
+	// without gaps, index is the number of rows before it.
+	Found func(row segment.Row, index int64)
 	// Cleaned is called instead if that row was cleaned. It may be nil.
 	Cleaned func(segment.Gap)
+}
+
+// Visitor takes the ref's rows in order, after so many that were passed, until it has found the wanted one.
+func (p *Pick) Visitor(passed int64) func(segment.Row) (more bool) {
+	return func(row segment.Row) bool {
+		if row.Seq < p.From || passed < p.Skip {
+			passed++
+			return true
+		}
+		p.Found(row, passed)
+		return false
+	}
 }
 
 // PickRows reads single rows of many streams, and shares the requests for each object. It skips the
@@ -57,29 +72,29 @@ func pickFrom(ctx context.Context, store *objstore.Store, key string, byStream m
 	}
 	var wanted segment.Footer
 	var picks []Pick
+	passed := map[string]int64{} // rows in the chunks before the wanted one
 	for _, c := range tail.Footer.Chunks {
 		p, ok := byStream[c.Stream]
-		if !ok || !objread.MatchesRef(&c, p.Ref) {
+		if !ok || !objread.MatchesRef(&c, p.Ref) || c.Epoch != p.Ref.Epoch || c.Last < p.Ref.First || c.First > p.Ref.Last {
 			continue
 		}
-		if c.Epoch == p.Ref.Epoch && c.Last >= p.From && c.First <= p.Ref.Last {
-			wanted.Chunks, picks = append(wanted.Chunks, c), append(picks, p)
-			delete(byStream, c.Stream)
+		if through := passed[c.Stream] + int64(c.Rows); c.Last < p.From || p.Skip > 0 && through <= p.Skip {
+			passed[c.Stream] = through
+			continue
 		}
+		wanted.Chunks, picks = append(wanted.Chunks, c), append(picks, p)
+		delete(byStream, c.Stream)
 	}
 	chunks := NewChunks(ctx, store, key, &wanted)
 	chunks.most = pickWindow
 	for i, p := range picks {
 		raw, err := chunks.Raw(i)
 		if err == nil {
-			_, err = eachFrameOf(raw, RowsIn(p.From, p.Ref.Last, func(row segment.Row) bool {
-				p.Found(row)
-				return false
-			}, func(g segment.Gap) bool {
-				if p.Cleaned != nil {
+			_, err = eachFrameOf(raw, RowsIn(0, p.Ref.Last, p.Visitor(passed[p.Ref.Stream]), func(g segment.Gap) bool {
+				if g = g.Cut(p.From, p.Ref.Last); g.Rows > 0 && p.Cleaned != nil {
 					p.Cleaned(g)
 				}
-				return false
+				return g.Rows == 0
 			}))
 		}
 		if err != nil {
