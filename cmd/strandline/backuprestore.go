@@ -147,12 +147,20 @@ func (o restoreOutput) Text() string {
 	} else {
 		fmt.Fprintf(&b, "The new deployment ID is %s. Deletes and changes of access after the snapshot are undone.\n", o.Deployment)
 	}
-	b.WriteString("Start the writers on empty directories, restart Kafka clients, and start a backup to a new destination.\n")
+	b.WriteString(o.writersAdvice() + "Restart Kafka clients, and start a backup to a new destination.\n")
 	rebuildOutput{node.Rebuilt{Report: o.Report}}.writeUnaccepted(&b)
 	if o.Incomplete() {
 		b.WriteString(missingRowsAdvice)
 	}
 	return b.String()
+}
+
+// writersAdvice protects the old directories, which can have the only copy of rows from after the snapshot.
+func (o restoreOutput) writersAdvice() string {
+	if o.Deployment != o.Snapshot.Deployment {
+		return "Start the writers on new, empty directories. Keep the old ones, which may have the only copy of later rows.\n"
+	}
+	return "Start the writers on their old directories, which may have the only copy of later rows.\n" + salvageAdvice
 }
 
 const missingRowsAdvice = `Reads stop at the missing rows. Kafka consumers get CORRUPT_MESSAGE ("Invalid message"), even if they had already read them. To continue:

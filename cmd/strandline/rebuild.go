@@ -161,6 +161,8 @@ func stepPrinter(w io.Writer) func(step string, done, total int) {
 
 type rebuildOutput struct{ node.Rebuilt }
 
+const salvageAdvice = "Once strandline ready succeeds for a writer, strandline quarantine ls --dir DIR lists its unpublished rows, and strandline salvage --all --dir DIR appends them.\n"
+
 // maxListed bounds the findings of each kind in the text report.
 const maxListed = 100
 
@@ -189,9 +191,7 @@ func (o rebuildOutput) Text() string {
 	}
 	o.writeUnaccepted(&b)
 	if !o.DryRun && o.Epoch > 0 {
-		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories.\n"+
-			"Once strandline ready succeeds for a writer, strandline quarantine ls --dir DIR lists its unpublished rows, and strandline salvage --all --dir DIR appends them.\n",
-			o.Epoch, countOf(o.Shards, "shard"))
+		fmt.Fprintf(&b, "Epoch %d is open with %s. Start the writers on their old directories.\n%s", o.Epoch, countOf(o.Shards, "shard"), salvageAdvice)
 	}
 	return b.String()
 }

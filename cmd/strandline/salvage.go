@@ -244,7 +244,8 @@ func (s *salvaged) notes() string {
 	}
 	if len(s.Uncertain) > 0 {
 		b.WriteString("  Some of these rows may never have been deleted: the names of forgotten streams are not kept, and lost slots can hide which rows a trim meant. Check before you remove them.\n" +
-			"  To keep any, run salvage with --include-deleted, which appends all skipped rows that are not erased, then delete the other streams again.\n")
+			"  To keep any, run salvage with --include-deleted. It appends all skipped rows that are not erased, so those that were really deleted return too.\n" +
+			"  Do not remove those by deleting their streams again without checking: a stream that was trimmed or recreated also has live rows.\n")
 	} else if len(s.Skipped) > len(s.Erased) {
 		b.WriteString("  Deleted rows that were not erased stay on this disk. Discard them with strandline quarantine rm, or append them with --include-deleted.\n")
 	}

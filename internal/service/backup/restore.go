@@ -149,7 +149,8 @@ func (r *restore) repeatReport(ctx context.Context) (*rebuild.Report, error) {
 	// These fields describe a further rebuild.
 	report.DryRun, report.InDoubt, report.OffsetGaps = false, nil, nil
 	report.Generation, report.Epoch = report.Generation-1, max(report.Epoch, 1)-1
-	report.Notes = []string{"An earlier run had already finished. To list the transactions that it undid, run strandline backup verify --json --snapshot " + r.record.Snapshot.ID + "."}
+	report.Notes = []string{"An earlier run had already finished. To list the transactions that it undid, run strandline backup verify " +
+		r.from.Store.Name() + " --json --snapshot " + r.record.Snapshot.ID + "."}
 	return report, nil
 }
 

@@ -173,8 +173,8 @@ func (r *restore) checkBackupHas(ctx context.Context, pending []placedObject) er
 }
 
 func (r *restore) damagedCopy(d rebuild.Damaged) error {
-	return fmt.Errorf("%w: snapshot %s needs %s, but %s; run strandline backup verify --deep, then restore another snapshot into an empty prefix, or pass --skip-damaged to restore the rest",
-		ErrDamaged, r.record.Snapshot.ID, d.Key, d.Reason)
+	return fmt.Errorf("%w: snapshot %s needs %s, but %s; run strandline backup verify %s --deep --snapshot %[2]s, then restore another snapshot into an empty prefix, or pass --skip-damaged to restore the rest",
+		ErrDamaged, r.record.Snapshot.ID, d.Key, d.Reason, r.from.Store.Name())
 }
 
 // identifiesDeployment reports whether a rebuild takes a key as evidence of a deployment. Those are

@@ -12,6 +12,10 @@ import (
 
 const caveatsKey = statetable.Rebuild + "caveats"
 
+// keepPreviousAdvice follows a failure to read a catalog that has a mirror.
+const keepPreviousAdvice = "run the rebuild again once that catalog responds, and do not drop it: it may have the only copy of acknowledged rows and commits; " +
+	"to rebuild without them, give an empty database as --catalog"
+
 // caveats are the notes about what a rebuild could not know. Its checkpoint hides those gaps from
 // later rebuilds, so the notes are saved with it in case the run ends before it can report them.
 type caveats struct {

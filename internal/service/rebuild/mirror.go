@@ -82,7 +82,7 @@ func (r *run) closeMirror(ctx context.Context) error {
 		r.notes = append(r.notes, fmt.Sprintf("The mirrored rows in the previous catalog were not used: %s.", causeOf(err)))
 		return nil
 	case err != nil:
-		return fmt.Errorf("read the mirrored rows in the previous catalog: %w; run the rebuild again, or drop that catalog to rebuild without them", err)
+		return fmt.Errorf("read the mirrored rows in the previous catalog: %w; %s", err, keepPreviousAdvice)
 	}
 	m.current, m.table, m.keys, m.replays = r.previousCurrent, table, mirror.NewKeyring(r.Classes), make(chan struct{}, replaysAtOnce)
 	return nil

@@ -18,6 +18,9 @@ func (r *run) mayBeCleaned(s *stream) bool {
 
 // refusesSurvivor reports whether a deleted slot would fill a loss with rows that may have been cleaned.
 func (r *run) refusesSurvivor(lost []*piece) bool {
+	if r.fromBackup { // the slot was live in the snapshot, and a restore must return its rows
+		return false
+	}
 	i := slices.IndexFunc(lost, func(p *piece) bool { return r.mayBeCleaned(p.track.stream) })
 	if i >= 0 {
 		r.note("%s has missing rows of %q, but is not used: it is an old copy, and can also have aborted or replaced records. "+
@@ -26,21 +29,31 @@ func (r *run) refusesSurvivor(lost []*piece) bool {
 	return i >= 0
 }
 
-// noteOldCopies reports the partitions in which an older object is used because a later revision is lost.
+// noteOldCopies reports the partitions in which an older object is used because a later revision is
+// lost. That object is then the only copy of its rows, so no note may advise deleting it.
 func (r *run) noteOldCopies() {
 	for _, s := range r.sorted {
-		if !r.mayBeCleaned(s) {
+		if !r.mayBeCleaned(s) || r.snapshotHasAllOf(s) {
 			continue
 		}
 		for _, t := range s.tracks {
 			if old := r.oldCopyIn(t); old != nil {
 				r.caveats.DeletedMayReturn = true
 				r.note("Stream %q is read from %s, because a newer copy of its rows is lost. If the object in use came from a backup, "+
-					"aborted or replaced records may have returned: delete it and rebuild again.", s.name, old.key)
+					"aborted or replaced records may have returned. Keep the object, which is the only copy of these rows. Check the records with strandline cat, "+
+					"and replace or delete those that returned.", s.name, old.key)
 				break
 			}
 		}
 	}
+}
+
+// snapshotHasAllOf reports whether the bucket is a whole snapshot that lacks no row of a stream. Its old
+// objects then come with the tombstones and the aborts that hide their rows; see outdatesBucket.
+func (r *run) snapshotHasAllOf(s *stream) bool {
+	isLost := func(p *piece) bool { return p.object == nil && p.accepted == nil }
+	lacksRows := func(t *track) bool { return slices.ContainsFunc(t.chosen, isLost) }
+	return r.fromBackup && !slices.ContainsFunc(s.tracks, lacksRows)
 }
 
 func (r *run) oldCopyIn(t *track) *object {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
@@ -95,6 +96,28 @@ func TestRebuildReportsAnOldPackThatMayHaveCleanedRecords(t *testing.T) {
 					s.Errorf("report: %+v", r)
 				}
 			})
+		})
+	}
+}
+
+func TestRestoreWarnsOfOldCopiesOnlyIfRowsAreMissing(t *testing.T) {
+	t.Parallel()
+	for _, laterRows := range []bool{false, true} {
+		onTxnSite(t, false, func(s *txnSite) {
+			cleaningHistories["once compacted"].write(s)
+			s.cut()
+			restore := s.backUp("")
+			if laterRows {
+				s.committed(2)
+			}
+			s.drain()
+			s.delete(s.keys("")...)
+			restore()
+			s.put(rebuild.RestoreKey, []byte("{}"))
+			r := s.rebuild(func(o *rebuild.Options) { o.Previous = s.Direct })
+			if r.Rows != 1 || r.Incomplete() != laterRows || r.DeletedMayReturn != laterRows || hasNote(r, "came from a backup") != laterRows || hasNote(r, "delete it") {
+				s.Errorf("later rows %t: %+v", laterRows, r)
+			}
 		})
 	}
 }

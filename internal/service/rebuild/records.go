@@ -70,7 +70,7 @@ func (r *run) readPrevious(ctx context.Context) error {
 		r.exported, err = journal.Export(ctx, r.Previous, r.previousCurrent)
 	}
 	if r.mirror.table != nil && errors.Is(err, catalog.ErrUnavailable) { // with mirroring, only it has the last commits of transactions
-		return fmt.Errorf("read the previous catalog: %w; run the rebuild again, or drop that catalog to rebuild without it", err)
+		return fmt.Errorf("read the previous catalog: %w; %s", err, keepPreviousAdvice)
 	}
 	// A catalog that an interrupted rebuild left without a checkpoint can pass the witness check. Its empty
 	// mirror says nothing about the rows of the catalog before it.
