@@ -43,7 +43,7 @@ func secretsOf(account string) (key, token string) {
 // address and runs command-line tools.
 func newClient(cfg config, transport http.RoundTripper) (*service.Client, error) {
 	options := &service.ClientOptions{ClientOptions: clientOptions(transport)}
-	options.PerCallPolicies = []policy.Policy{startFromPolicy{}}
+	options.PerCallPolicies = []policy.Policy{startFromPolicy{}, versionPolicy{}}
 	key, token := secretsOf(cfg.account)
 	switch {
 	case key != "" && token != "":

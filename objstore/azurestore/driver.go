@@ -27,6 +27,7 @@ type Driver struct {
 
 	aborted   recentAborts
 	versioned atomic.Pointer[bool] // whether the latest write created a version; nil before the first
+	flat      atomic.Bool          // the account is known to have no hierarchical namespace
 }
 
 var _ objstore.Driver = (*Driver)(nil)
@@ -76,18 +77,6 @@ func dial(_ context.Context, url string) (*Driver, error) {
 }
 
 func openError(kind, cause error) error { return failure("open", scheme, kind, cause) }
-
-var errHierarchical = errors.New("the account has a hierarchical namespace (Data Lake Storage), which lists blobs in another order; use an account without one")
-
-// checkNamespace accepts an account that it cannot query, because List refuses directories too.
-func (d *Driver) checkNamespace(ctx context.Context) error {
-	ctx, r := newRequest(ctx, opSettings, "")
-	_, err := d.container.GetAccountInfo(ctx, nil)
-	if err == nil && r.Header().Get("x-ms-is-hns-enabled") == "true" {
-		return openError(objstore.ErrUnsupported, errHierarchical)
-	}
-	return nil
-}
 
 func (d *Driver) blob(key string) *blockblob.Client {
 	return d.container.NewBlockBlobClient(d.space.Full(key))

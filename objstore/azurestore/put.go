@@ -110,7 +110,7 @@ func (d *Driver) write(ctx context.Context, op objstore.Op, key string, opts obj
 		return "", s3wire.Unproven(r.Exchange, key, "an ETag")
 	}
 	d.versioned.Store(new(r.Header().Get("x-ms-version-id") != ""))
-	return etag, nil
+	return etag, d.checkDirectoryOf(ctx, key)
 }
 
 func conditions(opts objstore.PutOptions) *blob.AccessConditions {
