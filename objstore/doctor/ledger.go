@@ -131,9 +131,9 @@ func (l *ledger) List(ctx context.Context, prefix, startAfter, token string, lim
 	return page, err
 }
 
-// Delete implements objstore.Driver. What is reported gone leaves the books; the cleanup
+// deleteOnce makes one attempt. What is reported gone leaves the books; the cleanup
 // lists what stands all the same.
-func (l *ledger) Delete(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {
+func (l *ledger) deleteOnce(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {
 	results, err := l.Driver.Delete(ctx, keys)
 	l.note(objstore.OpDelete, err)
 	l.remember(func() {
@@ -208,8 +208,7 @@ func (l *ledger) Complete(ctx context.Context, key, id string, parts []objstore.
 	return info, err
 }
 
-// Abort implements objstore.Driver.
-func (l *ledger) Abort(ctx context.Context, key, id string) error {
+func (l *ledger) abortOnce(ctx context.Context, key, id string) error {
 	err := l.Driver.Abort(ctx, key, id)
 	l.note(objstore.OpAbort, err)
 	if err == nil {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -47,7 +48,7 @@ func (d *Driver) Complete(ctx context.Context, key, id string, parts []objstore.
 	}
 	info := published.info(key)
 	d.rewrites.record(info)
-	// A crash here leaves the object and its parts. Another Complete or an Abort deletes the parts.
+	// A crash here can leave temporary objects. Another Complete or an Abort deletes them.
 	d.cleanUp(ctx, append(slices.Sorted(maps.Keys(stored)), job.groups...))
 	return info, nil
 }
@@ -92,7 +93,7 @@ func (j *completion) publish(ctx context.Context, parts []objstore.Part, opts ob
 		return j.moveMarker(ctx, *filled, opts)
 	}
 	// The empty marker is a source, so the request fails after an Abort, even one that missed the groups.
-	return j.compose(ctx, j.upload.key, append(sources, j.upload.markerKey()), description, opts)
+	return j.composeObject(ctx, j.request(append(sources, j.upload.markerKey()), description), opts)
 }
 
 // group joins every 32 sources into a temporary object, and returns the new keys in order.
@@ -104,7 +105,7 @@ func (j *completion) group(ctx context.Context, sources []string) ([]string, err
 		key := j.upload.newGroupKey()
 		keys = append(keys, key)
 		running.Go(func() error {
-			_, err := j.compose(ctx, key, members, describe(nil), objstore.PutOptions{})
+			_, err := j.compose(ctx, key, j.request(members, describe(nil)), objstore.PutOptions{})
 			return err
 		})
 	}
@@ -113,20 +114,37 @@ func (j *completion) group(ctx context.Context, sources []string) ([]string, err
 }
 
 type composeRequest struct {
-	Sources     []composeSource `json:"sourceObjects"`
-	Destination newObject       `json:"destination"`
+	Sources       []composeSource `json:"sourceObjects"`
+	Destination   newObject       `json:"destination"`
+	DeleteSources bool            `json:"deleteSourceObjects,omitempty"`
 }
 
 type composeSource struct {
 	Name string `json:"name"`
 }
 
-func (j *completion) compose(ctx context.Context, key string, sources []string, description newObject, opts objstore.PutOptions) (*object, error) {
-	d, c := j.driver, j.call
+func (j *completion) request(sources []string, description newObject) composeRequest {
 	document := composeRequest{Destination: description}
 	for _, source := range sources {
-		document.Sources = append(document.Sources, composeSource{d.space.Full(source)})
+		document.Sources = append(document.Sources, composeSource{j.driver.space.Full(source)})
 	}
+	return document
+}
+
+// composeObject publishes the object, and deletes the sources in the same request. Google then
+// neither keeps them as soft-deleted or noncurrent objects, nor charges for early deletion.
+func (j *completion) composeObject(ctx context.Context, document composeRequest, opts objstore.PutOptions) (*object, error) {
+	document.DeleteSources = true
+	o, err := j.compose(ctx, j.upload.key, document, opts)
+	if !errors.Is(err, objstore.ErrDenied) && !errors.Is(err, objstore.ErrInvalid) {
+		return o, err
+	}
+	document.DeleteSources = false // a retention policy or a missing permission may forbid only the deletes
+	return j.compose(ctx, j.upload.key, document, opts)
+}
+
+func (j *completion) compose(ctx context.Context, key string, document composeRequest, opts objstore.PutOptions) (*object, error) {
+	d, c := j.driver, j.call
 	body, err := json.Marshal(document)
 	if err != nil {
 		return nil, c.fail(objstore.ErrInvalid, err)

@@ -13,8 +13,8 @@
 //	PREFIX/_uploads@/KEY@ID@part-N-ETAG   one attempt at part N
 //	PREFIX/_uploads@/KEY@ID@group-RANDOM  up to 32 joined parts of a large upload
 //
-// A compose request leaves its sources, so it can be repeated. With PutOptions.AtMostOnce, the parts
-// are instead joined into the "open" marker, and one atomic move publishes that and ends the upload.
+// A compose request can leave its sources, and could then be repeated. With PutOptions.AtMostOnce, the
+// parts are instead joined into the "open" marker, and one atomic move publishes that and ends the upload.
 // Other uploads avoid this, because it can wait a second and a retention policy forbids it.
 //
 // No valid key contains "@". List omits these objects, and ListUploads reports an upload as long

@@ -20,7 +20,7 @@ func (j *completion) fillMarker(ctx context.Context, marker object, sources []st
 	if err := j.driver.rewrites.admit(ctx, call{op: j.call.op, key: key}, unchanged); err != nil {
 		return nil, err
 	}
-	filled, err := j.compose(ctx, key, sources, description, unchanged)
+	filled, err := j.compose(ctx, key, j.request(sources, description), unchanged)
 	if errors.Is(err, objstore.ErrPrecondition) {
 		return nil, j.call.fail(objstore.ErrUnavailable, errors.New("another request changed the upload: try again"))
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 	"github.com/strandline/strandline/objstore/internal/retrying"
 )
@@ -56,5 +57,16 @@ func TestStoreStaysWithinTheRewriteLimit(t *testing.T) {
 	must(t, d.Close())
 	if n := s.proxy.Counts()[objstore.OpPut]; n != 2 {
 		t.Errorf("two writes took %d requests", n)
+	}
+}
+
+func TestDoctorWaitsForTheLimitOnDeletes(t *testing.T) {
+	t.Parallel()
+	bucket := gcstest.New()
+	bucket.RewriteInterval = time.Second
+	report, err := doctor.Quick(t.Context(), scripted(t, bucket.ServeHTTP), doctor.Options{Prefix: "meta/doctor/", Limit: 5 * time.Minute})
+	must(t, err)
+	if unproven, left := report.Unproven(), bucket.Names(); len(unproven) > 0 || len(left) > 0 {
+		t.Errorf("unproven: %+v, left: %q", unproven, left)
 	}
 }

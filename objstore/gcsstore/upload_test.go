@@ -64,7 +64,7 @@ func TestPartsAreNeverListed(t *testing.T) {
 
 func TestRepeatedCompleteDeletesLeftovers(t *testing.T) {
 	s, ctx := newSite(t), t.Context()
-	id, parts, _ := stage(t, s.direct, 2)
+	id, parts, _ := stage(t, s.direct, maxSources) // the last request deletes only their group
 	s.inject(objstore.OpDelete, 0, googleError(403, "forbidden"))
 	first, err := s.through.Complete(ctx, "key", id, parts, once)
 	must(t, err)

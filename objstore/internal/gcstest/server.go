@@ -16,7 +16,7 @@ const Bucket = "logs"
 
 // Server is an http.Handler. Set its fields before the first request.
 type Server struct {
-	// RewriteInterval is the least time between two successful writes to a name.
+	// RewriteInterval is the least time between a write to a name and the next write or delete.
 	RewriteInterval time.Duration
 
 	mux        *http.ServeMux

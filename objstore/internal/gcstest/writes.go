@@ -68,8 +68,9 @@ func (s *Server) insert(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) compose(w http.ResponseWriter, r *http.Request) {
 	var request struct {
-		SourceObjects []struct{ Name string }
-		Destination   object
+		SourceObjects       []struct{ Name string }
+		Destination         object
+		DeleteSourceObjects bool
 	}
 	err := json.NewDecoder(r.Body).Decode(&request)
 	if n := len(request.SourceObjects); err != nil || n < 1 || n > 32 {
@@ -88,6 +89,11 @@ func (s *Server) compose(w http.ResponseWriter, r *http.Request) {
 		o.content = append(o.content, s.objects[source.Name].content...)
 	}
 	s.store(w, r, o)
+	if request.DeleteSourceObjects && s.objects[o.Name] == o {
+		for _, source := range request.SourceObjects {
+			delete(s.objects, source.Name)
+		}
+	}
 }
 
 func (s *Server) move(w http.ResponseWriter, r *http.Request) {
@@ -117,8 +123,7 @@ func (s *Server) store(w http.ResponseWriter, r *http.Request, o *object) {
 		Refuse(w, http.StatusPreconditionFailed, "conditionNotMet", "Precondition Failed")
 		return
 	}
-	if old != nil && time.Since(old.TimeCreated) < s.RewriteInterval {
-		Refuse(w, http.StatusTooManyRequests, "rateLimitExceeded", "The object exceeded the rate limit for object mutation operations.")
+	if s.throttle(w, old) {
 		return
 	}
 	s.generation++
@@ -127,12 +132,24 @@ func (s *Server) store(w http.ResponseWriter, r *http.Request, o *object) {
 	respond(w, r, o)
 }
 
+// throttle refuses a change to an object that was just written, and reports whether it did.
+func (s *Server) throttle(w http.ResponseWriter, old *object) bool {
+	if old == nil || time.Since(old.TimeCreated) >= s.RewriteInterval {
+		return false
+	}
+	Refuse(w, http.StatusTooManyRequests, "rateLimitExceeded", "The object exceeded the rate limit for object mutation operations.")
+	return true
+}
+
 func (s *Server) delete(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	name := r.PathValue("name")
 	if s.objects[name] == nil {
 		refuseMissing(w, name)
+		return
+	}
+	if s.throttle(w, s.objects[name]) {
 		return
 	}
 	delete(s.objects, name)
