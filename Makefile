@@ -60,7 +60,7 @@ release: ## build the release archives in dist/ without publishing them (needs g
 	goreleaser release --snapshot --clean
 
 tools: ## build the pinned servers and programs that tests use (slow the first time)
-	@for tool in minio versitygw fakegcs collector telemetrygen; do $(GO) run ./internal/harness/realstore/toolbin $$tool >/dev/null || exit; done
+	@for tool in minio versitygw seaweedfs fakegcs collector telemetrygen; do $(GO) run ./internal/harness/realstore/toolbin $$tool >/dev/null || exit; done
 
 test: ## the quick tests, which need only Go
 	@$(GOTEST) -short $(PKGS)

@@ -72,7 +72,8 @@ type Auditor struct {
 	relay    *relayexpiry.Expirer // used only by the sweep duty
 
 	versioning versioning
-	lifecycle  lifecycle
+	expiring   lastingAlarm
+	defective  lastingAlarm
 	repairs    repairs
 	cleaner    *cleaner.Cleaner
 
@@ -157,7 +158,7 @@ func (a *Auditor) Summary() Summary {
 	s.Cleaning = a.cleaner.Totals()
 	s.DryRun = a.del.Lines()
 	s.Lost = len(a.lostKeys())
-	s.Versioned, s.Expiring = a.versioning.enabled.count(), a.lifecycle.expiring.count()
+	s.Versioned, s.Expiring = a.versioning.enabled.count(), a.expiring.count()
 	s.Budget = a.Budget.summary()
 	return s
 }

@@ -46,3 +46,27 @@ func TestLifecycleAlarmLastsAsLongAsTheRule(t *testing.T) {
 		}
 	}
 }
+
+func TestDefectAlarmLastsUntilTheStoreIsUpgraded(t *testing.T) {
+	t.Parallel()
+	x := audittest.New(t, memstore.Options{})
+	bucket := &configured{Driver: x.Mem}
+	for _, step := range []struct {
+		name     string
+		settings objstore.Settings
+		cleared  int
+	}{
+		{name: "a defect", settings: objstore.Settings{Defect: "it loses objects", Unknown: map[string]error{"Expiry": objstore.ErrDenied}}},
+		{name: "an outage", settings: objstore.Settings{Unknown: map[string]error{"Defect": objstore.ErrUnavailable}}},
+		{name: "upgraded", cleared: 1},
+		{name: "later", cleared: 1},
+	} {
+		bucket.settings.Store(&step.settings)
+		x.Clock.Advance(11 * time.Minute)
+		_, err := x.AuditorOn("a", auditor.Config{}, x.Open(bucket), x.DB).Once(x.Ctx(), auditor.OnceOptions{})
+		x.Must(err)
+		if alarms, cleared := len(x.Audited("store-defect")), len(x.Audited("store-defect-cleared")); alarms != 1 || cleared != step.cleared {
+			t.Errorf("%s: %d alarms, %d cleared", step.name, alarms, cleared)
+		}
+	}
+}

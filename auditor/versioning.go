@@ -23,7 +23,8 @@ type versioning struct {
 	enabled bucketAlarm // unless the operator has accepted it
 }
 
-// watchVersioning checks the buckets if that is due. The same requests show their lifecycle rules.
+// watchVersioning checks the buckets if that is due. The same requests show their lifecycle rules
+// and known defects.
 func (a *Auditor) watchVersioning(ctx context.Context) {
 	if !a.restsFrom(&a.versioning.checked, versioningEvery) {
 		if _, err := a.checkVersioning(ctx); err != nil && !errors.Is(err, errVersioned) {
@@ -57,7 +58,7 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 	defer cancel()
 	settings, err := inspector.Settings(bounded)
 	if err == nil {
-		a.checkLifecycle(ctx, store.Name(), settings)
+		a.checkUnsafe(ctx, store.Name(), settings)
 	}
 	kept, keeps := keptBy(settings)
 	unchecked, unread := unreadSetting(settings)

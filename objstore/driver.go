@@ -117,6 +117,8 @@ type Settings struct {
 	// Retention describes what sets ObjectLock on a store other than S3, such as "a retention
 	// policy of 30 days". If it cannot be read, the error is in Unknown under "ObjectLock".
 	Retention string
+	// Defect describes a known fault of this store's version or kind of bucket, and the remedy.
+	Defect string
 	// Advice says, by field name, how to make a setting safe, such as "turn soft delete off with
 	// COMMAND". Without it the advice is for S3. A field that has advice and is ErrUnsupported in
 	// Unknown exists in the store, but the driver cannot read it.

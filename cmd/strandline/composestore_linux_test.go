@@ -45,7 +45,20 @@ func newComposeStore(t *testing.T) *composeStore {
 func (s *composeStore) start(t *testing.T) string {
 	t.Helper()
 	installWeed(t, s.dir, s.s3, s.filer)
-	serve := s.command("seaweedfs", "SEAWEEDFS_ALLOW_UNSYNCED=true") // the directory may be in memory
+	s.launch(t, s.serve())
+	return s.storeAt(s.s3)
+}
+
+func (s *composeStore) serve() *exec.Cmd {
+	return s.command("seaweedfs", "SEAWEEDFS_ALLOW_UNSYNCED=true") // the directory may be in memory
+}
+
+func (s *composeStore) storeAt(address string) string {
+	return strings.Replace(s.project.Services["auditor"].Environment["STRANDLINE_STORE"], "seaweedfs:8333", address, 1)
+}
+
+func (s *composeStore) launch(t *testing.T, serve *exec.Cmd) (kill func() error) {
+	t.Helper()
 	process, err := processes.Launch("seaweedfs", filepath.Join(s.dir, "log"), serve)
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +71,7 @@ func (s *composeStore) start(t *testing.T) string {
 		code, _ := probeOf("http://"+s.s3, "/healthz")
 		return code == 200
 	})
-	return strings.Replace(s.project.Services["auditor"].Environment["STRANDLINE_STORE"], "seaweedfs:8333", s.s3, 1)
+	return process.Kill
 }
 
 func TestComposeStoreNeedsSynchronousWrites(t *testing.T) {
@@ -80,9 +93,6 @@ func TestComposeMovesFromMinIO(t *testing.T) {
 	target := s.start(t)
 	installed(t, "curl")
 	wantPrinted(t, s.command("bucket"), "")
-	if _, entry := probeOf("http://"+s.filer, "/buckets/strandline?metadata=true"); !strings.Contains(entry, "Allow-Empty-Folders") {
-		t.Errorf("empty folders are still removed: %s", entry)
-	}
 
 	minio, err := realstore.Start(t.Context(), realstore.KindMinio, filepath.Join(s.dir, "minio"))
 	if err != nil {

@@ -39,7 +39,8 @@ type Options struct {
 	// Race adds about 50 competing PUTs to Quick, for a bucket's first use. If several of them
 	// win one key, an object under Prefix makes every later Quick fail until a Run passes.
 	Race bool
-	// Unused means that nothing is stored in the bucket yet, so Quick also refuses a lifecycle rule.
+	// Unused means that nothing is stored in the bucket yet, so Quick also refuses a lifecycle rule
+	// or a known defect.
 	Unused bool
 	// Kept tells which lifecycle rules matter. By default, all outside Prefix do.
 	Kept objstore.KeyMatcher

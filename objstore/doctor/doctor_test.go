@@ -274,7 +274,7 @@ func TestQuick(t *testing.T) {
 	if n := r.Total(); n > 14 {
 		t.Errorf("%d requests: %v", n, r.Requests)
 	}
-	if len(r.Results) != 11 {
+	if len(r.Results) != 12 {
 		t.Errorf("%d results", len(r.Results))
 	}
 }

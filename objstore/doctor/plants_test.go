@@ -136,6 +136,7 @@ func plants() []plant {
 		{name: "K37 keeps versions", finds: []string{"versioning"}, quick: []string{"versioning"}, lie: configured(objstore.Settings{Versioning: "Enabled"})},
 		{name: "K37 kept versions once", finds: []string{"versioning"}, fine: true, lie: configured(objstore.Settings{Versioning: "Suspended"})},
 		{name: "soft delete", finds: []string{"soft-delete"}, quick: []string{"soft-delete"}, lie: configured(objstore.Settings{SoftDelete: 7 * 24 * time.Hour})},
+		{name: "a known defect", finds: []string{"known-defects"}, lie: configured(objstore.Settings{Defect: "it loses objects"})},
 		{name: "locked", finds: []string{"object-lock"}, quick: []string{"object-lock"}, lie: configured(objstore.Settings{ObjectLock: true})},
 		{
 			name: "a lifecycle rule expires objects", finds: []string{"lifecycle-expiry"},

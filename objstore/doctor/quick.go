@@ -18,7 +18,7 @@ const QuickTime = 2 * time.Second
 func quickNames() []string {
 	return []string{
 		"create-once", "replace", "complete-once", "list-after-write", "delete-visible",
-		"versioning", "object-lock", "soft-delete", LifecycleExpiryCheck, "clock", "clock-close",
+		knownDefectsCheck, "versioning", "object-lock", "soft-delete", LifecycleExpiryCheck, "clock", "clock-close",
 	}
 }
 
@@ -223,7 +223,8 @@ func (q *quick) conclude(unreached error) {
 }
 
 // tolerates reports whether a start continues although the check fails. Refusing a bucket that is
-// in use would not stop its lifecycle rule, and would keep acknowledged rows on a writer's disk.
+// in use would fix neither its lifecycle rule nor its defect, and would keep acknowledged rows on a
+// writer's disk.
 func (q *quick) tolerates(check string) bool {
-	return check == LifecycleExpiryCheck && !q.opts.Unused
+	return !q.opts.Unused && (check == LifecycleExpiryCheck || check == knownDefectsCheck)
 }

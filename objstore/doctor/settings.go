@@ -17,13 +17,21 @@ const (
 	fieldExpiry     = "Expiry"
 	fieldAborts     = "AbortsAfter"
 	fieldSoftDelete = "SoftDelete"
+	fieldDefect     = "Defect"
 )
 
 // LifecycleExpiryCheck names the check for rules that delete or archive objects.
 const LifecycleExpiryCheck = "lifecycle-expiry"
 
+const knownDefectsCheck = "known-defects"
+
 func settingsChecks() []check {
 	return []check{
+		{
+			name: knownDefectsCheck, run: knownDefects,
+			proves: "the store is not a version or kind of bucket with known defects",
+			breaks: "acknowledged rows can be lost, or deleted data can remain",
+		},
 		{
 			name: "versioning", needs: []string{actVersioning}, run: versioning,
 			proves: "bucket versioning is off",
@@ -157,6 +165,17 @@ func softDelete(ctx context.Context, t *trial) error {
 		return err
 	}
 	return t.accepted(fmt.Sprintf("soft delete is on, with a %.3g-day period", got.SoftDelete.Hours()/24), got.Advice[fieldSoftDelete])
+}
+
+func knownDefects(ctx context.Context, t *trial) error {
+	got, err := t.field(ctx, fieldDefect)
+	if err != nil {
+		return err
+	}
+	if got.Defect != "" {
+		return lies("%s", got.Defect)
+	}
+	return nil
 }
 
 func lifecycleExpiry(ctx context.Context, t *trial) error {

@@ -16,7 +16,7 @@ import (
 
 const (
 	day          = 24 * time.Hour
-	bucketFields = "kind,versioning,softDeletePolicy,retentionPolicy,defaultEventBasedHold,objectRetention,lifecycle"
+	bucketFields = "kind,versioning,softDeletePolicy,retentionPolicy,defaultEventBasedHold,objectRetention,hierarchicalNamespace,lifecycle"
 )
 
 // bucket is the API's description of a bucket. It omits what is not configured.
@@ -32,6 +32,7 @@ type bucket struct {
 	}
 	DefaultEventBasedHold bool
 	ObjectRetention       struct{ Mode string }
+	HierarchicalNamespace struct{ Enabled bool }
 	Lifecycle             struct{ Rule []lifecycleRule }
 }
 
@@ -50,7 +51,7 @@ func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
 	header, err := d.sendFor(ctx, c, request{path: d.bucketPath(), query: url.Values{"fields": {bucketFields}}}, &b)
 	if r := refusalWith(err, http.StatusForbidden); r != nil && !r.throttled() {
 		r.Hint = "grant storage.buckets.get"
-		unknown := map[string]error{"Versioning": err, "ObjectLock": err, "SoftDelete": err, "Expiry": err, "AbortsAfter": err}
+		unknown := map[string]error{"Versioning": err, "ObjectLock": err, "SoftDelete": err, "Expiry": err, "AbortsAfter": err, "Defect": err}
 		return objstore.Settings{Date: dateOf(r.header), Unknown: unknown}, nil
 	}
 	if err != nil {
@@ -78,6 +79,10 @@ func (b *bucket) settings(space s3wire.Space) objstore.Settings {
 	}
 	if b.Versioning.Enabled {
 		s.Versioning = "Enabled"
+	}
+	if b.HierarchicalNamespace.Enabled {
+		s.Defect = "the bucket has a hierarchical namespace, whose empty folders keep the names of purged streams and slow listings; " +
+			"use a bucket without one, and move an existing deployment there with strandline migrate-bucket"
 	}
 	s.Retention, s.Advice["ObjectLock"] = b.retention(update)
 	s.ObjectLock = s.Retention != ""

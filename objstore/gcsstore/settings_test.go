@@ -35,6 +35,8 @@ func TestDoctorReportsSettings(t *testing.T) {
 		{`"retentionPolicy":{"retentionPeriod":"3155760000","isLocked":true}`, "object-lock", "another bucket"},
 		{`"defaultEventBasedHold":true`, "object-lock", "--no-default-event-based-hold"},
 		{`"objectRetention":{"mode":"Enabled"}`, "object-lock", "object retention"},
+		{`"hierarchicalNamespace":{"enabled":true}`, "known-defects", "hierarchical namespace"},
+		{`"hierarchicalNamespace":{"enabled":false}`, "", ""},
 		{rule("Delete", `"age":30`), "lifecycle-expiry", `rule "1"`},
 		{rule("Delete", `"isLive":true,"matchesPrefix":["pro"]`), "lifecycle-expiry", `under ""`},
 		{rule("Delete", `"age":30,"matchesPrefix":["other/","prod/seg/"]`), "lifecycle-expiry", `"seg/"`},
@@ -90,7 +92,7 @@ func TestOnlyADeleteRuleEndsUploads(t *testing.T) {
 func TestUnreadableSettingsAreNotOff(t *testing.T) {
 	got, err := scripted(t, func(w http.ResponseWriter, _ *http.Request) { gcstest.Refuse(w, 403, "forbidden", "") }).Settings(t.Context())
 	must(t, err)
-	for _, field := range []string{"Versioning", "ObjectLock", "SoftDelete", "Expiry"} {
+	for _, field := range []string{"Versioning", "ObjectLock", "SoftDelete", "Expiry", "Defect"} {
 		wantKind(t, got.Unknown[field], objstore.ErrDenied)
 	}
 	_, err = scripted(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }).Settings(t.Context())

@@ -24,20 +24,24 @@ func SeaweedFS(t testing.TB) *Server {
 	return sharedServer(t, KindSeaweedFS)
 }
 
-// installSeaweedFS returns the path of a prebuilt weed, which takes too long to compile.
-func installSeaweedFS(ctx context.Context) (string, error) {
+// OldSeaweedFS returns the path of the weed that 0.6.0's Compose file ran, or skips the test under -short.
+func OldSeaweedFS(t testing.TB) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("needs an old SeaweedFS")
+	}
 	root, err := repoRoot()
 	if err != nil {
-		return "", err
+		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(ctx, filepath.Join(root, "tools", "seaweedfs", "install"), filepath.Join(userCache, "strandline"))
+	cmd := exec.CommandContext(t.Context(), filepath.Join(root, "tools", "seaweedfs", "install-old"), filepath.Join(userCache, "strandline"))
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	path, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("installing SeaweedFS: %w\n%s", err, &log)
+		t.Fatalf("installing the old SeaweedFS: %v\n%s", err, &log)
 	}
-	return strings.TrimSpace(string(path)), nil
+	return strings.TrimSpace(string(path))
 }
 
 // SeaweedFSPorts returns the flags of weed server that serve S3 at endpoint, and move its seven
@@ -61,7 +65,7 @@ func SeaweedFSPorts(endpoint string) ([]string, error) {
 
 func (s *Server) seaweedFSArguments() []string {
 	return append([]string{
-		"server", "-s3", "-dir=data", "-ip=127.0.0.1", "-master.peers=none", "-master.telemetry=false", "-s3.port.iceberg=0",
+		"server", "-s3", "-dir=data", "-ip=127.0.0.1", "-master.peers=none", "-master.telemetry=false", "-s3.port.iceberg=0", "-s3.port.lance=0",
 		"-volume.max=1000", // each bucket takes seven
 		"-volume.preStopSeconds=0", "-volume.minFreeSpace=0",
 	}, s.portFlags...)

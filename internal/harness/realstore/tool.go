@@ -23,6 +23,7 @@ import (
 var tools = map[string]struct{ module, pkg string }{
 	"minio":        {"minio", "github.com/minio/minio"},
 	"versitygw":    {"versitygw", "github.com/versity/versitygw/cmd/versitygw"},
+	"seaweedfs":    {"seaweedfs", "github.com/seaweedfs/seaweedfs/weed"},
 	"collector":    {"otelcol", "github.com/strandline/strandline/tools/otelcol/collector"},
 	"telemetrygen": {"otelcol", "github.com/open-telemetry/opentelemetry-collector-contrib/cmd/telemetrygen"},
 	"fakegcs":      {"fakegcs", "github.com/fsouza/fake-gcs-server"},
@@ -41,9 +42,6 @@ const keepUnused = 30 * 24 * time.Hour
 // Build returns the path of a pinned program, and builds it if the user's cache directory
 // has no binary of these pins. Processes that build at once, in any clone, wait for one of them.
 func Build(ctx context.Context, name string) (string, error) {
-	if name == string(KindSeaweedFS) {
-		return installSeaweedFS(ctx)
-	}
 	tool, ok := tools[name]
 	if !ok {
 		return "", fmt.Errorf("tool %q is not pinned under tools/", name)

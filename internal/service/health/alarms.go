@@ -23,7 +23,7 @@ type Alarm struct {
 
 // alarming are the kinds of audit rows that are no news of usual work.
 func alarming() []string {
-	return []string{"clock", "bucket", "rolled-back", "lost", "damage", "corruption", "versioning", lostrows.LifecycleEvent, stranded.KeptAlarm}
+	return []string{"clock", "bucket", "rolled-back", "lost", "damage", "corruption", "versioning", lostrows.LifecycleEvent, lostrows.DefectEvent, stranded.KeptAlarm}
 }
 
 const (
@@ -90,8 +90,8 @@ func addAlarms(out []Alarm, rows []catalog.AuditRow) []Alarm {
 		if r.Kind == lostrows.RepairedEvent {
 			out = slices.DeleteFunc(out, func(al Alarm) bool { return al.reportsDamageOf(r.Subject) })
 		}
-		if r.Kind == lostrows.LifecycleClearedEvent {
-			out = slices.DeleteFunc(out, func(al Alarm) bool { return al.Kind == lostrows.LifecycleEvent && al.Subject == r.Subject })
+		if kind, cleared := strings.CutSuffix(r.Kind, lostrows.ClearedSuffix); cleared {
+			out = slices.DeleteFunc(out, func(al Alarm) bool { return al.Kind == kind && al.Subject == r.Subject })
 		}
 		if slices.Contains(alarming(), r.Kind) {
 			out = append(out, Alarm{r.Time.UTC(), r.Kind, r.Subject, r.Detail})

@@ -83,14 +83,16 @@ func TestRepairClearsOnlyEarlierAlarmsOfItsObject(t *testing.T) {
 	}
 }
 
-func TestLifecycleAlarmIsAProblemUntilItsBucketIsCleared(t *testing.T) {
+func TestUnsafeBucketIsAProblemUntilItsAlarmIsCleared(t *testing.T) {
 	events := []catalog.AuditRow{
 		{Kind: "lifecycle", Subject: "a"},
 		{Kind: "lifecycle", Subject: "b"},
+		{Kind: "store-defect", Subject: "a"},
 		{Kind: "lifecycle-cleared", Subject: "b"},
 		{Kind: "lifecycle-cleared", Subject: "a"},
+		{Kind: "store-defect-cleared", Subject: "a"},
 	}
-	for n, want := range []int{0, 1, 1, 1, 0} {
+	for n, want := range []int{0, 1, 1, 2, 2, 1, 0} {
 		st := Status{Alarms: addAlarms(nil, events[:n])}
 		if got := st.alarmProblems(); len(got) != want {
 			t.Errorf("after %d events: %v", n, got)

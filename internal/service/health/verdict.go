@@ -143,7 +143,7 @@ func (st *Status) alarmProblems() (out []Problem) {
 	}
 	for _, kind := range sorted(latest) {
 		next := "Run: strandline fsck"
-		if kind == "clock" || kind == "bucket" || kind == "versioning" {
+		if kind == "clock" || kind == "bucket" || kind == "versioning" || kind == "store-defect" {
 			next = "Run: strandline doctor"
 		}
 		if kind == stranded.KeptAlarm {

@@ -35,7 +35,7 @@ type CheckFunc func(ctx context.Context, classes objstore.Classes, use BucketUse
 // BucketUse describes the start that a CheckFunc is called for.
 type BucketUse struct {
 	// First means that the buckets hold no deployment yet. Conditional writes are then also raced,
-	// and a lifecycle rule that would take live objects is refused.
+	// and a lifecycle rule that would take live objects is refused, as is a store with a known defect.
 	First bool
 	// Tolerate, if set, receives a versioned bucket, which is then not refused.
 	Tolerate OnVersioned

@@ -18,7 +18,7 @@ type withSettings struct {
 
 func (w withSettings) Settings(context.Context) (objstore.Settings, error) { return w.settings, nil }
 
-func TestLifecycleRuleIsRefusedOnlyAtCreation(t *testing.T) {
+func TestUnsafeBucketIsRefusedOnlyAtCreation(t *testing.T) {
 	rule := func(e objstore.Expiration) objstore.Settings {
 		return objstore.Settings{Expiry: []objstore.Expiration{e}}
 	}
@@ -30,6 +30,7 @@ func TestLifecycleRuleIsRefusedOnlyAtCreation(t *testing.T) {
 		want     error
 	}{
 		"all keys":      {rule(objstore.Expiration{}), ErrUnfit},
+		"a defect":      {objstore.Settings{Defect: "it loses objects"}, ErrUnfit},
 		"one family":    {rule(objstore.Expiration{Prefix: "obj/0"}), ErrUnfit},
 		"other keys":    {rule(objstore.Expiration{Prefix: "exports/"}), nil},
 		"relay objects": {rule(objstore.Expiration{Prefix: "relay/"}), nil},

@@ -24,7 +24,7 @@ func IncidentKinds() []string {
 	return []string{
 		"takeover", "fenced", "stranded", "quarantine", "dismissed", "delete-incomplete",
 		catalog.AuditLoss, "accept-loss", "lost", "lost-commits", "rolled-back", "rebuild",
-		"void", "gone", "damage", "corruption", "repaired", "bucket", "clock", "lifecycle",
+		"void", "gone", "damage", "corruption", "repaired", "bucket", "clock", "lifecycle", "store-defect",
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"net/http/httputil"
 	"sync"
 	"sync/atomic"
+	"slices"
 	"testing"
 
 	"github.com/minio/minio-go/v7"
@@ -109,11 +110,11 @@ func parentAndChild(t *testing.T, open Opener, to Target, kind realstore.Kind) {
 		}
 		listed = append(listed, info.Key)
 	}
-	shown := "a"
-	if kind == realstore.KindSeaweedFS { // it hides the parent instead
-		shown = "a/b"
+	shown := []string{"a"}
+	if kind == realstore.KindSeaweedFS { // it hides neither
+		shown = []string{"a", "a/b"}
 	}
-	if len(listed) != 1 || listed[0] != shown {
+	if !slices.Equal(listed, shown) {
 		t.Errorf("%s lists %q now: the rule on keys may have become needless", kind, listed)
 	}
 	if got, _, err := store.ReadAll(ctx, "a/b", 10); err != nil || string(got) != "child" {

@@ -109,6 +109,9 @@ func (a *Asked) rule(r Rule) {
 // known enters an answer that is none under its fields, and says whether it is one. That
 // nothing is configured is an answer too.
 func (a *Asked) known(ex *Exchange, key string, err error, fields ...string) bool {
+	if defect := defectOf(ex.Header().Get("Server")); defect != "" {
+		a.got.Defect = defect
+	}
 	err = Verdict(ex, key, err)
 	var answer *Answer
 	if errors.As(err, &answer) {
@@ -139,6 +142,10 @@ func (a *Asked) Result() (objstore.Settings, error) {
 		for _, err := range a.got.Unknown {
 			return objstore.Settings{}, err // one says it all
 		}
+	}
+	// During an outage, the responses may be a proxy's, without the store's Server header.
+	if err := a.got.Unknown["Expiry"]; a.got.Defect == "" && errors.Is(err, objstore.ErrUnavailable) {
+		a.got.Unknown["Defect"] = err
 	}
 	return a.got, nil
 }
