@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
+	"slices"
 	"sync"
 	"sync/atomic"
-	"slices"
 	"testing"
 
 	"github.com/minio/minio-go/v7"
