@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/namelog"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
@@ -91,7 +90,7 @@ func (a *Auditor) eraseLateTrims(ctx context.Context, chain segment.Chain) error
 // forgetPurged forgets those of the streams that are finished, with their cursors. The search has
 // found none of their rows in an object. It reports whether their names are erased.
 func (p *purge) forgetPurged(ctx context.Context, streams []catalog.Stream) (erased bool, _ error) {
-	if err := namelog.RecordPurges(ctx, p.Catalog, streams); err != nil {
+	if err := forgotten.RecordPurges(ctx, p.Catalog, streams); err != nil {
 		return false, err
 	}
 	f, err := p.newFinished(ctx)

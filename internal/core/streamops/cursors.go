@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/namelog"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -266,11 +266,11 @@ func (m *Manager) ResetCursor(ctx context.Context, id CursorID, to segment.Pos) 
 	}
 	c := cursor{id: id, Next: later(to, plan.LiveFrom), version: catalog.AnyVersion}
 	resumesCopy := !created && len(plan.Refs) > 0
-	if !namelog.IsUndelete(id.Name) || resumesCopy {
+	if !forgotten.IsUndelete(id.Name) || resumesCopy {
 		return c.Next, m.saveCursorDurably(ctx, &c)
 	}
 	return c.Next, journal.Batch(ctx, func(ctx context.Context) error {
-		if err := namelog.RecordUndelete(ctx, m.cat, &plan.Stream); err != nil {
+		if err := forgotten.RecordUndelete(ctx, m.cat, &plan.Stream); err != nil {
 			return err
 		}
 		return m.saveCursor(ctx, &c)

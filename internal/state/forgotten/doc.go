@@ -10,4 +10,8 @@
 //
 // The horizon can only show that a name may have had rows. Reads and salvage then fail safe.
 // So that salvage need not, a stream keeps a record by name while any disk is outstanding.
+//
+// A NameLog remembers the latest purges or undeletes, for those who hold copies of a stream's rows. It has
+// one record for each group of names, and only a hash of each name, because it outlives a purged stream.
+// A full group drops its oldest entry and keeps that entry's time, so a reader can tell whether it has missed any.
 package forgotten

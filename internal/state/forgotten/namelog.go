@@ -1,4 +1,4 @@
-package namelog
+package forgotten
 
 import (
 	"context"
@@ -17,35 +17,35 @@ import (
 // groupEntries keeps the records of one kind within about 1 MiB.
 const groupEntries = 64
 
-// Hash stands for a stream's name. It is stored, so it must never change.
-type Hash uint64
+// NameHash stands for a stream's name. It is stored, so it must never change.
+type NameHash uint64
 
 // HashOf returns the first eight bytes of the name's SHA-256.
-func HashOf(name string) Hash {
+func HashOf(name string) NameHash {
 	sum := sha256.Sum256([]byte(name))
-	return Hash(binary.BigEndian.Uint64(sum[:]))
+	return NameHash(binary.BigEndian.Uint64(sum[:]))
 }
 
-func (h Hash) group() string { return fmt.Sprintf("%02x", uint8(h>>56)) }
+func (h NameHash) group() string { return fmt.Sprintf("%02x", uint8(h>>56)) }
 
 // Stamp orders the entries of a group. It is the catalog's time in Unix nanoseconds, because a
 // counter would repeat its values after a rebuild.
 type Stamp int64
 
-// Entry is the latest purge or undelete of a name.
-type Entry struct {
-	Name Hash  `json:"name,string"`
-	At   Stamp `json:"at,string"`
+// logEntry is the latest purge or undelete of a name.
+type logEntry struct {
+	Name NameHash `json:"name,string"`
+	At   Stamp    `json:"at,string"`
 	// Before follows the rows that the stream had then.
 	Before segment.Pos `json:"before"`
 }
 
-type group struct {
-	Entries []Entry `json:"entries"` // oldest first
-	Dropped Stamp   `json:"dropped,string,omitempty"`
+type logGroup struct {
+	Entries []logEntry `json:"entries"` // oldest first
+	Dropped Stamp      `json:"dropped,string,omitempty"`
 }
 
-func (g *group) newest() Stamp {
+func (g *logGroup) newest() Stamp {
 	if len(g.Entries) == 0 {
 		return g.Dropped
 	}
@@ -53,20 +53,20 @@ func (g *group) newest() Stamp {
 }
 
 // add reports false for an entry that the group already has.
-func (g *group) add(e Entry) bool {
-	if slices.ContainsFunc(g.Entries, func(old Entry) bool { return old.Name == e.Name && old.Before == e.Before }) {
+func (g *logGroup) add(e logEntry) bool {
+	if slices.ContainsFunc(g.Entries, func(old logEntry) bool { return old.Name == e.Name && old.Before == e.Before }) {
 		return false
 	}
 	e.At = max(e.At, g.newest()+1)
-	g.Entries = append(slices.DeleteFunc(g.Entries, func(old Entry) bool { return old.Name == e.Name }), e)
+	g.Entries = append(slices.DeleteFunc(g.Entries, func(old logEntry) bool { return old.Name == e.Name }), e)
 	if len(g.Entries) > groupEntries {
 		g.Dropped, g.Entries = g.Entries[0].At, g.Entries[1:]
 	}
 	return true
 }
 
-// record does nothing in a catalog without a state table.
-func record(ctx context.Context, cat catalog.Catalog, prefix string, entries []Entry) error {
+// addEntries does nothing in a catalog without a state table.
+func addEntries(ctx context.Context, cat catalog.Catalog, prefix string, entries []logEntry) error {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -74,14 +74,14 @@ func record(ctx context.Context, cat catalog.Catalog, prefix string, entries []E
 	if err != nil {
 		return err
 	}
-	byKey := map[string][]Entry{}
+	byKey := map[string][]logEntry{}
 	for _, e := range entries {
 		e.At = Stamp(now.UnixNano())
 		key := prefix + e.Name.group()
 		byKey[key] = append(byKey[key], e)
 	}
 	keys := slices.Sorted(maps.Keys(byKey))
-	err = statetable.UpdateAll(ctx, catalog.StateOf(cat), keys, func(i int, g *group, _ bool) (changed bool, _ error) {
+	err = statetable.UpdateAll(ctx, catalog.StateOf(cat), keys, func(i int, g *logGroup, _ bool) (changed bool, _ error) {
 		for _, e := range byKey[keys[i]] {
 			changed = g.add(e) || changed
 		}
@@ -93,9 +93,9 @@ func record(ctx context.Context, cat catalog.Catalog, prefix string, entries []E
 	return err
 }
 
-// Log is the entries of one kind. The zero value is empty.
-type Log struct {
-	entries map[Hash]Entry
+// NameLog is the entries of one kind. The zero value is empty.
+type NameLog struct {
+	entries map[NameHash]logEntry
 	dropped map[string]Stamp // by group
 	newest  Seen
 }
@@ -103,16 +103,16 @@ type Log struct {
 // Seen has the newest entry of each group that a reader has handled.
 type Seen map[string]Stamp
 
-func load(ctx context.Context, cat catalog.Catalog, prefix string) (Log, error) {
+func loadLog(ctx context.Context, cat catalog.Catalog, prefix string) (NameLog, error) {
 	records, err := catalog.AllState(ctx, catalog.StateOf(cat), prefix)
 	if err != nil {
-		return Log{}, err
+		return NameLog{}, err
 	}
-	l := Log{entries: map[Hash]Entry{}, dropped: map[string]Stamp{}, newest: Seen{}}
+	l := NameLog{entries: map[NameHash]logEntry{}, dropped: map[string]Stamp{}, newest: Seen{}}
 	for _, r := range records {
-		var g group
+		var g logGroup
 		if err := statetable.Decode(r, &g); err != nil {
-			return Log{}, err
+			return NameLog{}, err
 		}
 		for _, e := range g.Entries {
 			l.entries[e.Name] = e
@@ -124,10 +124,10 @@ func load(ctx context.Context, cat catalog.Catalog, prefix string) (Log, error) 
 }
 
 // Dropped returns the time of the newest entry that the name's group has dropped, or zero.
-func (l Log) Dropped(name string) Stamp { return l.dropped[HashOf(name).group()] }
+func (l NameLog) Dropped(name string) Stamp { return l.dropped[HashOf(name).group()] }
 
 // HasNews reports whether any entry was added after seen.
-func (l Log) HasNews(seen Seen) bool {
+func (l NameLog) HasNews(seen Seen) bool {
 	for name, at := range l.newest {
 		if at > seen[name] {
 			return true
@@ -137,20 +137,20 @@ func (l Log) HasNews(seen Seen) bool {
 }
 
 // Added reports whether the name has an entry that was added after seen.
-func (l Log) Added(name string, seen Seen) bool {
+func (l NameLog) Added(name string, seen Seen) bool {
 	h := HashOf(name)
 	e, ok := l.entries[h]
 	return ok && e.At > seen[h.group()]
 }
 
 // MayHaveMissed reports whether the name's group has dropped an entry that was added after seen.
-func (l Log) MayHaveMissed(name string, seen Seen) bool {
+func (l NameLog) MayHaveMissed(name string, seen Seen) bool {
 	group := HashOf(name).group()
 	return l.dropped[group] > seen[group]
 }
 
 // SeenAfter returns seen with all of the log's entries. It never moves back, because the log may be an older copy.
-func (l Log) SeenAfter(seen Seen) Seen {
+func (l NameLog) SeenAfter(seen Seen) Seen {
 	all := Seen{}
 	maps.Copy(all, seen)
 	for name, at := range l.newest {

@@ -1,4 +1,4 @@
-package namelog
+package forgotten_test
 
 import (
 	"fmt"
@@ -6,16 +6,18 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
 func TestFullGroupTellsReadersWhatTheyMissed(t *testing.T) {
+	const groupEntries = 64
 	cat, end := memory.New(memory.Options{}), segment.Pos{Epoch: 1, Seq: 9}
-	purge := func(streams []catalog.Stream) Purges {
-		if err := RecordPurges(t.Context(), cat, streams); err != nil {
+	purge := func(streams []catalog.Stream) forgotten.Purges {
+		if err := forgotten.RecordPurges(t.Context(), cat, streams); err != nil {
 			t.Fatal(err)
 		}
-		p, err := LoadPurges(t.Context(), cat)
+		p, err := forgotten.LoadPurges(t.Context(), cat)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -23,7 +25,7 @@ func TestFullGroupTellsReadersWhatTheyMissed(t *testing.T) {
 	}
 	var streams []catalog.Stream
 	for i := 0; len(streams) <= groupEntries; i++ {
-		if name := fmt.Sprint(i); HashOf(name).group() == "00" {
+		if name := fmt.Sprint(i); forgotten.HashOf(name)>>56 == 0 {
 			streams = append(streams, catalog.Stream{Name: name, LiveFrom: end})
 		}
 	}
@@ -42,7 +44,7 @@ func TestFullGroupTellsReadersWhatTheyMissed(t *testing.T) {
 }
 
 func TestHashNeverChanges(t *testing.T) {
-	if got := HashOf("abc"); got != 0xba7816bf8f01cfea || got.group() != "ba" {
-		t.Errorf("got %x in group %s", got, got.group())
+	if got := forgotten.HashOf("abc"); got != 0xba7816bf8f01cfea {
+		t.Errorf("got %x", got)
 	}
 }

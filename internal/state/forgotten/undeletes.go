@@ -1,4 +1,4 @@
-package namelog
+package forgotten
 
 import (
 	"context"
@@ -16,17 +16,17 @@ func IsUndelete(origin string) bool { return strings.HasPrefix(origin, "undelete
 
 // RecordUndelete notes that a stream receives rows from a backup.
 func RecordUndelete(ctx context.Context, cat catalog.Catalog, s *catalog.Stream) error {
-	if err := record(ctx, cat, undeleteKeys, []Entry{{Name: HashOf(s.Name), Before: s.Last.Next()}}); err != nil {
+	if err := addEntries(ctx, cat, undeleteKeys, []logEntry{{Name: HashOf(s.Name), Before: s.Last.Next()}}); err != nil {
 		return fmt.Errorf("record the undelete: %w", err)
 	}
 	return nil
 }
 
 // LoadUndeletes returns the undeletes of streams. A topic has its undelete as the source of its import.
-func LoadUndeletes(ctx context.Context, cat catalog.Catalog) (Log, error) {
-	l, err := load(ctx, cat, undeleteKeys)
+func LoadUndeletes(ctx context.Context, cat catalog.Catalog) (NameLog, error) {
+	l, err := loadLog(ctx, cat, undeleteKeys)
 	if err != nil {
-		return Log{}, fmt.Errorf("list the undeletes: %w", err)
+		return NameLog{}, fmt.Errorf("list the undeletes: %w", err)
 	}
 	return l, nil
 }

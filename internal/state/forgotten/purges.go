@@ -1,4 +1,4 @@
-package namelog
+package forgotten
 
 import (
 	"context"
@@ -14,11 +14,11 @@ const purgeKeys = statetable.Rebuild + "purged/"
 
 // RecordPurges must precede the removal of the streams and of their purge markers.
 func RecordPurges(ctx context.Context, cat catalog.Catalog, streams []catalog.Stream) error {
-	entries := make([]Entry, len(streams))
+	entries := make([]logEntry, len(streams))
 	for i := range streams {
-		entries[i] = Entry{Name: HashOf(streams[i].Name), Before: streams[i].LiveFrom}
+		entries[i] = logEntry{Name: HashOf(streams[i].Name), Before: streams[i].LiveFrom}
 	}
-	if err := record(ctx, cat, purgeKeys, entries); err != nil {
+	if err := addEntries(ctx, cat, purgeKeys, entries); err != nil {
 		return fmt.Errorf("record the purges: %w", err)
 	}
 	return nil
@@ -26,8 +26,8 @@ func RecordPurges(ctx context.Context, cat catalog.Catalog, streams []catalog.St
 
 // Purges has the recorded purges, and those that are still pending.
 type Purges struct {
-	Log
-	pending map[Hash]segment.Pos
+	NameLog
+	pending map[NameHash]segment.Pos
 }
 
 // LoadPurges reads the markers before the records, so it misses no purge that finishes meanwhile.
@@ -36,15 +36,15 @@ func LoadPurges(ctx context.Context, cat catalog.Catalog) (Purges, error) {
 	if err != nil {
 		return Purges{}, fmt.Errorf("list the pending purges: %w", err)
 	}
-	finished, err := load(ctx, cat, purgeKeys)
+	finished, err := loadLog(ctx, cat, purgeKeys)
 	if err != nil {
 		return Purges{}, fmt.Errorf("list the finished purges: %w", err)
 	}
-	return Purges{Log: finished, pending: pending}, nil
+	return Purges{NameLog: finished, pending: pending}, nil
 }
 
-func pendingPurges(ctx context.Context, cat catalog.Catalog) (map[Hash]segment.Pos, error) {
-	pending := map[Hash]segment.Pos{}
+func pendingPurges(ctx context.Context, cat catalog.Catalog) (map[NameHash]segment.Pos, error) {
+	pending := map[NameHash]segment.Pos{}
 	for after := ""; ; {
 		markers, err := cat.MarkersOf(ctx, catalog.DutyPurge, after, catalog.MaxPage)
 		if err != nil {
