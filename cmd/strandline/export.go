@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/service/export"
 	"github.com/strandline/strandline/internal/service/exportsource"
 	"github.com/strandline/strandline/internal/service/node"
@@ -37,10 +36,10 @@ func (a *app) exportCommand() *cobra.Command {
 		Short: "Write streams or a topic to Parquet or NDJSON files, each row once",
 		Long: "The destination is the checkpoint: the same command continues after an interruption, and a later run adds only new rows. " +
 			"The first run fixes the deployment, the selection, the format, --since and the number of parts. --until may change.\n\n" +
-			"The columns are stream, position, time and payload. --topic adds partition, offset, key and headers. " +
+			"The columns are stream, position, time and payload. Kafka records also have partition, offset, key and headers. " +
 			"Aborted and undecided records are left out.\n\n" +
-			"Only uploaded rows are exported. With a data directory, the running writer is first asked to upload the rest. " +
-			"Deletes and purges do not reach exported files.\n\n" + withoutCatalogHelp,
+			"Only uploaded rows are exported, so the command first waits for the writers to upload the rest. " +
+			"Deletes and purges do not reach exported files. After a purge, the next run names the files that hold the purged rows.\n\n" + withoutCatalogHelp,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runExport(cmd, &f) },
 	}
@@ -109,16 +108,22 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	if err != nil {
 		return fmt.Errorf("open --to: %w", err)
 	}
-	uploaded := !f.backend.cold() && a.flushWriters(ctx, t, &f.caller)
 	from, err := exportsource.New(t.Node)
 	if err != nil {
 		return err
+	}
+	var unpublished []segment.Shard
+	if !t.Indexed {
+		unpublished, err = from.AwaitUploads(ctx, func(owner string) bool { return a.flushWriter(ctx, t, &f.caller, owner) })
+		if err != nil {
+			return err
+		}
 	}
 	o := f.options
 	o.Deployment, o.Progress = t.Deployment, a.exportProgress()
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
 	result, err := export.Run(ctx, from, to, o)
-	report := newExportReport(result, t.Indexed, uploaded)
+	report := exportReport{Report: result, Undecided: append([]string{}, result.Source.Undecided...), Unpublished: unpublished}
 	hasFindings := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
 	if a.json && hasFindings {
 		err = errors.Join(err, a.printJSON(report))
@@ -166,43 +171,18 @@ type exportReport struct {
 	Unpublished []segment.Shard `json:"unpublished"` // nil for an index, which knows nothing about writers
 }
 
-func newExportReport(r export.Report, indexed, uploaded bool) exportReport {
-	report := exportReport{Report: r, Undecided: append([]string{}, r.Source.Undecided...), Unpublished: []segment.Shard{}}
-	if indexed {
-		report.Unpublished = nil
-	} else if !uploaded {
-		report.Unpublished = append(report.Unpublished, r.Source.Unpublished...)
-	}
-	return report
-}
-
-// flushWriters reports whether every writer has uploaded the rows that it had acknowledged.
-func (a *app) flushWriters(ctx context.Context, t *tier, caller *callerFlags) bool {
+// flushWriter reports whether a writer has uploaded the rows that it had acknowledged.
+func (a *app) flushWriter(ctx context.Context, t *tier, caller *callerFlags, owner string) bool {
 	ctx, cancel := context.WithTimeout(ctx, commandPatience)
 	defer cancel()
 	via, err := a.routeIn(ctx, t, caller, 0)
+	if err == nil {
+		_, err = via.Admin(ctx, owner, func(c *client.Client) error { return c.Flush(ctx) })
+	}
 	if err != nil {
-		return false
+		a.warnIncomplete(fmt.Errorf("the writer at %s did not upload its recent rows: %w", owner, err))
 	}
-	origins, err := direct.OfAllShards(ctx, via.Session)
-	uploaded := err == nil
-	asked := map[string]bool{}
-	for _, o := range origins {
-		if o.Published || asked[o.Owner] {
-			continue
-		}
-		if !o.Leased || o.Owner == "" {
-			uploaded = false
-			continue
-		}
-		asked[o.Owner] = true
-		_, err := via.Admin(ctx, o.Owner, func(c *client.Client) error { return c.Flush(ctx) })
-		if err != nil {
-			a.warnIncomplete(fmt.Errorf("the writer at %s did not upload its recent rows: %w", o.Owner, err))
-			uploaded = false
-		}
-	}
-	return uploaded && len(asked) > 0
+	return err == nil
 }
 
 func explainExportError(err error) error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -89,7 +90,13 @@ func TestExportOfATopicUnderAnyPrefix(t *testing.T) {
 		up.end(t)
 		cli(t, "", "export", "--topic", "t", "--no-catalog", "--dir", dir, "--to", out).want(t, exitOK)
 		wantExported(t, out, "1 2 3")
-		cli(t, "", "export", "--prefix", "", "--dir", dir, "--to", t.TempDir()).want(t, exitOK, "warning", "--topic")
+		all := t.TempDir()
+		cli(t, "", "export", "--prefix", "", "--format", "ndjson", "--dir", dir, "--to", all).want(t, exitOK)
+		lines, err := os.ReadFile(filepath.Join(all, "part-0001-of-0001-00000001.ndjson"))
+		stopOnError(t, err)
+		if !strings.Contains(string(lines), `"partition":0,"offset":2,"key":null`) {
+			t.Errorf("--prefix exported %s", lines)
+		}
 	}
 }
 

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -39,4 +41,54 @@ func TestExportReportsAMistypedPrefixAndARecreatedTopic(t *testing.T) {
 	if strings.Contains(notes, "no stream") || strings.Contains(notes, "--server") {
 		t.Errorf("two parts for one stream printed %q", notes)
 	}
+}
+
+func TestExportAfterAPurgeAnUndeleteAndARestore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a server, an undelete and a restore")
+	}
+	t.Parallel()
+	dir, out, vault := t.TempDir(), t.TempDir(), "file://"+t.TempDir()
+	up := startUp(t, dir, "--shards", "1")
+	add := func(stream, row string) {
+		cli(t, row, "append", stream, "--ack", "shared", "--server", up.url).want(t, exitOK)
+	}
+	export := func(args ...string) result {
+		return cli(t, "", with([]string{"export", "--prefix", "a/", "--dir", dir, "--to", out}, args...)...)
+	}
+	wantSilence := func() {
+		t.Helper()
+		if r := export(); r.code != exitOK || r.err != "" {
+			t.Fatalf("nothing is missing, but the export returned %+v", r)
+		}
+	}
+	add("a/fees", "5")
+	wantSilence()
+	add("a/private", "secret")
+	wantSilence()
+	add("a/private", "unexported")
+	cli(t, "", "rm", "a/private", "--purge", "--yes", "--server", up.url).want(t, exitOK)
+	purged := export("--json")
+	purged.want(t, exitOK, `"purged"`, "00000002.parquet")
+	if strings.Contains(purged.out, "00000001.parquet") {
+		t.Errorf("the first file has no purged row: %s", purged.out)
+	}
+	wantSilence()
+
+	cli(t, "", "backup", "run", "--dir", dir, "--to", vault).want(t, exitOK)
+	cli(t, "", "rm", "a/fees", "--yes", "--server", up.url).want(t, exitOK)
+	cli(t, "", "backup", "undelete", vault, "--stream", "a/fees", "--server", up.url).want(t, exitOK)
+	export().want(t, exitFailed, "undelete", "a/fees", "00000001.parquet", "--skip-expired")
+	wantExported(t, out, "5 secret")
+	export("--skip-expired").want(t, exitOK, "undelete")
+	wantSilence()
+
+	up.end(t)
+	for _, lost := range []string{"bucket", "writer"} {
+		stopOnError(t, os.RemoveAll(filepath.Join(dir, lost)))
+	}
+	cli(t, "", "backup", "restore", vault, "--dir", dir, "--keep-id", "--yes").want(t, exitDamage)
+	export("--json").want(t, exitFailed, `"restored"`)
+	export("--skip-expired").want(t, exitOK, "restored")
+	wantSilence()
 }

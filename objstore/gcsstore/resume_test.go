@@ -71,8 +71,8 @@ func moveFiles(t *testing.T, store *objstore.Store) (rows int) {
 
 func TestKilledExportPublishesOnce(t *testing.T) {
 	t.Parallel()
-	// Three records, the marker, a part, the commit, compose, move, the cleanup and the confirmation.
-	const allWrites = 10
+	// Three records, the marker, a part, the commit, compose, move, the cleanup, the list of streams and the confirmation.
+	const allWrites = 11
 	var cases sync.WaitGroup // they mostly wait for the limit on rewrites, so all run at once
 	for writes := range int64(allWrites) {
 		for _, moved := range []bool{false, true} {

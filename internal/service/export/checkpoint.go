@@ -27,6 +27,7 @@ type checkpoint struct {
 // pendingFile is the next file. It is committed, and may or may not be published.
 type pendingFile struct {
 	staged
+	streamList
 	Rows   int64           `json:"rows"`
 	Cursor json.RawMessage `json:"cursor"`
 	// PartsLost records errPartsLost, which the store no longer shows once the upload is deleted.
@@ -144,6 +145,9 @@ func (l *ledger) conclude(ctx context.Context, err error, missing MissingFile) e
 	switch {
 	case gone && file.PartsLost: // its rows are exported again
 	case err == nil, gone && missing == FileMoved:
+		if err := l.saveList(ctx, file.streamList); err != nil {
+			return err
+		}
 		l.state.Files++
 		l.state.Rows += file.Rows
 		l.state.Cursor = file.Cursor

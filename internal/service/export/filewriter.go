@@ -12,10 +12,21 @@ import (
 const (
 	// batchBytes fits a core's cache, and is large enough to make the handover cheap.
 	batchBytes = 256 << 10
+	// batchRows ends a batch of tiny rows, which take more memory than their bytes.
+	batchRows = 1536
 	// batchCount lets the source read on while the encoder writes a row group, and the reverse while a chunk is decoded.
 	batchCount = 24
 	// fixedBytes is counted for each row and header, so that empty ones also fill a batch or file.
 	fixedBytes = 40
+)
+
+// columns selects a file's schema.
+type columns int
+
+const (
+	streamColumns columns = iota
+	topicColumns          // adds those of Kafka records
+	mixedColumns          // also, but the partition and offset of other rows are null
 )
 
 // encoder writes one file. It does not keep the rows.
@@ -67,6 +78,7 @@ type fileWriter struct {
 	out         stagingWriter
 	encoder     encoder // belongs to the goroutine while it runs
 	rows, bytes int64
+	streams     streamSet
 
 	filling *batch
 	free    chan *batch
@@ -75,21 +87,22 @@ type fileWriter struct {
 	failed  context.Context
 }
 
-func newFileWriter(out stagingWriter, format Format, ofTopic bool) *fileWriter {
+func newFileWriter(out stagingWriter, format Format, schema columns) *fileWriter {
 	w := &fileWriter{out: out, filling: &batch{}, free: make(chan *batch, batchCount)}
 	for range batchCount - 1 {
 		w.free <- &batch{}
 	}
 	if format == Parquet {
-		w.encoder = newParquetEncoder(out, ofTopic)
+		w.encoder = newParquetEncoder(out, schema)
 	} else {
-		w.encoder = newNDJSONEncoder(out, ofTopic)
+		w.encoder = newNDJSONEncoder(out, schema)
 	}
 	return w
 }
 
 func (w *fileWriter) add(row *exportsource.Row) error {
 	size := rowBytes(row)
+	w.streams.add(row.Stream)
 	w.rows++
 	w.bytes += int64(size)
 	if size > 4*batchBytes { // queued copies of large rows would exceed the memory budget
@@ -100,7 +113,7 @@ func (w *fileWriter) add(row *exportsource.Row) error {
 	}
 	w.filling.add(row)
 	w.filling.bytes += size
-	if w.filling.bytes < batchBytes {
+	if w.filling.bytes < batchBytes && len(w.filling.rows) < batchRows {
 		return nil
 	}
 	return w.send()

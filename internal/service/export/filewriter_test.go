@@ -40,7 +40,7 @@ func (*smallDisk) abort()                  {}
 
 func encodeFile(format Format, rows []exportsource.Row, limit int) ([]byte, error) {
 	disk := &smallDisk{limit: limit}
-	w := newFileWriter(disk, format, true)
+	w := newFileWriter(disk, format, topicColumns)
 	defer w.abort()
 	for _, row := range rows {
 		row.Payload = bytes.Clone(row.Payload)
@@ -111,7 +111,7 @@ func TestParquetWithLargeRows(t *testing.T) {
 
 func TestEncodersDoNotAllocatePerRow(t *testing.T) {
 	rows := records(1000)
-	for _, e := range []encoder{newParquetEncoder(io.Discard, true), newNDJSONEncoder(io.Discard, true)} {
+	for _, e := range []encoder{newParquetEncoder(io.Discard, topicColumns), newNDJSONEncoder(io.Discard, topicColumns)} {
 		if n := testing.AllocsPerRun(10, func() { wantErr(t, e.encode(rows), nil) }); n > 100 {
 			t.Errorf("%T: %.0f allocations for 1,000 rows", e, n)
 		}

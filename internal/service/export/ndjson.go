@@ -19,10 +19,10 @@ const pieceBytes = 48 << 10
 
 // ndjsonEncoder gives every line the same fields, because readers infer a schema from the first lines.
 type ndjsonEncoder struct {
-	out     io.Writer
-	ofTopic bool
-	buffer  []byte
-	err     error // of the first failed write
+	out    io.Writer
+	schema columns
+	buffer []byte
+	err    error // of the first failed write
 
 	// Consecutive rows mostly share these.
 	stream     string
@@ -31,8 +31,8 @@ type ndjsonEncoder struct {
 	secondText []byte
 }
 
-func newNDJSONEncoder(out io.Writer, ofTopic bool) *ndjsonEncoder {
-	return &ndjsonEncoder{out: out, ofTopic: ofTopic}
+func newNDJSONEncoder(out io.Writer, schema columns) *ndjsonEncoder {
+	return &ndjsonEncoder{out: out, schema: schema}
 }
 
 func (e *ndjsonEncoder) encode(rows []exportsource.Row) error {
@@ -45,7 +45,7 @@ func (e *ndjsonEncoder) encode(rows []exportsource.Row) error {
 		b = appendPosition(append(b, `","position":"`...), row.Pos)
 		e.buffer = e.appendTime(append(b, `","time":"`...), time.Unix(0, row.Time))
 		e.putValue(`","payload":`, `,"payload_base64":`, row.Payload)
-		if e.ofTopic {
+		if e.schema != streamColumns {
 			e.putRecord(row)
 		}
 		e.put("}\n")
@@ -66,8 +66,12 @@ func (e *ndjsonEncoder) appendTime(b []byte, t time.Time) []byte {
 }
 
 func (e *ndjsonEncoder) putRecord(row *exportsource.Row) {
-	e.buffer = strconv.AppendInt(append(e.buffer, `,"partition":`...), int64(row.Partition), 10)
-	e.buffer = strconv.AppendInt(append(e.buffer, `,"offset":`...), row.Offset, 10)
+	if e.schema == mixedColumns && !row.InTopic {
+		e.put(`,"partition":null,"offset":null`)
+	} else {
+		e.buffer = strconv.AppendInt(append(e.buffer, `,"partition":`...), int64(row.Partition), 10)
+		e.buffer = strconv.AppendInt(append(e.buffer, `,"offset":`...), row.Offset, 10)
+	}
 	e.putValue(`,"key":`, `,"key_base64":`, row.Key)
 	e.put(`,"headers":[`)
 	for i, h := range row.Headers {

@@ -19,6 +19,8 @@ import (
 const (
 	// rowGroupBytes bounds the compressed pages that are held in memory.
 	rowGroupBytes = 16 << 20
+	// rowGroupStreams bounds the dictionary of stream names, which the library does not count.
+	rowGroupStreams = 1 << 15
 	// pageBytes ends a page of payloads after each batch, so that the library's copies of it stay in a core's cache.
 	pageBytes = batchBytes / 2
 	// writeBytes is the size of the blocks that hold a row group. They are written without another copy.
@@ -43,6 +45,16 @@ type (
 		Key       []byte         `parquet:"key,optional"`
 		Headers   []headerSchema `parquet:"headers,list"`
 	}
+	mixedSchema struct {
+		Stream    string         `parquet:"stream,dict"`
+		Position  string         `parquet:"position"`
+		Time      int64          `parquet:"time,timestamp(microsecond)"`
+		Payload   []byte         `parquet:"payload,optional"`
+		Partition *int32         `parquet:"partition"`
+		Offset    *int64         `parquet:"offset"`
+		Key       []byte         `parquet:"key,optional"`
+		Headers   []headerSchema `parquet:"headers,list"`
+	}
 	headerSchema struct {
 		Key   string `parquet:"key"`
 		Value []byte `parquet:"value,optional"`
@@ -63,7 +75,7 @@ const (
 	columnCount
 )
 
-// parquetWriter is a parquet.GenericWriter of either schema.
+// parquetWriter is a parquet.GenericWriter of any schema.
 type parquetWriter interface {
 	ColumnWriters() []*parquet.ColumnWriter
 	Size() int64
@@ -77,14 +89,15 @@ type parquetEncoder struct {
 	out        io.Writer
 	buffer     *bufio.Writer // between writer and out
 	writer     parquetWriter
-	ofTopic    bool
-	groupStart int64 // the file's size before the open row group
+	schema     columns
+	groupStart int64     // the file's size before the open row group
+	streams    streamSet // of that group
 
 	columns [columnCount][]parquet.Value
 	text    []byte // the bytes of this batch's strings
 }
 
-func newParquetEncoder(out io.Writer, ofTopic bool) *parquetEncoder {
+func newParquetEncoder(out io.Writer, schema columns) *parquetEncoder {
 	options := []parquet.WriterOption{
 		parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain), parquet.WriteBufferSize(0),
@@ -94,10 +107,13 @@ func newParquetEncoder(out io.Writer, ofTopic bool) *parquetEncoder {
 	for _, column := range []string{"payload", "key", "headers.list.element.key", "headers.list.element.value"} {
 		options = append(options, parquet.SkipPageBounds(strings.Split(column, ".")...))
 	}
-	e := &parquetEncoder{out: out, buffer: bufio.NewWriter(out), ofTopic: ofTopic}
-	if ofTopic {
+	e := &parquetEncoder{out: out, buffer: bufio.NewWriter(out), schema: schema}
+	switch schema {
+	case topicColumns:
 		e.writer = parquet.NewGenericWriter[topicSchema](e.buffer, options...)
-	} else {
+	case mixedColumns:
+		e.writer = parquet.NewGenericWriter[mixedSchema](e.buffer, options...)
+	case streamColumns:
 		e.writer = parquet.NewGenericWriter[streamSchema](e.buffer, options...)
 	}
 	return e
@@ -110,11 +126,11 @@ func (e *parquetEncoder) encode(rows []exportsource.Row) error {
 	if err := errors.Join(e.writePayloads(rows), others.Wait()); err != nil {
 		return err
 	}
-	if e.writer.Size()-e.groupStart < rowGroupBytes {
+	if e.writer.Size()-e.groupStart < rowGroupBytes && e.streams.distinct < rowGroupStreams {
 		return nil
 	}
 	err := e.writer.Flush()
-	e.groupStart = e.writer.Size()
+	e.groupStart, e.streams = e.writer.Size(), streamSet{}
 	return err
 }
 
@@ -134,6 +150,7 @@ func (e *parquetEncoder) writeOthers(rows []exportsource.Row) error {
 		row := &rows[i]
 		if i == 0 || row.Stream != rows[i-1].Stream {
 			stream = e.textValue(row.Stream)
+			e.streams.add(row.Stream)
 		}
 		streams[i] = stream
 		e.text = appendPosition(e.text, row.Pos)
@@ -143,7 +160,7 @@ func (e *parquetEncoder) writeOthers(rows []exportsource.Row) error {
 		} else {
 			times[i] = parquet.Int64Value(time.Unix(0, row.Time).UnixMicro())
 		}
-		if e.ofTopic {
+		if e.schema != streamColumns {
 			e.putRecord(row)
 		}
 	}
@@ -186,8 +203,16 @@ func nullable(column int, value []byte, repetition, nullLevel int) parquet.Value
 }
 
 func (e *parquetEncoder) putRecord(row *exportsource.Row) {
-	e.put(partitionColumn, parquet.Int32Value(row.Partition))
-	e.put(offsetColumn, parquet.Int64Value(row.Offset))
+	partition, offset := parquet.Int32Value(row.Partition), parquet.Int64Value(row.Offset)
+	switch {
+	case e.schema == topicColumns:
+	case row.InTopic:
+		partition, offset = partition.Level(0, 1, partitionColumn), offset.Level(0, 1, offsetColumn)
+	default:
+		partition, offset = parquet.NullValue(), parquet.NullValue()
+	}
+	e.put(partitionColumn, partition)
+	e.put(offsetColumn, offset)
 	e.put(keyColumn, nullable(keyColumn, row.Key, 0, 0))
 	if len(row.Headers) == 0 {
 		e.put(headerKeyColumn, parquet.NullValue())

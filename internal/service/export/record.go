@@ -7,18 +7,20 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 const (
-	recordMagic   = "strandline-export"
-	recordVersion = 1
+	recordMagic = "strandline-export"
+	// recordVersion 2 has packed cursors, which release 0.6.0 would read as empty.
+	recordVersion = 2
 )
 
 var errNewerRecord = errors.New("a newer version of strandline wrote it; upgrade this one")
 
 // record is what the destination stores besides data.
 type record interface {
-	binding | checkpoint
+	binding | checkpoint | streamList
 	valid() bool
 }
 
@@ -32,7 +34,7 @@ func encodeRecord[R record](r R) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(append(recordHeader(recordVersion, body), '\n'), body...), nil
+	return slices.Concat(recordHeader(recordVersion, body), []byte{'\n'}, body), nil
 }
 
 func decodeRecord[R record](data []byte) (r R, _ error) {
@@ -42,7 +44,7 @@ func decodeRecord[R record](data []byte) (r R, _ error) {
 	if err == nil && version > recordVersion {
 		return r, errNewerRecord
 	}
-	if !bytes.Equal(header, recordHeader(recordVersion, body)) {
+	if !bytes.Equal(header, recordHeader(max(version, 1), body)) {
 		return r, errors.New("its checksum is wrong")
 	}
 	if err := json.Unmarshal(body, &r); err != nil {

@@ -28,8 +28,8 @@ func reencoded[R record](data []byte) string {
 func TestStoredRecords(t *testing.T) {
 	for body, reencode := range map[string]func([]byte) string{storedBinding: reencoded[binding], storedCheckpoint: reencoded[checkpoint]} {
 		data := sealed(1, body)
-		if got := reencode(data); got != string(data) {
-			t.Errorf("got %s, want %s", got, data)
+		if got := reencode(data); got != string(sealed(recordVersion, body)) {
+			t.Errorf("got %s, want %s", got, body)
 		}
 		for i := range data {
 			data[i] ^= 1
@@ -39,7 +39,7 @@ func TestStoredRecords(t *testing.T) {
 			data[i] ^= 1
 		}
 	}
-	_, err := decodeRecord[checkpoint](sealed(2, storedCheckpoint))
+	_, err := decodeRecord[checkpoint](sealed(recordVersion+1, storedCheckpoint))
 	wantErr(t, err, errNewerRecord)
 }
 
@@ -49,7 +49,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add(string(sealed(1, storedCheckpoint)))
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, data := range [][]byte{[]byte(text), sealed(1, text)} {
-			for _, reencode := range []func([]byte) string{reencoded[binding], reencoded[checkpoint]} {
+			for _, reencode := range []func([]byte) string{reencoded[binding], reencoded[checkpoint], reencoded[streamList]} {
 				once := reencode(data)
 				if twice := reencode([]byte(once)); twice != once {
 					t.Errorf("%q became %q", once, twice)

@@ -29,10 +29,10 @@ type Report struct {
 	TotalRows  int64 `json:"total_rows"`
 	TotalFiles int64 `json:"total_files"`
 	// Since is the time that the first run fixed.
-	Since   time.Time            `json:"since,omitzero"`
-	Expired []exportsource.Loss  `json:"expired,omitempty"`
-	Stale   []exportsource.Stale `json:"stale,omitempty"`
-	Source  exportsource.Result  `json:"-"`
+	Since   time.Time           `json:"since,omitzero"`
+	Expired []exportsource.Loss `json:"expired,omitempty"`
+	Stale   []Stale             `json:"stale,omitempty"`
+	Source  exportsource.Result `json:"-"`
 }
 
 type run struct {
@@ -42,8 +42,7 @@ type run struct {
 	file    *fileWriter // nil between files
 	report  Report
 
-	cannotClean   bool // the store refuses to list or abort uploads
-	warnedOfTopic bool
+	cannotClean bool // the store refuses to list or abort uploads
 }
 
 // Run adds the rows that the destination does not have yet. It is safe to repeat after any error.
@@ -72,6 +71,7 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 	if err != nil {
 		return Report{}, err
 	}
+	b.Start = nil // it lists every stream
 	r := &run{options: o, ledger: l, report: Report{Since: b.Since, Files: []string{}}}
 	err = r.resume(ctx)
 	if err == nil {
@@ -154,7 +154,7 @@ func (r *run) copyRows(ctx context.Context, from Source, q exportsource.Query) (
 	r.report.Source, err = from.Read(ctx, q, &r.cursor, exportsource.Handler{
 		Row:      func(row *exportsource.Row) error { return r.addRow(ctx, row) },
 		Lost:     r.noteLosses,
-		Stale:    r.noteStale,
+		Stale:    func(found []exportsource.Stale) error { return r.noteStale(ctx, found) },
 		Progress: r.options.Progress,
 	})
 	if err != nil {
@@ -171,36 +171,37 @@ func (r *run) copyRows(ctx context.Context, from Source, q exportsource.Query) (
 	return r.ledger.save(ctx)
 }
 
-func (r *run) noteLosses(losses []exportsource.Loss) (err error) {
+func (r *run) noteLosses(losses []exportsource.Loss) error {
 	r.report.Expired = append(r.report.Expired, losses...)
 	for _, loss := range losses {
 		r.options.Warn(loss.String())
-		if loss.Certainty != exportsource.Unattributed && !r.options.SkipExpired {
-			err = ErrRowsLost
-		}
 	}
-	if err != nil && r.file != nil {
+	if len(losses) == 0 || r.options.SkipExpired {
+		return nil
+	}
+	if r.file != nil {
 		r.options.Warn("the unfinished file is discarded, so earlier rows may be lost too; repeat the command to list them before you pass --skip-expired")
 	}
-	return err
+	return ErrRowsLost
 }
 
-func (r *run) warnOfDroppedFields(row *exportsource.Row) {
-	hasKafkaFields := row.Offset != 0 || row.Key != nil || len(row.Headers) > 0
-	if hasKafkaFields && r.options.Topic == "" && !r.warnedOfTopic {
-		r.warnedOfTopic = true
-		r.options.Warn(fmt.Sprintf("--prefix leaves out the keys, offsets and headers of Kafka partitions such as %q; to keep them, export each topic with --topic", row.Stream))
+func (r *run) columns() columns {
+	switch {
+	case r.options.Topic != "":
+		return topicColumns
+	case r.cursor.Kafka:
+		return mixedColumns
 	}
+	return streamColumns
 }
 
 func (r *run) addRow(ctx context.Context, row *exportsource.Row) error {
-	r.warnOfDroppedFields(row)
 	if r.file == nil {
 		out, err := r.ledger.to.stage(ctx, r.ledger.nextFile())
 		if err != nil {
 			return r.writeError(err)
 		}
-		r.file = newFileWriter(out, r.options.Format, r.options.Topic != "")
+		r.file = newFileWriter(out, r.options.Format, r.columns())
 	}
 	if err := r.file.add(row); err != nil {
 		return r.writeError(err)
@@ -220,7 +221,7 @@ func (r *run) finishFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	file := pendingFile{Rows: r.file.rows, Cursor: cursor}
+	file := pendingFile{streamList: streamList{r.file.streams.encode()}, Rows: r.file.rows, Cursor: cursor}
 	file.staged, err = r.file.finish()
 	if err != nil {
 		return r.writeError(err)

@@ -92,8 +92,9 @@ func TestFilesDisappearAfterAKill(t *testing.T) {
 				wantErr(t, err, nil)
 				s.wantExactly(5)
 			}
-			if refusals != 4 {
-				t.Errorf("%s: %d refusals, want two steps of each of the two files", answer, refusals)
+			// A file is staged during two steps, and published but not confirmed during four.
+			if want := map[MissingFile]int{FileMoved: 2 * 4, FileLost: 2 * 2}[answer]; refusals != want {
+				t.Errorf("%s: %d refusals for two files, want %d", answer, refusals, want)
 			}
 		}
 	})

@@ -21,7 +21,7 @@ func (r *run) announce(later []*chainRead, sizes []uint64) {
 		return
 	}
 	c := later[i]
-	partlyExported := len(c.at.Streams) > 0
+	partlyExported := len(c.at.Streams) > 0 || c.at.Packed != nil
 	if !partlyExported {
 		r.ahead.Next = selection.Range{Chain: c.row.Chain, From: c.start(), To: c.end - 1, Streams: upcoming{c}}
 	}

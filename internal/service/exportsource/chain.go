@@ -3,6 +3,7 @@ package exportsource
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -22,31 +23,15 @@ const (
 // chainRead is a run's read of one chain. It implements broker.Resumer.
 type chainRead struct {
 	*run
-	at     *chainCursor
-	row    catalog.ChainRow
-	shards uint32          // of the epoch
-	end    segment.Seq     // the first seq that is left to a later run
-	names  []string        // the part's streams in the shard
-	owned  map[string]bool // names as a set
-
-	// The position of the last row's stream, which saves most lookups. finish invalidates it.
-	latest       *position
-	latestStream string
+	at      *chainCursor
+	row     catalog.ChainRow
+	shards  uint32      // of the epoch
+	end     segment.Seq // the first seq that is left to a later run
+	members *table      // the part's streams that were pending in the listing
 
 	lost       map[selection.Span]bool
 	unreported []Loss // of lost
 	overtaken  bool   // a trim has passed the position of the next row's stream
-}
-
-// keepOwned limits the read to those of the shard's streams that belong to the part.
-func (c *chainRead) keepOwned(names []string) {
-	c.owned = map[string]bool{}
-	for _, name := range names {
-		if c.query.owns(name, c.shards) {
-			c.names = append(c.names, name)
-			c.owned[name] = true
-		}
-	}
 }
 
 func (c *chainRead) pos(seq segment.Seq) segment.Pos {
@@ -65,27 +50,17 @@ func (c *chainRead) seqOf(p segment.Pos) segment.Seq {
 }
 
 // from returns the first seq at which this run may need a row of a stream.
-func (c *chainRead) from(stream string) segment.Seq {
-	if p := c.at.Streams[stream]; p != nil {
-		return p.from(c.maxTime)
-	}
-	return c.at.Next
-}
+func (c *chainRead) from(stream string) segment.Seq { return c.at.from(stream, c.maxTime) }
 
-// pending returns those of the streams that may have rows left in the chain.
-func (c *chainRead) pending(names []string) (pending []string) {
-	for _, name := range names {
-		if st := c.streams[name]; st != nil && c.from(name) < c.seqOf(st.Last.Next()) {
-			pending = append(pending, name)
-		}
-	}
-	return pending
-}
+// isPending reports whether a stream may have rows left in the chain.
+func (c *chainRead) isPending(e *entry) bool { return c.from(e.Name) < c.seqOf(e.Last.Next()) }
 
 func (c *chainRead) start() segment.Seq {
 	start := c.end
-	for _, name := range c.pending(c.names) {
-		start = min(start, c.from(name))
+	for e := range c.members.all {
+		if from := c.from(e.Name); from < c.seqOf(e.Last.Next()) {
+			start = min(start, from)
+		}
 	}
 	return start
 }
@@ -102,7 +77,7 @@ func (c *chainRead) read(ctx context.Context) error {
 		if scanErr != nil && !errors.Is(scanErr, coldload.ErrTrimmed) {
 			return scanErr
 		}
-		if err := c.recheck(ctx, c.names); err != nil {
+		if err := c.recheck(ctx, c.members.all); err != nil {
 			return err
 		}
 		if scanErr == nil {
@@ -124,7 +99,8 @@ func (c *chainRead) scan(ctx context.Context, from segment.Seq) error {
 			return err
 		}
 		if c.overtaken || len(c.unreported) > 0 {
-			if err := c.recheck(ctx, []string{row.Stream}); err != nil {
+			e, _ := c.members.get(row.Stream)
+			if err := c.recheck(ctx, slices.Values([]entry{e})); err != nil {
 				return err
 			}
 		}
@@ -145,10 +121,7 @@ func (c *chainRead) scan(ctx context.Context, from segment.Seq) error {
 
 // take moves the cursor past a row, and reports whether to export it.
 func (c *chainRead) take(row *coldload.ShardRow) bool {
-	if c.latest == nil || c.latestStream != row.Stream {
-		c.latest, c.latestStream = c.at.position(row.Stream), row.Stream
-	}
-	p := c.latest
+	p := c.at.position(row.Stream)
 	wanted := c.wantsAt(p, selection.Span{Stream: row.Stream, First: row.Seq, Last: row.Seq, MinTime: row.Time, MaxTime: row.Time})
 	p.advance(row.Seq+1, c.maxTime)
 	return wanted
@@ -158,7 +131,7 @@ func (c *chainRead) decode(row *coldload.ShardRow, out *Row) {
 	*out = Row{Stream: row.Stream, Pos: c.pos(row.Seq), Time: row.Time, Payload: row.Payload}
 	if _, partition, ok := c.topics.Parse(row.Stream); ok {
 		record, _ := topic.FromRow(row.Row)
-		out.Partition, out.Offset = partition, record.Offset
+		out.InTopic, out.Partition, out.Offset = true, partition, record.Offset
 		out.Key, out.Payload, out.Headers = record.Key, record.Value, record.Headers
 		c.noteTransaction(txn.Number(record.Transaction))
 		c.needTombstones()
@@ -167,31 +140,29 @@ func (c *chainRead) decode(row *coldload.ShardRow, out *Row) {
 	}
 }
 
-// finish moves the chain's position to its end, and keeps only the streams that differ.
+// finish moves the chain's position to its end, except for the streams at an open transaction.
 func (c *chainRead) finish() {
-	for _, name := range c.names {
-		if c.undecided[name] {
+	for name := range c.undecided {
+		if c.Has(name) {
 			c.at.position(name)
 		}
 	}
-	c.at.Next = max(c.at.Next, c.end)
-	for name, p := range c.at.Streams {
-		if !c.undecided[name] {
-			p.advance(c.end, c.maxTime)
-		}
-		if p.Next == c.at.Next && len(p.Passes) == 0 {
-			delete(c.at.Streams, name)
-		}
-	}
+	c.at.finish(c.end, c.maxTime, c.undecided)
 }
 
 // Has implements selection.Streams.
-func (c *chainRead) Has(stream string) bool { return c.owned[stream] }
+func (c *chainRead) Has(stream string) bool {
+	_, ok := c.members.get(stream)
+	return ok
+}
 
 // Each implements selection.Streams.
 func (c *chainRead) Each(_ context.Context, f func(*catalog.Stream)) error {
-	for _, name := range c.pending(c.names) {
-		f(c.streams[name])
+	var e entry // one allocation serves all streams
+	for e = range c.members.all {
+		if c.isPending(&e) {
+			f(&e.Stream)
+		}
 	}
 	return nil
 }

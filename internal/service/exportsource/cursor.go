@@ -2,9 +2,12 @@ package exportsource
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/segment"
 )
@@ -13,9 +16,19 @@ import (
 // be added. The zero value starts at the first live rows.
 type Cursor struct {
 	Chains []*chainCursor `json:"chains,omitempty"`
-	// Known has the last row of each stream in the latest listing, so that a stream can be named after
+	// Streams has the last row of each stream in the latest listing, so that a stream can be named after
 	// the catalog has forgotten it.
+	Streams *table `json:"streams,omitempty"`
+	// Known is Streams as release 0.6.0 stored it.
 	Known map[string]segment.Pos `json:"known,omitempty"`
+	// Kafka means that Query.Prefix selects, or is likely to select, partitions of topics.
+	Kafka bool `json:"kafka,omitempty"`
+
+	// These are the purges, undeletes and restores that earlier runs have handled.
+	Purges          forgotten.Seen `json:"purges,omitempty"`
+	Undeletes       forgotten.Seen `json:"undeletes,omitempty"`
+	UndeletedTopics []string       `json:"undeleted_topics,omitempty"` // by ID
+	Restored        segment.Epoch  `json:"restored,omitempty"`
 
 	// TopicID distinguishes Query.Topic from other topics of its name.
 	TopicID string `json:"topic_id,omitempty"`
@@ -25,29 +38,118 @@ type Cursor struct {
 	Lanes map[txn.Lane]*laneCursor `json:"lanes,omitempty"`
 }
 
+// upgrade moves Known to Streams.
+func (c *Cursor) upgrade() error {
+	if len(c.Known) == 0 {
+		return nil
+	}
+	c.Streams = &table{}
+	for _, name := range slices.Sorted(maps.Keys(c.Known)) {
+		if !c.Streams.accepts(name) {
+			return errBadTable
+		}
+		c.Streams.add(&entry{Stream: catalog.Stream{Name: name, Last: c.Known[name]}})
+	}
+	c.Known = nil
+	return nil
+}
+
 type chainCursor struct {
 	Epoch segment.Epoch `json:"epoch"`
 	Shard segment.Shard `json:"shard"`
-	// Next is the position of the streams that are not in Streams.
+	// Next is the position of the streams that are in neither Streams nor Packed.
 	Next segment.Seq `json:"next"`
 	// Listed is where the chain ended before the latest listing.
 	Listed  segment.Seq          `json:"listed"`
 	Streams map[string]*position `json:"streams,omitempty"`
+	// Packed has positions without passes, each as its entry's Last.Seq. Streams overrides it.
+	Packed *table `json:"packed,omitempty"`
+
+	packEvery int // how many positions are added at least between two calls of pack
+	added     int
+
+	// The position that was last returned, which saves most lookups.
+	latest       *position
+	latestStream string
 }
 
 func (c *chainCursor) chain() segment.Chain { return segment.Chain{Epoch: c.Epoch, Shard: c.Shard} }
 
-// position returns a stream's own position, which it creates if necessary.
-func (c *chainCursor) position(stream string) *position {
+// from is position.from for a stream.
+func (c *chainCursor) from(stream string, maxTime int64) segment.Seq {
 	if p := c.Streams[stream]; p != nil {
-		return p
+		return p.from(maxTime)
 	}
+	if packed, ok := c.Packed.get(stream); ok {
+		return packed.Last.Seq
+	}
+	return c.Next
+}
+
+// position returns a stream's own position, which it creates if necessary. It is valid until the next call.
+func (c *chainCursor) position(stream string) *position {
+	if c.latest != nil && c.latestStream == stream {
+		return c.latest
+	}
+	p := c.Streams[stream]
+	if p == nil {
+		// The interval grows with the work of a call, so the total work stays in proportion to the streams.
+		if c.added >= max(c.packEvery, (c.Packed.len()+len(c.Streams))/4) {
+			c.pack()
+		}
+		p = &position{Next: c.from(stream, 0)}
+		c.set(stream, p)
+	}
+	c.latest, c.latestStream = p, stream
+	return p
+}
+
+func (c *chainCursor) set(stream string, p *position) {
 	if c.Streams == nil {
 		c.Streams = map[string]*position{}
 	}
-	p := &position{Next: c.Next}
 	c.Streams[stream] = p
-	return p
+	c.added++
+}
+
+// pack moves the positions that are a single seq from Streams to Packed.
+func (c *chainCursor) pack() {
+	plain := make([]entry, 0, len(c.Streams))
+	unpacked := c.Streams
+	c.Streams, c.latest = nil, nil
+	for name, p := range unpacked {
+		if len(p.Passes) > 0 || p.postponed != 0 {
+			c.set(name, p)
+		} else {
+			plain = append(plain, entry{Stream: catalog.Stream{Name: name, Last: segment.Pos{Seq: p.Next}}})
+		}
+	}
+	c.added = 0
+	if len(plain) > 0 {
+		slices.SortFunc(plain, byName)
+		c.Packed = merged(c.Packed.all, plain)
+	}
+}
+
+// finish moves the chain and all streams but the held ones to a seq, and keeps only the positions that differ.
+func (c *chainCursor) finish(end segment.Seq, maxTime int64, held map[string]bool) {
+	c.Next = max(c.Next, end)
+	for e := range c.Packed.all {
+		differs := held[e.Name] || max(e.Last.Seq, end) != c.Next
+		if differs && c.Streams[e.Name] == nil {
+			c.set(e.Name, &position{Next: e.Last.Seq})
+		}
+	}
+	unfinished := c.Streams
+	c.Streams, c.Packed, c.latest = nil, nil, nil
+	for name, p := range unfinished {
+		if !held[name] {
+			p.advance(end, maxTime)
+		}
+		if p.Next != c.Next || len(p.Passes) > 0 {
+			c.set(name, p)
+		}
+	}
 }
 
 // position is a stream's progress in one chain.

@@ -3,38 +3,45 @@ package exportsource
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
-// forgottenAmong returns the known streams that the catalog has forgotten, whether or not their names are
-// in use again, each with a position after its last row.
-func (r *run) forgottenAmong(ctx context.Context, horizon forgotten.Horizon, known []string) (map[string]segment.Pos, error) {
-	gone := map[string]segment.Pos{}
-	var suspects []string
-	for _, name := range known {
-		last, end, st := r.cursor.Known[name], horizon.End(name), r.streams[name]
+// findForgotten sets gone to the known streams that the catalog has forgotten, whether or not their names
+// are in use again. Each has a position after the last row that it can have lost without a purge.
+func (r *run) findForgotten(ctx context.Context) (err error) {
+	r.horizon, err = forgotten.Load(ctx, catalog.StateOf(r.catalog))
+	if err != nil {
+		return err
+	}
+	r.gone = map[string]segment.Pos{}
+	note := func(name string, end segment.Pos) {
+		// A rebuild omits expired streams without raising the horizon.
+		r.gone[name] = slices.MaxFunc([]segment.Pos{r.lastKnown(name).Next(), earlier(end, r.horizon.UnpurgedEnd(name))}, segment.Pos.Compare)
+	}
+	var suspects []entry
+	for known := range r.cursor.Streams.all {
+		now, listed := r.listing.get(known.Name)
 		switch {
-		case st == nil && last.Less(end):
-			gone[name] = end
-		case st == nil: // a rebuild omits expired streams without raising the horizon
-			gone[name] = last.Next()
-		case last.Less(end) && last.Less(st.Last):
-			suspects = append(suspects, name)
+		case !listed:
+			note(known.Name, r.horizon.End(known.Name))
+		case known.Last.Less(now.Last) && known.Last.Less(r.horizon.End(known.Name)):
+			suspects = append(suspects, known)
 		}
 	}
-	fromStart := func(string) segment.Pos { return segment.Pos{} }
-	return gone, r.eachFirstRef(ctx, suspects, fromStart, func(name string, first *catalog.Ref) {
-		seen := r.cursor.Known[name]
-		recreated := first != nil && first.PrevLast.Less(seen) && seen.Less(first.FirstPos()) // its links skip that row
+	fromStart := func(*entry) segment.Pos { return segment.Pos{} }
+	return r.eachFirstRef(ctx, suspects, fromStart, func(known *entry, first *catalog.Ref) {
+		recreated := first != nil && first.PrevLast.Less(known.Last) && known.Last.Less(first.FirstPos()) // its links skip that row
 		if recreated {
-			gone[name] = slices.MinFunc([]segment.Pos{horizon.End(name), first.FirstPos()}, segment.Pos.Compare)
+			note(known.Name, earlier(r.horizon.End(known.Name), first.FirstPos()))
 		}
 	})
+}
+
+func earlier(a, b segment.Pos) segment.Pos {
+	return slices.MinFunc([]segment.Pos{a, b}, segment.Pos.Compare)
 }
 
 // forgottenRows finds the chain's losses among forgotten streams. Many names share a horizon, so only
@@ -47,7 +54,7 @@ func (c *chainRead) forgottenRows(gone map[string]segment.Pos) (losses []Loss) {
 			continue
 		}
 		certainty := Possible
-		if seen := c.seqOf(c.cursor.Known[name]); from <= seen && seen < c.end {
+		if seen := c.seqOf(c.lastKnown(name)); from <= seen && seen < c.end {
 			certainty = Certain
 		}
 		losses = append(losses, c.loss(name, from, c.seqOf(end)-1, causeForgotten, certainty))
@@ -55,9 +62,9 @@ func (c *chainRead) forgottenRows(gone map[string]segment.Pos) (losses []Loss) {
 	return losses
 }
 
-// unnamedRows covers the streams that appeared and vanished between two listings. lasts is from the
+// unnamedRows covers the streams that appeared and vanished without a purge between two listings. lasts is from the
 // horizon, which has a stream only in the chain where it ended.
-func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq, expires bool) []Loss {
+func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq) []Loss {
 	var end segment.Seq
 	for chain, last := range lasts {
 		if chain == c.row.Chain || chain.Epoch > c.row.Epoch {
@@ -70,21 +77,5 @@ func (c *chainRead) unnamedRows(lasts map[segment.Chain]segment.Seq, expires boo
 	if end <= c.at.Listed {
 		return nil
 	}
-	certainty := Unattributed
-	if expires || c.query.Prefix == "" || c.row.WatermarkSeq >= c.at.Listed {
-		certainty = Possible
-	}
-	return []Loss{c.loss("", c.at.Listed, end-1, causeForgotten, certainty)}
-}
-
-// hasExpiryRule reports whether a retention rule may apply to a selected stream.
-func (r *run) hasExpiryRule(ctx context.Context) (bool, error) {
-	rules, _, err := catalog.ReadPrefixRules(ctx, catalog.StateOf(r.catalog))
-	for prefix, age := range rules {
-		overlaps := strings.HasPrefix(prefix, r.query.Prefix) || strings.HasPrefix(r.query.Prefix, prefix)
-		if overlaps && age != streamops.Forever {
-			return true, nil
-		}
-	}
-	return false, err
+	return []Loss{c.loss("", c.at.Listed, end-1, causeForgotten, Possible)}
 }

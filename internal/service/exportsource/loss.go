@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
+	"iter"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
@@ -21,8 +21,6 @@ const (
 	Certain Certainty = "certain"
 	// Possible means that the catalog cannot tell whether the range had selected rows.
 	Possible Certainty = "possible"
-	// Unattributed means that some stream was removed and forgotten, and nothing suggests that it was selected.
-	Unattributed Certainty = "unattributed"
 )
 
 const (
@@ -59,8 +57,27 @@ func (c *chainRead) loss(stream string, first, last segment.Seq, cause string, c
 	return Loss{Stream: stream, Shard: c.row.Shard, First: c.pos(first), Last: c.pos(last), Cause: cause, Certainty: certainty}
 }
 
-func (r *run) report(losses []Loss) error {
-	if len(losses) == 0 {
+// isPurged reports whether a loss has only purged rows, which no copy should have.
+func (r *run) isPurged(l Loss) bool {
+	if l.Stream == "" {
+		return false
+	}
+	last := l.Last
+	if l.Cause == causeForgotten { // its range ends at a horizon. unnamedRows covers a later stream of that name
+		last = r.lastKnown(l.Stream)
+	}
+	return last.Less(r.laterPurges.Before(l.Stream))
+}
+
+func (r *run) report(ctx context.Context, losses []Loss) (err error) {
+	if losses = slices.DeleteFunc(losses, r.isPurged); len(losses) == 0 {
+		return nil
+	}
+	r.laterPurges, err = forgotten.LoadPurges(ctx, r.catalog)
+	if err != nil {
+		return err
+	}
+	if losses = slices.DeleteFunc(losses, r.isPurged); len(losses) == 0 {
 		return nil
 	}
 	slices.SortStableFunc(losses, func(a, b Loss) int {
@@ -75,35 +92,24 @@ func (r *run) report(losses []Loss) error {
 
 // reportLosses reports what was removed since the previous run.
 func (r *run) reportLosses(ctx context.Context) error {
-	horizon, err := forgotten.Load(ctx, catalog.StateOf(r.catalog))
-	if err != nil {
-		return err
-	}
-	r.gone, err = r.forgottenAmong(ctx, horizon, slices.Sorted(maps.Keys(r.cursor.Known)))
-	if err != nil {
-		return err
-	}
-	lasts := horizon.Lasts()
-	if r.query.Topic != "" && len(r.cursor.Known) > 0 && len(r.gone) == 0 {
+	lasts := r.horizon.UnpurgedLasts(r.query.Prefix)
+	if r.query.Topic != "" && r.cursor.Streams != nil && len(r.gone) == 0 {
 		lasts = nil // a topic's streams are forgotten only after the topic is deleted
-	}
-	expires, err := r.hasExpiryRule(ctx)
-	if err != nil {
-		return err
 	}
 	var losses []Loss
 	for _, c := range r.chains {
-		trimmed, err := c.trimmedRows(ctx, c.names)
+		trimmed, err := c.trimmedRows(ctx, c.members.all)
 		if err != nil {
 			return err
 		}
-		losses = append(losses, slices.Concat(trimmed, c.forgottenRows(r.gone), c.unnamedRows(lasts, expires))...)
+		losses = append(losses, slices.Concat(trimmed, c.forgottenRows(r.gone), c.unnamedRows(lasts))...)
 	}
-	return r.report(losses)
+	return r.report(ctx, losses)
 }
 
-// recheck reports and skips what was removed from some streams since they were listed.
-func (c *chainRead) recheck(ctx context.Context, names []string) (err error) {
+// recheck reports and skips what was removed from some streams since they were listed. After an
+// error, the cursor may have passed rows that were not reported.
+func (c *chainRead) recheck(ctx context.Context, streams iter.Seq[entry]) (err error) {
 	c.row, err = c.catalog.Chain(ctx, c.at.chain())
 	if err != nil {
 		return err
@@ -111,61 +117,90 @@ func (c *chainRead) recheck(ctx context.Context, names []string) (err error) {
 	if c.row.NextSeq < c.end {
 		return fmt.Errorf("%w: it lost recent uploads of shard %d during the export; run the command again", catalog.ErrUnavailable, c.row.Shard)
 	}
-	names = c.pending(names)
-	gone, err := c.refresh(ctx, names)
-	if err != nil {
-		return err
-	}
-	losses, err := c.trimmedRows(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return gone[name] != segment.Pos{} }))
-	if err != nil {
-		return err
-	}
-	if err := c.report(slices.Concat(losses, c.forgottenRows(gone), c.unreported)); err != nil {
-		return err
-	}
+	losses := c.unreported
 	c.unreported = nil
-	c.skipRemoved(names)
-	return nil
+	for page := range pagesOf(streams, c.isPending) {
+		gone, err := c.refresh(ctx, page)
+		if err != nil {
+			return err
+		}
+		existing := slices.DeleteFunc(slices.Clone(page), func(e entry) bool { return gone[e.Name] != segment.Pos{} })
+		trimmed, err := c.trimmedRows(ctx, slices.Values(existing))
+		if err != nil {
+			return err
+		}
+		losses = append(append(losses, trimmed...), c.forgottenRows(gone)...)
+		c.skipRemoved(slices.Values(page))
+	}
+	return c.report(ctx, losses)
+}
+
+// pagesOf yields the streams that match, at most catalog.MaxPage at a time. It reuses the page.
+func pagesOf(streams iter.Seq[entry], match func(*entry) bool) iter.Seq[[]entry] {
+	return func(yield func([]entry) bool) {
+		var page []entry
+		for e := range streams {
+			page = append(page, e)
+			if !match(&page[len(page)-1]) {
+				page = page[:len(page)-1]
+			}
+			if len(page) < catalog.MaxPage {
+				continue
+			}
+			if !yield(page) {
+				return
+			}
+			page = page[:0]
+		}
+		if len(page) > 0 {
+			yield(page)
+		}
+	}
 }
 
 // refresh updates where streams start. It returns the end of those that were forgotten since the listing.
-func (r *run) refresh(ctx context.Context, names []string) (map[string]segment.Pos, error) {
-	gone := map[string]segment.Pos{}
-	for page := range slices.Chunk(names, catalog.MaxPage) {
-		found, err := catalog.FindStreams(ctx, r.catalog, page)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range page {
-			gone[name] = r.streams[name].Last.Next()
-		}
-		for _, now := range found {
-			if st := r.streams[now.Name]; now.ID == st.ID {
-				st.LiveFrom, st.Deleted = now.LiveFrom, now.Deleted
-				delete(gone, now.Name)
-			}
-		}
+func (r *run) refresh(ctx context.Context, page []entry) (map[string]segment.Pos, error) {
+	names := make([]string, len(page))
+	for i := range page {
+		names[i] = page[i].Name
 	}
-	for name, end := range gone {
-		r.streams[name].LiveFrom = end
+	found, err := catalog.FindStreams(ctx, r.catalog, names)
+	if err != nil {
+		return nil, err
+	}
+	byID := make(map[int64]*catalog.Stream, len(found))
+	for i := range found {
+		byID[found[i].ID] = &found[i]
+	}
+	gone := map[string]segment.Pos{}
+	for i := range page {
+		e := &page[i]
+		if now := byID[e.ID]; now != nil && now.Name == e.Name {
+			e.LiveFrom, e.Deleted = now.LiveFrom, now.Deleted
+		} else {
+			e.LiveFrom = e.Last.Next()
+			gone[e.Name] = e.LiveFrom
+		}
 	}
 	return gone, nil
 }
 
 func (c *chainRead) rebuilt() bool { return c.indexed || c.row.Rebuilt() }
 
-func (c *chainRead) liveFrom(stream string) segment.Pos {
-	return catalog.EffectiveLiveFrom(c.streams[stream].LiveFrom, c.row.Chain, c.row.WatermarkSeq)
+func (c *chainRead) liveFrom(e *entry) segment.Pos {
+	return catalog.EffectiveLiveFrom(e.LiveFrom, c.row.Chain, c.row.WatermarkSeq)
 }
 
-// passed returns those of the streams that start after their position and may have had rows there.
-func (c *chainRead) passed(names []string) []string {
-	return slices.DeleteFunc(c.pending(names), func(name string) bool { return c.seqOf(c.liveFrom(name)) <= c.from(name) })
+// isPassed reports whether a stream starts after its position, and may have had rows there.
+func (c *chainRead) isPassed(e *entry) bool {
+	return c.from(e.Name) < c.seqOf(c.liveFrom(e)) && c.isPending(e)
 }
 
-func (c *chainRead) skipRemoved(names []string) {
-	for _, name := range c.passed(names) {
-		c.at.position(name).advance(c.seqOf(c.liveFrom(name)), c.maxTime)
+func (c *chainRead) skipRemoved(streams iter.Seq[entry]) {
+	for e := range streams {
+		if c.isPassed(&e) {
+			c.at.position(e.Name).advance(c.seqOf(c.liveFrom(&e)), c.maxTime)
+		}
 	}
 }
 
@@ -173,22 +208,22 @@ func (c *chainRead) skipRemoved(names []string) {
 const planPage = 1000
 
 // eachFirstRef calls f with each stream's first live ref from a position on, or nil.
-func (r *run) eachFirstRef(ctx context.Context, names []string, from func(string) segment.Pos, f func(string, *catalog.Ref)) error {
-	for page := range slices.Chunk(names, planPage) {
+func (r *run) eachFirstRef(ctx context.Context, streams []entry, from func(*entry) segment.Pos, f func(*entry, *catalog.Ref)) error {
+	for page := range slices.Chunk(streams, planPage) {
 		requests := make([]catalog.PlanRequest, len(page))
-		for i, name := range page {
-			requests[i] = catalog.PlanRequest{Stream: name, From: from(name), Limit: 1}
+		for i := range page {
+			requests[i] = catalog.PlanRequest{Stream: page[i].Name, From: from(&page[i]), Limit: 1}
 		}
 		plans, err := streambatch.PlanStreams(ctx, r.catalog, requests)
 		if err != nil {
 			return err
 		}
-		for i, name := range page {
+		for i := range page {
 			var first *catalog.Ref
 			if len(plans[i].Refs) > 0 {
 				first = &plans[i].Refs[0]
 			}
-			f(name, first)
+			f(&page[i], first)
 		}
 	}
 	return nil
@@ -198,9 +233,9 @@ func (r *run) eachFirstRef(ctx context.Context, names []string, from func(string
 const exactLosses = 32
 
 // trimmedRows finds the losses of streams that the catalog still has.
-func (c *chainRead) trimmedRows(ctx context.Context, names []string) (losses []Loss, err error) {
-	err = c.eachFirstRef(ctx, c.passed(names), c.liveFrom, func(name string, first *catalog.Ref) {
-		st := c.streams[name]
+func (c *chainRead) trimmedRows(ctx context.Context, streams iter.Seq[entry]) (losses []Loss, _ error) {
+	add := func(st *entry, first *catalog.Ref) {
+		name := st.Name
 		last, certainty := c.lastRemoved(st, first)
 		straddles := first != nil && c.seqOf(first.FirstPos()) <= last
 		// Once the export has a loss anyway, only the first few are worth a download.
@@ -219,14 +254,19 @@ func (c *chainRead) trimmedRows(ctx context.Context, names []string) (losses []L
 			cause = causeExpired
 		}
 		losses = append(losses, c.loss(name, c.from(name), last, cause, certainty))
-	})
-	return losses, err
+	}
+	for page := range pagesOf(streams, c.isPassed) {
+		if err := c.eachFirstRef(ctx, page, c.liveFrom, add); err != nil {
+			return nil, err
+		}
+	}
+	return losses, nil
 }
 
 // lastRemoved bounds a stream's last removed row in the chain, given its first live ref. The start of a
 // stream alone shows no loss, because the seqs before it may all belong to other streams.
-func (c *chainRead) lastRemoved(st *catalog.Stream, first *catalog.Ref) (segment.Seq, Certainty) {
-	bound := c.seqOf(c.liveFrom(st.Name)) - 1
+func (c *chainRead) lastRemoved(st *entry, first *catalog.Ref) (segment.Seq, Certainty) {
+	bound := c.seqOf(c.liveFrom(st)) - 1
 	last := st.Last
 	if first != nil {
 		last = first.PrevLast
@@ -241,7 +281,7 @@ func (c *chainRead) lastRemoved(st *catalog.Stream, first *catalog.Ref) (segment
 	seq := c.seqOf(last)
 	estimated := c.rebuilt() && seq == bound // a rebuild may know only where the removed rows end
 	from := c.from(st.Name)
-	wasPending := from <= c.seqOf(c.cursor.Known[st.Name])
+	wasPending := from <= c.seqOf(c.lastKnown(st.Name))
 	trimmed := from < c.seqOf(st.LiveFrom)
 	// The links of a rebuild skip the rows that are no longer in the bucket. unnamedRows covers the other cases.
 	untraceable := c.rebuilt() && seq < from && (wasPending || trimmed)

@@ -44,7 +44,7 @@ func TestEachRowIsExportedOnceOrReported(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onSite(t, 2, func(s *site) {
 				h := &history{site: s, random: rand.New(rand.NewPCG(seed, 0)), careful: seed%4 == 0}
-				s.addRule("a/")
+				s.packEvery = int(seed % 2 * packEvery)
 				h.write()
 				h.jobs = s.parts(Query{Prefix: "a/", Since: time.Unix(0, 2)}, 1+int(seed%3))
 				for range 40 {
@@ -162,7 +162,7 @@ func (h *history) verify() {
 		h.wantLosses(j, "")
 	}
 	for _, r := range h.rows {
-		reported := r.removed && slices.ContainsFunc(losses, func(l Loss) bool { return l.Certainty != Unattributed && r.in(l) })
+		reported := r.removed && slices.ContainsFunc(losses, r.in)
 		if h.jobs[0].wants(r) && !r.exported && !reported {
 			h.T.Errorf("row %+v is missing; the losses are %v", r, losses)
 		}

@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/internal/storage/selection"
@@ -35,11 +33,20 @@ type run struct {
 	topic            topicState
 	outcomes         *txn.View // nil for plain streams
 
-	chains      []*chainRead               // by epoch and shard
-	streams     map[string]*catalog.Stream // the selected ones of all parts, because a reshard moves streams between parts
-	gone        map[string]segment.Pos     // see forgottenAmong
-	undecided   map[string]bool
-	done, total uint64 // done includes all of the current chain
+	chains        []*chainRead // by epoch and shard
+	listing       *table       // the selected streams of all parts, because a reshard moves streams between parts
+	owned         int          // how many of them the part reads in any epoch
+	hasPartitions bool
+	gone          map[string]segment.Pos // see findForgotten
+	undecided     map[string]bool
+	done, total   uint64 // done includes all of the current chain
+	packEvery     int
+
+	horizon     forgotten.Horizon
+	undeletes   forgotten.NameLog
+	purges      forgotten.Purges // as of the listing
+	laterPurges forgotten.Purges // as of the latest loss
+	restored    []Stale
 
 	ahead       selection.Ahead
 	beforePlans *txn.View
@@ -50,7 +57,7 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	times := coldload.Bounds{Since: q.Since, Until: q.Until}
 	r := &run{
 		frames: s.frames, indexed: s.indexed, asOf: cmp.Or(s.asOf, time.Now().UTC()), catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
-		streams: map[string]*catalog.Stream{}, undecided: map[string]bool{},
+		undecided: map[string]bool{}, packEvery: s.packEvery,
 	}
 	rows, err := s.catalog.Chains(ctx)
 	if err != nil {
@@ -60,17 +67,17 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(tops) == 0 {
-		return nil, fmt.Errorf("%w: the deployment has no shards; check --catalog", catalog.ErrNotFound)
+	r.session, err = s.session(tops, readBytes)
+	if err != nil {
+		return nil, err
 	}
-	s.broker.Serve(nil, tops[len(tops)-1])
-	r.session = s.broker.As(broker.Caller{})
 	if err := r.resolveTopic(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.loadTopic(ctx); err != nil {
 		return nil, err
 	}
+	r.noteRestore(rows, tops)
 	if err := r.addChains(rows, tops); err != nil {
 		return nil, err
 	}
@@ -79,7 +86,23 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 			return nil, err
 		}
 	}
-	return r, r.listStreams(ctx)
+	// An undelete has an existing stream, which the listing then includes. A purge removes its stream
+	// after it is recorded, so the records explain each purged stream that the listing lacks.
+	r.undeletes, err = forgotten.LoadUndeletes(ctx, r.catalog)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.listStreams(ctx); err != nil {
+		return nil, err
+	}
+	if r.listing.len() >= manyStreams {
+		if r.session, err = s.session(tops, reducedReadBytes); err != nil {
+			return nil, err
+		}
+	}
+	r.purges, err = forgotten.LoadPurges(ctx, r.catalog)
+	r.laterPurges = r.purges
+	return r, err
 }
 
 func (r *run) resolveTopic(ctx context.Context) (err error) {
@@ -124,7 +147,7 @@ func (r *run) addChains(rows []catalog.ChainRow, tops []catalog.Topology) error 
 			c = &chainCursor{Epoch: row.Epoch, Shard: row.Shard, Next: 1, Listed: 1}
 			r.cursor.Chains = append(r.cursor.Chains, c)
 		}
-		// A restore closes a chain early, and uses the positions of the following epochs again.
+		// A restore by release 0.6.0 closes a chain early, and uses the positions of the following epochs again.
 		if row.Closed && row.NextSeq < c.Listed {
 			return fmt.Errorf("%w: shard %d of epoch %d ends at row %d, but the export has seen row %d; after a restore, export to a new destination",
 				ErrDiverged, row.Shard, row.Epoch, row.NextSeq-1, c.Listed-1)
@@ -132,72 +155,10 @@ func (r *run) addChains(rows []catalog.ChainRow, tops []catalog.Topology) error 
 		for _, p := range c.Streams {
 			p.postponed = 0
 		}
-		r.chains = append(r.chains, &chainRead{run: r, at: c, row: row, shards: top.Shards, end: row.NextSeq})
+		c.packEvery = r.packEvery
+		r.chains = append(r.chains, &chainRead{run: r, at: c, row: row, shards: top.Shards, end: row.NextSeq, members: &table{}})
 	}
 	return nil
-}
-
-func (r *run) listStreams(ctx context.Context) error {
-	var names []string
-	err := streamops.EachStream(ctx, r.catalog, r.query.Prefix, "", func(st *catalog.Stream) (bool, error) {
-		if r.selects(st.Name) {
-			st = new(*st)
-			if seen := r.cursor.Known[st.Name]; st.Last.Less(seen) { // a rebuild does not find expired rows
-				st.Last = seen
-			}
-			r.streams[st.Name] = st
-			names = append(names, st.Name)
-		}
-		return true, nil
-	})
-	byChain := map[segment.Chain][]string{}
-	for i, c := range r.chains {
-		if i == 0 || r.chains[i-1].row.Epoch != c.row.Epoch {
-			for _, name := range names {
-				chain := segment.Chain{Epoch: c.row.Epoch, Shard: segment.ShardOf(name, c.shards)}
-				byChain[chain] = append(byChain[chain], name)
-			}
-		}
-		c.keepOwned(byChain[c.row.Chain])
-	}
-	return err
-}
-
-// countOwned returns how many streams the part reads in any epoch.
-func (r *run) countOwned() int {
-	owned := map[string]bool{}
-	for _, c := range r.chains {
-		maps.Copy(owned, c.owned)
-	}
-	return len(owned)
-}
-
-// selects takes a name that has the query's prefix.
-func (r *run) selects(name string) bool {
-	return !strings.HasPrefix(name, "~") && (r.query.Topic == "" || r.topics.Has(name))
-}
-
-// recordListing moves the cursor past the removed rows, and remembers the streams.
-func (r *run) recordListing() {
-	known := make(map[string]segment.Pos, len(r.streams))
-	for _, c := range r.chains {
-		c.skipRemoved(c.names)
-		c.at.Listed = max(c.at.Listed, c.end)
-		for name, p := range c.at.Streams {
-			if last, ok := r.cursor.Known[name]; ok && len(p.Passes) > 0 {
-				known[name] = last // a read with a later Until may have to report it
-			}
-		}
-	}
-	for name, st := range r.streams {
-		_, postponed := known[name]
-		_, recreated := r.gone[name]
-		if postponed && recreated {
-			continue
-		}
-		known[name] = st.Last
-	}
-	r.cursor.Known = known
 }
 
 func (r *run) readChains(ctx context.Context) error {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
@@ -28,12 +27,13 @@ type site struct {
 	*sitetest.Site
 	writer      *sitetest.Writer
 	fills       byte
+	packEvery   int
 	gets, bytes atomic.Int64
 }
 
 func onSite(t *testing.T, shards uint32, test func(*site)) {
 	sitetest.Run(t, shards, func(_ *testing.T, x *sitetest.Site) {
-		s := &site{Site: x}
+		s := &site{Site: x, packEvery: packEvery}
 		x.Reads = sitetest.Must(objstore.New(countingBucket{x.Bucket, s}, objstore.Config{}))(x.T)
 		s.start()
 		test(s)
@@ -133,6 +133,7 @@ func (s *site) run(j *job) (rows int) {
 		source = sitetest.Must(New(index.Node))(s.T)
 		time.Sleep(j.indexAge)
 	}
+	source.packEvery = s.packEvery
 	var err error
 	j.result, err = source.Read(s.Counted(), j.Query, &c, Handler{
 		Row: func(r *Row) error {
@@ -177,11 +178,4 @@ func (s *site) parts(q Query, n int) (jobs []*job) {
 		jobs = append(jobs, &job{Query: q, saved: start.Cursor})
 	}
 	return jobs
-}
-
-// addRule adds a retention rule that no row is old enough for.
-func (s *site) addRule(prefix string) {
-	n := s.Node(nil)
-	change := streamops.RuleChange{Prefix: prefix, Age: 100 * 365 * 24 * time.Hour}
-	s.Must(streamops.New(n.Catalog, n.Reads, nil).ChangeRule(s.T.Context(), change))
 }

@@ -3,6 +3,7 @@ package exportsource
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -22,8 +23,15 @@ var (
 	ErrDiverged = errors.New("the export has rows that this deployment does not have")
 )
 
-// readBytes bounds a scan's chunks, and separately its refs. It leaves room for a file's buffers within 256 MiB.
-const readBytes = 40 << 20
+const (
+	// readBytes bounds a scan's chunks, and separately its refs. It leaves room for a file's buffers within 256 MiB.
+	readBytes = 40 << 20
+	// From manyStreams on, a scan has only reducedReadBytes, because the lists of streams need the rest.
+	manyStreams      = 300_000
+	reducedReadBytes = 16 << 20
+	// packEvery is how many streams of a chain can be read in turn without packing their positions.
+	packEvery = 1 << 14
+)
 
 // Query selects rows. Only Until may differ between the reads of one Cursor.
 type Query struct {
@@ -41,6 +49,7 @@ type Row struct {
 	Payload []byte // nil only for a tombstone
 
 	// These are set for the partitions of topics. A nil key or header value is null.
+	InTopic   bool
 	Partition int32
 	Offset    int64
 	Key       []byte
@@ -61,10 +70,9 @@ type Handler struct {
 
 // Result describes what a read left for a later one.
 type Result struct {
-	Streams      int             // how many are selected
-	InOtherParts int             // how many belong only to other parts
-	Undecided    []string        // the streams that ended at an open transaction
-	Unpublished  []segment.Shard // the shards that may have rows which are not uploaded yet
+	Streams      int      // how many are selected
+	InOtherParts int      // how many belong only to other parts
+	Undecided    []string // the streams that ended at an open transaction
 }
 
 // Source reads one deployment.
@@ -73,19 +81,30 @@ type Source struct {
 	indexed bool
 	asOf    time.Time // of that index
 
+	node    *node.Node
 	catalog catalog.Catalog
-	broker  *broker.Broker
 	frames  *coldload.Reader // for trimmed rows, which the broker hides
+
+	packEvery int
 }
 
 // New returns a Source that only reads from n.
 func New(n *node.Node) (*Source, error) {
-	b, err := broker.New(n, broker.RoleCommand, broker.Options{Reads: coldload.Config{MemoryBytes: readBytes}})
+	frames, err := coldload.New(n.Catalog, n.Reads, coldload.Config{Footers: 1})
+	return &Source{indexed: n.Indexed, asOf: n.AsOf, node: n, catalog: n.Catalog, frames: frames, packEvery: packEvery}, err
+}
+
+// session reads the newest epoch.
+func (s *Source) session(tops []catalog.Topology, memoryBytes int64) (*broker.Session, error) {
+	if len(tops) == 0 {
+		return nil, fmt.Errorf("%w: the deployment has no shards; check --catalog", catalog.ErrNotFound)
+	}
+	b, err := broker.New(s.node, broker.RoleCommand, broker.Options{Reads: coldload.Config{MemoryBytes: memoryBytes}})
 	if err != nil {
 		return nil, err
 	}
-	frames, err := coldload.New(n.Catalog, n.Reads, coldload.Config{Footers: 1})
-	return &Source{indexed: n.Indexed, asOf: n.AsOf, catalog: n.Catalog, broker: b, frames: frames}, err
+	b.Serve(nil, tops[len(tops)-1])
+	return b.As(broker.Caller{}), nil
 }
 
 // Read delivers the selected rows that were published before it began and that c does not have, and
@@ -96,19 +115,11 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 	if err != nil {
 		return Result{}, err
 	}
-	if err := r.loadOutcomes(ctx, s.broker.Outcomes()); err != nil {
+	if err := r.loadOutcomes(ctx, r.session.Outcomes()); err != nil {
 		return Result{}, err
 	}
 	r.handler = h
-	owned := r.countOwned()
-	result := Result{Streams: owned, InOtherParts: len(r.streams) - owned}
-	origins, err := r.session.Incomplete(ctx)
-	if err != nil {
-		return result, err
-	}
-	for _, o := range origins {
-		result.Unpublished = append(result.Unpublished, o.Chain.Shard)
-	}
+	result := Result{Streams: r.owned, InOtherParts: r.listing.len() - r.owned}
 	if first {
 		err = r.startCursor(ctx)
 	} else {
@@ -117,7 +128,6 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 	if err != nil {
 		return result, err
 	}
-	r.recordListing()
 	err = r.readChains(ctx)
 	result.Undecided = slices.Sorted(maps.Keys(r.undecided))
 	return result, err

@@ -15,6 +15,9 @@ const (
 	TopicRecreated     StaleCause = "topic-recreated"
 	TransactionsUndone StaleCause = "transactions-undone"
 	TombstonesMissed   StaleCause = "tombstones-missed"
+	Undeleted          StaleCause = "undeleted"
+	Restored           StaleCause = "restored"
+	Purged             StaleCause = "purged"
 )
 
 // Stale describes rows that were exported, and that the deployment no longer has.
@@ -22,18 +25,32 @@ type Stale struct {
 	Cause     StaleCause `json:"cause"`
 	Certainty Certainty  `json:"certainty"`
 	Message   string     `json:"message"`
+	// Streams, if set, limits the finding to the exported rows of these streams. There may be none.
+	Streams []string `json:"-"`
 }
 
 // reportChanges reports both stale rows and losses before it fails, because the user accepts them together.
+// Otherwise it moves the cursor past them.
 func (r *run) reportChanges(ctx context.Context) error {
+	if err := r.findForgotten(ctx); err != nil {
+		return err
+	}
 	missed, err := r.checkTombstones(ctx)
 	if err != nil {
 		return err
 	}
-	stale := slices.Concat(r.checkTopic(), missed, r.checkTransactions())
+	undeleted, err := r.checkUndeletes(ctx)
+	if err != nil {
+		return err
+	}
+	stale := slices.Concat(r.restored, r.checkTopic(), missed, r.checkTransactions(), undeleted, r.checkPurges())
 	var refusal error
 	if len(stale) > 0 {
 		refusal = r.handler.Stale(stale)
 	}
-	return cmp.Or(refusal, r.reportLosses(ctx))
+	if err := cmp.Or(refusal, r.reportLosses(ctx)); err != nil {
+		return err
+	}
+	r.recordListing()
+	return nil
 }

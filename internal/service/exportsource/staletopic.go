@@ -67,10 +67,10 @@ func (r *run) checkTopic() []Stale {
 		return nil
 	}
 	if r.topic.id == "" {
-		return []Stale{{TopicDeleted, Certain, fmt.Sprintf("topic %q was deleted after this export began", r.query.Topic)}}
+		return []Stale{{Cause: TopicDeleted, Certainty: Certain, Message: fmt.Sprintf("topic %q was deleted after this export began", r.query.Topic)}}
 	}
 	r.cursor.TopicID = r.topic.id
-	return []Stale{{TopicRecreated, Certain, fmt.Sprintf(
+	return []Stale{{Cause: TopicRecreated, Certainty: Certain, Message: fmt.Sprintf(
 		"topic %q was deleted and created again after this export began, so its offsets repeat those in the earlier files", r.query.Topic)}}
 }
 
@@ -90,7 +90,7 @@ func (r *run) checkTombstones(ctx context.Context) ([]Stale, error) {
 	if !rewritten {
 		return nil, nil
 	}
-	return []Stale{{TombstonesMissed, Possible, fmt.Sprintf(
+	return []Stale{{Cause: TombstonesMissed, Certainty: Possible, Message: fmt.Sprintf(
 		"topic %q keeps tombstones for %s, and this export last caught up at %s, so the files may show deleted keys as live; export more often, or raise %s",
 		r.query.Topic, cleaning.DeleteRetention, since.Format(time.RFC3339), topic.DeleteRetentionConfig)}}, nil
 }

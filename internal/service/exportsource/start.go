@@ -1,10 +1,13 @@
 package exportsource
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // Start is where a new export begins.
@@ -22,15 +25,22 @@ func (s *Source) Start(ctx context.Context, q Query) (Start, error) {
 	if err != nil {
 		return Start{}, err
 	}
+	empty := r.listing.len() == 0
 	if err := r.startCursor(ctx); err != nil {
 		return Start{}, err
 	}
 	cursor, err := json.Marshal(r.cursor)
-	return Start{Cursor: cursor, Empty: len(r.streams) == 0}, err
+	return Start{Cursor: cursor, Empty: empty}, err
 }
 
 // startCursor moves a new cursor past the rows that the export never needs, so that their removal is no loss.
 func (r *run) startCursor(ctx context.Context) error {
+	// Files should all have the same columns, even if the first topic comes later.
+	topics := string(cmp.Or(r.topics, topic.DefaultPrefix))
+	r.cursor.Kafka = strings.HasPrefix(topics, r.query.Prefix) || strings.HasPrefix(r.query.Prefix, topics)
+	if _, err := r.checkUndeletes(ctx); err != nil { // no file has their earlier rows
+		return err
+	}
 	r.recordListing()
 	if r.query.Since.IsZero() {
 		return nil
@@ -39,6 +49,7 @@ func (r *run) startCursor(ctx context.Context) error {
 		if err := c.eachRef(ctx, c.skipIfOld); err != nil {
 			return err
 		}
+		c.at.pack()
 	}
 	return nil
 }
@@ -58,8 +69,8 @@ func (c *chainRead) eachRef(ctx context.Context, f func(*catalog.Ref)) error {
 			return err
 		}
 		for i := range refs {
-			if ref := &refs[i]; c.Has(ref.Stream) && !ref.Dead(c.liveFrom(ref.Stream)) {
-				f(ref)
+			if e, ok := c.members.get(refs[i].Stream); ok && !refs[i].Dead(c.liveFrom(&e)) {
+				f(&refs[i])
 			}
 		}
 		from = refs[len(refs)-1].Last + 1

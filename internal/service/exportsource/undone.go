@@ -60,11 +60,7 @@ func (l *laneCursor) check(view *txn.View, lane txn.Lane) (undone int, possible 
 
 // loadOutcomes makes no query for an export of plain streams.
 func (r *run) loadOutcomes(ctx context.Context, outcomes *txn.Outcomes) (err error) {
-	needed := len(r.cursor.Lanes) > 0
-	for name := range r.streams {
-		needed = needed || r.topics.Has(name)
-	}
-	if needed {
+	if len(r.cursor.Lanes) > 0 || r.hasPartitions {
 		r.outcomes, err = outcomes.Refresh(ctx)
 	}
 	return err
@@ -99,9 +95,9 @@ func (r *run) checkTransactions() []Stale {
 	const effect = "their records stay in the files, and appear twice if they are sent again"
 	switch {
 	case undone > 0:
-		return []Stale{{TransactionsUndone, Certain, fmt.Sprintf("a rebuild or database failover undid at least %d of the exported Kafka transactions; %s", undone, effect)}}
+		return []Stale{{Cause: TransactionsUndone, Certainty: Certain, Message: fmt.Sprintf("a rebuild or database failover undid at least %d of the exported Kafka transactions; %s", undone, effect)}}
 	case possible:
-		return []Stale{{TransactionsUndone, Possible, "a rebuild or database failover undid Kafka transactions that may have been exported; if so, " + effect}}
+		return []Stale{{Cause: TransactionsUndone, Certainty: Possible, Message: "a rebuild or database failover undid Kafka transactions that may have been exported; if so, " + effect}}
 	}
 	return nil
 }

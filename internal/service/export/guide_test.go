@@ -1,0 +1,70 @@
+package export
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/strandline/strandline/internal/service/exportsource"
+	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// guideCheck follows a snippet. Only the last two rows have anything but text, and pandas has NaN for null.
+const guideCheck = `
+import base64
+
+def value(row, name):
+    if isinstance(row[name], (str, bytes)):
+        return row[name].encode() if isinstance(row[name], str) else row[name]
+    encoded = row.get(name + "_base64")
+    return base64.b64decode(encoded) if isinstance(encoded, str) else None
+
+def fields(row):
+    offset = None if pd.isna(row["offset"]) else int(row["offset"])
+    return row["stream"], value(row, "payload"), offset, value(row, "key"), [(h["key"], value(h, "value")) for h in row["headers"]]
+
+want = [("007", b"007", None, None, [])] * 30_000 + [("t", b"\xff", 2**32 + 1, b"\xfe", [("h", b"\xfd")]), ("t", None, 0, b"k", [("h", b"v")])]
+for reader, rows in ("DuckDB", in_duckdb.to_arrow_table().to_pylist()), ("Polars", in_polars.to_dicts()), ("pandas", in_pandas.to_dict("records")):
+    got = [fields(row) for row in sorted(rows, key=lambda row: row["position"])]
+    assert got == want, (reader, got[0], got[-2:])
+`
+
+func TestGuideSnippetsReadLateBinaryRows(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs python3")
+	}
+	t.Parallel()
+	if err := exec.CommandContext(t.Context(), "python3", "-c", "import duckdb, pandas, polars, pyarrow").Run(); err != nil {
+		t.Skipf("python3 lacks a reader: %v; .ci/run shows what to install", err)
+	}
+	var rows []exportsource.Row
+	for range 30_000 {
+		rows = append(rows, exportsource.Row{Stream: "007", Payload: []byte("007")})
+	}
+	rows = append(rows,
+		exportsource.Row{Stream: "t", InTopic: true, Offset: 1<<32 + 1, Payload: []byte{0xff}, Key: []byte{0xfe}, Headers: []topic.Header{{Key: "h", Value: []byte{0xfd}}}},
+		exportsource.Row{Stream: "t", InTopic: true, Key: []byte("k"), Headers: []topic.Header{{Key: "h", Value: []byte("v")}}})
+	for i := range rows {
+		rows[i].Pos = segment.Pos{Epoch: 1, Seq: segment.Seq(i + 1)}
+	}
+	guide, err := os.ReadFile("../../../docs/guides/batch-reads.md")
+	wantErr(t, err, nil)
+	for format, folder := range map[Format]string{Parquet: "out", NDJSON: "lines"} {
+		snippet := regexp.MustCompile("(?s)<!-- file: read_" + string(format) + ".py -->\n```python\n(.*?)```").FindSubmatch(guide)
+		if snippet == nil {
+			t.Fatalf("the guide has no snippet for %s", format)
+		}
+		check := exec.CommandContext(t.Context(), "python3", "-c", string(snippet[1])+guideCheck)
+		check.Dir = t.TempDir()
+		to, err := openDirectory(filepath.Join(check.Dir, folder))
+		wantErr(t, err, nil)
+		_, err = Run(t.Context(), &scripted{rows: rows}, to, Options{Format: format, Part: 1, Parts: 1, FileBytes: 25_000 * int64(rowBytes(&rows[0]))})
+		wantErr(t, err, nil)
+		if out, err := check.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v\n%s", format, err, out)
+		}
+	}
+}
