@@ -39,7 +39,7 @@ func (r *reading) explainOutdated(err error) error {
 }
 
 // AsOf returns the moment of a DB that was opened with Options.NoCatalog or Options.Backup, and otherwise
-// the zero time. Reads include the rows uploaded, and the deletes acknowledged, before then.
+// the zero time. Reads include the rows and deletes acknowledged before then, except unpublished local rows.
 func (db *DB) AsOf() time.Time {
 	if db.index == nil {
 		return time.Time{}
@@ -86,7 +86,7 @@ func (db *DB) openIndex(ctx context.Context, o *Options, cfg node.Config) (*node
 	if err != nil {
 		return nil, err
 	}
-	db.index = &fixedIndex{asOf: x.AsOf, prefix: o.Prefix}
+	db.index = &fixedIndex{asOf: x.CompleteAsOf, prefix: o.Prefix}
 	return x.Node, nil
 }
 

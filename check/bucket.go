@@ -57,6 +57,7 @@ func (w *walk) bucket(ctx context.Context, at place) error {
 	defer slots.stop()
 	looks, lookCtx := errgroup.WithContext(ctx)
 	looks.SetLimit(w.cfg.Concurrency)
+	var notListed []string
 	err := func() error {
 		for lookCtx.Err() == nil {
 			if listed.err != nil {
@@ -69,13 +70,19 @@ func (w *walk) bucket(ctx context.Context, at place) error {
 			if !more {
 				return nil
 			}
+			if f.listed == nil && at.deciding {
+				notListed = append(notListed, f.key)
+			}
 			if err := w.dispatch(lookCtx, at, f, looks); err != nil {
 				return err
 			}
 		}
 		return nil // a look failed, or the caller gave up: Wait and ctx say so
 	}()
-	return firstOf(looks.Wait(), err, ctx.Err())
+	if err := firstOf(looks.Wait(), err, ctx.Err()); err != nil {
+		return err
+	}
+	return w.findUnlisted(ctx, at, notListed)
 }
 
 func firstOf(errs ...error) error {

@@ -15,6 +15,7 @@
 //	deep.go       and every chunk, read and decoded
 //	unreadable.go what cannot be read while its bucket answers: told apart, and passed
 //	slots.go      absorbed slots against their rows: whose they are, and that they stand
+//	unlisted.go   live objects that a bucket omits from its listings
 //	copies.go     copies that a bucket of a set lacks
 //	objects.go    what a key without a ref is: waiting, garbage, or nobody's (I3)
 //	uploads.go    unfinished uploads likewise
@@ -22,6 +23,7 @@
 //	reclaims.go   refs that a watermark gave up, until they are retired
 //	settled.go    I5: after duties ran dry, nothing waits
 //	report.go     findings and verdict
+//	named.go      the keys that a catalog knows of
 //	census.go     objects and bytes by kind
 //
 //	explain.go         what an explanation is, and its words for situations

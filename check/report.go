@@ -17,9 +17,10 @@ const (
 	Unsettled Verdict = "unsettled" // Config.Settled: something waits that should not
 	// Unreadable is no verdict on what it names: reads do not complete, while the bucket answers.
 	Unreadable Verdict = "unreadable"
-	Garbage    Verdict = "garbage" // bytes that nothing live needs; no row is at risk
-	Rotten     Verdict = "rotten"  // an object is not what was put there; every live row is served from elsewhere
-	Damage     Verdict = "damage"  // rows that cannot be read, or are not what they were
+	Garbage    Verdict = "garbage"  // bytes that nothing live needs; no row is at risk
+	Unlisted   Verdict = "unlisted" // the store's listings omit live objects, so a copy of the bucket would lack them
+	Rotten     Verdict = "rotten"   // an object is not what was put there; every live row is served from elsewhere
+	Damage     Verdict = "damage"   // rows that cannot be read, or are not what they were
 )
 
 // State of garbage.
@@ -104,6 +105,9 @@ type Report struct {
 	// Unreadable are objects that could not be looked into. What else is said stands.
 	Unreadable      []UnreadableItem `json:"unreadable,omitempty"`
 	UnreadableTotal int64            `json:"unreadable_total"`
+	// Unlisted are live objects that exist, and that the store's listings omit.
+	Unlisted      []UnlistedItem `json:"unlisted,omitempty"`
+	UnlistedTotal int64          `json:"unlisted_total,omitempty"`
 	// Unaccepted are the losses that a rebuild found or could not rule out, and that no operator has
 	// accepted. They make the verdict Damage.
 	Unaccepted []DamageItem `json:"unaccepted,omitempty"`
@@ -200,6 +204,8 @@ func (r *Report) judge() {
 		r.Verdict = Damage
 	case r.RottenTotal > 0:
 		r.Verdict = Rotten
+	case r.UnlistedTotal > 0:
+		r.Verdict = Unlisted
 	case r.UnreadableTotal > 0:
 		r.Verdict = Unreadable
 	case r.GarbageTotal > 0:

@@ -58,6 +58,8 @@ func (l snapshotList) Text() string {
 		note := ""
 		if len(s.Damaged) > 0 {
 			note = countOf(len(s.Damaged), "object") + " damaged in the source"
+		} else if s.Incomplete != "" {
+			note = "incomplete"
 		}
 		rows = append(rows, []string{s.ID, finishedText(s.Finished), countText(int64(s.Objects)), bytesText(s.Bytes), bytesText(s.CopiedBytes), note})
 	}

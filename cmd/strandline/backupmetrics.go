@@ -39,8 +39,9 @@ func backupSources(running *atomic.Pointer[runningBackup]) telemetry.Sources {
 			s := b.runner.Stats()
 			return telemetry.BackupStats{
 				Succeeded: s.Succeeded, Failed: s.Failed, CopiedObjects: s.CopiedObjects, CopiedBytes: s.CopiedBytes,
-				Began: s.Newest.Began, Objects: s.Newest.Objects, Damaged: len(s.Newest.Damaged), Bytes: s.Newest.Bytes,
-				LastPrune: s.LastPrune,
+				Began: s.Intact.Began, Objects: s.Newest.Objects, Damaged: len(s.Newest.Damaged), Bytes: s.Newest.Bytes,
+				CompleteAsOf: s.Intact.CompleteAsOf,
+				LastPrune:    s.LastPrune,
 			}
 		},
 	}

@@ -36,8 +36,9 @@ func (a *app) backupRunCommand() *cobra.Command {
 		Use:   "run",
 		Short: "Copy snapshots of a running deployment to another store",
 		Long: "Takes one snapshot and exits, or one at each --every. It copies only what the destination lacks, so an interrupted run resumes. " +
-			"It only reads the source, uses no catalog, and deletes nothing; see strandline backup prune.\n\n" +
-			"Exit code 3 means that the snapshot was saved, but the listed objects are corrupt in the source.",
+			"It only reads the source, uses no catalog, and deletes nothing; see strandline backup prune. " +
+			"Each snapshot is checked as by backup verify.\n\n" +
+			"Exit code 3 means that the snapshot was saved, but is incomplete or has objects that are corrupt in the source.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runBackup(cmd.Context(), &f) },
 	}
@@ -178,7 +179,7 @@ func (a *app) backUpOnce(ctx context.Context, runner *backup.Runner) error {
 		}
 		return err
 	}
-	if err := a.printSavedSnapshot(m); err != nil || len(m.Damaged) == 0 {
+	if err := a.printSavedSnapshot(m); err != nil || len(m.Damaged) == 0 && m.Incomplete == "" {
 		return err
 	}
 	return &exitError{code: exitDamage}
@@ -194,6 +195,11 @@ func (a *app) printSavedSnapshot(m *backup.Manifest) error {
 			outcome = "The snapshot has an earlier copy."
 		}
 		fmt.Fprintf(a.out, "%s is corrupt. %s Cause: %s\n", damage.Key, outcome, printable.Text(damage.Reason))
+	}
+	if m.Incomplete != "" {
+		fmt.Fprintf(a.out, "The snapshot is incomplete: %s. Run strandline fsck on the source.\n", printable.Text(m.Incomplete))
+	} else if m.CompleteAsOf.Before(m.Began) {
+		fmt.Fprintf(a.out, "The snapshot is complete as of %s. %s\n", m.CompleteAsOf.Format(snapshotTimeLayout), onlyMirroredText)
 	}
 	_, err := fmt.Fprintf(a.out, "Saved snapshot %s, finished at %s: %s (%s). Copied %s (%s).\n", m.ID, finishedText(m.Finished),
 		countOf(len(m.Objects), "object"), bytesText(m.Bytes()), countOf(m.CopiedObjects, "object"), bytesText(m.CopiedBytes))

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/storage/unlisted"
 )
 
 // fsckAtOnce is how many objects fsck looks into at once: footers are small, and a
@@ -22,7 +23,7 @@ const fsckAtOnce = 32
 func (a *app) fsckCommand() *cobra.Command {
 	var b backendFlags
 	cfg := check.Config{Concurrency: fsckAtOnce}
-	var noFooters bool
+	var noFooters, allowGarbage bool
 	cmd := &cobra.Command{
 		Use:   "fsck",
 		Short: "Check that the bucket and catalog are consistent",
@@ -32,6 +33,7 @@ func (a *app) fsckCommand() *cobra.Command {
 			"  garbage     unreferenced objects (exit 1): pending ones are deleted after their grace, leaked ones by auditor --sweep," +
 			" unknown ones never\n" +
 			"  unsettled   an uploaded segment is not in the catalog or, with --settled, any work is pending (exit 1)\n" +
+			"  unlisted    the store's listings omit live objects, so backups, moves and rebuilds are at risk (exit 3)\n" +
 			"  corrupt     an object is corrupt, but its live rows have a valid copy (exit 3; rotten in JSON)\n" +
 			"  damage      rows are missing or corrupt (exit 3)\n" +
 			"  unreadable  the bucket responds, but reads of some objects fail (exit 5)\n\n" +
@@ -47,10 +49,12 @@ func (a *app) fsckCommand() *cobra.Command {
 				return usage("--sample %d: use 1 for all, or N for one object in N", cfg.Sample)
 			case noFooters && (cfg.Deep || cfg.Sample > 1):
 				return usage("--no-footers cannot be used with --deep or --sample")
+			case allowGarbage && cfg.Settled:
+				return usage("--allow-garbage cannot be used with --settled")
 			case noFooters:
 				cfg.Sample = -1
 			}
-			return a.fsck(cmd.Context(), &b, cfg)
+			return a.fsck(cmd.Context(), &b, cfg, allowGarbage)
 		},
 	}
 	b.register(cmd.Flags())
@@ -58,12 +62,13 @@ func (a *app) fsckCommand() *cobra.Command {
 	b.source.register(f)
 	f.BoolVar(&cfg.Deep, "deep", false, "download and verify all live data and all published segments")
 	f.BoolVar(&cfg.Settled, "settled", false, "also fail on any pending task, upload or unreferenced object; use after auditor --once")
+	f.BoolVar(&allowGarbage, "allow-garbage", false, "exit 0 for the verdicts garbage and unsettled, which put no row at risk")
 	f.IntVar(&cfg.Sample, "sample", 1, "read only one in N objects; all are still checked for existence")
 	f.BoolVar(&noFooters, "no-footers", false, "only compare the bucket listing with the catalog")
 	return cmd
 }
 
-func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config) (err error) {
+func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config, allowGarbage bool) (err error) {
 	t, err := b.open(ctx, a, node.ModeRead)
 	if err != nil {
 		return err
@@ -85,6 +90,9 @@ func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config) (err 
 	if err := a.printReport(report); err != nil {
 		return err
 	}
+	if allowGarbage && (report.Verdict == check.Garbage || report.Verdict == check.Unsettled) {
+		return nil
+	}
 	return verdictExit(report.Verdict)
 }
 
@@ -100,7 +108,7 @@ func addUnregistered(ctx context.Context, t *tier, r *check.Report) error {
 
 func verdictExit(v check.Verdict) error {
 	switch v {
-	case check.Damage, check.Rotten:
+	case check.Damage, check.Rotten, check.Unlisted:
 		return &exitError{code: exitDamage}
 	case check.Unreadable:
 		return &exitError{code: exitUnavailable}
@@ -136,6 +144,9 @@ func (a *app) printReport(r *check.Report) error {
 	}
 	for _, o := range r.Unreadable {
 		fmt.Fprintf(a.out, "unreadable %s: %s%s\n", o.Key, o.Why, in(o.Bucket))
+	}
+	for _, o := range r.Unlisted {
+		fmt.Fprintf(a.out, "unlisted %s: it exists, but the listing omits it%s\n", o.Key, in(o.Bucket))
 	}
 	for _, d := range r.Lost {
 		fmt.Fprintf(a.out, "lost     %s: marked lost by an operator or a rebuild\n", damagedText(&d))
@@ -206,6 +217,8 @@ func nextStep(r *check.Report) string {
 		return "\nnext: " + acceptRebuildAdvice
 	case r.RottenTotal > 0:
 		return "\nnext: run strandline explain KEY for each object; overwrite the corrupt copy with a valid one, or run strandline rebuild if you put a lost slot back"
+	case r.UnlistedTotal > 0:
+		return "\nnext: " + unlisted.Advice + "; then take a backup, and check older ones with strandline backup verify"
 	case r.UnreadableTotal > 0:
 		return "\nnext: run fsck again; if the same objects fail, run strandline explain KEY for each"
 	case r.LeakedTotal > 0 && r.LostTotal > 0:

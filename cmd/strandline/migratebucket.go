@@ -29,7 +29,7 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 		Long: "With --live, the command copies the first standard bucket to an empty bucket, prefix or directory while the deployment runs. " +
 			"It then asks you to stop every process, closes the old bucket and copies the last changes.\n\n" +
 			"Without --live, it moves a stopped deployment's directory to S3, and renames the directory to NAME.migrated.\n\n" +
-			"It verifies the copies and deletes nothing from the old bucket. Running it again resumes it. " +
+			"It verifies the copies, checks them against the catalog, and deletes nothing from the old bucket. Running it again resumes it. " +
 			"Afterwards, pass the new --store to every command. Positions, offsets and the catalog do not change.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,7 +68,7 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 			if backend.dir == "" && backend.catalog == "" {
 				location = "--dir " + node.DefaultDir() + " " + location
 			}
-			_, err = fmt.Fprintf(a.out, "Migration complete: copied %s (%s).\nFrom now on, pass %s\nOnce strandline fsck --deep passes, delete %s.\n",
+			_, err = fmt.Fprintf(a.out, "Migration complete: copied %s (%s).\nFrom now on, pass %s\nOnce strandline fsck --deep --allow-garbage passes, delete %s.\n",
 				countOf(done.Objects, "object"), bytesText(done.Bytes), location, done.Previous)
 			return err
 		},

@@ -8,6 +8,22 @@ import (
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
+func TestMoveRefusesABackupAndPassesItsOwnCheck(t *testing.T) {
+	t.Parallel()
+	dir, vault, moved := t.TempDir(), "file://"+t.TempDir(), "file://"+t.TempDir()
+	appendOnce(t, "first", "--dir", dir)
+	cli(t, "", "backup", "run", "--dir", dir, "--to", vault).want(t, exitOK)
+	cli(t, "", "migrate-bucket", "--live", "--dir", dir, "--to", vault+"/data/inner").want(t, exitUsage, "inside the backup")
+
+	cli(t, "", "auditor", "--once", "--settle-age", "0s", "--dir", dir).want(t, exitOK)
+	cli(t, "", "rm", "Orders", "--dir", dir).want(t, exitOK)
+	cli(t, "", "auditor", "--once", "--settle-age", "0s", "--gc-max-age", "0s", "--dir", dir).want(t, exitOK)
+	cli(t, "", "migrate-bucket", "--live", "--dir", dir, "--to", moved).want(t, exitOK, "strandline fsck --deep --allow-garbage passes")
+	fsck := []string{"fsck", "--dir", dir, "--store", "standard=" + moved, "--deep"}
+	cli(t, "", fsck...).want(t, exitFailed, "pending")
+	cli(t, "", with(fsck, "--allow-garbage")...).want(t, exitOK)
+}
+
 func TestLiveMoveToS3AndBack(t *testing.T) {
 	t.Parallel()
 	s := realstore.Own(t, realstore.KindMinio, false)

@@ -43,13 +43,19 @@ func (a *app) openIndex(ctx context.Context, b *backendFlags) (*tier, error) {
 		signal.Stop(brokenPipe)
 		return nil
 	})
-	a.asOf = x.AsOf.Format(snapshotTimeLayout)
+	a.asOf = x.CompleteAsOf.Format(snapshotTimeLayout)
 	a.printMoment(x.Snapshot)
+	if !a.json && x.CompleteAsOf.Before(x.AsOf) {
+		fmt.Fprintln(a.err, onlyMirroredText)
+	}
 	a.hint.fromCatalog(ctx, x.Direct)
 	return &tier{Node: x.Node, index: x}, nil
 }
 
 func (b *backendFlags) bucketsOnly() node.Config { return node.Config{Dir: b.dir, Stores: b.stores} }
+
+// onlyMirroredText follows a moment that precedes the listing of the bucket.
+const onlyMirroredText = "Later rows are included only if their writers had uploaded them from the mirror."
 
 // printMoment uses standard error even for JSON, because standard output has only rows.
 func (a *app) printMoment(snapshotID string) {

@@ -21,6 +21,7 @@ type backupLoad struct {
 	processes int
 	pace      time.Duration // the longest pause between two rounds of a process
 	reads     bool          // see WithBucketReads
+	omits     bool          // see WithOmittingStore
 }
 
 func (c *Config) backsUp() bool { return c.backups.processes > 0 }
@@ -91,7 +92,7 @@ func (p *process) newBackup(before func(*call)) (*backup.Runner, error) {
 		return nil, err
 	}
 	return backup.NewRunner(backup.RunOptions{
-		Source: source, To: to, Concurrency: 1, Log: p.log(),
+		Source: source, To: to, Concurrency: 1, Log: p.log(), Store: p.backupStoreConfig(),
 		Now: p.backupClock(), NewID: func() segment.UUID { return p.newUUID("snapshot") },
 	})
 }

@@ -67,6 +67,28 @@ func TestBackups(t *testing.T) {
 	}
 }
 
+var omittingSeeds = flag.Uint64("omittingseeds", 6, "how many seeds TestStoreThatOmitsObjects runs, starting at -from")
+
+// TestStoreThatOmitsObjects runs writers, auditors, backups and reads without the catalog on such a store.
+func TestStoreThatOmitsObjects(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restores dozens of snapshots")
+	}
+	coverage := sim.Coverage{}
+	for n := *from; n < *from+*omittingSeeds; n++ {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			r := run(t, withBackups(n).WithOmittingStore())
+			if err := r.Err(); err != nil {
+				t.Errorf("%v\nagain: go test ./internal/harness/sim -run TestStoreThatOmitsObjects -from=%d -omittingseeds=1", err, n)
+			}
+			coverage.Add(r.Coverage)
+		})
+	}
+	for _, what := range coverage.Missing([]string{"restored a row that was uploaded during the round", "indexed and read during faults"}) {
+		t.Errorf("no seed %s", what)
+	}
+}
+
 func TestOneSeedOneRunWithBackups(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs seeds twice")

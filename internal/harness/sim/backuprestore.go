@@ -79,6 +79,10 @@ func (s *Sim) restoreSnapshot(ctx context.Context, vault *backup.Destination, e 
 	if err != nil {
 		return err
 	}
+	if m.Incomplete != "" && s.cfg.backups.omits {
+		s.cover.hit("restored no snapshot that was reported as incomplete")
+		return nil
+	}
 	ledger := &s.check.backups
 	r := &restoredSite{
 		objects: m.Objects, catalog: memory.New(memory.Options{}),
@@ -96,7 +100,13 @@ func (s *Sim) restoreSnapshot(ctx context.Context, vault *backup.Destination, e 
 	if s.cfg.Log != nil {
 		s.cfg.Log.Info("restored", "snapshot", e.ID, "objects", m.Objects, "report", r.result.Report)
 	}
-	return r.compare(ctx)
+	if err := r.compare(ctx); err != nil {
+		return err
+	}
+	if m.Incomplete != "" && r.result.Verified && !r.result.LostRecord() && !s.check.broken() {
+		return fmt.Errorf("it restores completely, but its round reported: %s", m.Incomplete)
+	}
+	return nil
 }
 
 func (r *restoredSite) restore(ctx context.Context, vault *backup.Destination) (err error) {

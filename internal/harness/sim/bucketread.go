@@ -71,7 +71,7 @@ func (s *Sim) readBucketsAtRest() {
 	if err == nil {
 		err = s.calmly(b.readAll)
 	}
-	if err != nil && !s.check.excusedByLostObject() {
+	if err != nil && !s.refusedShortListing(err) && !s.check.excusedByLostObject() {
 		s.check.violated(ruleIndexRuns, "a read without faults: %v", err)
 	}
 }

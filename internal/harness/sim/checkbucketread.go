@@ -34,7 +34,7 @@ func (k *checker) bucketReadFailed(p *process, err error) {
 	if errors.Is(err, bucketindex.ErrOutdated) {
 		p.hit("indexed an object that was then deleted")
 	}
-	if errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, errInjected) {
+	if errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, errInjected) || k.sim.refusedShortListing(err) {
 		return
 	}
 	k.update(func() {

@@ -33,6 +33,9 @@ func backupPlants() []Plant {
 		plant("no second listing of records", ruleBackupTopics, interruptedWithTopics(stepSlotsAgain, recreationDuringRound), findsNoChange(stepUnchanged, stepRecords)),
 		plant("no second listing of data", ruleBackupAtomic, interruptedWithTopics(stepSlots, abortForgottenDuringRound), findsNoChange(stepDataAgain, stepData)),
 		plant("manifest before the copies", ruleBackupRows, interrupted(stepData, trimDuringRound), func(d *stepStore) objstore.Driver { return skipsSlots{d} }),
+		{Name: "backup: trusts a listing that omits objects", Rules: []Rule{ruleBackupRows}, tune: func(cfg *Config) {
+			*cfg = cfg.WithBackups().WithOmittingStore()
+		}, plant: wrapBackupRequests(func(d *stepStore) objstore.Driver { return d })},
 		{Name: "backup: no time limit", Rules: []Rule{ruleBackupRows}, tune: interrupted(stepSlots, stalledRound), plant: func(cfg *Config) {
 			cfg.Hooks.NoRoundLimit = true
 		}},
@@ -43,11 +46,30 @@ func wrapBackupRequests(wrap func(*stepStore) objstore.Driver) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Hooks.Requests = func(name string, d objstore.Driver) objstore.Driver {
 			if steps, ok := d.(*stepStore); ok && name[0] == 'b' {
-				return wrap(steps)
+				return findsNoOmitted{wrap(steps)}
 			}
 			return d
 		}
 	}
+}
+
+// findsNoOmitted keeps a round from making up for an injected bug with requests by name.
+type findsNoOmitted struct{ objstore.Driver }
+
+func inSearchForOmitted() bool { return calledFrom("snapshot.(*Source).FindOmitted") }
+
+func (d findsNoOmitted) Head(ctx context.Context, key string) (objstore.Info, error) {
+	if inSearchForOmitted() {
+		return objstore.Info{}, &objstore.Error{Op: string(objstore.OpHead), Key: key, Kind: objstore.ErrNotFound, Err: errInjected}
+	}
+	return d.Driver.Head(ctx, key)
+}
+
+func (d findsNoOmitted) List(ctx context.Context, prefix, startAfter, token string, limit int) (objstore.Page, error) {
+	if inSearchForOmitted() {
+		return objstore.Page{}, nil
+	}
+	return d.Driver.List(ctx, prefix, startAfter, token, limit)
 }
 
 // findsNoObject shows some steps a bucket that has only its deployment ID object.

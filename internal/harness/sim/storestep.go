@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/objstore"
@@ -125,6 +126,7 @@ func (d *stepStore) List(ctx context.Context, prefix, startAfter, token string, 
 	page, f, err := request(ctx, d, objstore.OpList, prefix, " after "+startAfter+token, func(ctx context.Context, _ fate) (objstore.Page, error) {
 		return d.Driver.List(ctx, prefix, startAfter, token, limit)
 	})
+	page.Objects = slices.DeleteFunc(page.Objects, func(o objstore.Info) bool { return d.omits(prefix, o.Key) })
 	if err == nil && f.kind == FaultTruncated {
 		page.Objects, page.Next = page.Objects[:f.arg%uint64(len(page.Objects)+1)], ""
 		err = &objstore.Error{Op: string(objstore.OpList), Key: prefix, Kind: objstore.ErrUnavailable, Err: errInjected}

@@ -9,13 +9,15 @@ type BackupStats struct {
 	LastPrune                  time.Time // zero if unknown
 
 	Began            time.Time // zero if no snapshot is known
+	CompleteAsOf     time.Time
 	Objects, Damaged int
 	Bytes            int64
 }
 
 func backupTable() []Metric {
 	return []Metric{
-		{Name: "strandline_backup_newest_snapshot_timestamp_seconds", Kind: Gauge, Unit: Seconds, Help: "When the newest snapshot began, as Unix time, or 0 if none is known. After a restart it is read from the destination."},
+		{Name: "strandline_backup_newest_snapshot_timestamp_seconds", Kind: Gauge, Unit: Seconds, Help: "When the newest snapshot began, as Unix time, or 0 if none is known. Incomplete snapshots do not count. After a restart it is read from the destination."},
+		{Name: "strandline_backup_complete_timestamp_seconds", Kind: Gauge, Unit: Seconds, Help: "The moment before which that snapshot has every acknowledged row, as Unix time, or 0 if unknown. It lags while rows may be only in the mirror."},
 		{Name: "strandline_backup_last_prune_timestamp_seconds", Kind: Gauge, Unit: Seconds, Help: "When a prune last finished or, if none has, when the oldest snapshot began, as Unix time. It is read after each successful round, and is 0 before the first."},
 		{Name: "strandline_backup_rounds_total", Kind: Counter, Unit: None, Labels: []string{"outcome"}, Help: "Backup rounds by outcome (ok, failed)."},
 		{Name: "strandline_backup_copied_objects_total", Kind: Counter, Unit: None, Help: "Objects copied to the destination."},
@@ -32,6 +34,7 @@ func (src *Sources) observeBackup(s sink) {
 	}
 	stats := src.Backup()
 	s.put("strandline_backup_newest_snapshot_timestamp_seconds", float64(max(stats.Began.Unix(), 0)))
+	s.put("strandline_backup_complete_timestamp_seconds", float64(max(stats.CompleteAsOf.Unix(), 0)))
 	s.put("strandline_backup_last_prune_timestamp_seconds", float64(max(stats.LastPrune.Unix(), 0)))
 	s.put("strandline_backup_rounds_total", float64(stats.Succeeded), "ok")
 	s.put("strandline_backup_rounds_total", float64(stats.Failed), "failed")

@@ -24,6 +24,13 @@ type Manifest struct {
 	CopiedObjects int
 	CopiedBytes   int64
 	Damaged       []Damage
+	// Incomplete is why the round could not show that the snapshot has every row, or empty.
+	Incomplete string
+	// CompleteAsOf is zero if the snapshot is incomplete, or if a release that did not check it wrote it.
+	CompleteAsOf time.Time
+
+	expected []string // see rebuild.Report.Expected
+	links    manifestLinks
 }
 
 // Damage is an object that was corrupt in the source.
@@ -48,6 +55,8 @@ type Summary struct {
 	CopiedObjects int               `json:"copied_objects"`
 	CopiedBytes   int64             `json:"copied_bytes"`
 	Damaged       []Damage          `json:"damaged,omitempty"`
+	Incomplete    string            `json:"incomplete,omitempty"`
+	CompleteAsOf  time.Time         `json:"complete_as_of,omitzero"`
 }
 
 // Summary describes the manifest.
@@ -57,6 +66,7 @@ func (m *Manifest) Summary() Summary {
 		Began: m.Began.UTC(), Finished: m.Finished.UTC(), Buckets: m.Buckets,
 		Objects: len(m.Objects), Bytes: m.Bytes(),
 		CopiedObjects: m.CopiedObjects, CopiedBytes: m.CopiedBytes, Damaged: m.Damaged,
+		Incomplete: m.Incomplete, CompleteAsOf: m.CompleteAsOf,
 	}
 }
 

@@ -31,7 +31,9 @@ const (
 type manifestHeader struct {
 	Version int `json:"version"`
 	Summary
-	Witness manifestWitness `json:"witness"`
+	Witness  manifestWitness `json:"witness"`
+	Expected []string        `json:"expected,omitempty"`
+	manifestLinks
 }
 
 type manifestWitness struct {
@@ -77,7 +79,7 @@ func encodeManifest(m *Manifest, base []snapshot.Object) ([]byte, error) {
 	var body bytes.Buffer
 	compressed := gzip.NewWriter(&body)
 	lines := json.NewEncoder(compressed)
-	if err := lines.Encode(manifestHeader{formatVersion, m.Summary(), manifestWitness(m.Witness)}); err != nil {
+	if err := lines.Encode(manifestHeader{formatVersion, m.Summary(), manifestWitness(m.Witness), m.expected, m.links}); err != nil {
 		return nil, err
 	}
 	for _, line := range differences(base, m.Objects) {
@@ -137,6 +139,7 @@ func decodeManifest(body []byte, base []snapshot.Object) (*Manifest, error) {
 		},
 		ID: h.ID, Base: h.Base, Finished: h.Finished,
 		CopiedObjects: h.CopiedObjects, CopiedBytes: h.CopiedBytes, Damaged: h.Damaged,
+		Incomplete: h.Incomplete, CompleteAsOf: h.CompleteAsOf, expected: h.Expected, links: h.manifestLinks,
 	}
 	if len(objects) != h.Objects || m.Bytes() != h.Bytes {
 		return nil, fmt.Errorf("it lists %d objects of %d bytes, but declares %d of %d", len(objects), m.Bytes(), h.Objects, h.Bytes)

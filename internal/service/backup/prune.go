@@ -67,6 +67,7 @@ type prune struct {
 	plan    prunePlan
 	expired map[string]bool // by ID; see expiredPrefix
 	planned map[string]bool // by ID
+	linked  []string        // the keys that the kept manifests name
 	// needed has a hash of each key that a kept snapshot names. A collision only keeps an object for this run.
 	needed map[uint64]struct{}
 	seed   maphash.Seed
@@ -87,7 +88,7 @@ func (d *Destination) Prune(ctx context.Context, o PruneOptions) (*Pruned, error
 		return nil, fmt.Errorf("nothing was deleted: %w", explainUnreadable(err))
 	}
 	p := &prune{PruneOptions: o, from: d, newest: newest, planned: map[string]bool{}, needed: map[uint64]struct{}{}, seed: maphash.MakeSeed()}
-	for _, step := range []func(context.Context) error{p.verifyNewest, p.setPolicy, p.planManifests} {
+	for _, step := range []func(context.Context) error{p.verifyNewest, p.setPolicy, p.planManifests, p.refuseOmitted} {
 		if err := step(ctx); err != nil {
 			return nil, fmt.Errorf("nothing was deleted: %w", err)
 		}
@@ -224,7 +225,7 @@ func (p *prune) keepObjectsOf(ctx context.Context, entries []Entry) error {
 		if err != nil {
 			return explainUnreadable(err)
 		}
-		p.planned[e.ID] = true
+		p.planned[e.ID], p.linked = true, append(p.linked, m.links.Previous, m.links.PreviousHour)
 		for _, o := range m.Objects {
 			p.needed[maphash.String(p.seed, DataKey(o))] = struct{}{}
 		}

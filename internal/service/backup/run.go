@@ -40,8 +40,10 @@ type RunOptions struct {
 	Wait   func(context.Context, time.Duration) error
 	// Concurrency limits the objects in flight. With 1 the order of requests is fixed.
 	Concurrency int
-	Log         *slog.Logger
-	Progress    func(objcopy.Progress)
+	// Store configures the stores through which a round checks its snapshot.
+	Store    objstore.Config
+	Log      *slog.Logger
+	Progress func(objcopy.Progress)
 }
 
 // Runner copies snapshots of one deployment to one destination. Only Stats may be called during a round.
@@ -52,6 +54,7 @@ type Runner struct {
 	copier *objcopy.Copier
 	meter  *objcopy.Meter
 	copies copyIndex
+	parts  copyParts
 	stats  runStats
 
 	opened  bool         // see open
@@ -60,6 +63,8 @@ type Runner struct {
 	newest  *Manifest    // empty if there is none
 	base    *Manifest    // this process's full manifest, or nil
 	corrupt map[snapshot.Object]corruption
+
+	fruitless fruitlessSearch
 }
 
 // NewRunner makes no request.
@@ -117,8 +122,8 @@ func (r *Runner) Every(ctx context.Context, interval time.Duration, saved func(*
 	return fatal
 }
 
-// Round takes a snapshot, copies what the destination lacks, and writes the manifest. Corrupt objects
-// in the source are not an error: see Manifest.Damaged. The caller must not change the result.
+// Round takes a snapshot, copies what the destination lacks, and writes the manifest. Corrupt or missing
+// objects in the source are not an error: see Manifest.Damaged and Manifest.Incomplete. The caller must not change the result.
 func (r *Runner) Round(ctx context.Context) (*Manifest, error) {
 	m, err := r.runPasses(ctx)
 	r.stats.countRound(err)
@@ -133,12 +138,18 @@ func (r *Runner) runPasses(ctx context.Context) (m *Manifest, err error) {
 	if err := r.open(ctx); err != nil {
 		return nil, err
 	}
-	before := r.Stats()
+	before, omissions := r.Stats(), 0
 	for range maxPasses {
 		m, err = r.copySnapshot(ctx)
 		if errors.Is(err, errPlanAgain) {
 			r.opts.Log.DebugContext(ctx, "planning the snapshot again", "reason", err)
 			continue
+		}
+		if errors.Is(err, errOmitted) {
+			if omissions++; omissions < maxOmissions {
+				continue
+			}
+			m.Incomplete, err = err.Error(), nil
 		}
 		if err != nil {
 			return nil, err
@@ -162,15 +173,26 @@ func (r *Runner) copySnapshot(ctx context.Context) (*Manifest, error) {
 	if err := r.listCopies(ctx, taken); err != nil {
 		return nil, err
 	}
-	err = r.copyMissing(ctx, taken)
+	m, err := r.copyAndVerify(ctx, taken)
 	if r.opts.Now().Sub(taken.Began) > MaxRound-clockMargin {
 		r.listed = false // a prune may have deleted the first copies
-		err = cmp.Or(err, fmt.Errorf("%w: the copy took over %s", errPlanAgain, MaxRound-clockMargin))
+		if err == nil || errors.Is(err, errOmitted) {
+			err = fmt.Errorf("%w: the copy took over %s", errPlanAgain, MaxRound-clockMargin)
+		}
 	}
+	return m, err
+}
+
+// copyAndVerify returns a manifest together with errOmitted.
+func (r *Runner) copyAndVerify(ctx context.Context, taken *snapshot.Snapshot) (*Manifest, error) {
+	if err := r.copyMissing(ctx, taken); err != nil {
+		return nil, err
+	}
+	m, err := r.manifestOf(taken)
 	if err != nil {
 		return nil, err
 	}
-	return r.manifestOf(taken)
+	return m, r.verifySnapshot(ctx, m)
 }
 
 func (r *Runner) save(ctx context.Context, m *Manifest) error {
@@ -180,11 +202,13 @@ func (r *Runner) save(ctx context.Context, m *Manifest) error {
 		moment = m.Began
 	}
 	m.ID, m.Finished = NewID(moment, r.opts.NewID()), r.opts.Now()
+	m.linkTo(r.newest)
 	if err := r.to.Save(ctx, m, r.base); err != nil {
 		return err
 	}
 	r.base = cmp.Or(r.base, m)
 	r.setNewest(m)
+	r.warnOfSource(ctx, m)
 	return nil
 }
 

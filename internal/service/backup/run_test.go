@@ -27,7 +27,14 @@ func TestIdleRoundOnlyLists(t *testing.T) {
 		x.Audit()
 		first := x.round()
 		x.onSource = func(c faultstore.Call) faultstore.Fault {
-			if c.Op != objstore.OpList && c.Key != segment.StampKey() && c.Key != witness.Key {
+			nextSlot := c.Op == objstore.OpHead && strings.HasPrefix(c.Key, segment.SegPrefix)
+			if c.Op != objstore.OpList && c.Key != segment.StampKey() && c.Key != witness.Key && !nextSlot {
+				t.Errorf("an idle round reads %s", c.Key)
+			}
+			return faultstore.Fault{}
+		}
+		x.onVault = func(c faultstore.Call) faultstore.Fault {
+			if c.Op != objstore.OpList && strings.HasPrefix(c.Key, backup.DataPrefix) {
 				t.Errorf("an idle round reads %s", c.Key)
 			}
 			return faultstore.Fault{}

@@ -137,12 +137,18 @@ func (p *copyPass) copyAll(ctx context.Context, objects []snapshot.Object) error
 }
 
 func (p *copyPass) copyVerified(ctx context.Context, o snapshot.Object) error {
-	return p.copyAs(ctx, o, o, func(objstore.Info) io.WriteCloser {
-		if hasFooter(o) {
-			return &chunkChecker{readFooter: func(first []byte) (*segment.Footer, error) { return p.sourceFooter(ctx, o, first) }}
-		}
-		return &recordChecker{object: o, decoding: &p.decoding}
+	if !hasFooter(o) {
+		return p.copyAs(ctx, o, o, func(objstore.Info) io.WriteCloser { return &recordChecker{object: o, decoding: &p.decoding} })
+	}
+	var checker *chunkChecker
+	err := p.copyAs(ctx, o, o, func(objstore.Info) io.WriteCloser {
+		checker = &chunkChecker{readFooter: func(first []byte) (*segment.Footer, error) { return p.sourceFooter(ctx, o, first) }}
+		return checker
 	})
+	if err == nil && checker != nil {
+		p.parts.set(o, checker.tail)
+	}
+	return err
 }
 
 // copyAs stores o under the first key of name that holds no other bytes.

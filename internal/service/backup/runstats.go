@@ -8,7 +8,9 @@ import (
 // RunStats describes the work of a Runner.
 type RunStats struct {
 	// Newest is zero until a snapshot is known. It can be that of an earlier process.
-	Newest                     Summary
+	Newest Summary
+	// Intact is the newest that was not found to be incomplete.
+	Intact                     Summary
 	Succeeded, Failed          int64 // rounds
 	CopiedObjects, CopiedBytes int64
 	// LastPrune is when a prune last finished or, if none has, when the oldest snapshot began. Only Every sets it.
@@ -48,6 +50,9 @@ func (s *runStats) setNewest(newest Summary) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.Newest = newest
+	if newest.Incomplete == "" {
+		s.Intact = newest
+	}
 }
 
 func (s *runStats) setLastPrune(finished time.Time) {

@@ -1,6 +1,7 @@
 package bucketindex
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -50,6 +51,7 @@ func (b backupBuild) run(ctx context.Context, o Options) (*Index, error) {
 	if err != nil {
 		return nil, errors.Join(b.from.ExplainFailure(ctx, x.Snapshot, err), x.Close())
 	}
+	x.CompleteAsOf = cmp.Or(b.manifest.CompleteAsOf, x.AsOf)
 	return x, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/service/snapshot"
 	"github.com/strandline/strandline/internal/storage/footercache"
 	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/storage/unlisted"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -23,6 +24,9 @@ const (
 
 // errChanged ends an attempt. A rebuild cannot tell whether the snapshot is valid without the deleted object.
 var errChanged = fmt.Errorf("%w: objects kept being deleted during indexing; try again", objstore.ErrUnavailable)
+
+// errOmitted ends an attempt too. The next one requests the omitted objects by name.
+var errOmitted = fmt.Errorf("%w: %w; %s", ErrIncomplete, unlisted.ErrOmitted, unlisted.Advice)
 
 // OfBuckets indexes the buckets of a deployment, which may be running.
 func OfBuckets(ctx context.Context, classes objstore.Classes, o Options) (*Index, error) {
@@ -70,17 +74,17 @@ func (b *builder) close() { _ = b.cache.Close() } // its contents are discarded
 
 func (b *builder) showListed(objects int) { b.opts.Progress("Listing objects", objects, 0) }
 
-func (b *builder) build(ctx context.Context, f backup.Filter) (*Index, error) {
-	for i := range maxAttempts {
-		if i > 0 {
+func (b *builder) build(ctx context.Context, f backup.Filter) (x *Index, err error) {
+	for range maxAttempts {
+		if errors.Is(err, errChanged) {
 			b.opts.Progress(StepRestart, 0, 0)
 		}
-		x, err := b.attempt(ctx, f)
-		if !errors.Is(err, errChanged) {
-			return x, err
+		x, err = b.attempt(ctx, f)
+		if !errors.Is(err, errChanged) && !errors.Is(err, errOmitted) {
+			break
 		}
 	}
-	return nil, errChanged
+	return x, err
 }
 
 func (b *builder) attempt(ctx context.Context, f backup.Filter) (_ *Index, err error) {
@@ -105,11 +109,27 @@ func (b *builder) attempt(ctx context.Context, f backup.Filter) (_ *Index, err e
 	if contents.changed.Load() {
 		err = errChanged
 	}
+	if err == nil {
+		err = b.findOmitted(ctx, x.Report, f)
+	}
 	if err != nil {
 		return nil, errors.Join(err, x.Close())
 	}
 	contents.indexed.Store(true)
+	x.CompleteAsOf = b.taken.CompleteUntil(x.Report.PublishedUntil())
 	return x, nil
+}
+
+// findOmitted returns errOmitted if the listings lacked an object that the selected streams may need.
+func (b *builder) findOmitted(ctx context.Context, report *rebuild.Report, f backup.Filter) error {
+	f.Narrow(report)
+	leads := report.Leads()
+	leads.Keys = append(leads.Keys, report.Expected()...)
+	found, err := b.source.FindOmitted(ctx, b.taken, leads)
+	if found {
+		return errOmitted
+	}
+	return err
 }
 
 // rebuild reads all footers even after an object has disappeared, so that the next attempt is short.

@@ -70,6 +70,8 @@ type Index struct {
 	// Snapshot is the ID in a backup, or empty.
 	Snapshot string
 	Report   *rebuild.Report
+	// CompleteAsOf precedes Node.AsOf if rows that were acknowledged in between may be only in the mirror.
+	CompleteAsOf time.Time
 }
 
 func newIndex(s *snapshot.Snapshot, view *snapshot.View, o *Options) *Index {

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/service/snapshot"
+	"github.com/strandline/strandline/internal/storage/unlisted"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -47,8 +48,11 @@ func Verify(ctx context.Context, classes objstore.Classes, o backup.VerifyOption
 			return nil, err
 		}
 	}
-	x.Report.Verified = doubtIn(x.Report) == "" && len(x.Report.Damaged) == 0
-	return &Verification{AsOf: x.AsOf, Deep: o.Deep, Report: x.Report}, nil
+	for _, key := range b.source.Omitted() {
+		x.Report.Damaged = append(x.Report.Damaged, rebuild.Damaged{Key: key, Reason: "it exists, but the store's listings omit it; " + unlisted.Advice})
+	}
+	x.Report.Verified = x.Report.Doubt() == "" && len(x.Report.Damaged) == 0
+	return &Verification{AsOf: x.CompleteAsOf, Deep: o.Deep, Report: x.Report}, nil
 }
 
 // readEveryByte adds the damage in objects with rows. The rebuild has read the records in full.

@@ -33,6 +33,9 @@ func Directory(ctx context.Context, c node.Config, target string, o Options) (m 
 	if !node.IsRemoteStore(target) {
 		return m, node.Usagef("--to %q: use an s3://, minio://, azblob:// or gs:// URL, or add --live to move to a directory", objstore.Shown(target))
 	}
+	if err := refuseInsideBackup(ctx, target); err != nil {
+		return m, err
+	}
 	to, err := openTarget(ctx, c, target, node.ModeWrite)
 	if err != nil {
 		return m, err
@@ -46,7 +49,7 @@ func Directory(ctx context.Context, c node.Config, target string, o Options) (m 
 	} else if err := checkResume(ctx, c, m.Previous, to); err != nil {
 		return m, err
 	}
-	if err := copyDirectory(ctx, &m, to, o); err != nil {
+	if err := copyDirectory(ctx, c, &m, to, o); err != nil {
 		return m, fmt.Errorf("%w; the old bucket is unchanged in %s: fix the cause and run the command again", err, m.Previous)
 	}
 	return m, supersede(ctx, c, m.Previous, target)
@@ -140,7 +143,7 @@ func retireDirectory(ctx context.Context, c node.Config, dir string, to *objstor
 }
 
 // copyDirectory copies the renamed directory, and compares the objects that an earlier run copied.
-func copyDirectory(ctx context.Context, m *Result, to *objstore.Store, o Options) (err error) {
+func copyDirectory(ctx context.Context, c node.Config, m *Result, to *objstore.Store, o Options) (err error) {
 	from, err := openStore(ctx, directoryURL(m.Previous), node.ModeRead)
 	if err != nil {
 		return err
@@ -186,6 +189,12 @@ func copyDirectory(ctx context.Context, m *Result, to *objstore.Store, o Options
 	err = objcopy.Each(ctx, o.Concurrency, slices.Values(source.keys()), func(ctx context.Context, key string) error {
 		_, exists := copied[key]
 		return transfer(ctx, objstore.Info{Key: key, Size: source[key].size}, exists)
+	})
+	if err != nil {
+		return err
+	}
+	err = withBucket(ctx, c, directoryURL(m.Previous), node.ModeRead, func(n *node.Node) error {
+		return checkComplete(ctx, n.Direct, from, to, o.Concurrency)
 	})
 	if err != nil {
 		return err

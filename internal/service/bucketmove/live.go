@@ -45,6 +45,9 @@ func Live(ctx context.Context, c node.Config, target string, o Options) (result 
 			if err := checkDeployment(ctx, c); err != nil {
 				return err
 			}
+			if err := refuseInsideBackup(ctx, target); err != nil {
+				return err
+			}
 		}
 		to, err := openTarget(ctx, c, target, mode)
 		if err != nil {
@@ -167,6 +170,9 @@ func (m *move) transfer(ctx context.Context, p *passes) error {
 	}
 	// A stale catalog would not have shown the running processes.
 	if err := witness.New(m.catalog, asStandard(m.to.Store)).Check(ctx); err != nil {
+		return err
+	}
+	if err := checkComplete(ctx, m.catalog, m.from.Store, m.to.Store, m.Concurrency); err != nil {
 		return err
 	}
 	return m.from.setMark(ctx, mark{stageMoved, m.to.Name(), id, run})

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/memstore"
@@ -91,6 +92,29 @@ func TestIncompleteListingDeletesNoCopy(t *testing.T) {
 		f.on[whenClosed] = func() { f.unlisted = "old/kept" }
 		f.finish()
 	})
+}
+
+func TestMoveDoesNotCommitWithoutAnUnlistedObject(t *testing.T) {
+	for _, prefix := range []string{segment.SegPrefix, segment.TopologyPrefix, segment.WitnessKey(), segment.JournalPrefix} {
+		withFixture(t, func(t *testing.T, f *fixture) {
+			f.Put(segment.SlotKey(segment.Chain{Epoch: 1}, 1), []byte("not registered yet"))
+			f.Put(segment.TopologyKey(1), []byte("epoch"))
+			entry := witness.Entry{Number: 7}
+			f.Put(segment.JournalKey(entry.Generation, entry.Number, 0), []byte("a delete"))
+			must(t, witness.New(f.Catalog, f.Classes).Record(t.Context(), entry))
+			for o, err := range f.Store.ListSorted(t.Context(), prefix) {
+				must(t, err)
+				if _, err := segment.ParseKey(o.Key); err == nil {
+					f.unlisted = "old/" + o.Key
+				}
+			}
+			if _, err := f.move(); err == nil || f.usable(f.target) {
+				t.Fatalf("the move finished without %s", f.unlisted)
+			}
+			f.unlisted = ""
+			f.finish()
+		})
+	}
 }
 
 func TestGarbledCopyIsNotTrustedLater(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -33,6 +34,18 @@ func openTarget(ctx context.Context, c node.Config, target string, mode node.Mod
 		return nil, errors.Join(err, to.Close())
 	}
 	return to, nil
+}
+
+// refuseInsideBackup precedes the creation of the target. Whoever deletes or expires the backup would delete the deployment.
+func refuseInsideBackup(ctx context.Context, target string) error {
+	root, err := backup.FindEnclosing(ctx, target, backup.OwnerKey)
+	if err != nil {
+		return fmt.Errorf("--to: %w", err)
+	}
+	if root != "" {
+		return node.Usagef("--to: %s is inside the backup %s; choose a location outside it", objstore.Shown(target), root)
+	}
+	return nil
 }
 
 func asStandard(store *objstore.Store) objstore.Classes {
@@ -71,7 +84,7 @@ func checkDeployment(ctx context.Context, c node.Config) error {
 	return errors.Join(checkSource(ctx, n), n.Close())
 }
 
-// checkSource refuses a bucket that is outdated or lacks objects that hold live rows. Corrupt
+// checkSource refuses a bucket that is outdated, or lacks or does not list objects that hold live rows. Corrupt
 // objects are left to the copy, which reads every byte.
 func checkSource(ctx context.Context, n *node.Node) error {
 	if err := n.RefuseOutdated(ctx); err != nil {
@@ -87,8 +100,12 @@ func checkSource(ctx context.Context, n *node.Node) error {
 			continue
 		}
 		if _, err := source.Head(ctx, d.Key); errors.Is(err, objstore.ErrNotFound) {
-			return fmt.Errorf("%w: %s lacks %s, which the catalog references; if the deployment has moved already, keep using that bucket as --store; "+
-				"otherwise run strandline fsck and repair the damage first (see docs/recovery.md)", check.ErrNotMine, source.Name(), d.Key)
+			return lacksError(source, d.Key)
+		}
+	}
+	for _, o := range report.Unlisted {
+		if o.Bucket == source.Name() {
+			return omitsError(source, report.UnlistedTotal, o.Key)
 		}
 	}
 	return nil

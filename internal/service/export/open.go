@@ -2,12 +2,8 @@ package export
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
-	"os"
-	"path"
 	"path/filepath"
 	"strings"
 
@@ -47,8 +43,12 @@ func Open(ctx context.Context, to string, source *node.Node) (Destination, error
 			return nil, insideError(to, store.Name())
 		}
 	}
-	if err := checkPrefixes(ctx, *u); err != nil {
+	owned, err := backup.FindEnclosing(ctx, to, ownerKeys()...)
+	if err != nil {
 		return nil, err
+	}
+	if owned != "" {
+		return nil, insideError(to, owned)
 	}
 	return openBucket(driver)
 }
@@ -58,69 +58,12 @@ func openPath(to string) (Destination, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := existingAncestor(root)
+	owned, err := backup.FindEnclosingDirectory(root, ownerKeys()...)
 	if err != nil {
 		return nil, err
 	}
-	for previous := ""; dir != previous; previous, dir = dir, filepath.Dir(dir) {
-		for _, key := range ownerKeys() {
-			// A file:// bucket appends @ to each key.
-			if _, err := os.Stat(filepath.Join(dir, key+"@")); err == nil {
-				return nil, insideError(to, dir)
-			}
-		}
+	if owned != "" {
+		return nil, insideError(to, owned)
 	}
 	return openDirectory(root)
-}
-
-// existingAncestor returns the longest part of a path that exists, with its links resolved.
-func existingAncestor(dir string) (string, error) {
-	resolved, err := filepath.EvalSymlinks(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return existingAncestor(filepath.Dir(dir))
-	}
-	return resolved, err
-}
-
-// checkPrefixes looks for an owner at a URL and at each prefix above it.
-func checkPrefixes(ctx context.Context, u url.URL) error {
-	to := u.String()
-	u.Path = path.Clean("/" + u.Path)
-	for {
-		if err := checkUnowned(ctx, to, u.String()); err != nil {
-			return err
-		}
-		parent := path.Dir(u.Path)
-		pathIsBucket := u.Scheme == "minio" && parent == "/"
-		if u.Path == "/" || pathIsBucket {
-			return nil
-		}
-		u.Path = parent
-	}
-}
-
-// checkUnowned accepts a prefix that it may not read, because credentials are often limited to the destination.
-func checkUnowned(ctx context.Context, to, prefix string) (err error) {
-	driver, err := node.OpenDriver(ctx, prefix, node.ModeRead)
-	if errors.Is(err, objstore.ErrDenied) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, driver.Close()) }()
-	b, err := openBucket(driver)
-	if err != nil {
-		return err
-	}
-	for _, key := range ownerKeys() {
-		_, err := b.size(ctx, key)
-		if err == nil {
-			return insideError(to, b.Name())
-		}
-		if !errors.Is(err, errAbsent) && !errors.Is(err, objstore.ErrDenied) {
-			return err
-		}
-	}
-	return nil
 }

@@ -43,7 +43,7 @@ type Node struct {
 
 	// Indexed means that Catalog was built from a snapshot. The deployment may have later rows.
 	Indexed bool
-	// AsOf is the moment as of which the reads of a snapshot are complete. It is zero for a live catalog.
+	// AsOf is when the listing of a snapshot began. It is zero for a live catalog.
 	AsOf time.Time
 
 	// Witness guards the reads of Catalog. Only Open sets it.

@@ -98,7 +98,7 @@ func TestRequests(t *testing.T) {
 		if r := must(rebuild.Run(t.Context(), o)); r.Rows != objects || !r.Verified {
 			t.Fatalf("%+v", r)
 		}
-		if calls[objstore.OpList] != objects/1000+1 || calls[objstore.OpGet] > objects+15 || calls[objstore.OpPut] > 12 || calls[objstore.OpDelete] > 0 || dryRun && len(calls) > 2 {
+		if calls[objstore.OpList] != objects/1000+1 || calls[objstore.OpGet] > objects+15 || calls[objstore.OpPut] > 12 || calls[objstore.OpDelete] > 0 || calls[objstore.OpHead] > 8 || dryRun && calls[objstore.OpPut] > 0 {
 			t.Errorf("dry run %t: %v", dryRun, calls)
 		}
 		if !dryRun && must(cat.Status(t.Context())).Streams != objects {

@@ -6,6 +6,7 @@
 //	frombackup.go cooperate with a restore from a backup
 //	primary.go   check that each class is given with its primary bucket
 //	scan.go      list each bucket once and read every footer
+//	leads.go     look for the objects that a listing omits
 //	records.go   read the journal, heads, trims and epochs
 //	gaps.go      notice lost journal entries, and hold expiry
 //	mirror.go    publish the previous catalog's mirrored rows

@@ -129,7 +129,8 @@ func (r *run) findUnlisted(ctx context.Context, c *chain) error {
 			misses++
 		}
 	}
-	if c.end().NextSeq <= c.highestSeq {
+	// A dry run writes no fence, whose upload would meet a slot that the listing omits.
+	if last := c.end(); last.NextSeq <= c.highestSeq || r.DryRun && !last.Closed {
 		return r.catchUp(ctx, c, end)
 	}
 	return nil

@@ -61,7 +61,8 @@ func (r *run) checkGaps(ctx context.Context) error {
 		}
 		key := segment.JournalKey(id.Generation, id.Number, 0)
 		if _, err := r.buckets[0].Head(ctx, key); err == nil {
-			return errVanished // it was written during the listing
+			r.buckets[0].omitted = append(r.buckets[0].omitted, key)
+			return errUnlisted
 		} else if !errors.Is(err, objstore.ErrNotFound) && !isDamage(err) {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/storage/unlisted"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -52,6 +53,8 @@ type Options struct {
 	Concurrency int
 	// DryRun only reads the buckets and reports.
 	DryRun bool
+	// OnlyRows makes a dry run skip the transactions, which can take many reads.
+	OnlyRows bool
 	// ForReading fills a catalog for reading a snapshot of the buckets, and writes nothing to them. Shards and
 	// undecided transactions stay open, so tokens and offsets are those of the deployment. Previous is ignored.
 	ForReading bool
@@ -87,6 +90,7 @@ type run struct {
 	restoreEpoch    segment.Epoch            // the epoch that a restore opens, or 0
 	mirror          previousMirror
 	created         catalog.Catalog               // set by load
+	attempt         int                           // of the scan, from 1
 	survivors       map[segment.Chain][]savedHole // see findSurvivors
 
 	mu sync.Mutex // guards contents and Progress during concurrent steps
@@ -122,7 +126,7 @@ func (r *run) writesBuckets() bool { return !r.DryRun && !r.ForReading }
 
 // reconstruct derives the catalog's contents in memory.
 func (r *run) reconstruct(ctx context.Context) error {
-	for attempt := 1; ; attempt++ {
+	for r.attempt = 1; ; r.attempt++ {
 		r.contents = newContents()
 		var err error
 		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.checkGaps, r.readFooters, r.findEpochs, r.closeChains, r.deleteForgotten, r.coverStreams} {
@@ -131,16 +135,36 @@ func (r *run) reconstruct(ctx context.Context) error {
 			}
 		}
 		if err == nil {
-			r.verify()
-			err = r.restoreTransactions(ctx)
-			r.noteOldCopies()
+			err = r.judge(ctx)
 		}
-		changed := errors.Is(err, errVanished) || err == nil && r.report.Incomplete() && (r.findSurvivors() || r.vanished)
-		if !changed || attempt == scanAttempts {
+		changed := errors.Is(err, errVanished) || errors.Is(err, errUnlisted) || err == nil && r.report.Incomplete() && (r.findSurvivors() || r.vanished)
+		if !changed || r.attempt == scanAttempts {
 			return err
 		}
 	}
 }
+
+// judge finds the losses of a scan. It returns errUnlisted if the bucket has objects that may undo some.
+func (r *run) judge(ctx context.Context) error {
+	r.verify()
+	r.gatherEvidence()
+	found, err := r.findOmitted(ctx)
+	if err != nil {
+		return err
+	}
+	// A running deployment always has newer objects, so a dry run ends with the losses of its last scan.
+	if lastDryRun := r.DryRun && r.attempt == scanAttempts; found && !lastDryRun {
+		return errUnlisted
+	}
+	if r.OnlyRows {
+		return nil
+	}
+	err = r.restoreTransactions(ctx)
+	r.noteOldCopies()
+	return err
+}
+
+var errUnlisted = fmt.Errorf("%w: the listings keep lacking objects that exist; stop all processes, and run it again; if none ran, %s", objstore.ErrConflict, unlisted.Advice)
 
 var errVanished = fmt.Errorf("%w: an object was deleted during the rebuild; stop the auditors and run it again", objstore.ErrConflict)
 

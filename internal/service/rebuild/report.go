@@ -48,6 +48,7 @@ type Report struct {
 
 	lossesKnown bool          // no row is missing apart from those in Missing
 	marked      *markedLosses // see findMarkedLosses
+	evidence    evidence
 }
 
 // Missing is a range of a shard in which rows could not be recovered.

@@ -23,20 +23,32 @@ func isDamage(err error) bool {
 
 func (r *run) list(ctx context.Context) error {
 	for _, b := range r.buckets {
+		unseen := make(map[string]bool, len(b.omitted))
+		for _, key := range b.omitted {
+			unseen[key] = true
+		}
 		for info, err := range b.List(ctx, "", "") {
 			if err != nil {
 				return fmt.Errorf("list %s: %w", b.Name(), err)
 			}
-			r.fromBackup = r.fromBackup || info.Key == RestoreKey
-			r.links.lostTrims = r.links.lostTrims || info.Key == LostTrimsKey
-			if k, err := segment.ParseKey(info.Key); err == nil {
-				r.addKey(b, k, &info)
-				r.report.Objects++
-				r.progress("Listing objects", r.report.Objects, 0)
-			}
+			delete(unseen, info.Key)
+			r.addListed(b, &info)
+		}
+		if err := r.addOmitted(ctx, b, slices.Sorted(maps.Keys(unseen))); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+func (r *run) addListed(b *bucket, info *objstore.Info) {
+	r.fromBackup = r.fromBackup || info.Key == RestoreKey
+	r.links.lostTrims = r.links.lostTrims || info.Key == LostTrimsKey
+	if k, err := segment.ParseKey(info.Key); err == nil {
+		r.addKey(b, k, info)
+		r.report.Objects++
+		r.progress("Listing objects", r.report.Objects, 0)
+	}
 }
 
 func (r *run) addKey(b *bucket, k segment.Key, info *objstore.Info) {

@@ -20,6 +20,7 @@ type bucket struct {
 	primary bool
 	stamp   segment.Stamp // zero if it is missing or corrupt
 	etag    string
+	omitted []string // keys that a scan found although its listing lacked them
 }
 
 func (b *bucket) readStamp(ctx context.Context) (err error) {

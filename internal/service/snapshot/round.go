@@ -29,7 +29,7 @@ type round struct {
 
 func (r *round) run(ctx context.Context) error {
 	steps := []func(context.Context) error{
-		r.readIdentity,
+		r.readIdentity, r.findMirrored,
 		r.listData, r.listSlots,
 		r.readHeads, r.listRecords,
 		r.listSlotsAgain,

@@ -35,9 +35,11 @@ type Snapshot struct {
 	Generation uint32
 	Witness    witness.Mark
 	// Began is the snapshot's moment. It has every live row uploaded, and every delete acknowledged, before then.
-	Began   time.Time
-	Buckets []Bucket // the primary of the standard class comes first
-	Objects []Object // sorted by Compare
+	Began time.Time
+	// MirroredSince is the earliest time of a row that may be only in the mirror, or zero. It is not stored.
+	MirroredSince time.Time
+	Buckets       []Bucket // the primary of the standard class comes first
+	Objects       []Object // sorted by Compare
 }
 
 // Bytes is the total size of the objects.

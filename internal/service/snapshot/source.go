@@ -57,6 +57,7 @@ type Source struct {
 	buckets []Bucket
 	stores  []*objstore.Store
 	notes   map[Object]*recordNote // of the journal records that were read and are still listed
+	omitted map[place]bool         // see FindOmitted
 }
 
 // NewSource makes no request.
@@ -68,7 +69,7 @@ func NewSource(opts Options) (*Source, error) {
 	if opts.Concurrency <= 0 || opts.Concurrency > maxReads {
 		opts.Concurrency = maxReads
 	}
-	s := &Source{opts: opts, notes: map[Object]*recordNote{}}
+	s := &Source{opts: opts, notes: map[Object]*recordNote{}, omitted: map[place]bool{}}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(opts.Classes)), func(class string) bool { return class == standard })
 	for _, class := range slices.Insert(others, 0, standard) {
 		for _, store := range opts.Classes[class] {
@@ -126,6 +127,7 @@ func (s *Source) listAndReport(ctx context.Context, found func(Object), prefixes
 			if !s.holds(bucket, prefix) {
 				continue
 			}
+			first := len(objects)
 			for info, err := range store.List(ctx, prefix, "") {
 				if err != nil {
 					return nil, fmt.Errorf("list %s: %w", store.Name(), err)
@@ -142,6 +144,11 @@ func (s *Source) listAndReport(ctx context.Context, found func(Object), prefixes
 					s.opts.Listed(len(objects))
 				}
 			}
+			omitted, err := s.lookUpOmitted(ctx, bucket, prefix, objects[first:])
+			if err != nil {
+				return nil, err
+			}
+			objects = append(objects, omitted...)
 		}
 	}
 	return union(objects), nil

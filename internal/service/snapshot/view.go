@@ -37,6 +37,7 @@ type ViewOptions struct {
 // View shows a snapshot as the buckets that it was taken from. Writes go to a temporary file.
 type View struct {
 	Classes objstore.Classes
+	stores  []*objstore.Store // by bucket
 	spool   *overlay.Spool
 }
 
@@ -60,10 +61,13 @@ func (s *Snapshot) OpenView(contents Contents, opts ViewOptions) (_ *View, err e
 		if err != nil {
 			return nil, errors.Join(err, v.Close())
 		}
-		v.Classes[b.Class] = append(v.Classes[b.Class], store)
+		v.Classes[b.Class], v.stores = append(v.Classes[b.Class], store), append(v.stores, store)
 	}
 	return v, nil
 }
+
+// BucketOf returns the index in Snapshot.Buckets of one of the view's stores.
+func (v *View) BucketOf(store *objstore.Store) int { return slices.Index(v.stores, store) }
 
 // Close discards the writes.
 func (v *View) Close() error {

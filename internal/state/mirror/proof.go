@@ -76,7 +76,10 @@ func UnprovenKeys(status *mirrortable.Status) (keys []mirrortable.Key) {
 }
 
 // AllPublished reports whether a listing of KeyPrefix has a proof for each of its keys.
-func AllPublished(objects []string) bool {
+func AllPublished(objects []string) bool { return len(UnprovenObjects(objects)) == 0 }
+
+// UnprovenObjects returns the keys in a listing of KeyPrefix that have no proof, in any order.
+func UnprovenObjects(objects []string) (unproven []string) {
 	listed := make(map[mirrortable.KeyID]bool, len(objects))
 	for _, object := range objects {
 		if id, ok := KeyOfObject(object); ok {
@@ -85,8 +88,8 @@ func AllPublished(objects []string) bool {
 	}
 	for id := range listed {
 		if !IsProof(id) && !listed[proofOf(id)] {
-			return false
+			unproven = append(unproven, KeyObject(id))
 		}
 	}
-	return true
+	return unproven
 }

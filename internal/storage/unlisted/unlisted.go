@@ -1,0 +1,117 @@
+// Package unlisted finds objects that a store has but omits from its listings.
+//
+// Such a listing ends without an error, so only other evidence shows what it lacks: a catalog's refs,
+// the journal, or the numbers of slots. That evidence gives Leads, which are then requested by name.
+package unlisted
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/objstore"
+)
+
+// Advice is the next step for a store that omits objects.
+const Advice = "upgrade or repair the object store (SeaweedFS does this before 4.39)"
+
+// ErrOmitted means that a store's listings lack an object that exists.
+var ErrOmitted = errors.New("the store omits existing objects from its listings")
+
+// Leads are the places where an object may be that a listing lacks.
+type Leads struct {
+	Keys []string
+	// Prefixes are listed on their own, which can show what a wider listing omits.
+	Prefixes []string
+}
+
+// Bucket searches one store.
+type Bucket struct {
+	*objstore.Store
+	// Concurrency is as in objcopy.Each. With 1 the order of requests is fixed.
+	Concurrency int
+}
+
+// Find returns the sorted keys that leads point to, that exist, and for which listed is false.
+// They can be newer than that listing; see Confirm.
+func (b Bucket) Find(ctx context.Context, leads Leads, listed func(key string) bool) ([]string, error) {
+	named, err := b.Lookup(ctx, slices.DeleteFunc(distinct(leads.Keys), listed))
+	if err != nil {
+		return nil, err
+	}
+	found := keysOf(named)
+	var mu sync.Mutex
+	err = objcopy.Each(ctx, b.Concurrency, slices.Values(distinct(leads.Prefixes)), func(ctx context.Context, prefix string) error {
+		return b.each(ctx, prefix, func(key string) {
+			mu.Lock()
+			defer mu.Unlock()
+			if !listed(key) {
+				found = append(found, key)
+			}
+		})
+	})
+	return distinct(found), err
+}
+
+// Confirm takes keys that existed before the call. It returns those that a new listing of a prefix
+// lacks although they still exist afterwards, so that neither an upload nor a delete explains it.
+func (b Bucket) Confirm(ctx context.Context, prefix string, keys []string) ([]string, error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	unseen := make(map[string]bool, len(keys))
+	for _, key := range keys {
+		unseen[key] = true
+	}
+	if err := b.each(ctx, prefix, func(key string) { delete(unseen, key) }); err != nil {
+		return nil, err
+	}
+	omitted, err := b.Lookup(ctx, slices.Sorted(maps.Keys(unseen)))
+	return keysOf(omitted), err
+}
+
+// Lookup returns the objects that exist, sorted by key. Of a corrupt one it returns only the key.
+func (b Bucket) Lookup(ctx context.Context, keys []string) (found []objstore.Info, _ error) {
+	var mu sync.Mutex
+	err := objcopy.Each(ctx, b.Concurrency, slices.Values(keys), func(ctx context.Context, key string) error {
+		info, err := b.Head(ctx, key)
+		if errors.Is(err, objstore.ErrNotFound) {
+			return nil
+		}
+		if err != nil && !errors.Is(err, objstore.ErrCorrupt) {
+			return fmt.Errorf("look up %s in %s: %w", key, b.Name(), err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		info.Key = key
+		found = append(found, info)
+		return nil
+	})
+	slices.SortFunc(found, func(x, y objstore.Info) int { return cmp.Compare(x.Key, y.Key) })
+	return found, err
+}
+
+func (b Bucket) each(ctx context.Context, prefix string, visit func(key string)) error {
+	for info, err := range b.List(ctx, prefix, "") {
+		if err != nil {
+			return fmt.Errorf("list %s: %w", b.Name(), err)
+		}
+		visit(info.Key)
+	}
+	return nil
+}
+
+func keysOf(objects []objstore.Info) []string {
+	keys := make([]string, len(objects))
+	for i := range objects {
+		keys[i] = objects[i].Key
+	}
+	return keys
+}
+
+func distinct(keys []string) []string { return slices.Compact(slices.Sorted(slices.Values(keys))) }
