@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"text/tabwriter"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/protocol/importer/undelete"
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
@@ -23,7 +25,9 @@ import (
 )
 
 type undeleteFlags struct {
-	topic, stream, as     string
+	topic, stream, prefix string
+	as                    string
+	includePurged         bool
 	bootstrap, properties string
 	snapshot              snapshotFlags
 	client                clientFlags
@@ -31,23 +35,26 @@ type undeleteFlags struct {
 
 func (a *app) backupUndeleteCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "undelete URL", Short: "Bring one topic or stream from a backup into the running deployment",
+		Use: "undelete URL", Short: "Bring a topic, a stream or a prefix from a backup into the running deployment",
 		Long: "A topic returns with its offsets, configs and groups' offsets. A stream's rows get new positions. " +
-			"First stop its producers and consumers, or choose a new name with --as. A name that has other data is refused. " +
+			"First stop its producers and consumers, or choose a new name with --as. A name that has other data is refused, and so are rows that the deployment has purged. " +
+			"With --prefix, the other streams are still restored, and the exit code is 1. " +
 			"After an interruption, run the same command again. Exit code 3 after a finished copy means that it may lack rows, or have deleted ones.\n\n" +
 			"The command only reads the backup, and opens no port. It needs a token with append, read and admin. " +
-			"For a topic, a Kafka user with All on the topic and Read on its groups also works.",
+			"For a topic, a Kafka user with All on the topic and Read on its groups also works, but the check for purges needs --server and a token with read.",
 		Args: cobra.ExactArgs(1),
 	}
 	var f undeleteFlags
 	fs := cmd.Flags()
 	fs.StringVar(&f.topic, "topic", "", "Kafka topic to restore")
 	fs.StringVar(&f.stream, "stream", "", "stream to restore")
-	fs.StringVar(&f.as, "as", "", "name of the copy (default: the original name)")
+	fs.StringVar(&f.prefix, "prefix", "", "restore all streams whose name starts with this")
+	fs.StringVar(&f.as, "as", "", "name of the copy, or with --prefix the new prefix (default: the original)")
+	fs.BoolVar(&f.includePurged, "include-purged", false, "also restore rows that the deployment has purged, or may have")
 	fs.StringVar(&f.bootstrap, "bootstrap-server", "", "with --topic, the deployment's Kafka address as HOST:PORT")
 	fs.StringVar(&f.properties, "command-config", "", "with --topic, a Kafka client properties file with bootstrap.servers and any TLS or SASL settings")
 	f.snapshot.register(fs)
-	f.client.register(fs, "http://127.0.0.1:8420", "with --stream, comma-separated writer URLs")
+	f.client.register(fs, "http://127.0.0.1:8420", "comma-separated writer URLs")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.runUndelete(cmd, args[0], &f) }
 	return cmd
 }
@@ -56,34 +63,43 @@ type undeleteFunc func(context.Context, undelete.Options) (*undelete.Result, err
 
 // undeleter checks the flags, and makes no request.
 func (a *app) undeleter(cmd *cobra.Command, f *undeleteFlags) (undeleteFunc, error) {
-	switch {
-	case (f.topic == "") == (f.stream == ""):
-		return nil, usage("set either --topic NAME or --stream NAME")
-	case f.topic != "":
-		return f.topicUndeleter()
-	case a.typed(cmd, "bootstrap-server") || a.typed(cmd, "command-config"):
-		return nil, usage("--bootstrap-server and --command-config apply to --topic; with --stream, use --server")
-	}
-	if err := cmp.Or(segment.CheckStream(f.stream), segment.CheckStream(cmp.Or(f.as, f.stream))); err != nil {
-		return nil, usage("%w", err)
+	name := cmp.Or(f.topic, f.stream, f.prefix)
+	if name == "" || name != f.topic+f.stream+f.prefix {
+		return nil, usage("set one of --topic NAME, --stream NAME and --prefix PREFIX")
 	}
 	target, err := a.newClient(f.client.server, &f.client.caller)
+	if err != nil {
+		return nil, err
+	}
+	if f.topic != "" {
+		return f.topicUndeleter(target)
+	}
+	if a.typed(cmd, "bootstrap-server") || a.typed(cmd, "command-config") {
+		return nil, usage("--bootstrap-server and --command-config apply to --topic; with --stream or --prefix, use --server")
+	}
+	if err := cmp.Or(segment.CheckStream(name), segment.CheckStream(cmp.Or(f.as, name))); err != nil {
+		return nil, usage("%w", err)
+	}
+	restore := undelete.Stream
+	if f.prefix != "" {
+		restore = undelete.Prefix
+	}
 	return func(ctx context.Context, o undelete.Options) (*undelete.Result, error) {
-		result, err := undelete.Stream(ctx, target, o)
+		result, err := restore(ctx, target, o)
 		if errors.Is(err, undelete.ErrPartition) {
 			return nil, usage("%w", err)
 		}
 		return result, asked(err)
-	}, err
+	}, nil
 }
 
-func (f *undeleteFlags) topicUndeleter() (undeleteFunc, error) {
+func (f *undeleteFlags) topicUndeleter(api *client.Client) (undeleteFunc, error) {
 	if err := cmp.Or(topic.DefaultPrefix.CheckName(f.topic), topic.DefaultPrefix.CheckName(cmp.Or(f.as, f.topic))); err != nil {
 		return nil, usage("%w", err)
 	}
 	target, err := f.kafkaTarget()
 	return func(ctx context.Context, o undelete.Options) (*undelete.Result, error) {
-		result, err := undelete.Topic(ctx, target, o)
+		result, err := undelete.Topic(ctx, target, api, o)
 		return result, importExit(err)
 	}, err
 }
@@ -111,7 +127,7 @@ func (a *app) runUndelete(cmd *cobra.Command, url string, f *undeleteFlags) erro
 	if err != nil {
 		return err
 	}
-	o := undelete.Options{Name: cmp.Or(f.topic, f.stream), As: f.as}
+	o := undelete.Options{Name: cmp.Or(f.topic, f.stream, f.prefix), As: f.as, IncludePurged: f.includePurged}
 	if o.Choice, err = a.snapshotChoice(&f.snapshot); err != nil {
 		return err
 	}
@@ -131,11 +147,31 @@ func (a *app) runUndelete(cmd *cobra.Command, url string, f *undeleteFlags) erro
 		if err := a.printUndeleted(result); err != nil {
 			return err
 		}
-		if len(result.Doubts) > 0 {
-			return &exitError{code: exitDamage, err: fmt.Errorf("the copy is finished, but not verified: %s", strings.Join(result.Doubts, "; also, "))}
-		}
-		return nil
+		return undeleteVerdict(result)
 	})
+}
+
+// undeleteVerdict returns an error unless the copy is complete and verified.
+func undeleteVerdict(r *undelete.Result) error {
+	var refused error
+	if r.Streams != nil && len(r.Streams.Refused) > 0 {
+		refused = fmt.Errorf("could not restore %s; the output lists each with its next step", countOf(len(r.Streams.Refused), "stream"))
+	}
+	if len(r.Doubts) == 0 {
+		return refused
+	}
+	doubted := fmt.Errorf("the copy is finished, but not verified: %s", strings.Join(r.Doubts, "; also, "))
+	return &exitError{code: exitDamage, err: errors.Join(doubted, refused)}
+}
+
+func printUndeletedStreams(w io.Writer, r *undelete.Result, from string) {
+	fmt.Fprintf(w, "Restored %s with the prefix %s from %s: %s, at new positions.\n", countOf(r.Streams.Restored, "stream"), printable.Name(r.As), from, countOf(r.Rows, "row"))
+	if r.Streams.Unchanged > 0 {
+		fmt.Fprintf(w, "Skipped %s whose rows were not deleted.\n", countOf(r.Streams.Unchanged, "stream"))
+	}
+	for _, refusal := range r.Streams.Refused {
+		fmt.Fprintf(w, "Did not restore %s: %s\n", printable.Name(refusal.Stream), printable.Text(refusal.Reason))
+	}
 }
 
 func (a *app) printUndeleted(r *undelete.Result) error {
@@ -150,6 +186,8 @@ func (a *app) printUndeleted(r *undelete.Result) error {
 	switch name := printable.Name(r.As); {
 	case r.AlreadyRestored:
 		fmt.Fprintf(w, "%s is already restored from %s. Nothing was copied; for another copy, use --as.\n", name, from)
+	case r.Streams != nil:
+		printUndeletedStreams(w, r, from)
 	case len(r.Partitions) == 0:
 		fmt.Fprintf(w, "Restored stream %s from %s: %s, at new positions.\n", name, from, countOf(r.Rows, "row"))
 	default:

@@ -28,8 +28,9 @@ func examples() map[string][]string {
 		},
 		"backup": {"strandline backup run --to s3://vault/prod --every 1m"},
 		"backup undelete": {
-			"strandline backup undelete s3://vault/prod --at 2h --topic orders --bootstrap-server writer:9092",
+			"strandline backup undelete s3://vault/prod --at 2h --topic pay --bootstrap-server 127.0.0.1:9092",
 			"strandline backup undelete s3://vault/prod --at 2h --stream audit --as audit-copy",
+			"strandline backup undelete s3://vault/prod --at 2h --prefix jobs/",
 		},
 		"backup run": {
 			"strandline backup run --to file:///mnt/vault",

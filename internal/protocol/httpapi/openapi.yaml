@@ -478,6 +478,24 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Topic"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/purges:
+    post:
+      operationId: findPurges
+      x-scope: read
+      x-kind: named
+      summary: Look up whether streams were purged
+      description: Changes nothing. Purges that finished under release 0.6.0 or older are not recorded.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/PurgeQuery"}}
+      responses:
+        "200":
+          description: One record for each name, in order.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/PurgeRecord"}}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/retention:
     get:
       operationId: listRetentionRules
@@ -1805,6 +1823,21 @@ components:
       additionalProperties: false
       properties:
         token: {type: string, description: The token or EPOCH.SEQ of the last processed row.}
+    PurgeQuery:
+      type: object
+      required: [streams]
+      additionalProperties: false
+      properties:
+        streams: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
+    PurgeRecord:
+      type: object
+      required: [stream]
+      additionalProperties: false
+      properties:
+        stream: {type: string}
+        purged_before: {$ref: "#/components/schemas/Position"}
+        complete_since: {type: string, format: date-time, description: The record may lack purges that finished until this time.}
+        created: {type: string, format: date-time, description: Absent if the catalog does not have the stream.}
     PrefixDeleted:
       type: object
       required: [prefix, streams, sample]

@@ -64,6 +64,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"ResetCursor":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.ResetCursor(ctx, id, Position{})) }},
 		"RemoveCursor": {NamesStreams, access.Admin, func(s *Session) error { return s.RemoveCursor(ctx, id) }},
 		"PreviewRule":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.PreviewRule(ctx, rule)) }},
+		"Purges":       {NamesStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.Purges(ctx, []string{other})) }},
 		"ChangeRule":   {NamesStreams, access.Admin, func(s *Session) error { return s.ChangeRule(ctx, rule) }},
 
 		"Streams":           {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Streams(ctx, StreamQuery{}, nil)) }},

@@ -32,10 +32,15 @@ func parseOrigin(text string) (origin, bool) {
 
 func digest(text string) string { return fmt.Sprintf("%.6x", sha256.Sum256([]byte(text))) }
 
+// originIn returns the origin of this request's copy from a snapshot.
+func (j *job) originIn(snapshot string) origin {
+	request := cmp.Or(j.Choice.ID, j.Choice.AtText, j.Choice.At.UTC().String())
+	return origin{snapshot, digest(j.Name), digest(request)}
+}
+
 // choose returns the origin of this run. It must agree with that of a copy that the target already has.
 func (j *job) choose(ctx context.Context, earlier origin, resuming bool) (origin, error) {
-	request := cmp.Or(j.Choice.ID, j.Choice.AtText, j.Choice.At.UTC().String())
-	wanted := origin{earlier.snapshot, digest(j.Name), digest(request)}
+	wanted := j.originIn(earlier.snapshot)
 	if resuming && wanted == earlier {
 		return earlier, nil
 	}
@@ -106,5 +111,5 @@ func (j *job) suggestSnapshot(ctx context.Context, chosen *backup.Manifest, has 
 			return fmt.Errorf("%w; the newest snapshot that has it is %s: run this with --snapshot %s and without --at", absent, describe(e), e.ID)
 		}
 	}
-	return fmt.Errorf("%w, or in any other readable one; check the name, and whether it needs --topic or --stream", absent)
+	return fmt.Errorf("%w, or in any other readable one; check the name, and whether it needs --topic, --stream or --prefix", absent)
 }

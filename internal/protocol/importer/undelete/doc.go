@@ -1,4 +1,4 @@
-// Package undelete copies one topic or stream from a backup into a running deployment.
+// Package undelete copies one topic, one stream or the streams with a prefix from a backup into a running deployment.
 //
 // It rebuilds a temporary catalog over a view of a snapshot, and serves that inside this process,
 // without a socket. No auditor runs there, so nothing expires. The importer copies a topic from it,

@@ -79,13 +79,13 @@ func TestPruneDuringATopicCopy(t *testing.T) {
 	var o Options
 	for _, step := range []string{"Reading snapshot", "copying"} {
 		o = s.pruneAt("orders", step)
-		s.wantPruned(Topic(s.ctx, s.conn, o))
+		s.wantPruned(Topic(s.ctx, s.conn, s.http, o))
 	}
-	s.wantPruned(Topic(s.ctx, s.conn, o))
+	s.wantPruned(Topic(s.ctx, s.conn, s.http, o))
 
 	s.snapshot()
 	must(s.admin.DeleteTopic(s.ctx, "copy"))
-	if r := must(Topic(s.ctx, s.conn, s.options("orders", "copy"))); r.Partitions[0].End != 3 {
+	if r := must(Topic(s.ctx, s.conn, s.http, s.options("orders", "copy"))); r.Partitions[0].End != 3 {
 		t.Errorf("restored %+v", r)
 	}
 }

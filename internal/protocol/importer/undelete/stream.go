@@ -1,6 +1,7 @@
 package undelete
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,10 @@ func (j streamJob) run(ctx context.Context) (*Result, error) {
 	}
 	result := j.result(m.Entry())
 	err = j.withRows(ctx, m, func(x *index, saved savedStream) error {
+		purged, err := j.findPurged(ctx, j.target, m, []savedStream{saved})
+		if err := cmp.Or(err, purged[j.Name]); err != nil {
+			return err
+		}
 		result.Doubts = x.doubts()
 		return j.copy(ctx, saved, from, result)
 	})
@@ -55,8 +60,23 @@ func (j streamJob) run(ctx context.Context) (*Result, error) {
 
 // savedStream is a stream that has rows in a snapshot.
 type savedStream struct {
+	client.StreamInfo
 	source *client.Client
-	rows   int64 // an estimate
+}
+
+// savedStreams lists the streams with a prefix that have rows, by name.
+func (x *index) savedStreams(ctx context.Context, prefix string) (saved []savedStream, _ error) {
+	source, err := x.serveHTTP(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for info, err := range source.ListStreams(ctx, client.ListOptions{Prefix: prefix, Live: true, Details: true}) {
+		if err != nil {
+			return nil, err
+		}
+		saved = append(saved, savedStream{info, source})
+	}
+	return saved, nil
 }
 
 // withRows returns ErrNotInSnapshot if the stream has no rows.
@@ -70,19 +90,14 @@ func (j streamJob) withRows(ctx context.Context, m *backup.Manifest, use func(*i
 		if err := x.checkComplete(); err != nil {
 			return err
 		}
-		source, err := x.serveHTTP(ctx)
+		saved, err := x.savedStreams(ctx, j.Name)
 		if err != nil {
 			return err
 		}
-		for info, err := range source.DescribeStreams(ctx, j.Name) {
-			if err != nil {
-				return err
-			}
-			if info.Name == j.Name && info.Details.Rows > 0 {
-				return use(x, savedStream{source, info.Details.Rows})
-			}
+		if len(saved) == 0 || saved[0].Name != j.Name || saved[0].Details.Rows == 0 {
+			return ErrNotInSnapshot
 		}
-		return ErrNotInSnapshot
+		return use(x, saved[0])
 	})
 }
 
@@ -98,7 +113,7 @@ func (j streamJob) isIn(ctx context.Context, m *backup.Manifest) (bool, error) {
 // so it counts only while the stream has rows.
 func (j streamJob) unfinished(ctx context.Context) (origin, error) {
 	hasRows := false
-	for _, err := range j.storedRows(ctx, 1) {
+	for _, err := range j.storedRows(ctx, client.ReadOptions{Limit: 1}) {
 		if err != nil {
 			return origin{}, err
 		}

@@ -107,7 +107,7 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 	}
 	_, err := Stream(s.ctx, s.http, s.options("log", "copy"))
 	s.wantError(err, backup.ErrDamaged, "another snapshot")
-	_, err = Topic(s.ctx, s.conn, s.options("orders", "copy"))
+	_, err = Topic(s.ctx, s.conn, s.http, s.options("orders", "copy"))
 	s.wantError(err, backup.ErrDamaged, "another snapshot")
 	if all := must(s.http.Topics(s.ctx)); len(all) != 1 {
 		t.Errorf("the target has %v", all)
@@ -143,7 +143,7 @@ func TestCorruptChunkEndsTheCopy(t *testing.T) {
 	s.wantError(err, backup.ErrDamaged, "--deep")
 	s.wantError(err, backup.ErrDamaged, segment.SegPrefix)
 	for _, name := range []string{"first", "last"} {
-		_, err = Topic(s.ctx, s.conn, s.options(name, name+"-copy"))
+		_, err = Topic(s.ctx, s.conn, s.http, s.options(name, name+"-copy"))
 		s.wantError(err, backup.ErrDamaged, "--deep")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/importwire"
 	"github.com/strandline/strandline/internal/protocol/importer"
 	"github.com/strandline/strandline/internal/protocol/kafkaclient"
@@ -21,9 +22,9 @@ import (
 )
 
 // Topic copies a topic's committed records with their offsets, its configs and its groups' offsets.
-// Producers are refused until the copy is complete and verified.
-func Topic(ctx context.Context, target kafkaclient.Connection, o Options) (*Result, error) {
-	j := topicJob{newJob(o), target}
+// Producers are refused until the copy is complete and verified. api is the same deployment, and is only asked about purges.
+func Topic(ctx context.Context, target kafkaclient.Connection, api *client.Client, o Options) (*Result, error) {
+	j := topicJob{newJob(o), target, api}
 	result, err := j.run(ctx)
 	return result, j.explain(ctx, "topic", err)
 }
@@ -31,6 +32,7 @@ func Topic(ctx context.Context, target kafkaclient.Connection, o Options) (*Resu
 type topicJob struct {
 	*job
 	target kafkaclient.Connection
+	api    *client.Client
 }
 
 func (j topicJob) run(ctx context.Context) (*Result, error) {
@@ -136,8 +138,29 @@ func (j topicJob) isIn(ctx context.Context, m *backup.Manifest) (bool, error) {
 	return saved.partitions > 0, err
 }
 
+// checkNotPurged refuses the whole topic for one purged partition.
+func (j topicJob) checkNotPurged(ctx context.Context, x *index) error {
+	partitions, err := x.savedStreams(ctx, x.prefix.Streams(j.Name))
+	if err != nil {
+		return err
+	}
+	purged, err := j.findPurged(ctx, j.api, x.manifest, partitions)
+	if err != nil {
+		return err
+	}
+	for i := range partitions {
+		if refusal := purged[partitions[i].Name]; refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
 func (j topicJob) copy(ctx context.Context, x *index, from origin, result *Result) error {
 	if err := x.checkComplete(); err != nil {
+		return err
+	}
+	if err := j.checkNotPurged(ctx, x); err != nil {
 		return err
 	}
 	result.Doubts = x.doubts()

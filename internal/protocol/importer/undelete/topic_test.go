@@ -79,7 +79,7 @@ func TestDeletedTopicReturns(t *testing.T) {
 	check(must(s.admin.DeleteTopics(s.ctx, "orders", "copy")).Error())
 
 	for name, gap := range map[string]int64{"orders": topic.LossGap, "copy": 0} {
-		got := must(Topic(s.ctx, s.conn, s.options("orders", name)))
+		got := must(Topic(s.ctx, s.conn, s.http, s.options("orders", name)))
 		want := []Partition{{0, 1, last + 1, last + 1 + gap}, {1, 1, 1, 1 + gap}, {2, 0, 0, gap}}
 		if !slices.Equal(got.Partitions, want) || got.OffsetGap != gap || !slices.Equal(got.Groups, []string{"billing"}) {
 			t.Fatalf("got %+v, want %v", got, want)
@@ -108,13 +108,13 @@ func TestInterruptedTopicKeepsItsSnapshot(t *testing.T) {
 	must(s.admin.DeleteTopic(s.ctx, "orders"))
 	o := s.options("orders", "")
 	for _, step := range []string{"Reading", "copying", "the rest", "groups' offsets", "Opening"} {
-		if _, err := Topic(s.killAt(&o, step), s.conn, o); err == nil || !strings.Contains(err.Error(), "interrupted") {
+		if _, err := Topic(s.killAt(&o, step), s.conn, s.http, o); err == nil || !strings.Contains(err.Error(), "interrupted") {
 			t.Fatalf("not interrupted at %q: %v", step, err)
 		}
 	}
 	unfinished := s.snapshot()
 	for _, again := range []bool{false, true} {
-		if got := must(Topic(s.ctx, s.conn, o)); got.Snapshot != first.ID || got.AlreadyRestored != again {
+		if got := must(Topic(s.ctx, s.conn, s.http, o)); got.Snapshot != first.ID || got.AlreadyRestored != again {
 			t.Fatalf("got %+v", got)
 		}
 	}
@@ -124,15 +124,15 @@ func TestInterruptedTopicKeepsItsSnapshot(t *testing.T) {
 	s.wantError(nextDay, ErrTargetInUse, first.ID)
 	s.produce(s.kafka(), "orders", 0, "b")
 	o.Choice.ID = unfinished.ID
-	_, err := Topic(s.ctx, s.conn, o)
+	_, err := Topic(s.ctx, s.conn, s.http, o)
 	s.wantError(err, ErrTargetInUse, first.ID)
 	o.As = "other"
-	_, err = Topic(s.ctx, s.conn, o)
+	_, err = Topic(s.ctx, s.conn, s.http, o)
 	s.wantError(err, ErrNotInSnapshot, "--snapshot "+first.ID)
 
 	s.snapshot() // a restored topic can be restored again
 	must(s.admin.DeleteTopic(s.ctx, "orders"))
-	must(Topic(s.ctx, s.conn, s.options("orders", "")))
+	must(Topic(s.ctx, s.conn, s.http, s.options("orders", "")))
 	s.produce(s.kafka(), "orders", 0, "c")
 	s.wantRecords("orders", "0 a", fmt.Sprint(topic.LossGap+1, " b"), fmt.Sprint(2*topic.LossGap+2, " c"))
 }
@@ -148,7 +148,7 @@ func TestTopicRefusals(t *testing.T) {
 	refuse := func(name, as string, kind error, part string) {
 		t.Helper()
 		o := s.options(name, as)
-		_, err := Topic(s.ctx, s.conn, o)
+		_, err := Topic(s.ctx, s.conn, s.http, o)
 		s.wantError(err, kind, part)
 	}
 	refuse("orders", "", ErrTargetInUse, "--as")
@@ -166,7 +166,7 @@ func TestTopicRefusals(t *testing.T) {
 		t.Fatal("records were copied for a running consumer")
 	}
 	consumer.Close()
-	must(Topic(s.ctx, s.conn, s.options("orders", "empty")))
+	must(Topic(s.ctx, s.conn, s.http, s.options("orders", "empty")))
 	refuse("wide", "empty", ErrTargetInUse, "another name")
 
 	must(s.admin.DeleteTopic(s.ctx, "orders"))

@@ -19,7 +19,7 @@ func TestTrimmedCopyIsNotAlreadyRestored(t *testing.T) {
 	must(s.admin.DeleteTopic(s.ctx, "orders"))
 	o := s.options("orders", "")
 	for _, again := range []bool{false, true} {
-		if got := must(Topic(s.ctx, s.conn, o)); got.AlreadyRestored != again {
+		if got := must(Topic(s.ctx, s.conn, s.http, o)); got.AlreadyRestored != again {
 			t.Fatalf("got %+v", got)
 		}
 	}
@@ -28,7 +28,7 @@ func TestTrimmedCopyIsNotAlreadyRestored(t *testing.T) {
 	}
 	for _, before := range []int64{2, 3 + topic.LossGap} {
 		trim(before)
-		_, err := Topic(s.ctx, s.conn, o)
+		_, err := Topic(s.ctx, s.conn, s.http, o)
 		s.wantError(err, ErrTargetInUse, "partition 0")
 	}
 }

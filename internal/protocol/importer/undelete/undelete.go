@@ -18,6 +18,7 @@ var (
 	ErrTargetInUse      = errors.New("the name is in use")
 	ErrNothingToRestore = errors.New("nothing to restore")
 	ErrPartition        = errors.New("the stream is a Kafka partition")
+	ErrPurged           = errors.New("refused because of a purge")
 )
 
 // Options describe one copy.
@@ -26,8 +27,10 @@ type Options struct {
 	// Choice selects the snapshot. A run with the same AtText continues with the snapshot
 	// of an interrupted one, although an age such as 2h selects a later snapshot by then.
 	Choice backup.Choice
-	// Name is the topic or stream in the snapshot, and As in the target. The default of As is Name.
+	// Name is the topic, stream or prefix in the snapshot, and As in the target. The default of As is Name.
 	Name, As string
+	// IncludePurged also copies rows that the deployment has purged, without asking it.
+	IncludePurged bool
 	// Report gets steps, warnings and progress, one at a time. A stream's progress counts rows as offsets.
 	Report func(importer.Event)
 	// Logger gets the errors of reads from the snapshot. It may be nil.
@@ -49,8 +52,10 @@ type Result struct {
 	// Doubts says why the copy may lack rows, or have deleted ones.
 	Doubts []string `json:"doubts,omitempty"`
 
-	Rows       int64 `json:"rows,omitempty"`        // of a stream
+	Rows       int64 `json:"rows,omitempty"`        // of a stream or a prefix
 	CopiedRows int64 `json:"copied_rows,omitempty"` // by this run
+
+	Streams *PrefixResult `json:"streams,omitempty"` // nil except for a prefix
 
 	// OffsetGap is how many offsets each partition of a topic skips before its new records.
 	OffsetGap  int64       `json:"offset_gap,omitempty"`
@@ -66,7 +71,7 @@ type Partition struct {
 	Next      int64 `json:"next"`
 }
 
-// job is one call of Topic or Stream.
+// job is one call of Topic, Stream or Prefix.
 type job struct{ Options }
 
 func newJob(o Options) *job {

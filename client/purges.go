@@ -1,0 +1,41 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// PurgeRecord is what a deployment remembers of a name's purges.
+type PurgeRecord struct {
+	Stream string `json:"stream"`
+	// PurgedBefore follows the purged rows. It is zero if no purge is recorded or pending.
+	PurgedBefore Position `json:"purged_before"`
+	// CompleteSince, if set, means that the record may lack purges that finished until then.
+	CompleteSince time.Time `json:"complete_since"`
+	// Created is zero if the deployment has forgotten the stream, or never had it.
+	Created time.Time `json:"created"`
+}
+
+// Purges returns one record for each name, in order. Release 0.6.0 and older lack the route, and recorded no purges.
+func (c *Client) Purges(ctx context.Context, streams []string) (records []PurgeRecord, _ error) {
+	for names := range slices.Chunk(streams, pageOfStreams) {
+		q := &call{op: "look up purges", method: http.MethodPost, path: "/v1/purges", place: anywhere, repeat: true, header: http.Header{"Content-Type": {"application/json"}}}
+		var err error
+		if q.body, err = json.Marshal(map[string][]string{"streams": names}); err != nil {
+			return nil, fmt.Errorf("%s: %w", q.op, err)
+		}
+		page, err := document[[]PurgeRecord](ctx, c, q)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.EqualFunc(page, names, func(r PurgeRecord, name string) bool { return r.Stream == name }) {
+			return nil, fmt.Errorf("%s: %w: it describes other streams", q.op, ErrAnswer)
+		}
+		records = append(records, page...)
+	}
+	return records, nil
+}
