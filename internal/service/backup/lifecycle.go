@@ -22,6 +22,9 @@ func (r *Runner) checkLifecycle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, objstore.DefaultCallTimeout)
 	defer cancel()
 	settings, err := inspector.Settings(ctx)
+	if err := r.checkDefect(ctx, settings.Defect); err != nil {
+		return err
+	}
 	if err := cmp.Or(err, settings.Unknown["Expiry"]); err != nil {
 		return r.tolerateUnreadRules(ctx, err, settings.Advice["Expiry"])
 	}
@@ -29,6 +32,18 @@ func (r *Runner) checkLifecycle(ctx context.Context) error {
 		return fmt.Errorf("%w: a lifecycle rule of %s deletes or archives the backup's objects (%s); remove it, or pass a prefix that it does not cover as --to",
 			ErrWrongDestination, to.Name(), rules)
 	}
+	return nil
+}
+
+// checkDefect refuses a store with a known defect, but does not stop a backup that already exists there.
+func (r *Runner) checkDefect(ctx context.Context, defect string) error {
+	if defect == "" {
+		return nil
+	}
+	if r.newest.ID == "" {
+		return fmt.Errorf("%w: %s is unsafe: %s", ErrWrongDestination, r.opts.To.Name(), defect)
+	}
+	r.opts.Log.WarnContext(ctx, "the backup's destination is unsafe", "store", r.opts.To.Name(), "detail", defect)
 	return nil
 }
 

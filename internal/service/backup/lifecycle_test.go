@@ -40,6 +40,7 @@ func TestDestinationWithALifecycleRuleIsRefused(t *testing.T) {
 			"archives all":      {settings: withRule(objstore.Expiration{Action: "transition"}), want: backup.ErrWrongDestination},
 			"expires some data": {settings: withRule(objstore.Expiration{Action: "expire", Prefix: "data/seg/"}), want: backup.ErrWrongDestination},
 			"expires manifests": {settings: withRule(objstore.Expiration{Action: "expire", Suffix: ".full"}), want: backup.ErrWrongDestination},
+			"a known defect":    {settings: objstore.Settings{Defect: "it loses objects"}, want: backup.ErrWrongDestination},
 			"another prefix":    {settings: withRule(objstore.Expiration{Action: "expire", Prefix: "tmp/"})},
 			"another suffix":    {settings: withRule(objstore.Expiration{Action: "expire", Suffix: ".log"})},
 			"needs a tag":       {settings: withRule(objstore.Expiration{Action: "expire", NeedsMark: true})},
@@ -69,5 +70,18 @@ func TestRunningBackupNoticesANewLifecycleRule(t *testing.T) {
 		s.wantErr(err, backup.ErrWrongDestination)
 		vault.settings = unreadableRules(objstore.ErrUnavailable)
 		s.backUp()
+	})
+}
+
+func TestExistingBackupContinuesOnAStoreWithADefect(t *testing.T) {
+	onRestoreSite(t, func(s *restoreSite) {
+		var log strings.Builder
+		vault := &configuredDriver{Driver: emptyStore("vault").Driver()}
+		options := backup.RunOptions{Source: s.Classes, To: storeOn(vault), Log: slog.New(slog.NewTextHandler(&log, nil))}
+		got(backup.Run(s.Context(), options))
+		vault.settings.Defect = "it loses objects"
+		if _, err := backup.Run(s.Context(), options); err != nil || !strings.Contains(log.String(), vault.settings.Defect) {
+			s.Errorf("got %v, and logged %q", err, log.String())
+		}
 	})
 }
