@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/namelog"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -22,7 +22,7 @@ type PurgeRecord struct {
 
 // Purges returns one record for each name, in order.
 func (m *Manager) Purges(ctx context.Context, names []string) ([]PurgeRecord, error) {
-	purges, err := namelog.LoadPurges(ctx, m.cat)
+	purges, err := forgotten.LoadPurges(ctx, m.cat)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/namelog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -60,7 +60,7 @@ func TestFinishedPurgesAreFoundWithoutTheirNames(t *testing.T) {
 		}
 	}
 	record := func(name string) {
-		check(namelog.RecordPurges(s.ctx, s.node.Direct, []catalog.Stream{{Name: name, LiveFrom: segment.Pos{Epoch: 1, Seq: 2}}}))
+		check(forgotten.RecordPurges(s.ctx, s.node.Direct, []catalog.Stream{{Name: name, LiveFrom: segment.Pos{Epoch: 1, Seq: 2}}}))
 	}
 	wantRefused(m)
 	record("recorded")
@@ -71,8 +71,8 @@ func TestFinishedPurgesAreFoundWithoutTheirNames(t *testing.T) {
 	wantRefused(m, "recorded", "vanished")
 
 	const groupOf = 56 // the first byte of a hash
-	for i := 0; must(namelog.LoadPurges(s.ctx, s.node.Direct)).Dropped("known") == 0; i++ {
-		for namelog.HashOf(fmt.Sprint(i))>>groupOf != namelog.HashOf("known")>>groupOf {
+	for i := 0; must(forgotten.LoadPurges(s.ctx, s.node.Direct)).Dropped("known") == 0; i++ {
+		for forgotten.HashOf(fmt.Sprint(i))>>groupOf != forgotten.HashOf("known")>>groupOf {
 			i++
 		}
 		record(fmt.Sprint(i))
