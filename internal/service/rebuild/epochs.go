@@ -162,7 +162,7 @@ func epochAfterRestore(last segment.Epoch, now time.Time, random segment.UUID) s
 	least := max(last+2, catalog.MinRestoredEpoch)
 	clock := now.Unix() - epochClockStart
 	if int64(least)-epochClockSlack <= clock && clock <= maxClockEpoch {
-		return max(least, segment.Epoch(clock)) //nolint:gosec // checked above
+		return max(least, segment.Epoch(clock))
 	}
 	// The clock is wrong, so a random number is the best that is left.
 	return least + segment.Epoch(binary.BigEndian.Uint32(random[:]))%catalog.MinRestoredEpoch

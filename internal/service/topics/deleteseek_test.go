@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/service/backup"
@@ -98,6 +99,22 @@ func TestDeleteRecordsAfterARestoreSharesItsQueries(t *testing.T) {
 	}
 }
 
+// untilQueries returns a context that ends after so many queries, as with one slow database session.
+func (x *topicSite) untilQueries(limit int64) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(x.Counted())
+	x.Queries.Store(0)
+	x.QueryDelay.Store(int64(time.Millisecond))
+	go func() {
+		defer cancel()
+		for x.Queries.Load() < limit {
+			if wakeup.Wait(ctx, time.Millisecond) != nil {
+				return
+			}
+		}
+	}()
+	return ctx, cancel
+}
+
 func TestRetryOfDeleteRecordsKeepsItsProgress(t *testing.T) {
 	const partitions, queriesPerAttempt = 20, 100
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
@@ -115,9 +132,8 @@ func TestRetryOfDeleteRecordsKeepsItsProgress(t *testing.T) {
 		}
 		(&tiertest.Tier{T: t, Catalog: x.Cat, Store: x.Classes[string(segment.ClassStandard)].First()}).Clean(cleaning)
 		w = x.startIdle()
-		x.QueryDelay.Store(int64(time.Millisecond))
 		for attempt, done := 1, 0; done < partitions; attempt++ {
-			ctx, cancel := context.WithTimeout(x.Counted(), queriesPerAttempt*time.Millisecond)
+			ctx, cancel := x.untilQueries(queriesPerAttempt)
 			requests := deletionsOfAll(partitions, 3)
 			w.DeleteRecordsOf(ctx, requests)
 			cancel()
