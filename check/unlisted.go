@@ -3,7 +3,7 @@ package check
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 )
 
 // UnlistedItem is a live object that a bucket has, and omits from its listings.
@@ -14,8 +14,8 @@ type UnlistedItem struct {
 
 // findUnlisted reports the live objects that the walk's listing lacked, unless they were uploaded since.
 func (w *walk) findUnlisted(ctx context.Context, at place, keys []string) error {
-	bucket := unlisted.Bucket{Store: at.store, Concurrency: w.cfg.Concurrency}
-	existing, err := bucket.Find(ctx, unlisted.Leads{Keys: keys}, func(key string) bool { return w.passed[key] })
+	bucket := objcopy.Search{Store: at.store, Concurrency: w.cfg.Concurrency}
+	existing, err := bucket.Find(ctx, objcopy.Leads{Keys: keys}, func(key string) bool { return w.passed[key] })
 	if err != nil {
 		return err
 	}

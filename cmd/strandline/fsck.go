@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/state/witness"
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 )
 
 // fsckAtOnce is how many objects fsck looks into at once: footers are small, and a
@@ -218,7 +218,7 @@ func nextStep(r *check.Report) string {
 	case r.RottenTotal > 0:
 		return "\nnext: run strandline explain KEY for each object; overwrite the corrupt copy with a valid one, or run strandline rebuild if you put a lost slot back"
 	case r.UnlistedTotal > 0:
-		return "\nnext: " + unlisted.Advice + "; then take a backup, and check older ones with strandline backup verify"
+		return "\nnext: " + objcopy.OmittedAdvice + "; then take a backup, and check older ones with strandline backup verify"
 	case r.UnreadableTotal > 0:
 		return "\nnext: run fsck again; if the same objects fail, run strandline explain KEY for each"
 	case r.LeakedTotal > 0 && r.LostTotal > 0:

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 )
 
 // A prune deletes the objects that no listed manifest names. So that it notices a manifest that the listing
@@ -31,8 +31,8 @@ func (m *Manifest) linkTo(previous *Manifest) {
 
 // refuseOmitted fails if a kept manifest names one that exists, and that the destination does not list.
 func (p *prune) refuseOmitted(ctx context.Context) error {
-	bucket := unlisted.Bucket{Store: p.from.Store, Concurrency: p.Concurrency}
-	existing, err := bucket.Find(ctx, unlisted.Leads{Keys: p.linked}, func(key string) bool {
+	bucket := objcopy.Search{Store: p.from.Store, Concurrency: p.Concurrency}
+	existing, err := bucket.Find(ctx, objcopy.Leads{Keys: p.linked}, func(key string) bool {
 		e, valid := parseEntry(key)
 		return !valid || p.planned[e.ID]
 	})
@@ -40,7 +40,7 @@ func (p *prune) refuseOmitted(ctx context.Context) error {
 		return err
 	}
 	if len(existing) > 0 {
-		return fmt.Errorf("%w: %s does not list %s; run the prune again, and if it still fails, %s", unlisted.ErrOmitted, p.from.Store.Name(), existing[0], unlisted.Advice)
+		return fmt.Errorf("%w: %s does not list %s; run the prune again, and if it still fails, %s", objcopy.ErrOmitted, p.from.Store.Name(), existing[0], objcopy.OmittedAdvice)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore/faultstore"
 )
 
@@ -25,7 +25,7 @@ func TestPruneDeletesNothingIfItsListingOmitsAKeptSnapshot(t *testing.T) {
 		x.Must(prune(""))
 		keys, kept := x.vault.Keys(), sitetest.Must((&backup.Destination{Store: x.store(x.vault)}).Entries(t.Context()))(t)
 		for _, e := range kept[1 : len(kept)-1] { // the first is only a base, and nothing names the newest
-			x.Want(prune(e.Key()), unlisted.ErrOmitted)
+			x.Want(prune(e.Key()), objcopy.ErrOmitted)
 		}
 		if len(kept) < 6 || len(kept) == 12 || !slices.Equal(keys, x.vault.Keys()) {
 			t.Errorf("%d manifests were kept, and %d of %d objects", len(kept), len(x.vault.Keys()), len(keys))

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/service/snapshot"
 	"github.com/strandline/strandline/internal/state/witness"
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -21,7 +21,7 @@ import (
 const maxOmissions = 8
 
 // errOmitted starts a round again.
-var errOmitted = fmt.Errorf("%w; %s", unlisted.ErrOmitted, unlisted.Advice)
+var errOmitted = fmt.Errorf("%w; %s", objcopy.ErrOmitted, objcopy.OmittedAdvice)
 
 // fruitlessSearch is a loss whose leads found nothing. A real loss would otherwise cost requests in every round.
 type fruitlessSearch struct {
@@ -32,7 +32,7 @@ type fruitlessSearch struct {
 // verifySnapshot compares a manifest with evidence other than the source's listings, and records the verdict
 // in it. It returns errOmitted if the next snapshot will have objects that this one lacks.
 func (r *Runner) verifySnapshot(ctx context.Context, m *Manifest) error {
-	leads, published := unlisted.Leads{}, r.newest.CompleteAsOf
+	leads, published := objcopy.Leads{}, r.newest.CompleteAsOf
 	if unchanged := !published.IsZero() && slices.Equal(m.Objects, r.newest.Objects); unchanged {
 		m.expected = r.newest.expected
 	} else {
@@ -73,10 +73,10 @@ func (r *Runner) rebuildCopies(ctx context.Context, m *Manifest) (*rebuild.Repor
 }
 
 // findOmitted looks for what the check missed, and for each object that only the previous snapshot has.
-func (r *Runner) findOmitted(ctx context.Context, m *Manifest, leads unlisted.Leads) error {
+func (r *Runner) findOmitted(ctx context.Context, m *Manifest, leads objcopy.Leads) error {
 	repeated := m.Incomplete == r.fruitless.loss && m.Began.Sub(r.fruitless.at) < recheckCorruptAfter
 	if repeated {
-		leads = unlisted.Leads{}
+		leads = objcopy.Leads{}
 	}
 	leads.Keys = append(leads.Keys, m.expected...)
 	for _, o := range r.newest.Objects {

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/service/snapshot"
 	"github.com/strandline/strandline/internal/storage/footercache"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/internal/storage/objread"
-	"github.com/strandline/strandline/internal/storage/unlisted"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -26,7 +26,7 @@ const (
 var errChanged = fmt.Errorf("%w: objects kept being deleted during indexing; try again", objstore.ErrUnavailable)
 
 // errOmitted ends an attempt too. The next one requests the omitted objects by name.
-var errOmitted = fmt.Errorf("%w: %w; %s", ErrIncomplete, unlisted.ErrOmitted, unlisted.Advice)
+var errOmitted = fmt.Errorf("%w: %w; %s", ErrIncomplete, objcopy.ErrOmitted, objcopy.OmittedAdvice)
 
 // OfBuckets indexes the buckets of a deployment, which may be running.
 func OfBuckets(ctx context.Context, classes objstore.Classes, o Options) (*Index, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/service/snapshot"
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -49,7 +49,7 @@ func Verify(ctx context.Context, classes objstore.Classes, o backup.VerifyOption
 		}
 	}
 	for _, key := range b.source.Omitted() {
-		x.Report.Damaged = append(x.Report.Damaged, rebuild.Damaged{Key: key, Reason: "it exists, but the store's listings omit it; " + unlisted.Advice})
+		x.Report.Damaged = append(x.Report.Damaged, rebuild.Damaged{Key: key, Reason: "it exists, but the store's listings omit it; " + objcopy.OmittedAdvice})
 	}
 	x.Report.Verified = x.Report.Doubt() == "" && len(x.Report.Damaged) == 0
 	return &Verification{AsOf: x.CompleteAsOf, Deep: o.Deep, Report: x.Report}, nil

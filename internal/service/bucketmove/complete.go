@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/internal/storage/objread"
-	"github.com/strandline/strandline/internal/storage/unlisted"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -68,11 +67,11 @@ func (c *finalCheck) isCopied(key string) bool {
 
 // require fails if only the old bucket has one of the keys, or if neither has one of onlyCopies.
 func (c *finalCheck) require(ctx context.Context, keys, onlyCopies []string) error {
-	originals, err := unlisted.Bucket{Store: c.from, Concurrency: c.concurrency}.Find(ctx, unlisted.Leads{Keys: keys}, c.isCopied)
+	originals, err := objcopy.Search{Store: c.from, Concurrency: c.concurrency}.Find(ctx, objcopy.Leads{Keys: keys}, c.isCopied)
 	if err != nil {
 		return err
 	}
-	copies, err := unlisted.Bucket{Store: c.to, Concurrency: c.concurrency}.Lookup(ctx, slices.Concat(originals, onlyCopies))
+	copies, err := objcopy.Search{Store: c.to, Concurrency: c.concurrency}.Lookup(ctx, slices.Concat(originals, onlyCopies))
 	if err != nil {
 		return err
 	}
@@ -136,7 +135,7 @@ func linksOf(k segment.Key, record *journal.Record) (keys []string) {
 }
 
 func omitsError(store *objstore.Store, count int64, key string) error {
-	return fmt.Errorf("%w: a copy of %s would lack %s, such as %s; %s", unlisted.ErrOmitted, store.Name(), printable.Count(count, "live object"), key, unlisted.Advice)
+	return fmt.Errorf("%w: a copy of %s would lack %s, such as %s; %s", objcopy.ErrOmitted, store.Name(), printable.Count(count, "live object"), key, objcopy.OmittedAdvice)
 }
 
 func lacksError(store *objstore.Store, key string) error {

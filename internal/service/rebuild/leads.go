@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -57,7 +57,7 @@ func (r *Report) Expected() []string { return slices.Concat(r.evidence.records, 
 func (r *Report) PublishedUntil() time.Time { return r.evidence.published }
 
 // Leads returns where the missing rows and records would be if only the listing lacked them.
-func (r *Report) Leads() (leads unlisted.Leads) {
+func (r *Report) Leads() (leads objcopy.Leads) {
 	if r.Doubt() == "" && len(r.Damaged) == 0 {
 		return leads
 	}
@@ -160,8 +160,8 @@ func (r *run) findOmitted(ctx context.Context) (found bool, _ error) {
 	return found, nil
 }
 
-func (r *run) searched(b *bucket) unlisted.Bucket {
-	return unlisted.Bucket{Store: b.Store, Concurrency: r.Concurrency}
+func (r *run) searched(b *bucket) objcopy.Search {
+	return objcopy.Search{Store: b.Store, Concurrency: r.Concurrency}
 }
 
 // addOmitted adds the objects that an earlier scan found by name, and that the listing still lacks.
@@ -174,6 +174,6 @@ func (r *run) addOmitted(ctx context.Context, b *bucket, unseen []string) error 
 		r.addListed(b, &found[i])
 	}
 	r.note("The listing of %s omits %s, such as %s. They were read by name, but others may be missed; %s.",
-		b.Name(), printable.Count(len(found), "existing object"), found[0].Key, unlisted.Advice)
+		b.Name(), printable.Count(len(found), "existing object"), found[0].Key, objcopy.OmittedAdvice)
 	return nil
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/internal/storage/objread"
-	"github.com/strandline/strandline/internal/storage/unlisted"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -164,7 +163,7 @@ func (r *run) judge(ctx context.Context) error {
 	return err
 }
 
-var errUnlisted = fmt.Errorf("%w: the listings keep lacking objects that exist; stop all processes, and run it again; if none ran, %s", objstore.ErrConflict, unlisted.Advice)
+var errUnlisted = fmt.Errorf("%w: the listings keep lacking objects that exist; stop all processes, and run it again; if none ran, %s", objstore.ErrConflict, objcopy.OmittedAdvice)
 
 var errVanished = fmt.Errorf("%w: an object was deleted during the rebuild; stop the auditors and run it again", objstore.ErrConflict)
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/internal/storage/unlisted"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,7 +32,7 @@ func prefixOf(key string) string {
 
 // FindOmitted follows leads to objects that a snapshot lacks, and reports whether the store omits any from
 // its listings. The snapshot must then be taken again: later rounds request those objects by name.
-func (s *Source) FindOmitted(ctx context.Context, taken *Snapshot, leads unlisted.Leads) (found bool, _ error) {
+func (s *Source) FindOmitted(ctx context.Context, taken *Snapshot, leads objcopy.Leads) (found bool, _ error) {
 	for bucket := range s.stores {
 		if !s.IsPrimary(bucket) { // it gets each slot first
 			continue
@@ -64,7 +64,7 @@ func (s *Source) confirmOmitted(ctx context.Context, bucket int, prefix string, 
 			s.omitted[place{bucket, key}] = true
 		}
 		isKnown := func(key string) bool { return s.omitted[place{bucket, key}] }
-		omitted, err = s.searched(bucket).Find(ctx, unlisted.Leads{Keys: successors(omitted)}, isKnown)
+		omitted, err = s.searched(bucket).Find(ctx, objcopy.Leads{Keys: successors(omitted)}, isKnown)
 	}
 	return err
 }
@@ -86,8 +86,8 @@ func successors(keys []string) (next []string) {
 	return next
 }
 
-func (s *Source) searched(bucket int) unlisted.Bucket {
-	return unlisted.Bucket{Store: s.stores[bucket], Concurrency: s.opts.Concurrency}
+func (s *Source) searched(bucket int) objcopy.Search {
+	return objcopy.Search{Store: s.stores[bucket], Concurrency: s.opts.Concurrency}
 }
 
 // lookUpOmitted completes a listing with the objects that the store is known to omit. It forgets the deleted ones.

@@ -1,8 +1,4 @@
-// Package unlisted finds objects that a store has but omits from its listings.
-//
-// Such a listing ends without an error, so only other evidence shows what it lacks: a catalog's refs,
-// the journal, or the numbers of slots. That evidence gives Leads, which are then requested by name.
-package unlisted
+package objcopy
 
 import (
 	"cmp"
@@ -13,12 +9,14 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 )
 
-// Advice is the next step for a store that omits objects.
-const Advice = "upgrade or repair the object store (SeaweedFS does this before 4.39)"
+// A listing that omits objects ends without an error, so only other evidence shows what it lacks: a catalog's
+// refs, the journal, or the numbers of slots. That evidence gives Leads, which are then requested by name.
+
+// OmittedAdvice is the next step for a store that omits objects.
+const OmittedAdvice = "upgrade or repair the object store (SeaweedFS does this before 4.39)"
 
 // ErrOmitted means that a store's listings lack an object that exists.
 var ErrOmitted = errors.New("the store omits existing objects from its listings")
@@ -30,24 +28,24 @@ type Leads struct {
 	Prefixes []string
 }
 
-// Bucket searches one store.
-type Bucket struct {
+// Search finds the objects that one store omits from its listings.
+type Search struct {
 	*objstore.Store
-	// Concurrency is as in objcopy.Each. With 1 the order of requests is fixed.
+	// Concurrency is as in Each. With 1 the order of requests is fixed.
 	Concurrency int
 }
 
 // Find returns the sorted keys that leads point to, that exist, and for which listed is false.
 // They can be newer than that listing; see Confirm.
-func (b Bucket) Find(ctx context.Context, leads Leads, listed func(key string) bool) ([]string, error) {
-	named, err := b.Lookup(ctx, slices.DeleteFunc(distinct(leads.Keys), listed))
+func (s Search) Find(ctx context.Context, leads Leads, listed func(key string) bool) ([]string, error) {
+	named, err := s.Lookup(ctx, slices.DeleteFunc(distinct(leads.Keys), listed))
 	if err != nil {
 		return nil, err
 	}
 	found := keysOf(named)
 	var mu sync.Mutex
-	err = objcopy.Each(ctx, b.Concurrency, slices.Values(distinct(leads.Prefixes)), func(ctx context.Context, prefix string) error {
-		return b.each(ctx, prefix, func(key string) {
+	err = Each(ctx, s.Concurrency, slices.Values(distinct(leads.Prefixes)), func(ctx context.Context, prefix string) error {
+		return s.each(ctx, prefix, func(key string) {
 			mu.Lock()
 			defer mu.Unlock()
 			if !listed(key) {
@@ -60,7 +58,7 @@ func (b Bucket) Find(ctx context.Context, leads Leads, listed func(key string) b
 
 // Confirm takes keys that existed before the call. It returns those that a new listing of a prefix
 // lacks although they still exist afterwards, so that neither an upload nor a delete explains it.
-func (b Bucket) Confirm(ctx context.Context, prefix string, keys []string) ([]string, error) {
+func (s Search) Confirm(ctx context.Context, prefix string, keys []string) ([]string, error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
@@ -68,23 +66,23 @@ func (b Bucket) Confirm(ctx context.Context, prefix string, keys []string) ([]st
 	for _, key := range keys {
 		unseen[key] = true
 	}
-	if err := b.each(ctx, prefix, func(key string) { delete(unseen, key) }); err != nil {
+	if err := s.each(ctx, prefix, func(key string) { delete(unseen, key) }); err != nil {
 		return nil, err
 	}
-	omitted, err := b.Lookup(ctx, slices.Sorted(maps.Keys(unseen)))
+	omitted, err := s.Lookup(ctx, slices.Sorted(maps.Keys(unseen)))
 	return keysOf(omitted), err
 }
 
 // Lookup returns the objects that exist, sorted by key. Of a corrupt one it returns only the key.
-func (b Bucket) Lookup(ctx context.Context, keys []string) (found []objstore.Info, _ error) {
+func (s Search) Lookup(ctx context.Context, keys []string) (found []objstore.Info, _ error) {
 	var mu sync.Mutex
-	err := objcopy.Each(ctx, b.Concurrency, slices.Values(keys), func(ctx context.Context, key string) error {
-		info, err := b.Head(ctx, key)
+	err := Each(ctx, s.Concurrency, slices.Values(keys), func(ctx context.Context, key string) error {
+		info, err := s.Head(ctx, key)
 		if errors.Is(err, objstore.ErrNotFound) {
 			return nil
 		}
 		if err != nil && !errors.Is(err, objstore.ErrCorrupt) {
-			return fmt.Errorf("look up %s in %s: %w", key, b.Name(), err)
+			return fmt.Errorf("look up %s in %s: %w", key, s.Name(), err)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -96,10 +94,10 @@ func (b Bucket) Lookup(ctx context.Context, keys []string) (found []objstore.Inf
 	return found, err
 }
 
-func (b Bucket) each(ctx context.Context, prefix string, visit func(key string)) error {
-	for info, err := range b.List(ctx, prefix, "") {
+func (s Search) each(ctx context.Context, prefix string, visit func(key string)) error {
+	for info, err := range s.List(ctx, prefix, "") {
 		if err != nil {
-			return fmt.Errorf("list %s: %w", b.Name(), err)
+			return fmt.Errorf("list %s: %w", s.Name(), err)
 		}
 		visit(info.Key)
 	}
