@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"sync"
 
@@ -67,9 +68,8 @@ func (c *cachedCopies) Get(ctx context.Context, o *snapshot.Object, r objstore.R
 		if err != nil {
 			return nil, objstore.Info{}, err
 		}
-		defer stored.Close()
 		body, err = io.ReadAll(io.LimitReader(stored, o.Size))
-		if err != nil {
+		if err := errors.Join(err, stored.Close()); err != nil {
 			return nil, objstore.Info{}, err
 		}
 		if snapshot.CheckRecord(*o, body) == nil {

@@ -40,9 +40,9 @@ func (r *Runner) verifySnapshot(ctx context.Context, m *Manifest) error {
 		if errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil {
 			return errors.Join(err, context.Cause(ctx))
 		}
-		if err != nil { // its copies may still be the only ones
+		if err != nil {
 			m.Incomplete = "it could not be checked: " + err.Error()
-			return nil
+			return nil //nolint:nilerr // the snapshot is saved anyway, because it may have the only copy of rows
 		}
 		m.Incomplete, m.expected, leads = report.Doubt(), report.Expected(), report.Leads()
 		if report.PublishedUntil().After(published) {
