@@ -151,7 +151,7 @@ func (b *batch) unchecked(p *txn.Producer) bool {
 }
 
 // inDoubt reports whether a record may lack requests that only an earlier coordinator saw.
-func (b *batch) inDoubt(p *txn.Producer) bool { return b.InDoubt() && b.unchecked(p) }
+func (b *batch) inDoubt(p *txn.Producer) bool { return b.Doubts(p) && b.unchecked(p) }
 
 // readLosses reads what is known about lost commits and rows, if a request depends on an earlier
 // session. Evidence can arrive at any time, so none of this is cached.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/topics"
@@ -170,6 +171,38 @@ func TestCoordinatorRestartsBeforeItNoticesAPromotion(t *testing.T) {
 			p = sitetest.Must(c.tryInit(p))(w.T)
 			c.begin(p)
 			w.Must(c.commit(p))
+		})
+	}
+}
+
+func TestDoubtEndsForAProducerThatHasWrittenSince(t *testing.T) {
+	restartDatabase := func(w *world, _ *memory.Snapshot) { w.db.Restore(w.db.Snapshot()) }
+	for name, second := range map[string]struct {
+		fault func(*world, *memory.Snapshot)
+		want  error
+	}{
+		"a restart":         {restartDatabase, nil},
+		"another promotion": {(*world).promote, txn.ErrLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world, c *writer) {
+				ids := neighbours(2)
+				active, idle := c.init(ids[0]), c.init(ids[1])
+				c.begin(idle)
+				c.process.Kill()
+				w.promote(w.db.Snapshot())
+				c = c.restart()
+				c.runFor(uploadTime)
+				active = sitetest.Must(c.tryInit(active))(w.T)
+				c.begin(active)
+
+				c.process.Kill()
+				second.fault(w, w.db.Snapshot())
+				c = c.restart()
+				c.runFor(uploadTime)
+				w.Want(c.commit(active), second.want)
+				w.Want(c.commit(idle), txn.ErrLost)
+			})
 		})
 	}
 }

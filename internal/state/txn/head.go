@@ -99,6 +99,8 @@ type Head struct {
 	Unchecked bool `json:"unchecked,omitempty"`
 	// LossPossible means that an unchecked change may have lost commits.
 	LossPossible bool `json:"promoted,omitempty"`
+	// Intact lists earlier sessions that began after that change, and whose end lost nothing.
+	Intact []catalog.Session `json:"intact,omitempty"`
 
 	// Released proves that no request has been acknowledged since it was set, so no failover can have lost one.
 	Released bool `json:"released,omitempty"`

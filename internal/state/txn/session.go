@@ -4,11 +4,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 )
 
 // MaxTimeout is the longest timeout of a transaction. It is the default of Flink's sink.
 const MaxTimeout = time.Hour
+
+// maxIntact bounds Head.Intact. A producer that last wrote in an older session is in doubt again.
+const maxIntact = 8
 
 // enter moves the lane to a new database session. It always jumps, because even a lossless failover
 // can undo a begin that was visible but not acknowledged.
@@ -17,6 +21,11 @@ func (u *Update) enter(rule lostcommits.Rule) {
 	lossPossible := rule.Possible(h.Server)
 	u.NoteEvidence(rule.Server)
 	h.Unchecked, h.LossPossible = u.Unchecked(), u.InDoubt() // a change ends no doubt about an earlier one
+	if h.LossPossible && !lossPossible {
+		h.Intact = slices.Concat(h.Intact[max(0, len(h.Intact)+1-maxIntact):], []catalog.Session{h.Session})
+	} else {
+		h.Intact = nil
+	}
 	if h.IDs > 0 && !h.Released {
 		h.Unchecked = true
 		h.LossPossible = h.LossPossible || lossPossible
@@ -36,6 +45,7 @@ func (u *Update) NoteEvidence(current lostcommits.Server) {
 		return
 	}
 	h.LossFoundIn, h.LossPossible, u.headChanged = current.LossFoundIn, h.Unchecked, true
+	h.Intact = nil
 	for i := range h.Open {
 		h.Open[i].Trusted = false
 	}
@@ -54,10 +64,15 @@ func (u *Update) Unchecked() bool {
 // InDoubt reports whether the database may have lost requests of producers that are not fenced yet.
 func (u *Update) InDoubt() bool { return u.Unchecked() && u.Head.LossPossible }
 
+// Doubts reports whether InDoubt applies to a producer that last changed its record in an earlier session.
+func (u *Update) Doubts(p *Producer) bool {
+	return u.InDoubt() && !slices.Contains(u.Head.Intact, p.Session)
+}
+
 // MarkChecked records that those producers are fenced.
 func (u *Update) MarkChecked() {
 	u.headChanged = u.headChanged || u.Head.Unchecked
-	u.Head.Unchecked, u.Head.LossPossible = false, false
+	u.Head.Unchecked, u.Head.LossPossible, u.Head.Intact = false, false, nil
 }
 
 // Release sets Head.Released. It needs formatlevel.Release05, because older coordinators ignore Head.Resumed.
