@@ -12,6 +12,7 @@
 //	plan.go          their refs, after settling the slots that cannot wait
 //	batch.go         the rewrite, and the deadlines of the old copies
 //	tombstones.go    when tombstones expire; oldcopies.go: the search for older values
+//	unlisted.go      the copies that a listing omits
 //	abortround.go    the steps before an abort is forgotten; abortrows.go: its rows
 //	timeouts.go      overdue transactions
 //	compacted.go     the objects that tail-fill leaves to cleaning

@@ -87,7 +87,8 @@ func (s *shardPass) mayHold(key, stream string) bool {
 	return strings.HasPrefix(key, segment.StreamPrefix(stream))
 }
 
-// listCopies returns the objects under the prefixes of some streams and packs, in order.
+// listCopies returns the objects under the prefixes of some streams and packs, in order. It includes
+// those that the store omits from its listings, if the catalog tracks them.
 func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bool, cleaned time.Time) (objects []objstore.Info, _ error) {
 	set, err := s.Classes.Set(string(segment.ClassStandard))
 	if err != nil {
@@ -114,6 +115,13 @@ func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bo
 			objects = append(objects, o)
 		}
 	}
+	searched := slices.AppendSeq(slices.Collect(maps.Keys(streams)), maps.Keys(packs))
+	slices.Sort(searched)
+	unlisted, err := findUnlisted(ctx, s.Catalog, set.First(), searched, objects)
+	if err != nil {
+		return nil, err
+	}
+	objects = append(objects, unlisted...)
 	if err := backdateMoved(ctx, set.First(), objects, cleaned, s.copyWindow()); err != nil {
 		return nil, err
 	}
