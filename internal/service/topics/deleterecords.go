@@ -293,7 +293,7 @@ func (s *Session) prepareTrims(ctx context.Context, all partitionDeletes) (maySt
 	return s.broker.Parts().Streams.MayHaveStrandedRows(ctx)
 }
 
-// trimAfterOwnSearches is for partitions whose rows are cleaned, unreadable or changing. It makes
+// trimAfterOwnSearches is for partitions whose rows are unreadable or changing. It makes
 // several queries for each.
 func (s *Session) trimAfterOwnSearches(ctx context.Context, all partitionDeletes) error {
 	mayStrand, err := s.prepareTrims(ctx, all)

@@ -182,7 +182,7 @@ func (s *Session) probe(ctx context.Context, searches []*cutSearch, disks diskSt
 	return s.pickRows(ctx, picks)
 }
 
-// pickIn fails if the ref has changed since it was counted, or has rows that cannot be read one by one.
+// pickIn fails if the ref has changed since it was counted.
 func (c *cutSearch) pickIn(plan *catalog.Plan) (_ slotread.Pick, ok bool) {
 	if len(plan.Refs) == 0 {
 		return slotread.Pick{}, false
@@ -190,31 +190,40 @@ func (c *cutSearch) pickIn(plan *catalog.Plan) (_ slotread.Pick, ok bool) {
 	number, ref := c.guess(), &plan.Refs[0]
 	counted := c.refWith(number)
 	unchanged := ref.FirstPos() == counted.first && ref.LastPos() == counted.last && int64(ref.Rows) == counted.rows
-	if !unchanged || ref.Codec.HasGaps() {
+	if !unchanged {
 		return slotread.Pick{}, false
 	}
+	found := func(index, offset int64, seq segment.Seq) {
+		c.narrow(probedRow{number: counted.start + index, offset: offset, pos: segment.Pos{Epoch: ref.Epoch, Seq: seq}}, number)
+	}
 	return slotread.Pick{Ref: ref, From: firstLiveSeq(plan), Skip: number - counted.start, Found: func(row segment.Row, index int64) {
-		rec, numbered := topic.FromRow(row)
-		if !numbered {
-			return
+		if rec, numbered := topic.FromRow(row); numbered {
+			found(index, rec.Offset, row.Seq)
 		}
-		read := probedRow{number: counted.start + index, offset: rec.Offset, pos: segment.Pos{Epoch: ref.Epoch, Seq: row.Seq}}
-		if passedDeleted := read.number > number; passedDeleted && read.offset >= c.offset() {
-			if counted.start > 0 {
-				return // an earlier epoch still has rows, although these have expired
-			}
-			c.below = probedRow{number: read.number - 1}
-		}
-		c.stuck = false
-		switch {
-		case c.view.end.Last.Less(read.pos): // it was appended after the request began
-			c.above = probedRow{number: read.number, offset: max(read.offset, c.view.end.Next)}
-		case read.offset < c.offset():
-			c.below = read
-		default:
-			c.above = read
+	}, Cleaned: func(g segment.Gap, index int64) {
+		if g.Offset >= 0 {
+			found(index, g.Offset, g.First)
 		}
 	}}, true
+}
+
+// narrow moves a bound of the search to the first live row from a guessed number on.
+func (c *cutSearch) narrow(read probedRow, guessed int64) {
+	if passedDeleted := read.number > guessed; passedDeleted && read.offset >= c.offset() {
+		if c.refWith(guessed).start > 0 {
+			return // an earlier epoch still has rows, although these have expired
+		}
+		c.below = probedRow{number: read.number - 1}
+	}
+	c.stuck = false
+	switch {
+	case c.view.end.Last.Less(read.pos): // it was appended after the request began
+		c.above = probedRow{number: read.number, offset: max(read.offset, c.view.end.Next)}
+	case read.offset < c.offset():
+		c.below = read
+	default:
+		c.above = read
+	}
 }
 
 // setKeep stores the result, if there is one. It is that of seekFirstKept and stopAfterLastDeleted.

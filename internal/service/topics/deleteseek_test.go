@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/harness/tiertest"
@@ -99,6 +100,53 @@ func TestDeleteRecordsAfterARestoreSharesItsQueries(t *testing.T) {
 	}
 }
 
+func TestDeleteRecordsInCleanedPartitionsSharesItsQueries(t *testing.T) {
+	dead := []int64{0, 1, 3, 4, 5, 6, 7, 10}
+	for _, chunkBytes := range []int64{0, 1 << 20} {
+		queries := map[int32][]int64{}
+		for _, partitions := range []int32{3, 30} {
+			inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+				w := x.start()
+				w.create("orders", partitions)
+				for range 4 { // so that the seqs of a gap are not consecutive
+					w.writeToAll(partitions, 3)
+				}
+				w.Stop()
+				x.Audit()
+				cleaning := tiertest.Cleaning{ChunkBytes: chunkBytes, Dead: func(r *segment.Row) bool {
+					rec, _ := topic.FromRow(*r)
+					return slices.Contains(dead, rec.Offset)
+				}}
+				for i := range partitions {
+					cleaning.Streams = append(cleaning.Streams, ordersStream(i))
+				}
+				(&tiertest.Tier{T: t, Catalog: x.Cat, Store: x.Classes[string(segment.ClassStandard)].First()}).Clean(cleaning)
+				x.restore()
+				for _, before := range []int64{1, 2, 3, 5, 4, 7, 9, 11} {
+					w = x.startIdle() // a new owner, which remembers no earlier delete
+					requests := deletionsOfAll(partitions, before)
+					x.Queries.Store(0)
+					w.DeleteRecordsOf(x.Counted(), requests)
+					queries[partitions] = append(queries[partitions], x.Queries.Load())
+					start := before
+					if before == 4 {
+						start = 5
+					}
+					for _, r := range requests {
+						if r.Err != nil || r.Start != start {
+							t.Fatalf("got %+v, want the start %d", r, start)
+						}
+					}
+					w.Stop()
+				}
+			})
+		}
+		if !slices.Equal(queries[3], queries[30]) {
+			t.Errorf("queries of each request, by partitions: %v", queries)
+		}
+	}
+}
+
 // untilQueries returns a context that ends after so many queries, as with one slow database session.
 func (x *topicSite) untilQueries(limit int64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(x.Counted())
@@ -120,17 +168,16 @@ func TestRetryOfDeleteRecordsKeepsItsProgress(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.create("orders", partitions)
-		w.writeToAll(partitions, 5)
+		w.writeToAll(partitions, 3)
 		w.Stop()
 		x.Audit()
-		cleaning := tiertest.Cleaning{Dead: func(r *segment.Row) bool { // cleaned partitions are searched one by one
-			rec, _ := topic.FromRow(*r)
-			return rec.Offset == 1
-		}}
-		for i := range int32(partitions) {
-			cleaning.Streams = append(cleaning.Streams, ordersStream(i))
+		for i := range int32(partitions) { // partitions that begin with lost rows are searched one by one
+			plan := sitetest.Must(x.Cat.Plan(t.Context(), catalog.PlanRequest{Stream: ordersStream(i)}))(t)
+			sitetest.Must(x.Cat.AcceptLoss(t.Context(), plan.Refs[0].Key, ordersStream(i)))(t)
 		}
-		(&tiertest.Tier{T: t, Catalog: x.Cat, Store: x.Classes[string(segment.ClassStandard)].First()}).Clean(cleaning)
+		w = x.start()
+		w.writeToAll(partitions, 2)
+		w.Stop()
 		w = x.startIdle()
 		for attempt, done := 1, 0; done < partitions; attempt++ {
 			ctx, cancel := x.untilQueries(queriesPerAttempt)

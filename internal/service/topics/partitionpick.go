@@ -38,7 +38,7 @@ func (disks diskStarts) pick(ctx context.Context, p *partition, pick slotread.Pi
 	if first == (segment.Pos{}) || ref.FirstPos().Less(first) || ref.Kind != catalog.RefSlot {
 		return false
 	}
-	visit := pick.Visitor(0)
+	visit, _ := pick.Visitors(0) // eachOnDisk stops at a gap
 	eachOnDisk(ctx, p, ref.FirstPos(), ref.LastPos(), func(row segment.Row) bool {
 		found = !visit(row)
 		return !found

@@ -172,7 +172,7 @@ func (s startSearch) firstRowIn(plan *catalog.Plan) slotread.Pick {
 	ref := &plan.Refs[0]
 	return slotread.Pick{Ref: ref, From: firstLiveSeq(plan), Found: func(row segment.Row, _ int64) {
 		s.foundRow(ref.Epoch, &row)
-	}, Cleaned: func(g segment.Gap) {
+	}, Cleaned: func(g segment.Gap, _ int64) {
 		if at := (segment.Pos{Epoch: ref.Epoch, Seq: g.First}); g.Offset >= 0 && !s.end.Last.Less(at) {
 			s.found(bookmark{offset: g.Offset, pos: at})
 		}

@@ -65,7 +65,7 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 				if r, numbered := FromRow(row); numbered && row.Seq == last.Seq {
 					report(End{Last: last, Next: r.Offset + 1})
 				}
-			}, Cleaned: func(g segment.Gap) {
+			}, Cleaned: func(g segment.Gap, _ int64) {
 				if g.Offset >= 0 && g.Last == last.Seq {
 					report(End{Last: last, Next: g.Offset + int64(g.Rows)})
 				}

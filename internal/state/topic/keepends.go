@@ -78,7 +78,7 @@ func (f Finder) endsOfRefs(ctx context.Context, refs []*catalog.Ref) (map[string
 			if r, numbered := FromRow(row); numbered {
 				picked[i] = End{Last: ref.LastPos(), Next: r.Offset + 1}
 			}
-		}, Cleaned: func(g segment.Gap) {
+		}, Cleaned: func(g segment.Gap, _ int64) {
 			if g.Offset >= 0 && g.Last == ref.Last {
 				picked[i] = End{Last: ref.LastPos(), Next: g.Offset + int64(g.Rows)}
 			}

@@ -22,18 +22,19 @@ const (
 type Pick struct {
 	Ref  *catalog.Ref
 	From segment.Seq
-	// Skip also passes so many of the ref's first rows. It is only for a ref without gaps.
+	// Skip also passes so many of the ref's first rows, including cleaned ones.
 	Skip int64
-	// Found may run in another goroutine. The row's bytes are valid only during the call. In a ref
-	// without gaps, index is the number of rows before it.
+	// Found may run in another goroutine. The row's bytes are valid only during the call. index is
+	// the number of the ref's rows before it.
 	Found func(row segment.Row, index int64)
-	// Cleaned is called instead if that row was cleaned. It may be nil.
-	Cleaned func(segment.Gap)
+	// Cleaned is called instead if that row was cleaned, with the gap from there on. It may be nil.
+	Cleaned func(g segment.Gap, index int64)
 }
 
-// Visitor takes the ref's rows in order, after so many that were passed, until it has found the wanted one.
-func (p *Pick) Visitor(passed int64) func(segment.Row) (more bool) {
-	return func(row segment.Row) bool {
+// Visitors take the ref's rows and gaps in order, after so many rows that were passed, until they have
+// found the wanted row.
+func (p *Pick) Visitors(passed int64) (func(segment.Row) (more bool), func(segment.Gap) (more bool)) {
+	visitRow := func(row segment.Row) bool {
 		if row.Seq < p.From || passed < p.Skip {
 			passed++
 			return true
@@ -41,6 +42,19 @@ func (p *Pick) Visitor(passed int64) func(segment.Row) (more bool) {
 		p.Found(row, passed)
 		return false
 	}
+	visitGap := func(g segment.Gap) bool {
+		end := passed + int64(g.Rows)
+		index := max(end-int64(g.Cut(p.From, g.Last).Rows), p.Skip)
+		if index >= end {
+			passed = end
+			return true
+		}
+		if p.Cleaned != nil {
+			p.Cleaned(g.Cut(g.Seq(uint64(index-passed)), g.Last), index)
+		}
+		return false
+	}
+	return visitRow, visitGap
 }
 
 // PickRows reads single rows of many streams, and shares the requests for each object. It skips the
@@ -90,12 +104,8 @@ func pickFrom(ctx context.Context, store *objstore.Store, key string, byStream m
 	for i, p := range picks {
 		raw, err := chunks.Raw(i)
 		if err == nil {
-			_, err = eachFrameOf(raw, RowsIn(0, p.Ref.Last, p.Visitor(passed[p.Ref.Stream]), func(g segment.Gap) bool {
-				if g = g.Cut(p.From, p.Ref.Last); g.Rows > 0 && p.Cleaned != nil {
-					p.Cleaned(g)
-				}
-				return g.Rows == 0
-			}))
+			visitRow, visitGap := p.Visitors(passed[p.Ref.Stream])
+			_, err = eachFrameOf(raw, RowsIn(0, p.Ref.Last, visitRow, visitGap))
 		}
 		if err != nil {
 			return err
