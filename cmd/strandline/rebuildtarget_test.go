@@ -67,7 +67,10 @@ func TestRebuildReportsAJournalGap(t *testing.T) {
 	}
 	cli(t, "", with(rebuildNow, "--dir", dir)...).want(t, exitDamage, "retention confirm")
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "retention confirm")
+	cli(t, "", "retention", "ls", "--dir", dir).want(t, exitOK)
+	cli(t, "", "topology", "show", "--dir", dir).want(t, exitOK)
 	cli(t, "", "retention", "confirm", "--json", "--dir", dir).want(t, exitOK, "true")
+	cli(t, "", "status", "--dir", dir).wantNot(t, "retention confirm")
 	cli(t, "", "retention", "confirm", "--json", "--dir", dir).want(t, exitOK, "false")
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -47,7 +48,7 @@ func (r *run) findEpochs(context.Context) error {
 	}
 	for _, c := range r.chains {
 		if c.top == nil && len(c.tracks) > 0 {
-			return fmt.Errorf("%w: the bucket has rows of chain %s, but epoch %d has no such shard; move those objects out of the bucket", segment.ErrCorrupt, c.Chain, c.Epoch)
+			return unknownShard(c)
 		}
 	}
 	r.placeTips()
@@ -55,6 +56,36 @@ func (r *run) findEpochs(context.Context) error {
 		r.restoreEpoch = epochAfterRestore(r.epochs[len(r.epochs)-1].Epoch, r.Now(), r.NewID())
 	}
 	return nil
+}
+
+// maxNamedObjects bounds the keys in one error.
+const maxNamedObjects = 20
+
+// unknownShard names the objects with rows of a chain that no epoch has. The key of a stream's object does not show its shard.
+func unknownShard(c *chain) error {
+	holders := map[string]bool{}
+	for _, o := range c.slots {
+		if !o.absent {
+			holders[o.key] = true
+		}
+	}
+	for _, t := range c.tracks {
+		for _, p := range t.pieces {
+			if p.object != nil {
+				holders[p.object.key] = true
+			}
+		}
+	}
+	if len(holders) == 0 {
+		return fmt.Errorf("%w: the journal describes rows of chain %s, but epoch %d has no such shard; check whether %s or records under %s came from another deployment",
+			segment.ErrCorrupt, c.Chain, c.Epoch, segment.TopologyKey(c.Epoch), segment.JournalPrefix)
+	}
+	keys := slices.Sorted(maps.Keys(holders))
+	if more := len(keys) - maxNamedObjects; more > 0 {
+		keys = append(keys[:maxNamedObjects], fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Errorf("%w: the bucket has rows of chain %s, but epoch %d has no such shard; move these objects out of the bucket, keep them, and rebuild again: %s",
+		segment.ErrCorrupt, c.Chain, c.Epoch, strings.Join(keys, ", "))
 }
 
 func (r *run) noteSettings() {

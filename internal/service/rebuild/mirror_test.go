@@ -147,6 +147,30 @@ func TestRebuildStopsIfTheMirrorIsUnreachable(t *testing.T) {
 	}
 }
 
+func TestRebuildIntoAnEmptyDatabaseFollowsOneThatTheMirrorStopped(t *testing.T) {
+	t.Parallel()
+	onSite(t, func(s *site) {
+		s.enableMirror()
+		s.mirrored("b")
+		o := options(s.Classes, memory.New(memory.Options{}))
+		o.Previous = verbs.Around(s.Direct, func(ctx context.Context, v verbs.Verb, call func(context.Context) error) error {
+			if v.Name == "MirrorStatus" {
+				return catalog.ErrUnavailable
+			}
+			return call(ctx)
+		})
+		if _, err := rebuild.Run(s.ctx, o); err == nil || !strings.Contains(err.Error(), "empty database") {
+			s.Fatal(err)
+		}
+		if report := s.rebuild(); !hasNote(report, "salvage") {
+			s.Errorf("notes: %q", report.Notes)
+		}
+		if s.abandon(); s.salvage().Rows != 1 {
+			s.Error("the row was not salvaged")
+		}
+	})
+}
+
 func TestRebuildWithoutKeysAsksForNoSalvage(t *testing.T) {
 	t.Parallel()
 	onSite(t, func(s *site) {

@@ -35,14 +35,15 @@ func (s *site) failOver() (salvage func() localtier.SalvageResult) {
 	return s.salvage
 }
 
-func (s *site) salvage() localtier.SalvageResult {
+func (s *site) salvage() localtier.SalvageResult { return s.salvageWith(localtier.SalvageOptions{}) }
+
+func (s *site) salvageWith(o localtier.SalvageOptions) localtier.SalvageResult {
 	s.stop()
 	s.quarantined()
 	w := s.open()
-	return must(localtier.SalvageWith(s.ctx, must(localtier.ListQuarantineOn(s.ctx, s.disk, s.Dir+"/writer"))[0], localtier.SalvageOptions{
-		Catalog: s.Catalog, Classes: s.Classes, FS: s.disk, Shards: 1, Send: w.AppendWith,
-		Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
-	}))
+	o.Catalog, o.Classes, o.FS, o.Shards, o.Send = s.Catalog, s.Classes, s.disk, 1, w.AppendWith
+	o.Flush = func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) }
+	return must(localtier.SalvageWith(s.ctx, must(localtier.ListQuarantineOn(s.ctx, s.disk, s.Dir+"/writer"))[0], o))
 }
 
 // The writer lists the rows of two lost slots for salvage, and then a rebuild recovers one or both.
