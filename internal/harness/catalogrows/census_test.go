@@ -22,7 +22,7 @@ func fullCensus() *Census {
 		burnedIntents: {burned}, lateChecks: {burned}, "state txn/aborts/": {abort}, "state txn/hidden/": {abort},
 	}}
 	for k, n := range map[Kind]int{
-		"audit": 521_000, "state volumes/": 256, trimmedSlots: 38, "term": 40, "topology": 2, "chain": 18, "mirror_gate": 18,
+		"audit": 531_000, "state volumes/": 256, trimmedSlots: 38, "term": 40, "topology": 2, "chain": 18, "mirror_gate": 18,
 		"marker sweep": 18, "state arrivals/": 18, "state clean/": 18, "state expiry/": 18, voidRanges: 64, voidAborts: 18,
 	} {
 		c.Rows[k] = make([]Row, n)
