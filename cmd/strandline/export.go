@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -54,7 +55,7 @@ func (a *app) exportCommand() *cobra.Command {
 	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; parts divide the streams, and can share a --to or each have their own")
 	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
 	flags.StringVar(&f.until, "until", "", "leave rows at or after this time to a later run: a date, a time, or a duration such as 1h before now")
-	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired or were deleted before they were exported, or if earlier files hold stale rows")
+	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired, were deleted or were lost before they were exported, or if earlier files hold stale rows")
 	flags.StringVar((*string)(&o.MissingFile), "missing-file", "", "if an interrupted run's last file is missing: moved counts its rows as exported, and lost exports them again")
 	return cmd
 }
@@ -127,6 +128,9 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	hasFindings := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
 	if a.json && hasFindings {
 		err = errors.Join(err, a.printJSON(report))
+	}
+	if hasFindings && slices.ContainsFunc(report.Expired, exportsource.Loss.MayBeRecoverable) {
+		o.Warn("rows that are marked as lost may be recoverable, and an export never returns to rows that it has skipped; see strandline status first")
 	}
 	if err != nil {
 		return explainExportError(fmt.Errorf("export to %s: %w", to.Name(), err))

@@ -20,8 +20,8 @@ var (
 	ErrDamaged = errors.New("the export's checkpoint is damaged")
 	// ErrMissingFile means that an interrupted run's last file is gone; see Options.MissingFile.
 	ErrMissingFile = errors.New("an interrupted export's last file is missing")
-	// ErrRowsLost means that rows were deleted before they were exported; see Options.SkipExpired.
-	ErrRowsLost = errors.New("rows expired or were deleted before they were exported")
+	// ErrRowsLost means that rows expired, were deleted or were lost before they were exported; see Options.SkipExpired.
+	ErrRowsLost = errors.New("some rows cannot be exported")
 
 	errAbsent  = errors.New("does not exist")
 	errChanged = errors.New("changed by another process")

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/internal/service/exportsource"
@@ -30,9 +31,13 @@ type Report struct {
 	TotalFiles int64 `json:"total_files"`
 	// Since is the time that the first run fixed.
 	Since   time.Time           `json:"since,omitzero"`
-	Expired []exportsource.Loss `json:"expired,omitempty"`
+	Expired []exportsource.Loss `json:"expired"`
 	Stale   []Stale             `json:"stale,omitempty"`
 	Source  exportsource.Result `json:"-"`
+}
+
+func newReport(since time.Time) Report {
+	return Report{Since: since, Files: []string{}, Expired: []exportsource.Loss{}}
 }
 
 type run struct {
@@ -57,7 +62,7 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 	b, err := bind(ctx, from, to, o)
 	if errors.Is(err, errNoStream) {
 		o.Warn(fmt.Sprintf("--prefix %q matches no stream, so no export was started; the destination still accepts another --prefix", o.Prefix))
-		return Report{Files: []string{}}, nil
+		return newReport(time.Time{}), nil
 	}
 	if err != nil {
 		return Report{}, err
@@ -72,7 +77,7 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 		return Report{}, err
 	}
 	b.Start = nil // it lists every stream
-	r := &run{options: o, ledger: l, report: Report{Since: b.Since, Files: []string{}}}
+	r := &run{options: o, ledger: l, report: newReport(b.Since)}
 	err = r.resume(ctx)
 	if err == nil {
 		err = r.copyRows(ctx, from, b.query(o))
@@ -151,6 +156,7 @@ func (r *run) copyRows(ctx context.Context, from Source, q exportsource.Query) (
 			r.file.abort()
 		}
 	}()
+	defer r.noteAddedColumns(r.columns(), r.ledger.state.Files)
 	r.report.Source, err = from.Read(ctx, q, &r.cursor, exportsource.Handler{
 		Row:      func(row *exportsource.Row) error { return r.addRow(ctx, row) },
 		Lost:     r.noteLosses,
@@ -179,7 +185,8 @@ func (r *run) noteLosses(losses []exportsource.Loss) error {
 	if len(losses) == 0 || r.options.SkipExpired {
 		return nil
 	}
-	if r.file != nil {
+	removed := slices.ContainsFunc(losses, func(l exportsource.Loss) bool { return !l.MayBeRecoverable() })
+	if r.file != nil && removed {
 		r.options.Warn("the unfinished file is discarded, so earlier rows may be lost too; repeat the command to list them before you pass --skip-expired")
 	}
 	return ErrRowsLost
@@ -193,6 +200,12 @@ func (r *run) columns() columns {
 		return mixedColumns
 	}
 	return streamColumns
+}
+
+func (r *run) noteAddedColumns(earlier columns, earlierFiles int64) {
+	if earlierFiles > 0 && r.columns() != earlier {
+		r.options.Warn("new files also have the columns partition, offset, key and headers; combine them with the earlier files by column name, or readers may fail or drop those columns")
+	}
 }
 
 func (r *run) addRow(ctx context.Context, row *exportsource.Row) error {

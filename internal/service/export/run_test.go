@@ -2,6 +2,7 @@ package export
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -179,6 +180,16 @@ func TestExpiredRowsNeedConsent(t *testing.T) {
 		s.wantExactly(2)
 		if len(report.Expired) != 1 || warnings != 2 {
 			t.Errorf("%d losses and %d warnings, want 1 and 2", len(report.Expired), warnings)
+		}
+	})
+}
+
+func TestReportListsNoLossesAsAnEmptyList(t *testing.T) {
+	onEachKind(t, func(t *testing.T, newSite func() *site) {
+		report, err := json.Marshal(newSite().export(1, nil))
+		wantErr(t, err, nil)
+		if !strings.Contains(string(report), `"expired":[]`) {
+			t.Errorf("the report lacks an empty list of losses: %s", report)
 		}
 	})
 }

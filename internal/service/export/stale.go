@@ -10,7 +10,7 @@ import (
 )
 
 // ErrStale means that exported rows no longer match the deployment; see Options.SkipExpired.
-var ErrStale = errors.New("the files may hold rows that the deployment no longer has")
+var ErrStale = errors.New("the earlier files may no longer match the deployment")
 
 // Stale is a finding about earlier files.
 type Stale struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/storage/selection"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
@@ -28,7 +29,7 @@ const (
 	causeTrimmed   = "trimmed or expired" // the retention of a prefix or topic trims its streams
 	causeDeleted   = "deleted"
 	causeForgotten = "deleted or expired"
-	causeLost      = "accepted as lost"
+	causeLost      = "marked as lost" // by an operator, a rebuild or a restore
 )
 
 // Loss is a range whose rows were removed before they were exported. Streams share the sequence
@@ -52,6 +53,9 @@ func (l Loss) String() string {
 	}
 	return fmt.Sprintf("stream %q, %s; the catalog cannot tell whether the stream had any there", l.Stream, rows)
 }
+
+// MayBeRecoverable reports whether the rows were lost, and neither expired nor were deleted.
+func (l Loss) MayBeRecoverable() bool { return l.Cause == causeLost }
 
 func (c *chainRead) loss(stream string, first, last segment.Seq, cause string, certainty Certainty) Loss {
 	return Loss{Stream: stream, Shard: c.row.Shard, First: c.pos(first), Last: c.pos(last), Cause: cause, Certainty: certainty}
@@ -87,7 +91,32 @@ func (r *run) report(ctx context.Context, losses []Loss) (err error) {
 	losses = slices.CompactFunc(losses, func(a, b Loss) bool {
 		return a.Stream == b.Stream && a.Shard == b.Shard && a.First == b.First && a.Last == b.Last
 	})
-	return r.handler.Lost(losses)
+	err = r.handler.Lost(losses)
+	r.refused = r.refused || err != nil
+	return err
+}
+
+// reportUnreached reports the rows that are marked as lost and that a refused read did not reach, because the
+// user accepts all losses together. It reads only the catalog, and returns the refusal.
+func (r *run) reportUnreached(ctx context.Context, refusal error) error {
+	var losses []Loss
+	for _, c := range r.chains {
+		if err := c.eachRef(ctx, c.noteIfLost); err != nil {
+			return fmt.Errorf("list the remaining lost rows: %w", err)
+		}
+		losses = append(losses, c.unreported...)
+	}
+	r.refused = false
+	if err := r.report(ctx, losses); err != nil && !r.refused {
+		return err
+	}
+	return refusal
+}
+
+func (c *chainRead) noteIfLost(ref *catalog.Ref) {
+	if ref.Kind == catalog.RefLost && ref.First < c.end {
+		c.Lost(selection.Span{Stream: ref.Stream, First: ref.First, Last: ref.Last, MinTime: ref.MinTime, MaxTime: ref.MaxTime})
+	}
 }
 
 // reportLosses reports what was removed since the previous run.

@@ -2,7 +2,10 @@ package exportsource
 
 import (
 	"cmp"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +71,64 @@ func TestLosses(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRefusedReadListsAllLostRows(t *testing.T) {
+	for name, c := range map[string]struct {
+		remove func(*site)
+		stale  bool
+		losses int
+	}{
+		"lost rows":    {remove: func(*site) {}, losses: 3},
+		"deleted rows": {remove: func(s *site) { s.delete("c") }, losses: 5},
+		"stale rows":   {remove: func(s *site) { s.markUndelete("a") }, stale: true, losses: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, 1, func(s *site) {
+				j := &job{}
+				s.publish("a", "b")
+				s.wantRows(j, 2)
+				s.publishLost("a")
+				s.publish("c")
+				s.writer.Stop()
+				s.Reshard(2)
+				s.start()
+				s.publishLost("b")
+				s.publish("c")
+				s.publishLost("a")
+				c.remove(s)
+
+				var cursor Cursor
+				s.Must(json.Unmarshal(j.saved, &cursor))
+				var listed []Loss
+				_, err := s.source().Read(s.T.Context(), j.Query, &cursor, Handler{
+					Row: func(*Row) error { return errors.New("a row followed the refusal") },
+					Lost: func(losses []Loss) error {
+						listed = append(listed, losses...)
+						if c.stale {
+							return nil
+						}
+						return errKilled
+					},
+					Stale: func([]Stale) error { return errKilled },
+				})
+				s.Want(err, errKilled)
+				s.run(j)
+				unlisted := slices.ContainsFunc(j.losses, func(l Loss) bool { return !slices.Contains(listed, l) })
+				if unlisted || len(listed) != c.losses || len(j.losses) != c.losses {
+					s.T.Errorf("listed %q and then skipped %q, want the same %d losses", listed, j.losses, c.losses)
+				}
+			})
+		})
+	}
+}
+
+// publishLost uploads a row, and marks it as lost.
+func (s *site) publishLost(stream string) {
+	pos := s.add(stream, segment.Row{})
+	s.flush()
+	refs := sitetest.Must(s.Cat.Plan(s.T.Context(), catalog.PlanRequest{Stream: stream, From: pos}))(s.T).Refs
+	sitetest.Must(s.Cat.AcceptLoss(s.T.Context(), refs[0].Key, stream))(s.T)
 }
 
 func TestRowsAfterUntilAreLostOnlyForARunThatWantsThem(t *testing.T) {

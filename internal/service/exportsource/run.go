@@ -41,6 +41,7 @@ type run struct {
 	undecided     map[string]bool
 	done, total   uint64 // done includes all of the current chain
 	packEvery     int
+	refused       bool // the handler did not accept a loss or stale rows
 
 	horizon     forgotten.Horizon
 	undeletes   forgotten.NameLog

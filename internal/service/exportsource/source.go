@@ -60,7 +60,8 @@ type Row struct {
 type Handler struct {
 	// Row must not keep its argument. The cursor already includes the row, and may be saved during the call.
 	Row func(*Row) error
-	// Lost is called before the cursor passes rows that can no longer be exported.
+	// Lost is called before the cursor passes rows that can no longer be exported. After an error
+	// from Lost or Stale, it still receives the other rows that are marked as lost.
 	Lost func([]Loss) error
 	// Stale is called before any row, if rows of earlier reads no longer match the deployment.
 	Stale func([]Stale) error
@@ -125,10 +126,12 @@ func (s *Source) Read(ctx context.Context, q Query, c *Cursor, h Handler) (Resul
 	} else {
 		err = r.reportChanges(ctx)
 	}
-	if err != nil {
-		return result, err
+	if err == nil {
+		err = r.readChains(ctx)
 	}
-	err = r.readChains(ctx)
+	if r.refused {
+		err = r.reportUnreached(ctx, err)
+	}
 	result.Undecided = slices.Sorted(maps.Keys(r.undecided))
 	return result, err
 }

@@ -47,6 +47,7 @@ func (r *run) reportChanges(ctx context.Context) error {
 	var refusal error
 	if len(stale) > 0 {
 		refusal = r.handler.Stale(stale)
+		r.refused = refusal != nil
 	}
 	if err := cmp.Or(refusal, r.reportLosses(ctx)); err != nil {
 		return err
