@@ -13,6 +13,7 @@ import (
 )
 
 // guideCheck follows a snippet. Only the last two rows have anything but text, and pandas has NaN for null.
+// The first row is in a file without the columns of Kafka records.
 const guideCheck = `
 import base64
 
@@ -24,7 +25,8 @@ def value(row, name):
 
 def fields(row):
     offset = None if pd.isna(row["offset"]) else int(row["offset"])
-    return row["stream"], value(row, "payload"), offset, value(row, "key"), [(h["key"], value(h, "value")) for h in row["headers"]]
+    headers = row["headers"] if isinstance(row["headers"], list) else []
+    return row["stream"], value(row, "payload"), offset, value(row, "key"), [(h["key"], value(h, "value")) for h in headers]
 
 want = [("007", b"007", None, None, [])] * 30_000 + [("t", b"\xff", 2**32 + 1, b"\xfe", [("h", b"\xfd")]), ("t", None, 0, b"k", [("h", b"v")])]
 for reader, rows in ("DuckDB", in_duckdb.to_arrow_table().to_pylist()), ("Polars", in_polars.to_dicts()), ("pandas", in_pandas.to_dict("records")):
@@ -32,7 +34,7 @@ for reader, rows in ("DuckDB", in_duckdb.to_arrow_table().to_pylist()), ("Polars
     assert got == want, (reader, got[0], got[-2:])
 `
 
-func TestGuideSnippetsReadLateBinaryRows(t *testing.T) {
+func TestGuideSnippetsReadLateColumnsAndBinaryRows(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs python3")
 	}
@@ -61,10 +63,36 @@ func TestGuideSnippetsReadLateBinaryRows(t *testing.T) {
 		check.Dir = t.TempDir()
 		to, err := openDirectory(filepath.Join(check.Dir, folder))
 		wantErr(t, err, nil)
-		_, err = Run(t.Context(), &scripted{rows: rows}, to, Options{Format: format, Part: 1, Parts: 1, FileBytes: 25_000 * int64(rowBytes(&rows[0]))})
-		wantErr(t, err, nil)
+		for _, source := range []*scripted{{rows: rows[:1], plain: true}, {rows: rows[1:]}} {
+			_, err = Run(t.Context(), source, to, Options{Format: format, Part: 1, Parts: 1, FileBytes: 25_000 * int64(rowBytes(&rows[0]))})
+			wantErr(t, err, nil)
+		}
 		if out, err := check.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", format, err, out)
+		}
+	}
+}
+
+func TestAddedColumnsAreReportedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		plain    []bool // for each run
+		topic    string
+		warnings int
+	}{
+		"added":          {plain: []bool{true, true, false, false}, warnings: 1},
+		"from the start": {plain: []bool{false, false}},
+		"topic":          {plain: []bool{true, false}, topic: "t"},
+	} {
+		to, err := openBucket(newMemory())
+		wantErr(t, err, nil)
+		o, warnings := twoRowsPerFile(), 0
+		o.Topic, o.Warn = c.topic, func(string) { warnings++ }
+		for _, plain := range c.plain {
+			_, err := Run(t.Context(), &scripted{rows: []exportsource.Row{{Stream: "a"}}, plain: plain}, to, o)
+			wantErr(t, err, nil)
+		}
+		if warnings != c.warnings {
+			t.Errorf("%s: %d warnings, want %d", name, warnings, c.warnings)
 		}
 	}
 }

@@ -13,10 +13,11 @@ type scripted struct {
 	counter
 	stale []exportsource.Stale
 	rows  []exportsource.Row
+	plain bool // its files lack the columns of Kafka records
 }
 
 func (s *scripted) Read(_ context.Context, _ exportsource.Query, c *exportsource.Cursor, h exportsource.Handler) (exportsource.Result, error) {
-	c.Kafka = true
+	c.Kafka = !s.plain
 	err := h.Stale(s.stale)
 	for i := 0; err == nil && i < len(s.rows); i++ {
 		err = h.Row(&s.rows[i])
