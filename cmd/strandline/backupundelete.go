@@ -136,6 +136,9 @@ func (a *app) runUndelete(cmd *cobra.Command, url string, f *undeleteFlags) erro
 	}
 	// Events are text on stderr, so that stdout has only the result.
 	progress := newImportOutput(&app{streams: streams{out: a.err, err: a.err}})
+	if f.topic == "" {
+		progress.unit = "row"
+	}
 	o.Report = progress.print
 	return a.withBackup(cmd.Context(), url, node.ModeRead, func(d *backup.Destination) error {
 		o.Backup = d

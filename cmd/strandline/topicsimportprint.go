@@ -26,6 +26,7 @@ const (
 // importOutput prints events as lines. On a terminal, progress overwrites the last line.
 type importOutput struct {
 	*app
+	unit     string // what the progress counts
 	live     bool
 	drawn    bool
 	logged   time.Time
@@ -33,7 +34,7 @@ type importOutput struct {
 }
 
 func newImportOutput(a *app) *importOutput {
-	return &importOutput{app: a, live: isTerminal(a.err) && !a.json}
+	return &importOutput{app: a, unit: "offset", live: isTerminal(a.err) && !a.json}
 }
 
 func (o *importOutput) print(e importer.Event) {
@@ -80,11 +81,11 @@ func (o *importOutput) printProgress(e importer.Event) {
 			fmt.Fprintln(o.err, "warning: "+printable.Name(e.Message))
 		}
 		if !o.live {
-			fmt.Fprintln(o.err, o.logged.UTC().Format(time.RFC3339), importProgressText(p))
+			fmt.Fprintln(o.err, o.logged.UTC().Format(time.RFC3339), importProgressText(p, o.unit))
 		}
 	}
 	if o.live {
-		o.draw(importProgressText(p))
+		o.draw(importProgressText(p, o.unit))
 	}
 }
 
@@ -104,9 +105,9 @@ func (o *importOutput) clearProgress() {
 	}
 }
 
-func importProgressText(p *importer.Progress) string {
+func importProgressText(p *importer.Progress, unit string) string {
 	copied := fmt.Sprintf("%s copied, %s/s", bytesText(p.CopiedBytes), bytesText(p.BytesPerSecond))
-	behind := countOf(p.RemainingOffsets, "offset") + " behind"
+	behind := countOf(p.RemainingOffsets, unit) + " behind"
 	switch {
 	case p.UnknownPartitions > 0:
 		return fmt.Sprintf("Waiting for %s: %s", countOf(p.UnknownPartitions, "partition"), copied)
