@@ -40,7 +40,8 @@ func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.M
 		case err != nil:
 			return nil, readError(origin{snapshot: m.ID}, err)
 		case purged:
-			refusals[r.Stream] = fmt.Errorf("%w: the deployment has purged the rows of %q; to bring them back anyway, pass --include-purged", ErrPurged, r.Stream)
+			refusals[r.Stream] = fmt.Errorf("%w: the deployment has purged the rows of %q, or they were deleted while an earlier purge of it was pending; "+
+				"to bring them back anyway, pass --include-purged", ErrPurged, r.Stream)
 		case r.CompleteSince.After(since):
 			refusals[r.Stream] = mayBePurged(r.Stream, "the deployment has purged more streams since the snapshot than it remembers")
 		case r.Created.IsZero() || r.Created.After(m.Finished):

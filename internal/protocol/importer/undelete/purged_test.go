@@ -38,6 +38,10 @@ func TestPurgedRowsAreRefused(t *testing.T) {
 	must(Stream(s.ctx, s.http, s.options("log", "later")))
 	s.wantRows("later", later)
 
+	must(s.http.Delete(s.ctx, "log")) // the pending purge covers this delete too
+	_, err = Stream(s.ctx, s.http, s.options("log", ""))
+	s.wantError(err, ErrPurged, "pending")
+
 	o := s.options("log", "copy")
 	o.Choice.ID, o.IncludePurged = before.ID, true
 	must(Stream(s.ctx, s.http, o))
