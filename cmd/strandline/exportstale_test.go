@@ -83,12 +83,14 @@ func TestExportAfterAPurgeAnUndeleteAndARestore(t *testing.T) {
 	export("--skip-expired").want(t, exitOK, "undelete")
 	wantSilence()
 
+	add("a/lost-1", "x")
+	add("a/lost-2", "y")
 	up.end(t)
 	for _, lost := range []string{"bucket", "writer"} {
 		stopOnError(t, os.RemoveAll(filepath.Join(dir, lost)))
 	}
 	cli(t, "", "backup", "restore", vault, "--dir", dir, "--keep-id", "--yes").want(t, exitDamage)
-	export("--json").want(t, exitFailed, `"restored"`)
+	export("--json").want(t, exitFailed, `"restored"`, "a/lost-1", "a/lost-2", "marked as lost", "strandline status")
 	export("--skip-expired").want(t, exitOK, "restored")
 	wantSilence()
 }
