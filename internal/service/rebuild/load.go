@@ -65,8 +65,9 @@ func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
 	return acklevel.RestoreMinimum(ctx, cat, r.state[statetable.RebuildMinAck])
 }
 
-// applyAckDefault runs once the deployment is up again. A mirror in an unfinished catalog would make
-// a repeated rebuild trust that catalog to know every mirrored row.
+// applyAckDefault follows the checkpoint, because a mirror in a catalog without one would make a repeated
+// rebuild trust that catalog to know every mirrored row. It precedes finishStamps, after which a
+// repeated rebuild no longer reports the caveats of this one.
 func (r *run) applyAckDefault(ctx context.Context) error {
 	if r.Scratch {
 		return nil
@@ -79,7 +80,7 @@ func (r *run) applyAckDefault(ctx context.Context) error {
 	if err == nil {
 		err = d.Apply(ctx, change)
 	}
-	if err != nil { // the rebuild itself has finished, and a starting writer enables mirroring too
+	if err != nil { // the catalog is complete, and a starting writer enables mirroring too
 		r.note("Could not set the default acknowledgement: %s. Run strandline upgrade to set it.", causeOf(err))
 	}
 	return nil

@@ -107,7 +107,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	} else if !o.DryRun {
 		steps = []func(context.Context) error{
 			r.readStamps, r.checkPrimaries, r.refuseLive, r.stopOldProcesses,
-			r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.finishStamps, r.applyAckDefault,
+			r.closeMirror, r.readPrevious, r.reconstruct, r.reportMirror, r.load, r.applyAckDefault, r.finishStamps,
 		}
 	}
 	for _, step := range steps {
