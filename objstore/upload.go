@@ -243,7 +243,9 @@ func (w *Writer) retryPart(op Op, call func(context.Context) error) error {
 func (w *Writer) send(n int, body []byte) (part Part, tries int, err error) {
 	err = w.retryPart(OpUploadPart, func(ctx context.Context) (err error) {
 		tries++
+		call := w.s.latency.Writes.Begin(len(body))
 		part, err = w.s.driver.UploadPart(ctx, w.key, w.id, n, bytes.NewReader(body), int64(len(body)))
+		call.End(responded(err))
 		return err
 	})
 	if err != nil {

@@ -71,7 +71,8 @@ func (s slowness) catalogDelay(mutates bool) time.Duration {
 }
 
 func (s slowness) bucketDelay(op objstore.Op) time.Duration {
-	if s.onlyUploads && op != objstore.OpPut {
+	isUpload := op == objstore.OpPut || op == objstore.OpUploadPart
+	if s.onlyUploads && !isUpload {
 		return 0
 	}
 	return s.request
