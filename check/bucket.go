@@ -57,7 +57,7 @@ func (w *walk) bucket(ctx context.Context, at place) error {
 	defer slots.stop()
 	looks, lookCtx := errgroup.WithContext(ctx)
 	looks.SetLimit(w.cfg.Concurrency)
-	var notListed []string
+	var notes listingNotes
 	err := func() error {
 		for lookCtx.Err() == nil {
 			if listed.err != nil {
@@ -70,8 +70,8 @@ func (w *walk) bucket(ctx context.Context, at place) error {
 			if !more {
 				return nil
 			}
-			if f.listed == nil && at.deciding {
-				notListed = append(notListed, f.key)
+			if at.deciding {
+				notes.note(f)
 			}
 			if err := w.dispatch(lookCtx, at, f, looks); err != nil {
 				return err
@@ -82,7 +82,7 @@ func (w *walk) bucket(ctx context.Context, at place) error {
 	if err := firstOf(looks.Wait(), err, ctx.Err()); err != nil {
 		return err
 	}
-	return w.findUnlisted(ctx, at, notListed)
+	return w.findUnlisted(ctx, at, &notes)
 }
 
 func firstOf(errs ...error) error {

@@ -23,7 +23,7 @@
 //	reclaims.go   refs that a watermark gave up, until they are retired
 //	settled.go    I5: after duties ran dry, nothing waits
 //	report.go     findings and verdict
-//	named.go      the keys that a catalog knows of
+//	named.go      the keys that a catalog knows of; namedjournal.go those of the journal
 //	census.go     objects and bytes by kind
 //
 //	explain.go         what an explanation is, and its words for situations

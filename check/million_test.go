@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -187,7 +188,25 @@ func (m *million) List(_ context.Context, _, _, token string, limit int) (objsto
 	if end := from + len(p.Objects); end < m.objects()+m.leaked {
 		p.Next = strconv.Itoa(end)
 	}
+	for _, key := range millionRecords() {
+		if sortsFirst := key < segment.ObjPrefix; sortsFirst && from == 0 || !sortsFirst && p.Next == "" {
+			p.Objects = append(p.Objects, objstore.Info{Key: key, Modified: oneTime})
+		}
+	}
+	slices.SortFunc(p.Objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
 	return p, nil
+}
+
+// millionRecords are all records that the catalog names. One that is not listed would cost a HEAD.
+func millionRecords() []string {
+	keys := []string{
+		segment.StampKey(), segment.TopologyKey(1), segment.HeadKey(oneChain), segment.ProducersKey(oneChain),
+		segment.Key{Kind: segment.KeyProducerWindow, Chain: oneChain}.String(),
+	}
+	for i := range uint64(witness.Keys) {
+		keys = append(keys, witness.KeyAt(i))
+	}
+	return keys
 }
 
 func (m *million) Get(_ context.Context, key string, r objstore.Range, _ string) (io.ReadCloser, objstore.Info, error) {
@@ -258,7 +277,7 @@ func manyObjects(t testing.TB, objects int, most int64) (peak int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := int64(m.objects()); r.Objects != n+int64(m.leaked) || r.Refs != n || r.Footers != n || r.DamageTotal != 0 || r.LeakedTotal != int64(m.leaked) || r.GarbageTotal != r.LeakedTotal {
+	if n := int64(m.objects()); r.Objects != n+int64(m.leaked+len(millionRecords())) || r.Refs != n || r.Footers != n || r.DamageTotal != 0 || r.LeakedTotal != int64(m.leaked) || r.GarbageTotal != r.LeakedTotal {
 		t.Fatalf("%+v %+v", r.Objects, r.Damage)
 	}
 	c := store.Counters()

@@ -24,7 +24,7 @@ type NamedObject struct {
 }
 
 // Named visits the keys in the first standard bucket that a catalog knows of, without listing any bucket.
-// A key can be visited twice, and those of records need not exist. The journal's are not included.
+// A key can be visited twice, and those of records need not exist. For the journal's, see JournalLinks.
 func Named(ctx context.Context, cat Catalog, visit func(NamedObject)) error {
 	w := &walk{cat: cat, cfg: Config{}.withDefaults(), report: &Report{}}
 	if err := w.cursors(ctx); err != nil {
@@ -38,7 +38,6 @@ func Named(ctx context.Context, cat Catalog, visit func(NamedObject)) error {
 	w.classes = objstore.Classes{at.class: nil} // refs of other classes are skipped, and need no store
 	for i := range epochs {
 		w.classes[string(epochs[i].Class)] = nil
-		visit(NamedObject{Key: segment.TopologyKey(epochs[i].Epoch)})
 	}
 	for k, err := range w.keyed(ctx, at) {
 		if err != nil {
@@ -55,6 +54,9 @@ func Named(ctx context.Context, cat Catalog, visit func(NamedObject)) error {
 		}
 		visit(NamedObject{Key: segment.SlotKey(slot.Chain, slot.ID)})
 	}
+	for _, row := range w.chains {
+		visit(NamedObject{Key: segment.SlotKey(row.Chain, row.AbsorbedEnd)})
+	}
 	records, err := w.recordKeys(ctx)
 	for _, key := range records {
 		visit(NamedObject{Key: key})
@@ -62,15 +64,18 @@ func Named(ctx context.Context, cat Catalog, visit func(NamedObject)) error {
 	return err
 }
 
-// recordKeys returns the keys that hold no registered rows.
+// recordKeys returns the keys that hold no rows.
 func (w *walk) recordKeys(ctx context.Context) (keys []string, _ error) {
 	for i := range uint64(witness.Keys) {
 		keys = append(keys, witness.KeyAt(i))
 	}
+	for epoch := range w.epochs {
+		keys = append(keys, segment.TopologyKey(epoch))
+	}
 	for _, row := range w.chains {
 		window := segment.Key{Kind: segment.KeyProducerWindow, Chain: row.Chain}
-		keys = append(keys, segment.SlotKey(row.Chain, row.AbsorbedEnd), segment.HeadKey(row.Chain), segment.ProducersKey(row.Chain), window.String())
-		for n := row.TrimJournal - min(row.TrimJournal, trimRecordsNamed); n <= row.TrimJournal; n++ {
+		keys = append(keys, segment.HeadKey(row.Chain), segment.ProducersKey(row.Chain), window.String())
+		for n := max(row.TrimJournal, trimRecordsNamed+1) - trimRecordsNamed; n <= row.TrimJournal; n++ {
 			keys = append(keys, segment.TrimKey(row.Chain, n))
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/rebuild"
-	"github.com/strandline/strandline/internal/service/snapshot"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
@@ -68,7 +67,7 @@ func TestNoRecoveryTrustsAListingThatOmitsObjects(t *testing.T) {
 		for _, prefix := range slices.Concat(x.keys(""), []string{segment.SegPrefix, segment.ObjPrefix}) {
 			classes := x.omitting(func(key string) bool { return strings.HasPrefix(key, prefix) })
 			report := sitetest.Must(check.Fsck(t.Context(), x.Cat, classes, check.Config{Sample: -1}))(t)
-			if snapshot.StoresRows(prefix) && report.Verdict != check.Unlisted {
+			if report.Verdict != check.Unlisted {
 				t.Errorf("fsck without %s: %s", prefix, report.Verdict)
 			}
 			for i, recovery := range []func(objstore.Classes) (catalog.Catalog, string){x.byBackup, x.byIndex, x.byRebuild} {

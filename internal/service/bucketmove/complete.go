@@ -1,25 +1,18 @@
 package bucketmove
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/objcopy"
-	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
-
-// journalReads bounds the records that are in memory at once.
-const journalReads = 16
 
 // finalCheck compares a finished copy with evidence other than the old bucket's listing. Nothing may write meanwhile.
 type finalCheck struct {
@@ -88,50 +81,19 @@ func (c *finalCheck) require(ctx context.Context, keys, onlyCopies []string) err
 }
 
 // linkedRecords returns the journal records that the witness and the copied records name.
-func (c *finalCheck) linkedRecords(ctx context.Context) (keys []string, _ error) {
+func (c *finalCheck) linkedRecords(ctx context.Context) ([]string, error) {
 	mark, err := witness.Read(ctx, asStandard(c.from))
 	if err != nil {
 		return nil, err
 	}
-	keys = []string{segment.JournalKey(mark.Entry().Generation, mark.Entry().Number, 0)}
-	records := slices.DeleteFunc(c.copied.keys(), func(key string) bool { return !strings.HasPrefix(key, segment.JournalPrefix) })
-	var decoding sync.Mutex // a decoded record is many times its stored size
-	err = objcopy.Each(ctx, min(cmp.Or(c.concurrency, journalReads), journalReads), slices.Values(records), func(ctx context.Context, key string) error {
-		k, _ := segment.ParseKey(key)
-		if k.Kind != segment.KeyJournal {
-			return nil
-		}
+	keys, err := check.JournalLinks(ctx, c.copied.keys(), c.concurrency, func(ctx context.Context, key string) ([]byte, error) {
 		body, _, err := c.to.ReadAll(ctx, key, journal.MaxRecordBytes)
 		if err != nil {
-			return fmt.Errorf("read %s in %s: %w", key, c.to.Name(), err)
+			return nil, fmt.Errorf("read %s in %s: %w", key, c.to.Name(), err)
 		}
-		decoding.Lock()
-		defer decoding.Unlock()
-		record, err := journal.Decode(body)
-		if objread.IsDamaged(err) { // so was its original, and it names nothing
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		keys = append(keys, linksOf(k, record)...)
-		return nil
+		return body, nil
 	})
-	return keys, err
-}
-
-// linksOf returns the keys of the other records of an entry, and of the entries that it follows.
-func linksOf(k segment.Key, record *journal.Record) (keys []string) {
-	for _, number := range record.After {
-		keys = append(keys, segment.JournalKey(k.Revision, number, 0))
-	}
-	if isLast := record.Parts > 0; !isLast {
-		return append(keys, segment.JournalKey(k.Revision, k.N, uint32(k.ID)+1), segment.JournalKey(k.Revision, k.N, journal.CheckpointPart))
-	}
-	if record.Parts > 1 {
-		keys = append(keys, segment.JournalKey(k.Revision, k.N, 0))
-	}
-	return keys
+	return append(keys, segment.JournalKey(mark.Entry().Generation, mark.Entry().Number, 0)), err
 }
 
 func omitsError(store *objstore.Store, count int64, key string) error {
