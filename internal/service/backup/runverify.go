@@ -45,6 +45,7 @@ func (r *Runner) verifySnapshot(ctx context.Context, m *Manifest) error {
 			return nil //nolint:nilerr // the snapshot is saved anyway, because it may have the only copy of rows
 		}
 		m.Incomplete, m.expected, leads = report.Doubt(), report.Expected(), report.Leads()
+		leads.Keys = append(leads.Keys, r.source.TrimLeads(&m.Snapshot)...)
 		if report.PublishedUntil().After(published) {
 			published = report.PublishedUntil()
 		}

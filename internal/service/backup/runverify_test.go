@@ -135,6 +135,34 @@ func TestUnchangedListingDoesNotHideANewSlot(t *testing.T) {
 	})
 }
 
+func TestOmittedTrimRecordsReturnNoExpiredRows(t *testing.T) {
+	onRunSite(t, func(t *testing.T, x *runSite) {
+		x.fillEveryKind()
+		x.Audit()
+		before := x.keys("")
+		// Like an expiry, this trim has no linked journal entry.
+		trimmed := sitetest.Must(x.Cat.TrimStream(t.Context(), "a", sitetest.Must(x.Cat.Stream(t.Context(), "a"))(t).Last))(t)
+		x.Audit()
+		trims := x.keys(segment.TrimsPrefix)
+		if len(trims) == 0 || slices.Contains(before, slices.Max(trims)) {
+			t.Fatalf("the trim has no record: %q", trims)
+		}
+		for _, prefix := range append(trims, segment.TrimsPrefix) {
+			classes := x.omitting(func(key string) bool { return strings.HasPrefix(key, prefix) })
+			x.vault = memstore.New(memstore.Options{})
+			m := sitetest.Must(backup.Run(t.Context(), backup.RunOptions{Source: classes, To: x.store(renamedVault{x.vault})}))(t)
+			for _, key := range trims {
+				if _, found := m.Find(0, key); !found {
+					t.Errorf("without %s in the listing, the snapshot lacks %s", prefix, key)
+				}
+			}
+			if have := sitetest.Must(x.rebuilt(m).Stream(t.Context(), "a"))(t); have.LiveFrom != trimmed.LiveFrom {
+				t.Errorf("without %s in the listing, the stream starts at %s, want %s", prefix, have.LiveFrom, trimmed.LiveFrom)
+			}
+		}
+	})
+}
+
 func TestSnapshotOfASourceThatLostRowsIsIncomplete(t *testing.T) {
 	onRunSite(t, func(t *testing.T, x *runSite) {
 		x.fillEveryKind()

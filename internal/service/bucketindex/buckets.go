@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/service/backup"
@@ -124,7 +125,7 @@ func (b *builder) attempt(ctx context.Context, f backup.Filter) (_ *Index, err e
 func (b *builder) findOmitted(ctx context.Context, report *rebuild.Report, f backup.Filter) error {
 	f.Narrow(report)
 	leads := report.Leads()
-	leads.Keys = append(leads.Keys, report.Expected()...)
+	leads.Keys = slices.Concat(leads.Keys, report.Expected(), b.source.TrimLeads(b.taken))
 	found, err := b.source.FindOmitted(ctx, b.taken, leads)
 	if found {
 		return errOmitted

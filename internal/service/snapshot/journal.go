@@ -25,6 +25,7 @@ type recordNote struct {
 	features []string // see isFeature
 	topics   []topicVersion
 	deletes  []segment.StreamTrim // of partitions
+	trims    []trimCursor
 }
 
 // isFeature reports whether a state record changes how all later rows are read. Each is created once.
@@ -41,6 +42,9 @@ func noteOf(o Object, record *journal.Record) *recordNote {
 	note := &recordNote{settings: record.Settings, requires: record.After}
 	if record.Parts > 1 {
 		note.requires = append(note.requires, o.Parsed().N)
+	}
+	for i := range record.Chains {
+		note.trims = append(note.trims, trimCursor{record.Chains[i].Chain, record.Chains[i].TrimJournal})
 	}
 	for _, state := range record.State {
 		if version, ok := topicVersionOf(state); ok {

@@ -30,6 +30,36 @@ func prefixOf(key string) string {
 	return listedPrefixes[i]
 }
 
+// trimCursor is the number of a chain's next trim record when a journal entry was written.
+type trimCursor struct {
+	chain segment.Chain
+	next  uint64
+}
+
+// TrimLeads returns the keys that an omitted trim record would have: those around the listed ones,
+// and around the last number in the journal. Each chain numbers its records consecutively.
+func (s *Source) TrimLeads(taken *Snapshot) (keys []string) {
+	next := map[segment.Chain]uint64{}
+	for _, note := range s.notes {
+		for _, c := range note.trims {
+			next[c.chain] = max(next[c.chain], c.next)
+		}
+	}
+	for _, o := range taken.Objects {
+		if !strings.HasPrefix(o.Key, segment.TrimsPrefix) {
+			continue
+		}
+		if k := o.Parsed(); k.Kind == segment.KeyTrim {
+			next[k.Chain] = max(next[k.Chain], k.N+1)
+			keys = append(keys, segment.TrimKey(k.Chain, max(k.N, 2)-1), segment.TrimKey(k.Chain, k.N+1))
+		}
+	}
+	for chain, n := range next {
+		keys = append(keys, segment.TrimKey(chain, max(n, 2)-1), segment.TrimKey(chain, n))
+	}
+	return keys
+}
+
 // FindOmitted follows leads to objects that a snapshot lacks, and reports whether the store omits any from
 // its listings. The snapshot must then be taken again: later rounds request those objects by name.
 func (s *Source) FindOmitted(ctx context.Context, taken *Snapshot, leads objcopy.Leads) (found bool, _ error) {
