@@ -61,6 +61,14 @@ func momentText(m backup.Moment) string {
 	return fmt.Sprintf("snapshot %s, finished at %s", m.ID, finishedText(m.Finished))
 }
 
+// completenessText is a line about the rows that a snapshot may lack, or "" if it has all from before it began.
+func completenessText(m backup.Moment) string {
+	if !m.MayLackMirroredRows() {
+		return ""
+	}
+	return fmt.Sprintf("The snapshot is complete as of %s. %s\n", m.CompleteAsOf.Format(snapshotTimeLayout), onlyMirroredText)
+}
+
 // finishedText rounds up, so that the text selects the same snapshot as a value of --at.
 func finishedText(t time.Time) string {
 	return t.Add(time.Millisecond - 1).UTC().Format(snapshotTimeLayout)

@@ -123,6 +123,7 @@ func (o restoreOutput) Text() string {
 	}
 	fmt.Fprintf(&b, "Restored snapshot %s.\n%s everything that was uploaded before %s, and nothing from after %s.\n",
 		o.Snapshot.ID, subject, o.Snapshot.Began.Format(snapshotTimeLayout), finishedText(o.Snapshot.Finished))
+	b.WriteString(completenessText(o.Snapshot))
 	writeLabelled(&b, "Not restored intact", o.Skipped, func(d *rebuild.Damaged) string { return d.Key + ": " + d.Reason })
 	if len(o.Only) > 0 {
 		fmt.Fprintf(&b, "Only the streams that start with %s were restored. Reads of others may fail.\n", printable.Text(strings.Join(o.Only, " or ")))

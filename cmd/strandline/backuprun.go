@@ -198,9 +198,8 @@ func (a *app) printSavedSnapshot(m *backup.Manifest) error {
 	}
 	if m.Incomplete != "" {
 		fmt.Fprintf(a.out, "The snapshot is incomplete: %s. Run strandline fsck on the source.\n", printable.Text(m.Incomplete))
-	} else if m.CompleteAsOf.Before(m.Began) {
-		fmt.Fprintf(a.out, "The snapshot is complete as of %s. %s\n", m.CompleteAsOf.Format(snapshotTimeLayout), onlyMirroredText)
 	}
+	fmt.Fprint(a.out, completenessText(m.Moment()))
 	_, err := fmt.Fprintf(a.out, "Saved snapshot %s, finished at %s: %s (%s). Copied %s (%s).\n", m.ID, finishedText(m.Finished),
 		countOf(len(m.Objects), "object"), bytesText(m.Bytes()), countOf(m.CopiedObjects, "object"), bytesText(m.CopiedBytes))
 	return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -73,10 +74,14 @@ func (o verificationOutput) Text() string {
 	if len(o.InDoubt) > 0 {
 		fmt.Fprintf(&b, "A restore would undo %s that had not ended in this snapshot.\n", countOf(len(o.InDoubt), "transaction"))
 	}
-	if o.OK() && o.Deep {
-		b.WriteString("The snapshot is complete, and every object is intact.\n")
-	} else if o.OK() {
-		b.WriteString("The snapshot is complete. To check every byte, add --deep.\n")
+	if !o.OK() {
+		return b.String()
+	}
+	b.WriteString(cmp.Or(completenessText(o.Snapshot), "The snapshot is complete.\n"))
+	if o.Deep {
+		b.WriteString("Every object is intact.\n")
+	} else {
+		b.WriteString("To check every byte, add --deep.\n")
 	}
 	return b.String()
 }

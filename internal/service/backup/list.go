@@ -25,11 +25,18 @@ type Moment struct {
 	Deployment segment.UUID `json:"deployment"`
 	Began      time.Time    `json:"began"`
 	Finished   time.Time    `json:"finished"`
+	// CompleteAsOf is as in Manifest.
+	CompleteAsOf time.Time `json:"complete_as_of,omitzero"`
+}
+
+// MayLackMirroredRows reports whether rows that were acknowledged before Began may be absent.
+func (m Moment) MayLackMirroredRows() bool {
+	return !m.CompleteAsOf.IsZero() && m.CompleteAsOf.Before(m.Began)
 }
 
 // Moment returns the time that the snapshot represents.
 func (m *Manifest) Moment() Moment {
-	return Moment{ID: m.ID, Deployment: m.Deployment, Began: m.Began.UTC(), Finished: m.Finished.UTC()}
+	return Moment{ID: m.ID, Deployment: m.Deployment, Began: m.Began.UTC(), Finished: m.Finished.UTC(), CompleteAsOf: m.CompleteAsOf.UTC()}
 }
 
 // Choice selects a snapshot. The zero value selects the newest.
