@@ -20,9 +20,8 @@ const (
 	DefaultSharedWindow = 250 * time.Millisecond
 	// DefaultPublishRate lets eight shards seal once per default window.
 	DefaultPublishRate = 32
-	// DefaultMirrorRate is a ceiling that takes about a quarter of one of the database's cores. A slower
-	// database limits the rate itself: one commit is in flight, and a shard whose backlog grows uses the bucket.
-	DefaultMirrorRate = 64 << 20
+	// DefaultMirrorRate applies to a Config without a rate. Servers and the embedded library set a higher one.
+	DefaultMirrorRate = 8 << 20
 	// DefaultMirrorMax bounds the database space that a bucket outage can take.
 	DefaultMirrorMax = 1 << 30
 	// DefaultLeaseTime is how long appends survive a catalog that is away.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 )
@@ -50,7 +51,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.writer.Housekeeping, "housekeeping", localtier.DefaultHousekeeping, "interval between cleanups of local segments that are already uploaded, 1s to 1h")
 	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; if unset, 1ms for a directory bucket, and clients that wait for each upload may shorten it")
 	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer; if unset, 500 for a directory bucket")
-	o.writer.MirrorRate, o.writer.MirrorMax = localtier.DefaultMirrorRate, localtier.DefaultMirrorMax
+	o.writer.MirrorRate, o.writer.MirrorMax = node.MirrorRate, localtier.DefaultMirrorMax
 	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "maximum compressed bytes per second that this writer copies to the catalog; beyond it, ack=mirrored is delayed, then waits for the bucket")
 	f.Var((*sizeFlag)(&o.writer.MirrorMax), "mirror-max", "maximum bytes that this writer keeps in the catalog; beyond it, ack=mirrored waits for the bucket")
 	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, which is how long appends continue while the catalog is unreachable, 1s to 1h")

@@ -8,6 +8,11 @@ import (
 	"github.com/strandline/strandline/internal/state/acklevel"
 )
 
+// MirrorRate is the default of servers and the embedded library. It is a ceiling that takes about a
+// quarter of one of the database's cores. A slower database limits the rate itself: one commit is in
+// flight, and a shard whose backlog grows uses the bucket.
+const MirrorRate = 64 << 20
+
 // AckDefault returns the deployment for package acklevel.
 func (n *Node) AckDefault() acklevel.Deployment {
 	return acklevel.Deployment{Catalog: n.Catalog, Classes: n.Classes, Layout: n.Layout}

@@ -99,7 +99,7 @@ func (n *Node) Stores() (all []*objstore.Store) {
 func (n *Node) WriterOptions(top catalog.Topology) localtier.Options {
 	return localtier.Options{
 		Dir: filepath.Join(n.Dir, WriterDir), Catalog: n.monitored(n.Catalog), Classes: n.Classes, Topology: top, Logger: n.Logger, Now: n.Now,
-		Config: n.heap.Writer(localtier.Config{WAL: wal.Config{FullFsync: true}}, top.Shards), ProducerCache: n.producerCache,
+		Config: n.heap.Writer(localtier.Config{WAL: wal.Config{FullFsync: true}, MirrorRate: MirrorRate}, top.Shards), ProducerCache: n.producerCache,
 		UnmirroredAck: localtier.Ack(cmp.Or(n.unmirroredAck, n.Layout.Ack())),
 	}
 }
