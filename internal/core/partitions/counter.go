@@ -102,8 +102,12 @@ func (cs *counters) peek(a *Append, now time.Time) (*counter, int64, error) {
 	if c == nil || c.loading != nil {
 		return nil, 0, ErrNotLoaded
 	}
-	if !a.Imported() && c.next() < c.absorbed.RefillTo {
+	awaitsRefill := c.next() < c.absorbed.RefillTo
+	if awaitsRefill && !a.Imported() {
 		return nil, 0, cs.reloadAfterImport(a)
+	}
+	if awaitsRefill && len(c.marks) == 0 && !a.reloaded { // the lost rows may have been deleted since the load
+		return nil, 0, cs.reload(a)
 	}
 	c.appended, c.used = now, now
 	return c, c.next(), nil

@@ -54,6 +54,11 @@ func (cs *counters) reloadAfterImport(a *Append) error {
 	if a.reloaded { // a database failover has undone the import's end
 		return &InvalidError{fmt.Errorf("cannot append to stream %q: %w; run strandline topics import --finish first", a.Stream, topic.ErrImporting)}
 	}
+	return cs.reload(a)
+}
+
+// reload makes an append load its partition's end again. The lock is held.
+func (cs *counters) reload(a *Append) error {
 	a.reloaded = true
 	delete(cs.byStream, a.Stream)
 	return ErrNotLoaded

@@ -68,6 +68,24 @@ func TestImportStopsIfADamagedPartitionIsEmptied(t *testing.T) {
 	}
 }
 
+func TestImportStopsIfAPartitionIsEmptiedBeforeItsRefill(t *testing.T) {
+	for name, interrupt := range interruptions {
+		for _, by := range []string{"rm", "prefix", "trim"} {
+			t.Run(by+" and "+name, func(t *testing.T) {
+				inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+					w := x.refillUpTo(5)
+					x.Must(emptyings[by](t.Context(), x))
+					w = interrupt(w)
+					w.wantStopped()
+					x.Must(setConfig(t, w.Session, importwire.Config, "abandoned source"))
+					w.Write(orders0Stream, localtier.AckShared, 1, 10)
+					w.wantLatest(10)
+				})
+			})
+		}
+	}
+}
+
 func TestImportStopsIfAllAfterATrimIsLost(t *testing.T) {
 	for _, before := range []int64{3, 5, 7} {
 		for _, rebuilt := range []bool{false, true} {

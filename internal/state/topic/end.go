@@ -36,6 +36,8 @@ type End struct {
 	RefillTo int64 `json:"refill_to,omitempty"`
 	// LostTo is like RefillTo, but counts only offsets that are known to have been used.
 	LostTo int64 `json:"lost_to,omitempty"`
+	// RefillDeleted means that the lost rows were deleted before the importer had copied them again.
+	RefillDeleted bool `json:"-"`
 	// Journaled means that a rebuild restores Skipped and Imported. It is set only while no row follows the gap.
 	Journaled bool `json:"journaled,omitempty"`
 	// Trimmed describes a later row that is deleted as its slot is absorbed. It is saved before that,

@@ -61,6 +61,7 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 	last := plan.Stream.Last
 	if !end.Last.Less(last) {
 		end, err = end.closeRefill(ctx, state, name)
+		end.RefillDeleted = end.AwaitsRefill() && len(plan.Refs) == 0
 		return end.skipLosses(stream, losses), err
 	}
 	known, after, err := f.lastKnown(ctx, stream, end, last)

@@ -19,7 +19,7 @@ var (
 // CheckImport returns ErrImportStopped if a partition has skipped offsets. An importer that continued
 // before that gap would restore deleted records, and one that continued after it would leave some out.
 func (e End) CheckImport(stream string) error {
-	if e.Skipped == (Gap{}) {
+	if e.Skipped == (Gap{}) && !e.RefillDeleted {
 		return nil
 	}
 	return fmt.Errorf("%w: records of %q were deleted or expired, and the offset after them was lost with an object or the catalog; "+
