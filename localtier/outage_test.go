@@ -16,14 +16,14 @@ func TestOutageBuildsNoSlots(t *testing.T) {
 	for name, refuses := range map[string]faultstore.Fault{"answers": {}, "refuses to say": {Kind: faultstore.NotApplied, Err: objstore.ErrDenied}} {
 		t.Run(name, func(t *testing.T) {
 			const tries = 20
-			var away atomic.Bool
+			var away, closed atomic.Bool
 			var tried, built, heads atomic.Int64
 			w := newWorldOn(t, 1, func(d objstore.Driver) objstore.Driver {
 				return faultstore.Wrap(d, func(c faultstore.Call) faultstore.Fault {
 					switch {
 					case away.Load():
 						return faultstore.Fault{Kind: faultstore.NotApplied}
-					case c.Op == objstore.OpHead:
+					case c.Op == objstore.OpHead && !closed.Load():
 						heads.Add(1)
 						return refuses
 					}
@@ -51,6 +51,7 @@ func TestOutageBuildsNoSlots(t *testing.T) {
 				t.Errorf("%d tries in vain built %d slots, %d questions were answered: want 2, the first and the last, of %d tries", tried.Load(), built.Load(), heads.Load(), tries)
 			}
 			w.mustClose(wr)
+			closed.Store(true) // fsck needs HEAD
 			w.checkStored()
 		})
 	}
