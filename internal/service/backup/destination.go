@@ -120,16 +120,21 @@ func (d *Destination) baseObjects(ctx context.Context, e Entry) ([]snapshot.Obje
 }
 
 // Summary describes a manifest without reading its base.
-func (d *Destination) Summary(ctx context.Context, e Entry) (s Summary, _ error) {
+func (d *Destination) Summary(ctx context.Context, e Entry) (Summary, error) {
+	h, err := d.header(ctx, e)
+	return h.Summary, err
+}
+
+func (d *Destination) header(ctx context.Context, e Entry) (h manifestHeader, _ error) {
 	err := d.readManifest(ctx, e, func(body []byte) error {
-		h, _, err := decodeHeader(body)
+		decoded, _, err := decodeHeader(body)
 		if err != nil {
 			return err
 		}
-		s = h.Summary
-		return e.checkIdentity(s.ID, s.Base)
+		h = *decoded
+		return e.checkIdentity(h.ID, h.Base)
 	})
-	return s, err
+	return h, err
 }
 
 func (e Entry) checkIdentity(id, base string) error {

@@ -48,12 +48,26 @@ type Choice struct {
 	AtText string
 }
 
-// Choose loads a snapshot. It never substitutes an older one for one that is damaged.
+// Choose loads a snapshot. It never substitutes an older one for one that is damaged, or that a later one names.
 func (d *Destination) Choose(ctx context.Context, c Choice) (*Manifest, error) {
 	entries, err := d.restorable(ctx)
 	if err != nil {
 		return nil, err
 	}
+	m, failure := d.chooseAmong(ctx, entries, c)
+	switch {
+	case errors.Is(failure, ErrNoSnapshot):
+		err = d.refuseOmittedAfter(ctx, entries, c.ID)
+	case failure == nil && c.ID == "":
+		err = d.refuseOmittedAfter(ctx, entries, m.ID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m, failure
+}
+
+func (d *Destination) chooseAmong(ctx context.Context, entries []Entry, c Choice) (*Manifest, error) {
 	if len(entries) == 0 {
 		return nil, fmt.Errorf("%w: no backup to %s has finished; run strandline backup run", ErrNoSnapshot, d.Store.Name())
 	}

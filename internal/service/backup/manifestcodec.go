@@ -31,8 +31,9 @@ const (
 type manifestHeader struct {
 	Version int `json:"version"`
 	Summary
-	Witness  manifestWitness `json:"witness"`
-	Expected []string        `json:"expected,omitempty"`
+	Witness    manifestWitness `json:"witness"`
+	Expected   []string        `json:"expected,omitempty"`
+	MirrorKeys []string        `json:"mirror_keys,omitempty"`
 	manifestLinks
 }
 
@@ -79,7 +80,7 @@ func encodeManifest(m *Manifest, base []snapshot.Object) ([]byte, error) {
 	var body bytes.Buffer
 	compressed := gzip.NewWriter(&body)
 	lines := json.NewEncoder(compressed)
-	if err := lines.Encode(manifestHeader{formatVersion, m.Summary(), manifestWitness(m.Witness), m.expected, m.links}); err != nil {
+	if err := lines.Encode(manifestHeader{formatVersion, m.Summary(), manifestWitness(m.Witness), m.expected, m.MirrorKeys, m.links}); err != nil {
 		return nil, err
 	}
 	for _, line := range differences(base, m.Objects) {
@@ -135,7 +136,7 @@ func decodeManifest(body []byte, base []snapshot.Object) (*Manifest, error) {
 	m := &Manifest{
 		Snapshot: snapshot.Snapshot{
 			Deployment: h.Deployment, Generation: h.Generation, Witness: witness.Mark(h.Witness),
-			Began: h.Began, Buckets: h.Buckets, Objects: objects,
+			Began: h.Began, MirrorKeys: h.MirrorKeys, Buckets: h.Buckets, Objects: objects,
 		},
 		ID: h.ID, Base: h.Base, Finished: h.Finished,
 		CopiedObjects: h.CopiedObjects, CopiedBytes: h.CopiedBytes, Damaged: h.Damaged,

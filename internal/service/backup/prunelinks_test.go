@@ -32,3 +32,23 @@ func TestPruneDeletesNothingIfItsListingOmitsAKeptSnapshot(t *testing.T) {
 		}
 	})
 }
+
+func TestChoiceDoesNotSkipAnOmittedSnapshot(t *testing.T) {
+	onRunSite(t, func(t *testing.T, x *runSite) {
+		var taken []*backup.Manifest
+		for range 3 {
+			x.write("a")
+			taken = append(taken, x.round())
+			time.Sleep(time.Minute)
+		}
+		for _, omitted := range taken[:2] {
+			vault := &backup.Destination{Store: x.store(faultstore.Omitting(x.vault, func(_, key string) bool { return key == omitted.Entry().Key() }))}
+			for _, choice := range []backup.Choice{{At: omitted.Finished}, {ID: omitted.ID}} {
+				x.Want(sitetest.ErrOf(vault.Choose(t.Context(), choice)), objcopy.ErrOmitted)
+			}
+			for _, choice := range []backup.Choice{{}, {ID: taken[2].ID}} {
+				x.Must(sitetest.ErrOf(vault.Choose(t.Context(), choice)))
+			}
+		}
+	})
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -245,6 +246,22 @@ func TestReservedOffsetsSurviveAnInterruptedRebuild(t *testing.T) {
 			got(view.Rebuild(s.Context(), h.rebuildOptions()))
 			s.wantOffsetGap(h)
 			s.wantErr(view.Close(), nil)
+		}
+	})
+}
+
+func TestRestoreDoesNotTrustTheListingOfItsTarget(t *testing.T) {
+	onRestoreSite(t, func(s *restoreSite) {
+		s.createTopic()
+		s.write("a", "b")
+		s.backUp()
+		omitsMarks := func(_, key string) bool {
+			return strings.HasPrefix(key, rebuild.RestoreKey) || strings.HasPrefix(key, segment.MirrorPrefix)
+		}
+		h := homeIn(storeOn(faultstore.Omitting(emptyStore("new").Driver(), omitsMarks)))
+		r := got(s.restore(h, backup.RestoreRequest{}))
+		if r.Epoch < catalog.MinRestoredEpoch || len(r.OffsetGaps) != 1 {
+			s.Errorf("the restore opened epoch %d, with the offset gaps %v", r.Epoch, r.OffsetGaps)
 		}
 	})
 }

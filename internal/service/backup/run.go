@@ -215,6 +215,7 @@ func (r *Runner) save(ctx context.Context, m *Manifest) error {
 // setNewest forgets the copies that the snapshot does not name, because a prune may delete them.
 func (r *Runner) setNewest(m *Manifest) {
 	r.newest = m
+	r.source.ExpectMirrorKeys(m.MirrorKeys)
 	r.copies.reset(m.Objects)
 	r.stats.setNewest(m.Summary())
 }

@@ -247,3 +247,26 @@ func TestMomentPrecedesTheRowsOfADeadMirroringWriter(t *testing.T) {
 		wantMoment("after a clean stop", began)
 	})
 }
+
+func TestMomentSurvivesAListingThatLosesTheMirrorKey(t *testing.T) {
+	onRunSite(t, func(t *testing.T, x *runSite) {
+		x.writer.Stop()
+		x.EnableMirror()
+		x.startWriter()
+		x.writer.Write("a", localtier.AckMirrored, 1, 100)
+		time.Sleep(time.Minute)
+		x.writer.Write("a", localtier.AckMirrored, 100, 100)
+		x.writer.Kill()
+		time.Sleep(time.Minute)
+		want := x.round().CompleteAsOf
+
+		opts := x.options()
+		opts.Source["standard"][0] = x.store(faultstore.Omitting(x.Bucket, func(_, key string) bool { return strings.HasPrefix(key, segment.MirrorPrefix) }))
+		for range 2 {
+			time.Sleep(time.Minute)
+			if m := sitetest.Must(backup.Run(t.Context(), opts))(t); !m.CompleteAsOf.Equal(want) {
+				t.Errorf("the moment is %s, want %s", m.CompleteAsOf, want)
+			}
+		}
+	})
+}

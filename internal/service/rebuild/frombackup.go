@@ -26,6 +26,23 @@ const LostTrimsKey = RestoreKey + "-lost-trims"
 // A rebuild makes the catalog stale, so a repeated one would otherwise prefer the snapshot and undo later changes.
 const CurrentCatalogKey = RestoreKey + "-catalog"
 
+// findRestoreMarks requests the keys of a restore that the listing lacked. Without them it would be an
+// ordinary rebuild, which issues the positions and offsets of undone rows again.
+func (r *run) findRestoreMarks(ctx context.Context) error {
+	if r.Scratch || !r.writesBuckets() {
+		return nil
+	}
+	if !r.fromBackup {
+		if err := r.addOmitted(ctx, r.buckets[0], []string{RestoreKey}); err != nil {
+			return err
+		}
+	}
+	if !r.fromBackup || r.links.lostTrims {
+		return nil
+	}
+	return r.addOmitted(ctx, r.buckets[0], []string{LostTrimsKey})
+}
+
 // recordCurrentCatalog does nothing outside a restore.
 func (r *run) recordCurrentCatalog(ctx context.Context) error {
 	home := r.buckets[0]

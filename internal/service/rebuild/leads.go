@@ -136,7 +136,11 @@ func (r *run) findOmitted(ctx context.Context) (found bool, _ error) {
 	}
 	leads := r.report.Leads()
 	leads.Keys = append(leads.Keys, r.report.evidence.records...)
+	r.addMirrorLeads(&leads)
 	records := map[string]bool{}
+	for _, key := range r.mirrorKeys {
+		records[key] = true
+	}
 	for _, rec := range r.records {
 		records[rec.name] = true
 	}

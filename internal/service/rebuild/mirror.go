@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -47,6 +48,16 @@ func (r *run) mayLackMirroredRows() bool {
 // published. A bucket without keys proves nothing, because it may be a replica.
 func (r *run) stoppedCleanly() bool {
 	return len(r.mirrorKeys) > 0 && mirror.AllPublished(r.mirrorKeys)
+}
+
+// addMirrorLeads adds where omitted mirror keys would be. Nothing in the bucket names them.
+func (r *run) addMirrorLeads(leads *objcopy.Leads) {
+	for _, key := range r.mirror.status.Keys {
+		leads.Keys = append(leads.Keys, mirror.KeyObject(key.ID))
+	}
+	if r.CanMirror {
+		leads.Prefixes = append(leads.Prefixes, mirror.KeyPrefix)
+	}
 }
 
 // closeMirror stops the old writers from acknowledging rows that this rebuild would not see.

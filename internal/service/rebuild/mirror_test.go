@@ -18,6 +18,8 @@ import (
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -194,6 +196,29 @@ func TestRebuildWithoutTheMirrorAsksForSalvage(t *testing.T) {
 			s.Error("the row is not available for salvage")
 		}
 	})
+}
+
+func TestRebuildFindsMirrorKeysThatTheListingOmits(t *testing.T) {
+	t.Parallel()
+	for _, hasPrevious := range []bool{false, true} {
+		onSite(t, func(s *site) {
+			s.enableMirror()
+			s.mirrored("b")
+			// Without a catalog that names the key, only a listing of its own prefix can show it.
+			omitting := faultstore.Omitting(s.store.Driver(), func(prefix, key string) bool {
+				return strings.HasPrefix(key, mirror.KeyPrefix) && (hasPrevious || prefix == "")
+			})
+			report := s.rebuild(func(o *rebuild.Options) {
+				o.Classes, o.CanMirror = objstore.Classes{"standard": {newStore(omitting)}}, true
+				if hasPrevious {
+					s.withPrevious(o)
+				}
+			})
+			if !hasNote(report, mirror.KeyPrefix) || hasNote(report, "salvage") == hasPrevious {
+				s.Errorf("with a previous catalog %t: %q", hasPrevious, report.Notes)
+			}
+		})
+	}
 }
 
 func TestRebuildHoldsTheKeysOfDamagedRows(t *testing.T) {

@@ -38,7 +38,7 @@ func (r *run) list(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return r.findRestoreMarks(ctx)
 }
 
 func (r *run) addListed(b *bucket, info *objstore.Info) {

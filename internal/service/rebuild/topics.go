@@ -44,8 +44,7 @@ func (r *run) offsetGaps() (gaps []topic.OffsetGap) {
 		return nil
 	}
 	// After a restore, even a surviving catalog may not have registered the last slots of its lost bucket.
-	catalogKnowsEnds := r.mirror.current && !r.fromBackup
-	if r.mayLackMirroredRows() && !catalogKnowsEnds {
+	if r.fromBackup || r.mayLackMirroredRows() && !r.mirror.current {
 		return []topic.OffsetGap{{At: segment.Pos{Epoch: r.nextEpoch().Epoch}}}
 	}
 	for _, c := range r.ordered {

@@ -3,22 +3,39 @@ package snapshot
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/internal/state/mirror"
 )
 
+// ExpectMirrorKeys takes the MirrorKeys of an earlier snapshot. Later rounds request those that a listing lacks by name.
+func (s *Source) ExpectMirrorKeys(keys []string) { s.mirrorKeys = keys }
+
 // findMirrored precedes the listings of rows, so that those have all rows of a key that is proven or deleted.
 func (r *round) findMirrored(ctx context.Context) error {
-	var keys []string
 	stored := map[string]time.Time{}
 	for info, err := range r.stores[0].List(ctx, mirror.KeyPrefix, "") {
 		if err != nil {
 			return fmt.Errorf("list %s: %w", r.stores[0].Name(), err)
 		}
-		keys, stored[info.Key] = append(keys, info.Key), info.Modified
+		stored[info.Key] = info.Modified
 	}
-	for _, key := range mirror.UnprovenObjects(keys) {
+	isListed := func(key string) bool {
+		_, listed := stored[key]
+		return listed
+	}
+	omitted, err := r.searched(0).Lookup(ctx, slices.DeleteFunc(slices.Clone(r.mirrorKeys), isListed))
+	if err != nil {
+		return err
+	}
+	for _, info := range omitted {
+		stored[info.Key] = info.Modified
+	}
+	r.taken.MirrorKeys = mirror.UnprovenObjects(slices.Collect(maps.Keys(stored)))
+	slices.Sort(r.taken.MirrorKeys)
+	for _, key := range r.taken.MirrorKeys {
 		if since := &r.taken.MirroredSince; since.IsZero() || stored[key].Before(*since) {
 			*since = stored[key]
 		}

@@ -38,8 +38,10 @@ type Snapshot struct {
 	Began time.Time
 	// MirroredSince is the earliest time of a row that may be only in the mirror, or zero. It is not stored.
 	MirroredSince time.Time
-	Buckets       []Bucket // the primary of the standard class comes first
-	Objects       []Object // sorted by Compare
+	// MirrorKeys are the sorted key objects that had no proof of a clean stop. They are not among Objects.
+	MirrorKeys []string
+	Buckets    []Bucket // the primary of the standard class comes first
+	Objects    []Object // sorted by Compare
 }
 
 // Bytes is the total size of the objects.

@@ -58,6 +58,8 @@ type Source struct {
 	stores  []*objstore.Store
 	notes   map[Object]*recordNote // of the journal records that were read and are still listed
 	omitted map[place]bool         // see FindOmitted
+
+	mirrorKeys []string // see ExpectMirrorKeys
 }
 
 // NewSource makes no request.
