@@ -37,7 +37,8 @@ func (r *run) noteStale(ctx context.Context, found []exportsource.Stale) (refusa
 	return refusal
 }
 
-// locate adds the files to a finding about some streams. It drops one that concerns no file.
+// locate adds the files to a finding about some streams. It drops one that concerns no file, unless this part
+// would repeat the rows of another.
 func (r *run) locate(ctx context.Context, finding exportsource.Stale) (located []Stale, _ error) {
 	if finding.Cause == exportsource.Restored && r.ledger.state.Files == 0 {
 		return nil, nil
@@ -63,6 +64,11 @@ func (r *run) locate(ctx context.Context, finding exportsource.Stale) (located [
 		stale.Certainty = exportsource.Possible
 		stale.Message += "; these files have no list of their streams, and may hold those rows: " + strings.Join(held.unlisted, ", ")
 		located = append(located, stale)
+	}
+	if len(located) == 0 && finding.Inherited {
+		finding.Certainty = exportsource.Possible
+		finding.Message += "; a reshard moved such a stream to this part, so another part's files may hold its rows"
+		located = append(located, Stale{Stale: finding})
 	}
 	return located, nil
 }

@@ -56,3 +56,17 @@ func TestFindingsNameTheFilesOfTheirStreams(t *testing.T) {
 		check(exportsource.Undeleted, "d", ErrStale, 2)
 	})
 }
+
+func TestUndeleteStopsThePartThatInheritedTheStream(t *testing.T) {
+	to, err := openBucket(newMemory())
+	wantErr(t, err, nil)
+	source := &scripted{
+		stale: []exportsource.Stale{{Cause: exportsource.Undeleted, Streams: []string{"a"}, Inherited: true}},
+		rows:  []exportsource.Row{{Stream: "a"}},
+	}
+	report, err := Run(t.Context(), source, to, twoRowsPerFile())
+	wantErr(t, err, ErrStale)
+	if report.Rows != 0 || len(report.Stale) != 1 || report.Stale[0].Certainty != exportsource.Possible {
+		t.Errorf("got %+v, want no row and one possible finding", report)
+	}
+}

@@ -27,6 +27,8 @@ type Stale struct {
 	Message   string     `json:"message"`
 	// Streams, if set, limits the finding to the exported rows of these streams. There may be none.
 	Streams []string `json:"-"`
+	// Inherited means that this part continues one of the Streams, whose earlier rows another part may have exported.
+	Inherited bool `json:"-"`
 }
 
 // reportChanges reports both stale rows and losses before it fails, because the user accepts them together.

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/segment"
 )
 
 // ofStreams returns a finding for each certainty that has streams.
@@ -84,10 +85,26 @@ func (r *run) checkUndeletes(ctx context.Context) ([]Stale, error) {
 	if len(partitions) > 0 {
 		streams[Certain] = append(streams[Certain], partitions...)
 	}
-	return ofStreams(Undeleted, streams, map[Certainty]string{
+	stale := ofStreams(Undeleted, streams, map[Certainty]string{
 		Certain:  "an undelete copied rows into exported streams at new positions, so continuing would repeat them",
 		Possible: "an undelete may have copied rows into exported streams at new positions, so continuing could repeat them",
-	}), nil
+	})
+	for i := range stale {
+		stale[i].Inherited = slices.ContainsFunc(stale[i].Streams, r.inherits)
+	}
+	return stale, nil
+}
+
+// inherits reports whether a reshard has moved a stream to this part, and its name may have had rows before its live ones.
+func (r *run) inherits(name string) bool {
+	owned := func(c *chainRead) bool { return r.query.owns(name, c.shards) }
+	foreign := slices.IndexFunc(r.chains, func(c *chainRead) bool { return !owned(c) })
+	if foreign < 0 || !slices.ContainsFunc(r.chains[foreign:], owned) {
+		return false
+	}
+	_, known := r.cursor.Streams.get(name)
+	now, _ := r.listing.get(name)
+	return known || forgotten.IsResumed(now.LiveFrom) || r.horizon.UnpurgedEnd(name) != segment.Pos{}
 }
 
 // undeletedPartitions returns the streams of those topics that are copies which the cursor does not have yet.

@@ -130,6 +130,43 @@ func TestUndeleteIsReportedOnce(t *testing.T) {
 	})
 }
 
+func TestUndeleteConcernsThePartThatInheritedTheStream(t *testing.T) {
+	var query Query
+	query.Parts = 2
+	name := "a"
+	for query.partOf(name, 1) != 1 || query.partOf(name, 3) != 2 {
+		name += "a"
+	}
+	for title, c := range map[string]struct {
+		before    func(s *site, heir *job) // the reshard
+		inherited bool
+	}{
+		"listed":       {func(s *site, heir *job) { s.publish(name); s.run(heir); s.delete(name) }, true},
+		"never listed": {func(s *site, _ *job) { s.publish(name); s.delete(name) }, true},
+		"forgotten":    {func(s *site, _ *job) { s.publish(name); s.forget(name) }, true},
+		"new name":     {func(*site, *job) {}, false},
+	} {
+		t.Run(title, func(t *testing.T) {
+			onSite(t, 1, func(s *site) {
+				parts := s.parts(query, query.Parts)
+				c.before(s, parts[1])
+				s.writer.Stop()
+				s.Reshard(3)
+				s.start()
+				s.publish(name)
+				s.markUndelete(name)
+				for rows, want := range []bool{false, c.inherited} {
+					j := parts[rows]
+					s.wantStale(j, rows, "undeleted certain")
+					if got := j.stale[0].Inherited; got != want {
+						s.T.Errorf("part %d inherited the stream: %t, want %t", j.Part, got, want)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestPrefixNoticesAnUndeletedTopic(t *testing.T) {
 	onSite(t, 1, func(s *site) {
 		s.publish("topics/t/0")
