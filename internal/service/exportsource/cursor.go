@@ -2,6 +2,7 @@ package exportsource
 
 import (
 	"cmp"
+	"encoding/binary"
 	"maps"
 	"slices"
 	"time"
@@ -62,7 +63,7 @@ type chainCursor struct {
 	// Listed is where the chain ended before the latest listing.
 	Listed  segment.Seq          `json:"listed"`
 	Streams map[string]*position `json:"streams,omitempty"`
-	// Packed has positions without passes, each as its entry's Last.Seq. Streams overrides it.
+	// Packed has positions in the form of position.entry. Streams overrides it.
 	Packed *table `json:"packed,omitempty"`
 
 	packEvery int // how many positions are added at least between two calls of pack
@@ -75,15 +76,21 @@ type chainCursor struct {
 
 func (c *chainCursor) chain() segment.Chain { return segment.Chain{Epoch: c.Epoch, Shard: c.Shard} }
 
-// from is position.from for a stream.
-func (c *chainCursor) from(stream string, maxTime int64) segment.Seq {
+// lookup returns a stream's position, which the caller must not change.
+func (c *chainCursor) lookup(stream string) position {
 	if p := c.Streams[stream]; p != nil {
-		return p.from(maxTime)
+		return *p
 	}
 	if packed, ok := c.Packed.get(stream); ok {
-		return packed.Last.Seq
+		return positionOf(&packed)
 	}
-	return c.Next
+	return position{Next: c.Next}
+}
+
+// from is position.from for a stream.
+func (c *chainCursor) from(stream string, maxTime int64) segment.Seq {
+	p := c.lookup(stream)
+	return p.from(maxTime)
 }
 
 // position returns a stream's own position, which it creates if necessary. It is valid until the next call.
@@ -97,7 +104,7 @@ func (c *chainCursor) position(stream string) *position {
 		if c.added >= max(c.packEvery, (c.Packed.len()+len(c.Streams))/4) {
 			c.pack()
 		}
-		p = &position{Next: c.from(stream, 0)}
+		p = new(c.lookup(stream))
 		c.set(stream, p)
 	}
 	c.latest, c.latestStream = p, stream
@@ -112,44 +119,59 @@ func (c *chainCursor) set(stream string, p *position) {
 	c.added++
 }
 
-// pack moves the positions that are a single seq from Streams to Packed.
+// pack moves the positions from Streams to Packed, except those with too many passes for an entry.
 func (c *chainCursor) pack() {
-	plain := make([]entry, 0, len(c.Streams))
+	entries := make([]entry, 0, len(c.Streams))
 	unpacked := c.Streams
 	c.Streams, c.latest = nil, nil
 	for name, p := range unpacked {
-		if len(p.Passes) > 0 || p.postponed != 0 {
-			c.set(name, p)
+		if e, fits := p.entry(name); fits {
+			entries = append(entries, e)
 		} else {
-			plain = append(plain, entry{Stream: catalog.Stream{Name: name, Last: segment.Pos{Seq: p.Next}}})
+			c.set(name, p)
 		}
 	}
 	c.added = 0
-	if len(plain) > 0 {
-		slices.SortFunc(plain, byName)
-		c.Packed = merged(c.Packed.all, plain)
+	if len(entries) > 0 {
+		slices.SortFunc(entries, byName)
+		c.Packed = merged(c.Packed.all, entries)
 	}
+}
+
+// rewrite lets keep change each stream's own position, and drops those for which it returns false.
+func (c *chainCursor) rewrite(keep func(stream string, p *position) bool) {
+	c.pack()
+	unpacked, packed := c.Streams, &table{}
+	c.Streams = nil
+	for name, p := range unpacked {
+		if keep(name, p) {
+			c.set(name, p)
+		}
+	}
+	for old := range c.Packed.all {
+		p := positionOf(&old)
+		if unpacked[old.Name] != nil || !keep(old.Name, &p) {
+			continue
+		}
+		if e, fits := p.entry(old.Name); fits {
+			packed.add(&e)
+		} else {
+			c.set(old.Name, &p)
+		}
+	}
+	c.Packed = packed.trimmed()
 }
 
 // finish moves the chain and all streams but the held ones to a seq, and keeps only the positions that differ.
 func (c *chainCursor) finish(end segment.Seq, maxTime int64, held map[string]bool) {
 	c.Next = max(c.Next, end)
-	for e := range c.Packed.all {
-		differs := held[e.Name] || max(e.Last.Seq, end) != c.Next
-		if differs && c.Streams[e.Name] == nil {
-			c.set(e.Name, &position{Next: e.Last.Seq})
-		}
-	}
-	unfinished := c.Streams
-	c.Streams, c.Packed, c.latest = nil, nil, nil
-	for name, p := range unfinished {
-		if !held[name] {
+	c.rewrite(func(stream string, p *position) bool {
+		if !held[stream] {
 			p.advance(end, maxTime)
 		}
-		if p.Next != c.Next || len(p.Passes) > 0 {
-			c.set(name, p)
-		}
-	}
+		p.postponed = 0
+		return p.Next != c.Next || len(p.Passes) > 0
+	})
 }
 
 // position is a stream's progress in one chain.
@@ -166,6 +188,37 @@ type position struct {
 type pass struct {
 	Before  segment.Seq `json:"before"`
 	MaxTime int64       `json:"max_time,string"`
+}
+
+// entry has Next as its Last.Seq. Its extra bytes are postponed and the passes, if there are any.
+func (p *position) entry(stream string) (_ entry, fits bool) {
+	var extra []byte
+	if p.postponed != 0 || len(p.Passes) > 0 {
+		extra = binary.AppendUvarint(extra, uint64(p.postponed))
+	}
+	for _, earlier := range p.Passes {
+		extra = binary.AppendUvarint(binary.AppendUvarint(extra, uint64(earlier.Before)), uint64(earlier.MaxTime))
+	}
+	e := entry{Stream: catalog.Stream{Name: stream, Last: segment.Pos{Seq: p.Next}}, extra: string(extra)}
+	return e, len(extra) <= maxExtraBytes
+}
+
+// positionOf reverses position.entry.
+func positionOf(e *entry) position {
+	extra := []byte(e.extra)
+	next := func() uint64 {
+		value, n := binary.Uvarint(extra)
+		if n <= 0 {
+			n = len(extra)
+		}
+		extra = extra[n:]
+		return value
+	}
+	p := position{Next: e.Last.Seq, postponed: segment.Seq(next())}
+	for len(extra) > 0 {
+		p.Passes = append(p.Passes, pass{Before: segment.Seq(next()), MaxTime: int64(next())})
+	}
+	return p
 }
 
 // from returns the first seq at which a row up to maxTime may not be exported yet.

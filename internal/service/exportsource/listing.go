@@ -80,9 +80,9 @@ func (r *run) recordListing() {
 		c.skipRemoved(c.members.all)
 		c.at.pack()
 		c.at.Listed = max(c.at.Listed, c.end)
-		for name, p := range c.at.Streams {
-			_, gone := r.gone[name]
-			if known, ok := r.cursor.Streams.get(name); ok && gone && len(p.Passes) > 0 {
+		for name := range r.gone {
+			if len(c.at.lookup(name).Passes) > 0 {
+				known, _ := r.cursor.Streams.get(name)
 				postponed[name] = r.remembered(&known)
 			}
 		}
@@ -104,7 +104,7 @@ func (r *run) recordListing() {
 func (r *run) remembered(e *entry) entry {
 	known, _ := r.cursor.Streams.get(e.Name)
 	purged := known.purged && known.Last == e.Last || e.Last.Less(r.purges.Before(e.Name))
-	return entry{catalog.Stream{Name: e.Name, Last: e.Last}, purged}
+	return entry{Stream: catalog.Stream{Name: e.Name, Last: e.Last}, purged: purged}
 }
 
 func byName(a, b entry) int { return strings.Compare(a.Name, b.Name) }

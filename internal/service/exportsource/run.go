@@ -153,9 +153,10 @@ func (r *run) addChains(rows []catalog.ChainRow, tops []catalog.Topology) error 
 			return fmt.Errorf("%w: shard %d of epoch %d ends at row %d, but the export has seen row %d; after a restore, export to a new destination",
 				ErrDiverged, row.Shard, row.Epoch, row.NextSeq-1, c.Listed-1)
 		}
-		for _, p := range c.Streams {
+		c.rewrite(func(_ string, p *position) bool {
 			p.postponed = 0
-		}
+			return true
+		})
 		c.packEvery = r.packEvery
 		r.chains = append(r.chains, &chainRead{run: r, at: c, row: row, shards: top.Shards, end: row.NextSeq, members: &table{}})
 	}

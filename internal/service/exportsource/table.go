@@ -20,6 +20,8 @@ const (
 	blockEntries = 16
 	// headerBytes are the lengths of the start that a name shares with the previous one, of its rest, and of the fields.
 	headerBytes = 3
+	// maxExtraBytes is what the one-byte length of an entry's fields leaves after its six numbers.
+	maxExtraBytes = math.MaxUint8 - 6*binary.MaxVarintLen64
 	// maxTableBytes is far more than ten million streams take.
 	maxTableBytes = 1 << 30
 )
@@ -34,7 +36,8 @@ var errBadTable = errors.New("the list of streams is malformed or out of order")
 // entry is a stream without its creation time.
 type entry struct {
 	catalog.Stream
-	purged bool // all its rows are, and the export has reported that
+	purged bool   // all its rows are, and the export has reported that
+	extra  string // at most maxExtraBytes; see position.entry
 }
 
 // table is a sorted list of streams that takes about a tenth of the memory of a map. It is safe for
@@ -73,7 +76,8 @@ func (t *table) add(e *entry) {
 	for _, field := range [...]uint64{uint64(e.Last.Epoch), uint64(e.Last.Seq), flags, uint64(e.ID), uint64(e.LiveFrom.Epoch), uint64(e.LiveFrom.Seq)} {
 		t.data = binary.AppendUvarint(t.data, field)
 	}
-	for len(t.data) > start && t.data[len(t.data)-1] == 0 { // absent fields are zero
+	t.data = append(t.data, e.extra...)
+	for e.extra == "" && len(t.data) > start && t.data[len(t.data)-1] == 0 { // absent fields are zero
 		t.data = t.data[:len(t.data)-1]
 	}
 	t.data[header+2] = byte(len(t.data) - start)
@@ -113,7 +117,7 @@ func decodeEntry(name string, fields []byte) entry {
 	}
 	last, flags := segment.Pos{Epoch: segment.Epoch(next()), Seq: segment.Seq(next())}, next()
 	id, live := int64(next()), segment.Pos{Epoch: segment.Epoch(next()), Seq: segment.Seq(next())}
-	return entry{catalog.Stream{ID: id, Name: name, LiveFrom: live, Last: last, Deleted: flags&deletedFlag != 0}, flags&purgedFlag != 0}
+	return entry{catalog.Stream{ID: id, Name: name, LiveFrom: live, Last: last, Deleted: flags&deletedFlag != 0}, flags&purgedFlag != 0, string(fields)}
 }
 
 // get returns the zero entry for a name that the table lacks.
@@ -209,7 +213,7 @@ func (t *table) parse(data []byte) error {
 		}
 		name, fields, data = splitEntry(name, data)
 		e := decodeEntry(string(name), fields)
-		if !t.accepts(e.Name) {
+		if !t.accepts(e.Name) || len(e.extra) > maxExtraBytes {
 			return errBadTable
 		}
 		t.add(&e)
