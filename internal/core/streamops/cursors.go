@@ -256,6 +256,10 @@ func (m *Manager) ResetCursor(ctx context.Context, id CursorID, to segment.Pos) 
 		return to, err
 	}
 	plan, err := m.cat.Plan(ctx, catalog.PlanRequest{Stream: id.Stream, Limit: 1})
+	if errors.Is(err, catalog.ErrNotFound) && forgotten.IsUndelete(id.Name) {
+		// The undelete appends next, and an export must not take those rows for new ones.
+		return to, cmp.Or(forgotten.AnnounceUndelete(ctx, m.cat, id.Stream), err)
+	}
 	if err != nil {
 		return to, err
 	}

@@ -59,7 +59,8 @@ func (r *run) wasPurged(known *entry) (Certainty, bool) {
 
 // checkUndeletes reports each undelete into a selected stream once. With Query.Topic, checkTopic does.
 func (r *run) checkUndeletes(ctx context.Context) ([]Stale, error) {
-	hasNews := r.undeletes.HasNews(r.cursor.Undeletes)
+	// An earlier run may have seen an announcement before its stream existed.
+	hasNews := r.undeletes.HasNews(r.cursor.Undeletes) || r.undeletes.HasAnnouncements()
 	if r.query.Topic != "" || !hasNews && !r.hasPartitions {
 		return nil, nil
 	}
@@ -74,7 +75,8 @@ func (r *run) checkUndeletes(ctx context.Context) ([]Stale, error) {
 		case !hasNews:
 		case r.undeletes.Added(e.Name, r.cursor.Undeletes):
 			streams[Certain] = append(streams[Certain], e.Name)
-		case r.undeletes.MayHaveMissed(e.Name, r.cursor.Undeletes) && r.startsOver(&e):
+		case !r.startsOver(&e):
+		case r.undeletes.MayHaveMissed(e.Name, r.cursor.Undeletes), r.undeletes.Announced(e.Name):
 			streams[Possible] = append(streams[Possible], e.Name)
 		}
 	}

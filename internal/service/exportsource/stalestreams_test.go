@@ -1,6 +1,7 @@
 package exportsource
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -128,6 +129,29 @@ func TestUndeleteIsReportedOnce(t *testing.T) {
 		s.wantStale(j, 0, "")
 		s.wantStale(s.parts(j.Query, 1)[0], 3, "")
 	})
+}
+
+// An undelete can mark a forgotten name only after its first append, and may be killed before that.
+func TestUndeleteIsReportedBeforeItsMark(t *testing.T) {
+	for want, runsBeforeAppend := range map[string]int{"undeleted certain": 0, "undeleted possible": 1} {
+		onSite(t, 1, func(s *site) {
+			j := &job{}
+			s.publish("a")
+			s.wantStale(j, 1, "")
+			s.forget("a")
+			s.wantStale(j, 0, "")
+			id := streamops.CursorID{Stream: "a", Name: "undelete:snapshot:name:request"}
+			if _, err := s.streamOps().ResetCursor(s.T.Context(), id, segment.Pos{}); !errors.Is(err, catalog.ErrNotFound) {
+				s.T.Fatalf("marking a forgotten stream: %v", err)
+			}
+			for range runsBeforeAppend {
+				s.wantStale(j, 0, "")
+			}
+			s.publish("a")
+			s.wantStale(j, 1, want)
+			s.wantStale(j, 0, "")
+		})
+	}
 }
 
 func TestUndeleteConcernsThePartThatInheritedTheStream(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/segment"
 )
 
 const undeleteKeys = statetable.Rebuild + "undeleted/"
@@ -20,6 +21,32 @@ func RecordUndelete(ctx context.Context, cat catalog.Catalog, s *catalog.Stream)
 		return fmt.Errorf("record the undelete: %w", err)
 	}
 	return nil
+}
+
+// AnnounceUndelete notes that an undelete is about to create a stream. RecordUndelete replaces the entry.
+func AnnounceUndelete(ctx context.Context, cat catalog.Catalog, name string) error {
+	if err := addEntries(ctx, cat, undeleteKeys, []logEntry{{Name: HashOf(name)}}); err != nil {
+		return fmt.Errorf("record the undelete: %w", err)
+	}
+	return nil
+}
+
+func (e logEntry) isAnnouncement() bool { return e.Before == segment.Pos{} }
+
+// Announced reports whether an undelete into the name was announced, but not recorded.
+func (l NameLog) Announced(name string) bool {
+	e, ok := l.entries[HashOf(name)]
+	return ok && e.isAnnouncement()
+}
+
+// HasAnnouncements reports whether Announced is true of any name.
+func (l NameLog) HasAnnouncements() bool {
+	for _, e := range l.entries {
+		if e.isAnnouncement() {
+			return true
+		}
+	}
+	return false
 }
 
 // LoadUndeletes returns the undeletes of streams. A topic has its undelete as the source of its import.
