@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 func TestPartitionKeepsNativeTransactionIDs(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/cleaner"
-	"github.com/strandline/strandline/internal/state/cleaned"
+	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
+	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"

@@ -5,7 +5,7 @@
 //	settle        chains with standing slots, batch by batch until idle
 //	pack-merge    packs of one generation into one of the next
 //	tail-fill     what follows a stream's tail object into that
-//	clean         replaced rows out of compacted topics (cleaning.go runs internal/core/cleaner)
+//	clean         replaced rows out of compacted topics (cleaning.go runs internal/kafka/stored/cleaner)
 //	gc            live rows out of objects that are mostly dead
 //	reclaim       chains without an owner: what their retention gives up; and of every
 //	              chain, the refs below a raised watermark
@@ -14,7 +14,7 @@
 //	orphan        intents older than the orphan grace; mirror keys
 //	teardown      refs below a raised live_from
 //	sweep         daily: uploads and keys that nothing watches, strays below trimmed;
-//	              more often, expired relay objects (relayobjects.go runs internal/core/relayexpiry)
+//	              more often, expired relay objects (relayobjects.go runs internal/kafka/stored/relayexpiry)
 //
 // Any number of auditors may run: a marker's lease shares the work, and every
 // duty is safe to run twice at once. One that dies loses nothing, because what is

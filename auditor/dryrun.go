@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/cleaner"
+	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 )
 
 // dryRun tells what the duties that delete or rewrite objects would do with what is

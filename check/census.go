@@ -3,7 +3,7 @@ package check
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/storage/relayobject"
+	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -1,8 +1,8 @@
 package check
 
 import (
+	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/storage/relayobject"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
 

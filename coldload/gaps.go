@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
 

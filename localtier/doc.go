@@ -31,7 +31,7 @@
 //	           condition.go checks IfLast, ancestors.go finds retries from earlier epochs,
 //	           producers.go answers retries, ack.go answers; internal/sealing seals early for
 //	           those who wait
-//	topics     internal/core/partitions has Kafka's rules; partitions.go applies them to an
+//	topics     internal/kafka/stored/partitions has Kafka's rules; partitions.go applies them to an
 //	           append, and partitionlog.go is their access to a shard; topiclog.go, produce.go
 //	           and produceparts.go route, queue and acknowledge for the Kafka listener
 //	mirror     internal/mirroring sends and waits; mirror.go connects it to the writer;

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 )
 
 // An import retries after ErrBackpressure, and looks for the shard's next owner after ErrClosed.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 func TestMinAckRaisesEveryAppend(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"

@@ -13,10 +13,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/namespace"
-	"github.com/strandline/strandline/internal/core/partitions"
 	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/segment"

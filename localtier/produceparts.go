@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/segment"
 )
 

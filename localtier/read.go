@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/storage/holes"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"

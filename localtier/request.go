@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )

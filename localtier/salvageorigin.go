@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/base/namespace"
-	"github.com/strandline/strandline/internal/core/partitions"
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/localtier/internal/producers"

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 )
 
 // gapFlags starts a gap frame's payload. No batch has this bit.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 )
 
 // keyedFrames has records of 20 bytes, with seqs of other streams between their batches.

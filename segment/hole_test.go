@@ -6,7 +6,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 )
 
 // holedSegment has a hole after each of some packed batches, and a stream with only a hole.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 )
 
 // A batch frame has one of three forms, which share their head and yield the same rows:

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/base/records/recordstest"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
 )
 
 var kafkaCodecs = []records.Codec{records.Gzip, records.Snappy, records.LZ4, records.Zstd}

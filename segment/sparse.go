@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 )
 
 // A sparse frame stands for consecutive plain and gap frames, of which the first and last are plain. It

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/base/records/recordstest"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
 )
 
 // zstdFrames has plain frames of 50 records each that were produced with zstd. change may be nil.

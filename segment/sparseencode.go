@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"math"
 
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 )
 
 const (

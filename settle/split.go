@@ -1,7 +1,7 @@
 package settle
 
 import (
-	"github.com/strandline/strandline/internal/base/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/cleaned"
 )
 
 func TestStatusReportsCleaning(t *testing.T) {

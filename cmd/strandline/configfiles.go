@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/login/oauth"
 	"github.com/strandline/strandline/internal/protocol/tlsfiles"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/login/oauth"
 	"github.com/strandline/strandline/internal/service/node"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/kafka/groups"
 )
 
 // groupOffset is a Kafka group's offset in a partition. It has the field names of a client.Cursor where they mean the same.

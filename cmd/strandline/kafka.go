@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/protocol/kafka"
-	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/kafka"
+	"github.com/strandline/strandline/internal/kafka/groups"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // kafkaFlags configure the Kafka listener of up and writer.

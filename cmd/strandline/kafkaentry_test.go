@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	kafkarelay "github.com/strandline/strandline/internal/protocol/relay"
+	kafkarelay "github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/isolation"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	processes "github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/protocol/kafka"
+	"github.com/strandline/strandline/internal/kafka"
+	"github.com/strandline/strandline/internal/kafka/login/certname"
+	"github.com/strandline/strandline/internal/kafka/login/oauth"
 	"github.com/strandline/strandline/internal/protocol/tlsfiles"
-	"github.com/strandline/strandline/internal/service/login/certname"
-	"github.com/strandline/strandline/internal/service/login/oauth"
 )
 
 const defaultOIDCClaim = "sub"

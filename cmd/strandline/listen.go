@@ -18,11 +18,11 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/internal/kafka/schemas"
 	"github.com/strandline/strandline/internal/protocol/console"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
 	"github.com/strandline/strandline/internal/protocol/otlp"
 	"github.com/strandline/strandline/internal/protocol/otlprow"
-	"github.com/strandline/strandline/internal/protocol/schemas"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
 )

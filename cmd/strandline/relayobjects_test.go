@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/storage/relayobject"
+	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
 )

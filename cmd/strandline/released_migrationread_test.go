@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/protocol/importer"
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/importer"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // finishMigration starts this version's writer on the data set of writeMigration, and uses everything but the users.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/protocol/schemas"
+	"github.com/strandline/strandline/internal/kafka/schemas"
 	"github.com/strandline/strandline/internal/service/settings"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka"
+	kafkarelay "github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/kafka"
-	kafkarelay "github.com/strandline/strandline/internal/protocol/relay"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/health"
 	"github.com/strandline/strandline/internal/service/memlimit"

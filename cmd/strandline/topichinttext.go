@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/service/settings"
-	"github.com/strandline/strandline/internal/service/topics"
 )
 
 // text explains the mistake, and ends with a command for the topic.

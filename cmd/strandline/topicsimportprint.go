@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/protocol/importer"
+	"github.com/strandline/strandline/internal/kafka/importer"
 )
 
 // How often progress is written to a log, before and after the import has caught up.

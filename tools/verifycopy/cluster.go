@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // cluster is the source or the target.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // position is an offset in the source, and the corresponding one in the target.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // compareKeys requires the same last record for each key, because the clusters clean at different times.

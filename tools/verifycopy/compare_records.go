@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // compareRecords requires the records in order. The target can also have duplicates, and records

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 const (

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 func (c config) connection(cluster string) (kafkaclient.Connection, error) {

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // filter selects topics or groups as MirrorMaker's default filters do.

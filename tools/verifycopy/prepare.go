@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/base/importwire"
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 )
 
 // findImportEnds finds where MirrorMaker must start copying imported topics back. An import keeps

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // checkpoint is what earlier runs established about one partition, in one direction.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // partitionLog is a partition in one cluster.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/strandline/strandline/internal/protocol/kafkaclient"
+	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 )
 
 // awaitMirrorMaker waits because MirrorMaker can exit without leaving its group. If it is still

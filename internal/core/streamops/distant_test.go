@@ -4,8 +4,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 

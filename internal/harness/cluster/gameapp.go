@@ -16,7 +16,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/apachekafka"
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 

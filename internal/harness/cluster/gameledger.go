@@ -5,7 +5,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
 // stage is a step in the life of one of the application's records.

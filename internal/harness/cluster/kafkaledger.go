@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
 // partitionLedger is what Kafka clients were told about one partition. Every record has a

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
 func TestPartitionLedger(t *testing.T) {

@@ -24,9 +24,9 @@ var contextValues = map[string]string{
 	"internal/state/witness readingKey{}":     "crosses the released catalog.Catalog, to name the chain that is read",
 	"internal/state/witness registeredKey{}":  "crosses the released catalog.Catalog, to read only registered slots",
 
-	"internal/protocol/httpapi socketKey{}":           "net/http passes only a context from a connection to its handlers",
-	"internal/protocol/kafkaclient oauth2.HTTPClient": "package oauth2 takes its HTTP client in no other way",
-	"internal/protocol/otlp cutKey{}":                 "gRPC passes only a context from its tap to a handler",
+	"internal/protocol/httpapi socketKey{}":        "net/http passes only a context from a connection to its handlers",
+	"internal/kafka/kafkaclient oauth2.HTTPClient": "package oauth2 takes its HTTP client in no other way",
+	"internal/protocol/otlp cutKey{}":              "gRPC passes only a context from its tap to a handler",
 
 	"objstore/gcsstore oauth2.HTTPClient":    "package oauth2 takes its HTTP client in no other way",
 	"objstore/internal/retrying key{}":       "crosses the released objstore.Driver and the S3 SDKs, to tell the transport that a retry follows",

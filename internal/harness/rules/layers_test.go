@@ -63,7 +63,7 @@ func isHarness(dir string) bool {
 }
 
 func isImporter(dir string) bool {
-	return within(dir, "internal/protocol/importer") || within(dir, "internal/protocol/kafkaclient")
+	return within(dir, "internal/kafka/importer") || within(dir, "internal/kafka/kafkaclient")
 }
 
 // mayUseKafkaClient keeps Kafka clients out of the server's packages and the embedded library.

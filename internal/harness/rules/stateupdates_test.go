@@ -89,7 +89,7 @@ func TestStateUpdatesShareOneLoop(t *testing.T) {
 
 func TestStateUpdateRuleCatchesViolations(t *testing.T) {
 	const predicate = "(err error) bool { return errors.Is(err, catalog.ErrConflict) }"
-	other := parseSource(t, "internal/state/txn/update.go", "package txn\nfunc Outdated"+predicate)
+	other := parseSource(t, "internal/kafka/stored/txn/update.go", "package txn\nfunc Outdated"+predicate)
 	sibling := parseSource(t, "sample/store.go", "package sample\nfunc try() { state.UpdateState(ctx) }\nfunc raced"+predicate)
 	for code, want := range map[string]int{
 		`for { if err := try(); !errors.Is(err, catalog.ErrConflict) { return } }`:         1,

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/service/transactions"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/kafka/transactions"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/segment"
 )
 

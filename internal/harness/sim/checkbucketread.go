@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/service/bucketindex"
-	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/base/importwire"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/importwire"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

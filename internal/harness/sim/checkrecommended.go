@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // The promises that hold only in the recommended configuration. The other rules cover the rest.

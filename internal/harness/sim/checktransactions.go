@@ -7,10 +7,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/service/rebuild"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // The parts of I14.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/auditor"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"github.com/strandline/strandline/internal/base/importwire"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/importwire"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
 // wantedWithImports is what the seeds with imports must reach.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/importwire"
-	"github.com/strandline/strandline/internal/service/groups"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/groups"
+	"github.com/strandline/strandline/internal/kafka/stored/importwire"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/topics"
 )
 
 // importedGroup has no members, and gets its offsets from the source.

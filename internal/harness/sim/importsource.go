@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/importwire"
-	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/base/records/recordstest"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/importwire"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/topics"
 )
 
 // source is a topic of another cluster, from which one life of a topic is imported. Its records never change.

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/base/records/recordstest"
-	"github.com/strandline/strandline/internal/service/groups"
-	"github.com/strandline/strandline/internal/service/groups/membership"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/groups"
+	"github.com/strandline/strandline/internal/kafka/groups/membership"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/topics"
 )
 
 const groupName = "g"

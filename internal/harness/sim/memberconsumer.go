@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/groups/membership"
 )
 
 // consumerMember uses the consumer protocol (KIP-848). It keeps consuming a revoked partition until

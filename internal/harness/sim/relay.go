@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/relayobject"
 	"github.com/strandline/strandline/objstore"
 )
 

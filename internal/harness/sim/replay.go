@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/kafka/topics"
 )
 
 // replay is a consumer that restores a table from a whole partition, outside the group.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/cleaner"
-	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/state/journal"
 )
 

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/service/groups/membership"
-	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/kafka/groups/membership"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 

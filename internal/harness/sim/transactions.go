@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/auditor"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -3,7 +3,7 @@ package sitetest
 import (
 	"fmt"
 
-	"github.com/strandline/strandline/internal/state/acl"
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
 )
 
 // Alice is the principal of tests.

@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/protocol/rowformat"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // appendLine appends what json.Encoder makes of LineOf: measured, a row of 200

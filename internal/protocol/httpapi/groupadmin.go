@@ -11,9 +11,9 @@ import (
 	"time"
 
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/kafka/groups"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/groups"
-	"github.com/strandline/strandline/internal/service/topics"
 )
 
 // groupPattern takes the name in the query, because browsers and proxies rewrite paths such as "..".

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/strandline/strandline/internal/service/groups"
+	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/service/lag"
 )
 

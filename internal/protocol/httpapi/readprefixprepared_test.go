@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/txn"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,9 +12,9 @@ import (
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 const topicPattern = "/v1/topics/{topic}"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/txn"
 )
 
 func (s *server) listTransactions(w http.ResponseWriter, r *http.Request) ([]sdk.Transaction, error) {

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/acl"
 )
 
 type usersResponse struct {

@@ -1,6 +1,6 @@
 package telemetry
 
-import "github.com/strandline/strandline/internal/protocol/relay"
+import "github.com/strandline/strandline/internal/kafka/relay"
 
 func observeHops(s sink, st relay.RouterStats) {
 	s.put("strandline_kafka_entry_shards_without_port", float64(st.ShardsWithoutPort))

@@ -3,7 +3,7 @@ package telemetry
 import (
 	"strconv"
 
-	"github.com/strandline/strandline/internal/protocol/kafka"
+	"github.com/strandline/strandline/internal/kafka"
 )
 
 func observeKafka(s sink, st kafka.Stats) {

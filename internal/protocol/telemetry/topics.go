@@ -1,7 +1,7 @@
 package telemetry
 
 import (
-	"github.com/strandline/strandline/internal/service/topics"
+	"github.com/strandline/strandline/internal/kafka/topics"
 )
 
 func topicTable() []Group {

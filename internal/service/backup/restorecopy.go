@@ -9,10 +9,10 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/service/snapshot"
 	"github.com/strandline/strandline/internal/storage/objcopy"
-	"github.com/strandline/strandline/internal/storage/relayobject"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

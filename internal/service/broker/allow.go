@@ -3,8 +3,8 @@ package broker
 import (
 	"fmt"
 
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // Allow is Grant and Check for one resource, with the scopes that usually correspond to the operation.

@@ -8,9 +8,9 @@ import (
 	"math"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/records"
-	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

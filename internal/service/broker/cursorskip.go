@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
 

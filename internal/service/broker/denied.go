@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // DeniedError means that the ACLs refuse a principal. It matches access.ErrForbidden. It omits the

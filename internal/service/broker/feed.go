@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
 )
 

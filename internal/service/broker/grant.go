@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // Need is what an operation on topics, groups or transactions requires of either kind of caller.

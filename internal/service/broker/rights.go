@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/acl"
 )
 
 // Authorizer decides what a token may do. *access.Tokens is one.

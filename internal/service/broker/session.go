@@ -3,7 +3,7 @@ package broker
 import (
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/state/acl"
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
 )
 
 // Forwarding is whether a caller's requests may be sent on to a shard's owner.

@@ -3,9 +3,9 @@ package broker
 import (
 	"fmt"
 
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/acl"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // Target is a resource as ACLs name it, together with what a token's limits must include.

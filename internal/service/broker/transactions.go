@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // OpenTransactions visits the open Kafka transactions of all coordinators with their ages, oldest first.

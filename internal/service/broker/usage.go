@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // Usage sums what the caller's streams store. It reads only the catalog.

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/service/exportsource"
-	"github.com/strandline/strandline/internal/state/topic"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -3,7 +3,7 @@ package exportsource
 import (
 	"slices"
 
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/storage/selection"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/strandline/strandline/internal/state/txn"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 )
 
 // recentTransactions bounds laneCursor.Recent.

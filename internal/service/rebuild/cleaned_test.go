@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/records"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -3,7 +3,7 @@ package rebuild
 import (
 	"slices"
 
-	"github.com/strandline/strandline/internal/state/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -3,8 +3,8 @@ package rebuild
 import (
 	"slices"
 
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // continues reports whether a stale catalog's cut has every outcome of its generation's newest other cut.

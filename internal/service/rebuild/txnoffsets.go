@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/topic"
-	"github.com/strandline/strandline/internal/state/txn"
 )
 
 // groupOffsets replays the records of group offsets as if only the restored transactions had committed.

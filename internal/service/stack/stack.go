@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/kafka/groups"
+	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/kafka/transactions"
+	"github.com/strandline/strandline/internal/kafka/users"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/groups"
 	"github.com/strandline/strandline/internal/service/lag"
-	"github.com/strandline/strandline/internal/service/topics"
-	"github.com/strandline/strandline/internal/service/transactions"
-	"github.com/strandline/strandline/internal/service/users"
 )
 
 // Stack is the services of one process.

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/acl"
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/topic"
 )
 
 // Level names the oldest release that can use a deployment. The numbers are not stored.

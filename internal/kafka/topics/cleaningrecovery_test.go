@@ -1,0 +1,143 @@
+package topics
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+func TestSalvageRestoresNoCleanedValueAfterAPolicyChange(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, site *topicSite) {
+		w, q := site.strandPairs("a=1")
+		x := &cleanSite{topicSite: site, w: w, cfg: node.AuditorConfig{Once: true}}
+		x.Must(w.appendPair("a=1", localtier.AppendOptions{Producer: localtier.Producer{ID: "p", Sequence: 1}}))
+		w.publishPairs("a=2")
+		x.Must(setConfig(t, w.Session, topic.MaxLagConfig, "1"))
+		x.audit()
+		x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
+		result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+		if err != nil || result.Rows > 0 || result.Outdated[orders0Stream] != 1 {
+			t.Errorf("salvage returned %+v, %v", result, err)
+		}
+	})
+}
+
+// One ref has the imported holes and a row from after the takeover. Nothing was cleaned.
+func TestSalvageIgnoresGapsBeforeTheTakeover(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.createCopy(1)
+		x.Must(w.copyTo(1, offsetsIn(0, 5, 1, 3)))
+		w.finishCopy()
+		w, q := x.strandPairsOf(w, "a=1")
+		x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
+		w.publishPairs("b=1")
+		time.Sleep(time.Hour)
+		x.Audit()
+		if refs := x.refsOf(orders0Stream); len(refs) != 1 || !refs[0].Codec.HasGaps() {
+			t.Fatalf("the refs are %+v, want one with gaps", refs)
+		}
+		result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+		if err != nil || result.Rows != 1 {
+			t.Errorf("salvage returned %+v, %v", result, err)
+		}
+	})
+}
+
+func TestSalvageReplacesNoNewerValueDuringADeletion(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx := t.Context()
+		w, q := x.strandPairs("a=1")
+		w.publishPairs("a=2")
+		deletion := &requestedDeletion{topicDeletion: topicDeletion{name: "orders"}}
+		x.Must(w.updateTopic(ctx, "orders", topicUpdate{apply: deletion.mark}))
+		result, err := localtier.SalvageWith(ctx, q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+		if err != nil || result.Rows > 0 || result.Outdated[orders0Stream] != 1 {
+			t.Errorf("salvage returned %+v, %v", result, err)
+		}
+		x.Want(sitetest.ErrOf(localtier.Salvage(ctx, q, 1, func(ctx context.Context, p localtier.Producer, stream string, rows []segment.Row) error {
+			return sitetest.ErrOf(w.Log.AppendWith(ctx, stream, rows, localtier.AppendOptions{Producer: p}))
+		})), localtier.ErrInvalid)
+	})
+}
+
+func TestCleaningSetsNoDeadlineOnARebuildsFence(t *testing.T) {
+	inCleanSite(t, "", func(t *testing.T, x *cleanSite) {
+		x.w.Stop()
+		x.Must((&node.Reshard{Node: x.Node(nil), Drain: time.Second}).Run(t.Context(), node.Change{Epoch: func(top catalog.Topology) (catalog.Topology, error) {
+			top.Settle = false
+			return top, nil
+		}}))
+		x.w = x.start()
+		x.w.publishPairs("a=secret", "a=public")
+		x.w.Stop()
+		x.Rebuild(false)
+		x.idle(6, 25*time.Hour)
+		if left := sitetest.Must(x.Cat.MarkersOf(t.Context(), catalog.DutyDeadBytes, "seg/", 10))(t); len(left)+len(x.holding("secret")) > 0 {
+			t.Errorf("the deadlines %+v remain, and the old value is in %v", left, x.holding("secret"))
+		}
+	})
+}
+
+func TestReplacedValueLeavesAPackWhoseDeadlineWasRefused(t *testing.T) {
+	inCleanSite(t, "max.compaction.lag.ms=1", func(t *testing.T, x *cleanSite) {
+		x.cfg.Duties.GCMaxAge = time.Hour
+		x.w.Write("native", localtier.AckLocal, 10, 1000)
+		x.w.publishPairs("a=secret", "a=public")
+		x.w.Stop()
+		x.audit("settle")
+		pack, refused := x.firstObject(), 0
+		x.around = func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			if v.Name == "Arm" && strings.Contains(fmt.Sprint(v.About), string(catalog.DutyDeadBytes)+" "+pack) {
+				refused++
+				return catalog.ErrUnavailable
+			}
+			return do(ctx)
+		}
+		x.audit("clean") // its second pass succeeds, and finds nothing to record
+		time.Sleep(time.Minute)
+		if _, err := x.tryAudit("reap-check"); refused < 2 {
+			t.Fatalf("%d deadlines were refused, want those of both duties: %v", refused, err)
+		}
+		x.around = nil
+		x.idle(6, time.Hour)
+		if x.wantPairs("a=public"); len(x.holding("secret")) > 0 {
+			t.Errorf("the old value is in %v", x.holding("secret"))
+		}
+	})
+}
+
+func TestRetriedRewriteAdoptsNoUncleanedCopy(t *testing.T) {
+	inCleanSite(t, "max.compaction.lag.ms=1", func(t *testing.T, x *cleanSite) {
+		x.cfg.Duties.GCMaxAge = time.Hour
+		x.w.Write("native", localtier.AckLocal, 10, 1000)
+		x.w.publishPairs("a=secret", "a=public")
+		x.w.Stop()
+		x.audit("settle")
+		x.Must(x.Cat.Arm(t.Context(), catalog.DutyGC, x.firstObject(), segment.ClassStandard, 0))
+		x.around = func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+			if v.Name == "CommitRewrite" {
+				return catalog.ErrUnavailable
+			}
+			return do(ctx)
+		}
+		x.Want(sitetest.ErrOf(x.tryAudit("gc")), catalog.ErrUnavailable)
+		x.around = nil
+		x.audit("clean")
+		x.idle(1, 10*time.Minute, "gc")
+		x.idle(6, time.Hour)
+		if x.wantPairs("a=public"); len(x.holding("secret")) > 0 {
+			t.Errorf("the old value is in %v", x.holding("secret"))
+		}
+	})
+}
