@@ -12,8 +12,8 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/advice"
-	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/service/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/health"
 )
 

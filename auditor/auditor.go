@@ -15,7 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/internal/kafka/stored/relayexpiry"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"

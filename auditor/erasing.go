@@ -11,8 +11,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,10 +12,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/state/forgotten"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/probe"

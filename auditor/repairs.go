@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/objstore"

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/audittest"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"

@@ -8,7 +8,7 @@ import (
 	"iter"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
 

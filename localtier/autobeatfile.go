@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

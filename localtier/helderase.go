@@ -13,7 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"

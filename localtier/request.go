@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"

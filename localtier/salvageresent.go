@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/storage/resumed"
 	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"

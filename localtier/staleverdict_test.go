@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 )
 
 func TestProcessSharesOneVerdictOnAStaleCatalog(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/limittest"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 )

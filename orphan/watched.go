@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
-	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

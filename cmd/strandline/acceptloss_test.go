@@ -11,7 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
 	"github.com/strandline/strandline/segment"

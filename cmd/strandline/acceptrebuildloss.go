@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/rebuild"
-	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 )
 
 // acceptRebuildAdvice is the next step for a finding that no operator has accepted.

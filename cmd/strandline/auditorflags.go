@@ -14,10 +14,10 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/settings"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/settle"
 )

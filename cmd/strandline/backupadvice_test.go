@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 )
 
 func TestRestoreSaysHowToPassMissingRows(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/service/node"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/backup"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 )
 
 func TestVerifyNamesAMomentBeforeTheSnapshot(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 )
 
 // depthProxy measures the longest sequence of requests that each start after the previous response.

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 )
 
 func TestDeletesReachTheOwner(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 )
 
 // TestExplain: the commands of the runbook, over a tier that was stopped.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/objcopy"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 )
 
 func TestFsckGivesANextStepForAllGarbage(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/service/bucketmove"
+	"github.com/strandline/strandline/internal/recovery/bucketmove"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/storage/objcopy"

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/service/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 )
 
 // appendAndUpload publishes a slot with one row per listed stream.

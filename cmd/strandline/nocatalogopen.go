@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -15,8 +15,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 )
 
 func TestRebuildLossIsReportedUntilAccepted(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/recovery/check"
 )
 
 // firstRelease had none of the features in recordedFeatures.

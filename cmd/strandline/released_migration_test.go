@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/storage/producerwindow"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 )
 
 func (a *app) printPromise(report *health.Report) {

@@ -14,11 +14,11 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/protocol/direct"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/settings"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/segment"
 )
 

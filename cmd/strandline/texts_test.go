@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/health"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/catalog/sqlite"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -2,7 +2,7 @@ package column
 
 import (
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -3,8 +3,8 @@ package streamops
 import (
 	"context"
 
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 )
 
 // FormatLevel calls formatlevel.Read for the services, which do not hold the catalog.

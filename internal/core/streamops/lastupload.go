@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/absorb"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

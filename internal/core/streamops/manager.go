@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/journal"
 )
 
 // EraseFromEvents completes a purge of prefixes that no stream has. An auditor erases a prefix only

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 )
 
 // refKeys are the keys that refs name.

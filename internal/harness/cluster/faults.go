@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/segment"
 )
 

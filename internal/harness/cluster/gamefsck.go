@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 )
 
 // fsck judges the report, because the exit code is also 1 for objects that are waiting for their

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

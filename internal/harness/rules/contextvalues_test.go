@@ -18,11 +18,11 @@ var contextValues = map[string]string{
 	"internal/base/stall watchKey{}": "only observes: it records when work last made progress",
 	"internal/base/wakeup taskKey{}": "crosses the released catalog and store interfaces, to name a goroutine; only the simulator sets it",
 
-	"internal/base/unwrap requestKey{}":       "crosses wrappers of the released catalog.Catalog, to find the driver",
-	"internal/state/journal batchKey{}":       "crosses the released catalog.Catalog, to collect changes for one journal record",
-	"internal/state/standby unconfirmedKey{}": "crosses the released catalog.Catalog, to read without the standby",
-	"internal/state/witness readingKey{}":     "crosses the released catalog.Catalog, to name the chain that is read",
-	"internal/state/witness registeredKey{}":  "crosses the released catalog.Catalog, to read only registered slots",
+	"internal/base/unwrap requestKey{}":         "crosses wrappers of the released catalog.Catalog, to find the driver",
+	"internal/recovery/journal batchKey{}":      "crosses the released catalog.Catalog, to collect changes for one journal record",
+	"internal/state/standby unconfirmedKey{}":   "crosses the released catalog.Catalog, to read without the standby",
+	"internal/recovery/witness readingKey{}":    "crosses the released catalog.Catalog, to name the chain that is read",
+	"internal/recovery/witness registeredKey{}": "crosses the released catalog.Catalog, to read only registered slots",
 
 	"internal/protocol/httpapi socketKey{}":        "net/http passes only a context from a connection to its handlers",
 	"internal/kafka/kafkaclient oauth2.HTTPClient": "package oauth2 takes its HTTP client in no other way",

@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

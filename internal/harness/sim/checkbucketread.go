@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/service/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -3,7 +3,7 @@ package sim
 import (
 	"slices"
 
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 // journaled notes the transaction cut in a record that has reached the bucket.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/lostcommits"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 )
 
 // The promises that hold only in the recommended configuration. The other rules cover the rest.

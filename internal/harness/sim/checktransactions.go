@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 )
 
 // The parts of I14.

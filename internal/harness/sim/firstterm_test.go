@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
 )
 

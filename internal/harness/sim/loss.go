@@ -8,8 +8,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/segment"
 )
 

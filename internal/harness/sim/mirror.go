@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"

@@ -3,7 +3,7 @@ package sim
 import (
 	"fmt"
 
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/internal/service/bucketindex"
-	"github.com/strandline/strandline/internal/service/snapshot"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/snapshot"
 )
 
 // WithOmittingStore makes the deployment's buckets omit a quarter of the objects with rows from listings,

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

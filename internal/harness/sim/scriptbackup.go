@@ -8,12 +8,12 @@ import (
 
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
-// roundStep is a method of the round in internal/service/snapshot.
+// roundStep is a method of the round in internal/recovery/snapshot.
 type roundStep string
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 // interruptedWithTopics is interrupted with a compacted topic "a", and with transactions.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/objstore"
 )
 

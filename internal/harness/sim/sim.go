@@ -10,8 +10,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 )
 

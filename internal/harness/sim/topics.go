@@ -16,11 +16,11 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/stack"
 	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 // transactionModel is what producers have asked for, and what the catalog has decided. Sim.applying guards it.

@@ -15,8 +15,8 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/journal"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/segment"
 )
 

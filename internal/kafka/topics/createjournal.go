@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 func (p *partition) mayLackEntry() bool {

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/journal"
 )
 
 // Kafka Streams deletes the records of a repartition topic as soon as it has committed their results.

@@ -11,8 +11,8 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 // Growth is a topic's new partition count.

@@ -12,10 +12,10 @@ import (
 	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/catalogfailover"
-	"github.com/strandline/strandline/internal/state/lostcommits"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/catalogfailover"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/segment"
 )
 

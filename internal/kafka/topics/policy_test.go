@@ -12,10 +12,10 @@ import (
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

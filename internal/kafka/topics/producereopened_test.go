@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 )
 
 // The batch belongs to the producer's next transaction. With the earlier one's number, a rebuild would commit it.

@@ -11,8 +11,8 @@ import (
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/rebuild"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
+	"github.com/strandline/strandline/internal/recovery/witness"
 )
 
 // The witness does not advance with mirrored rows, so a catalog that has lost some passes its check.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,11 +8,11 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/recovery/catalogfailover"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/catalogfailover"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 )
 

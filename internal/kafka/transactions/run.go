@@ -9,8 +9,8 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/journal"
 )
 
 // sweepEvery is the precision of timeouts.

@@ -13,10 +13,10 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/kafka/users"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/stack"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/segment"
 )

@@ -17,11 +17,11 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/kafka/users"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/rebuild"
 	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

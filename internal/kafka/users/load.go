@@ -8,9 +8,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/witness"
 )
 
 // loadTime limits how long a load that hangs can delay the next one.

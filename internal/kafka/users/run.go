@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/state/journal"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 // A change must take effect within 5 s. These leave two of them for reading the bucket.

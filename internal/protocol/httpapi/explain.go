@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/broker"
 )
 

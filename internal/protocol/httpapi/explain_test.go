@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/broker"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/storage/verbs"
 )
 

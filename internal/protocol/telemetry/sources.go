@@ -12,11 +12,11 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/protocol/otlp"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/service/lag"
 	"github.com/strandline/strandline/internal/service/objcache/instance"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 )

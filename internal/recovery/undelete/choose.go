@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
 const originPrefix = "undelete"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
 // PrefixResult is the part of a Result that describes the streams of a prefix.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/kafka/importer"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/segment"
 )
 

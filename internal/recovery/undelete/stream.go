@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
 // Stream copies a stream's rows with their timestamps and txn fields. They get new positions.

@@ -15,8 +15,8 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/backup"
-	"github.com/strandline/strandline/internal/service/snapshot"
+	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/recovery/snapshot"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )

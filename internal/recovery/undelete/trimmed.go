@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/kafka/importer"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
 // checkNotTrimmed refuses a finished copy whose partitions now start later than the snapshot's.

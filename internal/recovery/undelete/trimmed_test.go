@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
 func TestTrimmedCopyIsNotAlreadyRestored(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/kafka/importer"
-	"github.com/strandline/strandline/internal/service/backup"
+	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
 // The kinds of refusals.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/private"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"

@@ -11,8 +11,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"

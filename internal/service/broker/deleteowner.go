@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"

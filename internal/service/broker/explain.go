@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/access"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"

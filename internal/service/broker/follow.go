@@ -10,8 +10,8 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

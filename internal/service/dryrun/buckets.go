@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/service/memlimit"
 	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/witness"
 	"github.com/strandline/strandline/internal/storage/overlay"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"

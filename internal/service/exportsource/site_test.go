@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/service/bucketindex"
+	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 

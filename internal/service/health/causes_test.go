@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/service/volumes"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/lostcommits"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,12 +12,12 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 )
 
 // From a round trip of distantCatalog, a status reads concurrentParts at a time. A nearer database

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )

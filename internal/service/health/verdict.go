@@ -10,9 +10,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/stranded"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/storage/lostrows"
 	"github.com/strandline/strandline/internal/storage/retries"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/service/volumes"
 	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/state/stranded"
 )
 
 // safeListedFor is how long a volume that is safe to delete stays in the status.

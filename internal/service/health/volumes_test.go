@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/service/volumes"
-	"github.com/strandline/strandline/internal/state/stranded"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/state/journal"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/settle"
 )
 

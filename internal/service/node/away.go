@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/check"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
 	"github.com/strandline/strandline/objstore/s3store"

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	catmem "github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/service/objcache"
 	"github.com/strandline/strandline/internal/service/objcache/wire"
 	"github.com/strandline/strandline/objstore"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -9,11 +9,11 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/base/private"
+	"github.com/strandline/strandline/internal/recovery/check"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/base/advice"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/check"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

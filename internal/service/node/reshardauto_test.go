@@ -11,8 +11,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/check"
 	"github.com/strandline/strandline/internal/harness/logtest"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/internal/storage/verbs"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/check"
+	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

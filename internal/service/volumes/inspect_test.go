@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/storage/lostrows"
+	"github.com/strandline/strandline/internal/recovery/lostrows"
 )
 
 func TestVolumeWithACopyOfAKeptSlotIsKept(t *testing.T) {

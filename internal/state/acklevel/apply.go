@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/journal"
 	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/objstore"

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"

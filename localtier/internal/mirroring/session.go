@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/lostcommits"
-	"github.com/strandline/strandline/internal/state/witness"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/witness"
 )
 
 // CurrentServer identifies the database server. That costs one query while its session is unchanged.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/service/rebuild"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 )
 
 // vault holds the backup of a deployment, and its restore. It reads the source through its own

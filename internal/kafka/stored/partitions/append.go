@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/stranded"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
 )
 

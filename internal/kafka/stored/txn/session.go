@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/lostcommits"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
 )
 
 // MaxTimeout is the longest timeout of a transaction. It is the default of Flink's sink.

@@ -1,0 +1,85 @@
+package bucketindex
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+
+	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
+	"github.com/strandline/strandline/internal/recovery/snapshot"
+	"github.com/strandline/strandline/objstore"
+)
+
+// OfBackup indexes a snapshot in a backup.
+func OfBackup(ctx context.Context, d *backup.Destination, m *backup.Manifest, o Options) (*Index, error) {
+	contents := &prunableCopies{Contents: d.Copies(), from: d, id: m.ID}
+	nextStep := "run strandline backup verify --snapshot " + m.ID + " for details, or choose another snapshot"
+	x, err := buildComplete(o.Filter, nextStep, func(f backup.Filter) (*Index, error) {
+		o.Filter = f
+		return backupBuild{from: d, manifest: m, contents: contents, forReading: true}.run(ctx, o)
+	})
+	contents.indexed.Store(true)
+	return x, err
+}
+
+// AsRestored indexes a snapshot as a restore would leave it: open transactions are undone, and with
+// leaveGap each partition skips offsets. The caller must check the report for losses.
+func AsRestored(ctx context.Context, d *backup.Destination, m *backup.Manifest, leaveGap bool, o Options) (*Index, error) {
+	return backupBuild{from: d, manifest: m, contents: d.Copies(), leaveGap: leaveGap}.run(ctx, o)
+}
+
+type backupBuild struct {
+	from       *backup.Destination
+	manifest   *backup.Manifest
+	contents   snapshot.Contents
+	forReading bool
+	leaveGap   bool
+}
+
+func (b backupBuild) run(ctx context.Context, o Options) (*Index, error) {
+	o = o.withDefaults()
+	view, err := b.from.OpenViewOn(b.contents, b.manifest, o.Filter, snapshot.ViewOptions{Store: o.Store, Now: o.Now})
+	if err != nil {
+		return nil, err
+	}
+	x := newIndex(&b.manifest.Snapshot, view.View, &o)
+	x.Snapshot = b.manifest.ID
+	x.Report, err = b.rebuild(ctx, view, x.rebuildOptions(&o))
+	if err != nil {
+		return nil, errors.Join(b.from.ExplainFailure(ctx, x.Snapshot, err), x.Close())
+	}
+	x.CompleteAsOf = cmp.Or(b.manifest.CompleteAsOf, x.AsOf)
+	return x, nil
+}
+
+func (b backupBuild) rebuild(ctx context.Context, view *backup.View, o rebuild.Options) (*rebuild.Report, error) {
+	if b.leaveGap {
+		if err := backup.ReserveOffsets(ctx, view.Classes); err != nil {
+			return nil, err
+		}
+	}
+	o.ForReading, o.AcceptMarkedLosses = b.forReading, b.forReading
+	return view.Rebuild(ctx, o)
+}
+
+// prunableCopies tells a reader whether a missing copy was pruned or is damage.
+type prunableCopies struct {
+	snapshot.Contents
+	from    *backup.Destination
+	id      string
+	indexed atomic.Bool // until then, one check after the rebuild covers all reads
+}
+
+func (c *prunableCopies) Get(ctx context.Context, o *snapshot.Object, r objstore.Range) (io.ReadCloser, objstore.Info, error) {
+	body, info, err := c.Contents.Get(ctx, o, r)
+	if errors.Is(err, backup.ErrDamaged) && c.indexed.Load() {
+		err = c.from.ExplainFailure(ctx, c.id, err)
+	}
+	if errors.Is(err, backup.ErrPruned) {
+		err = outdated(o, "a prune deleted snapshot "+c.id)
+	}
+	return body, info, err
+}

@@ -1,0 +1,106 @@
+package rebuild
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+const lostRecordNote = "A record of deletions or settings is missing or corrupt. Deleted rows may have returned: repeat recent trims and deletes, and check retention and graces."
+
+// LostRecord reports whether this rebuild found that a record of deletions or settings is missing or corrupt.
+func (r *Report) LostRecord() bool { return slices.Contains(r.Notes, lostRecordNote) }
+
+// journalLinks is what the records show about each other.
+type journalLinks struct {
+	// base is the newest complete checkpoint or export. It replaces every entry up to itself.
+	base      witness.Entry
+	complete  map[witness.Entry]bool // by entry that was listed
+	named     []witness.Entry        // by a later entry
+	damaged   []witness.Entry
+	lostTrims bool // a record under trims/ is corrupt
+}
+
+func entryOf(k segment.Key) witness.Entry { return witness.Entry{Generation: k.Revision, Number: k.N} }
+
+// add notes an entry before its records are applied. Entries come in order.
+func (l *journalLinks) add(e journalEntry) {
+	id, complete := entryOf(e[0].Key), e.complete()
+	if complete && (e.checkpoint() || journal.IsExport(e[0].Key)) {
+		l.base = id
+	}
+	if !complete && e[len(e)-1].parts > 0 {
+		l.damaged = append(l.damaged, id)
+	}
+	if !journal.IsExport(e[0].Key) {
+		l.complete[id] = complete
+	}
+}
+
+// checkGaps holds expiry if an acknowledged change may be lost, because it may have been a rule
+// that protects rows.
+func (r *run) checkGaps(ctx context.Context) error {
+	l := &r.links
+	gap := l.lostTrims && (r.exported == nil || !r.previousCurrent) || slices.ContainsFunc(l.damaged, func(id witness.Entry) bool { return id.After(l.base) })
+	for _, id := range append(l.named, r.lastEntry) {
+		complete, listed := l.complete[id]
+		if complete || !id.After(l.base) {
+			continue
+		}
+		if gap = true; listed {
+			continue
+		}
+		key := segment.JournalKey(id.Generation, id.Number, 0)
+		if _, err := r.buckets[0].Head(ctx, key); err == nil {
+			r.buckets[0].omitted = append(r.buckets[0].omitted, key)
+			return errUnlisted
+		} else if !errors.Is(err, objstore.ErrNotFound) && !isDamage(err) {
+			return err
+		}
+		r.damaged(key, "this journal record was written, but is not in the bucket")
+	}
+	if gap {
+		r.caveat(lostRecordNote)
+	}
+	topic.RestoreExemptions(r.state)
+	suspended := r.restoreUsers(gap)
+	return r.holdExpiry(gap || suspended) // status reports the hold, and one confirmation ends both
+}
+
+// restoreUsers suspends Kafka's users and ACLs if a revocation may be lost, and reports whether they are suspended.
+func (r *run) restoreUsers(gap bool) bool {
+	fromCurrentCatalog := r.exported != nil && r.previousCurrent
+	hasBase := r.checkpointed || fromCurrentCatalog
+	restored := acl.Restore(r.state, gap || !hasBase)
+	if restored.Suspended {
+		r.caveat("Revoked Kafka users or ACLs may have returned, so only tokens are admitted. Check them with the superuser's token, then run strandline retention confirm.")
+	} else if restored.Partial {
+		r.caveat("An unfinished change of Kafka users or ACLs was restored in part. Repeat the last changes.")
+	}
+	return restored.Suspended
+}
+
+// holdExpiry sets the hold, or reports that of an earlier rebuild.
+func (r *run) holdExpiry(set bool) (err error) {
+	var rules catalog.PrefixRules
+	// Unreadable rules are left as they are, which also stops expiry.
+	stored, exists := r.state[catalog.PrefixRulesKey]
+	readable := !exists || json.Unmarshal(stored, &rules) == nil
+	if r.report.ExpiryHeld = set || rules.Held(); set && readable {
+		if rules == nil {
+			rules = catalog.PrefixRules{}
+		}
+		rules[catalog.ExpiryHold] = 0
+		r.state[catalog.PrefixRulesKey], err = json.Marshal(rules)
+	}
+	return err
+}
