@@ -13,7 +13,7 @@ export GOFLAGS := $(BUILD_GOFLAGS) $(filter-out $(BUILD_GOFLAGS),-trimpath -gcfl
 build release: GOFLAGS := $(BUILD_GOFLAGS)
 
 # go test starts packages in the order given, so the longest come first.
-PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/harness/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./internal/kafka/topics ./settle ./auditor ./internal/protocol/httpapi ./internal/kafka ./reap ./objstore/... ./...
+PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/harness/cluster ./objstore/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./internal/kafka/topics ./settle ./internal/auditor ./internal/httpapi ./internal/kafka ./reap ./objstore/... ./...
 # Only make test uses Go's test cache, and not in CI: the cache cannot see a change to an outside server.
 GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(filter-out test,$@),-count=1)
 

@@ -11,9 +11,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

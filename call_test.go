@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 func TestCloseInterruptsAChangeWithAnUnknownOutcome(t *testing.T) {

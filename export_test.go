@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // CommandClient returns a client of db that reads Kafka's attributes, as the command line does.

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 // ErrOutdated means that an auditor or a prune deleted an object after Open indexed it. No row is lost:

@@ -18,7 +18,7 @@ import (
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

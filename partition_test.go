@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func TestPartitionKeepsNativeTransactionIDs(t *testing.T) {

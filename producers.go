@@ -6,8 +6,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/storage/resumed"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 func TestReadFailsAfterARebuildUnderIt(t *testing.T) {

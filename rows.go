@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

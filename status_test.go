@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/recovery/check"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func TestClientStatusAndExplain(t *testing.T) {

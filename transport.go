@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,7 +9,7 @@
 //	internal/column  how both databases have the rows in columns
 //	catalogtest      the conformance suite of every implementation, and the twin: two of
 //	                 them through the same verbs, held against each other
-//	catalog/bare     the same rows without verbs: what a benchmark compares with
+//	internal/catalog/bare     the same rows without verbs: what a benchmark compares with
 //
 // The verbs, a group of them a file, are catalog.go, ownership.go, absorb.go, rewrite.go,
 // judge.go, trim.go, markers.go, reader.go and inspect.go; the rows are model.go, retention.go,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/internal/storage/resumed"
+	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/segment"
 )
 

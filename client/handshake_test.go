@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/tlstest"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 // TestHandshakeRefused: a server that does not take the caller's certificate carried nothing

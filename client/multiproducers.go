@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/streams/namespace"
 )
 
 // A stream's own producer takes an entry of the writer's producer window, which later appends reuse.

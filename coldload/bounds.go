@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
-	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/internal/streams/selection"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/tiertest"
-	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

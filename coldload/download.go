@@ -3,7 +3,7 @@ package coldload
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/objstore"
 )
 

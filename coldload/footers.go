@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -3,7 +3,7 @@ package coldload
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/kafka/stored/records"
-	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/storage/holes"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/streams/holes"
 	"github.com/strandline/strandline/segment"
 )
 

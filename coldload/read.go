@@ -15,7 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

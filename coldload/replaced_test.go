@@ -6,8 +6,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/harness/tiertest"
-	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/internal/streams/forgotten"
+	"github.com/strandline/strandline/internal/streams/selection"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/internal/streams/selection"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/internal/streams/selection"
 	"github.com/strandline/strandline/segment"
 )
 

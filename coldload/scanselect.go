@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/internal/streams/selection"
 )
 
 // selectedRefBytes is about what a ref costs while it is merged.

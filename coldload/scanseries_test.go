@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/harness/tiertest"
-	"github.com/strandline/strandline/internal/storage/selection"
+	"github.com/strandline/strandline/internal/streams/selection"
 )
 
 type series struct {

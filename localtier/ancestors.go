@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
 

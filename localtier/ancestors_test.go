@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

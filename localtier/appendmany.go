@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/segment"
 )
 

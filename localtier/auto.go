@@ -13,11 +13,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"

@@ -18,8 +18,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"

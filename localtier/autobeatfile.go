@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/segment"

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

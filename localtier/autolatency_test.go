@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 )
 
 func (f *fleet) publishedLatency() latency.Report {

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/state/assign"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/assign"
-	"github.com/strandline/strandline/internal/state/isolation"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/server/isolation"
 )
 
 // refused is a route on which connections fail at once.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/harness/logtest"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/localtier/internal/lease"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"

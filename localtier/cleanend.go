@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 )

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/storage/producerwindow"
-	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
+	"github.com/strandline/strandline/internal/streams/reflimit"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/powercut"
-	"github.com/strandline/strandline/internal/state/acklevel"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/objstore/memstore"

@@ -53,7 +53,7 @@
 //	           salvagetopics.go has its rules for Kafka topics;
 //	           internal/marks lets a new owner report rows that may be left on the old disk
 //	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
-//	           on internal/state/assign; automove.go takes and hands over; autoclaim.go records
+//	           on internal/assign; automove.go takes and hands over; autoclaim.go records
 //	           local acknowledgements; shardset.go is the changing set of shards
 //	end        close.go: seal, publish, absorb, release; topology.go: the same for an epoch,
 //	           and the closing of a chain

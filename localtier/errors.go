@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/storage/resumed"
+	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/segment"
 )
 

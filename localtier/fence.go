@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

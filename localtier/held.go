@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"

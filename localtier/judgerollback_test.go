@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/segment"
 )
 

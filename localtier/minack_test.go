@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/acklevel"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
 )
 
 func TestMinAckRaisesEveryAppend(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 )
 

@@ -13,13 +13,13 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
 	"github.com/strandline/strandline/localtier/internal/forced"
 	"github.com/strandline/strandline/localtier/internal/lease"

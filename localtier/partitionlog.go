@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"

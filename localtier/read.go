@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/kafka/stored/records"
-	"github.com/strandline/strandline/internal/storage/holes"
+	"github.com/strandline/strandline/internal/streams/holes"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/internal/base/namespace"
-	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/streams/namespace"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/internal/bucket/slotread"
+	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"

@@ -15,9 +15,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"

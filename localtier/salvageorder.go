@@ -7,8 +7,8 @@ import (
 	"io/fs"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

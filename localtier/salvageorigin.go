@@ -10,10 +10,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/storage/resumed"
+	"github.com/strandline/strandline/internal/streams/namespace"
+	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/storage/resumed"
-	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/internal/streams/namespace"
+	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/objstore"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/internal/streams/reflimit"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 )
 

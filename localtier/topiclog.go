@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -1,6 +1,6 @@
 package otlpjson
 
-import "github.com/strandline/strandline/internal/protocol/otlprow"
+import "github.com/strandline/strandline/internal/otlp/otlprow"
 
 // FromPayload returns a row's log record, with its resource and scope, as one line of OTLP/JSON
 // that any OTLP/HTTP receiver accepts. It fails if the payload is not an OTLP log record.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/strandline/strandline/internal/protocol/telemetry"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/stack"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/stack"
+	"github.com/strandline/strandline/internal/server/telemetry"
 )
 
 // New returns a value for strandline.Options.Metrics. Open registers the DB's metrics, and Close

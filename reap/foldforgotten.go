@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/objstore/memstore"
 )

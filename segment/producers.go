@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/streams/namespace"
 )
 
 // Producers is what a chain remembers of its idempotent producers: the last

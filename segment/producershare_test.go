@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/streams/namespace"
 )
 
 func TestBusyNamespaceLeavesOthersTheirShare(t *testing.T) {

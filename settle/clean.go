@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 

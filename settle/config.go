@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/internal/streams/reflimit"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/storage/retries"
+	"github.com/strandline/strandline/internal/catalog/retries"
 )
 
 // Why a marker had nothing to move.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/retries"
+	"github.com/strandline/strandline/internal/catalog/retries"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/retries"
+	"github.com/strandline/strandline/internal/catalog/retries"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

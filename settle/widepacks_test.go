@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/internal/streams/reflimit"
 )
 
 func TestRefsMakeAChainDue(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 const (

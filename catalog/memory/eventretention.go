@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // expireEvents follows each new event. It deletes what streambatch.ExpiredEventsQuery selects.

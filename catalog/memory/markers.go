@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/rearm"
+	"github.com/strandline/strandline/internal/catalog/rearm"
 	"github.com/strandline/strandline/segment"
 )
 

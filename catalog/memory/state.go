@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/staterules"
+	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
 var _ catalog.StateStore = (*Catalog)(nil)

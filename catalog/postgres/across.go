@@ -2,7 +2,7 @@ package postgres
 
 import (
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // across are refs with First <= at < Last, by (last, stream), after the one given. A ref

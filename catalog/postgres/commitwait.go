@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/catalog/standby"
 )
 
 // A commit that waits for the synchronous standby is invisible. A cancel request ends the wait and

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/catalog/standby"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/catalog/standby"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // emptyCommits counts the commits that confirm reads.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // exportPage keeps each statement, and each pause between two, far below its timeout.

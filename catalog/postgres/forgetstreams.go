@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // ForgetStreams implements forgotten.Store. It locks the streams first, and in name order like an

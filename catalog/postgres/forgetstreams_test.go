@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 func TestForgettingExcludesOlderReleases(t *testing.T) {

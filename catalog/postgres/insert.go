@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // refColumns are the columns of a ref, in the order of the table, the narrow ones last.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
-	"github.com/strandline/strandline/internal/storage/retries"
+	"github.com/strandline/strandline/internal/catalog/column"
+	"github.com/strandline/strandline/internal/catalog/retries"
 )
 
 // Status counts what stands. It scans: for people and metrics, not for duties.

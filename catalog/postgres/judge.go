@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // Liveness returns all refs that name a key. An error says nothing about the key.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // mirrorTables are created by the first Enable. Disable leaves them empty rather than dropping

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/strandline/strandline/internal/catalog/standby"
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 func TestOldSnapshotLimitsTheMirror(t *testing.T) {

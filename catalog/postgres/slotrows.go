@@ -2,7 +2,7 @@ package postgres
 
 import (
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/catalog/standby"
 )
 
 // askStandby uses only what every role can see: the names of standbys, and the waits of its own

@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/standby"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/standby"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // standbyWorld is a catalog of an ordinary role, on a primary whose synchronous standby has stopped.

@@ -8,9 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
-	"github.com/strandline/strandline/catalog/internal/staterules"
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/catalog/column"
+	"github.com/strandline/strandline/internal/catalog/standby"
+	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
 var _ catalog.StateStore = (*DB)(nil)

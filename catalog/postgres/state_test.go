@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // Roles whose grants predate the state table work before and after the owner adds it.

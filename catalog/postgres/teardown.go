@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/segment"
 )
 

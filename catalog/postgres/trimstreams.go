@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // TrimStreams implements catalog.TrimStreams in one transaction. Like an absorb, it locks the

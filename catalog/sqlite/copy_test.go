@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 func TestScratchCopyCoversTheSchemaAndOverwritesNothing(t *testing.T) {

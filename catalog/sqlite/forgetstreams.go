@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // lastStreamID includes forgotten streams, whose ids may still be in markers.

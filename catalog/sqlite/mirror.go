@@ -3,7 +3,7 @@ package sqlite
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // Mirror tells Strandline's own packages that this catalog has no mirror: it shares the writer's disk.

@@ -2,7 +2,7 @@ package sqlite
 
 import (
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/segment"
 )
 

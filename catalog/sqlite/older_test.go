@@ -12,7 +12,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // holdCatalog is the other process. It has the catalog open until its input ends.

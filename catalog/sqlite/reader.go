@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/segment"
 )
 

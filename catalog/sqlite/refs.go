@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // refsPerInsert: rows per statement. 50 measured 1.5 times one by one; more bring

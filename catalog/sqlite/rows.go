@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
-	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/catalog/column"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 

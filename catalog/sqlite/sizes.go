@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
-	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/catalog/column"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // LiveBytes implements catalog.Sizer.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
-	"github.com/strandline/strandline/catalog/internal/staterules"
+	"github.com/strandline/strandline/internal/catalog/column"
+	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
 // The first update creates the state table. The schema version does not change, because builds

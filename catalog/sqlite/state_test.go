@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // A reader works before and after the state table appears, and the schema version stays at

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/internal/column"
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // LiveStreams pages by name through the streams with a prefix that have a live row.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/segment"
 )
 

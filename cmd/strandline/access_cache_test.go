@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/objcache/instance"
-	"github.com/strandline/strandline/internal/service/objcache/wire"
+	"github.com/strandline/strandline/internal/objcache/instance"
+	"github.com/strandline/strandline/internal/objcache/wire"
 )
 
 // TestCacheAsksForTokens: an instance lets nobody read or delete without a token and a

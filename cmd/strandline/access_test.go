@@ -22,9 +22,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/internal/harness/tlstest"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 // keyring is a token file and, for each name in it, the token in a file of its own.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 // tokenVariable holds the token to present, where a file is unhandy. It is no flag: a

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/acklevel"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier"
 )
 

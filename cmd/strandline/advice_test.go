@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func (a *app) printAlarms(alarms []health.Alarm) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

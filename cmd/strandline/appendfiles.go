@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // fileList is the repeatable --file. Its type is still the released one, and it does not split at commas.

@@ -9,8 +9,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 const (

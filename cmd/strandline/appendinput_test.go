@@ -12,8 +12,8 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 func TestInputPausedMidLine(t *testing.T) {

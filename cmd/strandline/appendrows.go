@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // TestReadChunks: lines come in order, each once, in chunks within the bound; a line that is

@@ -9,7 +9,7 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 

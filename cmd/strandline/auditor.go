@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func (a *app) auditorCommand() *cobra.Command {

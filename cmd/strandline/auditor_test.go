@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // TestAuditorRefusesFlags that cannot be meant.

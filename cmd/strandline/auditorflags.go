@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/server/settings"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/settle"
 )

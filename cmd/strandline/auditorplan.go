@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/strandline/strandline/auditor"
-	"github.com/strandline/strandline/internal/service/dryrun"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/auditor/dryrun"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/auditor"
-	"github.com/strandline/strandline/internal/service/dryrun"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/auditor/dryrun"
 	"github.com/strandline/strandline/reap"
 )
 

@@ -8,11 +8,11 @@ import (
 	"net"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // auditorLooks is how often an auditor's pulse is taken; what it may miss is its grace, and

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"

@@ -7,13 +7,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/objcache"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/server/telemetry"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 )
 
 // backendFlags say where bucket and catalog are.

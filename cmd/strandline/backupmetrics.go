@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/protocol/telemetry"
 	"github.com/strandline/strandline/internal/recovery/backup"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/telemetry"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/backup"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 func (a *app) backupPruneCommand() *cobra.Command {

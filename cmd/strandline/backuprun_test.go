@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/server/telemetry"
 )
 
 func TestBackupRun(t *testing.T) {

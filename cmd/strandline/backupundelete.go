@@ -18,9 +18,9 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/undelete"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 func (a *app) backupVerifyCommand() *cobra.Command {

@@ -10,8 +10,8 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/selftest/storebench"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/objstore"
 )
 

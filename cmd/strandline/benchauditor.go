@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/selftest/auditbench"
 	"github.com/strandline/strandline/internal/selftest/storebench"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 // auditorBench is bench auditor's flags.

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline/strandline/internal/protocol/console"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/objcache/instance"
+	"github.com/strandline/strandline/internal/console"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/objstore"
 )
 

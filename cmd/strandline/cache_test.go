@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/objcache/instance"
+	"github.com/strandline/strandline/internal/objcache/instance"
 )
 
 // startCache runs an instance of the object cache until the test ends.

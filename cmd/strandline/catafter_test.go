@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 func TestCatAfterAndOffset(t *testing.T) {

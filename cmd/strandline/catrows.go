@@ -18,13 +18,13 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/otlp/otlprow"
 	"github.com/strandline/strandline/internal/protocol/direct"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/otlprow"
-	"github.com/strandline/strandline/internal/protocol/rowformat"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/stack"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/stack"
 )
 
 // offsetFlag is a Kafka offset, or nil. Unlike pflag's integers, it does not read 010 as octal.

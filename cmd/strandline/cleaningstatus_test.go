@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func TestStatusReportsCleaning(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/timetext"
-	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 // knobsInCode are the flags of the services, by command.
@@ -35,7 +35,7 @@ func TestEveryKnobIsDescribed(t *testing.T) {
 			}
 			k, found := settings.Find(command, f.Name)
 			if !found {
-				t.Errorf("--%s of %s has no row in internal/service/settings/table.go", f.Name, command)
+				t.Errorf("--%s of %s has no row in internal/server/settings/table.go", f.Name, command)
 				return
 			}
 			used[k.Name+fmt.Sprint(k.Commands)] = true

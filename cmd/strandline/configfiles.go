@@ -12,9 +12,9 @@ import (
 
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 	"github.com/strandline/strandline/internal/kafka/login/oauth"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 // fileCheck loads the files that some flags name. It runs if all of them are set, and gets their values.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/browsertest"
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func TestConsoleInBrowser(t *testing.T) {

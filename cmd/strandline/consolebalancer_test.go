@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/browsertest"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // roundRobin sends the requests for each path to its servers in turn.

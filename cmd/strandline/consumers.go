@@ -11,8 +11,8 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/segment"
 )
 

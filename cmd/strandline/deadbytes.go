@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // printDead reports deleted rows that are still stored, if there are any.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func TestCatalogCommandsWithOnlyAServerSet(t *testing.T) {

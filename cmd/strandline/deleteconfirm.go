@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/protocol/direct"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/server/volumes"
 )
 
 func (a *app) quarantineDismiss() *cobra.Command {

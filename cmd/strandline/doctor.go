@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
 )
 

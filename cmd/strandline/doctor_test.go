@@ -18,10 +18,10 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/objstore/fsstore"
 )
 

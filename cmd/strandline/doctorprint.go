@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 )
 
 // examinedOut is a report for machines.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/objstore/doctor"
+	"github.com/strandline/strandline/internal/bucket/doctor"
 )
 
 func TestUncheckedSettingClaimsNoHarm(t *testing.T) {

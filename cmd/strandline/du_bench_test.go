@@ -11,7 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
-	resources "github.com/strandline/strandline/internal/base/usage"
+	resources "github.com/strandline/strandline/internal/selftest/usage"
 	"github.com/strandline/strandline/segment"
 )
 

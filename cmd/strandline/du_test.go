@@ -14,9 +14,9 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/browsertest"
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func (a *app) eventsCommand() *cobra.Command {

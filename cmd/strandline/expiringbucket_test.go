@@ -11,7 +11,7 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func TestExpiringBucket(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/protocol/direct"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // A count reads every catalog entry that is due, so it is limited: briefly where nobody is asked.

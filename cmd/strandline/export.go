@@ -15,10 +15,10 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/export"
+	"github.com/strandline/strandline/internal/export/exportsource"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/export"
-	"github.com/strandline/strandline/internal/service/exportsource"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func TestFullFsyncIsTheDefault(t *testing.T) {

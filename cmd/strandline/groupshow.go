@@ -11,11 +11,11 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/protocol/direct"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 func (a *app) groupsCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/segment"
 )
 

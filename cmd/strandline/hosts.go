@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 // allowedHosts is the value of --allow-host.

@@ -11,8 +11,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/state/assign"
 )
 
 // assumeRole puts credentials limited to one of the shipped policies into the environment, and

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 // flagReview collects the flags that another flag or an argument makes ineffective. It reports those

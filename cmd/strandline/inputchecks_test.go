@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func TestTrimRefusesAmbiguousSeq(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 func (a *app) warnf(format string, args ...any) {

@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/objread"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

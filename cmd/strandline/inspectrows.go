@@ -7,11 +7,11 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/bucket/objread"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/strandline/strandline/internal/broker"
 	kafkarelay "github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/isolation"
+	"github.com/strandline/strandline/internal/server/isolation"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/broker"
 	kafkarelay "github.com/strandline/strandline/internal/kafka/relay"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/isolation"
+	"github.com/strandline/strandline/internal/server/isolation"
 )
 
 func TestKafkaEntryFlags(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/kafka/login/certname"
 	"github.com/strandline/strandline/internal/kafka/login/oauth"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 const defaultOIDCClaim = "sub"

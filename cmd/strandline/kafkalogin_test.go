@@ -16,7 +16,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/oidctest"
 	"github.com/strandline/strandline/internal/harness/tlstest"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 func TestKafkaLoginFlags(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 
 	processes "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // binaries is where the command is compiled to, once a run of the tests.

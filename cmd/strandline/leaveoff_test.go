@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/state/acklevel"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/localtier"
 )
 

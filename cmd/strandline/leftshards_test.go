@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // TestLeftShards: a writer whose disk has unpublished rows of shards that it was not started

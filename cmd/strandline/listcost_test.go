@@ -15,9 +15,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/objstore/faultproxy"
 )
 

@@ -18,13 +18,13 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/console"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/schemas"
-	"github.com/strandline/strandline/internal/protocol/console"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/otlp"
-	"github.com/strandline/strandline/internal/protocol/otlprow"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/otlp"
+	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // listenFlags are the knobs of a process that serves HTTP: up, writer, reader, auditor.

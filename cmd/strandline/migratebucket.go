@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/internal/bucket/objcopy"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/bucketmove"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 func (a *app) migrateBucketCommand() *cobra.Command {

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/node"
 )
 
 const (

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 // fsckWithoutCatalog runs the check of backup verify.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 // exitBrokenPipe is what a shell reports for a process that SIGPIPE ended.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/protocol/otlp"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/state/isolation"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/otlp"
+	"github.com/strandline/strandline/internal/server/isolation"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 func isTerminal(w any) bool {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // peerSilence is how long a connection to another writer may drop packets before it is closed.

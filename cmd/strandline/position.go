@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/export"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/export"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // Importing net/http/pprof registers its handlers on the default mux. This program never serves that

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 // TestPulse: a process is ready while the last good look is no older than its patience, and

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	proc "github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 

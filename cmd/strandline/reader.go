@@ -12,9 +12,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // readerFlags are the knobs of `reader`.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/segment"
 )
 

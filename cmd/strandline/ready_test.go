@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func (d *dataSet) rebuild(t *testing.T) (out node.Rebuilt) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
-	"github.com/strandline/strandline/internal/service/node"
 )
 
 func TestRebuildLossIsReportedUntilAccepted(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 var updateDocs = flag.Bool("update-docs", false, "regenerate docs/reference/cli.md and docs/reference/settings.md")

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 

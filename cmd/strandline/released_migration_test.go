@@ -9,9 +9,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
 

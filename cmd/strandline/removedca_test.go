@@ -19,7 +19,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 func TestRemovedClientCAEndsOpenConnections(t *testing.T) {

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 func (a *app) retentionConfirm() *cobra.Command {

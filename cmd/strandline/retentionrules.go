@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/core/streamops"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 func (a *app) retentionCommand() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 // streams are the process's ends; tests pass buffers.

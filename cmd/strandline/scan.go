@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/protocol/direct"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/kafka/schemas"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 // registryFlag is the URL of --schema-registry.

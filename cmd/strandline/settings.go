@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 // Variables of ours that are no flags.

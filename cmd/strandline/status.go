@@ -11,9 +11,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/catalog/standby"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // maxEntryStatusBytes limits what is read of another writer's response.

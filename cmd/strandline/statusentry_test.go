@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 func TestReshardBeyondTheEntryPorts(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // printKafka prints the addresses as bootstrap.servers takes them.

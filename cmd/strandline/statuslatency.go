@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func (p writerProbe) Liveness(ctx context.Context, address string) (health.Liveness, error) {

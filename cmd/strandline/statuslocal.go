@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 func (a *app) printPromise(report *health.Report) {

@@ -9,9 +9,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/protocol/direct"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -13,12 +13,12 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/protocol/direct"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/protocol/telemetry"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/server/telemetry"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/strandline/strandline/internal/protocol/telemetry"
+	"github.com/strandline/strandline/internal/server/telemetry"
 )
 
 // scraped parses what a process serves, as Prometheus does.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/recovery/check"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // TestLogDurations: a duration in a JSON log is read by people, and by whoever reads flags.

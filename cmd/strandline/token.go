@@ -15,7 +15,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/internal/base/timetext"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 func (a *app) tokenCommand() *cobra.Command {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // topicLimits reads retention.ms and retention.bytes. Without a limit they are Forever and -1.

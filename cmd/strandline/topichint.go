@@ -18,9 +18,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
 )
 
 // topicHint prints a note if a command was given a Kafka topic's name instead of a stream's.

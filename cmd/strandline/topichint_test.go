@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // suggested returns the arguments of the command in a note about a topic.

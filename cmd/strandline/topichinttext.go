@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/settings"
+	"github.com/strandline/strandline/internal/server/settings"
 )
 
 // text explains the mistake, and ends with a command for the topic.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/kafka/importer"
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // importHeap keeps the process under 256 MiB.

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // topologyFlags are the knobs of `topology set`.

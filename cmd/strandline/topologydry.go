@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // wouldDo is a dry run for machines.

@@ -6,9 +6,9 @@ import (
 	"log/slog"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/objstore/doctor"
+	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // setTopology is `topology set`.

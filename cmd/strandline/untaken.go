@@ -7,8 +7,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/packing"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // upgradeEffects leaves out what the deployment already has.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/strandline/strandline/internal/state/formatlevel"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 )
 
 func TestReleasedDataKeepsCompressionAfterTheUpgrade(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/server/health"
+	"github.com/strandline/strandline/internal/server/volumes"
 )
 
 // volumeCheckTime bounds what the check of a volume adds to a shutdown.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/service/volumes"
+	"github.com/strandline/strandline/internal/server/health"
+	"github.com/strandline/strandline/internal/server/volumes"
 )
 
 func volumeID(t *testing.T, disk string) string {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/acklevel"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 func (c *testClient) createAll(all ...kmsg.CreateTopicsRequestTopic) []kmsg.CreateTopicsResponseTopic {

@@ -20,7 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/transactions"
-	"github.com/strandline/strandline/internal/state/isolation"
+	"github.com/strandline/strandline/internal/server/isolation"
 )
 
 // conn is one client connection.

@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/strandline/strandline/internal/state/isolation"
+	"github.com/strandline/strandline/internal/server/isolation"
 )
 
 func TestIsolatedWriterReleasesItsClients(t *testing.T) {

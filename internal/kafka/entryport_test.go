@@ -17,8 +17,8 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/tlstest"
 	"github.com/strandline/strandline/internal/kafka/relay"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 	"github.com/strandline/strandline/segment"
 )
 

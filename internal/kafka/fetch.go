@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 func (c *testClient) createWide(name string, partitions int32) (id [16]byte) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/stack"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/server/stack"
 )
 
 // mirroredConfigs resets 33 configs of each topic, as MirrorMaker does.

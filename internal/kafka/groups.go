@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/kafka/transactions"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest) *kmsg.FindCoordinatorResponse {

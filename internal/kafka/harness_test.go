@@ -17,15 +17,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/service/stack"
-	"github.com/strandline/strandline/internal/state/isolation"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/isolation"
+	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/server/stack"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/login"
 	"github.com/strandline/strandline/internal/kafka/login/oauth"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 // literalIssuer accepts messages of the form "NAME LIFETIME".

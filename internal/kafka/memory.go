@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 

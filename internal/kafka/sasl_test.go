@@ -13,8 +13,8 @@ import (
 
 	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/harness/tlstest"
-	"github.com/strandline/strandline/internal/protocol/tlsfiles"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
 func newToken(name, scopes string) (string, access.Entry) {

@@ -14,13 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/login"
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/stack"
-	"github.com/strandline/strandline/internal/state/isolation"
+	"github.com/strandline/strandline/internal/server/isolation"
+	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/server/stack"
 )
 
 // Options configure a Server. Only Memory is required.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/limittest"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 func TestTimeLimitOfARequestWithoutATimeout(t *testing.T) {

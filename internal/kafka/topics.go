@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // refuseRepeats returns an error for each name that occurs more than once, and nil for the others.

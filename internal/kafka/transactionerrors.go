@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/transactions"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // notCoordinatorDelay paces a producer while its coordinator's shard has no owner. Java repeats

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 )
 
 const accountID = "/subscriptions/1234/resourceGroups/group/providers/Microsoft.Storage/storageAccounts/acme"

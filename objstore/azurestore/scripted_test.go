@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/objstore/internal/retrying"
 	"github.com/strandline/strandline/objstore/storetest"

@@ -21,8 +21,8 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/atonce"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
 )

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/export"
-	"github.com/strandline/strandline/internal/service/exportsource"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/export"
+	"github.com/strandline/strandline/internal/export/exportsource"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 	"github.com/strandline/strandline/segment"

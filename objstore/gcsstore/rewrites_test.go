@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 	"github.com/strandline/strandline/objstore/internal/retrying"
 )

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/objstore/internal/s3express"
 	"github.com/strandline/strandline/objstore/internal/s3test"
 )

@@ -16,10 +16,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"

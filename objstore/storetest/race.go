@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/atonce"
 )
 
 func raceCases() []testCase {

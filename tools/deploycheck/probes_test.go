@@ -16,7 +16,7 @@ import (
 func served(t *testing.T) (out []string) {
 	t.Helper()
 	var document struct{ Paths map[string]map[string]any }
-	if err := strict.Unmarshal([]byte(read(t, "../../internal/protocol/httpapi/openapi.yaml")), &document); err != nil {
+	if err := strict.Unmarshal([]byte(read(t, "../../internal/httpapi/openapi.yaml")), &document); err != nil {
 		t.Fatal(err)
 	}
 	for p, verbs := range document.Paths {

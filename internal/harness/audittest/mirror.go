@@ -3,8 +3,8 @@ package audittest
 import (
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/absorb"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 var testRun = Run{ReadGrace: time.Minute, OrphanGrace: 5 * time.Minute, Epochs: 2, Chains: 18, DatabaseRestarts: 3, TransactionalIDs: 6}

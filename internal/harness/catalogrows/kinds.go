@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/storage/streambatch"
 )
 
 // Kind is a table's name, optionally followed by a space and a part of the table.

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 

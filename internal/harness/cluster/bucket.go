@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/check"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier/wal"
 )
 

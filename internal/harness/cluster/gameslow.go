@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 const (

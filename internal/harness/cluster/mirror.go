@@ -5,7 +5,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // mirrorFaults destroy the only copy of unpublished rows besides the mirror.

@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/objstore/miniostore"

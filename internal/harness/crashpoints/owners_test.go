@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/recovery/check"

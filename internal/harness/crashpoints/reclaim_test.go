@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"

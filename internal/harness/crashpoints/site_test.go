@@ -12,10 +12,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/recovery/check"

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"

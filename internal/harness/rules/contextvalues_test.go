@@ -20,13 +20,13 @@ var contextValues = map[string]string{
 
 	"internal/base/unwrap requestKey{}":         "crosses wrappers of the released catalog.Catalog, to find the driver",
 	"internal/recovery/journal batchKey{}":      "crosses the released catalog.Catalog, to collect changes for one journal record",
-	"internal/state/standby unconfirmedKey{}":   "crosses the released catalog.Catalog, to read without the standby",
+	"internal/catalog/standby unconfirmedKey{}": "crosses the released catalog.Catalog, to read without the standby",
 	"internal/recovery/witness readingKey{}":    "crosses the released catalog.Catalog, to name the chain that is read",
 	"internal/recovery/witness registeredKey{}": "crosses the released catalog.Catalog, to read only registered slots",
 
-	"internal/protocol/httpapi socketKey{}":        "net/http passes only a context from a connection to its handlers",
+	"internal/httpapi socketKey{}":                 "net/http passes only a context from a connection to its handlers",
 	"internal/kafka/kafkaclient oauth2.HTTPClient": "package oauth2 takes its HTTP client in no other way",
-	"internal/protocol/otlp cutKey{}":              "gRPC passes only a context from its tap to a handler",
+	"internal/otlp cutKey{}":                       "gRPC passes only a context from its tap to a handler",
 
 	"objstore/gcsstore oauth2.HTTPClient":    "package oauth2 takes its HTTP client in no other way",
 	"objstore/internal/retrying key{}":       "crosses the released objstore.Driver and the S3 SDKs, to tell the transport that a retry follows",

@@ -25,14 +25,14 @@ const root = "../../.."
 func TestServingLayers(t *testing.T) {
 	wire := []string{"net/http", "google.golang.org/grpc", "github.com/twmb/franz-go"}
 	forbidden := map[string][]string{
-		"internal/service/broker":     wire,
+		"internal/broker":             wire,
 		"internal/kafka/topics":       wire,
 		"internal/kafka/groups":       wire,
-		"internal/service/lag":        wire,
+		"internal/server/lag":         wire,
 		"internal/kafka/transactions": wire,
-		"internal/protocol/httpapi":   {module + "/internal/service/node", module + "/internal/state/assign"},
-		"internal/kafka":              {"net/http", module + "/internal/service/node", module + "/internal/protocol/httpapi"},
-		"internal/protocol/otlp":      {module + "/internal/service/node", module + "/internal/protocol/httpapi", module + "/coldload", module + "/catalog"},
+		"internal/httpapi":            {module + "/internal/node", module + "/internal/assign"},
+		"internal/kafka":              {"net/http", module + "/internal/node", module + "/internal/httpapi"},
+		"internal/otlp":               {module + "/internal/node", module + "/internal/httpapi", module + "/coldload", module + "/catalog"},
 	}
 	storage := regexp.MustCompile(`\b(localtier\.(Writer|Open)|coldload\.(Reader|New)|streamops\.(Manager|New)|broker\.(Writer|Reader|Trimmer|Log|StreamView))\b|\.(State|Parts|TopicLog|WithAllRows)\(`)
 	for _, file := range goFiles(t) {

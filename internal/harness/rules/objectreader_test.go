@@ -22,7 +22,7 @@ var (
 func objectReadViolations(files []sourceFile) (found []string) {
 	readers := findStoreReaders(files)
 	for _, file := range files {
-		if withinAny(file.dir(), "segment", "internal/storage/objread") {
+		if withinAny(file.dir(), "segment", "internal/bucket/objread") {
 			continue
 		}
 		for _, name := range findNodes[*ast.SelectorExpr](file.syntax) {

@@ -74,9 +74,9 @@ func TestProductSourceOmitsTestsAndHarnesses(t *testing.T) {
 		parsed[file.path] = true
 	}
 	for name, want := range map[string]bool{
-		"localtier/doc.go":                             true,
-		"internal/harness/rules/doc.go":                false,
-		"internal/state/statetable/statetable_test.go": false,
+		"localtier/doc.go":                               true,
+		"internal/harness/rules/doc.go":                  false,
+		"internal/catalog/statetable/statetable_test.go": false,
 	} {
 		if parsed[name] != want {
 			t.Errorf("%s: parsed %t, want %t", name, parsed[name], want)

@@ -30,7 +30,7 @@ func handWrittenConflictLoops(files []sourceFile) (found []string) {
 	}
 	predicates := conflictPredicates(files)
 	for _, file := range files {
-		if !writesState[file.dir()] || file.path == "internal/state/statetable/retry.go" {
+		if !writesState[file.dir()] || file.path == "internal/catalog/statetable/retry.go" {
 			continue
 		}
 		for _, loop := range findNodes[ast.Stmt](file.syntax) {

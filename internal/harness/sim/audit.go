@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/settle"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

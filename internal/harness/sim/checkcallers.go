@@ -5,7 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
-	"github.com/strandline/strandline/internal/storage/verbs"
 )
 
 const heartbeatLost = "acknowledged heartbeat lost"

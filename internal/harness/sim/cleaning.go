@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/powercut"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/segment"
 )
 

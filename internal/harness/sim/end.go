@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // importLoad is what a run with imports does. The zero value is a run without them.

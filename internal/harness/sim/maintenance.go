@@ -4,9 +4,9 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/recovery/catalogfailover"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
-	"github.com/strandline/strandline/internal/state/acklevel"
 )
 
 // maintenanceLoad is how often the database is interrupted without losing an acknowledged commit.

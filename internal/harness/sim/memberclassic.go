@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // classicMember uses JoinGroup and SyncGroup, with eager rebalancing.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // consumerMember uses the consumer protocol (KIP-848). It keeps consuming a revoked partition until

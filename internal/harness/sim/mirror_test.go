@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -3,8 +3,8 @@ package sim
 import (
 	"fmt"
 
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
-	"github.com/strandline/strandline/internal/state/mirror"
 	"github.com/strandline/strandline/segment"
 )
 

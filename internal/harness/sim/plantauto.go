@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

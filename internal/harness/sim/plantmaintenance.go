@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/acklevel"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
 )
 
 // losesZone kills one of three writers with a database that loses commits, although it is declared lossless.

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // transactionPlants are bugs in Kafka transactions. Random runs find them all.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // probeTime is how long a probe takes in a run without listeners.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 )
 

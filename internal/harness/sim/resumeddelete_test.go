@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

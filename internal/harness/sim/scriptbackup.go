@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/assign"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 )
 

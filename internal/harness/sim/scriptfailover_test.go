@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 )
 

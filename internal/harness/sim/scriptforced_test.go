@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/service/health"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier"
 )
 

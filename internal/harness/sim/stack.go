@@ -60,7 +60,7 @@ func stackOf(pcs []uintptr) *callStack {
 func (s *callStack) add(pc uintptr) {
 	f, _ := runtime.CallersFrames([]uintptr{pc}).Next()
 	h := fnv.New64a()
-	if !strings.HasPrefix(f.Function, "github.com/strandline/strandline/internal/storage/verbs.") {
+	if !strings.HasPrefix(f.Function, "github.com/strandline/strandline/internal/catalog/verbs.") {
 		_, _ = h.Write([]byte(f.Function))
 	}
 	s.functions = append(s.functions, f.Function)

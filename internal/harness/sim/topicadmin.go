@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/acklevel"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/kafka/transactions"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // transactor is a transactional producer. Like Java's, it raises its epoch after a request whose result

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // An operator's requests work on any process, so that they do not depend on a running coordinator.

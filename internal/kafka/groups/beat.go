@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // Beat serves a member of the consumer protocol, which joins, stays and leaves with this one request.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 

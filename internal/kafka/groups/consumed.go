@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // A group whose consumers have joined it consumes the topics that it subscribes to, was assigned or

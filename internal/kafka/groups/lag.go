@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/access"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 const (

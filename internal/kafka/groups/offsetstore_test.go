@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/state/forgotten"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // meteredState counts the bytes of offsets and topics that are written and read.

@@ -1,9 +1,9 @@
 package groups
 
 import (
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // What the operations on groups need.

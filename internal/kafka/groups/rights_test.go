@@ -4,10 +4,10 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 func TestPrincipalNeedsACLsForGroups(t *testing.T) {

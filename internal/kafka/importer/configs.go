@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 const (

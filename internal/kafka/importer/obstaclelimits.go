@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // checkPartitionTotal has the target validate a few large topics with all the new partitions. The target

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 func TestDryRunReportsEveryObstacleOfATopic(t *testing.T) {

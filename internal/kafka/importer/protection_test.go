@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 func TestAProtectedCopyFollowsOnlyItsSource(t *testing.T) {

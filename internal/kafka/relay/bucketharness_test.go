@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/objstore"
 )
 

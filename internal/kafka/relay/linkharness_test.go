@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // linkPipe is a connection in memory that can be half closed.

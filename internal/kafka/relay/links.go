@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/objstore"
 )
 

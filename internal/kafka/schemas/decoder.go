@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/strandline/strandline/internal/protocol/rowformat"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 const (

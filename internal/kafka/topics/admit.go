@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/storage/dbsession"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
 )
 
 // recheckPause limits the queries that refused clients can cause.

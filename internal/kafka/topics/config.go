@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // TopicConfig is one setting of a topic.

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/storage/dbsession"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // A topic is deleted in three steps, each of which any process can repeat:

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // deletionProgress is this process's part in deleting a marked topic.

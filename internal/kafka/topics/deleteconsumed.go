@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // Kafka Streams deletes the records of a repartition topic as soon as it has committed their results.

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bucket/slotread"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/storage/slotread"
-	"github.com/strandline/strandline/internal/storage/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/localtier"
 )
 

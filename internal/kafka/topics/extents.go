@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 

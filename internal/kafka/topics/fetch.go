@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 

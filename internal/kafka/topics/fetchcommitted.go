@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // Every source of a fetch yields all rows, and each part decides what to emit. Aborted rows count

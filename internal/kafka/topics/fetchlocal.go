@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // sessionSweep is how often a session examines its idle partitions, which keeps their ends loaded.

@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/memlimit"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 

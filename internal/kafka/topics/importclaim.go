@@ -8,9 +8,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // An importer continues at a partition's end, so it would take any record there for one of its own. A

@@ -10,11 +10,11 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/core/streamops"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 )
 
 // Each round fails another query of a consumer that was waiting at offset 0.

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/formatlevel"
 )
 
 // ErrImport refuses an importer's request because of the state of the topic or the deployment.

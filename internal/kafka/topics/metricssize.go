@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/standby"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/standby"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/standby"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/standby"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // namesakePatience is short, because an append must not wait for an unreachable catalog.

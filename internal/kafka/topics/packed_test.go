@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

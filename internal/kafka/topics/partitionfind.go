@@ -8,9 +8,9 @@ import (
 	"math"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/storage/slotread"
 	"github.com/strandline/strandline/segment"
 )
 

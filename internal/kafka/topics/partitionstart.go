@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/storage/dbsession"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // A log runs one download at a time. One starts when a replay has less than half of its allowance, and

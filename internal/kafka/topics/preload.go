@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/storage/dbsession"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
 )
 
 // loadPatience is how long a request waits for Preload. It then serves the partitions that are ready.

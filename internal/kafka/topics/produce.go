@@ -8,10 +8,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/internal/base/namespace"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier"
 )
 

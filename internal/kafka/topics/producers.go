@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // ProducerState is what a partition's leader knows about an idempotent or transactional producer.

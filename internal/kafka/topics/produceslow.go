@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // A partition's first batch after a takeover can need the bucket, to find the next offset. It would

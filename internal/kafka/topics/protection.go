@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 const protectionConfig = streamops.ProtectionConfig

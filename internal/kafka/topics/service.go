@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
 )
 
 // Service serves the topics of one process. It is safe for concurrent use. Its own methods check no

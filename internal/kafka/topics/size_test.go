@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // sizedPartitions is one for each codec.

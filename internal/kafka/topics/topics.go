@@ -11,10 +11,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // The error kinds of topics. Operations also return access.ErrForbidden, localtier.ErrNotOwner (see

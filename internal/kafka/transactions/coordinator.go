@@ -10,13 +10,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
 )
 

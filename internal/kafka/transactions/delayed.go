@@ -1,8 +1,8 @@
 package transactions
 
 import (
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // A request does not name its transaction, so a delayed one could open or end a later one (KAFKA-17754).

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // Delayed offsets would join a later transaction, and the group would skip or repeat records. The rule is

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // End commits or aborts the producer's transaction. Repeating it succeeds until the next one begins.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/formatlevel"
 )
 
 // expireEvery is how often idle IDs are dropped from memory, and expired or superseded ones from the catalog.

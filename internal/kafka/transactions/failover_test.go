@@ -7,12 +7,12 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/service/broker"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/catalogfailover"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier"
 )
 

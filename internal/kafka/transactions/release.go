@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/state/formatlevel"
 )
 
 // releaseTime is how long Stop may delay a shutdown.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // maxMatches bounds the result of a delete, which lists a binding once for each filter that selects it.

@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // Kafka's limits. The upper one also bounds the cost of a PLAIN login.

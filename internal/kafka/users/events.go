@@ -7,8 +7,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // The kinds of events. Their subject is the principal whose rights changed.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // loadTime limits how long a load that hangs can delay the next one.

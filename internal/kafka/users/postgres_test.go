@@ -7,12 +7,12 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/users"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 func TestPostgresRestoreBringsNoRightBack(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 // ErrDisabled is the result of every request to a process that authenticates nobody.

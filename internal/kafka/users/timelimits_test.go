@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/limittest"
-	"github.com/strandline/strandline/internal/service/broker"
 )
 
 func TestTimeLimitOfLoadingUsers(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/service/access"
-	"github.com/strandline/strandline/internal/service/broker"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/base/advice"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/timetext"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 

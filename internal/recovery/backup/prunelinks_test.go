@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/recovery/backup"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore/faultstore"
 )
 

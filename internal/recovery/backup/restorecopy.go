@@ -9,10 +9,10 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -10,11 +10,11 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/bucket/footercache"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/footercache"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/objstore"
 )
 

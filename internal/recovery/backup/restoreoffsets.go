@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline/strandline/internal/bucket/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/storage/objcopy"
-	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

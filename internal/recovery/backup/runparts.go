@@ -7,8 +7,8 @@ import (
 	"io"
 	"sync"
 
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 )
 

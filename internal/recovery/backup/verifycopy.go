@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

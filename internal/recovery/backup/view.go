@@ -7,9 +7,9 @@ import (
 	"io"
 	"slices"
 
+	"github.com/strandline/strandline/internal/bucket/overlay"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/storage/overlay"
 	"github.com/strandline/strandline/objstore"
 )
 

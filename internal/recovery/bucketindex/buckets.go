@@ -7,12 +7,12 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bucket/footercache"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/storage/footercache"
-	"github.com/strandline/strandline/internal/storage/objcopy"
-	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -9,10 +9,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/backup"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // Location names a deployment's buckets or a backup.

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/strandline/strandline/internal/bucket/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/storage/objcopy"
-	"github.com/strandline/strandline/internal/storage/objread"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/node"
 )
 
 // catalogCacheBytes leaves most of the memory to the rebuild and to the rows in flight.

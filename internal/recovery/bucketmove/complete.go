@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

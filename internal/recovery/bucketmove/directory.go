@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/strandline/strandline/internal/bucket/objcopy"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

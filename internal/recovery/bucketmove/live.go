@@ -10,9 +10,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"

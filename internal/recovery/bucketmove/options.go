@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -2,7 +2,7 @@ package check
 
 import (
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
-	"github.com/strandline/strandline/internal/state/mirrortable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // transactionExplainer amends the explanation of a live row with the outcome of its Kafka transaction.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // transactions reports records that would stop readers, or show them aborted rows.

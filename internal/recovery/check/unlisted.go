@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,9 +9,9 @@ import (
 	"strconv"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // A copy of offsets becomes dormant once two stored cuts have it. Incremental cuts do not read it,

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

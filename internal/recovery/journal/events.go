@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // An event is stored in the catalog before its change's entry takes a number, so every checkpoint

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // unlinkedPrefix has one state record for each stored change entry that no other names yet.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/tiertest"
-	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // Recorder stores the events of one request, once each, however many attempts the request makes.

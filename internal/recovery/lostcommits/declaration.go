@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // Failover is what the operator has declared about the database's failovers.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // Catalog is what the rule needs, besides a state store.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

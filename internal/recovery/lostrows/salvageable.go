@@ -6,7 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/unwrap"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/storage/objread"
 )
 
 const restoredOffsetsNote = "Group offsets are those last saved in the bucket, by an auditor (every 5 minutes) or a writer that stopped cleanly. Any later commits are undone, and consumers then read those records again."

@@ -13,8 +13,8 @@ import (
 
 	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/catalog/sqlite"
-	"github.com/strandline/strandline/internal/base/usage"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
+	"github.com/strandline/strandline/internal/selftest/usage"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/objstore/memstore"

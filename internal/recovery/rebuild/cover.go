@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/forgotten"
+	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

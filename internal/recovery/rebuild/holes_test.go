@@ -13,12 +13,12 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/state/formatlevel"
-	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

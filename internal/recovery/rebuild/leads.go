@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
-	"github.com/strandline/strandline/internal/state/assign"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

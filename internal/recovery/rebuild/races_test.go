@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

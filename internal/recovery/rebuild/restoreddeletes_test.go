@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/objread"
+	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

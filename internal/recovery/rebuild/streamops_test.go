@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // storedCut is a complete entry with a cut of the transactions. There can be thousands, so their

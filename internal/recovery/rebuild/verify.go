@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

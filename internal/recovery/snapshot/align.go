@@ -6,9 +6,9 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/storage/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 

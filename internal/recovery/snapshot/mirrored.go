@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/mirror"
 )
 
 // ExpectMirrorKeys takes the MirrorKeys of an earlier snapshot. Later rounds request those that a listing lacks by name.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/storage/overlay"
+	"github.com/strandline/strandline/internal/bucket/overlay"
 	"github.com/strandline/strandline/objstore"
 )
 

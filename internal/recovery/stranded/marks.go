@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // OwnMarks changes a holder's marks. Its deletes are conditional, because one that the database applies

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // afterRebuild is how long every shard counts as outstanding after a rebuild, which loses the marks.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/storage/objcopy"
+	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/segment"
 )
 

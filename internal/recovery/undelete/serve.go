@@ -9,13 +9,13 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/protocol/httpapi"
-	"github.com/strandline/strandline/internal/service/broker"
-	"github.com/strandline/strandline/internal/service/memlimit"
-	"github.com/strandline/strandline/internal/service/stack"
+	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/server/stack"
 	"github.com/strandline/strandline/localtier"
 )
 

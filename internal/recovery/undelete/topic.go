@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/importer"
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
@@ -17,7 +18,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"

@@ -2,7 +2,7 @@ package witness
 
 import (
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

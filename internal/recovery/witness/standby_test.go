@@ -9,10 +9,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/memory"
-	"github.com/strandline/strandline/internal/core/streamops"
+	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/service/node"
-	"github.com/strandline/strandline/internal/storage/verbs"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"

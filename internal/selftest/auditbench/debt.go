@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"

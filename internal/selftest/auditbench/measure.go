@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/usage"
+	"github.com/strandline/strandline/internal/selftest/usage"
 	"github.com/strandline/strandline/objstore"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/selftest/storebench"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/doctor"
 	"github.com/strandline/strandline/segment"
 )
 

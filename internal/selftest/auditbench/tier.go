@@ -12,12 +12,12 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/selftest/storebench"
-	"github.com/strandline/strandline/internal/storage/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/bare"
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/catalog/bare"
 )
 
 // place is one throw-away catalog.

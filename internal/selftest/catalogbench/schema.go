@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/catalog/bare"
 	"github.com/strandline/strandline/catalog/postgres"
+	"github.com/strandline/strandline/internal/catalog/bare"
 )
 
 // statementTimeout is generous: a verb that takes long is what is measured, not an error.

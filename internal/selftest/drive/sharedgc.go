@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/auditor"
-	"github.com/strandline/strandline/internal/service/node"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )

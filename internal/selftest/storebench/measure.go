@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline/strandline/internal/base/usage"
+	"github.com/strandline/strandline/internal/selftest/usage"
 )
 
 // sample is one measurement of one contender.

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/internal/timeout"

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/dbsession"
 	"github.com/strandline/strandline/segment"
 )
 

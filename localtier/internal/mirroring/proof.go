@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )

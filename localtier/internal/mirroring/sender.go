@@ -15,10 +15,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/state/mirror"
-	"github.com/strandline/strandline/internal/state/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"

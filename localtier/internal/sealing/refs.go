@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/absorb"
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/mirrortable"
-	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/streams/reflimit"
 )
 
 // CountRefs adds a registered slot to the backlog that paces the shard's early seals.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/storage/reflimit"
+	"github.com/strandline/strandline/internal/streams/reflimit"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"

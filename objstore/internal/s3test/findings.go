@@ -12,8 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/minio/minio-go/v7"
 
+	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/objstore/internal/atonce"
 )
 
 // finding is one thing that was found of the pinned servers and client libraries, and

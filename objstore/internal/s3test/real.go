@@ -11,9 +11,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/atonce"
 	"github.com/strandline/strandline/objstore/internal/retrying"
 	"github.com/strandline/strandline/objstore/storetest"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
-	"github.com/strandline/strandline/internal/service/health"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/segment"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/internal/state/mirror"
+	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/objstore/faultproxy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // IndexKey is the state record that every change rewrites, so that writers poll only one.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // Restored is what a rebuild must report about the users and ACLs.

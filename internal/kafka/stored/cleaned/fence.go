@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // Once an abort is forgotten, any row of it reads as committed. So the auditor first has each owner

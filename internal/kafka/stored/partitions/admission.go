@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 const (

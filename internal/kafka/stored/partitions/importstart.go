@@ -8,9 +8,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/storage/dbsession"
 )
 
 // An imported partition whose first records were deleted starts at a saved End, which uses no seqs.

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/segment"
 )
 

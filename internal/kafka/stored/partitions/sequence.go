@@ -7,9 +7,9 @@ import (
 	"math"
 	"strings"
 
-	"github.com/strandline/strandline/internal/base/namespace"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/namespace"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/segment"
 )
 

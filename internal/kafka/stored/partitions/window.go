@@ -5,7 +5,7 @@ import (
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/storage/producerwindow"
+	"github.com/strandline/strandline/internal/streams/producerwindow"
 )
 
 // ErrProducerLimit refuses the batch of a producer that the window has no space for.

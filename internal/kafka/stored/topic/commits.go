@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // A group's offsets in a topic are in a main record, and in pages that override it for the partitions

@@ -6,7 +6,7 @@ import (
 	"maps"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // DefaultsKey holds the Defaults. It is written together with ChangedKey, and is never deleted.

@@ -8,8 +8,8 @@ import (
 	"math"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/internal/bucket/slotread"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

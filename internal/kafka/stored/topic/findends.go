@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/slotread"
-	"github.com/strandline/strandline/internal/storage/streambatch"
+	"github.com/strandline/strandline/internal/bucket/slotread"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // importRecord is the part of a topic's record that imports and native appends need.

@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/objread"
-	"github.com/strandline/strandline/internal/storage/slotread"
+	"github.com/strandline/strandline/internal/bucket/objread"
+	"github.com/strandline/strandline/internal/bucket/slotread"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 

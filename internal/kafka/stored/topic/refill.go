@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // If a partition loses its last rows during an import, its end moves back, and the importer copies

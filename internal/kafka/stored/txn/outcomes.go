@@ -11,8 +11,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/state/statetable"
-	"github.com/strandline/strandline/internal/storage/dbsession"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 const (

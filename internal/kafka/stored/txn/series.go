@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // By default Flink's sink uses each ID once, and names it PREFIX-TASK-CHECKPOINT. The IDs of one task are a

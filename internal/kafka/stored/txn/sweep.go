@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/state/statetable"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // LogTimeouts reports transactions that were aborted at their deadline.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
-	"github.com/strandline/strandline/internal/state/statetable"
 )
 
 // LocateOpen is ReadOpen for a caller that must know where all open rows can be (I14). A failover can lose

@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/segment"
+)
+
+// mayHaveTransactions reports false if it cannot tell.
+func (b *Broker) mayHaveTransactions(ctx context.Context, stream string) bool {
+	if partition, err := b.isPartition(ctx, stream); err != nil || !partition {
+		return false
+	}
+	if b.outcomes.Cached().Used() {
+		return true
+	}
+	view, err := b.outcomes.Refresh(ctx)
+	return err == nil && view.Used()
+}
+
+// mayHaveHoles reports whether a stream is a partition of an imported topic, and false if it cannot tell.
+func (b *Broker) mayHaveHoles(ctx context.Context, stream string) bool {
+	prefix := b.PrefixCache().Get()
+	if !prefix.Has(stream) {
+		return false
+	}
+	name, _, _ := prefix.Parse(stream)
+	imported, err := topic.HasImport(ctx, b.State(), name)
+	return err == nil && imported
+}
+
+// skipTrailing moves a cursor as an empty pull would. It leaves errors for the next pull to report.
+func (s *Session) skipTrailing(ctx context.Context, id streamops.CursorID) {
+	at, err := s.streams.PeekCursor(ctx, id)
+	if err != nil {
+		return
+	}
+	commits, terms := commitFilter{broker: s.Broker}, s.termsOf(ctx, id.Stream)
+	for range commits.rows(ctx, Range{From: at.From, Token: at.Token, Limit: 1}, s.unreadRows(ctx, id, terms)) {
+		return
+	}
+	// Passing a takeover that the consumer has not seen would hide it from streamops.BareAck.
+	if epoch, term := at.Pulled(); terms(epoch) > term || commits.skipped.Epoch == epoch && commits.skipped.Term > term {
+		return
+	}
+	s.skipAborted(ctx, id, at, commits.skipped)
+}
+
+// skipAborted moves a cursor past the aborted rows up to last, or past cleaned ones if that is zero.
+func (s *Session) skipAborted(ctx context.Context, id streamops.CursorID, opened streamops.Opened, last segment.Token) {
+	// The consumer has no row to acknowledge them with. The response is correct without this.
+	var err error
+	if last.Seq != 0 {
+		err = s.streams.Skip(ctx, id, opened, last)
+	} else {
+		err = s.streams.SkipCleaned(ctx, id, opened)
+	}
+	if err != nil {
+		s.opts.Logger.WarnContext(ctx, "could not move a cursor past aborted rows", "stream", id.Stream, "cursor", id.Name, "err", err)
+	}
+}

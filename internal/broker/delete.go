@@ -1,0 +1,301 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// DeleteOptions apply to trims and deletes.
+type DeleteOptions struct {
+	// IfLast deletes only if the stream's last row is at this position, or with "none", if it is
+	// empty. Otherwise the error is a *localtier.ConditionError.
+	IfLast string
+	// Purge schedules the early removal of a deleted stream's rows from the bucket.
+	Purge bool
+	// Force proceeds without an owner that cannot be reached. A delete then leaves the unpublished
+	// rows for that owner to delete, and a trim skips them. It never skips mirrored rows.
+	Force bool
+}
+
+// Deleted is the result of a trim or a delete.
+type Deleted struct {
+	catalog.Stream
+	// Unchanged means that a trim found no row to delete.
+	Unchanged bool
+	// Skipped is the stream's shard if Force was needed.
+	Skipped []segment.Shard
+}
+
+// checkTrimmer returns nil if this process can delete a stream's rows.
+func (e *epoch) checkTrimmer(ctx context.Context, stream string) error {
+	if err := segment.CheckStream(stream); err != nil || e.trimmer != nil {
+		return err
+	}
+	return cmp.Or(e.servedElsewhere(ctx, stream), ErrCannotDelete)
+}
+
+func (s *Session) checkDelete(ctx context.Context, stream string) error {
+	if err := s.AuthorizeStream(access.Admin, stream); err != nil {
+		return err
+	}
+	if err := s.checkTrimmer(ctx, stream); err != nil {
+		return err
+	}
+	return streamops.CheckStreamUnprotected(ctx, s.State(), stream)
+}
+
+// Trim permanently deletes a stream's rows before a position.
+func (s *Session) Trim(ctx context.Context, stream string, below Position, o DeleteOptions) (out Deleted, err error) {
+	if err := s.checkDelete(ctx, stream); err != nil {
+		return out, err
+	}
+	defer s.endStreamLeases(ctx, stream, &err)
+	if err := s.checkToken(ctx, stream, below); err != nil {
+		return out, err
+	}
+	if err := checkBareTrim(ctx, s.catalog, stream, below); err != nil {
+		return out, err
+	}
+	change := s.attempting(event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"})
+	mayHaveTrimmed := false
+	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
+		out.Unchanged = !mayHaveTrimmed && hasNoRowBefore(ctx, s.catalog, stream, below.Pos)
+		// Even then the trim runs, because an earlier request may have failed before its journal entry.
+		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+			out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
+			if err == nil && !out.Unchanged {
+				change.committed(ctx)
+			}
+			return err
+		})
+		if out.Unchanged {
+			return err
+		}
+		mayHaveTrimmed = mayHaveTrimmed || !IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound)
+		return change.note(err)
+	})
+	change.finish(ctx)
+	return out, asNoStream(stream, err)
+}
+
+// trim first tries within the published rows. That needs no owner, because it changes the result
+// of no append.
+func (s *Session) trim(ctx context.Context, stream string, o DeleteOptions, apply func(ctx context.Context, hasAllRows bool) error) ([]segment.Shard, error) {
+	if err := s.checkCurrent(ctx, stream); err != nil {
+		return nil, err
+	}
+	if o.IfLast == "" {
+		err := dbsession.Run(ctx, s.catalog, func(ctx context.Context) error { return apply(ctx, false) })
+		if !errors.Is(err, catalog.ErrBeyondTip) && !errors.Is(err, catalog.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return s.WithAllRows(ctx, stream, o, func(ctx context.Context) error { return apply(ctx, true) })
+}
+
+// TrimBefore permanently deletes a stream's rows up to the first whose timestamp is t or later.
+func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o DeleteOptions) (out Deleted, err error) {
+	if err := s.checkDelete(ctx, stream); err != nil {
+		return out, err
+	}
+	defer s.endStreamLeases(ctx, stream, &err)
+	if s.streams == nil {
+		return out, ErrCannotDelete
+	}
+	change := s.attempting(event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"})
+	mayHaveTrimmed := false
+	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, hasAllRows bool) (err error) {
+		trim := s.streams.TrimWithin
+		if hasAllRows {
+			trim = s.streams.TrimBefore
+		}
+		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+			out.Stream, out.Unchanged, err = trim(ctx, stream, t)
+			out.Unchanged = out.Unchanged && !mayHaveTrimmed
+			if err == nil && !out.Unchanged {
+				change.committed(ctx)
+			}
+			return err
+		})
+		if out.Unchanged {
+			return err
+		}
+		mayHaveTrimmed = mayHaveTrimmed || err == nil || IsAny(err, catalog.ErrSessionEnded, catalog.ErrAmbiguous)
+		return change.note(err)
+	})
+	change.finish(ctx)
+	return out, s.mentionStranded(ctx, stream, asNoStream(stream, err))
+}
+
+// Delete permanently deletes every row of a stream that was acknowledged before the call.
+func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (out Deleted, err error) {
+	if err := s.checkDelete(ctx, stream); err != nil {
+		return out, err
+	}
+	defer s.endStreamLeases(ctx, stream, &err)
+	if err := s.checkCurrent(ctx, stream); err != nil {
+		return out, err
+	}
+	d := &streamDeletion{session: s, name: stream, opts: o, change: s.attempting(event{eventDelete, stream, deletedVerb(o.Purge)})}
+	out.Skipped, err = s.withAllRows(ctx, stream, o, d.deleteAll, d.deleteForced)
+	out.Stream = d.result
+	if o.Force && errors.Is(err, catalog.ErrNotFound) && (out.Skipped != nil || s.deleteRecorded(ctx, stream)) {
+		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, d.change.note(nil)
+	}
+	d.change.finish(ctx)
+	if o.IfLast == "" && !o.Force { // a condition cannot be forced
+		err = OfferForce(err)
+	}
+	return out, s.mentionStranded(ctx, stream, err)
+}
+
+// streamDeletion is one call of Delete, across its attempts.
+type streamDeletion struct {
+	session *Session
+	name    string
+	opts    DeleteOptions
+
+	forced bool // the owner's part is in the journal; a second request would cover later rows
+	result catalog.Stream
+	change *attemptedChange
+}
+
+func (d *streamDeletion) deleteAll(ctx context.Context) error {
+	s := d.session
+	if !d.opts.Force && d.opts.IfLast == "" && !s.StreamLog(d.name).Exists() {
+		h, err := s.streamHolder(ctx, d.name, nil, true)
+		if err != nil {
+			return err
+		}
+		if err := s.bindCrashed(ctx, stranded.Name(d.name), d.opts.Purge, h); err != nil {
+			return err
+		}
+	}
+	return d.deletePublished(ctx)
+}
+
+func (d *streamDeletion) deleteForced(ctx context.Context, c segment.Chain) error {
+	if d.session.streams == nil {
+		return ErrCannotDelete
+	}
+	if !d.forced {
+		if err := d.session.streams.Force(ctx, stranded.Name(d.name), d.opts.Purge, c); err != nil {
+			return d.change.note(err)
+		}
+		d.forced = true
+	}
+	return d.deletePublished(ctx)
+}
+
+func (d *streamDeletion) deletePublished(ctx context.Context) error {
+	trimmer := d.session.trimmer
+	err := journal.Batch(ctx, func(ctx context.Context) (err error) {
+		d.result, err = trimmer.DeleteStream(ctx, d.name)
+		onlyUnpublished := d.opts.Force && errors.Is(err, catalog.ErrNotFound) && (d.forced || d.session.deleteRecorded(ctx, d.name))
+		if err == nil || onlyUnpublished {
+			d.change.committed(ctx)
+		}
+		if err != nil || !d.opts.Purge {
+			return err
+		}
+		if err := trimmer.Arm(ctx, catalog.DutyPurge, catalog.StreamID(d.result.ID), "", 0); err != nil {
+			return fmt.Errorf("stream %q is deleted, but its purge was not scheduled; repeat the request: %w", d.name, err)
+		}
+		return nil
+	})
+	if d.result.Deleted { // even if its purge or journal entry failed
+		d.change.attempted, d.change.err = true, nil
+		return err
+	}
+	return d.change.note(asNoStream(d.name, err))
+}
+
+// StillApplies ends the ErrNoStream of a delete or trim that was recorded nevertheless.
+const StillApplies = "the request still applies to any of its rows that await salvage"
+
+// mentionStranded keeps ErrNoStream from suggesting that a delete or a trim had no effect.
+func (b *Broker) mentionStranded(ctx context.Context, stream string, err error) error {
+	if !errors.Is(err, ErrNoStream) || !stranded.HasRecord(ctx, b.State(), stream) {
+		return err
+	}
+	return fmt.Errorf("%w in the log; %s", err, StillApplies)
+}
+
+// deleteRecorded reports whether a delete applies to a stream that may have only stranded rows.
+func (b *Broker) deleteRecorded(ctx context.Context, stream string) bool {
+	d, err := stranded.DeletionOf(ctx, b.State(), stream)
+	return err == nil && d.Deletion != stranded.Deletion{}
+}
+
+func deletedVerb(purge bool) string {
+	if purge {
+		return journal.PurgedVerb
+	}
+	return "deleted"
+}
+
+// checkCurrent refuses a catalog that lacks some of the stream's slots. A change would commit there
+// and then fail. Other errors are left to the change.
+func (b *Broker) checkCurrent(ctx context.Context, stream string) error {
+	if _, err := b.catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrRolledBack) {
+		return fmt.Errorf("nothing was changed in stream %q: %w", stream, err)
+	}
+	return nil
+}
+
+// checkLast evaluates a condition, once the catalog has all of the stream's rows.
+func (s *Session) checkLast(ctx context.Context, stream, ifLast string) error {
+	if ifLast == "" {
+		return nil
+	}
+	p, err := s.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return err
+	}
+	mismatch := conditionError{&localtier.ConditionError{Stream: stream, Expected: ifLast, Current: "none"}}
+	if len(p.Refs) > 0 {
+		mismatch.Current = p.Stream.Last.String()
+	}
+	if ifLast == "none" && len(p.Refs) == 0 {
+		return nil
+	}
+	if ifLast == "none" {
+		return mismatch
+	}
+	want, err := ParsePosition("if_last", ifLast, s.number)
+	if err != nil {
+		return err
+	}
+	if err := s.checkBareSeq(ctx, stream, want.BareEnd()); err != nil {
+		return err
+	}
+	if p.Stream.Deleted || want.Pos != p.Stream.Last {
+		return mismatch
+	}
+	if err = s.checkToken(ctx, stream, want); errors.Is(err, catalog.ErrForked) {
+		return mismatch
+	}
+	return err
+}
+
+// conditionError words a failed condition for a delete.
+type conditionError struct{ *localtier.ConditionError }
+
+func (e conditionError) Unwrap() error { return e.ConditionError }
+
+func (e conditionError) Error() string {
+	return fmt.Sprintf("the last row of stream %q is %s, expected %s; nothing was deleted: read the newer rows, then retry with the current position",
+		e.Stream, e.Current, e.Expected)
+}

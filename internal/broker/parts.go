@@ -1,0 +1,85 @@
+package broker
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+// Parts are what a broker is built on. Every method that a safety check needs is required here.
+type Parts struct {
+	Catalog   Catalog
+	Reader    Reader
+	Classes   objstore.Classes // for the keys of mirrored rows
+	Trimmer   Trimmer          // nil if the process changes nothing
+	Streams   *streamops.Manager
+	Inspector Inspector
+	Events    EventLog      // nil records no change
+	Cuts      *journal.Cuts // nil: made from Catalog and Classes
+}
+
+// Writer is the part of a *localtier.Writer that the broker uses.
+type Writer interface {
+	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
+	AppendMany(ctx context.Context, appends []localtier.StreamAppend)
+	Confirm(ctx context.Context, shard segment.Shard, term segment.Term, last segment.Seq, ack localtier.Ack) (current bool, _ error)
+	Flush(ctx context.Context) error
+	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
+	Registered(shard segment.Shard) (end segment.ID, replays uint64)
+	Ready() error
+	Term(shard segment.Shard) segment.Term
+	Topics() topic.Log
+
+	Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
+	ShardLog
+	Await(ctx context.Context, shard segment.Shard, seq segment.Seq) error
+	StreamEnds(ctx context.Context, shard segment.Shard, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error)
+	LocalShard(ctx context.Context, shard segment.Shard) (first, next segment.Seq, err error)
+
+	CreateConsumer(ctx context.Context, shard segment.Shard, name string, after segment.Seq) (localtier.ConsumerStatus, error)
+	Ack(ctx context.Context, shard segment.Shard, name string, seq segment.Seq) (localtier.ConsumerStatus, error)
+	RemoveConsumer(ctx context.Context, shard segment.Shard, name string) error
+	Consumers(ctx context.Context, shard segment.Shard) ([]localtier.ConsumerStatus, error)
+	Pull(ctx context.Context, shard segment.Shard, name string, limit int) ([]localtier.ShardRow, error)
+}
+
+// Reader is the part of a *coldload.Reader that the broker uses.
+type Reader interface {
+	RowsWithin(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.Row, error]
+	TailStart(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, n int) (segment.Pos, int, error)
+	SplitRefs(ctx context.Context, refs []*catalog.Ref) ([][]catalog.Ref, error)
+	WatchedFrames(ctx context.Context, refs []*catalog.Ref, w records.Watcher) ([][]byte, error)
+	ShardScanner
+	Check(ctx context.Context, stream string, tok segment.Token) error
+	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error
+}
+
+// Catalog is the part of a catalog.Catalog that every role uses.
+type Catalog interface {
+	ShardCatalog
+	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
+	Chains(ctx context.Context) ([]catalog.ChainRow, error)
+	AckClosed(ctx context.Context, c segment.Chain, consumer string, seq segment.Seq) (catalog.ChainRow, error)
+	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
+	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
+	Topologies(ctx context.Context) ([]catalog.Topology, error)
+	Now(ctx context.Context) (time.Time, error)
+	Session(ctx context.Context) (catalog.Session, error)
+}
+
+// Trimmer is the part of a catalog.Catalog that deletes rows.
+type Trimmer interface {
+	TrimStream(ctx context.Context, name string, pos segment.Pos) (catalog.Stream, error)
+	DeleteStream(ctx context.Context, name string) (catalog.Stream, error)
+	Arm(ctx context.Context, d catalog.Duty, id string, class segment.Class, in time.Duration) error
+}

@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/streams/forgotten"
+	"github.com/strandline/strandline/segment"
+)
+
+// readPublished delivers a stream's published rows, except those that the writer's disk still has.
+// It leaves those to the read of the disk that follows.
+func (r *streamRead) readPublished(ctx context.Context) error {
+	disk, onDisk := r.diskStart(ctx)
+	for atDisk := false; onDisk || r.shared; atDisk = true {
+		ref, start, ok := r.nextRef(ctx)
+		switch {
+		case !ok:
+			return r.readBucket(ctx, r.bounds)
+		case ref == nil:
+			return r.readMirrored(ctx)
+		case onDisk && (atDisk || !start.Less(disk)):
+			if r.cleanedFrom(ctx, ref) {
+				return r.readBucket(ctx, r.bounds)
+			}
+			r.next, r.exists, r.skipped = later(start, disk), true, true
+			return nil
+		case r.shared && !atDisk && ref.Raw <= maxSharedRef && ref.Chunks == 1:
+			return r.readShared(ctx, ref, start)
+		case !onDisk:
+			return r.readBucket(ctx, r.bounds)
+		}
+		b := r.bounds
+		if before := (segment.Pos{Epoch: disk.Epoch, Seq: disk.Seq - 1}); b.To == (segment.Pos{}) || before.Less(b.To) {
+			b.To = before
+		}
+		if err := r.readBucket(ctx, b); err != nil || r.done {
+			return err
+		}
+	}
+	return r.readBucket(ctx, r.bounds)
+}
+
+// cleanedFrom reports whether a ref or a later one may have cleaned rows, which the disk would still
+// return. The disk rarely has settled rows, and only those cost a query.
+func (r *streamRead) cleanedFrom(ctx context.Context, ref *catalog.Ref) bool {
+	hasGaps := func(ref catalog.Ref) bool { return ref.Codec.HasGaps() && ref.Kind.Settled() }
+	if hasGaps(*ref) || !ref.Kind.Settled() || !r.PrefixCache().Get().Has(r.stream) {
+		return hasGaps(*ref)
+	}
+	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: ref.LastPos(), Limit: catalog.MaxPage})
+	return err != nil || slices.ContainsFunc(p.Refs, hasGaps)
+}
+
+// readMirrored delivers the rows after the published ones, unless the writer's disk has them.
+func (r *streamRead) readMirrored(ctx context.Context) error {
+	if r.owned {
+		return nil
+	}
+	if table, err := r.mirror.Table(ctx); table == nil {
+		return err
+	}
+	return r.readBucket(ctx, r.bounds)
+}
+
+// diskStart returns the first position on the writer's disk, if the read should use the disk for
+// published rows. With a time bound it should not, because only the bucket has a time index.
+func (r *streamRead) diskStart(ctx context.Context) (segment.Pos, bool) {
+	log := r.LogOf(r.ChainOf(r.stream))
+	if log.epoch != r.epoch || r.bucketOnly || !r.bounds.Since.IsZero() || !r.bounds.Until.IsZero() {
+		return segment.Pos{}, false
+	}
+	first, next, err := log.Span(ctx)
+	return log.pos(max(first, 1)), err == nil && first < next
+}
+
+// missesNothing reports whether no forgotten stream can have had a row that a resumed read wants.
+func (r *streamRead) missesNothing(ctx context.Context, p *catalog.Plan) bool {
+	if !r.resumed {
+		return true
+	}
+	next, err := forgotten.SkipGap(ctx, statetable.Of(r.catalog), r.stream, r.next, p)
+	return err == nil && next == r.next
+}
+
+// nextRef returns the ref with the read's next published row, and the position to continue at. The
+// ref is nil if no such row is left. If a trim, a loss or an error is in the way, ok is false, and
+// a read of the bucket reports it.
+func (r *streamRead) nextRef(ctx context.Context) (ref *catalog.Ref, start segment.Pos, ok bool) {
+	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: r.next, Limit: 1})
+	fromStart := r.next == segment.Pos{}
+	switch {
+	case err != nil:
+		return nil, start, errors.Is(err, catalog.ErrNotFound) && r.missesNothing(ctx, nil)
+	case !r.missesNothing(ctx, &p):
+		return nil, start, false
+	case !fromStart && r.next.Less(p.LiveFrom):
+		return nil, start, false
+	case len(p.Refs) == 0:
+		ok = !fromStart && !p.Stream.Deleted && p.Stream.Last.Less(r.next)
+		r.exists = r.exists || ok
+		return nil, start, ok
+	}
+	ref = &p.Refs[0]
+	start, live := later(r.next, ref.FirstPos()), later(p.LiveFrom, p.LiveIn(ref.Epoch))
+	if fromStart {
+		return ref, later(start, live), ref.Kind != catalog.RefLost
+	}
+	return ref, start, ref.Kind != catalog.RefLost && !start.Less(live) && ref.PrevLast.Less(r.next)
+}

@@ -1,0 +1,33 @@
+package broker
+
+import (
+	"context"
+	"iter"
+
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/streams/selection"
+	"github.com/strandline/strandline/segment"
+)
+
+// Resumer keeps a position for each stream of a read, and is responsible for detecting trims.
+type Resumer interface {
+	selection.Spans
+	selection.Series
+	// BeforePlans returns a view from before the first scan of the series.
+	BeforePlans() *txn.View
+	// Undecided receives the row at which an open Kafka transaction ends a stream.
+	Undecided(stream string, row segment.Seq)
+}
+
+// ResumePrefix is ReadPrefix for the published rows of one chain that a Resumer selects. Both seqs are inclusive.
+func (s *Session) ResumePrefix(ctx context.Context, resumer Resumer, c segment.Chain, from, to segment.Seq) iter.Seq2[Row, error] {
+	return s.prefixRows(PrefixRead{ByChunk: true}, func(r *prefixRead) error {
+		first, last := segment.Pos{Epoch: c.Epoch, Seq: from}, segment.Pos{Epoch: c.Epoch, Seq: to}
+		if err := s.checkPrefixLosses(ctx, first, last, func(lossy segment.Chain) bool { return lossy == c }); err != nil {
+			return err
+		}
+		r.resumer, r.chain, r.next = resumer, c, from
+		r.ahead, r.beforePlans = resumer.Ahead(), resumer.BeforePlans()
+		return r.readBucket(ctx, to)
+	})
+}

@@ -1,0 +1,158 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/segment"
+)
+
+// DefaultFollowPoll is the default of Options.FollowPoll.
+const DefaultFollowPoll = time.Second
+
+// tipTime limits one poll.
+const tipTime = 10 * time.Second
+
+// tip is how far the bucket has a stream, or a chain.
+type tip struct {
+	next segment.Pos // after the last published row, or zero
+	// closed means that no row can follow.
+	closed bool
+}
+
+// tips polls the catalog for followers, once per interval for each chain and once for all streams.
+type tips struct {
+	catalog catalog.StreamGetter
+	every   time.Duration
+	delays  func() latency.Delays
+	polls   atomic.Int64 // queries so far
+
+	mu    sync.Mutex
+	began time.Time
+	of    map[string]*followed
+}
+
+// followed is a stream or chain that has followers.
+type followed struct {
+	users int
+	poll  *poll // the latest, or nil
+}
+
+// poll is one query, for one chain or for many streams.
+type poll struct {
+	turn   int64
+	number int64         // counts all polls
+	done   chan struct{} // closed once tips and err are set
+	tips   map[string]tip
+	err    error
+}
+
+const streamKeyPrefix = "stream "
+
+func streamTip(st *catalog.Stream) tip {
+	if st.Last == (segment.Pos{}) {
+		return tip{}
+	}
+	return tip{next: st.Last.Next()}
+}
+
+// hold registers a follower until release is called.
+func (t *tips) hold(key string) (release func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.of == nil {
+		t.of, t.began = map[string]*followed{}, time.Now()
+	}
+	if t.of[key] == nil {
+		t.of[key] = &followed{}
+	}
+	t.of[key].users++
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.of[key].users--; t.of[key].users == 0 {
+			delete(t.of, key)
+		}
+	}
+}
+
+// turn returns the number of the current polling interval, and the time until the next.
+func (t *tips) turn(key string) (turn int64, left time.Duration) {
+	if strings.HasPrefix(key, streamKeyPrefix) {
+		key = streamKeyPrefix // streams are polled together
+	}
+	since := time.Since(t.began) + time.Duration(xxhash.Sum64String(key)%uint64(t.every)) //nolint:gosec // below every
+	return int64(since / t.every), t.every - since%t.every
+}
+
+// serves reports whether a poll is of an interval, and began after another.
+func (p *poll) serves(turn, after int64) bool { return p.turn == turn && p.number > after }
+
+// get returns the tip as of this interval, and as of a poll with a higher number than after. The
+// first caller that needs a query runs it.
+func (t *tips) get(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error) {
+	t.mu.Lock()
+	turn, _ := t.turn(key)
+	p := t.of[key].poll
+	if p != nil && p.serves(turn, after) {
+		t.mu.Unlock()
+		select {
+		case <-p.done:
+			wakeup.Yield(ctx)
+			return p.tips[key], p.err
+		case <-ctx.Done():
+			return tip{}, context.Cause(ctx)
+		}
+	}
+	p = &poll{turn: turn, number: t.polls.Add(1), done: make(chan struct{}), tips: map[string]tip{}}
+	streams := t.assign(key, p, after)
+	t.mu.Unlock()
+	defer close(p.done)
+	// Other followers wait for the result, so the query outlives this caller.
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), t.delays().ForBoth(tipTime))
+	defer cancel()
+	if len(streams) > 1 {
+		p.err = t.findStreams(ctx, streams, p.tips)
+	} else {
+		p.tips[key], p.err = query(ctx)
+	}
+	return p.tips[key], p.err
+}
+
+// assign makes p the poll of key. For a stream that was polled before, p also covers all other
+// such streams, and assign returns their names. The caller holds mu.
+func (t *tips) assign(key string, p *poll, after int64) (streams []string) {
+	if l := t.of[key]; l.poll == nil || !strings.HasPrefix(key, streamKeyPrefix) {
+		l.poll = p
+		return nil
+	}
+	for key, l := range t.of {
+		if name, ok := strings.CutPrefix(key, streamKeyPrefix); ok && l.poll != nil && !l.poll.serves(p.turn, after) {
+			l.poll, streams = p, append(streams, name)
+		}
+	}
+	return streams
+}
+
+func (t *tips) findStreams(ctx context.Context, names []string, into map[string]tip) error {
+	for names := range slices.Chunk(names, catalog.MaxPage) {
+		streams, err := catalog.FindStreams(ctx, t.catalog, names)
+		if err != nil {
+			return err
+		}
+		for i := range streams {
+			into[streamKeyPrefix+streams[i].Name] = streamTip(&streams[i])
+		}
+	}
+	return nil
+}

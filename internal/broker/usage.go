@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/health"
+)
+
+// Usage sums what the caller's streams store. It reads only the catalog.
+func (s *Session) Usage(ctx context.Context, q health.UsageQuery) (*health.Usage, error) {
+	r, err := s.Rights(access.View)
+	if err != nil {
+		return nil, err
+	}
+	if !utf8.ValidString(q.Prefix) {
+		return nil, fmt.Errorf("%w: the prefix %.64q must be UTF-8", ErrInvalid, q.Prefix)
+	}
+	if err := s.Stale(); err != nil {
+		return nil, err
+	}
+	cat, ok := s.catalog.(health.SizingCatalog)
+	if !ok {
+		return nil, fmt.Errorf("this catalog cannot sum sizes: %w", errors.ErrUnsupported)
+	}
+	topics, err := topic.LoadPrefix(ctx, catalog.StateOf(cat))
+	if err != nil {
+		return nil, err
+	}
+	u, err := health.ReadUsage(ctx, cat, q, r.Streams.Within(q.Prefix), topics)
+	if err != nil {
+		return nil, err
+	}
+	u.Limited = r.Limited()
+	if q.Prefix == "" && !u.Limited {
+		u.Bucket, err = health.ReadBucketUsage(ctx, cat, u.Total.Stored)
+	}
+	return u, err
+}

@@ -1,0 +1,101 @@
+package formatlevel
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/kafka/stored/acl"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/forgotten"
+)
+
+// Level names the oldest release that can use a deployment. The numbers are not stored.
+type Level int
+
+// The levels, oldest first.
+const (
+	Release03 Level = iota // or older; it has no record
+	Release04
+	Release05
+	Release06
+	Release07
+
+	Newest = Level(len(stored) - 1)
+)
+
+// stored says how each level is stored. A deployment also has the records of all lower levels.
+var stored = [...]struct {
+	key    string          // the journaled record
+	schema forgotten.Batch // forgets no stream, and only sets the schema version
+}{
+	Release04: {statetable.RebuildAfter03, forgotten.Batch{Exclude03: true}},
+	Release05: {statetable.RebuildAfter04, forgotten.Batch{Exclude03: true, Exclude04: true}},
+	Release06: {statetable.RebuildAfter05, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true}},
+	Release07: {statetable.RebuildAfter06, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}},
+}
+
+// Read returns the highest level that the catalog has a record of.
+func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
+	return ReadState(ctx, catalog.StateOf(cat))
+}
+
+// ReadState is Read for a caller that has only the state records.
+func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
+	for level := Newest; level > Release03; level-- {
+		_, err := state.GetState(ctx, stored[level].key)
+		if err == nil {
+			return level, nil
+		}
+		if !errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrNoState) {
+			return Release03, err
+		}
+	}
+	return Release03, nil
+}
+
+// Of returns the level that a journal's state records require.
+func Of(state map[string][]byte) Level {
+	if _, ok := state[statetable.RebuildAfter06]; ok {
+		return Release07
+	}
+	if _, ok := state[statetable.RebuildAfter05]; ok {
+		return Release06
+	}
+	// The defaults of topics, users, ACLs and imports can reach the journal before the level's record.
+	if _, ok := state[topic.DefaultsKey]; ok || state[acl.IndexKey] != nil || hasImport(state) {
+		return Release05
+	}
+	for level := Newest; level > Release03; level-- {
+		if _, ok := state[stored[level].key]; ok {
+			return level
+		}
+	}
+	// Release 0.4.0 sets a minimum acknowledgement without the level's record.
+	if len(state[statetable.RebuildMinAck]) > 0 {
+		return Release04
+	}
+	// A page of offsets can reach the journal before the level's record.
+	for key := range state {
+		if topic.IsCommitPage(key) {
+			return Release04
+		}
+	}
+	return Release03
+}
+
+// hasImport reports whether any topic is or was imported.
+func hasImport(state map[string][]byte) bool {
+	for key, value := range state {
+		var record struct {
+			Import json.RawMessage `json:"import"`
+		}
+		if strings.HasPrefix(key, topic.TopicKeys) && json.Unmarshal(value, &record) == nil && record.Import != nil {
+			return true
+		}
+	}
+	return false
+}

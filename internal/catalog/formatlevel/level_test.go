@@ -1,0 +1,122 @@
+package formatlevel_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/kafka/stored/packing"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/streams/forgotten"
+)
+
+func wantLevel(t *testing.T, cat catalog.Catalog, want formatlevel.Level) {
+	t.Helper()
+	if got, err := formatlevel.Read(t.Context(), cat); err != nil || got != want {
+		t.Fatalf("level %d, want %d: %v", got, want, err)
+	}
+}
+
+func TestANewDeploymentHasTheNewestLevel(t *testing.T) {
+	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		wantLevel(t, x.Cat, formatlevel.Newest)
+		x.Rebuild(false)
+		wantLevel(t, x.Cat, formatlevel.Newest)
+	})
+}
+
+func TestAnExistingDeploymentIsRaisedOnlyOnRequest(t *testing.T) {
+	setAndUnset := func(ctx context.Context, cat catalog.Catalog) error {
+		return errors.Join(acklevel.SetMinimum(ctx, cat, acklevel.Shared), acklevel.SetMinimum(ctx, cat, acklevel.Local))
+	}
+	for name, c := range map[string]struct {
+		raise func(context.Context, catalog.Catalog) error
+		want  formatlevel.Level
+	}{
+		"upgrade": {formatlevel.Upgrade, formatlevel.Newest},
+		"packing": {packing.Apply, formatlevel.Release04},
+		"min-ack": {setAndUnset, formatlevel.Release04},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+				x.CreatedBy03()
+				x.Rebuild(false)
+				sitetest.Must(x.Node(nil).Bootstrap(t.Context(), 0))(t)
+				wantLevel(t, x.Cat, formatlevel.Release03)
+
+				x.Must(c.raise(t.Context(), x.Node(nil).Catalog))
+				wantLevel(t, x.Cat, c.want)
+				x.Rebuild(false)
+				wantLevel(t, x.Cat, c.want)
+			})
+		})
+	}
+}
+
+// withOlderProcess is a catalog to which a process of an older release is connected.
+type withOlderProcess struct {
+	*memory.Catalog
+	schema forgotten.Batch
+}
+
+func (c *withOlderProcess) ForgetStreams(_ context.Context, b forgotten.Batch) (int, error) {
+	if !b.Force {
+		return 0, forgotten.ErrOlderProcess
+	}
+	c.schema = b
+	return 0, nil
+}
+
+func TestAnOlderProcessKeepsTheLevelDown(t *testing.T) {
+	cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
+	if err := formatlevel.Initialize(t.Context(), cat); err != nil {
+		t.Errorf("the deployment cannot be created: %v", err)
+	}
+	for _, err := range []error{formatlevel.RaiseTo04(t.Context(), cat), formatlevel.Upgrade(t.Context(), cat)} {
+		if !errors.Is(err, forgotten.ErrOlderProcess) {
+			t.Errorf("raising the level: %v", err)
+		}
+	}
+	wantLevel(t, cat, formatlevel.Release03)
+}
+
+func TestRestoreInfersTheLevelFromTheRecords(t *testing.T) {
+	commits := topic.CommitKey("group", "topic")
+	page := topic.CommitPageKey(commits, 0)
+	for key, want := range map[string]formatlevel.Level{
+		statetable.RebuildAfter06: formatlevel.Release07,
+		statetable.RebuildAfter05: formatlevel.Release06,
+		statetable.RebuildAfter04: formatlevel.Release05,
+		statetable.RebuildAfter03: formatlevel.Release04,
+		statetable.RebuildMinAck:  formatlevel.Release04,
+		page:                      formatlevel.Release04,
+		commits:                   formatlevel.Release03,
+		statetable.RebuildPacked:  formatlevel.Release03,
+	} {
+		cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
+		err := formatlevel.Restore(t.Context(), cat, map[string][]byte{key: []byte("value")})
+		if err != nil || cat.schema.Exclude03 != (want >= formatlevel.Release04) || cat.schema.Exclude04 != (want >= formatlevel.Release05) {
+			t.Errorf("%s: the schema was set with %+v: %v", key, cat.schema, err)
+		}
+		wantLevel(t, cat, want)
+	}
+}
+
+func TestRestoreInfersTheLevelFromAnImport(t *testing.T) {
+	for record, want := range map[string]formatlevel.Level{
+		`{"id":"import"}`: formatlevel.Release03,
+		`{"id":"a","import":{"phase":"finished","source":"s"}}`: formatlevel.Release05,
+	} {
+		cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
+		if err := formatlevel.Restore(t.Context(), cat, map[string][]byte{topic.TopicKeys + "orders": []byte(record)}); err != nil {
+			t.Fatal(err)
+		}
+		wantLevel(t, cat, want)
+	}
+}

@@ -1,0 +1,183 @@
+package export
+
+import (
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/internal/export/exportsource"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+)
+
+const (
+	// batchBytes fits a core's cache, and is large enough to make the handover cheap.
+	batchBytes = 256 << 10
+	// batchRows ends a batch of tiny rows, which take more memory than their bytes.
+	batchRows = 1536
+	// batchCount lets the source read on while the encoder writes a row group, and the reverse while a chunk is decoded.
+	batchCount = 24
+	// fixedBytes is counted for each row and header, so that empty ones also fill a batch or file.
+	fixedBytes = 40
+)
+
+// columns selects a file's schema.
+type columns int
+
+const (
+	streamColumns columns = iota
+	topicColumns          // adds those of Kafka records
+	mixedColumns          // also, but the partition and offset of other rows are null
+)
+
+// encoder writes one file. It does not keep the rows.
+type encoder interface {
+	encode(rows []exportsource.Row) error
+	close() error
+}
+
+// batch owns copies of rows.
+type batch struct {
+	rows    []exportsource.Row
+	headers []topic.Header
+	data    []byte
+	bytes   int
+}
+
+// keep copies a value, and keeps nil apart from empty.
+func (b *batch) keep(value []byte) []byte {
+	if value == nil {
+		return nil
+	}
+	if b.data == nil {
+		b.data = make([]byte, 0, batchBytes)
+	}
+	b.data = append(b.data, value...)
+	return b.data[len(b.data)-len(value):]
+}
+
+func (b *batch) add(row *exportsource.Row) {
+	b.rows = append(b.rows, *row)
+	kept := &b.rows[len(b.rows)-1]
+	kept.Payload, kept.Key = b.keep(row.Payload), b.keep(row.Key)
+	for _, h := range row.Headers {
+		b.headers = append(b.headers, topic.Header{Key: h.Key, Value: b.keep(h.Value)})
+	}
+	kept.Headers = b.headers[len(b.headers)-len(row.Headers):]
+}
+
+func rowBytes(row *exportsource.Row) int {
+	size := fixedBytes + len(row.Stream) + len(row.Payload) + len(row.Key)
+	for _, h := range row.Headers {
+		size += fixedBytes + len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// fileWriter encodes one data file on a second goroutine. It ends in a successful finish, or in abort.
+type fileWriter struct {
+	out         stagingWriter
+	encoder     encoder // belongs to the goroutine while it runs
+	rows, bytes int64
+	streams     streamSet
+
+	filling *batch
+	free    chan *batch
+	full    chan *batch // nil while the goroutine is not running
+	worker  *errgroup.Group
+	failed  context.Context
+}
+
+func newFileWriter(out stagingWriter, format Format, schema columns) *fileWriter {
+	w := &fileWriter{out: out, filling: &batch{}, free: make(chan *batch, batchCount)}
+	for range batchCount - 1 {
+		w.free <- &batch{}
+	}
+	if format == Parquet {
+		w.encoder = newParquetEncoder(out, schema)
+	} else {
+		w.encoder = newNDJSONEncoder(out, schema)
+	}
+	return w
+}
+
+func (w *fileWriter) add(row *exportsource.Row) error {
+	size := rowBytes(row)
+	w.streams.add(row.Stream)
+	w.rows++
+	w.bytes += int64(size)
+	if size > 4*batchBytes { // queued copies of large rows would exceed the memory budget
+		if err := w.drain(); err != nil {
+			return err
+		}
+		return w.encoder.encode([]exportsource.Row{*row})
+	}
+	w.filling.add(row)
+	w.filling.bytes += size
+	if w.filling.bytes < batchBytes && len(w.filling.rows) < batchRows {
+		return nil
+	}
+	return w.send()
+}
+
+func (w *fileWriter) send() error {
+	if w.full == nil {
+		w.start()
+	}
+	w.full <- w.filling
+	select {
+	case w.filling = <-w.free:
+		return nil
+	case <-w.failed.Done():
+		return w.stop()
+	}
+}
+
+func (w *fileWriter) start() {
+	full := make(chan *batch, batchCount)
+	w.full = full
+	w.worker, w.failed = errgroup.WithContext(context.Background())
+	w.worker.Go(func() error {
+		for b := range full {
+			if err := w.encoder.encode(b.rows); err != nil {
+				return err
+			}
+			*b = batch{rows: b.rows[:0], headers: b.headers[:0], data: b.data[:0]}
+			w.free <- b
+		}
+		return nil
+	})
+}
+
+func (w *fileWriter) stop() error {
+	if w.full == nil {
+		return nil
+	}
+	close(w.full)
+	w.full = nil
+	return w.worker.Wait()
+}
+
+// drain encodes every row that was added, and ends the goroutine.
+func (w *fileWriter) drain() error {
+	if len(w.filling.rows) > 0 {
+		if err := w.send(); err != nil {
+			return err
+		}
+	}
+	return w.stop()
+}
+
+func (w *fileWriter) finish() (staged, error) {
+	if err := w.drain(); err != nil {
+		return staged{}, err
+	}
+	if err := w.encoder.close(); err != nil {
+		return staged{}, err
+	}
+	return w.out.finish()
+}
+
+func (w *fileWriter) abort() {
+	_ = w.stop() // the caller already has an error
+	w.out.abort()
+}

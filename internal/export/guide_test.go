@@ -1,0 +1,98 @@
+package export
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/strandline/strandline/internal/export/exportsource"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+// guideCheck follows a snippet. Only the last two rows have anything but text, and pandas has NaN for null.
+// The first row is in a file without the columns of Kafka records.
+const guideCheck = `
+import base64
+
+def value(row, name):
+    if isinstance(row[name], (str, bytes)):
+        return row[name].encode() if isinstance(row[name], str) else row[name]
+    encoded = row.get(name + "_base64")
+    return base64.b64decode(encoded) if isinstance(encoded, str) else None
+
+def fields(row):
+    offset = None if pd.isna(row["offset"]) else int(row["offset"])
+    headers = row["headers"] if isinstance(row["headers"], list) else []
+    return row["stream"], value(row, "payload"), offset, value(row, "key"), [(h["key"], value(h, "value")) for h in headers]
+
+want = [("007", b"007", None, None, [])] * 30_000 + [("t", b"\xff", 2**32 + 1, b"\xfe", [("h", b"\xfd")]), ("t", None, 0, b"k", [("h", b"v")])]
+for reader, rows in ("DuckDB", in_duckdb.to_arrow_table().to_pylist()), ("Polars", in_polars.to_dicts()), ("pandas", in_pandas.to_dict("records")):
+    got = [fields(row) for row in sorted(rows, key=lambda row: row["position"])]
+    assert got == want, (reader, got[0], got[-2:])
+`
+
+func TestGuideSnippetsReadLateColumnsAndBinaryRows(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs python3")
+	}
+	t.Parallel()
+	if err := exec.CommandContext(t.Context(), "python3", "-c", "import duckdb, pandas, polars, pyarrow").Run(); err != nil {
+		t.Skipf("python3 lacks a reader: %v; .ci/run shows what to install", err)
+	}
+	var rows []exportsource.Row
+	for range 30_000 {
+		rows = append(rows, exportsource.Row{Stream: "007", Payload: []byte("007")})
+	}
+	rows = append(rows,
+		exportsource.Row{Stream: "t", InTopic: true, Offset: 1<<32 + 1, Payload: []byte{0xff}, Key: []byte{0xfe}, Headers: []topic.Header{{Key: "h", Value: []byte{0xfd}}}},
+		exportsource.Row{Stream: "t", InTopic: true, Key: []byte("k"), Headers: []topic.Header{{Key: "h", Value: []byte("v")}}})
+	for i := range rows {
+		rows[i].Pos = segment.Pos{Epoch: 1, Seq: segment.Seq(i + 1)}
+	}
+	guide, err := os.ReadFile("../../docs/guides/batch-reads.md")
+	wantErr(t, err, nil)
+	for format, folder := range map[Format]string{Parquet: "out", NDJSON: "lines"} {
+		snippet := regexp.MustCompile("(?s)<!-- file: read_" + string(format) + ".py -->\n```python\n(.*?)```").FindSubmatch(guide)
+		if snippet == nil {
+			t.Fatalf("the guide has no snippet for %s", format)
+		}
+		check := exec.CommandContext(t.Context(), "python3", "-c", string(snippet[1])+guideCheck)
+		check.Dir = t.TempDir()
+		to, err := openDirectory(filepath.Join(check.Dir, folder))
+		wantErr(t, err, nil)
+		for _, source := range []*scripted{{rows: rows[:1], plain: true}, {rows: rows[1:]}} {
+			_, err = Run(t.Context(), source, to, Options{Format: format, Part: 1, Parts: 1, FileBytes: 25_000 * int64(rowBytes(&rows[0]))})
+			wantErr(t, err, nil)
+		}
+		if out, err := check.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v\n%s", format, err, out)
+		}
+	}
+}
+
+func TestAddedColumnsAreReportedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		plain    []bool // for each run
+		topic    string
+		warnings int
+	}{
+		"added":          {plain: []bool{true, true, false, false}, warnings: 1},
+		"from the start": {plain: []bool{false, false}},
+		"topic":          {plain: []bool{true, false}, topic: "t"},
+	} {
+		to, err := openBucket(newMemory())
+		wantErr(t, err, nil)
+		o, warnings := twoRowsPerFile(), 0
+		o.Topic, o.Warn = c.topic, func(string) { warnings++ }
+		for _, plain := range c.plain {
+			_, err := Run(t.Context(), &scripted{rows: []exportsource.Row{{Stream: "a"}}, plain: plain}, to, o)
+			wantErr(t, err, nil)
+		}
+		if warnings != c.warnings {
+			t.Errorf("%s: %d warnings, want %d", name, warnings, c.warnings)
+		}
+	}
+}

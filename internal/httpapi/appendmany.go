@@ -1,0 +1,224 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/localtier"
+)
+
+const maxAppends = broker.MaxAppends
+
+var errTooManyStreams = fmt.Errorf("%w: a request holds at most %d streams; send several requests", errTooManyRows, maxAppends)
+
+// parsedAppends is the body of a request.
+type parsedAppends struct {
+	appends    []broker.Append
+	assumedUTC bool // a row's time had no zone
+	report     eventReport
+}
+
+// appendResult holds either the rows' position or an error.
+type appendResult struct {
+	*Appended
+	Error *problem `json:"error,omitempty"`
+}
+
+type appendResults struct {
+	Shards  uint32         `json:"shards"`
+	Results []appendResult `json:"results"`
+}
+
+// appendMany runs independent appends to many streams. A malformed body appends nothing.
+// Otherwise each append has its own result, and the status is 200 only if all succeeded.
+func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
+	session := s.session(w, r)
+	q := r.URL.Query()
+	parsed, results, err := s.runAppends(w, r, q, session)
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	problems := s.problemsOf(w, r, results)
+	status := http.StatusMultiStatus
+	switch {
+	case problems == nil:
+		status = http.StatusOK
+	case q.Has("key_field"):
+		failEvents(w, parsed.appends, problems)
+		return
+	case !slices.Contains(problems, nil) && !readsEachResult(r.Header):
+		failAll(w, session.Shards(), parsed.appends, problems)
+		return
+	}
+	body, err := encodeResults(session.Shards(), parsed.appends, results, problems)
+	if err == nil {
+		body, err = parsed.report.addTo(body)
+	}
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	sendJSON(w, status, body)
+}
+
+// problemsOf returns nil if all appends succeeded, and otherwise one element for each.
+func (s *server) problemsOf(w http.ResponseWriter, r *http.Request, results []broker.AppendResult) (problems []*problem) {
+	logged := map[string]bool{}
+	for i := range results {
+		if results[i].Err == nil {
+			continue
+		}
+		if problems == nil {
+			problems = make([]*problem, len(results))
+		}
+		p := new(s.problemFor(results[i].Err))
+		problems[i], p.RequestID = p, requestID(w)
+		s.offerForwarding(w, p)
+		if !logged[p.Code] {
+			logged[p.Code] = true
+			s.log(w, r, *p, errors.New(p.Detail))
+		}
+	}
+	return problems
+}
+
+// encodeResults returns the JSON line of an appendResults. Only errors need reflection.
+func encodeResults(shards uint32, appends []broker.Append, results []broker.AppendResult, problems []*problem) ([]byte, error) {
+	const usualBytes = 160 // of a result without its stream
+	size := usualBytes
+	for i := range appends {
+		size += usualBytes + len(appends[i].Stream)
+	}
+	b := fmt.Appendf(make([]byte, 0, size), `{"shards":%d,"results":[`, shards)
+	for i := range results {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		if results[i].Err == nil {
+			b = appendAppended(b, appends[i].Stream, &results[i].Result, len(appends[i].Rows))
+			b = b[:len(b)-1] // the newline
+			continue
+		}
+		failed, err := json.Marshal(appendResult{Error: problems[i]})
+		if err != nil {
+			return nil, err
+		}
+		b = append(b, failed...)
+	}
+	return append(b, "]}\n"...), nil
+}
+
+// runAppends releases the body, so the payloads of the returned appends must not be read.
+func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values, session *broker.Session) (parsedAppends, []broker.AppendResult, error) {
+	common, err := appendOptionsOf(r, q)
+	if err != nil {
+		return parsedAppends{}, nil, err
+	}
+	parse, err := parserOf(r, q, session, common.Key != "")
+	if err != nil {
+		return parsedAppends{}, nil, err
+	}
+	body, held, done, err := s.body(r)
+	if err != nil {
+		return parsedAppends{}, nil, err
+	}
+	defer done()
+	parsed, err := parse(body, held)
+	if err != nil {
+		return parsedAppends{}, nil, err
+	}
+	events := q.Has("key_field")
+	for i := range parsed.appends {
+		a := &parsed.appends[i]
+		if events { // a forbidden name stores nothing, like an invalid one
+			if err := session.AuthorizeStream(ScopeAppend, a.Stream); err != nil {
+				return parsedAppends{}, nil, fmt.Errorf("stream %q: %w", a.Stream, err)
+			}
+		}
+		a.Ack, a.Key, a.Request, a.ConfirmLater = common.Ack, common.Key, common.Request, common.ConfirmLater
+	}
+	noteAssumedUTC(w, parsed.assumedUTC)
+	results, err := session.AppendWide(r.Context(), parsed.appends)
+	return parsed, results, err
+}
+
+// parserOf selects the form of the body. keyed means that the request has an idempotency key.
+func parserOf(r *http.Request, q url.Values, session *broker.Session, keyed bool) (bodyParser, error) {
+	if q.Has("key_field") {
+		return eventParser(r, q, session)
+	}
+	if slices.ContainsFunc([]string{"format", "time_field", "txn", "default_stream", "strict"}, q.Has) {
+		return nil, fmt.Errorf("%w: on this route, format, time_field, txn, default_stream and strict need key_field", broker.ErrInvalid)
+	}
+	envelopes, err := hasEnvelopes(r.Header)
+	return func(body []byte, held *room) (parsedAppends, error) {
+		lines, err := countRows(body)
+		if err != nil {
+			return parsedAppends{}, err
+		}
+		most := min(lines/2, maxAppends)
+		if err := held.grow(held.held + int64(lines)*rowBytes + int64(2*len(body)+most*broker.AppendOverhead)); err != nil {
+			return parsedAppends{}, err
+		}
+		return parseAppends(body, most, envelopes, keyed)
+	}, err
+}
+
+// parseAppends splits a body into appends. Their rows refer to the body, and may change it.
+// expected is the number of appends to allocate for.
+func parseAppends(body []byte, expected int, ndjson, keyed bool) (parsedAppends, error) {
+	p := parsedAppends{appends: make([]broker.Append, 0, expected)}
+	streams, producers := make(map[string]bool, expected), make(map[string]bool, expected)
+	for line := 1; len(body) > 0; {
+		if len(p.appends) == maxAppends {
+			return parsedAppends{}, errTooManyStreams
+		}
+		a, rest, err := p.cutAppend(body, line, ndjson)
+		switch {
+		case err != nil:
+		case streams[a.Stream] || producers[a.Producer.ID]:
+			err = fmt.Errorf("%w: its stream or producer appears twice in the request; merge the appends or send them separately", broker.ErrInvalid)
+		case keyed && a.Producer.ID != "":
+			err = fmt.Errorf("%w: give %s or producer, not both", broker.ErrInvalid, idempotencyHeader)
+		}
+		if err != nil {
+			return parsedAppends{}, fmt.Errorf("the append with its header on line %d: %w", line, err)
+		}
+		streams[a.Stream], producers[a.Producer.ID] = true, a.Producer.ID != ""
+		p.appends, body, line = append(p.appends, a), rest, line+1+len(a.Rows)
+	}
+	return p, nil
+}
+
+// cutAppend parses the first header line and its rows.
+func (p *parsedAppends) cutAppend(body []byte, headerLine int, ndjson bool) (a broker.Append, rest []byte, err error) {
+	line, body, _ := bytes.Cut(body, []byte{'\n'})
+	h, err := parseAppendHeader(line)
+	if err != nil {
+		return a, nil, err
+	}
+	rest = body
+	for n := range h.Rows {
+		if len(rest) == 0 {
+			return a, nil, fmt.Errorf("%w: the body ends after %d of its %s; correct \"rows\"", broker.ErrInvalid, n, printable.Count(h.Rows, "row"))
+		}
+		_, rest, _ = bytes.Cut(rest, []byte{'\n'})
+	}
+	if a.Stream = h.Stream; h.Sequence != nil {
+		a.Producer = localtier.Producer{ID: h.Producer, Sequence: *h.Sequence}
+	}
+	if h.IfLast != nil {
+		a.IfLast = *h.IfLast
+	}
+	rows, assumedUTC, err := parseRows(ndjson, body, headerLine+1, h.Rows)
+	a.Rows, p.assumedUTC = rows, p.assumedUTC || assumedUTC
+	return a, rest, err
+}

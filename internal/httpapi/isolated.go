@@ -1,0 +1,74 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/strandline/strandline/internal/server/isolation"
+	"github.com/strandline/strandline/localtier"
+)
+
+// catalogHeader is "true" in the response to /healthz while an automatic writer's heartbeats succeed.
+const catalogHeader = "Strandline-Has-Catalog"
+
+// diagnosticPatterns describe this process, so no other writer can serve them.
+var diagnosticPatterns = []string{"/healthz", "/readyz", "/metrics", "/v1/status", "/v1/shards", "/v1/entry", "/v1/openapi.json", "/v1/openapi.yaml"}
+
+// HasCatalog reports whether another writer responds and reaches the catalog. An older release never does.
+func (p *Remote) HasCatalog(ctx context.Context, address string) bool {
+	_, header, err := p.headHealth(ctx, address, nil)
+	return err == nil && header.Get(catalogHeader) == "true"
+}
+
+// unlessIsolated refuses requests while this writer is isolated, and ends those in flight when that begins.
+func (s *server) unlessIsolated(route route, next http.Handler) http.Handler {
+	if !s.Broker.Automatic() || slices.Contains(diagnosticPatterns, route.Pattern) {
+		return next
+	}
+	signal := s.Broker.Options().Serving
+	streams := route.Scope == ScopeRead && route.gives != jsonType
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		serving := signal()
+		if serving.Err() != nil {
+			s.serveIsolated(route, next, w, r)
+			return
+		}
+		ctx, cancel := context.WithCancelCause(r.Context())
+		defer cancel(nil)
+		defer context.AfterFunc(serving, func() { cancel(isolation.ErrIsolated) })()
+		next.ServeHTTP(w, r.WithContext(ctx))
+		if streams && endedByIsolation(ctx) {
+			panic(http.ErrAbortHandler) // the response must not look complete
+		}
+	})
+}
+
+func (s *server) serveIsolated(route route, next http.Handler, w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Connection", "close") // a load balancer then picks another writer
+	session := s.session(w, r)
+	chain := target(session, r)
+	relayable := ownerBound(route.Route) && !isFollow(r)
+	switch {
+	case relayable && headerValue(r.Header, forwardHeader) == forwardDone:
+		// The sender keeps the request until the catalog names the next owner.
+		s.fail(w, r, &localtier.NotOwnerError{Shard: chain.Shard})
+	case relayable && session.Forwards() && chain.Epoch == session.Epoch() && !session.Owns(chain):
+		next.ServeHTTP(w, r) // forwarding to the last known owner needs no catalog
+	default:
+		p := isolatedProblem()
+		p.NotApplied = true
+		w.Header().Set("Retry-After", "1")
+		writeProblem(w, p)
+	}
+}
+
+func endedByIsolation(ctx context.Context) bool {
+	return errors.Is(context.Cause(ctx), isolation.ErrIsolated)
+}
+
+// isolatedProblem has a code after which the clients of every release try their next URL.
+func isolatedProblem() problem {
+	return problem{Status: http.StatusServiceUnavailable, Code: "lease-lost", Title: "this writer is cut off from the catalog or the bucket", Detail: isolation.ErrIsolated.Error()}
+}

@@ -1,0 +1,78 @@
+package httpapi
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"testing"
+
+	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/isolation"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// hungWriter holds each append until its request ends.
+type hungWriter struct {
+	broker.Writer
+	onAppend func()
+}
+
+func (w hungWriter) AppendWith(ctx context.Context, _ string, _ []segment.Row, _ localtier.AppendOptions) (localtier.Result, error) {
+	w.onAppend()
+	<-ctx.Done()
+	return localtier.Result{}, ctx.Err()
+}
+
+func TestIsolatedWriterSendsClientsElsewhere(t *testing.T) {
+	a, b := newPeerPair(t)
+	s := a.site
+	var names [2]string // a stream of each shard
+	for i := range 20 {
+		names[segment.ShardOf(strconv.Itoa(i), 2)] = strconv.Itoa(i)
+	}
+	own, other := "/v1/streams/"+names[0]+"/rows", "/v1/streams/"+names[1]+"/rows"
+	a.expect("POST "+own, "x\n", http.StatusOK, "")
+	serving, isolate := context.WithCancelCause(t.Context())
+	defer isolate(nil)
+	a.routes.Store(new(handlerOf(setup{
+		Writer: hungWriter{a.writer, func() { isolate(isolation.ErrIsolated) }}, Serving: func() context.Context { return serving },
+		Reader: s.reader, Catalog: s.cat, Classes: s.classes, Epoch: 1, Shards: 2, Remote: a.remote, AutoAddress: a.URL,
+	})))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, a.URL+own+"?follow=true", http.NoBody)
+	s.must(err)
+	follower, err := a.Client().Do(req)
+	s.must(err)
+	defer func() { _ = follower.Body.Close() }()
+
+	a.expect("POST "+own, "x\n", http.StatusServiceUnavailable, "lease-lost") // in flight
+	if _, err := io.ReadAll(follower.Body); err == nil {
+		t.Error("the follower's response looks complete")
+	}
+	a.expect("POST "+own, "x\n", http.StatusServiceUnavailable, `"not_applied":true`)
+	a.expect("POST "+own, "x\n", http.StatusMisdirectedRequest, "not-owner", forwardHeader, forwardDone)
+	a.expect("POST "+other, "x\n", http.StatusOK, "")
+	a.expect("GET /v1/streams", "", http.StatusServiceUnavailable, "lease-lost")
+	a.expect("GET /readyz", "", http.StatusServiceUnavailable, "not-ready")
+	a.expect("GET /healthz", "", http.StatusOK, "alive")
+
+	c, err := sdk.New(sdk.Config{URL: a.URL + "," + b.URL})
+	s.must(err)
+	_, err = c.Append(t.Context(), names[1], []segment.Row{{Payload: []byte("x")}}, sdk.AppendOptions{})
+	s.must(err)
+}
+
+func TestWritersReportWhetherTheyHaveTheCatalog(t *testing.T) {
+	a, b := newPeerPair(t)
+	b.served.Isolation = isolation.NewMonitor(nil, slog.New(slog.DiscardHandler))
+	if a.remote.HasCatalog(t.Context(), b.URL) {
+		t.Error("a writer without a heartbeat has the catalog")
+	}
+	b.served.Isolation.NoteContact(isolation.Contact{})
+	if !a.remote.HasCatalog(t.Context(), b.URL) {
+		t.Error("a writer with a heartbeat lacks the catalog")
+	}
+}

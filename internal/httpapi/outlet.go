@@ -1,0 +1,240 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// outletBytes are gathered before they are written.
+	outletBytes = 32 << 10
+	// bulkBytes replaces outletBytes after the first write of a read, to save system calls.
+	bulkBytes = 128 << 10
+)
+
+// readBuffers holds the buffers of finished reads, as *[]byte. Followers keep their own.
+var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// rowWriter writes an answer of rows: what one client holds is bulkBytes and the row
+// that does not fit any more, and a client that takes nothing for writeTime is gone.
+type rowWriter struct {
+	w       http.ResponseWriter
+	control *http.ResponseController
+	buf     []byte
+	gone    bool
+	bulk    bool // full has written once
+	marked  bool // the client requested an end marker
+}
+
+func newRowWriter(w http.ResponseWriter, r *http.Request) rowWriter {
+	return rowWriter{w: w, control: http.NewResponseController(w), marked: negotiateEndMarker(w, r)}
+}
+
+// borrowBuffer gives o a pooled buffer until release is called.
+func (o *rowWriter) borrowBuffer() (release func()) {
+	pooled := readBuffers.Get().(*[]byte)
+	o.buf = (*pooled)[:0]
+	return func() {
+		if !o.gone && cap(o.buf) <= 2*bulkBytes { // after a failed write, HTTP/2 may still read the bytes
+			*pooled, o.buf = o.buf, nil
+			readBuffers.Put(pooled)
+		}
+	}
+}
+
+// full writes once enough is gathered.
+func (o *rowWriter) full() error {
+	if len(o.buf) < outletBytes || o.bulk && len(o.buf) < bulkBytes {
+		return nil
+	}
+	o.bulk = true
+	return o.write()
+}
+
+func (o *rowWriter) write() error {
+	if len(o.buf) == 0 {
+		return nil
+	}
+	err := o.send(o.buf)
+	keep := 4 * outletBytes
+	if o.bulk {
+		keep = 2 * bulkBytes
+	}
+	if o.buf = o.buf[:0]; cap(o.buf) > keep {
+		o.buf = nil // one large row is no reason to keep as much
+	}
+	return err
+}
+
+func (o *rowWriter) send(b []byte) error {
+	_ = o.control.SetWriteDeadline(time.Now().Add(writeTime)) // a test's recorder has none
+	_, err := o.w.Write(b)
+	o.gone = o.gone || err != nil
+	return err
+}
+
+// errorLine is a body's last, if it could not be completed.
+func errorLine(p problem) []byte {
+	b, err := json.Marshal(map[string]problem{"error": p})
+	if err != nil { // strings and numbers only
+		panic(err)
+	}
+	return b
+}
+
+// outlet is where a follower's rows go: NDJSON, or server-sent events.
+type outlet struct {
+	rowWriter
+	expose  func(stream string, row *segment.Row)
+	decoder recordDecoder
+	events  bool
+	begun   bool
+	startID string // of the start event, if there is no position to resume at
+}
+
+// Format implements broker.Sink. Server-sent events carry the same lines as NDJSON.
+func (o *outlet) Format() broker.Format {
+	expose := o.expose // other followers may use the format after this one has ended
+	return broker.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
+		return appendFollowed(buf, row, row.Token().String(), expose)
+	}}
+}
+
+// appendFollowed leaves the row unchanged, because it may be shared.
+func appendFollowed(buf []byte, row *broker.Row, token string, expose func(string, *segment.Row)) []byte {
+	if !topic.Marked(row.Txn) {
+		return appendLine(buf, &row.ShardRow, token)
+	}
+	exposed := row.ShardRow
+	expose(exposed.Stream, &exposed.Row)
+	return appendLine(buf, &exposed, token)
+}
+
+// Start implements broker.Sink.
+func (o *outlet) Start(start broker.Start) {
+	setOrigin(o.w, start.Origin)
+	if start.Resume != nil {
+		o.w.Header().Set(resumeHeader, resumeParameter(start.Resume))
+	}
+}
+
+// head makes the header ready: it goes with what is pushed first.
+func (o *outlet) head() {
+	if o.begun {
+		return
+	}
+	o.begun = true
+	kind := ndjsonType
+	if o.events {
+		kind = eventsType
+	}
+	h := o.w.Header()
+	h.Set("Content-Type", kind)
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Accel-Buffering", "no") // a proxy that gathers shows nothing for a long time
+	o.w.WriteHeader(http.StatusOK)
+	// An EventSource cannot read headers, and some implementations ignore an id without data.
+	if start := cmp.Or(h.Get(resumeHeader), o.startID); o.events && start != "" {
+		o.buf = append(o.buf, "id: "+start+"\nevent: start\ndata: {}\n\n"...)
+	}
+}
+
+// Row implements broker.Sink.
+func (o *outlet) Row(row *broker.Row) error {
+	o.head()
+	token := row.Token().String()
+	if o.events {
+		o.beginEvent(token)
+	}
+	start := len(o.buf)
+	o.buf = appendFollowed(o.buf, row, token, o.expose)
+	o.buf = o.decoder.ofLine(o.buf[start:]).addTo(o.buf)
+	if o.events {
+		o.buf = append(o.buf, '\n')
+	}
+	if len(o.buf) < outletBytes {
+		return nil
+	}
+	return o.Flush()
+}
+
+func (o *outlet) beginEvent(token string) {
+	o.buf = append(o.buf, "id: "...)
+	o.buf = append(o.buf, token...)
+	o.buf = append(o.buf, "\nevent: row\ndata: "...)
+}
+
+// Shared implements broker.Sink. It writes the rows without a copy per follower.
+func (o *outlet) Shared(rows broker.Encoded) error {
+	o.head()
+	if !o.events && o.decoder.schemas == nil {
+		return o.writeShared(rows.Bytes())
+	}
+	for token, line := range rows.All {
+		if o.events {
+			o.beginEvent(token.String())
+		}
+		if decoded := o.decoder.ofLine(line); decoded != (decodedFields{}) {
+			line = decoded.addTo(bytes.Clone(line))
+		}
+		if err := o.writeShared(line); err != nil {
+			return err
+		}
+		if o.events {
+			o.buf = append(o.buf, '\n')
+		}
+	}
+	return nil
+}
+
+// writeShared writes what is buffered, then b.
+func (o *outlet) writeShared(b []byte) error {
+	if err := o.write(); err != nil {
+		return err
+	}
+	return o.send(b)
+}
+
+// Flush implements broker.Sink.
+func (o *outlet) Flush() error {
+	o.head()
+	if err := o.write(); err != nil {
+		return err
+	}
+	_ = o.control.SetWriteDeadline(time.Now().Add(writeTime)) // a test's recorder has none
+	err := o.control.Flush()
+	o.gone = o.gone || err != nil
+	return err
+}
+
+// Heartbeat implements broker.Sink.
+func (o *outlet) Heartbeat() error {
+	o.head()
+	if o.events {
+		o.buf = append(o.buf, ": alive\n\n"...)
+	} else {
+		o.buf = append(o.buf, '\n')
+	}
+	return o.Flush()
+}
+
+// fail ends the answer with why it goes on no more.
+func (o *outlet) fail(p problem) {
+	p.RequestID = requestID(o.w)
+	if o.events {
+		o.buf = append(o.buf, "event: error\ndata: "...)
+	}
+	o.buf = append(append(o.buf, errorLine(p)...), '\n')
+	if o.events {
+		o.buf = append(o.buf, '\n')
+	}
+	_ = o.Flush() // the client may be gone
+}

@@ -1,0 +1,39 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/segment"
+)
+
+// maxPurgeQueryBytes fits names in which JSON escapes every byte.
+const maxPurgeQueryBytes = broker.MaxPurgeQuery * (6*segment.MaxStreamName + 64)
+
+type purgeRecordOut struct {
+	Stream        string    `json:"stream"`
+	PurgedBefore  Position  `json:"purged_before,omitzero"`
+	CompleteSince time.Time `json:"complete_since,omitzero"`
+	Created       time.Time `json:"created,omitzero"`
+}
+
+// findPurges takes the names in the body, because a prefix cannot find those that are erased.
+func (s *server) findPurges(w http.ResponseWriter, r *http.Request) ([]purgeRecordOut, error) {
+	var in struct {
+		Streams []string `json:"streams"`
+	}
+	if err := decodeBody(w, r, maxPurgeQueryBytes, &in); err != nil {
+		return nil, fmt.Errorf(`%w; send {"streams": ["NAME"]}`, err)
+	}
+	records, err := s.session(w, r).Purges(r.Context(), in.Streams)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]purgeRecordOut, len(records))
+	for i, p := range records {
+		out[i] = purgeRecordOut{p.Stream, Position(p.Before), p.CompleteSince, p.Created}
+	}
+	return out, nil
+}

@@ -1,0 +1,97 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"path"
+	"strconv"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/segment"
+)
+
+// decodeHeader requests decodedFields. It is a header for the same reason as endMarkerHeader.
+const decodeHeader = "Strandline-Decode"
+
+// SchemaDecoder decodes the Kafka records of one request. Its methods return nil for data without a schema ID.
+type SchemaDecoder interface {
+	Key(ctx context.Context, key []byte) *rowformat.Decoded
+	Value(ctx context.Context, value []byte) *rowformat.Decoded
+}
+
+// decodedFields are the further members of a line whose key or value has a schema ID.
+type decodedFields struct {
+	Key     *rowformat.Decoded `json:"key_schema,omitempty"`
+	Payload *rowformat.Decoded `json:"payload_schema,omitempty"`
+}
+
+// recordDecoder decodes the Kafka records of one read. The zero value decodes nothing.
+type recordDecoder struct {
+	ctx     context.Context
+	schemas SchemaDecoder
+}
+
+func (s *server) decoderFor(w http.ResponseWriter, r *http.Request, session *broker.Session) recordDecoder {
+	if s.NewDecoder == nil {
+		return recordDecoder{}
+	}
+	stream := r.PathValue("stream")
+	if wanted, err := strconv.ParseBool(headerValue(r.Header, decodeHeader)); err != nil || !wanted || stream == "" {
+		return recordDecoder{}
+	}
+	w.Header().Add("Vary", decodeHeader)
+	onlyTopic := path.Base(path.Dir(stream))
+	if rights, err := session.Rights(access.View); err == nil && rights.Streams == nil {
+		onlyTopic = ""
+	}
+	return recordDecoder{r.Context(), s.NewDecoder(onlyTopic)}
+}
+
+func (d recordDecoder) decode(key, value []byte) decodedFields {
+	return decodedFields{Payload: d.schemas.Value(d.ctx, value), Key: d.schemas.Key(d.ctx, key)}
+}
+
+// ofRow takes a row that Broker.Expose has prepared.
+func (d recordDecoder) ofRow(row *segment.Row) decodedFields {
+	if d.schemas == nil {
+		return decodedFields{}
+	}
+	record, ok := topic.FromExplicit(*row)
+	if !ok {
+		return decodedFields{}
+	}
+	return d.decode(record.Key, record.Value)
+}
+
+// ofLine is for followers, which share encoded lines and must not wait for each other's lookups.
+func (d recordDecoder) ofLine(encoded []byte) decodedFields {
+	if d.schemas == nil {
+		return decodedFields{}
+	}
+	var line Line
+	if json.Unmarshal(encoded, &line) != nil || line.Offset == nil {
+		return decodedFields{}
+	}
+	key, value := line.KeyB64, line.Base64
+	if line.Key != nil {
+		key = []byte(*line.Key)
+	}
+	if line.Payload != nil {
+		value = []byte(*line.Payload)
+	}
+	return d.decode(key, value)
+}
+
+// addTo adds the fields to the last line of buf.
+func (f decodedFields) addTo(buf []byte) []byte {
+	if f == (decodedFields{}) {
+		return buf
+	}
+	object, _ := json.Marshal(f) // strings and numbers only
+	buf = append(buf[:len(buf)-len("}\n")], ',')
+	return append(append(buf, object[len("{"):]...), '\n')
+}

@@ -1,0 +1,58 @@
+package httpapi
+
+import (
+	"fmt"
+	"iter"
+	"net/http"
+
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/rowformat"
+)
+
+// sendRows writes a read's rows in the requested format.
+func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broker.Session, format rowformat.Format, rows iter.Seq2[broker.Row, error]) {
+	if format == rowformat.Envelope {
+		s.stream(w, r, session, rows, false)
+		return
+	}
+	kind := "application/jsonl" // responses of ndjsonType are always envelopes
+	if format == rowformat.Raw || format == rowformat.Lines {
+		kind = bytesType
+	}
+	w.Header().Set("Content-Type", kind)
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	out := rowWriter{w: w, control: http.NewResponseController(w)}
+	defer out.borrowBuffer()()
+	started := false
+	for row, err := range rows {
+		if err == nil {
+			out.buf, err = s.appendPayload(out.buf, &row.ShardRow, format)
+		}
+		switch {
+		case err != nil && started:
+			// An error line would look like a payload, so the client gets a broken response instead.
+			s.log(w, r, problemOf(err), err)
+			panic(http.ErrAbortHandler)
+		case err != nil:
+			s.fail(w, r, err)
+			return
+		}
+		if started = started || len(out.buf) >= outletBytes; out.full() != nil {
+			return
+		}
+	}
+	markOpenTransaction(w, session)
+	_ = out.write() // the client may be gone
+}
+
+func (s *server) appendPayload(buf []byte, row *coldload.ShardRow, format rowformat.Format) ([]byte, error) {
+	text, err := format.Render(row.Payload, s.ConvertOTLP)
+	if err != nil {
+		return buf, fmt.Errorf("%w: row %d.%d of %q: %w; use another format", broker.ErrInvalid, row.Epoch, row.Seq, row.Stream, err)
+	}
+	if buf = append(buf, text...); format != rowformat.Raw {
+		buf = append(buf, '\n')
+	}
+	return buf, nil
+}

@@ -1,0 +1,154 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net/http"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/rowformat"
+)
+
+const (
+	// One request searches for searchTime, or until it has returned searchBytes. The caller
+	// continues with another, so it sees progress, and no search outlives its caller.
+	searchTime  = 2 * time.Second
+	searchBytes = 1 << 20
+
+	maxSearchText = 1024
+	foldWindow    = 64 << 10 // the most that is copied to ignore case
+)
+
+// search is a read with contains=.
+type search struct {
+	text  []byte // in lower case
+	limit int    // of matches; 0 is none
+
+	began          time.Time
+	matches, bytes int
+	last           broker.Row // only its position is valid
+	progress       searchProgress
+}
+
+type searchProgress struct {
+	Rows int  `json:"rows"`
+	More bool `json:"more"`
+	// These describe the last row that was searched.
+	Last   string `json:"last,omitempty"`
+	After  string `json:"after,omitempty"`
+	Offset int64  `json:"offset,omitempty"`
+	// Undecoded counts the rows that did not match, but might have if they could be decoded.
+	Undecoded int    `json:"undecoded,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+}
+
+// parseSearch moves the limit from the read to the search, if there is one.
+func (b *bounds) parseSearch(r *http.Request) error {
+	q := r.URL.Query()
+	text := q.Get("contains")
+	switch {
+	case !q.Has("contains"):
+		return nil
+	case text == "" || len(text) > maxSearchText || !utf8.ValidString(text):
+		return fmt.Errorf("%w: contains: use 1 to %d bytes of UTF-8 text", broker.ErrInvalid, maxSearchText)
+	case b.follow || b.format != rowformat.Envelope || r.Method == http.MethodHead:
+		return fmt.Errorf("%w: contains cannot be combined with follow, HEAD, or a format other than envelope", broker.ErrInvalid)
+	}
+	b.search, b.Limit = &search{text: bytes.ToLower([]byte(text)), limit: b.Limit}, 0
+	return mustAccept(r.Header, ndjsonType, jsonType)
+}
+
+// sendMatches leaves an error after the first row to the next request, so that the progress is always reported.
+func (s *server) sendMatches(w http.ResponseWriter, r *http.Request, session *broker.Session, q *search, rows iter.Seq2[broker.Row, error]) {
+	out, decoder := newRowWriter(w, r), s.decoderFor(w, r, session)
+	defer out.borrowBuffer()()
+	w.Header().Set("Content-Type", ndjsonType)
+	for row, err := range rows {
+		if err = cmp.Or(err, r.Context().Err()); err != nil && q.progress.Rows == 0 {
+			s.fail(w, r, err)
+			return
+		}
+		if q.progress.More = err != nil || q.full(); q.progress.More {
+			break
+		}
+		s.Broker.Expose(r.Context(), row.Stream, &row.Row)
+		out.buf = q.appendIfMatches(out.buf, &row, decoder.ofRow(&row.Row))
+		if out.full() != nil {
+			return // the client is gone
+		}
+	}
+	out.buf = append(out.buf, q.endLine(markOpenTransaction(w, session))...)
+	_ = out.write() // the client may be gone
+}
+
+// full starts the clock at the first row, so that every request advances.
+func (q *search) full() bool {
+	if q.progress.Rows == 0 {
+		q.began = time.Now()
+		return false
+	}
+	enough := q.limit > 0 && q.matches >= q.limit
+	return enough || q.bytes >= searchBytes || time.Since(q.began) >= searchTime
+}
+
+func (q *search) appendIfMatches(buf []byte, row *broker.Row, decoded decodedFields) []byte {
+	record, _ := topic.FromExplicit(row.Row)
+	q.last, q.progress.Offset = *row, max(record.Offset, 0)
+	q.progress.Rows++
+	found, failure := q.inRecord(&record), ""
+	for _, d := range []*rowformat.Decoded{decoded.Payload, decoded.Key} {
+		if d != nil {
+			found, failure = found || q.in([]byte(d.Text)), cmp.Or(failure, d.Error)
+		}
+	}
+	if found {
+		before := len(buf)
+		buf = decoded.addTo(appendLine(buf, &row.ShardRow, ""))
+		q.matches, q.bytes = q.matches+1, q.bytes+len(buf)-before
+	} else if failure != "" {
+		q.progress.Undecoded++
+		q.progress.Reason = cmp.Or(q.progress.Reason, failure)
+	}
+	return buf
+}
+
+func (q *search) inRecord(record *topic.Record) bool {
+	for _, h := range record.Headers {
+		if q.in(slices.Concat([]byte(h.Key), []byte(": "), h.Value)) {
+			return true
+		}
+	}
+	return q.in(record.Key) || q.in(record.Value)
+}
+
+func (q *search) in(data []byte) bool {
+	overlap := utf8.UTFMax * len(q.text) // a letter can be longer in upper case
+	for start := 0; start < len(data); start += foldWindow {
+		if bytes.Contains(bytes.ToLower(data[start:min(start+foldWindow+overlap, len(data))]), q.text) {
+			return true
+		}
+	}
+	return false
+}
+
+func (q *search) endLine(openTransaction bool) []byte {
+	if token := q.last.Token(); q.progress.Rows > 0 {
+		q.progress.Last, q.progress.After = token.Pos().String(), token.String()
+		if token.Term == 0 {
+			q.progress.After = q.progress.Last
+		}
+	}
+	line, _ := json.Marshal(struct { // strings, numbers and booleans only
+		End      bool           `json:"end"`
+		Open     bool           `json:"open_transaction,omitempty"`
+		Searched searchProgress `json:"searched"`
+	}{true, openTransaction, q.progress})
+	return append(line, '\n')
+}

@@ -1,0 +1,237 @@
+package httpapi
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// upstreamSilence is how long an owner may send nothing, not even a heartbeat.
+	upstreamSilence = 3 * broker.HeartbeatEvery
+	// maxLineBytes fits the largest row with every byte escaped.
+	maxLineBytes = 6*segment.MaxFrameBytes + 4096
+)
+
+// Read implements broker.Remote.
+func (p *Remote) Read(ctx context.Context, owner string, c broker.Caller, read broker.RemoteRead) (broker.Upstream, error) {
+	call := callFor(c, http.MethodGet, readTarget(&read))
+	call.header.Set("Accept", ndjsonType)
+	call.header.Set(endMarkerHeader, "true")
+	ctx, cancel := context.WithCancel(ctx)
+	u := &upstream{cancel: cancel, silence: time.AfterFunc(upstreamSilence, cancel), body: http.NoBody}
+	resp, err := p.send(ctx, owner, call) //nolint:bodyclose // by Close
+	if err == nil {
+		u.body, u.lines, u.marked = resp.Body, bufio.NewReader(resp.Body), resp.Header.Get(endMarkerHeader) != ""
+		u.start, err = startOf(resp.Header, read.Chain.Shard)
+	}
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = readRefusal(owner, resp)
+	}
+	if err != nil {
+		u.Close()
+		return nil, err
+	}
+	return u, nil
+}
+
+// readRefusal returns the owner's problem, unless that says nothing about the rows.
+func readRefusal(owner string, resp *http.Response) error {
+	body, err := readResponse(owner, resp)
+	if err != nil {
+		return err
+	}
+	refusal := &ownerRefusal{}
+	denied := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
+	if denied || json.Unmarshal(body, &refusal.problem) != nil || refusal.Code == "" {
+		return fmt.Errorf("it refused the read with status %d", resp.StatusCode)
+	}
+	refusal.Status = resp.StatusCode
+	return refusal
+}
+
+func readTarget(read *broker.RemoteRead) string {
+	q, r := url.Values{}, &read.Range
+	switch {
+	case r.Token != nil && r.Token.Pos() == r.From:
+		q.Set("from", r.Token.String())
+	case r.Token != nil:
+		q.Set("after", r.Token.String())
+	case r.From != segment.Pos{}:
+		q.Set("from", r.From.String())
+	}
+	if r.To != (segment.Pos{}) {
+		q.Set("to", r.To.String())
+	}
+	if !r.Since.IsZero() {
+		q.Set("since", r.Since.UTC().Format(time.RFC3339Nano))
+	}
+	if !r.Until.IsZero() {
+		q.Set("until", r.Until.UTC().Format(time.RFC3339Nano))
+	}
+	if r.Limit > 0 && !read.Follow {
+		q.Set("limit", strconv.Itoa(r.Limit))
+	}
+	if r.FromEnd {
+		q.Set("tail", strconv.Itoa(r.Tail))
+	}
+	if read.Follow {
+		q.Set("follow", "true")
+	}
+	if read.Prefix != nil {
+		return fmt.Sprintf("/v1/rows?prefix=%s&shard=%d&%s", url.QueryEscape(*read.Prefix), read.Chain.Shard, q.Encode())
+	}
+	if read.Stream != "" {
+		return streamPath(read.Stream) + "/rows?" + q.Encode()
+	}
+	return fmt.Sprintf("/v1/shards/%d/rows?epoch=%d&%s", read.Chain.Shard, read.Chain.Epoch, q.Encode())
+}
+
+// startOf reads what outlet.Start wrote.
+func startOf(h http.Header, shard segment.Shard) (start broker.Start, _ error) {
+	epoch, epochErr := strconv.ParseUint(h.Get(epochHeader), 10, 32)
+	term, termErr := strconv.ParseUint(h.Get(termHeader), 10, 64)
+	if epochErr == nil && termErr == nil {
+		start.Chain, start.Term = segment.Chain{Epoch: segment.Epoch(epoch), Shard: shard}, segment.Term(term)
+	}
+	if h.Get(resumeHeader) == "" {
+		return start, nil
+	}
+	q, err := url.ParseQuery(h.Get(resumeHeader))
+	if err != nil {
+		return start, err
+	}
+	at, err := broker.ParseRange(q.Get("from"), q.Get("after"), "", start.Chain.Epoch)
+	start.Resume = &broker.Range{From: at.From, Start: at.Token}
+	return start, err
+}
+
+// upstream decodes an owner's NDJSON response.
+type upstream struct {
+	start   broker.Start
+	body    io.Closer
+	lines   *bufio.Reader
+	marked  bool // the response has an end marker
+	cancel  context.CancelFunc
+	silence *time.Timer
+}
+
+func (u *upstream) Start() broker.Start { return u.start }
+
+func (u *upstream) Close() {
+	u.silence.Stop()
+	u.cancel()
+	_ = u.body.Close() // it was only read
+}
+
+func (u *upstream) Buffered() bool {
+	buffered, _ := u.lines.Peek(u.lines.Buffered()) // cannot fail
+	return len(bytes.TrimSpace(buffered)) > 0
+}
+
+func (u *upstream) Next() (broker.Row, error) {
+	line, err := u.nextLine()
+	if errors.Is(err, io.EOF) && (u.marked || len(line) > 0) {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
+		return broker.Row{}, err
+	}
+	return decodeLine(line)
+}
+
+// nextLine skips heartbeats.
+func (u *upstream) nextLine() (line []byte, _ error) {
+	defer u.silence.Stop() // the caller may be slow
+	for {
+		u.silence.Reset(upstreamSilence)
+		part, err := u.lines.ReadSlice('\n')
+		switch line = append(line, part...); {
+		case err == nil && len(line) == 1:
+			line = line[:0]
+		case !errors.Is(err, bufio.ErrBufferFull) || len(line) > maxLineBytes:
+			return line, err
+		}
+	}
+}
+
+// decodeLine returns io.EOF for the end marker.
+func decodeLine(text []byte) (row broker.Row, _ error) {
+	var l struct {
+		Line
+		Error *problem `json:"error"`
+		End   bool     `json:"end"`
+		Open  bool     `json:"open_transaction"`
+	}
+	switch err := json.Unmarshal(text, &l); {
+	case err != nil:
+		return row, fmt.Errorf("decode the owner's row: %w", err)
+	case l.End && l.Open:
+		return row, errors.Join(io.EOF, broker.ErrOpenTransaction)
+	case l.End:
+		return row, io.EOF
+	case l.Error != nil:
+		return row, &ownerRefusal{problem: *l.Error}
+	case l.Epoch == 0 || l.Seq == 0:
+		return row, errNoPositions
+	}
+	row.Stream, row.Epoch, row.Row = l.Stream, l.Epoch, segment.Row{Seq: l.Seq, Time: l.Time.UnixNano(), Txn: l.TxnB64, Payload: l.Base64}
+	if l.Txn != "" {
+		row.Txn = []byte(l.Txn)
+	}
+	if l.Payload != nil {
+		row.Payload = []byte(*l.Payload)
+	}
+	if tok, err := segment.ParseToken(l.Token); err == nil {
+		row.Term = tok.Term
+	}
+	if l.Offset != nil {
+		return row, l.Apply(&row.Row)
+	}
+	return row, nil
+}
+
+// ExplicitTxn is a client.Config.PartitionTxn with which LineOf restores a row's attributes.
+func ExplicitTxn(line []byte) ([]byte, error) {
+	row, err := decodeLine(line)
+	return row.Txn, err
+}
+
+// Unpublished implements broker.Remote.
+func (p *Remote) Unpublished(ctx context.Context, owner string, c broker.Caller, q broker.StreamQuery) (got broker.Unpublished, _ error) {
+	query := url.Values{"prefix": {q.Prefix}, "after": {q.After}, "limit": {strconv.Itoa(min(cmp.Or(q.Limit, MaxList), MaxList))}}
+	resp, err := p.send(ctx, owner, callFor(c, http.MethodGet, "/v1/streams?"+query.Encode()))
+	if err != nil {
+		return got, err
+	}
+	defer func() { _ = resp.Body.Close() }() // it was only read
+	if resp.StatusCode != http.StatusOK || resp.Header.Get(servedByHeader) != byOwner {
+		return got, fmt.Errorf("%s does not list unpublished streams (status %d)", owner, resp.StatusCode)
+	}
+	skipped, err := parseFlushScope(resp.Header.Get(skippedHeader))
+	got = broker.Unpublished{Last: map[string]segment.Pos{}, Skipped: slices.Sorted(maps.Keys(skipped.Shards))}
+	for d := json.NewDecoder(io.LimitReader(resp.Body, MaxBodyBytes)); err == nil; {
+		var st StreamOut
+		if err = d.Decode(&st); err == nil {
+			got.Last[st.Stream] = segment.Pos(st.Unpublished)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return got, err
+}

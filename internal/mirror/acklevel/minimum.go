@@ -1,0 +1,89 @@
+package acklevel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/forgotten"
+)
+
+// Level is an acknowledgement level.
+type Level string
+
+// The levels, weakest first.
+const (
+	Local    Level = "local"
+	Mirrored Level = "mirrored"
+	Shared   Level = "shared"
+)
+
+// minimumEvent is the kind of the event that SetMinimum records.
+const minimumEvent = "min-ack"
+
+// Valid reports whether l is one of the levels.
+func (l Level) Valid() bool { return l == Local || l == Mirrored || l == Shared }
+
+// ReadMinimum returns the minimum.
+func ReadMinimum(ctx context.Context, cat catalog.Catalog) (Level, error) {
+	r, err := catalog.StateOf(cat).GetState(ctx, statetable.WitnessMinAck)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return Local, nil
+	}
+	return Level(r.Value), err
+}
+
+// SetMinimum changes the minimum in a journaled catalog, as the operator's choice. After an error it can be called again.
+// Any level above Local makes releases up to 0.3.0 refuse the catalog, because they would ignore it.
+func SetMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
+	before, err := ReadMinimum(ctx, cat)
+	if err != nil {
+		return err
+	}
+	err = journal.Batch(ctx, func(ctx context.Context) error {
+		if level != Local {
+			if err := formatlevel.RaiseTo04(ctx, cat); err != nil {
+				return err
+			}
+		}
+		chosen := catalog.StateChange{Key: statetable.ChosenMinAck, Value: []byte("true"), Expect: catalog.AnyVersion}
+		_, err := catalog.StateOf(cat).UpdateState(ctx, append(records(level), chosen)...)
+		if err != nil || level == before {
+			return err
+		}
+		return cat.Audit(ctx, minimumEvent, string(level), fmt.Sprint("the minimum acknowledgement was ", before))
+	})
+	if errors.Is(err, forgotten.ErrOlderProcess) {
+		return errors.New("a process of an older release uses the catalog and would ignore the minimum; upgrade or stop it first")
+	}
+	return err
+}
+
+// RestoreMinimum puts the value of statetable.RebuildMinAck, if any, into effect in a rebuilt catalog.
+// The caller has restored the format level.
+func RestoreMinimum(ctx context.Context, cat catalog.Catalog, value []byte) error {
+	if len(value) == 0 {
+		return nil
+	}
+	return StoreMinimum(ctx, cat, Level(value))
+}
+
+// StoreMinimum changes the minimum without recording a choice. The caller has checked the format level.
+func StoreMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
+	_, err := catalog.StateOf(cat).UpdateState(ctx, records(level)...)
+	return err
+}
+
+func records(level Level) []catalog.StateChange {
+	journaled := catalog.StateChange{Key: statetable.RebuildMinAck, Expect: catalog.AnyVersion, Delete: level == Local}
+	if level != Local {
+		journaled.Value = []byte(level)
+	}
+	polled := journaled
+	polled.Key = statetable.WitnessMinAck
+	return []catalog.StateChange{journaled, polled}
+}

@@ -1,0 +1,174 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
+	"github.com/strandline/strandline/segment"
+)
+
+// The catalog does not record the size of a footer. These are typical for its fixed part with the
+// trailer, and for each chunk's entry.
+const (
+	footerBytes      = 110
+	footerEntryBytes = 45
+)
+
+// A pack or a slot has a ref for each of its streams, so one query sums fewer of them.
+const sharedObjectsPage = 64
+
+// BucketUsage divides the bytes of all buckets into four parts.
+type BucketUsage struct {
+	Time    time.Time    `json:"time"`
+	Live    Stored       `json:"live"`
+	Deleted DeletedUsage `json:"deleted"`
+	// Copies is the slots that are already compacted, and those in the further buckets of a set.
+	Copies Stored `json:"second_copies"`
+	// Metadata is the footers of objects, and the records that an auditor listed at RecordsMeasured.
+	Metadata        Stored    `json:"metadata"`
+	RecordsMeasured time.Time `json:"records_measured,omitzero"`
+	Total           Stored    `json:"total"`
+}
+
+// DeletedUsage is the deleted rows and the replaced objects that are still stored.
+type DeletedUsage struct {
+	Stored
+	// The deadlines are when an auditor is due to delete or rewrite the first and the last object.
+	NextDeadline time.Time `json:"next_deadline,omitzero"`
+	LastDeadline time.Time `json:"last_deadline,omitzero"`
+	// UnscheduledBytes have no deadline yet.
+	UnscheduledBytes int64 `json:"unscheduled_bytes,omitempty"`
+	// UnmeasuredObjects have no known size, and count as the average of the measured ones, if any.
+	UnmeasuredObjects int64 `json:"unmeasured_objects,omitempty"`
+}
+
+func (d *DeletedUsage) add(bytes int64, deadline time.Time) {
+	if bytes <= 0 {
+		return
+	}
+	d.addBytes(bytes)
+	if deadline.IsZero() || !deadline.Before(catalog.Parked) {
+		d.UnscheduledBytes += bytes
+		return
+	}
+	d.NextDeadline = earlierDeadline(d.NextDeadline, deadline.UTC())
+	if deadline.After(d.LastDeadline) {
+		d.LastDeadline = deadline.UTC()
+	}
+}
+
+// SizingCatalog is a catalog that can sum its refs.
+type SizingCatalog interface {
+	catalog.Catalog
+	streambatch.Sizer
+}
+
+// bucketScan visits the objects that the catalog knows, in key order.
+type bucketScan struct {
+	BucketUsage
+	cat      SizingCatalog
+	grace    time.Duration
+	measured measuredSizes
+	// unrecorded means that no auditor has run since a rebuild, so deleted rows have neither a ref nor a dead-bytes record.
+	unrecorded bool
+
+	dead, reaps, trims *keyCursor[catalog.Marker]
+	slotRefs           *keyCursor[streambatch.ObjectSize]
+}
+
+// ReadBucketUsage adds all else that the buckets hold to the live data. It reads only the catalog.
+// Its pages are separate snapshots, so an object that is rewritten meanwhile can be miscounted.
+func ReadBucketUsage(ctx context.Context, cat SizingCatalog, live Stored) (*BucketUsage, error) {
+	s := bucketScan{
+		cat: cat, slotRefs: objectCursor(cat, segment.SegPrefix, sharedObjectsPage),
+		dead: markerCursor(cat, catalog.DutyDeadBytes), reaps: markerCursor(cat, catalog.DutyReapCheck), trims: markerCursor(cat, catalog.DutyTrimCheck),
+	}
+	if err := s.run(ctx); err != nil {
+		return nil, fmt.Errorf("read the sizes of objects: %w", err)
+	}
+	s.Live, s.RecordsMeasured = live, s.measured.RecordsAt
+	s.Metadata.addBytes(s.measured.RecordBytes)
+	s.Total.addBytes(s.Live.Bytes + s.Deleted.Bytes + s.Copies.Bytes + s.Metadata.Bytes)
+	return &s.BucketUsage, nil
+}
+
+func (s *bucketScan) run(ctx context.Context) error {
+	settings, err := s.cat.Settings(ctx)
+	if err != nil {
+		return err
+	}
+	now, err := s.cat.Now(ctx)
+	if err != nil {
+		return err
+	}
+	s.Time, s.grace = now.UTC(), settings.ReadGrace.Deleting(now, catalog.DefaultReadGrace)
+	if _, err := statetable.Load(ctx, catalog.StateOf(s.cat), measuredSizesKey, &s.measured); err != nil {
+		return err
+	}
+	if err := s.addSettled(ctx, segment.ObjPrefix, usagePage); err != nil {
+		return err
+	}
+	if err := s.addSettled(ctx, segment.PackPrefix, sharedObjectsPage); err != nil {
+		return err
+	}
+	generation, err := catalog.Generation(ctx, catalog.StateOf(s.cat))
+	if err != nil {
+		return err
+	}
+	s.unrecorded = generation > 0 && s.measured.RecordsAt.IsZero()
+	err = s.addChains(ctx)
+	return cmp.Or(err, s.dead.err, s.reaps.err, s.trims.err, s.slotRefs.err)
+}
+
+// addSettled adds the stream objects or the packs. Each has a ref, a reap-check or both.
+func (s *bucketScan) addSettled(ctx context.Context, prefix string, page int) error {
+	sizes := s.measured.Objects[prefix]
+	average := sizes.average()
+	addUnreferenced := func(m *catalog.Marker) {
+		size, known := sizes[hashKey(m.ID)]
+		if !known {
+			size = max(average, s.deadIn(ctx, m.ID).Bytes)
+			s.Deleted.UnmeasuredObjects++
+		}
+		deadline := m.Due
+		if !m.Confirmed { // a second check follows
+			deadline = deadline.Add(s.grace)
+		}
+		s.Deleted.add(size, deadline)
+	}
+	objects := objectCursor(s.cat, prefix, page)
+	objects.each(ctx, prefix, func(o *streambatch.ObjectSize) {
+		s.reaps.through(ctx, prefix, o.Key, func(m *catalog.Marker) {
+			if m.ID != o.Key {
+				addUnreferenced(m)
+			}
+		})
+		s.addReferenced(o, s.deadIn(ctx, o.Key), sizes[hashKey(o.Key)])
+	})
+	s.reaps.each(ctx, prefix, addUnreferenced)
+	return objects.err
+}
+
+func (s *bucketScan) deadIn(ctx context.Context, key string) catalog.DeadBytes {
+	if records := deadRecords(ctx, s.dead, key+" "); len(records) > 0 {
+		return records[0]
+	}
+	return catalog.DeadBytes{}
+}
+
+// addReferenced adds what a settled object has besides its live rows. measured is 0 if it is unknown.
+func (s *bucketScan) addReferenced(o *streambatch.ObjectSize, dead catalog.DeadBytes, measured int64) {
+	footer := footerBytes + footerEntryBytes*o.Chunks
+	data := max(o.End, o.LiveBytes+dead.Bytes)
+	if measured > 0 {
+		data = max(o.End, measured-footer)
+		footer = max(measured-data, 0)
+	}
+	s.Metadata.addBytes(footer)
+	s.Deleted.add(data-o.LiveBytes, dead.Deadline)
+}

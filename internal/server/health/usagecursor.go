@@ -1,0 +1,90 @@
+package health
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
+)
+
+// afterKeys sorts after every character of an object's key or a marker's ID.
+const afterKeys = "\x7f"
+
+// keyCursor reads a listing in key order, so that several can be joined with one page of each in memory.
+// A failed query ends the listing and sets err.
+type keyCursor[T any] struct {
+	list  func(ctx context.Context, after string, limit int) ([]T, error)
+	key   func(*T) string
+	limit int
+	after string
+	page  []T
+	ended bool
+	err   error
+}
+
+// through consumes the items with keys up to last, and visits those with the prefix.
+func (c *keyCursor[T]) through(ctx context.Context, prefix, last string, visit func(*T)) {
+	for {
+		if len(c.page) == 0 && !c.ended {
+			c.page, c.err = c.list(ctx, c.after, c.limit)
+			c.ended = c.err != nil || len(c.page) < c.limit
+		}
+		if len(c.page) == 0 || c.key(&c.page[0]) > last {
+			return
+		}
+		item := &c.page[0]
+		c.page, c.after = c.page[1:], c.key(item)
+		if strings.HasPrefix(c.after, prefix) {
+			visit(item)
+		}
+	}
+}
+
+// each advances to a prefix and visits its items.
+func (c *keyCursor[T]) each(ctx context.Context, prefix string, visit func(*T)) {
+	c.through(ctx, prefix, prefix+afterKeys, visit)
+}
+
+func markerCursor(cat catalog.MarkerLister, duty catalog.Duty) *keyCursor[catalog.Marker] {
+	return &keyCursor[catalog.Marker]{
+		list: func(ctx context.Context, after string, limit int) ([]catalog.Marker, error) {
+			return cat.MarkersOf(ctx, duty, after, limit)
+		},
+		key: func(m *catalog.Marker) string { return m.ID }, limit: usagePage,
+	}
+}
+
+func objectCursor(cat streambatch.Sizer, prefix string, limit int) *keyCursor[streambatch.ObjectSize] {
+	return &keyCursor[streambatch.ObjectSize]{
+		list: func(ctx context.Context, after string, limit int) ([]streambatch.ObjectSize, error) {
+			return cat.ObjectSizes(ctx, prefix, after, limit)
+		},
+		key: func(o *streambatch.ObjectSize) string { return o.Key }, limit: limit,
+	}
+}
+
+// deadRecords returns the dead-bytes records with a prefix, merged by key as catalog.DeadObjects does.
+func deadRecords(ctx context.Context, markers *keyCursor[catalog.Marker], prefix string) (out []catalog.DeadBytes) {
+	markers.each(ctx, prefix, func(m *catalog.Marker) {
+		d, err := catalog.ParseDeadBytes(m.ID)
+		if err != nil {
+			return // its own task fails, which status reports
+		}
+		if len(out) == 0 || out[len(out)-1].Key != d.Key {
+			out = append(out, d)
+		}
+		merged := &out[len(out)-1]
+		merged.Bytes, merged.Deadline = max(merged.Bytes, d.Bytes), earlierDeadline(merged.Deadline, d.Deadline)
+	})
+	return out
+}
+
+// earlierDeadline ignores a if it is zero.
+func earlierDeadline(a, b time.Time) time.Time {
+	if a.IsZero() || b.Before(a) {
+		return b
+	}
+	return a
+}
