@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
-	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 )
 
 // TestOutageBuildsNoSlots: while the bucket is silent a slot is not built anew for each try,

@@ -14,10 +14,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 

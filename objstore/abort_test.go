@@ -4,9 +4,9 @@ import (
 	"context"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // TestK36AbortIsRetriedAndCounted: a failed abort is seen, and sent again.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 func TestCountedDriver(t *testing.T) {

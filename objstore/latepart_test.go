@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // lateParts stores an upload's first part again just before the upload completes.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // fixedPages declares ordered listings and returns the given pages.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // friendly is what a store that can do everything declares, and poor one that can do

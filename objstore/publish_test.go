@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // create publishes "k" by one PUT or by an upload, and returns how the upload ended.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // falseCompleter reports that a completion succeeded, but stores nothing, or a rival's object.

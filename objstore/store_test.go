@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // newStore is a Store over d that pauses for no time and names its writes n1, n2 …

@@ -8,7 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/audittest"
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/reap"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 )
 
 // K5: nothing of what a watermark gives up is retired or deleted before the watermark

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 )
 
 // spentBudget is a budget that lets all through, and notes it; or nothing.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/catalogtest"
+	"github.com/strandline/strandline/internal/harness/catalogtest"
 	"github.com/strandline/strandline/segment"
 )
 

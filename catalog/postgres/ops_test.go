@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/catalogtest"
+	"github.com/strandline/strandline/internal/harness/catalogtest"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/catalogtest"
+	"github.com/strandline/strandline/internal/harness/catalogtest"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 

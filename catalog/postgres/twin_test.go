@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/catalogtest"
-	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/catalogtest"
+	"github.com/strandline/strandline/internal/harness/memory"
 )
 
 // TestTwin runs the suite on this catalog and on the one in memory at once.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/catalogtest"
+	"github.com/strandline/strandline/internal/harness/catalogtest"
 )
 
 func openAt(t testing.TB, path string, clock func() time.Time) *DB {

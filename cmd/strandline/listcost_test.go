@@ -16,9 +16,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 // namesCatalog has only streams, and counts the queries for them.

@@ -7,8 +7,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 func TestValidSlotWithRowsIsNeverVoided(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/streamops"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // inventory counts what the catalog and the bucket hold.

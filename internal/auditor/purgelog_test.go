@@ -7,7 +7,7 @@ import (
 
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 )
 
 func TestPurgeDoesNotLogTheName(t *testing.T) {

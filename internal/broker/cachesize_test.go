@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
 

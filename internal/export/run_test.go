@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/objstore/fsstore"
 )
 

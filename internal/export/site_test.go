@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/segment"
 )
 

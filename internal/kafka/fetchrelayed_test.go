@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/server/memlimit"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // fromAnotherZone returns an address whose connections reach s over hops that use a bucket.

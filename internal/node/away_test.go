@@ -13,12 +13,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	catmem "github.com/strandline/strandline/catalog/memory"
+	catmem "github.com/strandline/strandline/internal/harness/memory"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/objcache/wire"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 func TestEarlyResponsesAreUsedOnceAndOnlyAtStartup(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // TestRewriteRoom: while less than the bound is free, nothing is written anew and whatever

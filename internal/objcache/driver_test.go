@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/objcache/wire"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 // The wrapped driver is a driver like any other, whatever is cacheable: what the

@@ -16,9 +16,9 @@ import (
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/harness/azurite"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 // site is a container on Azurite with two drivers, as if in two processes.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 func open(t *testing.T, dir string) *fsstore.Driver {

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/objstore/internal/retrying"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 func TestConformance(t *testing.T) {

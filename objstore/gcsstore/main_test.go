@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 var atMostOnce = objstore.PutOptions{IfNoneMatch: true, AtMostOnce: true}

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
 )

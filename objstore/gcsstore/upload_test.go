@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 func stage(t *testing.T, d *Driver, count int) (id string, parts []objstore.Part, whole string) {

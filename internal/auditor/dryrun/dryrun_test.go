@@ -19,10 +19,10 @@ import (
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/auditor/dryrun"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/streamops"
-	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/segment"
 )
 

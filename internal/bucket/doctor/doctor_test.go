@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/objstore/fsstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 const prefix = "meta/doctor/"

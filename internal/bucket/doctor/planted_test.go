@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 )
 
 // TestPlantedFaults: each lie is found by name, and nothing else is blamed.

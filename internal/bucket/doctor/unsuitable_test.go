@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 )
 
 var firstStart = doctor.Options{Prefix: prefix, Race: true, Limit: 16 * time.Second}

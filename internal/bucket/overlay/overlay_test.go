@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/bucket/overlay"
+	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 func must(t *testing.T, err error) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 )
 
 // NewOn is New on a catalog that the caller opens with the tier's clock.

@@ -7,9 +7,9 @@ import (
 	"os"
 
 	"github.com/strandline/strandline/internal/harness/azurite"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/azurestore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 // startAzurite serves the bucket behind the same proxy and gate as MinIO. The driver bypasses them.

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/segment"
 )
 

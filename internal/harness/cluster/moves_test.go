@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/pgserver"
-	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 // BenchmarkShardMoves reports the slowest append, retries included, while automatic writers

@@ -15,11 +15,11 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/objstore/miniostore"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
-	"github.com/strandline/strandline/objstore/memstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )

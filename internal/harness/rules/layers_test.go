@@ -107,7 +107,7 @@ func TestNoLayerMayImportAHigherOne(t *testing.T) {
 	for _, upwards := range [][]string{
 		{"internal/base/a", "segment", "internal/storage/a", "internal/state/a", "coldload", "internal/core/a", "auditor", "internal/service/a", "internal/protocol/a", "internal/selftest/a"},
 		{"localtier/wal", "localtier", "internal/protocol/a", ".", "internal/harness/a"},
-		{"client", "catalog", "cmd/a", "objstore/faultstore"},
+		{"client", "catalog", "cmd/a", "internal/harness/faultstore"},
 	} {
 		for i, dir := range upwards {
 			for _, above := range upwards[i+1:] {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/objstore"

@@ -3,7 +3,7 @@ package sim
 import (
 	"context"
 
-	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 

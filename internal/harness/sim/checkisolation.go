@@ -3,8 +3,8 @@ package sim
 import (
 	"time"
 
-	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/segment"

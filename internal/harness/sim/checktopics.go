@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"

@@ -7,7 +7,7 @@
 //	           │   applied, refused, throttled, answer lost, applied late, 409, short body,
 //	           │   truncated listing, a delete of which some keys fail, crash before or after
 //	           ├─ bucket   objstore.Store ──> step ──> memstore
-//	           ├─ catalog  every verb     ──> step ──> catalog/memory
+//	           ├─ catalog  every verb     ──> step ──> internal/harness/memory
 //	           └─ disk     the committer's fdatasync ──> step ──> powercut
 //	         events: objects and copies lost, crashes, stalls, power cuts, lost and full disks, failed fsyncs, outages,
 //	           steps of clocks; an operator who trims, removes, sets retention, reshards
@@ -90,7 +90,7 @@
 //	Requests the bucket's driver, above the steps: it makes of injected errors what it likes
 //	Catalog  the catalog, below the steps; Above, above them (what it swallows is no step)
 //	Disk     a writer's wal.FS, below the fdatasync steps
-//	Skip     guards that catalog/memory does not ask
+//	Skip     guards that internal/harness/memory does not ask
 //
 // and Run says in Result.Findings what it noticed, each with the Rule it violates.
 // Roles are w1 w2 … a1 a2 … r1 … f1 … op1 op2 …, and "end" for whoever runs after the faults. The

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/memory"
 )
 
 // Plant is a bug that is put into a run on purpose: the run has to notice it by one of

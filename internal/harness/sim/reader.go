@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/topics"
 )
 

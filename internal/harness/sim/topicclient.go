@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/strandline/strandline/catalog/memory"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )

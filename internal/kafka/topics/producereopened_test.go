@@ -3,7 +3,7 @@ package topics
 import (
 	"testing"
 
-	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/witness"
 )
 

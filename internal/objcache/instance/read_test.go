@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 )
 
 const mib = 1 << 20

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/bucket/objcopy"
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/recovery/backup"
-	"github.com/strandline/strandline/objstore/faultstore"
 )
 
 func TestPruneDeletesNothingIfItsListingOmitsAKeptSnapshot(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/catalog/memory"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/kafka/importer"
@@ -27,7 +28,6 @@ import (
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/internal/server/stack"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 func check(err error) {

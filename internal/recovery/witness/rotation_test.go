@@ -4,9 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 )
 
 // inEveryPosition runs a test after each number of marks, up to the second round.

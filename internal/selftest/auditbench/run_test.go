@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/selftest/storebench"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
-	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/objstore/miniostore"
 )
 

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
-	"github.com/strandline/strandline/objstore/memstore"
 	"github.com/strandline/strandline/objstore/miniostore"
 	"github.com/strandline/strandline/objstore/s3store"
 )

@@ -1,4 +1,4 @@
-// Package s3test holds the tests that both S3 drivers pass beyond objstore/storetest:
+// Package s3test holds the tests that both S3 drivers pass beyond internal/harness/storetest:
 // a scripted server gives the answers that real servers do not give on demand, and
 // real servers (package realstore) are raced, restarted and spoken to wrongly.
 //

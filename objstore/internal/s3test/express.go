@@ -5,8 +5,8 @@ package s3test
 import (
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 // Express runs the conformance suite, and what of Real asks nothing of a real server,

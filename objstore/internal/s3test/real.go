@@ -13,9 +13,9 @@ import (
 
 	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/retrying"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 // Real runs the conformance suite and what goes beyond it against each server.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/apachekafka"
-	"github.com/strandline/strandline/objstore/faultproxy"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 )
 
 // kafkaBench is one run of the comparison with Apache Kafka.

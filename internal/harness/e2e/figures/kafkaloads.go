@@ -20,7 +20,7 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/objstore/faultproxy"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 )
 
 // workload is what the Java client does with one new topic.

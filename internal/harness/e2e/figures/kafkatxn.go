@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/objstore/faultproxy"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 )
 
 func transactionWorkloads() []workload {

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/server/health"
-	"github.com/strandline/strandline/objstore/faultproxy"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -18,8 +18,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 // scenario prints one or more rows of the table. Each gets a new deployment.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/objstore/faultproxy"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 )
 
 func TestSelectScenarios(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/objstore/faultproxy"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/objstore/miniostore"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/objstore/faultproxy"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/segment"
 )
 

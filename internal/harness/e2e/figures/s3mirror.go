@@ -20,9 +20,9 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/mirror"
-	"github.com/strandline/strandline/objstore/faultproxy"
 )
 
 const (

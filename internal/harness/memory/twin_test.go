@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/catalogtest"
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/harness/catalogtest"
 )
 
 // TestTwin runs the suite on two catalogs at once, this one and SQLite's: every verb

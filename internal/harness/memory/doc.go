@@ -5,7 +5,7 @@
 //	verb ──> one mutex, one moment of the clock ──> tables (sorted blocks) ──> answer
 //	             error: the verb's writes are taken back
 //
-// It implements catalog.Catalog in full and is held to catalog/catalogtest. The
+// It implements catalog.Catalog in full and is held to internal/harness/catalogtest. The
 // guards and every decision stand in package catalog; here stand the look-ups that
 // they are asked with, and what is written when they agree. The same calls in the
 // same order give the same answers in the same order: nothing iterates over a map.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/catalogtest"
+	"github.com/strandline/strandline/internal/harness/catalogtest"
 )
 
 func TestConformance(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 // on lets one operation meet f.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 // TestConformance: through a proxy that does nothing, drivers and Stores keep every

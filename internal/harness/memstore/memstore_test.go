@@ -3,9 +3,9 @@ package memstore_test
 import (
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 func TestConformance(t *testing.T) {

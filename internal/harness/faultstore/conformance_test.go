@@ -3,10 +3,10 @@ package faultstore_test
 import (
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
-	"github.com/strandline/strandline/objstore/memstore"
-	"github.com/strandline/strandline/objstore/storetest"
 )
 
 func TestConformanceWithoutFaults(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/memstore"
 )
 
 func put(t *testing.T, d *memstore.Driver, key, body string, opts objstore.PutOptions) objstore.Info {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/faultstore"
 )
 
 // RunStore holds the promises of objstore.Store over a driver: its answers under
