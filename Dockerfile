@@ -8,7 +8,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-X main.version=$VERSION" -o /strandline ./cmd/strandline
+RUN CGO_ENABLED=0 go build -trimpath -ldflags "-X github.com/strandline/strandline/internal/cli.version=$VERSION" -o /strandline ./cmd/strandline
 # /tmp is settle's spool; the certificates are for stores over TLS.
 RUN mkdir -p /rootfs/tmp /rootfs/var/lib/strandline /rootfs/etc/ssl/certs /rootfs/usr/local/bin \
 	&& cp /etc/ssl/certs/ca-certificates.crt /rootfs/etc/ssl/certs/ \

@@ -13,7 +13,7 @@ export GOFLAGS := $(BUILD_GOFLAGS) $(filter-out $(BUILD_GOFLAGS),-trimpath -gcfl
 build release: GOFLAGS := $(BUILD_GOFLAGS)
 
 # go test starts packages in the order given, so the longest come first.
-PKGS ?= ./catalog/postgres ./cmd/strandline ./internal/harness/cluster ./internal/harness/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./internal/kafka/topics ./settle ./internal/auditor ./internal/httpapi ./internal/kafka ./reap ./objstore/... ./...
+PKGS ?= ./catalog/postgres ./internal/cli ./internal/harness/cluster ./internal/harness/faultproxy ./localtier ./localtier/wal ./internal/harness/sim ./internal/kafka/topics ./settle ./internal/auditor ./internal/httpapi ./internal/kafka ./reap ./objstore/... ./...
 # Only make test uses Go's test cache, and not in CI: the cache cannot see a change to an outside server.
 GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(filter-out test,$@),-count=1)
 
@@ -39,7 +39,7 @@ DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
 # make race-short leaves these to make race: harnesses, self-tests, formats and offline checks, the
 # command, whose code other packages run, and large inputs and sweeps.
 # make test runs them all.
-RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/(doctor|fault|internal/s3test)|/(catalog|check|rebuild|segment)$$
+RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/internal/s3test|/(catalog|check|cli|doctor|rebuild|segment)$$
 # The exceptions are the in-memory catalog and store, and the suites that all drivers share.
 RACE_HARNESSES = catalogtest memory memstore storetest
 RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$')) $(RACE_HARNESSES:%=./internal/harness/%)

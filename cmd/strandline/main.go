@@ -6,13 +6,10 @@ package main
 
 import (
 	"os"
+
+	"github.com/strandline/strandline/internal/cli"
 )
 
 func main() {
-	applyContainerLimit()
-	ctx, stop := signalContext()
-	defer stop()
-	code := run(ctx, os.Args[1:], streams{in: os.Stdin, out: os.Stdout, err: os.Stderr})
-	stop()
-	os.Exit(code)
+	os.Exit(cli.Main())
 }

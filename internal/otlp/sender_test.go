@@ -66,7 +66,7 @@ func realWriter(t testing.TB) *localtier.Writer {
 	return w
 }
 
-// onWriter is an Append on a writer, as cmd/strandline wires it.
+// onWriter is an Append on a writer, as internal/cli wires it.
 func onWriter(w *localtier.Writer) func(context.Context, Batch) error {
 	return func(ctx context.Context, b Batch) error {
 		p := localtier.Producer{}

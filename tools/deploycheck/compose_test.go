@@ -180,7 +180,7 @@ func (m *member) check(f *faults) {
 	}
 }
 
-// checkTokens requires the generated token and its token file. TestComposeServices in cmd/strandline runs the generator.
+// checkTokens requires the generated token and its token file. TestComposeServices in internal/cli runs the generator.
 func (m *member) checkTokens(f *faults, env map[string]string) {
 	if _, published := env["STRANDLINE_TOKEN"]; published {
 		f.add(m.name, "its token is published in the Compose file")

@@ -188,7 +188,7 @@ func commandSource(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
 	for _, file := range goFiles(t) {
-		if strings.HasPrefix(file, "cmd/strandline/") && !strings.HasSuffix(file, "_test.go") {
+		if strings.HasPrefix(file, "internal/cli/") && !strings.HasSuffix(file, "_test.go") {
 			all.Write(read(t, file))
 		}
 	}

@@ -28,7 +28,7 @@ func TestLibraryLinksFewPackages(t *testing.T) {
 	}
 	for _, name := range linked {
 		if withinAny(name, serverOnly...) {
-			t.Errorf("the library links %s; let cmd/strandline pass in the code that needs it", name)
+			t.Errorf("the library links %s; let internal/cli pass in the code that needs it", name)
 		}
 	}
 	// The import tables already govern this module's own packages.

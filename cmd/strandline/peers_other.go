@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-import "syscall"
-
-// limitUnacked does nothing, because TCP_USER_TIMEOUT exists only on Linux.
-func limitUnacked(string, string, syscall.RawConn) error { return nil }

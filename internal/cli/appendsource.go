@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"sync/atomic"
+
+	"github.com/schollz/progressbar/v3"
+
+	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/segment"
+)
+
+// decoder validates the flags that describe the input.
+func (o *appendFlags) decoder(args []string) (d rowformat.Decoder, err error) {
+	d = rowformat.Decoder{KeyField: o.keyField, TimeField: o.timeField, Txn: []byte(o.txn)}
+	if err := rowformat.CheckPath(o.keyField); err != nil {
+		return d, usage("--key-field: %w", err)
+	}
+	if err := rowformat.CheckPath(o.timeField); err != nil {
+		return d, usage("--time-field: %w", err)
+	}
+	switch d.Format, err = rowformat.ParseInput(o.format); {
+	case err != nil:
+		return d, usage("--format %q: %w", o.format, err)
+	case o.timeField != "" && (d.Format == rowformat.Raw || d.Format == rowformat.Envelope):
+		return d, usage("--time-field needs --format lines or json")
+	case o.keyField != "" && d.Format == rowformat.Raw:
+		return d, usage("--key-field cannot be used with --format raw; give a STREAM")
+	case o.keyField != "" && o.strict:
+		return d, nil
+	case o.keyField != "":
+		if err := segment.CheckStream(o.defaultStream); err != nil {
+			return d, usage("--default-stream: %w", err)
+		}
+		d.DefaultKey = o.defaultStream
+		return d, nil
+	}
+	d.Key = []byte(args[0])
+	return d, segment.CheckStream(args[0])
+}
+
+// appendSource is the input of append, with its progress bar and warnings.
+type appendSource struct {
+	text    io.Reader // after decoding
+	counted countedInput
+	file    *os.File // nil for standard input
+
+	stderr   io.Writer
+	bar      *progressbar.ProgressBar
+	sniff    bool // an encoding is probably a mistake
+	notedUTC bool
+
+	checkIndent bool   // indented JSON would be split into lines by mistake
+	firstLines  []byte // for that check
+}
+
+// countedInput is read by one goroutine while another draws the progress.
+type countedInput struct {
+	io.Reader
+	bytes atomic.Int64
+}
+
+func (c *countedInput) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func (a *app) openAppendSource(path string, format rowformat.Format) (*appendSource, error) {
+	in := &appendSource{counted: countedInput{Reader: a.in}, stderr: a.err, sniff: path == "" && format != rowformat.Raw}
+	size := int64(-1)
+	if path != "" && path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, fmt.Errorf("--file: %w", err)
+		}
+		in.file, in.counted.Reader = file, file
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+			size = info.Size()
+		}
+	}
+	in.text, in.bar = &in.counted, a.progress(size, "appending")
+	in.bar.StartWithoutRender() // or the first rate is measured from the first update
+	if path != "" && format != rowformat.Raw {
+		in.text = rowformat.DecodeFile(in.text)
+	} else if format != rowformat.Raw {
+		in.text = rowformat.DecodeText(in.text)
+	}
+	return in, nil
+}
+
+func (in *appendSource) close() {
+	_ = in.bar.Finish() // a bar that cannot be drawn is no reason to fail
+	if in.file != nil {
+		_ = in.file.Close() // it was only read
+	}
+}
+
+func (in *appendSource) showProgress() {
+	_ = in.bar.Set64(in.counted.bytes.Load()) // as in close
+}
+
+// inspect refuses or warns of input that is probably not in the chosen format.
+func (in *appendSource) inspect(c chunk) error {
+	if err := in.refuseEncoded(c.head); err != nil {
+		return err
+	}
+	in.warnIfIndented(c.records)
+	return nil
+}
+
+func (in *appendSource) refuseEncoded(head []byte) error {
+	encoding := rowformat.Sniff(head)
+	if !in.sniff || encoding == "" {
+		return nil
+	}
+	advice := "use --file PATH or --file - to decode it"
+	if command := encoding.Converter(); command != "" {
+		advice = fmt.Sprintf("pipe the output of %q into --file -", command)
+	}
+	return fmt.Errorf("standard input looks like %s; %s, or use --format raw to store it as one row, or --format lines to split it as it is", encoding, advice)
+}
+
+// warnIfIndented collects lines across chunks, because a pipe may deliver them one by one.
+func (in *appendSource) warnIfIndented(lines []rowformat.Record) {
+	if !in.checkIndent {
+		return
+	}
+	for _, line := range lines {
+		in.firstLines = append(append(in.firstLines, line.Data[:min(len(line.Data), rowformat.IndentedBytes)]...), '\n')
+		if in.checkIndent = len(in.firstLines) < rowformat.IndentedBytes; !in.checkIndent {
+			break
+		}
+	}
+	if rowformat.IsIndentedJSON(in.firstLines) {
+		in.checkIndent = false
+		_ = in.bar.Clear() // as in close
+		fmt.Fprintln(in.stderr, "strandline: warning: the input looks like indented JSON, but each line becomes a row; "+
+			"use --format json to store each value or array element whole, or --format lines to silence this warning")
+	}
+}
+
+func (in *appendSource) noteAssumedUTC(d *rowformat.Decoder) {
+	if d.AssumedUTC && !in.notedUTC {
+		in.notedUTC = true
+		_ = in.bar.Clear() // as in close
+		fmt.Fprintf(in.stderr, "strandline: times without a zone in field %q are taken as UTC\n", cmp.Or(d.TimeField, "ts"))
+	}
+}

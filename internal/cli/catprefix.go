@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"errors"
+	"iter"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/cli/direct"
+)
+
+// addCatPrefix lets cat take --prefix instead of a stream.
+func (a *app) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Command {
+	prefix := cmd.Flags().String("prefix", "", "read all streams whose name starts with this text, instead of STREAM")
+	catStream := cmd.RunE
+	cmd.Args = cobra.MaximumNArgs(1)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch byPrefix := a.typed(cmd, "prefix"); { // other commands have a setting of this name
+		case byPrefix == (len(args) == 1):
+			return usage("use either STREAM or --prefix; usage: %s", cmd.UseLine())
+		case !byPrefix:
+			return catStream(cmd, args)
+		}
+		return a.catPrefix(cmd, *prefix, r)
+	}
+	return cmd
+}
+
+func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err error) {
+	if r.from != "" || r.after != "" || r.offset.value != nil || r.to != "" || r.follow || cmd.Flags().Changed("tail") {
+		return usage("--from, --after, --offset, --to, --tail and --follow apply to one stream; with --prefix, use --since and --until")
+	}
+	if err := r.check(a, cmd); err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	r.streams, r.byPrefix = true, true
+	rows := func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		return c.PrefixRows(ctx, prefix, o)
+	}
+	if r.server != "" {
+		return a.readFrom(r, rows)
+	}
+	r.backend.source.selectPrefix(prefix)
+	r.backend.allShards = r.backend.cold()
+	t, err := a.openCold(ctx, &r.backend)
+	if err != nil {
+		return err
+	}
+	defer func() { err = closing(err, t) }()
+	via, err := a.routeIn(ctx, t, &r.caller, 0)
+	if err != nil {
+		return err
+	}
+	defer a.limitMemory(bulkHeap)() // after the broker has sized its buffers
+
+	via.PreferOwner = r.owner || !r.backend.cold()
+	if !r.omitsLocalRows() && via.AsksOwner(ctx) { // a running writer serves all of it, because it has the recent rows
+		return a.copyThrough(via, r, direct.OfAllShards, rows)
+	}
+	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit, Published: r.published}
+	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, r.exposed(ctx, t, via.Session.ReadPrefix(ctx, q))); errors.Is(err, broker.ErrUnpublished) {
+		return &exitError{code: exitUnavailable, err: err}
+	}
+	if via.Session.StoppedAtTransaction() {
+		a.warnIncomplete(errStoppedAtTransaction)
+	}
+	return err
+}

@@ -1,0 +1,380 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/cli/direct"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/segment"
+)
+
+// readFlags are those of cat and scan.
+type readFlags struct {
+	clientFlags
+	backend backendFlags
+
+	from, to, sinceText   string
+	after                 string
+	offset                offsetFlag
+	ndjson                bool
+	follow, owner         bool
+	published             bool
+	untilText, formatText string
+	limit, tail           int
+
+	fromEnd  bool // start tail rows before the end
+	format   rowformat.Format
+	until    time.Time
+	since    time.Time // by sinceText; zero: all
+	streams  bool      // the rows are of many streams, and say of which
+	byPrefix bool      // and they have no common order
+}
+
+const publishedHelp = "omit local rows that are not uploaded yet, instead of asking their writer"
+
+// omitsLocalRows reports whether a read without --server is the weaker one, which needs no writer.
+func (r *readFlags) omitsLocalRows() bool { return r.published || r.backend.source.indexed() }
+
+func (r *readFlags) register(f *pflag.FlagSet) {
+	r.backend.register(f)
+	r.backend.cache.register(f)
+	r.backend.source.register(f)
+	r.clientFlags.register(f, "", "read from these comma-separated writer or reader URLs instead of the bucket")
+	f.Var((*positionFlag)(&r.from), "from", "first position to read (inclusive)")
+	f.Var((*positionFlag)(&r.after), "after", "resume after the row with this token, as printed by --ndjson")
+	f.Var((*positionFlag)(&r.to), "to", "last position to read (inclusive)")
+	f.StringVar(&r.sinceText, "since", "", "only rows at or after this time: a duration such as 10m or 7d, a date, or a time such as 2026-01-02T15:04:05Z")
+	f.StringVar(&r.untilText, "until", "", "only rows before this time, written as for --since")
+	f.BoolVar(&r.owner, "owner", false, "follow at the shard's owner, which has local rows before they are uploaded")
+	f.BoolVar(&r.published, "published", false, publishedHelp)
+	r.registerOutput(f)
+}
+
+// registerOutput adds the flags that consume shares.
+func (r *readFlags) registerOutput(f *pflag.FlagSet) {
+	f.IntVar(&r.limit, "limit", 0, "stop after this many rows")
+	f.StringVar(&r.formatText, "format", string(rowformat.Lines), "lines, raw (no separators), json (compacted payloads), envelope (same as --ndjson) or otlp-json")
+	f.BoolVarP(&r.follow, "follow", "f", false, "keep waiting for new rows")
+	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload, token")
+}
+
+func (r *readFlags) check(a *app, cmd *cobra.Command) (err error) {
+	f := cmd.Flags()
+	r.ignoreInheritedAfter(a, cmd)
+	switch {
+	case r.follow && r.to != "":
+		return usage("--follow and --to cannot be used together")
+	case r.follow && r.untilText != "":
+		return usage("--follow and --until cannot be used together")
+	case r.published && (r.follow || r.owner):
+		return usage("--published cannot be used with --follow or --owner")
+	case f.Changed("limit") && r.limit < 1:
+		return usage("--limit %d: use a number of rows from 1", r.limit)
+	}
+	if err := r.checkStart(f.Changed("tail")); err != nil {
+		return err
+	}
+	if r.since, err = a.moment("--since", r.sinceText); err != nil {
+		return err
+	}
+	if r.until, err = a.moment("--until", r.untilText); err != nil {
+		return err
+	}
+	if !r.until.IsZero() && r.until.Before(r.since) {
+		return usage("--until %q is before --since %q; swap them", r.untilText, r.sinceText)
+	}
+	if r.format, err = rowformat.ParseOutput(r.formatText); err != nil {
+		return usage("--format %q: %w", r.formatText, err)
+	}
+	if f.Changed("format") && r.ndjson && r.format != rowformat.Envelope {
+		return usage("--ndjson means --format envelope; use only one of them")
+	}
+	if !f.Changed("format") && (r.ndjson || a.json) {
+		r.format = rowformat.Envelope
+	}
+	return nil
+}
+
+func (r *readFlags) printer(a *app) *rowPrinter {
+	p := newPayloadPrinter(a, r.format == rowformat.Envelope)
+	p.format, p.streams = r.format, r.streams && r.format == rowformat.Lines
+	if p.escape && r.format == rowformat.Lines {
+		p.hints = a.err
+	}
+	return p
+}
+
+// planRefs are looked at in one query.
+const planRefs = 4096
+
+// beginSince is where the first ref begins that may hold a row of a time or later; zero: it is
+// not known, or there is none. What is behind the last ref is read, too, if it comes meanwhile.
+func beginSince(ctx context.Context, cat catalog.Catalog, stream string, at time.Time) (segment.Pos, error) {
+	var from segment.Pos
+	minTime := coldload.Bounds{Since: at}.MinTime()
+	for {
+		p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: planRefs})
+		if errors.Is(err, catalog.ErrNotFound) {
+			return segment.Pos{}, nil // the read reports it, unless the owner has the stream
+		}
+		if err != nil || len(p.Refs) == 0 {
+			return from, err
+		}
+		for i := range p.Refs {
+			if p.Refs[i].MaxTime >= minTime {
+				return later(p.Refs[i].FirstPos(), p.LiveIn(p.Refs[i].Epoch)), nil
+			}
+		}
+		// The last ref's own row: it stands, while what is behind it may not yet.
+		from = p.Refs[len(p.Refs)-1].LastPos()
+		if !p.More {
+			return from, nil
+		}
+		from = from.Next()
+	}
+}
+
+func later(a, b segment.Pos) segment.Pos {
+	if a.Less(b) {
+		return b
+	}
+	return a
+}
+
+// rowSource is what a client is asked for.
+type rowSource func(*client.Client, client.ReadOptions) iter.Seq2[client.Row, error]
+
+// watched ends a follow that a person ends: a signal is its usual end.
+func (r *readFlags) watched(ctx context.Context, err error) error {
+	if r.follow && ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))) {
+		return nil
+	}
+	return err
+}
+
+// readFrom copies rows of a server out.
+func (a *app) readFrom(r *readFlags, rows rowSource) error {
+	patience := commandPatience
+	if r.follow {
+		patience = followPatience
+	}
+	c, err := a.newClientWith(r.server, &r.caller, patience)
+	if err != nil {
+		return err
+	}
+	return a.copyRows(c, r, rows)
+}
+
+// directRead is a read without --server.
+type directRead struct {
+	doing   string
+	origins direct.Origins
+	// bucket reads the published rows, and rest those that the options select through a client.
+	bucket func() (broker.Origin, iter.Seq2[broker.Row, error])
+	rest   rowSource
+}
+
+// readDirect prints the published rows straight from the bucket, which is fastest, and then asks
+// the owner for the rest. The owner serves all of a follow, of a read from an offset that the bucket
+// lacks, and of a read relative to the end if it may have local rows.
+func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d directRead) error {
+	if r.follow || r.offset.value != nil {
+		return a.copyThrough(via, r, d.origins, d.rest)
+	}
+	origin, rows := d.bucket()
+	complete := origin.Complete() || r.omitsLocalRows()
+	if r.fromEnd && !complete {
+		return a.copyThrough(via, r, d.origins, d.rest)
+	}
+	last, n, err := a.printRows(d.doing, r, r.exposed(ctx, via.tier, rows))
+	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
+	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
+	if complete || err != nil && !absent || n > 0 && n == r.limit {
+		if via.Session.StoppedAtTransaction() {
+			a.warnIncomplete(errStoppedAtTransaction)
+		}
+		return err
+	}
+	return a.copyThrough(via, r, d.origins, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		if n > 0 {
+			o.From, o.After, o.Limit = "", tokenOf(&last), max(o.Limit-n, 0)
+		}
+		return d.rest(c, o)
+	})
+}
+
+// copyThrough copies rows out from the owner of some chains, or else from this process.
+func (a *app) copyThrough(via *route, r *readFlags, origins direct.Origins, rows rowSource) error {
+	via.PreferOwner = r.owner
+	c, err := a.readClient(via, &r.backend, origins)
+	if err != nil {
+		return err
+	}
+	return via.ExplainIncomplete(a.copyRows(c, r, rows))
+}
+
+// exposed adds the offsets, keys and headers of partitions to rows from the bucket, if they are printed.
+func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.Row, error]) iter.Seq2[broker.Row, error] {
+	if r.format != rowformat.Envelope {
+		return rows
+	}
+	var prefix topic.PrefixCache
+	state := statetable.Of(t.Catalog)
+	return func(yield func(broker.Row, error) bool) {
+		for row, err := range rows {
+			if prefix.Expose(ctx, state, row.Stream, &row.Row); !yield(row, err) {
+				return
+			}
+		}
+	}
+}
+
+func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
+	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
+	o.From, o.After, o.Offset, o.To = r.start(), r.after, r.offset.value, r.to
+	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {
+		return err
+	}
+	if r.fromEnd && r.tail == 0 {
+		o.From, o.After = client.FromNow, ""
+	}
+	out := r.printer(a)
+	for row, err := range rows(c, o) {
+		if err != nil {
+			return firstOf(asked(err), out.flush())
+		}
+		if err := out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row}); err != nil {
+			return err
+		}
+		if r.follow { // somebody watches
+			if err := out.flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return out.flush()
+}
+
+// rowPrinter prints rows: for people a line of token, stream (each if it is wanted) and
+// payload; for machines a JSON object each.
+type rowPrinter struct {
+	out     *bufio.Writer
+	enc     *json.Encoder // nil: for people
+	streams bool
+	format  rowformat.Format
+	escape  bool // JSON is for a terminal, not for a program
+
+	stream, shown string // the last row's stream, and how it is printed
+
+	hints   io.Writer // receives one hint about OTLP rows; nil: none is due
+	sawOTLP bool
+}
+
+// newRowPrinter prints rows of many streams.
+func newRowPrinter(a *app, ndjson bool) *rowPrinter {
+	p := newPayloadPrinter(a, ndjson)
+	p.streams = true
+	return p
+}
+
+func newPayloadPrinter(a *app, ndjson bool) *rowPrinter {
+	p := &rowPrinter{out: bufio.NewWriterSize(a.out, 256<<10), escape: isTerminal(a.out)}
+	if ndjson && p.escape {
+		p.enc = json.NewEncoder(printable.JSONWriter{Writer: p.out})
+	} else if ndjson {
+		p.enc = json.NewEncoder(p.out)
+	}
+	return p
+}
+
+func (p *rowPrinter) row(stream string, row *coldload.Row) error {
+	if p.enc != nil {
+		return p.withToken(tokenOf(row), stream, row)
+	}
+	return p.withToken("", stream, row)
+}
+
+func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
+	if p.enc != nil {
+		l := httpapi.LineOf(stream, row)
+		l.Token = token
+		return written(p.enc.Encode(l))
+	}
+	payload, err := p.format.Render(row.Payload, otlprow.JSON)
+	if err != nil {
+		return firstOf(p.flush(), fmt.Errorf("row %s of %q: %w; use another --format", row.Pos(), stream, err))
+	}
+	// An OTLP row starts with a protobuf tag that equals a newline, which spares other rows the check.
+	if p.hints != nil && !p.sawOTLP && bytes.HasPrefix(payload, []byte{'\n'}) {
+		_, err := otlprow.JSON(payload)
+		p.sawOTLP = err == nil
+	}
+	if p.escape && (p.format == rowformat.JSON || p.format == rowformat.OTLPJSON) {
+		payload = printable.JSON(payload)
+	}
+	if token != "" {
+		_, _ = p.out.WriteString(token + "\t") // a bufio.Writer keeps its first error for the last write
+	}
+	return p.line(stream, payload)
+}
+
+// verbatim reports whether printing a row is the same as calling line.
+func (p *rowPrinter) verbatim() bool {
+	return p.enc == nil && p.hints == nil && (p.format == rowformat.Lines || p.format == rowformat.Raw)
+}
+
+// line prints a payload, after its stream if the rows are of many.
+func (p *rowPrinter) line(stream string, payload []byte) error {
+	if p.streams {
+		if stream != p.stream {
+			p.stream, p.shown = stream, printable.Name(stream)
+		}
+		_, _ = p.out.WriteString(p.shown) // a bufio.Writer keeps its first error for the last write
+		_ = p.out.WriteByte('\t')
+	}
+	return p.payload(payload)
+}
+
+func (p *rowPrinter) payload(payload []byte) error {
+	if _, err := p.out.Write(payload); err != nil || p.format == rowformat.Raw {
+		return written(err)
+	}
+	return written(p.out.WriteByte('\n'))
+}
+
+// flush prints a hint after the rows, where it does not scroll out of view.
+func (p *rowPrinter) flush() error {
+	err := p.out.Flush()
+	if p.sawOTLP && p.hints != nil {
+		fmt.Fprintln(p.hints, "strandline: these rows include OTLP log records in protobuf; use --format otlp-json to read them")
+		p.hints = nil
+	}
+	return written(err)
+}
+
+func written(err error) error {
+	if err != nil {
+		return fmt.Errorf("write: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,204 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/cli/direct"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/segment"
+)
+
+func (a *app) consumeCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "consume STREAM --name CURSOR",
+		Short: "Print a stream's unread rows and remember the position",
+		Long: "Prints like cat, and advances a durable cursor after each batch is written. A new cursor starts at the first row. " +
+			"Delivery is at least once: a crash can repeat the last batch. Run one consumer per cursor.\n\n" +
+			whereRowsComeFrom + "\n\nIf rows expire or are deleted before they are consumed, " +
+			"the command fails until you run cursors reset.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	name := cmd.Flags().String("name", "", "name of the cursor, which is created if it does not exist")
+	var r readFlags
+	r.registerOutput(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, stream := cmd.Context(), args[0]
+		if *name == "" {
+			return usage("--name is required: it names the cursor that remembers the position")
+		}
+		if err := firstOf(r.check(a, cmd), streamops.CursorID{Stream: stream, Name: *name}.Check()); err != nil {
+			return err
+		}
+		if r.follow {
+			tg.patience = followPatience
+		}
+		err := a.withReader(ctx, tg, node.ModeWrite, direct.OfStream(stream), func(c *client.Client) error {
+			out := r.printer(a)
+			return c.Consume(ctx, stream, client.ConsumeOptions{Name: *name, Limit: r.limit, Follow: r.follow}, func(rows []client.Row) error {
+				n, err := out.batch(rows)
+				if err != nil && n > 0 { // Consume acknowledges only whole batches
+					err = errors.Join(err, c.AckCursor(ctx, stream, *name, rows[n-1].Position()))
+				}
+				return err
+			})
+		})
+		if a.readEmptyPartition(&r, err) {
+			return nil
+		}
+		if errors.Is(err, client.ErrNoStream) {
+			return a.noSuchStream(stream)
+		}
+		return r.watched(ctx, err)
+	}
+	return cmd
+}
+
+// batch prints rows and flushes them. It returns how many are known to be written.
+func (p *rowPrinter) batch(rows []client.Row) (n int, err error) {
+	for _, row := range rows {
+		if err = p.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row}); err != nil {
+			break
+		}
+		n++
+	}
+	if err := p.flush(); err != nil {
+		return 0, err
+	}
+	return n, err
+}
+
+func (a *app) cursorsCommand() *cobra.Command {
+	return parentCommand(&cobra.Command{
+		Use: "cursors", Short: "List, reset or delete the cursors of consume",
+		Long: "A cursor is a named position in one stream. Unlike a shard's consumers, it does not delay retention.",
+	}, a.cursorsLs(), a.cursorsReset(), a.cursorsRm())
+}
+
+func (a *app) cursorsLs() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "ls [STREAM]", Short: "List cursors and Kafka consumer groups with their lag in rows",
+		Long: "A ~ marks an estimate. Rows that are not uploaded yet count for the streams of one writer: the data directory's, or the one in --server. " +
+			"With --json, a group's offset in a partition is an entry with \"group\": true.",
+		Args: cobra.MaximumNArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		stream, origins := "", direct.Origins(direct.OfAllStreams)
+		if len(args) > 0 {
+			stream, origins = args[0], direct.OfStream(args[0])
+		}
+		return a.withReader(cmd.Context(), tg, node.ModeRead, origins, func(c *client.Client) error {
+			cursors, err := c.Cursors(cmd.Context(), stream)
+			if err != nil {
+				return err
+			}
+			offsets, err := listGroupOffsets(cmd.Context(), c, stream)
+			if err != nil {
+				return err
+			}
+			return a.printCursorsAndGroups(cursors, offsets)
+		})
+	}
+	return cmd
+}
+
+func (a *app) printCursors(cursors []client.Cursor) error {
+	if a.json {
+		return a.printJSON(cursors)
+	}
+	rows := [][]string{{"STREAM", "CURSOR", "NEXT", "LAG", "UPDATED", "STATE", "TIME LAG"}}
+	for _, c := range cursors {
+		lag, state := countText(c.Lag), "ok"
+		if c.Estimated {
+			lag = "~" + lag
+		}
+		if c.Trimmed {
+			state = "trimmed"
+		}
+		rows = append(rows, []string{c.Stream, c.Name, nextText(c.Next), lag, c.Updated.Format(time.RFC3339), state, unreadAgeText(c.LagSeconds)})
+	}
+	return table(a.out, rows)
+}
+
+func unreadAgeText(seconds *float64) string {
+	if seconds == nil {
+		return "unknown"
+	}
+	return (time.Duration(*seconds) * time.Second).String()
+}
+
+func nextText(p client.Position) string {
+	if p == (client.Position{}) {
+		return "start"
+	}
+	return segment.Pos(p).String()
+}
+
+// cursorResult is the JSON output of reset and rm.
+type cursorResult struct {
+	Stream string           `json:"stream"`
+	Name   string           `json:"name"`
+	Next   *client.Position `json:"next,omitempty"`
+	// Created is set by a reset of a cursor that did not exist.
+	Created bool `json:"created,omitempty"`
+}
+
+func (a *app) cursorsReset() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "reset STREAM CURSOR", Short: "Move a cursor to the start, the end or a position",
+		Long: "Creates the cursor if it does not exist. Stop its consumer first, or an acknowledgement in flight can advance it again.",
+		Args: cobra.ExactArgs(2),
+	}
+	tg := newTarget(cmd.Flags())
+	to := cmd.Flags().String("to", "start", "the next row to consume: start (the oldest retained row), end (only new rows) or a position")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.withStreamOwner(cmd.Context(), tg, args[0], func(c *client.Client) error {
+			// A reset also repairs an unreadable cursor, so it must not depend on the listing.
+			before, listErr := c.Cursors(cmd.Context(), args[0])
+			next, err := c.ResetCursor(cmd.Context(), args[0], args[1], *to)
+			if err != nil {
+				return err
+			}
+			result := cursorResult{Stream: args[0], Name: args[1], Next: &next}
+			text := "Reset cursor %q on %q to %s."
+			if listErr != nil {
+				text = "Reset or created cursor %q on %q at %s."
+			} else if result.Created = !slices.ContainsFunc(before, func(k client.Cursor) bool { return k.Name == args[1] }); result.Created {
+				text = "Created cursor %q on %q at %s; it did not exist. To see the others, run strandline cursors ls."
+			}
+			text = fmt.Sprintf(text, args[1], args[0], nextText(next))
+			if result.Created && isGroup(cmd.Context(), c, args[0], args[1]) {
+				text += "\nThe Kafka group of that name is unchanged; " + groupAdvice + "."
+			}
+			return printResult(a, result, text)
+		})
+	}
+	return cmd
+}
+
+func (a *app) cursorsRm() *cobra.Command {
+	cmd := &cobra.Command{Use: "rm STREAM CURSOR", Short: "Delete a cursor", Args: cobra.ExactArgs(2)}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			err := c.RemoveCursor(cmd.Context(), args[0], args[1])
+			if errors.Is(err, client.ErrNoConsumer) && isGroup(cmd.Context(), c, args[0], args[1]) {
+				return fmt.Errorf("%w: %q on %q is a Kafka group, not a cursor; %s", client.ErrNoConsumer, args[1], args[0], groupAdvice)
+			}
+			if err != nil {
+				return err
+			}
+			return printResult(a, cursorResult{Stream: args[0], Name: args[1]}, fmt.Sprintf("Deleted cursor %q on %q.", args[1], args[0]))
+		})
+	}
+	return cmd
+}

@@ -1,0 +1,138 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
+)
+
+func (a *app) duCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "du [PREFIX]",
+		Short: "Show stored bytes and their monthly cost by prefix and topic",
+		Long: "Sums the uploaded rows of the streams that start with PREFIX, after compression, and lists the largest entries first. " +
+			"A / separates the levels of a name. A ~ marks a row count that is estimated after a trim, or includes records that compaction removed.\n\n" +
+			"Without PREFIX, it also shows the rest of the bucket: deleted data that awaits removal, second copies and metadata. " +
+			"A limited token sees only the live data of its own streams. All sizes come from the catalog.",
+		Args: cobra.MaximumNArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	depth := cmd.Flags().Int("depth", 1, "group names by this many levels after PREFIX; 0 shows only the totals")
+	limit := cmd.Flags().Int("limit", health.DefaultUsageLimit, fmt.Sprintf("list this many entries, at most %d, and sum the others", health.MaxUsageLimit))
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *depth < 0 {
+			return usage("--depth %d: must be 0 or more", *depth)
+		}
+		if *limit < 1 || *limit > health.MaxUsageLimit {
+			return usage("--limit %d: use 1 to %d", *limit, health.MaxUsageLimit)
+		}
+		var prefix string
+		if len(args) == 1 {
+			prefix = args[0]
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+			var u health.Usage
+			err := c.Usage(cmd.Context(), prefix, *depth, *limit, &u)
+			if problem := new(client.Problem); errors.As(err, &problem) && problem.Status == http.StatusNotFound {
+				return fmt.Errorf("%w; du needs a server newer than 0.5.0, or --catalog and --store instead of --server", err)
+			}
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.printJSON(u)
+			}
+			return a.printStorageUsage(&u)
+		})
+	}
+	return cmd
+}
+
+func (a *app) printStorageUsage(u *health.Usage) error {
+	rows := [][]string{{"STORED", "PER MONTH", "ROWS", "STREAMS", "KIND", "NAME"}}
+	for _, e := range u.Entries {
+		rows = append(rows, liveUsageRow(e.LiveUsage, string(e.Kind), e.Name))
+	}
+	if u.Other.Streams > 0 {
+		rows = append(rows, liveUsageRow(u.Other, "other", "(raise --limit to list more)"))
+	}
+	if err := table(a.out, append(rows, liveUsageRow(u.Total, "total", "(live data)"))); err != nil {
+		return err
+	}
+	fmt.Fprintln(a.out)
+	if u.Total.Estimated {
+		fmt.Fprintln(a.out, "A ~ marks a row count that is estimated after a trim, or includes records that compaction removed.")
+	}
+	switch {
+	case u.Limited:
+		fmt.Fprintln(a.out, "The token is limited, so this covers only the live data of its streams.")
+	case u.Bucket == nil:
+		fmt.Fprintln(a.out, "Run du without a prefix to include deleted data, second copies and metadata.")
+	default:
+		if err := a.printBucketUsage(u.Bucket); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintf(a.out, "Costs cover the storage of uploaded data at $%g per GiB-month (S3 Standard), without requests.\n", u.Price)
+	return err
+}
+
+func liveUsageRow(u health.LiveUsage, kind, name string) []string {
+	rows := countText(u.Rows)
+	if u.Estimated {
+		rows = "~" + rows
+	}
+	return []string{bytesText(u.Bytes), dollarsText(u.Dollars), rows, countText(u.Streams), kind, name}
+}
+
+func (a *app) printBucketUsage(b *health.BucketUsage) error {
+	row := func(s health.Stored, what string) []string {
+		return []string{bytesText(s.Bytes), dollarsText(s.Dollars), what}
+	}
+	if err := table(a.out, [][]string{
+		{"STORED", "PER MONTH", "IN THE BUCKET"},
+		row(b.Live, "live data"),
+		row(b.Deleted.Stored, "deleted or replaced data"+removalText(&b.Deleted)),
+		row(b.Copies, "second copies"),
+		row(b.Metadata, "metadata"),
+		row(b.Total, "total"),
+	}); err != nil {
+		return err
+	}
+	fmt.Fprintln(a.out)
+	if n := b.Deleted.UnscheduledBytes; n > 0 {
+		fmt.Fprintf(a.out, "No auditor has set a deadline for %s of the deleted data yet.\n", bytesText(n))
+	}
+	if n := b.Deleted.UnmeasuredObjects; n > 0 {
+		fmt.Fprintf(a.out, "The size of the deleted data is uncertain, because no auditor has measured %s of it.\n", countOf(n, "object"))
+	}
+	if b.RecordsMeasured.IsZero() {
+		fmt.Fprintln(a.out, "Metadata omits the recovery journal and other records until an auditor has measured them.")
+	}
+	return nil
+}
+
+func removalText(d *health.DeletedUsage) string {
+	if d.NextDeadline.IsZero() {
+		return ""
+	}
+	next, last := d.NextDeadline.Format(time.RFC3339), d.LastDeadline.Format(time.RFC3339)
+	if next == last {
+		return ", due for removal at " + next
+	}
+	return ", due for removal from " + next + " to " + last
+}
+
+func dollarsText(dollars float64) string {
+	if dollars > 0 && dollars < 0.01 {
+		return "<$0.01"
+	}
+	return fmt.Sprintf("$%.2f", dollars)
+}

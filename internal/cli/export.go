@@ -1,0 +1,247 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/export"
+	"github.com/strandline/strandline/internal/export/exportsource"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
+)
+
+type exportFlags struct {
+	backend         backendFlags
+	caller          callerFlags
+	options         export.Options
+	to, part, until string
+}
+
+func (a *app) exportCommand() *cobra.Command {
+	var f exportFlags
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Write streams or a topic to Parquet or NDJSON files, each row once",
+		Long: "The destination is the checkpoint: the same command continues after an interruption, and a later run adds only new rows. " +
+			"The first run fixes the deployment, the selection, the format, --since and the number of parts. --until may change.\n\n" +
+			"The columns are stream, position, time and payload. Kafka records also have partition, offset, key and headers. " +
+			"Aborted and undecided records are left out.\n\n" +
+			"Only uploaded rows are exported, so the command first waits for the writers to upload the rest. " +
+			"Deletes and purges do not reach exported files. After a purge, the next run names the files that hold the purged rows.\n\n" + withoutCatalogHelp,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.runExport(cmd, &f) },
+	}
+	flags, o := cmd.Flags(), &f.options
+	f.backend.register(flags)
+	f.backend.source.register(flags)
+	f.caller.register(flags)
+	flags.StringVar(&o.Prefix, "prefix", "", "export the streams whose name starts with this text; '' selects all")
+	flags.StringVar(&o.Topic, "topic", "", "export this Kafka topic, instead of --prefix")
+	flags.StringVar(&f.to, "to", "", "the destination: a directory, or an s3://, minio://, azblob:// or gs:// URL")
+	flags.StringVar((*string)(&o.Format), "format", string(export.Parquet), "parquet or ndjson")
+	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; parts divide the streams, and can share a --to or each have their own")
+	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
+	flags.StringVar(&f.until, "until", "", "leave rows at or after this time to a later run: a date, a time, or a duration such as 1h before now")
+	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired, were deleted or were lost before they were exported, or if earlier files hold stale rows")
+	flags.StringVar((*string)(&o.MissingFile), "missing-file", "", "if an interrupted run's last file is missing: moved counts its rows as exported, and lost exports them again")
+	return cmd
+}
+
+func (f *exportFlags) check(a *app, cmd *cobra.Command) (err error) {
+	o := &f.options
+	byPrefix := a.typed(cmd, "prefix") // other commands have a setting of this name
+	if byPrefix == (o.Topic != "") {
+		return usage("pass either --prefix or --topic on the command line; --prefix '' selects all streams")
+	}
+	if !byPrefix {
+		o.Prefix = ""
+	}
+	if o.MissingFile != "" && !a.typed(cmd, "missing-file") {
+		return usage("--missing-file describes one file, so it must be on the command line; remove the setting")
+	}
+	if f.to == "" || f.to == "-" {
+		return usage("--to needs a directory, or an s3://, minio://, azblob:// or gs:// URL; to print rows, use strandline cat")
+	}
+	part, parts, _ := strings.Cut(f.part, "/")
+	o.Part, err = strconv.Atoi(part)
+	if err == nil {
+		o.Parts, err = strconv.Atoi(parts)
+	}
+	if err != nil {
+		return usage("--part %q: use I/N, such as 2/8", f.part)
+	}
+	o.Since, err = a.moment("--since", o.SinceText)
+	if err != nil {
+		return err
+	}
+	o.Until, err = a.moment("--until", f.until)
+	return firstOf(err, o.Validate())
+}
+
+func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
+	if err := f.check(a, cmd); err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	defer a.limitMemory(exportHeap)()
+	t, err := a.openExportSource(ctx, f)
+	if err != nil {
+		return err
+	}
+	defer func() { err = closing(err, t) }()
+	to, err := export.Open(ctx, f.to, t.Node)
+	if _, invalid := errors.AsType[*node.UsageError](err); invalid {
+		return usage("%s", strings.ReplaceAll(err.Error(), "--store", "--to"))
+	}
+	if err != nil {
+		return fmt.Errorf("open --to: %w", err)
+	}
+	from, err := exportsource.New(t.Node)
+	if err != nil {
+		return err
+	}
+	var unpublished []segment.Shard
+	if !t.Indexed {
+		unpublished, err = from.AwaitUploads(ctx, func(owner string) bool { return a.flushWriter(ctx, t, &f.caller, owner) })
+		if err != nil {
+			return err
+		}
+	}
+	o := f.options
+	o.Deployment, o.Progress = t.Deployment, a.exportProgress()
+	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
+	result, err := export.Run(ctx, from, to, o)
+	report := exportReport{Report: result, Undecided: append([]string{}, result.Source.Undecided...), Unpublished: unpublished}
+	hasFindings := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
+	if a.json && hasFindings {
+		err = errors.Join(err, a.printJSON(report))
+	}
+	if hasFindings && slices.ContainsFunc(report.Expired, exportsource.Loss.MayBeRecoverable) {
+		o.Warn("rows that are marked as lost may be recoverable, and an export never returns to rows that it has skipped; see strandline status first")
+	}
+	if err != nil {
+		return explainExportError(fmt.Errorf("export to %s: %w", to.Name(), err))
+	}
+	if len(report.Unpublished) > 0 {
+		fmt.Fprintln(a.err, "strandline: note: a writer may have rows that are not uploaded yet; a later run adds them")
+	}
+	return a.printExport(to.Name(), report)
+}
+
+// openExportSource indexes only the selected streams, if it reads without the catalog.
+func (a *app) openExportSource(ctx context.Context, f *exportFlags) (*tier, error) {
+	open := func(prefix string) (*tier, error) {
+		f.backend.source.selectPrefix(prefix)
+		f.backend.allShards = f.backend.cold()
+		return a.openCold(ctx, &f.backend)
+	}
+	name := f.options.Topic
+	if name == "" || !f.backend.source.indexed() {
+		return open(f.options.Prefix)
+	}
+	t, err := open(topic.DefaultPrefix.Streams(name))
+	if err != nil {
+		return nil, err
+	}
+	// Only an index shows whether the deployment keeps its topics under another prefix.
+	prefix, err := topic.LoadPrefix(ctx, catalog.StateOf(t.Catalog))
+	usesDefault := prefix == "" || prefix == topic.DefaultPrefix
+	if err == nil && usesDefault {
+		return t, nil
+	}
+	if err := closing(err, t); err != nil {
+		return nil, err
+	}
+	return open(prefix.Streams(name))
+}
+
+// exportReport adds what a run left for a later one.
+type exportReport struct {
+	export.Report
+	Undecided   []string        `json:"undecided"`
+	Unpublished []segment.Shard `json:"unpublished"` // nil for an index, which knows nothing about writers
+}
+
+// flushWriter reports whether a writer has uploaded the rows that it had acknowledged.
+func (a *app) flushWriter(ctx context.Context, t *tier, caller *callerFlags, owner string) bool {
+	ctx, cancel := context.WithTimeout(ctx, commandPatience)
+	defer cancel()
+	via, err := a.routeIn(ctx, t, caller, 0)
+	if err == nil {
+		_, err = via.Admin(ctx, owner, func(c *client.Client) error { return c.Flush(ctx) })
+	}
+	if err != nil {
+		a.warnIncomplete(fmt.Errorf("the writer at %s did not upload its recent rows: %w", owner, err))
+	}
+	return err == nil
+}
+
+func explainExportError(err error) error {
+	switch {
+	case errors.Is(err, export.ErrRowsLost):
+		return fmt.Errorf("%w, as listed above; to continue without them, pass --skip-expired", err)
+	case errors.Is(err, export.ErrStale):
+		return fmt.Errorf("%w, as described above; export again to an empty --to, or pass --skip-expired to keep them and continue", err)
+	case errors.Is(err, export.ErrBusy):
+		return &exitError{code: exitUnavailable, err: fmt.Errorf("%w; let it finish, or give each process its own --part", err)}
+	case errors.Is(err, export.ErrDamaged):
+		return &exitError{code: exitDamage, err: err}
+	case errors.Is(err, syscall.ENOSPC):
+		return fmt.Errorf("%w; free some space, and run the same command to continue", err)
+	case errors.Is(err, objstore.ErrUnavailable), errors.Is(err, objstore.ErrAmbiguous):
+		return fmt.Errorf("%w; run the same command to continue", err)
+	}
+	return err
+}
+
+func (a *app) exportProgress() func(done, total uint64) {
+	const interval = 5 * time.Second
+	var start, printed time.Time
+	return func(done, total uint64) {
+		if start.IsZero() { // the planning before the first call says nothing about the rate
+			start, printed = time.Now(), time.Now()
+		}
+		if done == 0 || done >= total || time.Since(printed) < interval {
+			return
+		}
+		printed = time.Now()
+		share := float64(done) / float64(total)
+		left := time.Duration(float64(time.Since(start)) * (1 - share) / share)
+		fmt.Fprintf(a.err, "Exported %d%%, about %s left\n", int(100*share), left.Round(time.Second))
+	}
+}
+
+func (a *app) printExport(to string, r exportReport) error {
+	if open := r.Undecided; len(open) > 0 {
+		fmt.Fprintf(a.err, "strandline: note: stopped at an open transaction in %s, such as %q; a later run continues there\n", countOf(len(open), "stream"), open[0])
+	}
+	if r.Source.Streams == 0 && r.TotalRows == 0 {
+		note := "no stream with uploaded rows was selected; see strandline streams"
+		if r.Source.InOtherParts > 0 {
+			note = "all selected streams belong to other parts"
+		}
+		fmt.Fprintln(a.err, "strandline: note: "+note)
+	}
+	if a.json {
+		return a.printJSON(r)
+	}
+	added := "No new rows for " + to
+	if r.Rows > 0 {
+		added = fmt.Sprintf("Exported %s in %s (%s) to %s", countOf(r.Rows, "row"), countOf(len(r.Files), "file"), bytesText(r.Bytes), to)
+	}
+	_, err := fmt.Fprintf(a.out, "%s. Total so far: %s in %s.\n", added, countOf(r.TotalRows, "row"), countOf(r.TotalFiles, "file"))
+	return written(err)
+}

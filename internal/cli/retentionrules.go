@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
+)
+
+func (a *app) retentionCommand() *cobra.Command {
+	return parentCommand(&cobra.Command{
+		Use:   "retention",
+		Short: "Set how long streams are kept, by name prefix",
+		Long: "A rule keeps rows for some time after they arrive. Row timestamps count only in Kafka topics that allow future ones. " +
+			"The longest matching prefix applies, " +
+			"and the empty prefix matches every stream. Streams without a rule follow their shard's retention (see topology set), " +
+			"which by default keeps everything.\n\n" +
+			"An auditor applies the rules every --retention-every. It does not wait for consumers.",
+	}, a.retentionSet(), a.retentionLs(), a.retentionRm(), a.retentionConfirm(), a.retentionProtect(), a.retentionUnprotect())
+}
+
+const dryRunRule = "print what would expire now, and change nothing"
+
+func (a *app) retentionSet() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set PREFIX --age AGE", Short: "Permanently delete the rows of matching streams when they reach an age",
+		Long: "Creates or replaces the rule for PREFIX, which is literal text, not a pattern. The rule also applies to existing rows.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	text := cmd.Flags().String("age", "", "how long to keep rows after they arrive, such as 30m (minutes), 12h, 7d or 1y, or forever")
+	dryRun := cmd.Flags().Bool("dry-run", false, dryRunRule)
+	yes := yesFlag(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		age, err := streamops.ParseAge(*text)
+		if err != nil {
+			return usage("--age %q: %w", *text, err)
+		}
+		rule := client.RetentionRule{Prefix: args[0], Age: streamops.FormatAge(age)}
+		a.warnIfWildcard(rule.Prefix)
+		if *dryRun {
+			return a.previewRule(cmd.Context(), tg, rule, age)
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			notice, err := a.confirmRule(cmd.Context(), c, consent{*yes, *text}, rule, age)
+			if err != nil {
+				return err
+			}
+			if err := c.SetRetention(cmd.Context(), rule); err != nil {
+				return err
+			}
+			return printResult(a, rule, withNotice(fmt.Sprintf("Set the retention of prefix %q to %s.", rule.Prefix, rule.Age), notice))
+		})
+	}
+	return cmd
+}
+
+func (a *app) warnIfWildcard(prefix string) {
+	if literal, _, ok := strings.Cut(prefix, "*"); ok {
+		fmt.Fprintf(a.err, "strandline: warning: * in a prefix is not a wildcard; did you mean %q?\n", literal)
+	}
+}
+
+func (a *app) retentionRm() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rm PREFIX", Short: "Delete a retention rule",
+		Long: "Its streams fall back to the next shorter prefix, or to their shard's retention. That can expire rows: check with --dry-run.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	dryRun := cmd.Flags().Bool("dry-run", false, dryRunRule)
+	yes := yesFlag(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		rule := client.RetentionRule{Prefix: args[0]}
+		if *dryRun {
+			return a.previewRule(cmd.Context(), tg, rule, 0)
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
+			notice, err := a.confirmRule(cmd.Context(), c, consent{yes: *yes}, rule, 0)
+			if err != nil {
+				return err
+			}
+			if err := c.RemoveRetention(cmd.Context(), rule.Prefix); err != nil {
+				return err
+			}
+			return printResult(a, rule, withNotice(fmt.Sprintf("Deleted the retention rule for prefix %q.", rule.Prefix), notice))
+		})
+	}
+	return cmd
+}
+
+func (a *app) previewRule(ctx context.Context, tg target, rule client.RetentionRule, age time.Duration) error {
+	type preview struct {
+		client.RetentionRule
+		Expiring client.Expiring `json:"expiring"`
+	}
+	return a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
+		e, err := c.PreviewRetention(ctx, rule)
+		if err != nil {
+			return err
+		}
+		what := "No rows"
+		if e.Rows > 0 {
+			what = "About " + expiringText(e)
+		}
+		what += " would expire now"
+		if age > 0 && age != streamops.Forever {
+			what += ", at an age of " + spell(age)
+		}
+		return printResult(a, preview{rule, e}, what+". Nothing was changed.")
+	})
+}
+
+func (a *app) retentionLs() *cobra.Command {
+	cmd := &cobra.Command{Use: "ls", Short: "List the retention rules", Args: cobra.NoArgs}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+			rules, err := c.RetentionRules(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.printJSON(rules)
+			}
+			rows := [][]string{{"PREFIX", "AGE"}}
+			for _, r := range rules {
+				rows = append(rows, []string{cmp.Or(r.Prefix, `"" (all streams)`), r.Age})
+			}
+			return table(a.out, rows)
+		})
+	}
+	return cmd
+}
+
+// printResult prints a line of text, or the result itself with --json.
+func printResult[T any](a *app, result T, text string) error {
+	if a.json {
+		return a.printJSON(result)
+	}
+	_, err := fmt.Fprintln(a.out, text)
+	return err
+}

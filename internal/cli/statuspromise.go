@@ -1,0 +1,37 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/internal/server/health"
+)
+
+func (a *app) printPromise(report *health.Report) {
+	if report.Promise == nil {
+		return // an older server
+	}
+	if text := report.Promise.String(); text != "" {
+		fmt.Fprint(a.out, "\n", printable.Text(text))
+	}
+	if losslessWithoutStandby(report.Status) {
+		fmt.Fprintf(a.out, "Warning: %s.\n", unsupportedDeclaration)
+	}
+}
+
+func losslessWithoutStandby(st *health.Status) bool {
+	asynchronous := st.Standby != nil && st.Standby.Names == ""
+	return asynchronous && st.CatalogFailover == lostcommits.Lossless
+}
+
+func (a *app) printOffsetGaps(gaps *health.OffsetGaps) {
+	if gaps == nil {
+		return
+	}
+	fmt.Fprintln(a.out)
+	for _, g := range gaps.Gaps {
+		fmt.Fprintln(a.out, printable.Text(g.What))
+	}
+	fmt.Fprintln(a.out, printable.Text(gaps.Next))
+}

@@ -1,0 +1,284 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/cli/direct"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/segment"
+)
+
+// streamLine is a stream for machines.
+type streamLine struct {
+	Name                  string      `json:"name"`
+	LiveFrom              positionOut `json:"live_from"`
+	Last                  positionOut `json:"last"`
+	Unpublished           positionOut `json:"unpublished,omitzero"` // the last acknowledged row, if it is after Last
+	Deleted               bool        `json:"deleted"`
+	Created               string      `json:"created"`
+	AsOf                  string      `json:"as_of,omitempty"` // without the catalog
+	*client.StreamDetails             // with --long
+}
+
+type positionOut struct {
+	Epoch segment.Epoch `json:"epoch"`
+	Seq   segment.Seq   `json:"seq"`
+}
+
+func lineOfStream(s *catalog.Stream) streamLine {
+	return streamLine{
+		Name: s.Name, LiveFrom: positionOut(s.LiveFrom), Last: positionOut(s.Last),
+		Deleted: s.Deleted, Created: s.Created.UTC().Format(createdForm),
+	}
+}
+
+const createdForm = "2006-01-02T15:04:05.000Z07:00"
+
+func (a *app) streamsCommand() *cobra.Command {
+	var b backendFlags
+	var from clientFlags
+	var prefix string
+	var long, all, live, published bool
+	cmd := &cobra.Command{
+		Use:   "streams",
+		Short: "List streams with their first and last positions",
+		Long: whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
+			"The table omits deleted and emptied streams unless --all is given. --json includes them unless --live is given.\n\n" +
+			"With --long, sizes are after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
+			"The last write is an arrival time, not a row timestamp.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if all && live {
+				return usage("use either --all or --live")
+			}
+			b.source.selectPrefix(prefix)
+			o := client.ListOptions{Prefix: prefix, Details: long, Live: live || !all && !a.json, Published: published}
+			tg, list := target{backend: &b, at: &from}, func(c *client.Client) error { return a.listStreams(cmd.Context(), c, o) }
+			if published {
+				return a.withTarget(cmd.Context(), tg, node.ModeRead, list)
+			}
+			return a.withReader(cmd.Context(), tg, node.ModeRead, direct.OfAllStreams, list)
+		},
+	}
+	b.register(cmd.Flags())
+	b.source.register(cmd.Flags())
+	cmd.Flags().BoolVar(&published, "published", false, publishedHelp)
+	from.register(cmd.Flags(), "", askServer)
+	cmd.Flags().StringVar(&prefix, "prefix", "", "list only streams whose name starts with this prefix")
+	cmd.Flags().BoolVar(&all, "all", false, "include deleted and emptied streams (the default with --json)")
+	cmd.Flags().BoolVar(&live, "live", false, "omit deleted and emptied streams (the default without --json)")
+	cmd.Flags().BoolVarP(&long, "long", "l", false, "also show rows, bytes, shard, last write and retention rule")
+	return cmd
+}
+
+// askServer is what --server means to commands that need none.
+const askServer = "use these comma-separated server URLs instead of the catalog and bucket"
+
+func (a *app) trimCommand() *cobra.Command {
+	var before string
+	var yes *bool
+	var b backendFlags
+	var at clientFlags
+	cmd := &cobra.Command{
+		Use:   "trim STREAM {POS | --before TIME}",
+		Short: "Permanently delete a stream's rows before a position or a time",
+		Long: "POS is SEQ, EPOCH.SEQ or a token, and can be at most one past the last row. The row at POS is kept. Earlier " +
+			"rows are no longer returned, and the auditor later removes them from the bucket.\n\n" +
+			"A bare SEQ is in the current epoch. It is refused while the stream has live rows in an earlier epoch: use EPOCH.SEQ.\n\n" +
+			"--before uses row timestamps, like cat --since. It keeps the first row at or after TIME and every row that follows it.",
+		Args: cobra.RangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch byTime := a.typed(cmd, "before") && before != ""; {
+			case byTime == (len(args) == 2):
+				return usage("give either POS or --before; usage: %s", cmd.UseLine())
+			case byTime:
+				return a.trimBefore(cmd.Context(), target{backend: &b, at: &at}, args[0], before, *yes)
+			}
+			if at.server != "" {
+				return a.trimAt(cmd.Context(), &at, args[0], args[1])
+			}
+			return a.trim(cmd.Context(), target{backend: &b, at: &at}, args[0], args[1])
+		},
+	}
+	b.register(cmd.Flags())
+	at.register(cmd.Flags(), "", askServer)
+	yes = cmd.Flags().Bool("yes", false, "with --before, do not ask on a terminal; a trim at POS never asks")
+	cmd.Flags().StringVar(&before, "before", "", "delete rows older than this: a duration such as 30d, a date, or a time")
+	return cmd
+}
+
+// trim goes to the catalog itself.
+func (a *app) trim(ctx context.Context, tg target, stream, below string) error {
+	unchanged := false
+	s, err := a.deleteStreamDirectly(ctx, tg, stream, deletion{
+		here: func(session *broker.Session, tops []catalog.Topology, _ bool) error {
+			pos, err := position(tops, session.Epoch(), "POS", below)
+			if err != nil {
+				return err
+			}
+			done, err := session.Trim(ctx, stream, pos, broker.DeleteOptions{})
+			if err != nil {
+				return fmt.Errorf("trim %s: %w", printable.Name(stream), err)
+			}
+			unchanged = done.Unchanged
+			return nil
+		},
+		atServer: func(c *client.Client) error {
+			done, err := c.Trim(ctx, stream, below)
+			unchanged = done.Unchanged
+			return err
+		},
+	})
+	if err != nil {
+		return err
+	}
+	if unchanged {
+		return printResult(a, struct {
+			streamLine
+			Unchanged bool `json:"unchanged"`
+		}{lineOfStream(&s), true}, emptyTrimText(stream, below))
+	}
+	return a.printStream(&s, "trimmed")
+}
+
+func emptyTrimText(stream, pos string) string {
+	return fmt.Sprintf("%s: nothing was deleted; the stream has no row before %s", printable.Name(stream), pos)
+}
+
+// trimAt asks a server.
+func (a *app) trimAt(ctx context.Context, at *clientFlags, stream, pos string) error {
+	if err := checkPosition("POS", pos); err != nil {
+		return err
+	}
+	c, err := a.newClient(at.server, &at.caller)
+	if err != nil {
+		return err
+	}
+	got, err := c.Trim(ctx, stream, pos)
+	if err != nil {
+		return a.explainNoStream(stream, asked(err))
+	}
+	if got.Unchanged {
+		return printResult(a, got, emptyTrimText(stream, pos))
+	}
+	return a.printTrimmed(got, "trimmed")
+}
+
+func (a *app) printTrimmed(got client.Trimmed, done string) error {
+	if a.json {
+		return a.printJSON(got)
+	}
+	return a.printDeletion(got.Stream, done, segment.Pos(got.LiveFrom))
+}
+
+// printDeletion reports the result of trim or rm.
+func (a *app) printDeletion(stream, done string, liveFrom segment.Pos) error {
+	if done == "trimmed" {
+		done += ", live from " + liveFrom.String()
+	}
+	_, err := fmt.Fprintf(a.out, "%s: %s\n", printable.Name(stream), done)
+	return err
+}
+
+func (a *app) rmCommand() *cobra.Command {
+	var bulk bulkDelete
+	var b backendFlags
+	var at clientFlags
+	cmd := &cobra.Command{
+		Use:   "rm {STREAM | --prefix PREFIX}",
+		Short: "Permanently delete a stream, or all streams with a prefix",
+		Long: "On a terminal, it shows the rows and bytes and asks first. With --prefix, it also asks without a terminal.\n\n" +
+			"Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
+			"Every acknowledged row is deleted, including those that are not uploaded yet. If the writer that may have such rows " +
+			"cannot be reached, rm fails. With --force it waits up to 8 seconds and proceeds, and the writer deletes those rows when it returns. " +
+			"It keeps any that it accepted while cut off from the catalog, because they may be newer than the delete.",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			bulk.Force = bulk.Force && a.typed(cmd, "force")
+			switch byPrefix := a.typed(cmd, "prefix"); {
+			case byPrefix == (len(args) == 1):
+				return usage("give either STREAM or --prefix; usage: %s", cmd.UseLine())
+			case byPrefix:
+				return a.rmPrefix(cmd.Context(), target{backend: &b, at: &at}, bulk)
+			case bulk.DryRun:
+				return usage("--dry-run (%s) requires --prefix; nothing was deleted", a.set.Source(pathOf(cmd), "dry-run"))
+			}
+			tg := target{backend: &b, at: &at}
+			if err := a.confirmStreamDelete(cmd.Context(), tg, args[0], bulk); err != nil {
+				return err
+			}
+			return a.rm(cmd.Context(), tg, args[0], bulk.DeleteOptions)
+		},
+	}
+	cmd.Flags().StringVar(&bulk.prefix, "prefix", "", "delete every stream whose name starts with this text, after asking for confirmation")
+	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&bulk.DryRun, "dry-run", false, "with --prefix, count the streams and delete nothing")
+	cmd.Flags().BoolVar(&bulk.Force, "force", false, "delete even if a shard's writer cannot be reached; it deletes its unpublished rows when it returns")
+	cmd.Flags().BoolVar(&bulk.Purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
+	b.register(cmd.Flags())
+	at.register(cmd.Flags(), "", askServer)
+	return cmd
+}
+
+func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteOptions) (err error) {
+	var got client.Trimmed
+	var skipped []segment.Shard
+	defer func() { a.warnSkipped(skipped) }()
+	d := deletion{
+		forcible: true, force: o.Force,
+		here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
+			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Force: force})
+			if skipped = done.Skipped; err != nil {
+				return fmt.Errorf("rm %s: %w", printable.Name(stream), err)
+			}
+			return nil
+		},
+		atServer: func(c *client.Client) (err error) {
+			got, skipped, err = c.DeleteWith(ctx, stream, o)
+			return err
+		},
+	}
+	var s catalog.Stream
+	if tg.at.server != "" {
+		err = a.explainNoStream(stream, a.runDeletion(ctx, tg, node.ModeWrite, d))
+	} else {
+		s, err = a.deleteStreamDirectly(ctx, tg, stream, d)
+	}
+	switch {
+	case err != nil:
+		return err
+	case o.Force && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{} && !a.json:
+		_, err = fmt.Fprintf(a.out, "Stream %q has no uploaded rows to delete. The delete is recorded for any others.\n", stream)
+		return err
+	case o.Purge && !a.json:
+		return a.printPurging(stream)
+	case tg.at.server != "":
+		return a.printTrimmed(got, "deleted")
+	case o.Purge:
+		return a.printJSON(struct {
+			streamLine
+			Purging bool `json:"purging"`
+		}{lineOfStream(&s), true})
+	}
+	return a.printStream(&s, "deleted")
+}
+
+func (a *app) printPurging(stream string) error {
+	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about three read graces\n"+
+		"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
+	return err
+}
+
+func (a *app) printStream(s *catalog.Stream, done string) error {
+	if a.json {
+		return a.printJSON(lineOfStream(s))
+	}
+	return a.printDeletion(s.Name, done, s.LiveFrom)
+}

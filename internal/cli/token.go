@@ -1,0 +1,170 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/strandline/strandline/internal/base/textfile"
+	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/internal/server/access"
+)
+
+func (a *app) tokenCommand() *cobra.Command {
+	return parentCommand(&cobra.Command{
+		Use:   "token",
+		Short: "Create bearer tokens and token file entries",
+		Long: "A server's --token-file has one line per token, with its name, scopes, limits and hash. The scopes are:\n\n" +
+			"  append  append rows\n" +
+			"  view    read rows, status and metrics; change nothing\n" +
+			"  read    view, and also pull and acknowledge cursors and consumers\n" +
+			"  admin   trim, delete and flush; delete through a cache\n\n" +
+			"The file is reloaded when it changes, so replace it atomically with mv. A token works only while the file " +
+			"has a valid line for it, even if other lines are invalid or none is left.",
+	}, a.tokenNewCommand(), a.tokenHashCommand())
+}
+
+// tokenFlags are the rights of a new token.
+type tokenFlags struct {
+	set              *pflag.FlagSet
+	scopes, expires  string
+	streams, cursors []string
+	readStreams      []string
+}
+
+func (f *tokenFlags) register(fs *pflag.FlagSet) {
+	f.set = fs
+	fs.StringVar(&f.scopes, "scopes", "", "comma-separated scopes: append, view, read, admin")
+	fs.StringSliceVar(&f.streams, "streams", nil, "allow only the streams that start with one of these comma-separated `prefixes`")
+	fs.StringSliceVar(&f.readStreams, "read-streams", nil, "besides --streams, allow only reading of the streams that start with one of these comma-separated `prefixes`")
+	fs.StringSliceVar(&f.cursors, "cursors", nil, "allow only the stream cursors that start with one of these comma-separated `prefixes`")
+	fs.StringVar(&f.expires, "expires", "", "how long the token is valid, such as 90d, or the time at which it expires (default never)")
+}
+
+func (f *tokenFlags) entry(name, token string) (access.Entry, error) {
+	e, err := access.NewEntry(name, f.scopes, token)
+	if err != nil {
+		return e, err
+	}
+	if e.Streams, err = f.prefixes("streams", f.streams); err != nil {
+		return e, err
+	}
+	if e.ReadStreams, err = f.prefixes("read-streams", f.readStreams); err != nil {
+		return e, err
+	} else if e.ReadStreams != nil && e.Streams == nil {
+		return e, errors.New("--read-streams needs --streams, because the token could otherwise change every stream")
+	}
+	if e.Cursors, err = f.prefixes("cursors", f.cursors); err != nil || f.expires == "" && !f.set.Changed("expires") {
+		return e, err
+	}
+	now := time.Now()
+	if valid, err := timetext.ParseDuration(f.expires); err == nil && valid > 0 {
+		e.Expires = now.Add(valid).Add(time.Second - 1).Truncate(time.Second)
+	} else if e.Expires, err = time.Parse(time.RFC3339, f.expires); err != nil || !e.Expires.After(now) {
+		return e, fmt.Errorf("--expires %q: use a positive duration such as 90d, or a future time such as %s", f.expires, now.AddDate(1, 0, 0).UTC().Format(time.RFC3339))
+	}
+	return e, nil
+}
+
+// prefixes refuses an empty value, which an unset shell variable would turn into an unlimited token.
+func (f *tokenFlags) prefixes(flag string, list []string) (access.Prefixes, error) {
+	if len(list) == 0 && !f.set.Changed(flag) {
+		return nil, nil
+	}
+	for _, prefix := range list {
+		if strings.HasSuffix(prefix, "*") || strings.HasPrefix(prefix, " ") || flag != "cursors" && strings.HasPrefix(prefix, "~") {
+			return nil, fmt.Errorf("--%s %q: give the start of the names, such as team-a/, without * and without a leading space or ~", flag, prefix)
+		}
+	}
+	p, err := access.NewPrefixes(list)
+	if err != nil {
+		return nil, fmt.Errorf("--%s: %w, or omit the flag", flag, err)
+	}
+	return p, nil
+}
+
+func (a *app) tokenNewCommand() *cobra.Command {
+	var f tokenFlags
+	cmd := &cobra.Command{
+		Use:   "new NAME --scopes append,read",
+		Short: "Generate a token and its token file entry",
+		Long: "The first line is the token: save it in the client's --token-from file. Add the second line to each server's " +
+			"--token-file. The token is not stored and cannot be shown again.\n\n" +
+			"With limits, an expiry or the view scope, the second line starts with #!v2 or #!v3. Keep that mark: it makes older servers ignore the token.",
+		Example: "  strandline token new dashboard --scopes view\n" +
+			"  strandline token new billing --scopes append,read --streams billing/ --cursors billing- --expires 90d",
+		Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return a.sayToken(args[0], &f, access.NewToken(), true)
+		},
+	}
+	f.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) tokenHashCommand() *cobra.Command {
+	var f tokenFlags
+	cmd := &cobra.Command{
+		Use:   "hash NAME --scopes append,read",
+		Short: "Print the token file entry for a token on standard input",
+		Long: "Use this for tokens generated by another tool. A token needs at least 128 random bits and 22 characters from letters, " +
+			"digits and -._~+/. Do not use a password: its hash is easy to crack.",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			token, err := a.typedToken(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return a.sayToken(args[0], &f, token, false)
+		},
+	}
+	f.register(cmd.Flags())
+	return cmd
+}
+
+// typedToken is the one line of standard input.
+func (a *app) typedToken(context.Context) (string, error) {
+	const most = 4096
+	in := bufio.NewReader(io.LimitReader(a.in, most))
+	line, err := in.ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return "", fmt.Errorf("read the token: %w", err)
+	}
+	buffered, _ := in.Peek(in.Buffered()) // reading more would block on a terminal
+	line, rest, _ := strings.Cut(textfile.Normalize(line+string(buffered)), "\n")
+	if strings.TrimSpace(rest) != "" {
+		a.warnf("input after the first line is ignored; run the command once for each token")
+	}
+	return line, nil
+}
+
+// sayToken prints an entry, and the token itself if it is new.
+func (a *app) sayToken(name string, f *tokenFlags, token string, isNew bool) error {
+	entry, err := f.entry(name, token)
+	if err != nil {
+		return usage("%w", err)
+	}
+	if !a.json {
+		if isNew {
+			fmt.Fprintln(a.out, token)
+		}
+		fmt.Fprintln(a.out, entry.Line())
+		return nil
+	}
+	out := struct {
+		Token string `json:"token,omitempty"`
+		Line  string `json:"line"`
+	}{Line: entry.Line()}
+	if isNew {
+		out.Token = token
+	}
+	return json.NewEncoder(a.jsonOut()).Encode(out)
+}

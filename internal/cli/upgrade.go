@@ -1,0 +1,157 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/kafka/stored/packing"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/forgotten"
+)
+
+// upgradeEffects leaves out what the deployment already has.
+func upgradeEffects(level formatlevel.Level, keepsCompression bool, acks acklevel.Change) string {
+	text := "The upgrade has these effects:\n"
+	if !keepsCompression {
+		text += "  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.\n"
+	}
+	if level < formatlevel.Release05 {
+		text += "  - Features that need a newer format level become available, such as catalog-failover lossless.\n"
+	}
+	if level < formatlevel.Release06 {
+		text += "  - A damaged slot no longer delays the deletion of later ones.\n"
+		text += "  - Deletion protection becomes available.\n"
+	}
+	if level < formatlevel.Release07 {
+		text += "  - A request to many streams takes one entry of each shard's producer window, instead of one per stream.\n"
+	}
+	if level < formatlevel.Newest {
+		text += "  - Versions up to 0.6.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
+	}
+	if acks.EnablesMirror() {
+		text += "  - Writers copy rows to PostgreSQL before they acknowledge them. To avoid that, first run: strandline mirror disable\n"
+	}
+	if acks.To.Minimum != acks.From.Minimum {
+		text += fmt.Sprintf("  - The minimum acknowledgement becomes %s, for every client. To keep it, first run: strandline min-ack %s\n", acks.To.Minimum, acks.From.Minimum)
+	}
+	return text
+}
+
+// upgradeReport is what upgrade prints with --json.
+type upgradeReport struct {
+	Upgraded bool `json:"upgraded"`
+	// Changed is false if the deployment already had the newest level and defaults.
+	Changed bool `json:"changed"`
+}
+
+func (a *app) upgradeCommand() *cobra.Command {
+	var backend backendFlags
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "upgrade",
+		Short: "Give an older deployment the newest format level and defaults",
+		Long: "With PostgreSQL, the minimum acknowledgement becomes mirrored, unless you have chosen a minimum or disabled mirroring. " +
+			"Kafka batches keep their compression, catalog failovers can be declared lossless, and a damaged slot does not delay the deletion of others. Versions up to 0.6.0 can no longer use the deployment.\n\n" +
+			"Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data and needs no restart. The format level cannot be lowered again. " +
+			"A deployment that this version created does not need it.",
+		Args: cobra.NoArgs,
+	}
+	backend.register(cmd.Flags())
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		t, err := backend.open(cmd.Context(), a, node.ModeWrite)
+		if err != nil {
+			return err
+		}
+		defer func() { err = closing(err, t) }()
+		changed, err := a.upgrade(cmd.Context(), t, yes)
+		if err != nil {
+			return err
+		}
+		text := "The deployment is already at the newest format level, and has the current defaults or your own choices."
+		if changed {
+			text = "Upgraded the deployment to the newest format level and defaults."
+		}
+		return printResult(a, upgradeReport{Upgraded: true, Changed: changed}, text)
+	}
+	return cmd
+}
+
+func (a *app) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ error) {
+	level, err := formatlevel.Read(ctx, t.Catalog)
+	if err != nil {
+		return false, err
+	}
+	stage, err := packing.Read(ctx, t.Catalog)
+	if err != nil {
+		return false, err
+	}
+	acks, err := t.AckDefault().Plan(ctx)
+	if err != nil {
+		return false, err
+	}
+	oldFormat := level < formatlevel.Newest || stage != packing.Done
+	if changed = oldFormat || acks.Needed(); changed {
+		fmt.Fprint(a.err, upgradeEffects(level, stage == packing.Done, acks))
+		if !yes && !a.confirmed(ctx, "Upgrade the deployment?") {
+			return false, usage("nothing was changed: pass --yes to confirm")
+		}
+	}
+	if oldFormat {
+		err = upgradeFormat(ctx, t, stage)
+	} else {
+		// An interrupted run may not have recorded the level in the bucket.
+		err = formatlevel.Upgrade(ctx, t.Catalog)
+	}
+	if err != nil {
+		return false, err
+	}
+	return changed, upgradeAcks(ctx, t, acks)
+}
+
+// upgradeAcks returns once running writers apply the new settings.
+func upgradeAcks(ctx context.Context, t *tier, acks acklevel.Change) error {
+	if err := t.AckDefault().Apply(ctx, acks); err != nil {
+		return fmt.Errorf("set the default acknowledgement: %w; run strandline upgrade again", err)
+	}
+	if !acks.Needed() {
+		return nil
+	}
+	if err := t.Catalog.Audit(ctx, "upgrade", "acknowledgements", fmt.Sprint("the minimum is ", acks.To.Minimum)); err != nil {
+		return err
+	}
+	return mirror.AwaitWriters(ctx, t.Catalog)
+}
+
+func upgradeFormat(ctx context.Context, t *tier, stage packing.Stage) error {
+	// PostgreSQL shows the release of a session only once that is a second old.
+	if err := wakeup.Wait(ctx, time.Second); err != nil {
+		return err
+	}
+	err := journal.Batch(ctx, func(ctx context.Context) error {
+		if err := formatlevel.Upgrade(ctx, t.Catalog); err != nil {
+			return err
+		}
+		// The last checkpoint may be that of an older release, which has no events.
+		if err := journal.RequestCheckpoint(ctx, t.Catalog); err != nil {
+			return err
+		}
+		return t.Catalog.Audit(ctx, "upgrade", "format level", "raised, so older releases refuse the deployment")
+	})
+	if errors.Is(err, forgotten.ErrOlderProcess) {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	if err != nil || stage == packing.Done {
+		return err
+	}
+	return packing.Apply(ctx, t.Catalog)
+}
