@@ -139,10 +139,10 @@ bench: ## benchmarks with allocations
 
 bench-local: build ## compare the log, library and server with their peers on this disk, or in DIR (about 20 minutes; needs redis-server; FLAGS=-help)
 	@mkdir -p .cache
-	cd bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json $(FLAGS)
+	cd tools/bench && $(GO) run . $(if $(DIR),-dir $(abspath $(DIR))) -json $(CURDIR)/.cache/bench-local.json $(FLAGS)
 
 bench-s3: build ## speed and cost behind S3 latency, compared with SlateDB (ROWS=name,... SCALE=0.05 JITTER=0.2 DIR=...; ROWS=streams-1m or churn for a million streams)
-	-cd bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail
+	-cd tools/bench/slatedb && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, only the SlateDB rows fail
 	$(GO) run ./internal/harness/e2e/figures s3 -rows '$(ROWS)' -scale $(or $(SCALE),1) -jitter $(or $(JITTER),0) $(if $(DIR),-dir '$(DIR)')
 
 bench-kafka: $(if $(BINARY),,build) ## Kafka's Java client against Apache Kafka and Strandline (about 45 minutes, or 4 with ROWS='basic*'; SETUPS= ROUNDS= SCALE= DURATION= RATE= BINARY= DIR=)
@@ -155,7 +155,7 @@ bench-gameday: ## what a Java application sees of failures, on Strandline and Ap
 	$(GO) test ./internal/harness/cluster -run '^$$' -bench '^BenchmarkGameDay$$' -benchtime 1x -timeout 0 -setups '$(SETUPS)' $(GAMEDAY_FLAGS)
 
 bench-check: ## build and test the bench module
-	cd bench && $(GOTEST) ./...
+	cd tools/bench && $(GOTEST) ./...
 
 manifests: ## render deploy/kubernetes from the Helm chart
 	tools/render-manifests deploy/kubernetes

@@ -227,7 +227,7 @@ func schemaNames(name string, schema *openapi3.SchemaRef) []string {
 }
 
 // notShipped are the directories of development tools, whose output may change.
-var notShipped = []string{"bench", "tools", "internal/harness"}
+var notShipped = []string{"tools", "internal/harness"}
 
 // productFiles finds the product's files by the end of their name, in whichever package they are.
 func productFiles(t *testing.T, suffix string) (paths []string) {

@@ -28,7 +28,7 @@
 //	s3kafka*.go   Kafka clients; librdkafka is run by kafkaproducer.py
 //	s3streams.go  many streams
 //	s3backup*.go  backup and restore, compared with s5cmd
-//	s3peer.go     SlateDB, run by bench/slatedb/peer.js
+//	s3peer.go     SlateDB, run by tools/bench/slatedb/peer.js
 //
 // With the argument kafka it runs Kafka's Java client against Apache Kafka and Strandline in
 // alternating rounds. This is `make bench-kafka`:

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// peerJob is the argument of bench/slatedb/peer.js.
+// peerJob is the argument of tools/bench/slatedb/peer.js.
 type peerJob struct {
 	Mode        string          `json:"mode"`
 	Path        string          `json:"path"`
@@ -40,7 +40,7 @@ func (d *deployment) slateDB(ctx context.Context, mode string, job peerJob) (r p
 	if err != nil {
 		return r, err
 	}
-	cmd := exec.CommandContext(ctx, "node", "bench/slatedb/peer.js", string(arg))
+	cmd := exec.CommandContext(ctx, "node", "tools/bench/slatedb/peer.js", string(arg))
 	cmd.Env = d.env("CLOUD_PROVIDER=aws", "AWS_ENDPOINT=http://"+d.proxy.Endpoint(), "AWS_ALLOW_HTTP=true", "AWS_REGION=us-east-1",
 		"AWS_BUCKET="+d.bucket, "AWS_UNSIGNED_PAYLOAD=true")
 	var stderr strings.Builder

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/bench/peer"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 // TestMain lets the test binary be the child that a run starts.

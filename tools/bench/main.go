@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/strandline/strandline/bench/peer"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 func main() {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/bench/peer"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 // fill appends numbered records until there are so many, with many producers, and

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/bench/peer"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 // taken is a sample and what it is of.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/bench/peer"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 // settings are the flags, as the report repeats them.
@@ -56,7 +56,7 @@ func parse(args []string, stderr io.Writer) (settings, error) {
 	f.Func("only", "implementations, by commas (default: all, the slow ones, the library and the servers with 1 KiB records only)", names(&s.Only))
 	f.Func("jobs", "measurements, by commas (default append,batch,recent,replay)", jobs(&s.Jobs))
 	f.BoolVar(&s.Distinct, "distinct", false, "change all bytes of every record, not only its number, so that uploads compress less")
-	f.StringVar(&s.Binary, "strandline", "../bin/strandline", "the binary measured as \"strandline http\"")
+	f.StringVar(&s.Binary, "strandline", "../../bin/strandline", "the binary measured as \"strandline http\"")
 	f.StringVar(&s.Baseline, "baseline", "", "a second strandline binary, measured as \"baseline http\"")
 	f.StringVar(&s.JSON, "json", "", "write everything that was measured to this file")
 	f.BoolVar(&s.TmpfsOK, "tmpfs", false, "accept a directory on tmpfs, where figures mean nothing")

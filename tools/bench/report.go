@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/bench/peer"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 // report is everything that a run gave.

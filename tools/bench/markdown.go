@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/strandline/strandline/bench/peer"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 // page collects Markdown; write errors come at the end.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/bench/peer"
 	process "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/tools/bench/peer"
 )
 
 // TestLibraryAndServers runs every job against the real servers. It is not parallel because it changes directory.

@@ -1,8 +1,8 @@
-module github.com/strandline/strandline/bench
+module github.com/strandline/strandline/tools/bench
 
 go 1.26.0
 
-replace github.com/strandline/strandline => ../
+replace github.com/strandline/strandline => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
