@@ -45,7 +45,7 @@ func TestServingLayers(t *testing.T) {
 				t.Errorf("%s imports %s", file, imported)
 			}
 		}
-		if name := storage.Find(read(t, file)); name != nil && within(dir, "internal/protocol") {
+		if name := storage.Find(read(t, file)); name != nil && layerOf(dir) == "protocol" {
 			t.Errorf("%s uses %s: call a broker session instead", file, name)
 		}
 	}
@@ -85,7 +85,7 @@ func wordsOf(doc *ast.CommentGroup) int {
 // administers a test's server and knows no table.
 func TestSQLStaysInCatalog(t *testing.T) {
 	for _, file := range goFiles(t) {
-		if strings.HasPrefix(file, "catalog/") || strings.HasPrefix(file, "internal/harness/pgserver/") || strings.HasSuffix(file, "_test.go") {
+		if layerOf(path.Dir(file)) == "catalog" || strings.HasPrefix(file, "internal/harness/pgserver/") || strings.HasSuffix(file, "_test.go") {
 			continue
 		}
 		for _, imported := range importsOf(t, file) {
@@ -99,7 +99,7 @@ func TestSQLStaysInCatalog(t *testing.T) {
 // Importing net/http/pprof would publish the profiles of any program that embeds the library and serves the default mux.
 func TestOnlyTheCommandImportsPprof(t *testing.T) {
 	for _, file := range goFiles(t) {
-		if !within(path.Dir(file), "cmd") && slices.Contains(importsOf(t, file), "net/http/pprof") {
+		if layerOf(path.Dir(file)) != "command" && slices.Contains(importsOf(t, file), "net/http/pprof") {
 			t.Errorf("%s imports net/http/pprof", file)
 		}
 	}

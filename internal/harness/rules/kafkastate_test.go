@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -11,10 +12,10 @@ const maxKafkaImporters = 12
 
 // kafkaImporters are the only files of localtier, auditor, settle and check that may import Kafka's state.
 var kafkaImporters = []string{
-	"auditor/cleaning.go",
-	"auditor/summary.go",
-	"check/explaintransaction.go",
-	"check/transactions.go",
+	"internal/auditor/cleaning.go",
+	"internal/auditor/summary.go",
+	"internal/recovery/check/explaintransaction.go",
+	"internal/recovery/check/transactions.go",
 	"localtier/internal/mirroring/mark.go",
 	"localtier/partitions.go",
 	"localtier/produce.go",
@@ -26,11 +27,11 @@ var kafkaImporters = []string{
 
 func TestOnlyListedCoreFilesImportKafkaState(t *testing.T) {
 	if len(kafkaImporters) > maxKafkaImporters {
-		t.Errorf("kafkaImporters has %d files, and the limit is %d; move rules to internal/core", len(kafkaImporters), maxKafkaImporters)
+		t.Errorf("kafkaImporters has %d files, and the limit is %d; move rules to internal/kafka/stored", len(kafkaImporters), maxKafkaImporters)
 	}
 	importing := map[string]bool{}
 	for _, file := range goFiles(t) {
-		inCore := withinAny(file, "localtier", "auditor", "settle", "check")
+		inCore := slices.Contains([]string{"localtier", "wal", "shardparts", "auditor", "settle", "check"}, layerOf(path.Dir(file)))
 		if !inCore || strings.HasSuffix(file, "_test.go") {
 			continue
 		}
@@ -47,7 +48,7 @@ func TestOnlyListedCoreFilesImportKafkaState(t *testing.T) {
 }
 
 func isKafkaState(imported string) bool {
-	name, isState := strings.CutPrefix(imported, module+"/internal/state/")
+	name, isState := strings.CutPrefix(imported, module+"/internal/kafka/stored/")
 	return isState && withinAny(name, "topic", "txn", "cleaned", "packing")
 }
 

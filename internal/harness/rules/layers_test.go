@@ -1,69 +1,51 @@
 package rules
 
 import (
+	"os"
 	"path"
-	"regexp"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// importRules maps each folder to the folders that its packages may import, besides their own.
-type importRules map[string][]string
-
-// readImportRules parses the tables of docs/internals/architecture.md, which are the only copy of the rules.
-func readImportRules(t *testing.T) importRules {
-	t.Helper()
-	row := regexp.MustCompile("(?m)^\\| `([a-z./]+)/` \\|.*\\| ([^|]+) \\|$")
-	page := string(read(t, "docs/internals/architecture.md"))
-	_, coreTable, _ := strings.Cut(page, "\n### The storage core\n")
-	var core []string
-	for _, m := range row.FindAllStringSubmatch(coreTable, -1) {
-		core = append(core, m[1])
-	}
-	rules := importRules{}
-	for _, m := range row.FindAllStringSubmatch(page, -1) {
-		var allowed []string
-		for name := range strings.SplitSeq(m[2], ", ") {
-			if name == "the core" {
-				allowed = append(allowed, core...)
-			} else {
-				allowed = append(allowed, name, "internal/"+name)
+// layerOf returns the layer that names a package's nearest folder, or "".
+func layerOf(dir string) string {
+	for {
+		for name, l := range layers {
+			if slices.Contains(strings.Fields(l.folders), dir) {
+				return name
 			}
 		}
-		rules[m[1]] = allowed
-	}
-	return rules
-}
-
-// folderOf returns the nearest folder of a package that has a rule, or "".
-func (r importRules) folderOf(dir string) string {
-	for r[dir] == nil {
 		if dir = path.Dir(dir); dir == "." {
 			return ""
 		}
 	}
-	return dir
 }
 
-func (r importRules) allows(dir, target string) bool {
-	if isHarness(target) && !isHarness(dir) {
+func mayImport(dir, target string) bool {
+	if isHarness(dir) {
+		return true
+	}
+	if isHarness(target) {
 		return false
 	}
-	folder := r.folderOf(dir)
-	return within(target, folder) || isHarness(dir) && within(target, "internal") ||
-		slices.ContainsFunc(r[folder], func(allowed string) bool { return allowed == "all" || within(target, allowed) })
+	own := layerOf(dir)
+	allowed := append(strings.Fields(layers[own].imports), own)
+	return slices.ContainsFunc(allowed, func(name string) bool {
+		return name == "all" || name == layerOf(target) || name == target
+	})
 }
 
 func within(dir, folder string) bool { return strings.HasPrefix(dir+"/", folder+"/") }
 
-// isHarness also recognises the test helpers of the public packages, which cannot move.
+// isHarness also recognises the test helpers that are stored beside the code that they test.
 func isHarness(dir string) bool {
-	return within(dir, "internal/harness") || strings.HasSuffix(dir, "test") || strings.HasPrefix(dir, "objstore/fault")
+	return within(dir, "internal/harness") || strings.HasSuffix(dir, "test")
 }
 
 func isImporter(dir string) bool {
-	return within(dir, "internal/kafka/importer") || within(dir, "internal/kafka/kafkaclient")
+	return withinAny(dir, "internal/kafka/importer", "internal/kafka/kafkaclient", "internal/recovery/undelete")
 }
 
 // mayUseKafkaClient keeps Kafka clients out of the server's packages and the embedded library.
@@ -72,28 +54,29 @@ func mayUseKafkaClient(dir, imported string) bool {
 		return true
 	}
 	if isImporter(strings.TrimPrefix(imported, module+"/")) {
-		return within(dir, "cmd")
+		return layerOf(dir) == "command"
 	}
 	return imported != "github.com/twmb/franz-go/pkg/kgo" && imported != "github.com/twmb/franz-go/pkg/kadm"
 }
 
 func TestImportTable(t *testing.T) {
-	rules, files := readImportRules(t), goFiles(t)
+	files := goFiles(t)
 	if len(files) < 50 {
 		t.Fatalf("found only %d Go files under %s", len(files), root)
 	}
 	for _, file := range files {
 		dir := path.Dir(file)
-		if rules.folderOf(dir) == "" {
-			t.Errorf("%s is in no layer; move it to a folder that docs/internals/architecture.md lists", file)
+		if layerOf(dir) == "" {
+			t.Errorf("%s is in no layer; add its folder to layertable_test.go", file)
 			continue
 		}
 		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
 		for _, imported := range importsOf(t, file) {
-			if target := path.Clean("." + strings.TrimPrefix(imported, module)); within(imported, module) && !rules.allows(dir, target) {
-				t.Errorf("%s imports %s; see the rule for %s/ in docs/internals/architecture.md", file, imported, rules.folderOf(dir))
+			target := path.Clean("." + strings.TrimPrefix(imported, module))
+			if within(imported, module) && !mayImport(dir, target) {
+				t.Errorf("%s imports %s; see the layer %q in layertable_test.go", file, imported, layerOf(dir))
 			}
 			if !mayUseKafkaClient(dir, imported) {
 				t.Errorf("%s imports the Kafka client %s, which is only for the importer and tests", file, imported)
@@ -102,22 +85,69 @@ func TestImportTable(t *testing.T) {
 	}
 }
 
+func TestLayersNameWhatExists(t *testing.T) {
+	owners := map[string]string{}
+	for name, l := range layers {
+		for _, folder := range strings.Fields(l.folders) {
+			if _, err := os.Stat(filepath.Join(root, folder)); err != nil {
+				t.Errorf("layer %s: %v", name, err)
+			}
+			if other, taken := owners[folder]; taken {
+				t.Errorf("%s is in the layers %s and %s", folder, name, other)
+			}
+			owners[folder] = name
+		}
+		for _, imported := range strings.Fields(l.imports) {
+			_, isLayer := layers[imported]
+			if !isLayer && imported != "all" && layerOf(imported) == "" {
+				t.Errorf("layer %s imports %s, which is neither a layer nor a folder of one", name, imported)
+			}
+		}
+	}
+}
+
 func TestNoLayerMayImportAHigherOne(t *testing.T) {
-	rules := readImportRules(t)
 	for _, upwards := range [][]string{
-		{"internal/base/a", "segment", "internal/storage/a", "internal/state/a", "coldload", "internal/core/a", "auditor", "internal/service/a", "internal/protocol/a", "internal/selftest/a"},
-		{"localtier/wal", "localtier", "internal/protocol/a", ".", "internal/harness/a"},
-		{"client", "catalog", "cmd/a", "internal/harness/faultstore"},
+		{"internal/base/a", "segment", "internal/bucket/a", "internal/mirror", "coldload", "internal/streams/streamops", "internal/auditor", "internal/broker", "internal/httpapi", "internal/selftest/a"},
+		{"localtier/wal", "localtier", "internal/kafka/a", ".", "internal/harness/a"},
+		{"client", "catalog", "internal/cli", "internal/harness/faultstore"},
 	} {
 		for i, dir := range upwards {
 			for _, above := range upwards[i+1:] {
-				if rules.allows(dir, above) {
+				if mayImport(dir, above) {
 					t.Errorf("%s may import %s", dir, above)
 				}
 			}
 		}
 	}
-	if folder := rules.folderOf("internal/a"); folder != "" {
-		t.Errorf("a package directly under internal has the rule of %s", folder)
+	if name := layerOf("internal/a"); name != "" {
+		t.Errorf("a new subject under internal is in the layer %s", name)
+	}
+}
+
+func TestCoreImportsOnlyWhatKafkaStores(t *testing.T) {
+	core := append(strings.Fields(storageCore), "state", "storage", "base")
+	for _, file := range goFiles(t) {
+		target := path.Dir(file)
+		if !within(target, "internal/kafka") || within(target, "internal/kafka/stored") {
+			continue
+		}
+		if slices.Contains(core, layerOf(target)) {
+			t.Fatalf("%s is in the layer %s, which the storage core may import; move it to internal/kafka/stored", target, layerOf(target))
+		}
+	}
+}
+
+// The top level is the public API, so a new folder there is a promise to users.
+func TestTopLevelHasOnlyPublicPackages(t *testing.T) {
+	public := strings.Fields(`. cmd/strandline client coldload localtier localtier/wal orphan otlpjson probe prommetrics reap segment settle
+		catalog catalog/postgres catalog/sqlite
+		objstore objstore/azurestore objstore/fsstore objstore/gcsstore objstore/miniostore objstore/s3store`)
+	for _, file := range goFiles(t) {
+		dir := path.Dir(file)
+		isInternal := slices.Contains(strings.Split(dir, "/"), "internal")
+		if !isInternal && !slices.Contains(public, dir) {
+			t.Fatalf("%s is importable by other modules; move it under internal", dir)
+		}
 	}
 }

@@ -105,7 +105,7 @@ func TestPollRuleCatchesViolations(t *testing.T) {
 		`for { select { case <-tick.C: case <-requests: case <-ctx.Done(): return }}`: 0,
 		`wakeup.Poll{Every: d}.Run(ctx, step)`:                                        0,
 	} {
-		file := parseSource(t, "internal/service/sample/run.go", "package sample\nfunc run() {"+code+"}")
+		file := parseSource(t, "internal/broker/sample/run.go", "package sample\nfunc run() {"+code+"}")
 		if found := handWrittenPolls(file); len(found) != want {
 			t.Errorf("found %d polls, want %d, in %s", len(found), want, code)
 		}

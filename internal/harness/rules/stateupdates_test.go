@@ -15,6 +15,9 @@ var (
 	indexInRange = regexp.MustCompile(`^\w+ < len\(`)
 )
 
+// builtOnState are the layers that write state records, or are built on those that do.
+var builtOnState = strings.Fields("state core partitions service protocol localtier shardparts wal command")
+
 // handWrittenConflictLoops returns the loops that repeat an attempt and test for catalog.ErrConflict,
 // directly or through a predicate. It covers the packages that write state records or are built on
 // those that do; the others get conflicts only from the catalog's other operations.
@@ -24,7 +27,7 @@ func handWrittenConflictLoops(files []sourceFile) (found []string) {
 		writes := slices.ContainsFunc(findNodes[*ast.SelectorExpr](file.syntax), func(e *ast.SelectorExpr) bool {
 			return stateWrite.MatchString(types.ExprString(e))
 		})
-		if writes || withinAny(file.path, "internal/state", "internal/core", "internal/service", "internal/protocol", "localtier", "cmd") {
+		if writes || slices.Contains(builtOnState, layerOf(file.dir())) {
 			writesState[file.dir()] = true
 		}
 	}
