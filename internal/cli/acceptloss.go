@@ -18,7 +18,7 @@ type lossFlags struct {
 	yes, dryRun, withSound, unreadable, mirror, rebuild bool
 }
 
-func (a *app) acceptLossCommand() *cobra.Command {
+func (a *recoverCommands) acceptLossCommand() *cobra.Command {
 	var b backendFlags
 	var f lossFlags
 	cmd := &cobra.Command{
@@ -55,7 +55,7 @@ func (a *app) acceptLossCommand() *cobra.Command {
 			if f.yes && !f.dryRun {
 				m = node.ModeWrite
 			}
-			t, err := b.open(cmd.Context(), a, m)
+			t, err := b.open(cmd.Context(), a.app, m)
 			if err != nil {
 				return err
 			}
@@ -80,7 +80,7 @@ func (a *app) acceptLossCommand() *cobra.Command {
 }
 
 // acceptLoss proves, prints and gives up what of names: a key and a stream, or none.
-func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string) error {
+func (a *recoverCommands) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string) error {
 	var loss *check.Loss
 	var err error
 	switch {
@@ -117,7 +117,7 @@ func (a *app) acceptLoss(ctx context.Context, t *tier, f lossFlags, of [2]string
 	}
 }
 
-func (a *app) printLoss(l *check.Loss, accepted bool) error {
+func (a *recoverCommands) printLoss(l *check.Loss, accepted bool) error {
 	if a.json {
 		return a.printJSON(struct {
 			*check.Loss

@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (a *app) acceptMirrorLoss(ctx context.Context, t *tier, f lossFlags) error {
+func (a *recoverCommands) acceptMirrorLoss(ctx context.Context, t *tier, f lossFlags) error {
 	loss, err := mirror.FindLoss(ctx, t.Catalog, t.Classes)
 	if err != nil {
 		return err

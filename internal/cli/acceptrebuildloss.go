@@ -13,7 +13,7 @@ import (
 // acceptRebuildAdvice is the next step for a finding that no operator has accepted.
 const acceptRebuildAdvice = "put the missing objects back and rebuild again, or salvage what you can and run strandline accept-loss --rebuild"
 
-func (a *app) acceptRebuildLoss(ctx context.Context, t *tier, f lossFlags) error {
+func (a *recoverCommands) acceptRebuildLoss(ctx context.Context, t *tier, f lossFlags) error {
 	findings, err := lostrows.Unaccepted(ctx, catalog.StateOf(t.Catalog))
 	if err != nil {
 		return err

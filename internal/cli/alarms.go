@@ -8,7 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/server/health"
 )
 
-func (a *app) printAlarms(alarms []health.Alarm) {
+func (a *diagnoseCommands) printAlarms(alarms []health.Alarm) {
 	if len(alarms) == 0 {
 		return
 	}

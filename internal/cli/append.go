@@ -38,7 +38,7 @@ type appendFlags struct {
 	once          bool // the input is one append, under producer's number
 }
 
-func (a *app) appendCommand() *cobra.Command {
+func (a *rowCommands) appendCommand() *cobra.Command {
 	var o appendFlags
 	cmd := &cobra.Command{
 		Use:   "append [STREAM]",
@@ -111,7 +111,7 @@ func checkProducer(cmd *cobra.Command, p localtier.Producer, keyField string) er
 	return nil
 }
 
-func (a *app) append(ctx context.Context, o *appendFlags, args []string) error {
+func (a *rowCommands) append(ctx context.Context, o *appendFlags, args []string) error {
 	ack := client.Ack(o.ack)
 	if ack != client.AckDefault && ack != client.AckLocal && ack != client.AckMirrored && ack != client.AckShared {
 		return usage("--ack %q: use local, mirrored or shared", o.ack)
@@ -163,7 +163,7 @@ func withAcknowledged(err error, rows int64) error {
 }
 
 // appendClient returns a client that retries for --retry-for.
-func (a *app) appendClient(o *appendFlags, lost *lostRows) (*client.Client, error) {
+func (a *rowCommands) appendClient(o *appendFlags, lost *lostRows) (*client.Client, error) {
 	if o.retryFor < 0 {
 		return nil, usage("--retry-for %v: give a duration like 10m, or 0 to fail at once", o.retryFor)
 	}
@@ -210,7 +210,7 @@ type appendedMany struct {
 	Untimed  int `json:"untimed,omitempty"`
 }
 
-func (a *app) printAppended(ap *appender, many bool) error {
+func (a *rowCommands) printAppended(ap *appender, many bool) error {
 	all := ap.sorted()
 	rows := ap.rows()
 	count := countOf(rows, "row")

@@ -27,7 +27,7 @@ func (l *fileList) Replace(paths []string) error {
 }
 
 // inputPaths checks every file before any row is sent. The empty path is standard input without decoding.
-func (a *app) inputPaths(files fileList) (paths []string, _ error) {
+func (a *rowCommands) inputPaths(files fileList) (paths []string, _ error) {
 	seen := map[string]bool{}
 	for _, path := range files {
 		repeatsStdin := path == "-" && seen[path]
@@ -53,7 +53,7 @@ func (a *app) inputPaths(files fileList) (paths []string, _ error) {
 }
 
 // ignoresInput reports whether standard input has data that none of the paths reads. It neither reads nor waits.
-func (a *app) ignoresInput(paths []string) bool {
+func (a *rowCommands) ignoresInput(paths []string) bool {
 	in, ok := a.in.(*os.File)
 	if !ok {
 		return false
@@ -97,7 +97,7 @@ func checkInputFile(path string) error {
 }
 
 // appendFiles decodes and splits each file separately, so that no row spans two of them.
-func (a *app) appendFiles(ctx context.Context, ap *appender, o *appendFlags, paths []string) error {
+func (a *rowCommands) appendFiles(ctx context.Context, ap *appender, o *appendFlags, paths []string) error {
 	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack, ExactTimes: ap.sendsEnvelopes()})
 	single := ap.producer.ID != ""
 	ap.batches = batchPipeline{send: ap.send, next: &rowBatch{envelopes: ap.sendsEnvelopes(), atomic: single}}
@@ -132,7 +132,7 @@ func (a *app) appendFiles(ctx context.Context, ap *appender, o *appendFlags, pat
 	return ap.batches.flush(sending)
 }
 
-func (a *app) appendFile(ctx context.Context, ap *appender, o *appendFlags, path string) error {
+func (a *rowCommands) appendFile(ctx context.Context, ap *appender, o *appendFlags, path string) error {
 	in, err := a.openAppendSource(path, ap.decoder.Format)
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func (c *countedInput) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (a *app) openAppendSource(path string, format rowformat.Format) (*appendSource, error) {
+func (a *rowCommands) openAppendSource(path string, format rowformat.Format) (*appendSource, error) {
 	in := &appendSource{counted: countedInput{Reader: a.in}, stderr: a.err, sniff: path == "" && format != rowformat.Raw}
 	size := int64(-1)
 	if path != "" && path != "-" {

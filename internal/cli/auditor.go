@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/server/health"
 )
 
-func (a *app) auditorCommand() *cobra.Command {
+func (a *serverCommands) auditorCommand() *cobra.Command {
 	var r auditorRun
 	cmd := &cobra.Command{
 		Use:   "auditor",
@@ -93,7 +93,7 @@ func (r *auditorRun) validate() error {
 	return nil
 }
 
-func (a *app) runAuditor(ctx context.Context, r *auditorRun) error {
+func (a *serverCommands) runAuditor(ctx context.Context, r *auditorRun) error {
 	if err := r.validate(); err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (a *app) runAuditor(ctx context.Context, r *auditorRun) error {
 }
 
 // auditUntil is the auditor, from its first look to its last close.
-func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (err error) {
+func (a *serverCommands) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (err error) {
 	if !r.once { // a single run does not listen
 		if err := free(ctx, port{"--http", r.listen.http}); err != nil {
 			return err
@@ -127,7 +127,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	if r.dryRun {
 		mode = node.ModeRead
 	}
-	t, err := r.backend.openWith(ctx, a, mode, open)
+	t, err := r.backend.openWith(ctx, a.app, mode, open)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (a *app) auditUntil(ctx context.Context, r *auditorRun, log *slog.Logger) (
 	defer r.listen.beginAuditor(ctx, t, aud.ID)()
 	run := auditing(aud)
 	if r.listen.http != "" {
-		run = (&auditService{app: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
+		run = (&auditService{serverCommands: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
 	}
 	defer runReporter(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud}.Run)()
 	defer runReporter(ctx, t.workReporter(aud).Run)()

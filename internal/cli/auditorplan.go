@@ -17,7 +17,7 @@ import (
 const planListRows = 20
 
 // planAudit is auditor --once in a sandbox.
-func (a *app) planAudit(ctx context.Context, r *auditorRun, live *tier, log *slog.Logger) error {
+func (a *serverCommands) planAudit(ctx context.Context, r *auditorRun, live *tier, log *slog.Logger) error {
 	sandbox := &tier{}
 	cfg := node.AuditorConfig{Duties: r.flags.config, Settle: r.flags.settling()}
 	result, err := dryrun.Run(ctx, live.Node, cfg, func(ctx context.Context, n *node.Node) (auditor.Summary, error) {
@@ -52,7 +52,7 @@ func sentRequests(live, sandbox *tier) map[string]int64 {
 	return sent
 }
 
-func (a *app) printAuditPlan(r *dryrun.Result) error {
+func (a *serverCommands) printAuditPlan(r *dryrun.Result) error {
 	fmt.Fprint(a.out, "Dry run: nothing was changed. A real run would report:\n\n")
 	if err := a.printJobs(&r.Summary); err != nil {
 		return err
@@ -102,7 +102,7 @@ func boundText(a dryrun.Amount) string {
 }
 
 // printPlanList prints the start of a table, unless it has only its heading.
-func (a *app) printPlanList(rows [][]string) error {
+func (a *serverCommands) printPlanList(rows [][]string) error {
 	if len(rows) == 1 {
 		return nil
 	}

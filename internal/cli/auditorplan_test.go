@@ -50,7 +50,7 @@ func TestPlanListsTheLargestDeletions(t *testing.T) {
 	r.Plan.Deleted[planListRows] = dryrun.Object{Key: "pack/large", Bytes: 100}
 	var out strings.Builder
 	a := &app{streams: streams{out: &out}}
-	stopOnError(t, a.printAuditPlan(&r))
+	stopOnError(t, (&serverCommands{a}).printAuditPlan(&r))
 	if !strings.Contains(out.String(), "pack/large") {
 		t.Errorf("the plan omits the largest object:\n%s", &out)
 	}

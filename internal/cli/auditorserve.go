@@ -24,7 +24,7 @@ func auditorPatience(grace time.Duration) time.Duration { return max(grace, 2*au
 
 // auditService is an auditor that can be asked how it is.
 type auditService struct {
-	*app
+	*serverCommands
 	flags *listenFlags
 	tier  *tier
 	aud   *auditor.Auditor

@@ -56,7 +56,7 @@ var routineOutcomes = []string{
 	string(reap.TrimCondemned), string(reap.TrimArmed), string(orphan.LookedAt), string(orphan.NoIntent),
 }
 
-func (a *app) printSummary(t *tier, s auditor.Summary) error {
+func (a *serverCommands) printSummary(t *tier, s auditor.Summary) error {
 	if a.json {
 		return a.printJSON(struct {
 			auditor.Summary
@@ -67,7 +67,7 @@ func (a *app) printSummary(t *tier, s auditor.Summary) error {
 }
 
 // printJobs leaves out the jobs that have nothing to report.
-func (a *app) printJobs(s *auditor.Summary) error {
+func (a *serverCommands) printJobs(s *auditor.Summary) error {
 	rows := [][]string{{"JOB", "RESULT"}}
 	for _, name := range sorted(s.Duties) {
 		if results := jobResults(s.Duties[name]); len(results) > 0 {

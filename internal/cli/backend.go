@@ -152,11 +152,11 @@ func cacheFunc(cfg objcache.Config) node.CacheFunc {
 
 // openCold opens a deployment for a command that prints rows: of the cache only what goes
 // wrong is told.
-func (a *app) openCold(ctx context.Context, b *backendFlags) (_ *tier, err error) {
+func (a *rowCommands) openCold(ctx context.Context, b *backendFlags) (_ *tier, err error) {
 	if b.cache.log, err = a.loggerFrom(slog.LevelWarn); err != nil {
 		return nil, err
 	}
-	return b.open(ctx, a, node.ModeCold)
+	return b.open(ctx, a.app, node.ModeCold)
 }
 
 // proving is the doctor's short form at the start of whoever writes or deletes.

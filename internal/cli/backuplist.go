@@ -11,7 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
-func (a *app) backupListCommand() *cobra.Command {
+func (a *recoverCommands) backupListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "list URL",
 		Aliases: []string{"ls"},
@@ -25,7 +25,7 @@ func (a *app) backupListCommand() *cobra.Command {
 	}
 }
 
-func (a *app) listSnapshots(ctx context.Context, d *backup.Destination) error {
+func (a *recoverCommands) listSnapshots(ctx context.Context, d *backup.Destination) error {
 	listed, err := d.List(ctx)
 	if err != nil {
 		return err

@@ -48,7 +48,7 @@ func backupSources(running *atomic.Pointer[runningBackup]) telemetry.Sources {
 }
 
 // serveBackupMetrics serves until t is closed. Its probes succeed while rounds fail, so that the age of the snapshot is still scraped.
-func (a *app) serveBackupMetrics(ctx context.Context, t *tier, f *backupRunFlags, sources telemetry.Sources, log *slog.Logger) error {
+func (a *recoverCommands) serveBackupMetrics(ctx context.Context, t *tier, f *backupRunFlags, sources telemetry.Sources, log *slog.Logger) error {
 	watch := telemetryFlags{interval: telemetry.DefaultInterval}
 	if err := watch.start(ctx, telemetry.Backup, t, log); err != nil {
 		return err

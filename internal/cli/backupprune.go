@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/backup"
 )
 
-func (a *app) backupPruneCommand() *cobra.Command {
+func (a *recoverCommands) backupPruneCommand() *cobra.Command {
 	o := backup.PruneOptions{Now: time.Now}
 	cmd := &cobra.Command{
 		Use:   "prune URL",

@@ -24,7 +24,7 @@ type restoreFlags struct {
 	yes     bool
 }
 
-func (a *app) backupRestoreCommand() *cobra.Command {
+func (a *recoverCommands) backupRestoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore URL",
@@ -51,7 +51,7 @@ func (a *app) backupRestoreCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) checkRestoreFlags(cmd *cobra.Command, f *restoreFlags) (err error) {
+func (a *recoverCommands) checkRestoreFlags(cmd *cobra.Command, f *restoreFlags) (err error) {
 	only := f.request.Filter.Prefixes
 	if slices.Contains(only, "") {
 		return usage("--only needs the start of a stream name, such as topics/orders/")
@@ -69,7 +69,7 @@ func (a *app) checkRestoreFlags(cmd *cobra.Command, f *restoreFlags) (err error)
 	return err
 }
 
-func (a *app) restoreSnapshot(ctx context.Context, d *backup.Destination, f *restoreFlags) error {
+func (a *recoverCommands) restoreSnapshot(ctx context.Context, d *backup.Destination, f *restoreFlags) error {
 	log, err := a.loggerFrom(slog.LevelWarn)
 	if err != nil {
 		return err

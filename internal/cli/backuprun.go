@@ -30,7 +30,7 @@ type backupRunFlags struct {
 	access        accessFlags
 }
 
-func (a *app) backupRunCommand() *cobra.Command {
+func (a *recoverCommands) backupRunCommand() *cobra.Command {
 	var f backupRunFlags
 	cmd := &cobra.Command{
 		Use:   "run",
@@ -125,7 +125,7 @@ func (f *backupRunFlags) open(ctx context.Context, n *node.Node) (opts backup.Ru
 	return backup.RunOptions{Source: n.Classes, To: vault.Classes[class].First()}, nil
 }
 
-func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
+func (a *recoverCommands) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
 	if err := f.validate(); err != nil {
 		return err
 	}
@@ -164,14 +164,14 @@ func (a *app) runBackup(ctx context.Context, f *backupRunFlags) (err error) {
 	})
 }
 
-func (a *app) backupRunProgress(f *backupRunFlags, log *slog.Logger) func(objcopy.Progress) {
+func (a *recoverCommands) backupRunProgress(f *backupRunFlags, log *slog.Logger) func(objcopy.Progress) {
 	if f.every > 0 {
 		return func(p objcopy.Progress) { log.Info("copying", "progress", p.String()) }
 	}
 	return func(p objcopy.Progress) { fmt.Fprintf(a.err, "Copied %s\n", p) }
 }
 
-func (a *app) backUpOnce(ctx context.Context, runner *backup.Runner) error {
+func (a *recoverCommands) backUpOnce(ctx context.Context, runner *backup.Runner) error {
 	m, err := runner.Round(ctx)
 	if err != nil {
 		if exitCode(err) == exitDamage { // here that code promises a snapshot
@@ -185,7 +185,7 @@ func (a *app) backUpOnce(ctx context.Context, runner *backup.Runner) error {
 	return &exitError{code: exitDamage}
 }
 
-func (a *app) printSavedSnapshot(m *backup.Manifest) error {
+func (a *recoverCommands) printSavedSnapshot(m *backup.Manifest) error {
 	if a.json {
 		return json.NewEncoder(a.jsonOut()).Encode(m.Summary()) // one line per snapshot
 	}

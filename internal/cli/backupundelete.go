@@ -33,7 +33,7 @@ type undeleteFlags struct {
 	client                clientFlags
 }
 
-func (a *app) backupUndeleteCommand() *cobra.Command {
+func (a *recoverCommands) backupUndeleteCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "undelete URL", Short: "Bring a topic, a stream or a prefix from a backup into the running deployment",
 		Long: "A topic returns with its offsets, configs and groups' offsets. A stream's rows get new positions. " +
@@ -62,7 +62,7 @@ func (a *app) backupUndeleteCommand() *cobra.Command {
 type undeleteFunc func(context.Context, undelete.Options) (*undelete.Result, error)
 
 // undeleter checks the flags, and makes no request.
-func (a *app) undeleter(cmd *cobra.Command, f *undeleteFlags) (undeleteFunc, error) {
+func (a *recoverCommands) undeleter(cmd *cobra.Command, f *undeleteFlags) (undeleteFunc, error) {
 	name := cmp.Or(f.topic, f.stream, f.prefix)
 	if name == "" || name != f.topic+f.stream+f.prefix {
 		return nil, usage("set one of --topic NAME, --stream NAME and --prefix PREFIX")
@@ -122,7 +122,7 @@ func (f *undeleteFlags) kafkaTarget() (conn kafkaclient.Connection, err error) {
 	return conn, nil
 }
 
-func (a *app) runUndelete(cmd *cobra.Command, url string, f *undeleteFlags) error {
+func (a *recoverCommands) runUndelete(cmd *cobra.Command, url string, f *undeleteFlags) error {
 	restore, err := a.undeleter(cmd, f)
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func printUndeletedStreams(w io.Writer, r *undelete.Result, from string) {
 	}
 }
 
-func (a *app) printUndeleted(r *undelete.Result) error {
+func (a *recoverCommands) printUndeleted(r *undelete.Result) error {
 	if a.json {
 		return json.NewEncoder(a.jsonOut()).Encode(r)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 )
 
-func (a *app) backupVerifyCommand() *cobra.Command {
+func (a *recoverCommands) backupVerifyCommand() *cobra.Command {
 	var which snapshotFlags
 	var deep bool
 	cmd := &cobra.Command{

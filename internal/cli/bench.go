@@ -15,7 +15,7 @@ import (
 	"github.com/strandline/strandline/objstore"
 )
 
-func (a *app) benchCommand() *cobra.Command {
+func (a *benchCommands) benchCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "bench",
 		Short: "Benchmark the object store, catalog or auditor",
@@ -33,7 +33,7 @@ type storeBench struct {
 	rounds int
 }
 
-func (a *app) benchStoreCommand() *cobra.Command {
+func (a *benchCommands) benchStoreCommand() *cobra.Command {
 	var s storeBench
 	cmd := &cobra.Command{
 		Use:   "store --store URL",
@@ -54,7 +54,7 @@ func (a *app) benchStoreCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) benchStore(ctx context.Context, s storeBench) (err error) {
+func (a *benchCommands) benchStore(ctx context.Context, s storeBench) (err error) {
 	s.url = withoutClass(s.url)
 	o, err := s.options()
 	if err != nil {
@@ -139,7 +139,7 @@ func showMeasurement(bar *progressbar.ProgressBar, done, total int, now string) 
 	_ = bar.Set(done) // a bar that cannot be drawn stops no benchmark
 }
 
-func (a *app) printBench(r storebench.Report) error {
+func (a *benchCommands) printBench(r storebench.Report) error {
 	rows := [][]string{{"operation", "in flight", "client", "MiB/s", "op/s", "CPU s/GiB", "CPU µs/op", "peak heap", "requests/op", "speed", "CPU"}}
 	for _, c := range r.Cells {
 		if c.Skipped != "" {

@@ -24,7 +24,7 @@ type auditorBench struct {
 	batch          sizeFlag
 }
 
-func (a *app) benchAuditorCommand() *cobra.Command {
+func (a *benchCommands) benchAuditorCommand() *cobra.Command {
 	s := auditorBench{}
 	cmd := &cobra.Command{
 		Use:   "auditor --store URL",
@@ -54,7 +54,7 @@ func (a *app) benchAuditorCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) benchAuditor(ctx context.Context, s auditorBench) (err error) {
+func (a *benchCommands) benchAuditor(ctx context.Context, s auditorBench) (err error) {
 	s.url = withoutClass(s.url)
 	o, err := s.options()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline/internal/selftest/auditbench"
 )
 
-func (a *app) printAuditorBench(r auditbench.Report) error {
+func (a *benchCommands) printAuditorBench(r auditbench.Report) error {
 	for _, rows := range [][][]string{settleRows(r.Settle), moveRows(r.Moves), streamRows(r.Streams), reapRows(r.Reap), debtRows(r.Debt), expectedRows(r.Expected)} {
 		if len(rows) == 0 {
 			continue

@@ -18,7 +18,7 @@ type catalogBench struct {
 	o    catalogbench.Options
 }
 
-func (a *app) benchCatalogCommand() *cobra.Command {
+func (a *benchCommands) benchCatalogCommand() *cobra.Command {
 	s := catalogBench{}
 	cmd := &cobra.Command{
 		Use:   "catalog [--catalog URL]",
@@ -40,7 +40,7 @@ func (a *app) benchCatalogCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) benchCatalog(ctx context.Context, s catalogBench) error {
+func (a *benchCommands) benchCatalog(ctx context.Context, s catalogBench) error {
 	o, err := s.options()
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (s catalogBench) options() (catalogbench.Options, error) {
 	return o, nil
 }
 
-func (a *app) printCatalogBench(r catalogbench.Report) error {
+func (a *benchCommands) printCatalogBench(r catalogbench.Report) error {
 	tables := [][][]string{}
 	for i := range r.Databases {
 		tables = append(tables, catalogRows(&r.Databases[i]), standingRows(&r.Databases[i]))

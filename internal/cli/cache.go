@@ -30,7 +30,7 @@ type cacheFlags struct {
 	config instance.Config
 }
 
-func (a *app) cacheCommand() *cobra.Command {
+func (a *serverCommands) cacheCommand() *cobra.Command {
 	f := &cacheFlags{}
 	cmd := &cobra.Command{
 		Use:   "cache",
@@ -82,7 +82,7 @@ func (f *cacheFlags) validate() ([]node.ClassSpec, error) {
 	return specs, nil
 }
 
-func (a *app) cache(ctx context.Context, f *cacheFlags) (err error) {
+func (a *serverCommands) cache(ctx context.Context, f *cacheFlags) (err error) {
 	specs, err := f.validate()
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (f *cacheFlags) openInstance(open *openAccess, buckets map[string]*objstore
 }
 
 // listenForRanges listens once the directory is open, and says where.
-func (a *app) listenForRanges(f *cacheFlags, open *openAccess) (net.Listener, error) {
+func (a *serverCommands) listenForRanges(f *cacheFlags, open *openAccess) (net.Listener, error) {
 	listener, err := net.Listen("tcp", f.listen)
 	if err != nil {
 		return nil, fmt.Errorf("serve HTTP: %w; use another --listen", err)

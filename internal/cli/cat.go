@@ -26,7 +26,7 @@ import (
 const whereRowsComeFrom = "Reads the bucket, and asks the running writer if it may have local rows that are not uploaded yet. " +
 	"If it cannot, the command exits 5. With no deployment in the current directory, it uses the same server as append."
 
-func (a *app) catCommand() *cobra.Command {
+func (a *rowCommands) catCommand() *cobra.Command {
 	var r readFlags
 	cmd := &cobra.Command{
 		Use:   "cat [STREAM]",
@@ -48,7 +48,7 @@ func (a *app) catCommand() *cobra.Command {
 	return a.addCatPrefix(a.streamReadCommand(cmd, &r, "tail"), &r)
 }
 
-func (a *app) tailCommand() *cobra.Command {
+func (a *rowCommands) tailCommand() *cobra.Command {
 	r := readFlags{fromEnd: true}
 	cmd := &cobra.Command{
 		Use:   "tail STREAM",
@@ -87,7 +87,7 @@ func (r *readFlags) checkTail(flag string, given bool) error {
 }
 
 // streamReadCommand adds what cat and tail have in common.
-func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag string) *cobra.Command {
+func (a *rowCommands) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag string) *cobra.Command {
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if err := firstOf(r.check(a, cmd), r.checkTail(tailFlag, cmd.Flags().Changed(tailFlag))); err != nil {
@@ -115,7 +115,7 @@ func (a *app) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFlag strin
 }
 
 // cat reads without --server.
-func (a *app) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
+func (a *rowCommands) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
 	via, err := a.routeIn(ctx, t, &r.caller, 0)
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ const longOutputBytes = 4 << 20
 
 // printRows returns the last position and the number of rows printed. What was read before an
 // error is printed before the error.
-func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last coldload.Row, n int, _ error) {
+func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last coldload.Row, n int, _ error) {
 	out := r.printer(a)
 	verbatim := out.verbatim()
 	var lastStream string
@@ -195,7 +195,7 @@ func (a *app) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, e
 }
 
 // catFrom asks a server.
-func (a *app) catFrom(ctx context.Context, stream string, r *readFlags) error {
+func (a *rowCommands) catFrom(ctx context.Context, stream string, r *readFlags) error {
 	err := a.readFrom(r, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
 		return c.Rows(ctx, stream, o)
 	})

@@ -42,7 +42,7 @@ func (r catalogFailoverReport) text() string {
 	return "There is no report of lost commits to dismiss. " + text
 }
 
-func (a *app) catalogFailoverCommand() *cobra.Command {
+func (a *configureCommands) catalogFailoverCommand() *cobra.Command {
 	var backend backendFlags
 	var yes, dismiss bool
 	cmd := &cobra.Command{
@@ -66,7 +66,7 @@ func (a *app) catalogFailoverCommand() *cobra.Command {
 		if len(args) > 0 || dismiss {
 			mode = node.ModeWrite
 		}
-		t, err := backend.open(ctx, a, mode)
+		t, err := backend.open(ctx, a.app, mode)
 		if err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (a *app) catalogFailoverCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) declareFailover(ctx context.Context, t *tier, to lostcommits.Failover, yes bool) error {
+func (a *configureCommands) declareFailover(ctx context.Context, t *tier, to lostcommits.Failover, yes bool) error {
 	before, err := lostcommits.ReadFailover(ctx, t.Catalog)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (a *app) declareFailover(ctx context.Context, t *tier, to lostcommits.Failo
 	return catalogfailover.Set(ctx, t.Catalog, to)
 }
 
-func (a *app) dismissLostCommits(ctx context.Context, t *tier, yes bool) (dismissed bool, _ error) {
+func (a *configureCommands) dismissLostCommits(ctx context.Context, t *tier, yes bool) (dismissed bool, _ error) {
 	evidence, err := lostcommits.ReadEvidence(ctx, t.Catalog)
 	if err != nil || evidence == nil {
 		return false, err
@@ -122,7 +122,7 @@ func (a *app) dismissLostCommits(ctx context.Context, t *tier, yes bool) (dismis
 	return true, lostcommits.Dismiss(ctx, t.Catalog)
 }
 
-func (a *app) showFailover(ctx context.Context, t *tier, dismissed *bool) (err error) {
+func (a *configureCommands) showFailover(ctx context.Context, t *tier, dismissed *bool) (err error) {
 	report := catalogFailoverReport{Dismissed: dismissed}
 	if report.Declared, err = lostcommits.ReadFailover(ctx, t.Catalog); err != nil {
 		return err
@@ -130,5 +130,5 @@ func (a *app) showFailover(ctx context.Context, t *tier, dismissed *bool) (err e
 	if report.LostCommits, err = lostcommits.ReadEvidence(ctx, t.Catalog); err != nil {
 		return err
 	}
-	return printResult(a, report, report.text())
+	return printResult(a.app, report, report.text())
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // addCatPrefix lets cat take --prefix instead of a stream.
-func (a *app) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Command {
+func (a *rowCommands) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Command {
 	prefix := cmd.Flags().String("prefix", "", "read all streams whose name starts with this text, instead of STREAM")
 	catStream := cmd.RunE
 	cmd.Args = cobra.MaximumNArgs(1)
@@ -29,7 +29,7 @@ func (a *app) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Command {
 	return cmd
 }
 
-func (a *app) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err error) {
+func (a *rowCommands) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err error) {
 	if r.from != "" || r.after != "" || r.offset.value != nil || r.to != "" || r.follow || cmd.Flags().Changed("tail") {
 		return usage("--from, --after, --offset, --to, --tail and --follow apply to one stream; with --prefix, use --since and --until")
 	}

@@ -78,7 +78,7 @@ func (r *readFlags) registerOutput(f *pflag.FlagSet) {
 	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload, token")
 }
 
-func (r *readFlags) check(a *app, cmd *cobra.Command) (err error) {
+func (r *readFlags) check(a *rowCommands, cmd *cobra.Command) (err error) {
 	f := cmd.Flags()
 	r.ignoreInheritedAfter(a, cmd)
 	switch {
@@ -115,8 +115,8 @@ func (r *readFlags) check(a *app, cmd *cobra.Command) (err error) {
 	return nil
 }
 
-func (r *readFlags) printer(a *app) *rowPrinter {
-	p := newPayloadPrinter(a, r.format == rowformat.Envelope)
+func (r *readFlags) printer(a *rowCommands) *rowPrinter {
+	p := newPayloadPrinter(a.app, r.format == rowformat.Envelope)
 	p.format, p.streams = r.format, r.streams && r.format == rowformat.Lines
 	if p.escape && r.format == rowformat.Lines {
 		p.hints = a.err
@@ -173,7 +173,7 @@ func (r *readFlags) watched(ctx context.Context, err error) error {
 }
 
 // readFrom copies rows of a server out.
-func (a *app) readFrom(r *readFlags, rows rowSource) error {
+func (a *rowCommands) readFrom(r *readFlags, rows rowSource) error {
 	patience := commandPatience
 	if r.follow {
 		patience = followPatience
@@ -197,7 +197,7 @@ type directRead struct {
 // readDirect prints the published rows straight from the bucket, which is fastest, and then asks
 // the owner for the rest. The owner serves all of a follow, of a read from an offset that the bucket
 // lacks, and of a read relative to the end if it may have local rows.
-func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d directRead) error {
+func (a *rowCommands) readDirect(ctx context.Context, via *route, r *readFlags, d directRead) error {
 	if r.follow || r.offset.value != nil {
 		return a.copyThrough(via, r, d.origins, d.rest)
 	}
@@ -224,7 +224,7 @@ func (a *app) readDirect(ctx context.Context, via *route, r *readFlags, d direct
 }
 
 // copyThrough copies rows out from the owner of some chains, or else from this process.
-func (a *app) copyThrough(via *route, r *readFlags, origins direct.Origins, rows rowSource) error {
+func (a *rowCommands) copyThrough(via *route, r *readFlags, origins direct.Origins, rows rowSource) error {
 	via.PreferOwner = r.owner
 	c, err := a.readClient(via, &r.backend, origins)
 	if err != nil {
@@ -249,7 +249,7 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 	}
 }
 
-func (a *app) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
+func (a *rowCommands) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
 	o.From, o.After, o.Offset, o.To = r.start(), r.after, r.offset.value, r.to
 	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {

@@ -35,7 +35,7 @@ func (f *offsetFlag) Set(text string) error {
 }
 
 // ignoreInheritedAfter keeps a setting for the consumers' flag of the same name from shortening a read.
-func (r *readFlags) ignoreInheritedAfter(a *app, cmd *cobra.Command) {
+func (r *readFlags) ignoreInheritedAfter(a *rowCommands, cmd *cobra.Command) {
 	if r.after == "" || a.typed(cmd, "after") {
 		return
 	}

@@ -17,7 +17,7 @@ func TestStatusReportsCleaning(t *testing.T) {
 		var out strings.Builder
 		a := new(app)
 		a.out = &out
-		if a.printDeletions(&health.Status{Cleaning: totals}); !strings.Contains(out.String(), want) || want == "" && out.Len() > 0 {
+		if (&diagnoseCommands{a}).printDeletions(&health.Status{Cleaning: totals}); !strings.Contains(out.String(), want) || want == "" && out.Len() > 0 {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}
 	}

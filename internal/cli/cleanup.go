@@ -24,7 +24,7 @@ type bulkDelete struct {
 	yes    bool
 }
 
-func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
+func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 	if err := streamops.CheckDeletePrefix(f.prefix); err != nil {
 		return usage("--prefix: %w", err)
 	}
@@ -61,7 +61,7 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 		}
 		matchesNothing := found.Streams == 0 && len(found.SkippedShards) == 0
 		if f.DryRun || matchesNothing && !f.Purge {
-			return printResult(a, found, describeMatches(found)+"Nothing was deleted.")
+			return printResult(a.app, found, describeMatches(found)+"Nothing was deleted.")
 		}
 		fmt.Fprint(a.err, describeMatches(found))
 		if err := a.showPrefixSize(ctx, tg, f.prefix); err != nil {
@@ -87,7 +87,7 @@ func (a *app) rmPrefix(ctx context.Context, tg target, f bulkDelete) error {
 	if done.Purging && done.Streams > 0 {
 		text += " The purge is scheduled; see strandline status."
 	}
-	return printResult(a, done, text)
+	return printResult(a.app, done, text)
 }
 
 func describeMatches(d client.PrefixDeleted) string {
@@ -122,7 +122,7 @@ func (a *app) confirmed(ctx context.Context, question string) bool {
 	}
 }
 
-func (a *app) trimBefore(ctx context.Context, tg target, stream, text string, yes bool) error {
+func (a *deleteCommands) trimBefore(ctx context.Context, tg target, stream, text string, yes bool) error {
 	before, err := a.moment("--before", text)
 	if err = firstOf(err, segment.CheckStream(stream)); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (a *app) trimBefore(ctx context.Context, tg target, stream, text string, ye
 		return explainMissing(stream, err)
 	}
 	if got.Unchanged {
-		return printResult(a, got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
+		return printResult(a.app, got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
 			printable.Name(stream), before.UTC().Format(time.RFC3339)))
 	}
 	return a.printTrimmed(got, "trimmed")

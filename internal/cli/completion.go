@@ -8,7 +8,7 @@ import (
 
 const completionName = "completion"
 
-func (a *app) completionCommand() *cobra.Command {
+func (a *configureCommands) completionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:       completionName + " bash|zsh|fish|powershell",
 		Short:     "Print a shell completion script",

@@ -19,7 +19,7 @@ const configName = "config"
 // services are the commands that have knobs, not only arguments.
 func services() []string { return []string{"up", "writer", "auditor", "reader", "cache"} }
 
-func (a *app) configCommand() *cobra.Command {
+func (a *configureCommands) configCommand() *cobra.Command {
 	var only bool
 	cmd := &cobra.Command{
 		Use:   "config [COMMAND [-- FLAG…]]",
@@ -71,7 +71,7 @@ func configArgs(cmd *cobra.Command, args []string) (words, own []string) {
 }
 
 // configOf says what is in force.
-func (a *app) configOf(cmd *cobra.Command, args []string, only bool) error {
+func (a *configureCommands) configOf(cmd *cobra.Command, args []string, only bool) error {
 	words, own := configArgs(cmd, args)
 	path := strings.Join(words, " ")
 	asked, err := a.asked(path)
@@ -108,7 +108,7 @@ func (a *app) configOf(cmd *cobra.Command, args []string, only bool) error {
 }
 
 // asked are the commands that are printed.
-func (a *app) asked(path string) ([]settings.Command, error) {
+func (a *configureCommands) asked(path string) ([]settings.Command, error) {
 	var out []settings.Command
 	for _, c := range a.set.Commands {
 		if c.Path == path || path == "" && slices.Contains(services(), c.Path) {
@@ -137,7 +137,7 @@ func (a *app) checked(path string) []string {
 }
 
 // knobsOf is what is in force for a command.
-func (a *app) knobsOf(c settings.Command) commandOut {
+func (a *configureCommands) knobsOf(c settings.Command) commandOut {
 	out := commandOut{Command: c.Path}
 	c.Flags.VisitAll(func(f *pflag.Flag) {
 		if slices.Contains(notSettings(), f.Name) || f.Hidden {
@@ -185,7 +185,7 @@ func derivedOf(flags *pflag.FlagSet) []derived {
 	}
 }
 
-func (a *app) printKnobs(out []commandOut) error {
+func (a *configureCommands) printKnobs(out []commandOut) error {
 	for i, c := range out {
 		if i > 0 {
 			fmt.Fprintln(a.out)

@@ -51,7 +51,7 @@ func fileChecks() []fileCheck {
 }
 
 // fileFaults checks the files of one command, or of all if command is empty. It loads shared files once.
-func (a *app) fileFaults(command string) error {
+func (a *configureCommands) fileFaults(command string) error {
 	var errs []error
 	for _, check := range fileChecks() {
 		loaded := map[string]bool{}
@@ -72,7 +72,7 @@ func (a *app) fileFaults(command string) error {
 }
 
 // sourcesOf lists where each of the flags was set, because any of them may be the wrong one.
-func (a *app) sourcesOf(command string, flags []string) string {
+func (a *configureCommands) sourcesOf(command string, flags []string) string {
 	sources := make([]string, len(flags))
 	for i, name := range flags {
 		sources[i] = a.set.Source(command, name).String()

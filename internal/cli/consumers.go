@@ -16,7 +16,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (a *app) consumersCommand() *cobra.Command {
+func (a *rowCommands) consumersCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "consumers",
 		Short: "Manage durable consumers and read rows through them",
@@ -48,7 +48,7 @@ func parseConsumer(args []string) (segment.Shard, error) {
 }
 
 // consumerCommand is a command on one consumer that answers with it.
-func (a *app) consumerCommand(cmd *cobra.Command, s *shardFlags, call consumerCall, done func(client.MadeConsumer) string) *cobra.Command {
+func (a *rowCommands) consumerCommand(cmd *cobra.Command, s *shardFlags, call consumerCall, done func(client.MadeConsumer) string) *cobra.Command {
 	s.register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		shard, err := parseConsumer(args)
@@ -73,7 +73,7 @@ func (a *app) consumerCommand(cmd *cobra.Command, s *shardFlags, call consumerCa
 // consumerCall asks for one; args are SHARD NAME and what else there is.
 type consumerCall func(ctx context.Context, c *client.Client, chain segment.Chain, args []string) (client.MadeConsumer, error)
 
-func (a *app) consumersLs() *cobra.Command {
+func (a *rowCommands) consumersLs() *cobra.Command {
 	s := shardFlags{readOnly: true}
 	cmd := &cobra.Command{
 		Use: "ls SHARD", Short: "List a shard's consumers with their cursors and lag", Args: cobra.ExactArgs(1),
@@ -95,7 +95,7 @@ func (a *app) consumersLs() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printConsumers(list []client.Consumer) error {
+func (a *rowCommands) printConsumers(list []client.Consumer) error {
 	if a.json {
 		return a.printJSON(list)
 	}
@@ -106,7 +106,7 @@ func (a *app) printConsumers(list []client.Consumer) error {
 	return table(a.out, rows)
 }
 
-func (a *app) consumersCreate() *cobra.Command {
+func (a *rowCommands) consumersCreate() *cobra.Command {
 	var s shardFlags
 	var after string
 	cmd := a.consumerCommand(&cobra.Command{
@@ -138,7 +138,7 @@ func standing(c client.MadeConsumer, after string) string {
 	return fmt.Sprintf("created, clamped to the shard's last row (--after %s is beyond it)", after)
 }
 
-func (a *app) consumersAck() *cobra.Command {
+func (a *rowCommands) consumersAck() *cobra.Command {
 	var s shardFlags
 	cmd := a.consumerCommand(&cobra.Command{
 		Use: "ack SHARD NAME POS", Short: "Acknowledge rows up to and including a position",
@@ -181,7 +181,7 @@ func ackEpoch(text string) (segment.Epoch, error) {
 	return p.Epoch, err
 }
 
-func (a *app) consumersRm() *cobra.Command {
+func (a *rowCommands) consumersRm() *cobra.Command {
 	var s shardFlags
 	cmd := &cobra.Command{
 		Use: "rm SHARD NAME", Short: "Delete a consumer and its cursor",
@@ -207,7 +207,7 @@ func (a *app) consumersRm() *cobra.Command {
 	return cmd
 }
 
-func (a *app) consumersPull() *cobra.Command {
+func (a *rowCommands) consumersPull() *cobra.Command {
 	s := shardFlags{readOnly: true}
 	var limit int
 	cmd := &cobra.Command{
@@ -227,7 +227,7 @@ func (a *app) consumersPull() *cobra.Command {
 				return a.noteUnread(ctx, t, segment.Epoch(s.epoch), shard, args[1])
 			}
 			return a.withOwner(cmd, &s, shard, func(ctx context.Context, c *client.Client) error {
-				out := newRowPrinter(a, a.json)
+				out := newRowPrinter(a.app, a.json)
 				for row, err := range c.Pull(ctx, s.chain(shard), args[1], limit) {
 					if err != nil {
 						_ = out.flush() // the error says more

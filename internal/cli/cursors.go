@@ -16,7 +16,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (a *app) consumeCommand() *cobra.Command {
+func (a *rowCommands) consumeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "consume STREAM --name CURSOR",
 		Short: "Print a stream's unread rows and remember the position",
@@ -76,14 +76,14 @@ func (p *rowPrinter) batch(rows []client.Row) (n int, err error) {
 	return n, err
 }
 
-func (a *app) cursorsCommand() *cobra.Command {
+func (a *rowCommands) cursorsCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use: "cursors", Short: "List, reset or delete the cursors of consume",
 		Long: "A cursor is a named position in one stream. Unlike a shard's consumers, it does not delay retention.",
 	}, a.cursorsLs(), a.cursorsReset(), a.cursorsRm())
 }
 
-func (a *app) cursorsLs() *cobra.Command {
+func (a *rowCommands) cursorsLs() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls [STREAM]", Short: "List cursors and Kafka consumer groups with their lag in rows",
 		Long: "A ~ marks an estimate. Rows that are not uploaded yet count for the streams of one writer: the data directory's, or the one in --server. " +
@@ -111,7 +111,7 @@ func (a *app) cursorsLs() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printCursors(cursors []client.Cursor) error {
+func (a *rowCommands) printCursors(cursors []client.Cursor) error {
 	if a.json {
 		return a.printJSON(cursors)
 	}
@@ -152,7 +152,7 @@ type cursorResult struct {
 	Created bool `json:"created,omitempty"`
 }
 
-func (a *app) cursorsReset() *cobra.Command {
+func (a *rowCommands) cursorsReset() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset STREAM CURSOR", Short: "Move a cursor to the start, the end or a position",
 		Long: "Creates the cursor if it does not exist. Stop its consumer first, or an acknowledgement in flight can advance it again.",
@@ -179,13 +179,13 @@ func (a *app) cursorsReset() *cobra.Command {
 			if result.Created && isGroup(cmd.Context(), c, args[0], args[1]) {
 				text += "\nThe Kafka group of that name is unchanged; " + groupAdvice + "."
 			}
-			return printResult(a, result, text)
+			return printResult(a.app, result, text)
 		})
 	}
 	return cmd
 }
 
-func (a *app) cursorsRm() *cobra.Command {
+func (a *rowCommands) cursorsRm() *cobra.Command {
 	cmd := &cobra.Command{Use: "rm STREAM CURSOR", Short: "Delete a cursor", Args: cobra.ExactArgs(2)}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -197,7 +197,7 @@ func (a *app) cursorsRm() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printResult(a, cursorResult{Stream: args[0], Name: args[1]}, fmt.Sprintf("Deleted cursor %q on %q.", args[1], args[0]))
+			return printResult(a.app, cursorResult{Stream: args[0], Name: args[1]}, fmt.Sprintf("Deleted cursor %q on %q.", args[1], args[0]))
 		})
 	}
 	return cmd

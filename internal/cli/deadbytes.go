@@ -9,7 +9,7 @@ import (
 )
 
 // printDead reports deleted rows that are still stored, if there are any.
-func (a *app) printDead(d catalog.DeadTotals, now time.Time) {
+func (a *diagnoseCommands) printDead(d catalog.DeadTotals, now time.Time) {
 	if d.Objects > 0 {
 		when := "next removal starts by"
 		if !d.NextDeadline.After(now) {
@@ -21,7 +21,7 @@ func (a *app) printDead(d catalog.DeadTotals, now time.Time) {
 }
 
 // printDeletions is the part of status about dead bytes, cleaning and purges.
-func (a *app) printDeletions(st *health.Status) {
+func (a *diagnoseCommands) printDeletions(st *health.Status) {
 	a.printDead(st.Dead, st.Time)
 	if c := st.Cleaning; c.Due > 0 {
 		fmt.Fprintf(a.out, "Compacted topics: %d of %s due for cleaning, for up to %s.\n", c.Due, countOf(c.Partitions, "partition"), time.Duration(c.BehindSeconds)*time.Second)

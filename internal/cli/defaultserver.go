@@ -75,7 +75,7 @@ func (a *app) refuseIgnoredServer(cmd *cobra.Command) error {
 
 // checkNewDeployment keeps a command from creating a deployment in the default directory when the
 // user means the one behind a running server. If that server is not running yet, it only says so.
-func (a *app) checkNewDeployment(ctx context.Context) error {
+func (a *configureCommands) checkNewDeployment(ctx context.Context) error {
 	if a.unusableServer == "" {
 		return nil
 	}

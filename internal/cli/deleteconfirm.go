@@ -15,7 +15,7 @@ import (
 )
 
 // confirmStreamDelete asks on a terminal, even if the rows cannot be counted.
-func (a *app) confirmStreamDelete(ctx context.Context, tg target, stream string, f bulkDelete) error {
+func (a *deleteCommands) confirmStreamDelete(ctx context.Context, tg target, stream string, f bulkDelete) error {
 	if f.yes || !a.interactive() {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (a *app) confirmStreamDelete(ctx context.Context, tg target, stream string,
 }
 
 // showPrefixSize adds to the question of rm --prefix, if a person sees it.
-func (a *app) showPrefixSize(ctx context.Context, tg target, prefix string) error {
+func (a *deleteCommands) showPrefixSize(ctx context.Context, tg target, prefix string) error {
 	if !a.interactive() {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (a *app) showPrefixSize(ctx context.Context, tg target, prefix string) erro
 }
 
 // confirmTopicDelete also asks about an empty topic, which still has configs and committed offsets.
-func (a *app) confirmTopicDelete(ctx context.Context, tg target, name string, yes bool) error {
+func (a *kafkaCommands) confirmTopicDelete(ctx context.Context, tg target, name string, yes bool) error {
 	if yes || !a.interactive() {
 		return nil
 	}
@@ -100,7 +100,7 @@ func mayBeListed(ctx context.Context, c *client.Client, name string) bool {
 }
 
 // confirmAbort takes a nil transaction if the caller may not look it up.
-func (a *app) confirmAbort(ctx context.Context, id string, t *client.Transaction, yes bool) error {
+func (a *kafkaCommands) confirmAbort(ctx context.Context, id string, t *client.Transaction, yes bool) error {
 	if yes || !a.interactive() {
 		return nil
 	}

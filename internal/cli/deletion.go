@@ -28,7 +28,7 @@ type deletion struct {
 }
 
 // runDeletion runs d at its target.
-func (a *app) runDeletion(ctx context.Context, tg target, mode node.Mode, d deletion) error {
+func (a *deleteCommands) runDeletion(ctx context.Context, tg target, mode node.Mode, d deletion) error {
 	return a.withRoute(ctx, tg, mode, d.atServer, func(via *route) error { return d.run(ctx, via) })
 }
 
@@ -86,7 +86,7 @@ func (d deletion) checkForcible(ctx context.Context, s *broker.Session, stream s
 }
 
 // deleteStreamDirectly is runDeletion for one stream without --server, and returns that stream afterwards.
-func (a *app) deleteStreamDirectly(ctx context.Context, tg target, stream string, d deletion) (s catalog.Stream, err error) {
+func (a *deleteCommands) deleteStreamDirectly(ctx context.Context, tg target, stream string, d deletion) (s catalog.Stream, err error) {
 	err = a.withRoute(ctx, tg, node.ModeWrite, d.atServer, func(via *route) (err error) {
 		if err = d.run(ctx, via); err != nil {
 			return explainMissing(stream, err)
@@ -110,7 +110,7 @@ func explainMissing(stream string, err error) error {
 }
 
 // warnSkipped reports the shards in which a delete was forced.
-func (a *app) warnSkipped(shards []segment.Shard) {
+func (a *deleteCommands) warnSkipped(shards []segment.Shard) {
 	if len(shards) > 0 {
 		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. The delete also covers unpublished rows there, "+
 			"but those may return if their writer accepted them while cut off from the catalog, or runs release 0.3.0 or older. "+

@@ -15,7 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/server/volumes"
 )
 
-func (a *app) quarantineDismiss() *cobra.Command {
+func (a *recoverCommands) quarantineDismiss() *cobra.Command {
 	var b backendFlags
 	cmd := &cobra.Command{
 		Use: "dismiss WRITER", Short: "Stop reporting rows that a failover may have left on a lost disk",
@@ -23,7 +23,7 @@ func (a *app) quarantineDismiss() *cobra.Command {
 			"With the ID of a departed writer's volume, it only removes that volume from status.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			t, err := b.open(cmd.Context(), a, node.ModeWrite)
+			t, err := b.open(cmd.Context(), a.app, node.ModeWrite)
 			if err != nil {
 				return err
 			}

@@ -25,7 +25,7 @@ type doctorFlags struct {
 
 const acceptVersionedHelp = "allow a bucket with versioning or object lock, where deletes do not free storage"
 
-func (a *app) doctorCommand() *cobra.Command {
+func (a *diagnoseCommands) doctorCommand() *cobra.Command {
 	f := &doctorFlags{}
 	cmd := &cobra.Command{
 		Use:   "doctor",
@@ -61,7 +61,7 @@ func (f *doctorFlags) buckets() ([]node.ClassSpec, error) {
 	return []node.ClassSpec{{Class: string(segment.ClassStandard), URLs: []string{file}}}, nil
 }
 
-func (a *app) doctor(ctx context.Context, f *doctorFlags) error {
+func (a *diagnoseCommands) doctor(ctx context.Context, f *doctorFlags) error {
 	specs, err := f.buckets()
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ type examined struct {
 
 // examine opens a bucket and runs the doctor on it. What was seen before an error is given
 // with it.
-func (a *app) examine(ctx context.Context, class, raw string, accept bool) (*examined, error) {
+func (a *diagnoseCommands) examine(ctx context.Context, class, raw string, accept bool) (*examined, error) {
 	d, err := node.OpenDriver(ctx, raw, node.ModeRead)
 	var denied *objstore.Error
 	if errors.As(err, &denied) && errors.Is(denied, objstore.ErrDenied) && denied.Op == string(objstore.OpList) && strings.Contains(err.Error(), "AccessDenied") {

@@ -224,7 +224,7 @@ func TestDoctorTellsOpenFromBroken(t *testing.T) {
 		for i, o := range outcomes {
 			e.Results = append(e.Results, doctor.Result{Check: fmt.Sprintf("check-%d", i), Required: true, Outcome: o, Breaks: "all"})
 		}
-		a.printCannot(e)
+		(&diagnoseCommands{a}).printCannot(e)
 		return out.String()
 	}
 	if s := said(doctor.OK, doctor.Failed); !strings.Contains(s, "OPEN:   check-1") || !strings.Contains(s, "INCOMPLETE: 1 ") || strings.Contains(s, "BREAKS") {

@@ -22,7 +22,7 @@ type examinedOut struct {
 	Seconds      float64        `json:"seconds"`
 }
 
-func (a *app) printExamined(found []examined) error {
+func (a *diagnoseCommands) printExamined(found []examined) error {
 	if a.json {
 		out := make([]examinedOut, 0, len(found))
 		for _, e := range found {
@@ -42,7 +42,7 @@ func (a *app) printExamined(found []examined) error {
 	return nil
 }
 
-func (a *app) printExam(e examined) error {
+func (a *diagnoseCommands) printExam(e examined) error {
 	colour := isTerminal(a.out) && os.Getenv("NO_COLOR") == ""
 	fmt.Fprintf(a.out, "%s=%s\n\n", e.class, e.Store)
 	rows := [][]string{{"CHECK", paint("OUTCOME", "", colour), "WHAT IT MEANS"}}
@@ -95,7 +95,7 @@ func meaning(r doctor.Result) string {
 
 // printCannot sums up: what the store cannot do and what that breaks, what is left of its
 // capabilities, and what the examination cost.
-func (a *app) printCannot(e examined) {
+func (a *diagnoseCommands) printCannot(e examined) {
 	against, open := a.printOdd(e.Results)
 	var caps []string
 	for _, c := range capabilitiesOf(e.Capabilities) {
@@ -127,7 +127,7 @@ func (a *app) printCannot(e examined) {
 
 // printOdd tells what is not as it should be, and returns what speaks against the store and
 // what is open: a check that could not be tried to the end shows nothing against it.
-func (a *app) printOdd(results []doctor.Result) (against, open []string) {
+func (a *diagnoseCommands) printOdd(results []doctor.Result) (against, open []string) {
 	for _, r := range results {
 		if r.Outcome == doctor.OK || r.Outcome == doctor.Skipped {
 			continue

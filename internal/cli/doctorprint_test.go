@@ -11,7 +11,7 @@ func TestUncheckedSettingClaimsNoHarm(t *testing.T) {
 	for _, outcome := range []doctor.Outcome{doctor.Failed, doctor.Denied} {
 		var out strings.Builder
 		a := &app{streams: streams{out: &out}}
-		a.printOdd([]doctor.Result{{Check: "lifecycle-expiry", Outcome: outcome, Proves: "no rule expires objects", Breaks: "objects are deleted"}})
+		(&diagnoseCommands{a}).printOdd([]doctor.Result{{Check: "lifecycle-expiry", Outcome: outcome, Proves: "no rule expires objects", Breaks: "objects are deleted"}})
 		got := result{out: out.String()}
 		got.want(t, exitOK, "could not be checked", "no rule expires objects")
 		got.lacks(t, "are deleted")

@@ -19,7 +19,7 @@ const (
 	driveSegments driveFlag = "segments"
 )
 
-func (a *app) driveCommand() *cobra.Command {
+func (a *benchCommands) driveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drive",
 		Short: "Run crash recovery and retention self-tests",
@@ -75,7 +75,7 @@ func drives() []driveUsage {
 	}
 }
 
-func (a *app) oneDrive(d driveUsage) *cobra.Command {
+func (a *benchCommands) oneDrive(d driveUsage) *cobra.Command {
 	o := drive.Defaults(d.name)
 	size := sizeFlag(o.SegmentBytes)
 	cmd := &cobra.Command{
@@ -110,7 +110,7 @@ func (a *app) oneDrive(d driveUsage) *cobra.Command {
 	return cmd
 }
 
-func (a *app) drive(cmd *cobra.Command, name string, o drive.Options) error {
+func (a *benchCommands) drive(cmd *cobra.Command, name string, o drive.Options) error {
 	r, err := drive.Run(cmd.Context(), name, o)
 	if errors.Is(err, drive.ErrOptions) || errors.Is(err, drive.ErrDir) {
 		return usage("%w", err)
@@ -127,7 +127,7 @@ func (a *app) drive(cmd *cobra.Command, name string, o drive.Options) error {
 	return nil
 }
 
-func (a *app) printDrive(r *drive.Report) error {
+func (a *benchCommands) printDrive(r *drive.Report) error {
 	if a.json {
 		return a.printJSON(r)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/server/health"
 )
 
-func (a *app) duCommand() *cobra.Command {
+func (a *diagnoseCommands) duCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "du [PREFIX]",
 		Short: "Show stored bytes and their monthly cost by prefix and topic",
@@ -55,7 +55,7 @@ func (a *app) duCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printStorageUsage(u *health.Usage) error {
+func (a *diagnoseCommands) printStorageUsage(u *health.Usage) error {
 	rows := [][]string{{"STORED", "PER MONTH", "ROWS", "STREAMS", "KIND", "NAME"}}
 	for _, e := range u.Entries {
 		rows = append(rows, liveUsageRow(e.LiveUsage, string(e.Kind), e.Name))
@@ -92,7 +92,7 @@ func liveUsageRow(u health.LiveUsage, kind, name string) []string {
 	return []string{bytesText(u.Bytes), dollarsText(u.Dollars), rows, countText(u.Streams), kind, name}
 }
 
-func (a *app) printBucketUsage(b *health.BucketUsage) error {
+func (a *diagnoseCommands) printBucketUsage(b *health.BucketUsage) error {
 	row := func(s health.Stored, what string) []string {
 		return []string{bytesText(s.Bytes), dollarsText(s.Dollars), what}
 	}

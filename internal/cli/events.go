@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 )
 
-func (a *app) eventsCommand() *cobra.Command {
+func (a *diagnoseCommands) eventsCommand() *cobra.Command {
 	var tg target
 	var before int64
 	var limit int
@@ -39,7 +39,7 @@ func (a *app) eventsCommand() *cobra.Command {
 					return a.printEvents(page)
 				})
 			}
-			t, err := tg.backend.open(cmd.Context(), a, node.ModeRead)
+			t, err := tg.backend.open(cmd.Context(), a.app, node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -57,7 +57,7 @@ func (a *app) eventsCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printEvents(page httpapi.EventPage) error {
+func (a *diagnoseCommands) printEvents(page httpapi.EventPage) error {
 	if a.json {
 		return a.printJSON(page)
 	}

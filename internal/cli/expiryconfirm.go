@@ -115,7 +115,7 @@ func ageEffect(age time.Duration) string {
 func withNotice(result, notice string) string { return strings.TrimSuffix(result+"\n"+notice, "\n") }
 
 // confirmRule confirms a rule with this age, or its removal if the age is 0.
-func (a *app) confirmRule(ctx context.Context, c *client.Client, given consent, rule client.RetentionRule, age time.Duration) (notice string, _ error) {
+func (a *deleteCommands) confirmRule(ctx context.Context, c *client.Client, given consent, rule client.RetentionRule, age time.Duration) (notice string, _ error) {
 	effect := ageEffect(age) + "A rule for a longer prefix overrides this.\n"
 	switch age {
 	case streamops.Forever:
@@ -127,7 +127,7 @@ func (a *app) confirmRule(ctx context.Context, c *client.Client, given consent, 
 }
 
 // confirmPolicy confirms the shard retention of a plan.
-func (a *app) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, policy catalog.Retention) error {
+func (a *configureCommands) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, policy catalog.Retention) error {
 	if !f.setsRetention() || policy.Keeps() {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (a *app) confirmPolicy(ctx context.Context, t *tier, f *topologyFlags, poli
 }
 
 // confirmTrim confirms a trim before a time that was given as a duration.
-func (a *app) confirmTrim(ctx context.Context, tg target, given consent, stream string, age time.Duration) error {
+func (a *deleteCommands) confirmTrim(ctx context.Context, tg target, given consent, stream string, age time.Duration) error {
 	before := time.Now().Add(-age)
 	notice := fmt.Sprintf("This trims rows older than %s, from before %s.\n", spell(age), before.UTC().Format(time.RFC3339))
 	ask := !given.yes && a.interactive()
@@ -161,7 +161,7 @@ func (a *app) confirmTrim(ctx context.Context, tg target, given consent, stream 
 }
 
 // confirmTrimAtDate prints nothing for scripts, because a date has no unit to mistake.
-func (a *app) confirmTrimAtDate(ctx context.Context, tg target, yes bool, stream string, before time.Time) error {
+func (a *deleteCommands) confirmTrimAtDate(ctx context.Context, tg target, yes bool, stream string, before time.Time) error {
 	if yes || !a.interactive() || !a.mayStartBefore(ctx, tg, stream, before) {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (a *app) confirmTrimAtDate(ctx context.Context, tg target, yes bool, stream
 }
 
 // mayStartBefore reads only the first row, because a count by timestamp would download all that are due.
-func (a *app) mayStartBefore(ctx context.Context, tg target, stream string, t time.Time) bool {
+func (a *deleteCommands) mayStartBefore(ctx context.Context, tg target, stream string, t time.Time) bool {
 	older := false
 	err := a.withReader(ctx, tg, node.ModeRead, direct.OfStream(stream), func(c *client.Client) error {
 		for row, err := range c.Rows(ctx, stream, client.ReadOptions{Limit: 1}) {

@@ -11,7 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/check"
 )
 
-func (a *app) explainCommand() *cobra.Command {
+func (a *diagnoseCommands) explainCommand() *cobra.Command {
 	var tg target
 	var read bool
 	cmd := &cobra.Command{
@@ -45,12 +45,12 @@ func (a *app) explainCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) explain(ctx context.Context, tg target, q broker.Question) (e *check.Explanation, err error) {
+func (a *diagnoseCommands) explain(ctx context.Context, tg target, q broker.Question) (e *check.Explanation, err error) {
 	if tg.at.server != "" {
 		e = &check.Explanation{}
 		return e, a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error { return c.Explain(ctx, client.Question(q), e) })
 	}
-	t, err := tg.backend.open(ctx, a, node.ModeRead)
+	t, err := tg.backend.open(ctx, a.app, node.ModeRead)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ type exportFlags struct {
 	to, part, until string
 }
 
-func (a *app) exportCommand() *cobra.Command {
+func (a *rowCommands) exportCommand() *cobra.Command {
 	var f exportFlags
 	cmd := &cobra.Command{
 		Use:   "export",
@@ -60,7 +60,7 @@ func (a *app) exportCommand() *cobra.Command {
 	return cmd
 }
 
-func (f *exportFlags) check(a *app, cmd *cobra.Command) (err error) {
+func (f *exportFlags) check(a *rowCommands, cmd *cobra.Command) (err error) {
 	o := &f.options
 	byPrefix := a.typed(cmd, "prefix") // other commands have a setting of this name
 	if byPrefix == (o.Topic != "") {
@@ -91,7 +91,7 @@ func (f *exportFlags) check(a *app, cmd *cobra.Command) (err error) {
 	return firstOf(err, o.Validate())
 }
 
-func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
+func (a *rowCommands) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 	if err := f.check(a, cmd); err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (a *app) runExport(cmd *cobra.Command, f *exportFlags) (err error) {
 }
 
 // openExportSource indexes only the selected streams, if it reads without the catalog.
-func (a *app) openExportSource(ctx context.Context, f *exportFlags) (*tier, error) {
+func (a *rowCommands) openExportSource(ctx context.Context, f *exportFlags) (*tier, error) {
 	open := func(prefix string) (*tier, error) {
 		f.backend.source.selectPrefix(prefix)
 		f.backend.allShards = f.backend.cold()
@@ -176,7 +176,7 @@ type exportReport struct {
 }
 
 // flushWriter reports whether a writer has uploaded the rows that it had acknowledged.
-func (a *app) flushWriter(ctx context.Context, t *tier, caller *callerFlags, owner string) bool {
+func (a *rowCommands) flushWriter(ctx context.Context, t *tier, caller *callerFlags, owner string) bool {
 	ctx, cancel := context.WithTimeout(ctx, commandPatience)
 	defer cancel()
 	via, err := a.routeIn(ctx, t, caller, 0)
@@ -207,7 +207,7 @@ func explainExportError(err error) error {
 	return err
 }
 
-func (a *app) exportProgress() func(done, total uint64) {
+func (a *rowCommands) exportProgress() func(done, total uint64) {
 	const interval = 5 * time.Second
 	var start, printed time.Time
 	return func(done, total uint64) {
@@ -224,7 +224,7 @@ func (a *app) exportProgress() func(done, total uint64) {
 	}
 }
 
-func (a *app) printExport(to string, r exportReport) error {
+func (a *rowCommands) printExport(to string, r exportReport) error {
 	if open := r.Undecided; len(open) > 0 {
 		fmt.Fprintf(a.err, "strandline: note: stopped at an open transaction in %s, such as %q; a later run continues there\n", countOf(len(open), "stream"), open[0])
 	}

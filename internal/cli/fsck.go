@@ -20,7 +20,7 @@ import (
 // round trip each.
 const fsckAtOnce = 32
 
-func (a *app) fsckCommand() *cobra.Command {
+func (a *diagnoseCommands) fsckCommand() *cobra.Command {
 	var b backendFlags
 	cfg := check.Config{Concurrency: fsckAtOnce}
 	var noFooters, allowGarbage bool
@@ -68,8 +68,8 @@ func (a *app) fsckCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) fsck(ctx context.Context, b *backendFlags, cfg check.Config, allowGarbage bool) (err error) {
-	t, err := b.open(ctx, a, node.ModeRead)
+func (a *diagnoseCommands) fsck(ctx context.Context, b *backendFlags, cfg check.Config, allowGarbage bool) (err error) {
+	t, err := b.open(ctx, a.app, node.ModeRead)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func verdictExit(v check.Verdict) error {
 	}
 }
 
-func (a *app) printReport(r *check.Report) error {
+func (a *diagnoseCommands) printReport(r *check.Report) error {
 	if a.json {
 		return a.printJSON(r)
 	}
@@ -184,7 +184,7 @@ func damagedText(d *check.DamageItem) string {
 }
 
 // printSum is the last line, and what to do next.
-func (a *app) printSum(r *check.Report) error {
+func (a *diagnoseCommands) printSum(r *check.Report) error {
 	looked := countOf(r.Footers, "footer")
 	if r.Chunks > 0 {
 		looked += fmt.Sprintf(" and %s (%s)", countOf(r.Chunks, "chunk"), bytesText(r.ChunkBytes))

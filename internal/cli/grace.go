@@ -18,7 +18,7 @@ type graceFlags struct {
 	given        func(string) bool
 }
 
-func (a *app) graceCommand() *cobra.Command {
+func (a *configureCommands) graceCommand() *cobra.Command {
 	f := &graceFlags{}
 	cmd := &cobra.Command{
 		Use:   "grace",
@@ -38,12 +38,12 @@ func (a *app) graceCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) grace(ctx context.Context, f *graceFlags) (err error) {
+func (a *configureCommands) grace(ctx context.Context, f *graceFlags) (err error) {
 	m := node.ModeRead
 	if f.given("read-grace") || f.given("orphan-grace") {
 		m = node.ModeWrite
 	}
-	t, err := f.backend.open(ctx, a, m)
+	t, err := f.backend.open(ctx, a.app, m)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (g graceOut) String() string {
 	return g.Value
 }
 
-func (a *app) printGraces(s *catalog.Settings, now time.Time) error {
+func (a *configureCommands) printGraces(s *catalog.Settings, now time.Time) error {
 	read, orphan := describeGrace(s.ReadGrace, catalog.DefaultReadGrace, now), describeGrace(s.OrphanGrace, catalog.DefaultOrphanGrace, now)
 	if a.json {
 		return a.printJSON(map[string]graceOut{"read_grace": read, "orphan_grace": orphan})

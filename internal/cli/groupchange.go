@@ -22,7 +22,7 @@ type resetPlaces struct {
 }
 
 // resetPlace ignores settings, which must not decide what a group skips.
-func (a *app) resetPlace(cmd *cobra.Command, p resetPlaces) (string, error) {
+func (a *kafkaCommands) resetPlace(cmd *cobra.Command, p resetPlaces) (string, error) {
 	given := slices.DeleteFunc([]string{"to-earliest", "to-latest", "to-datetime", "to-offset"}, func(flag string) bool { return !a.typed(cmd, flag) })
 	switch {
 	case len(given) != 1:
@@ -42,7 +42,7 @@ func (a *app) resetPlace(cmd *cobra.Command, p resetPlaces) (string, error) {
 	return "", usage("use exactly one of --to-earliest, --to-latest, --to-datetime TIME and --to-offset N, where N is 0 or more")
 }
 
-func (a *app) groupsReset() *cobra.Command {
+func (a *kafkaCommands) groupsReset() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset GROUP", Short: "Move the offsets of a group that has no members",
 		Long: "Changes all selected offsets or none, and prints the old and new ones. Unlike kafka-consumer-groups, it applies them by default. " +
@@ -89,7 +89,7 @@ type groupReset struct {
 	Offsets []client.OffsetChange `json:"offsets"`
 }
 
-func (a *app) printReset(r groupReset) error {
+func (a *kafkaCommands) printReset(r groupReset) error {
 	if a.json {
 		return a.printJSON(r)
 	}
@@ -104,7 +104,7 @@ func (a *app) printReset(r groupReset) error {
 	return table(a.out, rows)
 }
 
-func (a *app) groupsDelete() *cobra.Command {
+func (a *kafkaCommands) groupsDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete GROUP", Short: "Permanently delete a group that has no members, and its offsets",
 		Long: "Consumers that use the name again start where their auto.offset.reset points. No record is deleted.",
@@ -116,7 +116,7 @@ func (a *app) groupsDelete() *cobra.Command {
 			if err := c.DeleteGroup(cmd.Context(), args[0]); err != nil {
 				return explainGroup(err, "")
 			}
-			return printResult(a, map[string]string{"group": args[0]}, fmt.Sprintf("Deleted group %q.", args[0]))
+			return printResult(a.app, map[string]string{"group": args[0]}, fmt.Sprintf("Deleted group %q.", args[0]))
 		})
 	}
 	return cmd
@@ -124,7 +124,7 @@ func (a *app) groupsDelete() *cobra.Command {
 
 // withCoordinator is withTarget for a change of a group. It prefers the coordinator, and then any
 // running writer, because only writers can publish the last records.
-func (a *app) withCoordinator(ctx context.Context, tg target, name string, f request) error {
+func (a *kafkaCommands) withCoordinator(ctx context.Context, tg target, name string, f request) error {
 	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
 		others, err := via.Session.Incomplete(ctx)
 		if err != nil {

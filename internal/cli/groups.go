@@ -59,7 +59,7 @@ func isGroup(ctx context.Context, c *client.Client, stream, name string) bool {
 	return slices.ContainsFunc(offsets, func(o groupOffset) bool { return o.Name == name })
 }
 
-func (a *app) printGroupOffsets(offsets []groupOffset) error {
+func (a *rowCommands) printGroupOffsets(offsets []groupOffset) error {
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "OFFSET", "LAG", "UPDATED", "MEMBERS", "TIME LAG"}}
 	for _, o := range offsets {
 		rows = append(rows, []string{
@@ -71,7 +71,7 @@ func (a *app) printGroupOffsets(offsets []groupOffset) error {
 }
 
 // printCursorsAndGroups prints a table for each kind that exists, or one JSON array of both.
-func (a *app) printCursorsAndGroups(cursors []client.Cursor, offsets []groupOffset) error {
+func (a *rowCommands) printCursorsAndGroups(cursors []client.Cursor, offsets []groupOffset) error {
 	switch {
 	case len(offsets) == 0:
 		return a.printCursors(cursors)

@@ -47,7 +47,7 @@ func TestGroupsInCursorList(t *testing.T) {
 		var out bytes.Buffer
 		a := &app{}
 		a.out, a.json = &out, asJSON
-		if err := a.printCursorsAndGroups([]client.Cursor{{Stream: "s", Name: "c"}}, offsets); err != nil {
+		if err := (&rowCommands{a}).printCursorsAndGroups([]client.Cursor{{Stream: "s", Name: "c"}}, offsets); err != nil {
 			t.Fatal(err)
 		}
 		return out.Bytes()

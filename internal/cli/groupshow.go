@@ -18,7 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
-func (a *app) groupsCommand() *cobra.Command {
+func (a *kafkaCommands) groupsCommand() *cobra.Command {
 	cmd := a.groupsList(&cobra.Command{
 		Use: "groups", Short: "List, describe, reset and delete Kafka consumer groups",
 		Long: "Without a subcommand, it lists the groups. Without --server, these commands need no running writer.",
@@ -63,7 +63,7 @@ func (g *shownGroup) lagText() (records, age string) {
 	return records, age
 }
 
-func (a *app) groupsList(cmd *cobra.Command) *cobra.Command {
+func (a *kafkaCommands) groupsList(cmd *cobra.Command) *cobra.Command {
 	tg := newTarget(cmd.Flags())
 	cmd.Args, cmd.RunE = cobra.NoArgs, func(cmd *cobra.Command, _ []string) error {
 		return a.withReader(cmd.Context(), tg, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
@@ -77,7 +77,7 @@ func (a *app) groupsList(cmd *cobra.Command) *cobra.Command {
 			}
 			shown := withLags(all, lags)
 			if a.json || len(shown) == 0 {
-				return printResult(a, shown, "There are no consumer groups.")
+				return printResult(a.app, shown, "There are no consumer groups.")
 			}
 			rows := [][]string{{"GROUP", "STATE", "MEMBERS", "LAG", "TIME LAG", "TOPICS"}}
 			for i := range shown {
@@ -91,7 +91,7 @@ func (a *app) groupsList(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func (a *app) groupsDescribe() *cobra.Command {
+func (a *kafkaCommands) groupsDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe GROUP", Short: "Show a group's offsets, lag, members and assignments",
 		Long: "OFFSET is the committed offset. LAG counts the unread records, and TIME LAG is how long ago the first of them arrived.",
@@ -116,7 +116,7 @@ func (a *app) groupsDescribe() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printGroup(g *shownGroup) error {
+func (a *kafkaCommands) printGroup(g *shownGroup) error {
 	if a.json {
 		return a.printJSON(g)
 	}

@@ -70,7 +70,7 @@ func TestDeadBytesPastDeadline(t *testing.T) {
 	for in, want := range map[time.Duration]string{time.Hour: "starts by", -time.Hour: "queued for removal"} {
 		var out strings.Builder
 		a := &app{streams: streams{out: &out}}
-		a.printDead(catalog.DeadTotals{Objects: 1, NextDeadline: now.Add(in)}, now)
+		(&diagnoseCommands{a}).printDead(catalog.DeadTotals{Objects: 1, NextDeadline: now.Add(in)}, now)
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}

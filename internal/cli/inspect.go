@@ -20,7 +20,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (a *app) inspectCommand() *cobra.Command {
+func (a *diagnoseCommands) inspectCommand() *cobra.Command {
 	var b backendFlags
 	var class string
 	var list int
@@ -54,7 +54,7 @@ func (a *app) inspectCommand() *cobra.Command {
 }
 
 // show prints a description; one with a problem has the exit code of damage.
-func (a *app) show(d interface{ Text() string }, problem string) error {
+func (a *diagnoseCommands) show(d interface{ Text() string }, problem string) error {
 	err := a.printText(d)
 	if err == nil && problem != "" {
 		return &exitError{code: exitDamage}
@@ -72,7 +72,7 @@ func (a *app) printText(d interface{ Text() string }) error {
 
 // inspectFile tells the two kinds of file apart by name and header: a segment has
 // one, an object has its footer at the end.
-func (a *app) inspectFile(ctx context.Context, path string, list int) (err error) {
+func (a *diagnoseCommands) inspectFile(ctx context.Context, path string, list int) (err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -105,8 +105,8 @@ func (a *app) inspectFile(ctx context.Context, path string, list int) (err error
 
 // inspectKey describes an object of the bucket; the small records are printed as
 // they stand, once they prove valid.
-func (a *app) inspectKey(ctx context.Context, b *backendFlags, class, key string, list int, rows bool) (err error) {
-	t, err := b.openWith(ctx, a, node.ModeRead, node.OpenWithoutCatalog)
+func (a *diagnoseCommands) inspectKey(ctx context.Context, b *backendFlags, class, key string, list int, rows bool) (err error) {
+	t, err := b.openWith(ctx, a.app, node.ModeRead, node.OpenWithoutCatalog)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (k mirrorKeyInfo) Text() string {
 }
 
 // showObject reads as much of an object's end as its footer needs, and then verifies its chunks.
-func (a *app) showObject(ctx context.Context, size int64, list int, read objread.RangeReader) error {
+func (a *diagnoseCommands) showObject(ctx context.Context, size int64, list int, read objread.RangeReader) error {
 	n := int64(segment.TailBytes)
 	for {
 		b, err := read(max(size-n, 0), min(n, size))

@@ -17,12 +17,12 @@ import (
 )
 
 // printObjectRows prints the rows of every valid chunk, and then reports the corrupt ones.
-func (a *app) printObjectRows(ctx context.Context, b *backendFlags, store *objstore.Store, key string) error {
+func (a *diagnoseCommands) printObjectRows(ctx context.Context, b *backendFlags, store *objstore.Store, key string) error {
 	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
 	if err != nil {
 		return segment.InFile(err, key, 0)
 	}
-	p := newRowPrinter(a, true)
+	p := newRowPrinter(a.app, true)
 	outcomes := sync.OnceValue(func() *txn.View {
 		view, err := a.readOutcomes(ctx, b)
 		if err != nil {
@@ -47,8 +47,8 @@ func (a *app) printObjectRows(ctx context.Context, b *backendFlags, store *objst
 	return firstOf(p.flush(), failed)
 }
 
-func (a *app) readOutcomes(ctx context.Context, b *backendFlags) (_ *txn.View, err error) {
-	t, err := b.open(ctx, a, node.ModeRead)
+func (a *diagnoseCommands) readOutcomes(ctx context.Context, b *backendFlags) (_ *txn.View, err error) {
+	t, err := b.open(ctx, a.app, node.ModeRead)
 	if err != nil {
 		return nil, err
 	}

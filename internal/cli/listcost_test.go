@@ -64,7 +64,7 @@ func TestStreamsCostWhatTheyShow(t *testing.T) {
 			var out bytes.Buffer
 			a := &app{streams: streams{out: &out, err: io.Discard}, json: asJSON}
 			cat.queries = 0
-			if err := a.listStreams(t.Context(), c, client.ListOptions{Prefix: prefix}); err != nil {
+			if err := (&rowCommands{a}).listStreams(t.Context(), c, client.ListOptions{Prefix: prefix}); err != nil {
 				t.Fatal(err)
 			}
 			got := strings.Count(out.String(), "\n") - 1

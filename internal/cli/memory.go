@@ -47,7 +47,7 @@ func (a *app) ownsProcess() bool { return a.out == os.Stdout }
 
 // paceCollector returns ballast for a server to keep alive. In a shared process it returns none,
 // because the runtime would have to clear used memory for each server.
-func (a *app) paceCollector() (ballast []byte) {
+func (a *serverCommands) paceCollector() (ballast []byte) {
 	if !a.ownsProcess() {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
-func (a *app) migrateBucketCommand() *cobra.Command {
+func (a *configureCommands) migrateBucketCommand() *cobra.Command {
 	var (
 		backend      backendFlags
 		checks       proving
@@ -81,7 +81,7 @@ func (a *app) migrateBucketCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) cancelBucketMove(ctx context.Context, cfg node.Config) error {
+func (a *configureCommands) cancelBucketMove(ctx context.Context, cfg node.Config) error {
 	name, err := bucketmove.Cancel(ctx, cfg)
 	if err != nil {
 		return err

@@ -27,7 +27,7 @@ func minAckText(level acklevel.Level) string {
 	return fmt.Sprintf("The minimum acknowledgement is %s.", level)
 }
 
-func (a *app) minAckCommand() *cobra.Command {
+func (a *configureCommands) minAckCommand() *cobra.Command {
 	var backend backendFlags
 	var yes bool
 	cmd := &cobra.Command{
@@ -45,7 +45,7 @@ func (a *app) minAckCommand() *cobra.Command {
 		if len(args) > 0 {
 			mode = node.ModeWrite
 		}
-		t, err := backend.open(ctx, a, mode)
+		t, err := backend.open(ctx, a.app, mode)
 		if err != nil {
 			return err
 		}
@@ -69,12 +69,12 @@ func (a *app) minAckCommand() *cobra.Command {
 		if level == acklevel.Mirrored && table.Known() != mirrortable.Enabled {
 			fmt.Fprintln(a.err, "strandline: warning: mirroring is off, so every append waits for an upload; see strandline mirror enable")
 		}
-		return printResult(a, minAckReport{level}, minAckText(level))
+		return printResult(a.app, minAckReport{level}, minAckText(level))
 	}
 	return cmd
 }
 
-func (a *app) setMinAck(ctx context.Context, t *tier, level acklevel.Level, yes bool) error {
+func (a *configureCommands) setMinAck(ctx context.Context, t *tier, level acklevel.Level, yes bool) error {
 	if !level.Valid() {
 		return usage("minimum acknowledgement %q: use local, mirrored or shared", level)
 	}

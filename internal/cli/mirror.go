@@ -38,7 +38,7 @@ type mirrorFlags struct {
 	minAck string
 }
 
-func (a *app) mirrorCommand() *cobra.Command {
+func (a *configureCommands) mirrorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mirror",
 		Short: "Enable, disable or show the catalog's copy of unpublished rows",
@@ -77,12 +77,12 @@ type mirrorRun struct {
 	unsupported bool
 }
 
-func (f *mirrorFlags) command(a *app, name string, mode node.Mode, run func(context.Context, *mirrorRun) error) *cobra.Command {
+func (f *mirrorFlags) command(a *configureCommands, name string, mode node.Mode, run func(context.Context, *mirrorRun) error) *cobra.Command {
 	var backend backendFlags
 	cmd := &cobra.Command{Use: name, Args: cobra.NoArgs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		ctx, r := cmd.Context(), &mirrorRun{flags: f}
-		if r.tier, err = backend.open(ctx, a, mode); err != nil {
+		if r.tier, err = backend.open(ctx, a.app, mode); err != nil {
 			return err
 		}
 		defer func() { err = closing(err, r.tier) }()
@@ -106,7 +106,7 @@ type mirrorSwitched struct {
 	Changed bool `json:"changed"`
 }
 
-func (a *app) confirmMirror(ctx context.Context, r *mirrorRun, effects, question string) error {
+func (a *configureCommands) confirmMirror(ctx context.Context, r *mirrorRun, effects, question string) error {
 	fmt.Fprint(a.err, effects)
 	if !r.flags.yes && !a.confirmed(ctx, question) {
 		return usage("nothing was changed: pass --yes to confirm")
@@ -114,7 +114,7 @@ func (a *app) confirmMirror(ctx context.Context, r *mirrorRun, effects, question
 	return nil
 }
 
-func (a *app) enableMirror(ctx context.Context, r *mirrorRun) error {
+func (a *configureCommands) enableMirror(ctx context.Context, r *mirrorRun) error {
 	if r.unsupported {
 		return fmt.Errorf("%w, because SQLite is on the writer's own disk; use --catalog postgres://..., or a bucket outside the data directory", mirrortable.ErrUnsupported)
 	}
@@ -138,12 +138,12 @@ func (a *app) enableMirror(ctx context.Context, r *mirrorRun) error {
 	case err != nil:
 		return fmt.Errorf("enable the mirror: %w", err)
 	case !changed:
-		return printResult(a, mirrorSwitched{Enabled: true}, "The mirror is already enabled.")
+		return printResult(a.app, mirrorSwitched{Enabled: true}, "The mirror is already enabled.")
 	}
-	return printResult(a, mirrorSwitched{Enabled: true, Changed: true}, "The mirror is enabled. Writers without --ack now use mirrored.")
+	return printResult(a.app, mirrorSwitched{Enabled: true, Changed: true}, "The mirror is enabled. Writers without --ack now use mirrored.")
 }
 
-func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
+func (a *configureCommands) disableMirror(ctx context.Context, r *mirrorRun) error {
 	chosen, err := acklevel.ReadChoices(ctx, r.Catalog)
 	if err != nil {
 		return err
@@ -173,13 +173,13 @@ func (a *app) disableMirror(ctx context.Context, r *mirrorRun) error {
 	case err != nil:
 		return fmt.Errorf("disable the mirror: %w; run strandline mirror disable again to finish", err)
 	case !changed && !keepsOff:
-		return printResult(a, mirrorSwitched{}, "The mirror is already disabled.")
+		return printResult(a.app, mirrorSwitched{}, "The mirror is already disabled.")
 	}
-	return printResult(a, mirrorSwitched{Changed: true}, "The mirror is disabled, and stays so until you run mirror enable. Appends wait for the bucket. If strandline min-ack is local, writers without --ack use local instead.")
+	return printResult(a.app, mirrorSwitched{Changed: true}, "The mirror is disabled, and stays so until you run mirror enable. Appends wait for the bucket. If strandline min-ack is local, writers without --ack use local instead.")
 }
 
 // requestUploads reports what disable waits for, and spares it the wait for --segment-age.
-func (a *app) requestUploads(ctx context.Context, r *mirrorRun, backlogs []mirror.Backlog) {
+func (a *configureCommands) requestUploads(ctx context.Context, r *mirrorRun, backlogs []mirror.Backlog) {
 	for _, b := range backlogs[:min(len(backlogs), drainReportShards)] {
 		rows := countOf(b.Rows, "mirrored row")
 		if b.Rows == 0 {
@@ -203,7 +203,7 @@ func (a *app) requestUploads(ctx context.Context, r *mirrorRun, backlogs []mirro
 	}
 }
 
-func (a *app) requestUpload(ctx context.Context, r *mirrorRun, b mirror.Backlog) error {
+func (a *configureCommands) requestUpload(ctx context.Context, r *mirrorRun, b mirror.Backlog) error {
 	ctx, cancel := context.WithTimeout(ctx, drainReportEvery)
 	defer cancel()
 	owner, err := a.ownerOf(ctx, r.tier, &r.flags.caller, b.Chain)

@@ -49,15 +49,15 @@ func mirrorReportOf(s *mirrortable.Status) mirrorReport {
 	return out
 }
 
-func (a *app) showMirror(_ context.Context, r *mirrorRun) error {
+func (a *configureCommands) showMirror(_ context.Context, r *mirrorRun) error {
 	report := mirrorReportOf(&r.status)
 	switch {
 	case a.json:
 		return a.printJSON(report)
 	case r.unsupported:
-		return printResult(a, report, "The mirror is disabled: it needs a PostgreSQL catalog. Appends with ack=mirrored wait for the bucket.")
+		return printResult(a.app, report, "The mirror is disabled: it needs a PostgreSQL catalog. Appends with ack=mirrored wait for the bucket.")
 	case !report.Enabled:
-		return printResult(a, report, "The mirror is disabled. Appends with ack=mirrored wait for the bucket; see strandline mirror enable.")
+		return printResult(a.app, report, "The mirror is disabled. Appends with ack=mirrored wait for the bucket; see strandline mirror enable.")
 	case report.Draining:
 		fmt.Fprintln(a.out, "The mirror is being disabled, and mirrored appends wait for the bucket. Run strandline mirror disable to finish.")
 	default:

@@ -36,7 +36,7 @@ func (f *topologyFlags) next(last catalog.Topology, classes objstore.Classes) (c
 }
 
 // warnUnsettledExpress warns if the flags leave slots in express storage with no age limit.
-func (a *app) warnUnsettledExpress(ctx context.Context, t *tier, f *topologyFlags) error {
+func (a *configureCommands) warnUnsettledExpress(ctx context.Context, t *tier, f *topologyFlags) error {
 	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 )
 
 // fsckWithoutCatalog runs the check of backup verify.
-func (a *app) fsckWithoutCatalog(ctx context.Context, b *backendFlags, deep bool) error {
+func (a *diagnoseCommands) fsckWithoutCatalog(ctx context.Context, b *backendFlags, deep bool) error {
 	if b.source.backup == "" {
 		return a.verifyBuckets(ctx, b, deep)
 	}
@@ -27,7 +27,7 @@ func (a *app) fsckWithoutCatalog(ctx context.Context, b *backendFlags, deep bool
 	})
 }
 
-func (a *app) verifyBuckets(ctx context.Context, b *backendFlags, deep bool) (err error) {
+func (a *diagnoseCommands) verifyBuckets(ctx context.Context, b *backendFlags, deep bool) (err error) {
 	defer a.limitBatchMemory()()
 	n, err := node.OpenWithoutCatalog(ctx, b.bucketsOnly(), node.ModeIndex)
 	if err != nil {

@@ -36,7 +36,7 @@ func (s *shardFlags) chain(shard segment.Shard) segment.Chain {
 
 // withOwner runs f with a client that gets to the shard's owner: by the servers given, else
 // by the chain row. Chains of closed epochs have none, and the catalog answers for them.
-func (a *app) withOwner(cmd *cobra.Command, s *shardFlags, shard segment.Shard, f func(ctx context.Context, c *client.Client) error) error {
+func (a *rowCommands) withOwner(cmd *cobra.Command, s *shardFlags, shard segment.Shard, f func(ctx context.Context, c *client.Client) error) error {
 	ctx := cmd.Context()
 	mode := node.ModeWrite
 	if s.readOnly {

@@ -33,7 +33,7 @@ func (h *topicHint) notePartition(found topics.Namesake) {
 
 // readEmptyPartition reports whether a read failed only because a partition has no stream until its
 // first record. A token shows that it once had records, and a follow must not seem to have ended.
-func (a *app) readEmptyPartition(r *readFlags, err error) bool {
+func (a *rowCommands) readEmptyPartition(r *readFlags, err error) bool {
 	_, notToken := segment.ParseToken(r.from)
 	if a.hint == nil || r.follow || r.after != "" || notToken == nil {
 		return false

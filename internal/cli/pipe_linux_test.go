@@ -14,7 +14,7 @@ func TestAppendWarnsOfAnIgnoredPipe(t *testing.T) {
 		t.Helper()
 		var stderr strings.Builder
 		a := &app{streams: streams{in: r, err: &stderr}}
-		_, err := a.inputPaths(files)
+		_, err := (&rowCommands{a}).inputPaths(files)
 		stopOnError(t, err)
 		if strings.Contains(stderr.String(), "--file -") != want {
 			t.Errorf("files %q printed %q; want a warning: %v", files, &stderr, want)

@@ -18,7 +18,7 @@ const whatQuarantineIs = "When a shard is taken over or its epoch is closed, the
 	"moves them to DIR/writer/quarantine. They are not part of the log and are never deleted automatically, " +
 	"except that rows which were probably not acknowledged expire after a week."
 
-func (a *app) quarantineCommand() *cobra.Command {
+func (a *recoverCommands) quarantineCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "quarantine",
 		Short: "List or delete rows left unpublished by a takeover",
@@ -26,7 +26,7 @@ func (a *app) quarantineCommand() *cobra.Command {
 	}, a.quarantineLs(), a.quarantineRm(), a.quarantineDismiss())
 }
 
-func (a *app) quarantineLs() *cobra.Command {
+func (a *recoverCommands) quarantineLs() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use: "ls", Short: "List quarantined directories and their row counts", Args: cobra.NoArgs,
@@ -42,7 +42,7 @@ func (a *app) quarantineLs() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printQuarantine(list []localtier.Quarantine) error {
+func (a *recoverCommands) printQuarantine(list []localtier.Quarantine) error {
 	out := make([]health.Quarantine, len(list))
 	for i := range list {
 		out[i] = health.QuarantineOf(&list[i])
@@ -86,7 +86,7 @@ func chosen(ctx context.Context, dir, name string) (localtier.Quarantine, error)
 	return localtier.Quarantine{}, fmt.Errorf("%s is not a quarantined directory; see strandline quarantine ls", name)
 }
 
-func (a *app) quarantineRm() *cobra.Command {
+func (a *recoverCommands) quarantineRm() *cobra.Command {
 	var dir string
 	var yes, dryRun bool
 	cmd := &cobra.Command{
@@ -119,7 +119,7 @@ func (a *app) quarantineRm() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printRemoved(q *localtier.Quarantine, removed bool) error {
+func (a *recoverCommands) printRemoved(q *localtier.Quarantine, removed bool) error {
 	if a.json {
 		return a.printJSON(struct {
 			health.Quarantine

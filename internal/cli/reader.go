@@ -32,7 +32,7 @@ const (
 	maxFollowPoll     = time.Minute
 )
 
-func (a *app) readerCommand() *cobra.Command {
+func (a *serverCommands) readerCommand() *cobra.Command {
 	r := &readerFlags{}
 	cmd := &cobra.Command{
 		Use:   "reader",
@@ -76,7 +76,7 @@ const (
 	readerPatience = 10 * time.Second
 )
 
-func (a *app) reader(ctx context.Context, r *readerFlags) error {
+func (a *serverCommands) reader(ctx context.Context, r *readerFlags) error {
 	if err := r.validate(); err != nil {
 		return err
 	}
@@ -89,12 +89,12 @@ func (a *app) reader(ctx context.Context, r *readerFlags) error {
 }
 
 // readerUntil is reader, from its first look to its last close.
-func (a *app) readerUntil(ctx context.Context, r *readerFlags, log *slog.Logger) (err error) {
+func (a *serverCommands) readerUntil(ctx context.Context, r *readerFlags, log *slog.Logger) (err error) {
 	if err := free(ctx, port{"--http", r.listen.http}); err != nil {
 		return err
 	}
 	r.backend.cache.log, r.backend.reader = log, true
-	t, err := r.backend.openWith(ctx, a, node.ModeCold, node.OpenWhenCreated)
+	t, err := r.backend.openWith(ctx, a.app, node.ModeCold, node.OpenWhenCreated)
 	if err != nil {
 		return ignoreCancel(ctx, err)
 	}
@@ -107,13 +107,13 @@ func (a *app) readerUntil(ctx context.Context, r *readerFlags, log *slog.Logger)
 		return err
 	}
 	around.shown(t)
-	s := &readService{app: a, flags: r, tier: t, log: log, around: around}
+	s := &readService{serverCommands: a, flags: r, tier: t, log: log, around: around}
 	return s.run(ctx)
 }
 
 // readService serves reads of the epochs there are.
 type readService struct {
-	*app
+	*serverCommands
 	flags    *readerFlags
 	tier     *tier
 	log      *slog.Logger

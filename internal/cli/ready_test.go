@@ -87,7 +87,7 @@ func TestPoisonedWriterIsNotReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &service{app: a, flags: o, tier: tr, log: log, shards: allShards}
+	s := &service{serverCommands: &serverCommands{a}, flags: o, tier: tr, log: log, shards: allShards}
 	done := make(chan error, 1)
 	go func() { done <- s.run(ctx, top) }()
 	url := strings.Fields(<-a.out.(*signalling).wrote)[2]

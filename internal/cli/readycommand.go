@@ -19,7 +19,7 @@ type readyFlags struct {
 	timeout time.Duration
 }
 
-func (a *app) readyCommand() *cobra.Command {
+func (a *diagnoseCommands) readyCommand() *cobra.Command {
 	r := &readyFlags{}
 	cmd := &cobra.Command{
 		Use:   "ready",
@@ -35,7 +35,7 @@ func (a *app) readyCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) ready(ctx context.Context, r *readyFlags) error {
+func (a *diagnoseCommands) ready(ctx context.Context, r *readyFlags) error {
 	u, err := url.Parse(r.server)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return usage("--server: use a URL like http://%s", defaultHTTP)

@@ -28,7 +28,7 @@ type rebuildFlags struct {
 	ignorePossibleLoss, primaryLost   bool
 }
 
-func (a *app) rebuildCommand() *cobra.Command {
+func (a *recoverCommands) rebuildCommand() *cobra.Command {
 	var f rebuildFlags
 	cmd := &cobra.Command{
 		Use:   "rebuild",
@@ -53,7 +53,7 @@ func (a *app) rebuildCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) rebuild(ctx context.Context, f *rebuildFlags, catalogSource string) error {
+func (a *recoverCommands) rebuild(ctx context.Context, f *rebuildFlags, catalogSource string) error {
 	log, err := a.loggerFrom(slog.LevelWarn)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func checkRebuildDir(cfg node.Config) error {
 }
 
 // confirmRebuild prints what would be rebuilt, and asks unless yes is set.
-func (a *app) confirmRebuild(ctx context.Context, cfg node.Config, yes bool) error {
+func (a *recoverCommands) confirmRebuild(ctx context.Context, cfg node.Config, yes bool) error {
 	if err := cfg.Complete(); err != nil {
 		return err
 	}

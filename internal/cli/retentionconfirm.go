@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
-func (a *app) retentionConfirm() *cobra.Command {
+func (a *deleteCommands) retentionConfirm() *cobra.Command {
 	var b backendFlags
 	cmd := &cobra.Command{
 		Use: "confirm", Short: "Let rows expire again after a rebuild that may have lost a rule",
@@ -18,7 +18,7 @@ func (a *app) retentionConfirm() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		t, err := b.open(cmd.Context(), a, node.ModeWrite)
+		t, err := b.open(cmd.Context(), a.app, node.ModeWrite)
 		if err != nil {
 			return err
 		}
@@ -30,9 +30,9 @@ func (a *app) retentionConfirm() *cobra.Command {
 			return err
 		}
 		if !out.WasHeld {
-			return printResult(a, out, "Expiry is not on hold.")
+			return printResult(a.app, out, "Expiry is not on hold.")
 		}
-		return printResult(a, out, "Confirmed the retention rules. Rows expire again, and any Kafka users and ACLs apply again.")
+		return printResult(a.app, out, "Confirmed the retention rules. Rows expire again, and any Kafka users and ACLs apply again.")
 	}
 	return cmd
 }

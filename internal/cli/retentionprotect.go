@@ -11,7 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 )
 
-func (a *app) retentionProtect() *cobra.Command {
+func (a *deleteCommands) retentionProtect() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "protect [PREFIX]", Short: "Protect matching streams from deletion, or list the protected prefixes",
 		Long: "Every request to trim or delete a stream whose name starts with PREFIX is then refused, even with --force. Retention still applies. " +
@@ -29,7 +29,7 @@ func (a *app) retentionProtect() *cobra.Command {
 	return cmd
 }
 
-func (a *app) retentionUnprotect() *cobra.Command {
+func (a *deleteCommands) retentionUnprotect() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "unprotect PREFIX", Short: "Turn off the deletion protection of a prefix",
 		Long: "Its streams stay protected if another protected prefix matches them, or if their topic has deletion.protection=true.",
@@ -48,19 +48,19 @@ type prefixProtection struct {
 	Protected bool   `json:"protected"`
 }
 
-func (a *app) setProtection(ctx context.Context, tg target, p prefixProtection) error {
+func (a *deleteCommands) setProtection(ctx context.Context, tg target, p prefixProtection) error {
 	return a.withTarget(ctx, tg, node.ModeWrite, func(c *client.Client) error {
 		if err := c.SetProtection(ctx, p.Prefix, p.Protected); err != nil {
 			return explainNoProtection(err)
 		}
 		if !p.Protected {
-			return printResult(a, p, fmt.Sprintf("Turned off the deletion protection of prefix %q.", p.Prefix))
+			return printResult(a.app, p, fmt.Sprintf("Turned off the deletion protection of prefix %q.", p.Prefix))
 		}
-		return printResult(a, p, fmt.Sprintf("Protected the streams with prefix %q from deletion. Retention still applies.", p.Prefix))
+		return printResult(a.app, p, fmt.Sprintf("Protected the streams with prefix %q from deletion. Retention still applies.", p.Prefix))
 	})
 }
 
-func (a *app) listProtected(ctx context.Context, tg target) error {
+func (a *deleteCommands) listProtected(ctx context.Context, tg target) error {
 	return a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		prefixes, err := c.ProtectedPrefixes(ctx)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
-func (a *app) retentionCommand() *cobra.Command {
+func (a *deleteCommands) retentionCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "retention",
 		Short: "Set how long streams are kept, by name prefix",
@@ -28,7 +28,7 @@ func (a *app) retentionCommand() *cobra.Command {
 
 const dryRunRule = "print what would expire now, and change nothing"
 
-func (a *app) retentionSet() *cobra.Command {
+func (a *deleteCommands) retentionSet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set PREFIX --age AGE", Short: "Permanently delete the rows of matching streams when they reach an age",
 		Long: "Creates or replaces the rule for PREFIX, which is literal text, not a pattern. The rule also applies to existing rows.",
@@ -56,19 +56,19 @@ func (a *app) retentionSet() *cobra.Command {
 			if err := c.SetRetention(cmd.Context(), rule); err != nil {
 				return err
 			}
-			return printResult(a, rule, withNotice(fmt.Sprintf("Set the retention of prefix %q to %s.", rule.Prefix, rule.Age), notice))
+			return printResult(a.app, rule, withNotice(fmt.Sprintf("Set the retention of prefix %q to %s.", rule.Prefix, rule.Age), notice))
 		})
 	}
 	return cmd
 }
 
-func (a *app) warnIfWildcard(prefix string) {
+func (a *deleteCommands) warnIfWildcard(prefix string) {
 	if literal, _, ok := strings.Cut(prefix, "*"); ok {
 		fmt.Fprintf(a.err, "strandline: warning: * in a prefix is not a wildcard; did you mean %q?\n", literal)
 	}
 }
 
-func (a *app) retentionRm() *cobra.Command {
+func (a *deleteCommands) retentionRm() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm PREFIX", Short: "Delete a retention rule",
 		Long: "Its streams fall back to the next shorter prefix, or to their shard's retention. That can expire rows: check with --dry-run.",
@@ -90,13 +90,13 @@ func (a *app) retentionRm() *cobra.Command {
 			if err := c.RemoveRetention(cmd.Context(), rule.Prefix); err != nil {
 				return err
 			}
-			return printResult(a, rule, withNotice(fmt.Sprintf("Deleted the retention rule for prefix %q.", rule.Prefix), notice))
+			return printResult(a.app, rule, withNotice(fmt.Sprintf("Deleted the retention rule for prefix %q.", rule.Prefix), notice))
 		})
 	}
 	return cmd
 }
 
-func (a *app) previewRule(ctx context.Context, tg target, rule client.RetentionRule, age time.Duration) error {
+func (a *deleteCommands) previewRule(ctx context.Context, tg target, rule client.RetentionRule, age time.Duration) error {
 	type preview struct {
 		client.RetentionRule
 		Expiring client.Expiring `json:"expiring"`
@@ -114,11 +114,11 @@ func (a *app) previewRule(ctx context.Context, tg target, rule client.RetentionR
 		if age > 0 && age != streamops.Forever {
 			what += ", at an age of " + spell(age)
 		}
-		return printResult(a, preview{rule, e}, what+". Nothing was changed.")
+		return printResult(a.app, preview{rule, e}, what+". Nothing was changed.")
 	})
 }
 
-func (a *app) retentionLs() *cobra.Command {
+func (a *deleteCommands) retentionLs() *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List the retention rules", Args: cobra.NoArgs}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

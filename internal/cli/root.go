@@ -96,13 +96,15 @@ func (a *app) root() *cobra.Command {
 	f.BoolVar(&a.json, "json", false, "print JSON; errors remain plain text on stderr")
 	f.StringVar(&a.config, "config", "", "YAML settings file; flags and STRANDLINE_* variables override it")
 	f.StringVar(&a.logLevel, "log-level", "info", "log level: debug, info, warn or error")
-	addGroup(root, "Run servers", a.upCommand(), a.writerCommand(), a.auditorCommand(), a.readerCommand(), a.cacheCommand())
-	addGroup(root, "Write and read", a.appendCommand(), a.catCommand(), a.tailCommand(), a.scanCommand(), a.exportCommand(), a.streamsCommand(), a.topicsCommand(), a.groupsCommand(), a.transactionsCommand(), a.consumeCommand(), a.cursorsCommand(), a.consumersCommand())
-	addGroup(root, "Delete data", a.retentionCommand(), a.trimCommand(), a.rmCommand())
-	addGroup(root, "Configure", a.topologyCommand(), a.mirrorCommand(), a.minAckCommand(), a.catalogFailoverCommand(), a.upgradeCommand(), a.graceCommand(), a.migrateBucketCommand(), a.configCommand(), a.tokenCommand(), a.completionCommand())
-	addGroup(root, "Monitor and diagnose", a.statusCommand(), a.duCommand(), a.eventsCommand(), a.readyCommand(), a.doctorCommand(), a.fsckCommand(), a.explainCommand(), a.inspectCommand())
-	addGroup(root, "Recover", a.backupCommand(), a.rebuildCommand(), a.quarantineCommand(), a.salvageCommand(), a.acceptLossCommand())
-	addGroup(root, "Test and benchmark", a.driveCommand(), a.benchCommand())
+	servers, rows, kafka, deletes := &serverCommands{a}, &rowCommands{a}, &kafkaCommands{a}, &deleteCommands{a}
+	configure, diagnose, recovery, bench := &configureCommands{a}, &diagnoseCommands{a}, &recoverCommands{a}, &benchCommands{a}
+	addGroup(root, "Run servers", servers.upCommand(), servers.writerCommand(), servers.auditorCommand(), servers.readerCommand(), servers.cacheCommand())
+	addGroup(root, "Write and read", rows.appendCommand(), rows.catCommand(), rows.tailCommand(), rows.scanCommand(), rows.exportCommand(), rows.streamsCommand(), kafka.topicsCommand(), kafka.groupsCommand(), kafka.transactionsCommand(), rows.consumeCommand(), rows.cursorsCommand(), rows.consumersCommand())
+	addGroup(root, "Delete data", deletes.retentionCommand(), deletes.trimCommand(), deletes.rmCommand())
+	addGroup(root, "Configure", configure.topologyCommand(), configure.mirrorCommand(), configure.minAckCommand(), configure.catalogFailoverCommand(), configure.upgradeCommand(), configure.graceCommand(), configure.migrateBucketCommand(), configure.configCommand(), configure.tokenCommand(), configure.completionCommand())
+	addGroup(root, "Monitor and diagnose", diagnose.statusCommand(), diagnose.duCommand(), diagnose.eventsCommand(), diagnose.readyCommand(), diagnose.doctorCommand(), diagnose.fsckCommand(), diagnose.explainCommand(), diagnose.inspectCommand())
+	addGroup(root, "Recover", recovery.backupCommand(), recovery.rebuildCommand(), recovery.quarantineCommand(), recovery.salvageCommand(), recovery.acceptLossCommand())
+	addGroup(root, "Test and benchmark", bench.driveCommand(), bench.benchCommand())
 	strictArgs(root)
 	return root
 }

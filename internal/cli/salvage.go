@@ -35,7 +35,7 @@ type salvageFlags struct {
 	deleted bool
 }
 
-func (a *app) salvageCommand() *cobra.Command {
+func (a *recoverCommands) salvageCommand() *cobra.Command {
 	var f salvageFlags
 	cmd := &cobra.Command{
 		Use:   "salvage [DIRECTORY]",
@@ -50,7 +50,7 @@ func (a *app) salvageCommand() *cobra.Command {
 			if (len(args) == 1) == f.all {
 				return usage("use either DIRECTORY or --all; usage: %s", cmd.UseLine())
 			}
-			t, err := f.backend.open(cmd.Context(), a, node.ModeWrite)
+			t, err := f.backend.open(cmd.Context(), a.app, node.ModeWrite)
 			if errors.Is(err, check.ErrNoDeployment) { // its own advice is to create one
 				return fmt.Errorf("nothing was salvaged from %s: %w; pass the --dir, and any --catalog and --store, of the strandline up or writer that has the rows",
 					cmp.Or(f.backend.dir, node.DefaultDir()), check.ErrNoDeployment)
@@ -143,7 +143,7 @@ func (s *salvager) once(ctx context.Context, q localtier.Quarantine, f *salvageF
 }
 
 // salvage takes the directories one by one. One that fails holds up no other.
-func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []localtier.Quarantine) error {
+func (a *recoverCommands) salvage(ctx context.Context, t *tier, f *salvageFlags, list []localtier.Quarantine) error {
 	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (a *app) salvage(ctx context.Context, t *tier, f *salvageFlags, list []loca
 	if err != nil {
 		return err
 	}
-	s := &salvager{app: a, tier: t, epoch: top.Epoch, shards: top.Shards, caller: &f.caller}
+	s := &salvager{recoverCommands: a, tier: t, epoch: top.Epoch, shards: top.Shards, caller: &f.caller}
 	out := []salvaged{}
 	var errs []error
 	for i := range list {
@@ -199,7 +199,7 @@ func gone(dir string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-func (a *app) printSalvaged(out []salvaged, dryRun bool) error {
+func (a *recoverCommands) printSalvaged(out []salvaged, dryRun bool) error {
 	if a.json {
 		return a.printJSON(out)
 	}
@@ -269,7 +269,7 @@ func (s *salvaged) notes() string {
 
 // salvager sends rows to the owners of their shards.
 type salvager struct {
-	*app
+	*recoverCommands
 	tier    *tier
 	epoch   segment.Epoch
 	shards  uint32

@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (a *app) scanCommand() *cobra.Command {
+func (a *rowCommands) scanCommand() *cobra.Command {
 	r := readFlags{streams: true}
 	var epoch uint32
 	cmd := &cobra.Command{
@@ -51,7 +51,7 @@ func (a *app) scanCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
+func (a *rowCommands) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
 	via, err := a.routeIn(ctx, t, &r.caller, chain.Epoch)
 	if err != nil {
 		return err

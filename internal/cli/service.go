@@ -31,7 +31,7 @@ import (
 // service is a process that owns shards and serves them over HTTP: what `up` and
 // `writer` have in common.
 type service struct {
-	*app
+	*serverCommands
 	flags *ownerFlags
 	tier  *tier
 	log   *slog.Logger

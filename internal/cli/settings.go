@@ -106,7 +106,7 @@ func parseOwn(set *settings.Set, own []string) error {
 type checks map[string]func() error
 
 // check remembers a command's.
-func (a *app) check(path string, validate func() error) {
+func (a *serverCommands) check(path string, validate func() error) {
 	if a.checks == nil {
 		a.checks = checks{}
 	}
@@ -114,7 +114,7 @@ func (a *app) check(path string, validate func() error) {
 }
 
 // faults are those of the settings, and of the named services together.
-func (a *app) faults(services []string) error {
+func (a *configureCommands) faults(services []string) error {
 	errs := []error{a.settingsFault}
 	for _, name := range services {
 		if validate := a.checks[name]; validate != nil {

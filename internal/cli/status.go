@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (a *app) statusCommand() *cobra.Command {
+func (a *diagnoseCommands) statusCommand() *cobra.Command {
 	var tg target
 	var verbose, noObjects bool
 	cmd := &cobra.Command{
@@ -58,7 +58,7 @@ func (a *app) statusCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printStatus(report *health.Report, verbose bool) error {
+func (a *diagnoseCommands) printStatus(report *health.Report, verbose bool) error {
 	st := report.Status
 	fmt.Fprint(a.out, printable.Text(report.Verdict()))
 	if st.Incomplete != nil {

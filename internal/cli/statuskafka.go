@@ -10,7 +10,7 @@ import (
 )
 
 // printKafka prints the addresses as bootstrap.servers takes them.
-func (a *app) printKafka(st *health.Status) {
+func (a *diagnoseCommands) printKafka(st *health.Status) {
 	k := st.Kafka
 	if k == nil {
 		return

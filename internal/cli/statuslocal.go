@@ -109,7 +109,7 @@ func quarantineLines(st *health.Status) [][]string {
 }
 
 // section prints a table with a line before it, if it has more than its head.
-func (a *app) section(rows [][]string) error {
+func (a *diagnoseCommands) section(rows [][]string) error {
 	if len(rows) < 2 {
 		return nil
 	}

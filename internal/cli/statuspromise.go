@@ -8,7 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/server/health"
 )
 
-func (a *app) printPromise(report *health.Report) {
+func (a *diagnoseCommands) printPromise(report *health.Report) {
 	if report.Promise == nil {
 		return // an older server
 	}
@@ -25,7 +25,7 @@ func losslessWithoutStandby(st *health.Status) bool {
 	return asynchronous && st.CatalogFailover == lostcommits.Lossless
 }
 
-func (a *app) printOffsetGaps(gaps *health.OffsetGaps) {
+func (a *diagnoseCommands) printOffsetGaps(gaps *health.OffsetGaps) {
 	if gaps == nil {
 		return
 	}

@@ -51,7 +51,7 @@ func (p *pendingResult[T]) doneBy(deadline time.Time) bool {
 }
 
 // catalogStatus reads the status without a server, and queries the writers itself.
-func (a *app) catalogStatus(ctx context.Context, tg target, objects bool) (*health.Report, error) {
+func (a *diagnoseCommands) catalogStatus(ctx context.Context, tg target, objects bool) (*health.Report, error) {
 	if _, err := tg.at.caller.open(); err != nil { // a usage error comes first
 		return nil, err
 	}
@@ -79,11 +79,11 @@ func (a *app) catalogStatus(ctx context.Context, tg target, objects bool) (*heal
 }
 
 // openForStatus returns a partial node if a slow dependency holds up the opening. Always call release.
-func (a *app) openForStatus(ctx context.Context, b *backendFlags, began time.Time) (_ *node.Node, release func(), _ error) {
+func (a *diagnoseCommands) openForStatus(ctx context.Context, b *backendFlags, began time.Time) (_ *node.Node, release func(), _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var progress node.Opening
 	opening := inBackground(func() (*tier, error) {
-		return b.openWith(ctx, a, node.ModeRead, func(ctx context.Context, c node.Config, m node.Mode) (*node.Node, error) {
+		return b.openWith(ctx, a.app, node.ModeRead, func(ctx context.Context, c node.Config, m node.Mode) (*node.Node, error) {
 			c.Opening = &progress
 			a.opening.Store(&progress)
 			return node.Open(ctx, c, m)
@@ -126,7 +126,7 @@ func unopenedStatus(ctx context.Context, n *node.Node) (*health.Report, error) {
 
 // serverStatus asks a server, which queries the writers. Counting objects takes a second request,
 // because a large bucket needs longer than statusTime.
-func (a *app) serverStatus(ctx context.Context, tg target, objects bool) (report *health.Report, err error) {
+func (a *diagnoseCommands) serverStatus(ctx context.Context, tg target, objects bool) (report *health.Report, err error) {
 	err = a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		o := client.StatusOptions{Writers: true, Probe: true, Partial: true}
 		request := func(ctx context.Context) error {

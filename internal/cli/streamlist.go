@@ -14,7 +14,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (a *app) listStreams(ctx context.Context, c *client.Client, o client.ListOptions) error {
+func (a *rowCommands) listStreams(ctx context.Context, c *client.Client, o client.ListOptions) error {
 	list := streamList{out: a.out, stderr: a.err, json: a.json, long: o.Details, live: o.Live}
 	for s, err := range c.ListStreams(ctx, o) {
 		if err != nil {

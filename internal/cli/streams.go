@@ -41,7 +41,7 @@ func lineOfStream(s *catalog.Stream) streamLine {
 
 const createdForm = "2006-01-02T15:04:05.000Z07:00"
 
-func (a *app) streamsCommand() *cobra.Command {
+func (a *rowCommands) streamsCommand() *cobra.Command {
 	var b backendFlags
 	var from clientFlags
 	var prefix string
@@ -81,7 +81,7 @@ func (a *app) streamsCommand() *cobra.Command {
 // askServer is what --server means to commands that need none.
 const askServer = "use these comma-separated server URLs instead of the catalog and bucket"
 
-func (a *app) trimCommand() *cobra.Command {
+func (a *deleteCommands) trimCommand() *cobra.Command {
 	var before string
 	var yes *bool
 	var b backendFlags
@@ -115,7 +115,7 @@ func (a *app) trimCommand() *cobra.Command {
 }
 
 // trim goes to the catalog itself.
-func (a *app) trim(ctx context.Context, tg target, stream, below string) error {
+func (a *deleteCommands) trim(ctx context.Context, tg target, stream, below string) error {
 	unchanged := false
 	s, err := a.deleteStreamDirectly(ctx, tg, stream, deletion{
 		here: func(session *broker.Session, tops []catalog.Topology, _ bool) error {
@@ -140,7 +140,7 @@ func (a *app) trim(ctx context.Context, tg target, stream, below string) error {
 		return err
 	}
 	if unchanged {
-		return printResult(a, struct {
+		return printResult(a.app, struct {
 			streamLine
 			Unchanged bool `json:"unchanged"`
 		}{lineOfStream(&s), true}, emptyTrimText(stream, below))
@@ -153,7 +153,7 @@ func emptyTrimText(stream, pos string) string {
 }
 
 // trimAt asks a server.
-func (a *app) trimAt(ctx context.Context, at *clientFlags, stream, pos string) error {
+func (a *deleteCommands) trimAt(ctx context.Context, at *clientFlags, stream, pos string) error {
 	if err := checkPosition("POS", pos); err != nil {
 		return err
 	}
@@ -166,12 +166,12 @@ func (a *app) trimAt(ctx context.Context, at *clientFlags, stream, pos string) e
 		return a.explainNoStream(stream, asked(err))
 	}
 	if got.Unchanged {
-		return printResult(a, got, emptyTrimText(stream, pos))
+		return printResult(a.app, got, emptyTrimText(stream, pos))
 	}
 	return a.printTrimmed(got, "trimmed")
 }
 
-func (a *app) printTrimmed(got client.Trimmed, done string) error {
+func (a *deleteCommands) printTrimmed(got client.Trimmed, done string) error {
 	if a.json {
 		return a.printJSON(got)
 	}
@@ -179,7 +179,7 @@ func (a *app) printTrimmed(got client.Trimmed, done string) error {
 }
 
 // printDeletion reports the result of trim or rm.
-func (a *app) printDeletion(stream, done string, liveFrom segment.Pos) error {
+func (a *deleteCommands) printDeletion(stream, done string, liveFrom segment.Pos) error {
 	if done == "trimmed" {
 		done += ", live from " + liveFrom.String()
 	}
@@ -187,7 +187,7 @@ func (a *app) printDeletion(stream, done string, liveFrom segment.Pos) error {
 	return err
 }
 
-func (a *app) rmCommand() *cobra.Command {
+func (a *deleteCommands) rmCommand() *cobra.Command {
 	var bulk bulkDelete
 	var b backendFlags
 	var at clientFlags
@@ -227,7 +227,7 @@ func (a *app) rmCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteOptions) (err error) {
+func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o client.DeleteOptions) (err error) {
 	var got client.Trimmed
 	var skipped []segment.Shard
 	defer func() { a.warnSkipped(skipped) }()
@@ -270,13 +270,13 @@ func (a *app) rm(ctx context.Context, tg target, stream string, o client.DeleteO
 	return a.printStream(&s, "deleted")
 }
 
-func (a *app) printPurging(stream string) error {
+func (a *deleteCommands) printPurging(stream string) error {
 	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about three read graces\n"+
 		"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
 	return err
 }
 
-func (a *app) printStream(s *catalog.Stream, done string) error {
+func (a *deleteCommands) printStream(s *catalog.Stream, done string) error {
 	if a.json {
 		return a.printJSON(lineOfStream(s))
 	}

@@ -121,7 +121,7 @@ func (a *app) readClient(via *route, b *backendFlags, origins direct.Origins) (*
 
 // withStreamOwner is withTarget for an admin request that the running owner of a stream should serve,
 // because it has the unpublished rows. If it cannot be asked, f runs on the catalog.
-func (a *app) withStreamOwner(ctx context.Context, tg target, stream string, f request) error {
+func (a *rowCommands) withStreamOwner(ctx context.Context, tg target, stream string, f request) error {
 	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
 		o := via.Session.Origin(ctx, stream)
 		if !o.Leased || o.Owner == "" {

@@ -18,7 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/server/access"
 )
 
-func (a *app) tokenCommand() *cobra.Command {
+func (a *configureCommands) tokenCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "token",
 		Short: "Create bearer tokens and token file entries",
@@ -91,7 +91,7 @@ func (f *tokenFlags) prefixes(flag string, list []string) (access.Prefixes, erro
 	return p, nil
 }
 
-func (a *app) tokenNewCommand() *cobra.Command {
+func (a *configureCommands) tokenNewCommand() *cobra.Command {
 	var f tokenFlags
 	cmd := &cobra.Command{
 		Use:   "new NAME --scopes append,read",
@@ -110,7 +110,7 @@ func (a *app) tokenNewCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) tokenHashCommand() *cobra.Command {
+func (a *configureCommands) tokenHashCommand() *cobra.Command {
 	var f tokenFlags
 	cmd := &cobra.Command{
 		Use:   "hash NAME --scopes append,read",
@@ -131,7 +131,7 @@ func (a *app) tokenHashCommand() *cobra.Command {
 }
 
 // typedToken is the one line of standard input.
-func (a *app) typedToken(context.Context) (string, error) {
+func (a *configureCommands) typedToken(context.Context) (string, error) {
 	const most = 4096
 	in := bufio.NewReader(io.LimitReader(a.in, most))
 	line, err := in.ReadString('\n')
@@ -147,7 +147,7 @@ func (a *app) typedToken(context.Context) (string, error) {
 }
 
 // sayToken prints an entry, and the token itself if it is new.
-func (a *app) sayToken(name string, f *tokenFlags, token string, isNew bool) error {
+func (a *configureCommands) sayToken(name string, f *tokenFlags, token string, isNew bool) error {
 	entry, err := f.entry(name, token)
 	if err != nil {
 		return usage("%w", err)

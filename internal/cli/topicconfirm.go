@@ -46,7 +46,7 @@ func topicEffect(configs map[string]string) string {
 }
 
 // confirmTopic confirms a change of a topic that can delete its records.
-func (a *app) confirmTopic(ctx context.Context, c *client.Client, given consent, name string, change client.TopicChange) (notice string, _ error) {
+func (a *kafkaCommands) confirmTopic(ctx context.Context, c *client.Client, given consent, name string, change client.TopicChange) (notice string, _ error) {
 	changed := map[string]string{}
 	valid := httpapi.AddConfigs(changed, change.Configs) == nil // otherwise the change itself fails
 	for name := range strings.SplitSeq(change.Reset, ",") {

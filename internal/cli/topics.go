@@ -22,7 +22,7 @@ import (
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
-func (a *app) topicsCommand() *cobra.Command {
+func (a *kafkaCommands) topicsCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "topics",
 		Short: "Create, alter, list, describe, import and delete Kafka topics",
@@ -31,7 +31,7 @@ func (a *app) topicsCommand() *cobra.Command {
 	}, a.topicsCreate(), a.topicsAlter(), a.topicsList(), a.topicsDescribe(), a.topicsImport(), a.topicsDelete())
 }
 
-func (a *app) topicsCreate() *cobra.Command {
+func (a *kafkaCommands) topicsCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create TOPIC", Short: "Create a topic",
 		Long: "Use --set replication.factor=N to choose the factor that Kafka tools read back. It has no effect on storage or durability.",
@@ -59,13 +59,13 @@ func (a *app) topicsCreate() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printResult(a, t, withNotice(fmt.Sprintf("Created topic %s with %s.", t.Name, countOf(t.Partitions, "partition")), topicEffect(t.Configs)))
+			return printResult(a.app, t, withNotice(fmt.Sprintf("Created topic %s with %s.", t.Name, countOf(t.Partitions, "partition")), topicEffect(t.Configs)))
 		})
 	}
 	return cmd
 }
 
-func (a *app) topicsAlter() *cobra.Command {
+func (a *kafkaCommands) topicsAlter() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "alter TOPIC", Short: "Change a topic's configs or add partitions",
 		Long: "A new cleanup policy or a lower retention also applies to existing records, and can permanently delete them. " +
@@ -110,7 +110,7 @@ func (a *app) topicsAlter() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printResult(a, t, withNotice(fmt.Sprintf("Changed topic %s: %s, %s", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t)), notice))
+			return printResult(a.app, t, withNotice(fmt.Sprintf("Changed topic %s: %s, %s", t.Name, countOf(t.Partitions, "partition"), topicConfigs(&t)), notice))
 		})
 	}
 	return cmd
@@ -144,7 +144,7 @@ func topicConfigs(t *client.Topic) string {
 	return strings.Join(shown, ", ")
 }
 
-func (a *app) topicsList() *cobra.Command {
+func (a *kafkaCommands) topicsList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the topics", Args: cobra.NoArgs}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -188,7 +188,7 @@ func topicImportLine(i client.TopicImport) string {
 	return line + "\n"
 }
 
-func (a *app) topicsDescribe() *cobra.Command {
+func (a *kafkaCommands) topicsDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders, offsets and sizes",
 		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see. " +
@@ -284,7 +284,7 @@ func partitionSize(t *client.Topic, p client.TopicPartition) (records, size stri
 	return records, size
 }
 
-func (a *app) printTopicTotal(t *client.Topic) {
+func (a *kafkaCommands) printTopicTotal(t *client.Topic) {
 	var total client.TopicPartition
 	for _, p := range t.Details {
 		total.Records, total.SentBytes = total.Records+p.Records, total.SentBytes+countedBytes(p)
@@ -299,7 +299,7 @@ func (a *app) printTopicTotal(t *client.Topic) {
 	}
 }
 
-func (a *app) topicsDelete() *cobra.Command {
+func (a *kafkaCommands) topicsDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete TOPIC", Short: "Permanently delete a topic, its records and its committed offsets",
 		Long: "On a terminal, it shows the records and bytes and asks first.\n\n" +
@@ -317,7 +317,7 @@ func (a *app) topicsDelete() *cobra.Command {
 			if err := c.DeleteTopic(cmd.Context(), args[0]); err != nil {
 				return err
 			}
-			return printResult(a, client.Topic{Name: args[0]}, fmt.Sprintf("Deleted topic %s.", args[0]))
+			return printResult(a.app, client.Topic{Name: args[0]}, fmt.Sprintf("Deleted topic %s.", args[0]))
 		})
 	}
 	return cmd

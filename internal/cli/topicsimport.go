@@ -21,7 +21,7 @@ type importFlags struct {
 	verify                        bool
 }
 
-func (a *app) topicsImport() *cobra.Command {
+func (a *kafkaCommands) topicsImport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import [TOPIC...]", Short: "Copy topics from a Kafka cluster, and keep every offset",
 		Long: "Copies the named topics, or all but Kafka's own, with their configs, and follows the source until you stop it. " +
@@ -90,9 +90,9 @@ func loadClientProperties(flag, path string) (kafkaclient.Connection, error) {
 	return conn, nil
 }
 
-func (a *app) runImport(ctx context.Context, f importFlags, o importer.Options) error {
+func (a *kafkaCommands) runImport(ctx context.Context, f importFlags, o importer.Options) error {
 	a.limitImportMemory()
-	out := newImportOutput(a)
+	out := newImportOutput(a.app)
 	defer out.clearProgress()
 	o.Report = out.print
 	switch {
@@ -109,7 +109,7 @@ func (a *app) runImport(ctx context.Context, f importFlags, o importer.Options) 
 }
 
 // limitImportMemory keeps GOMEMLIMIT, and a container's lower limit.
-func (a *app) limitImportMemory() {
+func (a *kafkaCommands) limitImportMemory() {
 	if !a.maySetMemoryLimit() {
 		return
 	}

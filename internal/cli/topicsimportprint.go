@@ -126,7 +126,7 @@ func importProgressText(p *importer.Progress, unit string) string {
 }
 
 // previewImport prints warnings and errors after the table, where they do not scroll away.
-func (a *app) previewImport(ctx context.Context, o importer.Options, finishing bool) error {
+func (a *kafkaCommands) previewImport(ctx context.Context, o importer.Options, finishing bool) error {
 	report, events := o.Report, []importer.Event{}
 	o.Report = func(e importer.Event) {
 		if e.Kind != importer.Checking {
@@ -172,7 +172,7 @@ func importPreviewRows(topics []importer.TopicPreview) [][]string {
 	return rows
 }
 
-func (a *app) printImportTotals(p *importer.Preview) {
+func (a *kafkaCommands) printImportTotals(p *importer.Preview) {
 	var partitions, size int64
 	groups, atLeast := map[string]bool{}, ""
 	for _, t := range p.Topics {

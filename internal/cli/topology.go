@@ -34,7 +34,7 @@ type topologyFlags struct {
 	given    func(string) bool
 }
 
-func (a *app) topologyCommand() *cobra.Command {
+func (a *configureCommands) topologyCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "topology",
 		Short: "Show or change shard count, storage class and retention",
@@ -43,12 +43,12 @@ func (a *app) topologyCommand() *cobra.Command {
 	}, a.topologyShow(), a.topologySet())
 }
 
-func (a *app) topologyShow() *cobra.Command {
+func (a *configureCommands) topologyShow() *cobra.Command {
 	var b backendFlags
 	cmd := &cobra.Command{
 		Use: "show", Short: "List the epochs with their state, shards and retention", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			t, err := b.open(cmd.Context(), a, node.ModeRead)
+			t, err := b.open(cmd.Context(), a.app, node.ModeRead)
 			if err != nil {
 				return err
 			}
@@ -64,7 +64,7 @@ func (a *app) topologyShow() *cobra.Command {
 	return cmd
 }
 
-func (a *app) topologySet() *cobra.Command {
+func (a *configureCommands) topologySet() *cobra.Command {
 	f := &topologyFlags{}
 	cmd := &cobra.Command{
 		Use: "set", Short: "Change shard count, storage class, compaction or retention",

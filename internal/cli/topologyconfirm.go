@@ -17,7 +17,7 @@ import (
 )
 
 // confirmReshard warns if a reshard may strand rows, stop writers or exceed the entry ports, and on a terminal asks first.
-func (a *app) confirmReshard(ctx context.Context, t *tier, plan node.Plan, f *topologyFlags) error {
+func (a *configureCommands) confirmReshard(ctx context.Context, t *tier, plan node.Plan, f *topologyFlags) error {
 	warned, question := a.warnOfEntryPorts(ctx, t, plan, &f.caller), "Reshard anyway?"
 	for _, top := range plan.Close {
 		view, err := assign.Read(ctx, t.Catalog, top.Epoch)

@@ -16,7 +16,7 @@ type wouldDo struct {
 	Would  []string `json:"would"`
 }
 
-func (a *app) printWould(w wouldDo) error {
+func (a *configureCommands) printWould(w wouldDo) error {
 	if a.json {
 		return a.printJSON(w)
 	}
@@ -32,7 +32,7 @@ func (a *app) printWould(w wouldDo) error {
 }
 
 // printPlan prints the steps of a dry run.
-func (a *app) printPlan(ctx context.Context, r *node.Reshard, plan node.Plan) error {
+func (a *configureCommands) printPlan(ctx context.Context, r *node.Reshard, plan node.Plan) error {
 	w := wouldDo{DryRun: true, Would: []string{}}
 	add := func(format string, args ...any) { w.Would = append(w.Would, fmt.Sprintf(format, args...)) }
 	switch next := plan.Next; {

@@ -14,7 +14,7 @@ import (
 
 // warnOfEntryPorts reports whether a reshard would add shards for which a Kafka entry has no port.
 // Only the running writers know their ports. If they cannot be queried, it prints a note and the reshard continues.
-func (a *app) warnOfEntryPorts(ctx context.Context, t *tier, plan node.Plan, caller *callerFlags) bool {
+func (a *configureCommands) warnOfEntryPorts(ctx context.Context, t *tier, plan node.Plan, caller *callerFlags) bool {
 	addsShards := plan.Next != nil && len(plan.Close) > 0 && plan.Next.Shards > node.Newest(plan.Close).Shards
 	if !addsShards {
 		return false

@@ -12,7 +12,7 @@ import (
 )
 
 // setTopology is `topology set`.
-func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
+func (a *configureCommands) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 	if err := f.validate(); err != nil {
 		return err
 	}
@@ -76,16 +76,16 @@ func (a *app) setTopology(ctx context.Context, f *topologyFlags) (err error) {
 }
 
 // open creates the catalog where a first epoch is to begin.
-func (f *topologyFlags) open(ctx context.Context, a *app) (*tier, error) {
+func (f *topologyFlags) open(ctx context.Context, a *configureCommands) (*tier, error) {
 	if f.dryRun {
-		return f.backend.open(ctx, a, node.ModeRead)
+		return f.backend.open(ctx, a.app, node.ModeRead)
 	}
 	if f.changesEpoch() {
 		// The writers that follow do not race conditional writes. They do judge the bucket's settings.
 		f.backend.firstCheck = node.BucketCheck(doctor.Options{AcceptVersioned: true}, slog.New(slog.DiscardHandler))
-		return f.backend.open(ctx, a, node.ModeCreate)
+		return f.backend.open(ctx, a.app, node.ModeCreate)
 	}
-	return f.backend.open(ctx, a, node.ModeWrite)
+	return f.backend.open(ctx, a.app, node.ModeWrite)
 }
 
 // change is what the flags request.

@@ -17,7 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 )
 
-func (a *app) transactionsCommand() *cobra.Command {
+func (a *kafkaCommands) transactionsCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "transactions",
 		Short: "List, describe and abort open Kafka transactions",
@@ -26,7 +26,7 @@ func (a *app) transactionsCommand() *cobra.Command {
 	}, a.transactionsList(), a.transactionsDescribe(), a.transactionsAbort())
 }
 
-func (a *app) transactionsList() *cobra.Command {
+func (a *kafkaCommands) transactionsList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the open transactions, oldest first", Args: cobra.NoArgs}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -36,7 +36,7 @@ func (a *app) transactionsList() *cobra.Command {
 				return err
 			}
 			if a.json || len(open) == 0 {
-				return printResult(a, open, "No transaction is open.")
+				return printResult(a.app, open, "No transaction is open.")
 			}
 			rows := [][]string{{"ID", "NUMBER", "AGE", "TIMEOUT", "TOPICS"}}
 			for i := range open {
@@ -60,7 +60,7 @@ func timeoutText(t *client.Transaction) string {
 	return secondsText(t.TimeoutSeconds)
 }
 
-func (a *app) warnOverdue(open ...client.Transaction) {
+func (a *kafkaCommands) warnOverdue(open ...client.Transaction) {
 	if slices.ContainsFunc(open, overdue) {
 		fmt.Fprintln(a.err, "strandline: warning: an overdue transaction may still commit, because its timeout does not count outages; check the writers with strandline status; to end it now, run strandline transactions abort ID")
 	}
@@ -70,7 +70,7 @@ func secondsText(seconds float64) string {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Second / 10).String()
 }
 
-func (a *app) transactionsDescribe() *cobra.Command {
+func (a *kafkaCommands) transactionsDescribe() *cobra.Command {
 	cmd := &cobra.Command{Use: "describe ID", Short: "Show the open transaction of a transactional ID"}
 	return a.onTransaction(cmd, node.ModeRead, func(c *client.Client, id string) error {
 		t, err := findTransaction(cmd.Context(), c, id)
@@ -98,7 +98,7 @@ func (a *app) transactionsDescribe() *cobra.Command {
 	})
 }
 
-func (a *app) transactionsAbort() *cobra.Command {
+func (a *kafkaCommands) transactionsAbort() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "abort ID", Short: "Abort a transaction, which permanently deletes its records",
 		Long: "Its producer gets the same error as after a timeout. " +
@@ -121,16 +121,16 @@ func (a *app) transactionsAbort() *cobra.Command {
 		if err := c.AbortTransaction(cmd.Context(), t.ID, cmp.Or(*number, t.Number)); err != nil {
 			return err
 		}
-		return printResult(a, t, fmt.Sprintf("Aborted transaction %d of %q after %s.", t.Number, t.ID, secondsText(t.AgeSeconds)))
+		return printResult(a.app, t, fmt.Sprintf("Aborted transaction %d of %q after %s.", t.Number, t.ID, secondsText(t.AgeSeconds)))
 	})
 }
 
 // abortUnseen aborts a transaction that the caller may not look up. number may be 0.
-func (a *app) abortUnseen(ctx context.Context, c *client.Client, id string, number uint64) error {
+func (a *kafkaCommands) abortUnseen(ctx context.Context, c *client.Client, id string, number uint64) error {
 	if err := c.AbortTransaction(ctx, id, number); err != nil {
 		return err
 	}
-	return printResult(a, struct {
+	return printResult(a.app, struct {
 		ID     string `json:"id"`
 		Number uint64 `json:"number,omitempty,string"`
 	}{id, number}, fmt.Sprintf("Aborted the transaction of %q.", id))
@@ -148,7 +148,7 @@ func findTransaction(ctx context.Context, c *client.Client, id string) (*client.
 }
 
 // onTransaction makes a command run f with the transactional ID in its argument.
-func (a *app) onTransaction(cmd *cobra.Command, mode node.Mode, f func(*client.Client, string) error) *cobra.Command {
+func (a *kafkaCommands) onTransaction(cmd *cobra.Command, mode node.Mode, f func(*client.Client, string) error) *cobra.Command {
 	tg := newTarget(cmd.Flags())
 	cmd.Args = cobra.ExactArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

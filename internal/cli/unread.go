@@ -42,7 +42,7 @@ func unreadBefore(tops []catalog.Topology, chains []catalog.ChainRow, at catalog
 }
 
 // noteUnread tells who pulls from an epoch what waits in those before.
-func (a *app) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shard segment.Shard, name string) error {
+func (a *rowCommands) noteUnread(ctx context.Context, t *tier, epoch segment.Epoch, shard segment.Shard, name string) error {
 	if epoch == 0 {
 		return nil // the pull returns those rows first
 	}

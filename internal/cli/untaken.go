@@ -41,7 +41,7 @@ func untakenNow(ctx context.Context, cat catalog.Catalog) (u *health.Untaken, li
 
 // noteUntaken tells who changed the topology which shards of the open epoch nobody has. Writers
 // that are running get the time to take theirs.
-func (a *app) noteUntaken(ctx context.Context, cat catalog.Catalog, running bool) error {
+func (a *configureCommands) noteUntaken(ctx context.Context, cat catalog.Catalog, running bool) error {
 	left := -1
 	for end := time.Now().Add(takenWithin); ; {
 		u, _, err := untakenNow(ctx, cat)

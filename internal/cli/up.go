@@ -22,7 +22,7 @@ type upFlags struct {
 	shards  uint32
 }
 
-func (a *app) upCommand() *cobra.Command {
+func (a *serverCommands) upCommand() *cobra.Command {
 	u := &upFlags{auditor: auditorFlags{withWriter: true}}
 	cmd := &cobra.Command{
 		Use:   "up",
@@ -59,7 +59,7 @@ func (u *upFlags) validate() error {
 	return nil
 }
 
-func (a *app) up(ctx context.Context, u *upFlags) error {
+func (a *serverCommands) up(ctx context.Context, u *upFlags) error {
 	if err := u.validate(); err != nil {
 		return err
 	}
@@ -72,13 +72,13 @@ func (a *app) up(ctx context.Context, u *upFlags) error {
 }
 
 // upUntil is up, from its first look to its last close.
-func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err error) {
+func (a *serverCommands) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err error) {
 	if err := free(ctx, u.owner.ports()...); err != nil {
 		return err
 	}
 	u.proving.on(&u.owner.backend, log, false)
 	u.owner.backend.cache.log, u.owner.backend.patient = log, true
-	t, err := u.owner.backend.open(ctx, a, node.ModeCreate)
+	t, err := u.owner.backend.open(ctx, a.app, node.ModeCreate)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (a *app) upUntil(ctx context.Context, u *upFlags, log *slog.Logger) (err er
 		return err
 	}
 	defer u.owner.listen.beginAuditor(ctx, t, aud.ID)()
-	s := &service{app: a, flags: &u.owner, tier: t, log: log, shards: allShards, auto: !u.owner.steal, audited: aud, room: u.auditor.room}
+	s := &service{serverCommands: a, flags: &u.owner, tier: t, log: log, shards: allShards, auto: !u.owner.steal, audited: aud, room: u.auditor.room}
 	s.activity = &activityLog{auditor: aud}
 	return s.run(ctx, top, auditing(aud), s.activity.run, t.workReporter(aud).Run, t.RespondToRebuilds)
 }

@@ -53,7 +53,7 @@ type upgradeReport struct {
 	Changed bool `json:"changed"`
 }
 
-func (a *app) upgradeCommand() *cobra.Command {
+func (a *configureCommands) upgradeCommand() *cobra.Command {
 	var backend backendFlags
 	var yes bool
 	cmd := &cobra.Command{
@@ -68,7 +68,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 	backend.register(cmd.Flags())
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
-		t, err := backend.open(cmd.Context(), a, node.ModeWrite)
+		t, err := backend.open(cmd.Context(), a.app, node.ModeWrite)
 		if err != nil {
 			return err
 		}
@@ -81,12 +81,12 @@ func (a *app) upgradeCommand() *cobra.Command {
 		if changed {
 			text = "Upgraded the deployment to the newest format level and defaults."
 		}
-		return printResult(a, upgradeReport{Upgraded: true, Changed: changed}, text)
+		return printResult(a.app, upgradeReport{Upgraded: true, Changed: changed}, text)
 	}
 	return cmd
 }
 
-func (a *app) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ error) {
+func (a *configureCommands) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ error) {
 	level, err := formatlevel.Read(ctx, t.Catalog)
 	if err != nil {
 		return false, err

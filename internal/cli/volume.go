@@ -79,7 +79,7 @@ func inside(path, dir string) bool {
 }
 
 // printVolumes lists the volumes of departed writers.
-func (a *app) printVolumes(st *health.Status) error {
+func (a *diagnoseCommands) printVolumes(st *health.Status) error {
 	lines := [][]string{{"DEPARTED WRITER", "STATE", "VOLUME", "SAFE TO DELETE", "WHY"}}
 	for _, v := range st.Volumes {
 		safe, why := "unknown", v.Reason

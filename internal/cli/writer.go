@@ -29,7 +29,7 @@ type writerFlags struct {
 	leaveOff string
 }
 
-func (a *app) writerCommand() *cobra.Command {
+func (a *serverCommands) writerCommand() *cobra.Command {
 	w := &writerFlags{}
 	cmd := &cobra.Command{
 		Use:   "writer",
@@ -161,7 +161,7 @@ func parseShards(text string) ([]segment.Shard, error) {
 	return slices.Compact(out), nil
 }
 
-func (a *app) writer(ctx context.Context, w *writerFlags) error {
+func (a *serverCommands) writer(ctx context.Context, w *writerFlags) error {
 	if err := w.validate(); err != nil {
 		return err
 	}
@@ -174,13 +174,13 @@ func (a *app) writer(ctx context.Context, w *writerFlags) error {
 }
 
 // writerUntil is writer, from its first look to its last close.
-func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger) (err error) {
+func (a *serverCommands) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger) (err error) {
 	if err := free(ctx, w.owner.ports()...); err != nil {
 		return err
 	}
 	w.proving.on(&w.owner.backend, log, false)
 	w.owner.backend.cache.log, w.owner.backend.patient = log, true
-	t, err := w.owner.backend.open(ctx, a, node.ModeCreate)
+	t, err := w.owner.backend.open(ctx, a.app, node.ModeCreate)
 	if err != nil {
 		return err
 	}
@@ -192,6 +192,6 @@ func (a *app) writerUntil(ctx context.Context, w *writerFlags, log *slog.Logger)
 	if err != nil {
 		return err
 	}
-	s := &service{app: a, flags: &w.owner, tier: t, log: log, shards: w.pick, auto: w.automatic()}
+	s := &service{serverCommands: a, flags: &w.owner, tier: t, log: log, shards: w.pick, auto: w.automatic()}
 	return s.run(ctx, top)
 }

@@ -181,7 +181,7 @@ func TestRFC0008_10_ListenerOpensAfterRecovery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &service{app: a, flags: o, tier: tr, log: log, shards: allShards}
+	s := &service{serverCommands: &serverCommands{a}, flags: o, tier: tr, log: log, shards: allShards}
 	refused := 0
 	knock := func(address string) {
 		c, err := net.Dial("tcp", address)
