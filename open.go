@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/internal/server/stack"
@@ -79,7 +80,7 @@ type DB struct {
 	stack  *stack.Stack
 	meter  stack.Meter
 	client *client.Client
-	writer atomic.Pointer[localtier.Writer] // of the current epoch; nil if the DB is read-only
+	writer server.Writer // never started if the DB is read-only
 
 	changing  atomic.Pointer[broker.Session] // see sessionFor
 	producers producerPool
@@ -167,7 +168,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	}
 	if db.broker, err = broker.New(n, role, broker.Options{
 		LocalUser: journal.LocalUser(), Remote: owners,
-		Reads: memlimit.Current().Reader(), Process: health.Process{Shards: db.shards},
+		Reads: memlimit.Current().Reader(), Process: health.Process{Shards: db.writer.Shards},
 	}); err != nil {
 		return err
 	}
@@ -210,39 +211,27 @@ func (db *DB) startWriter(ctx context.Context, shards uint32) error {
 	if err := volumes.Withdraw(ctx, n); err != nil {
 		return err
 	}
-	epochs := &node.Epochs{
-		Node: n, Serve: db.serve, CloseTimeout: closeTimeout,
+	tasks, err := db.writer.Start(ctx, server.WriterConfig{
+		Node: n, Stack: db.stack, Logger: n.Logger, Auditor: aud, MinFreeDisk: localtier.DefaultMinFreeDisk, CloseTimeout: closeTimeout,
 		Open: func(ctx context.Context, top catalog.Topology) (*localtier.Writer, error) {
 			o := n.WriterOptions(top)
 			o.Auto, o.Exclusive = true, true
 			return localtier.Open(ctx, o)
 		},
-	}
-	if err := epochs.Start(ctx, top); err != nil {
+	}, top)
+	if err != nil {
 		return err
 	}
-	db.meter.WatchWriter(stack.Writing{Writer: db.writer.Load, Auditor: aud, Room: room})
-	db.run("writer", epochs.Run)
-	db.run("topics", db.stack.Run)
+	current := func() *localtier.Writer { return db.writer.Epoch().Writer }
+	db.meter.WatchWriter(stack.Writing{Writer: current, Auditor: aud, Room: room})
+	for _, task := range tasks {
+		db.run(task.Name, task.Run)
+	}
 	db.run("auditor", func(ctx context.Context) error {
 		defer volumes.BeginAuditor(ctx, n, aud.ID)(context.WithoutCancel(ctx))
 		return aud.Run(ctx)
 	})
-	db.run("stall reporter", health.StallReporter{Node: n, State: catalog.StateOf(n.Catalog), Logger: n.Logger, Shards: db.shards, Auditor: aud}.Run)
 	return nil
-}
-
-func (db *DB) shards() []localtier.ShardStatus {
-	if w := db.writer.Load(); w != nil {
-		return w.Status()
-	}
-	return nil
-}
-
-// serve directs new calls to an epoch.
-func (db *DB) serve(_ context.Context, w *localtier.Writer, top catalog.Topology) {
-	db.writer.Store(w)
-	db.broker.Serve(broker.CheckedWriter{Writer: w, Node: db.node, MinFreeDisk: localtier.DefaultMinFreeDisk}, top)
 }
 
 // run starts a background task whose failure stops the DB.
@@ -267,11 +256,9 @@ func (db *DB) shutdown() error {
 	db.mu.Unlock()
 	db.requests.Wait()
 	err := db.background.Wait()
-	if w := db.writer.Load(); w != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-		defer cancel()
-		err = errors.Join(err, w.Close(ctx))
-	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	err = errors.Join(err, db.writer.Close(ctx))
 	if db.node != nil {
 		err = errors.Join(err, db.node.Close())
 	}

@@ -131,7 +131,7 @@ func (a *serverCommands) auditUntil(ctx context.Context, r *auditorRun, log *slo
 	if err != nil {
 		return err
 	}
-	defer func() { err = r.listen.out.closing(err, t) }()
+	defer func() { err = r.listen.closing(err, t) }()
 	if err := r.listen.telemetry.start(ctx, "auditor", t, log); err != nil {
 		return err
 	}

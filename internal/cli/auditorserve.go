@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/internal/server/health"
 )
 
@@ -42,14 +43,14 @@ func (s *auditService) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
-	stop := newStopping()
+	stop := server.NewStopping()
 	grace := &readGrace{catalog: s.tier.Catalog, value: catalog.DefaultReadGrace}
 	p := newPulse(func(ctx context.Context) error {
 		return errors.Join(grace.read(ctx), s.tier.answers(ctx))
 	}, auditorLooks, func() time.Duration { return auditorPatience(grace.get()) })
 	activity := &activityLog{auditor: s.aud}
 	b, err := around.newBroker(s.tier, broker.RoleAuditor, broker.Options{
-		Logger: s.log, Stopping: stop.drains, ReadyCheck: func(context.Context) error { return p.ready() },
+		Logger: s.log, Stopping: stop.Drains, ReadyCheck: func(context.Context) error { return p.ready() },
 		Process: health.Process{Audit: activity.sample},
 	})
 	if err != nil {
@@ -64,8 +65,7 @@ func (s *auditService) run(ctx context.Context) error {
 	src.Ready = p.ready
 	s.tier.watch.Watch(src)
 	s.sayListening(around.scheme(), listener.Addr())
-	return serveHTTP(ctx, &httpService{
-		flags: s.flags, around: around, log: s.log, listener: listener, stopping: stop, handler: around.handler(deps),
-		parts: []func(context.Context) error{auditing(s.aud), p.run, activity.run},
-	})
+	return s.flags.serve(ctx, around, &server.HTTP{
+		Logger: s.log, Listener: listener, Stopping: stop, Parts: []func(context.Context) error{auditing(s.aud), p.run, activity.run},
+	}, around.handler(deps))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/objcache/instance"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -188,21 +189,21 @@ const requestTimeout = 30 * time.Second
 
 // serveCache serves until ctx ends. Reads that are cut then are finished by their
 // clients at the bucket.
-func serveCache(ctx context.Context, server *http.Server, l net.Listener) error {
-	server.ReadTimeout = requestTimeout
+func serveCache(ctx context.Context, listening *http.Server, l net.Listener) error {
+	listening.ReadTimeout = requestTimeout
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error {
-		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := listening.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			return fmt.Errorf("serve HTTP: %w", err)
 		}
 		return nil
 	})
 	g.Go(func() error {
 		<-running.Done()
-		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTime)
+		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), server.DrainTime)
 		defer cancel()
-		if err := server.Shutdown(bound); err != nil {
-			return server.Close()
+		if err := listening.Shutdown(bound); err != nil {
+			return listening.Close()
 		}
 		return nil
 	})

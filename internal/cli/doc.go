@@ -10,7 +10,7 @@
 //	settings.go        flags, variables and the file (internal/server/settings); config.go shows them
 //	service.go         a process that owns shards: up.go, writer.go, owner.go, nextepoch.go
 //	leftshards.go      rows on its disk of shards that it was not started with
-//	listen.go          HTTP, and the order of the way out, which wayout.go bounds; pulse.go: /readyz
+//	listen.go          the flags of HTTP, which internal/server serves; pulse.go: /readyz
 //	ports.go           is anybody listening there already?
 //	access.go          who may call us; accesscaller.go who we are to others
 //	otlp.go            logs in, and on to the owner of their shard

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
@@ -173,7 +174,7 @@ func (s *service) kafkaPart(listener kafkaListener) func(context.Context) error 
 		s.sayListening(scheme, listener.Addr())
 	}
 	return func(ctx context.Context) error {
-		if err := listener.serve(ctx, listener, min(drainTime, s.flags.listen.shutdown/2)); err != nil {
+		if err := listener.serve(ctx, listener, min(server.DrainTime, s.flags.listen.shutdown/2)); err != nil {
 			return fmt.Errorf("serve Kafka: %w", err)
 		}
 		return nil

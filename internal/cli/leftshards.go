@@ -33,8 +33,8 @@ func (s *service) watchLeft(ctx context.Context) error {
 		Warning: "cannot check this disk for rows of other shards",
 	}
 	poll.Run(ctx, func(ctx context.Context) error {
-		now := s.now.Load()
-		_, err := s.left(ctx, now.top, now.writer)
+		now := s.writer.Epoch()
+		_, err := s.left(ctx, now.Topology, now.Writer)
 		return err
 	})
 	return nil

@@ -5,18 +5,15 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/console"
@@ -24,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/schemas"
 	"github.com/strandline/strandline/internal/otlp"
 	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
@@ -39,7 +37,7 @@ type listenFlags struct {
 	memory     sizeFlag
 	access     accessFlags
 	telemetry  telemetryFlags
-	out        *wayOut // of the service that runs; within makes it
+	out        *server.Shutdown // of the service that runs; within makes it
 }
 
 // defaultHTTP is where a process serves unless told otherwise.
@@ -208,147 +206,38 @@ func (s *surroundings) scheme() string {
 	return "http"
 }
 
-// httpService is a process that serves until it is told to stop.
-type httpService struct {
-	flags    *listenFlags
-	around   *surroundings
-	log      *slog.Logger
-	listener net.Listener
-	handler  http.Handler
-	stopping stopping
-	parts    []func(ctx context.Context) error
-	// leave hands shards to other writers while requests are still served; nil: nothing.
-	leave func(ctx context.Context)
-	// flush publishes what requests wait for, while they drain; nil: nothing.
-	flush func(ctx context.Context) error
-	// finish comes last, when no request and no part is left; nil: nothing.
-	finish func(ctx context.Context) error
+// serve completes h from the flags and the surroundings, and runs it.
+func (l *listenFlags) serve(ctx context.Context, around *surroundings, h *server.HTTP, routes http.Handler) error {
+	if l.out == nil {
+		l.out = server.NewShutdown(l.shutdown, h.Logger)
+	}
+	address := h.Listener.Addr().String()
+	l.access.say(h.Logger, address)
+	around.address = l.advertised(withHostName(address), around)
+	if around.named != nil {
+		around.named(around.address)
+	}
+	if around.tls != nil {
+		h.Listener = tls.NewListener(h.Listener, around.tls)
+	}
+	h.Server = around.access.newHTTPServer(h.Stopping.Readiness(console.Handler(routes)), h.Logger)
+	h.Shutdown, h.DrainDelay, h.Parts = l.out, l.drainDelay, slices.Concat(h.Parts, around.parts)
+	return h.Run(ctx)
 }
 
-// stopping tells those who serve that the process is on its way out.
-type stopping struct {
-	unready chan struct{} // closed: /readyz fails
-	drains  chan struct{} // closed: what never ends by itself ends now
-}
-
-func newStopping() stopping { return stopping{make(chan struct{}), make(chan struct{})} }
-
-// readiness answers /readyz on the way out, and leaves the rest to the routes.
-func (s stopping) readiness(routes http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case <-s.unready:
-			if r.URL.Path == "/readyz" {
-				w.Header().Set("Content-Type", "application/problem+json")
-				w.WriteHeader(http.StatusServiceUnavailable)
-				_, _ = io.WriteString(w, `{"status":503,"code":"not-ready","title":"not ready","detail":"the process is stopping"}`+"\n")
-				return
-			}
-		default:
-		}
-		routes.ServeHTTP(w, r)
-	})
-}
-
-// serveHTTP runs until ctx ends or a part fails, then stops in order: not ready, no more
-// requests, no more parts, then what finish does. All of that, and the closing of what was
-// opened, has --shutdown-timeout (wayout.go).
-func serveHTTP(ctx context.Context, h *httpService) error {
-	if h.flags.out == nil {
-		h.flags.out = newWayOut(h.flags.shutdown, h.log)
-	}
-	h.flags.out.step("serving")
-	h.flags.access.say(h.log, h.listener.Addr().String())
-	h.around.address = h.flags.advertised(withHostName(h.listener.Addr().String()), h.around)
-	if h.around.named != nil {
-		h.around.named(h.around.address)
-	}
-	server := h.around.access.newHTTPServer(h.stopping.readiness(console.Handler(h.handler)), h.log)
-	if h.around.tls != nil {
-		h.listener = tls.NewListener(h.listener, h.around.tls)
-	}
-	g, running := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		if err := server.Serve(h.listener); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("serve HTTP: %w", err)
-		}
-		return nil
-	})
-	var own sync.WaitGroup
-	parting, part := context.WithCancel(context.WithoutCancel(ctx))
-	defer part()
-	for _, run := range slices.Concat(h.parts, h.around.parts) {
-		own.Add(1)
-		g.Go(func() error {
-			defer own.Done()
-			return run(parting)
-		})
-	}
-	g.Go(func() error {
-		<-running.Done()
-		return h.stop(ctx, server, func() func() { part(); return own.Wait })
-	})
-	return g.Wait()
-}
-
-// stop is the way out. A crash in it loses nothing: the next start goes on from the disk.
-func (h *httpService) stop(ctx context.Context, server *http.Server, endParts func() (wait func())) error {
-	out := h.flags.out
-	bound, cancel := context.WithDeadline(context.WithoutCancel(ctx), out.begin())
-	defer cancel()
-	close(h.stopping.unready)
-	h.log.Info("stopping", "drain_delay", h.flags.drainDelay, "at_most", h.flags.shutdown)
-	noticed := time.After(h.flags.drainDelay)
-	if h.leave != nil {
-		out.step("handing shards to other writers")
-		h.leave(bound)
-	}
-	if ctx.Err() != nil && h.flags.drainDelay > 0 { // asked to: others have to notice. A fault has no time for that.
-		select {
-		case <-noticed:
-		case <-bound.Done():
-		}
-	}
-	close(h.stopping.drains)
-	out.step("waiting for requests in flight")
-	wait := endParts() // they drain beside the server
-	err := out.leave(h.drain(bound, server))
-	out.step("waiting for background tasks")
-	wait() // after it nobody opens another writer
-	if h.finish != nil {
-		out.step("publishing pending rows and releasing leases")
-		err = errors.Join(err, out.leave(h.finish(bound)))
+// within runs a service, and bounds its end by --shutdown-timeout.
+func (l *listenFlags) within(ctx context.Context, log *slog.Logger, service func() error) error {
+	logMemoryLimit(log)
+	l.out = server.NewShutdown(l.shutdown, log)
+	err := l.out.Bound(ctx, service)
+	if _, timedOut := errors.AsType[*server.TimeoutError](err); timedOut {
+		return &exitError{code: exitUnavailable, err: err}
 	}
 	return err
 }
 
-// drainTime is how long requests may go on once no new ones are taken.
-const drainTime = 10 * time.Second
-
-// drain lets requests finish for a while, then cuts them: clients that only hold
-// a connection must not hold up the publish. Appends that wait for a shared acknowledgement get it, since
-// the writer flushes meanwhile. It takes half of what is left at most: what comes after it
-// gives up leases, and has to find time for that beside a bucket that hangs.
-func (h *httpService) drain(ctx context.Context, server *http.Server) error {
-	most := drainTime
-	if by, bounded := ctx.Deadline(); bounded {
-		most = min(most, time.Until(by)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, most)
-	defer cancel()
-	var g errgroup.Group
-	g.Go(func() error {
-		if h.flush != nil {
-			_ = h.flush(ctx) // what it could not do, finish does or reports
-		}
-		return nil
-	})
-	g.Go(func() error {
-		defer cancel() // nobody waits for the flush any more: finish publishes, shard by shard
-		if err := server.Shutdown(ctx); err != nil {
-			return httpapi.Close(server)
-		}
-		return nil
-	})
-	return g.Wait()
+// closing closes the tier as the last step of a shutdown.
+func (l *listenFlags) closing(err error, t *tier) error {
+	l.out.Step("closing the catalog and the buckets")
+	return closing(err, t)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/otlp"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/internal/server/isolation"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/localtier"
@@ -85,11 +86,11 @@ func (s *service) openLogs() (_ *logs, err error) {
 // ready is /readyz's answer.
 func (l *logs) ready() error {
 	select {
-	case <-l.service.stopping.unready:
+	case <-l.service.stopping.Unready:
 		return localtier.ErrClosed
 	default:
 	}
-	return l.service.serving(l.service.now.Load().writer).Ready()
+	return l.service.writer.Epoch().Ready()
 }
 
 // listen opens the gRPC port, whose part ends with the service's others; nil: none is asked for.
@@ -118,9 +119,9 @@ func (l *logs) listen(ctx context.Context) (func(context.Context) error, error) 
 	if s.auto {
 		listener = isolation.CloseConnections(isolation.ClosePort(listener, s.isolation.Serving, s.log), s.isolation.Serving)
 	}
-	server := otlp.NewServer(l.Receiver, guarding)
+	listening := otlp.NewServer(l.Receiver, guarding)
 	return func(ctx context.Context) error {
-		if err := otlp.Serve(ctx, server, listener, min(drainTime, s.flags.listen.shutdown/2)); err != nil {
+		if err := otlp.Serve(ctx, listening, listener, min(server.DrainTime, s.flags.listen.shutdown/2)); err != nil {
 			return fmt.Errorf("serve OTLP over gRPC: %w", err)
 		}
 		return nil

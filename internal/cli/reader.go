@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server"
 )
 
 // readerFlags are the knobs of `reader`.
@@ -98,7 +99,7 @@ func (a *serverCommands) readerUntil(ctx context.Context, r *readerFlags, log *s
 	if err != nil {
 		return ignoreCancel(ctx, err)
 	}
-	defer func() { err = r.listen.out.closing(err, t) }()
+	defer func() { err = r.listen.closing(err, t) }()
 	if err := r.listen.telemetry.start(ctx, "reader", t, log); err != nil {
 		return err
 	}
@@ -120,19 +121,19 @@ type readService struct {
 	around   *surroundings
 	broker   *broker.Broker
 	pulse    *pulse
-	stopping stopping
+	stopping server.Stopping
 }
 
 func (s *readService) run(ctx context.Context) (err error) {
 	s.pulse = newPulse(s.tier.readerProbe(), readerLooks, func() time.Duration { return readerPatience })
-	s.stopping = newStopping()
+	s.stopping = server.NewStopping()
 	own, err := s.flags.caller.open()
 	if err != nil {
 		return err
 	}
 	s.broker, err = s.around.newBroker(s.tier, broker.RoleReader, broker.Options{
 		Remote: &httpapi.Remote{Transport: relayTransport(*own, &s.flags.listen), Deployment: s.tier.Deployment},
-		Logger: s.log, FollowPoll: s.flags.poll, Stopping: s.stopping.drains, ReadyCheck: func(context.Context) error { return s.pulse.ready() },
+		Logger: s.log, FollowPoll: s.flags.poll, Stopping: s.stopping.Drains, ReadyCheck: func(context.Context) error { return s.pulse.ready() },
 	})
 	if err != nil {
 		return err
@@ -150,11 +151,9 @@ func (s *readService) run(ctx context.Context) (err error) {
 		return fmt.Errorf("serve HTTP: %w; use another --http", err)
 	}
 	s.sayListening(s.around.scheme(), listener.Addr())
-	err = serveHTTP(ctx, &httpService{
-		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
-		handler: s.around.handler(httpapi.Deps{Broker: s.broker, Logger: s.log}),
-		parts:   []func(context.Context) error{s.pulse.run, s.follow},
-	})
+	err = s.flags.listen.serve(ctx, s.around, &server.HTTP{
+		Logger: s.log, Listener: listener, Stopping: s.stopping, Parts: []func(context.Context) error{s.pulse.run, s.follow},
+	}, s.around.handler(httpapi.Deps{Broker: s.broker, Logger: s.log}))
 	s.log.Info("stopped", "requests", requestsOf(s.tier))
 	return err
 }

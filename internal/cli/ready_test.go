@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -75,7 +76,7 @@ func TestPoisonedWriterIsNotReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: drainTime}, backend: backendFlags{dir: t.TempDir()}}
+	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: server.DrainTime}, backend: backendFlags{dir: t.TempDir()}}
 	o.otlp.attribute, o.otlp.stream = "service.name", "logs"
 	o.writer.WAL.FS = fs
 	tr, err := o.backend.open(ctx, &app{}, node.ModeCreate)

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka"
 	kafkarelay "github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/server/isolation"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -56,18 +57,12 @@ type service struct {
 	arrival   *assign.Arrival    // nil unless the others find this writer by name
 	isolation *isolation.Monitor // nil for a static writer
 	around    *surroundings
-	stopping  stopping
+	stopping  server.Stopping
 	onRetry   func(producer string, rows int)
-	now       atomic.Pointer[serving]
+	writer    server.Writer
 	lastLeft  atomic.Pointer[[]node.LeftShard] // what the last look found
 
 	kafkaAddress, externalAddress, entryAddress string // as advertised; set before HTTP is served
-}
-
-// serving is the writer of one epoch.
-type serving struct {
-	writer *localtier.Writer
-	top    catalog.Topology
 }
 
 // run serves one epoch after another until ctx ends or a part fails.
@@ -89,13 +84,14 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 		return err
 	}
 	defer endVolume()
-	epochs := &node.Epochs{
-		Node: s.tier.Node, Serve: s.begin, CloseTimeout: s.flags.listen.shutdown,
+	tasks, err := s.writer.Start(ctx, server.WriterConfig{
+		Node: s.tier.Node, Stack: s.stack, Logger: s.log, Auditor: s.audited, Room: s.room,
+		MinFreeDisk: s.flags.writer.MinFreeDisk, Migrated: s.tier.newer, CloseTimeout: s.flags.listen.shutdown, OnEpoch: s.warnOfEpoch,
 		Open: func(ctx context.Context, top catalog.Topology) (*localtier.Writer, error) {
 			return s.open(ctx, top, address)
 		},
-	}
-	if err := epochs.Start(ctx, top); err != nil {
+	}, top)
+	if err != nil {
 		if top.State != catalog.TopologyOpen {
 			return ignoreCancel(ctx, err) // stopped while waiting for a reshard
 		}
@@ -103,32 +99,33 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 	}
 	listener, others, err := s.connect(ctx, address, in)
 	if err != nil {
-		return errors.Join(err, s.now.Load().writer.Close(ctx))
+		return errors.Join(err, s.writer.Close(ctx))
 	}
 	parts = append(parts, others...)
-	stalls := health.StallReporter{Node: s.tier.Node, State: catalog.StateOf(s.tier.Catalog), Logger: s.log, Shards: s.process().Shards, Auditor: s.audited}
-	err = serveHTTP(ctx, &httpService{
-		flags: &s.flags.listen, around: s.around, log: s.log, listener: listener, stopping: s.stopping,
-		handler: s.handler(),
-		parts:   append(parts, s.watchLeft, s.broker.WatchOwners, s.isolation.Run, s.stack.Run, s.stack.Lag.Run, s.stack.Topics.RunMetrics, stalls.Run, epochs.Run),
-		leave:   func(ctx context.Context) { s.now.Load().writer.Leave(ctx) },
-		flush:   func(ctx context.Context) error { return s.now.Load().writer.Flush(ctx) },
-		finish:  func(ctx context.Context) error { return s.now.Load().writer.Close(ctx) },
-	})
+	for _, task := range tasks {
+		parts = append(parts, task.Run)
+	}
+	err = s.flags.listen.serve(ctx, s.around, &server.HTTP{
+		Logger: s.log, Listener: listener, Stopping: s.stopping,
+		Parts:  append(parts, s.watchLeft, s.broker.WatchOwners, s.isolation.Run, s.stack.Lag.Run, s.stack.Topics.RunMetrics),
+		Leave:  func(ctx context.Context) { s.writer.Epoch().Leave(ctx) },
+		Flush:  func(ctx context.Context) error { return s.writer.Epoch().Flush(ctx) },
+		Finish: s.writer.Close,
+	}, s.handler())
 	s.log.Info("stopped", "requests", requestsOf(s.tier))
 	return err
 }
 
 // equip makes what the epochs share, and the way in for logs.
 func (s *service) equip(address string) (in *logs, err error) {
-	s.stopping = newStopping()
+	s.stopping = server.NewStopping()
 	if s.around, err = s.flags.listen.surround(s.log, s.flags.otlp.grpc); err != nil {
 		return nil, err
 	}
 	if s.remote, err = s.newRemote(); err != nil {
 		return nil, err
 	}
-	o := broker.Options{Logger: s.log, Remote: s.remote, Stopping: s.stopping.drains}
+	o := broker.Options{Logger: s.log, Remote: s.remote, Stopping: s.stopping.Drains}
 	o.Process, o.Writers = s.process(), writerProbe{s.remote.Transport}
 	o.Process.Entry = func() health.KafkaEntry { return s.entryStatus(address) }
 	if s.auto {
@@ -209,17 +206,11 @@ func (s *service) connect(ctx context.Context, address string, in *logs) (_ net.
 	return listener, parts, nil
 }
 
-// begin directs requests to an epoch's writer.
-func (s *service) begin(ctx context.Context, w *localtier.Writer, top catalog.Topology) {
-	s.now.Store(&serving{w, top})
-	s.broker.Serve(s.serving(w), top)
-	s.warnOfShardsWithoutPort(top.Shards)
-	left, err := s.left(ctx, top, w)
+// warnOfEpoch reports what a new epoch leaves unserved.
+func (s *service) warnOfEpoch(ctx context.Context, e *server.Epoch) {
+	s.warnOfShardsWithoutPort(e.Topology.Shards)
+	left, err := s.left(ctx, e.Topology, e.Writer)
 	sayLeft(s.log, left, err)
-}
-
-func (s *service) serving(w *localtier.Writer) broker.CheckedWriter {
-	return broker.CheckedWriter{Writer: w, Node: s.tier.Node, MinFreeDisk: s.flags.writer.MinFreeDisk, Room: s.room, Migrated: s.tier.newer}
 }
 
 func (s *service) handler() http.Handler {
@@ -233,8 +224,8 @@ func (s *service) handler() http.Handler {
 }
 
 func (s *service) effectiveAck(ack localtier.Ack) localtier.Ack {
-	if now := s.now.Load(); now != nil {
-		return now.writer.EffectiveAck(ack)
+	if now := s.writer.Epoch(); now != nil {
+		return now.Writer.EffectiveAck(ack)
 	}
 	return cmp.Or(ack, s.flags.writer.Ack)
 }
@@ -242,10 +233,10 @@ func (s *service) effectiveAck(ack localtier.Ack) localtier.Ack {
 // process is this writer's part of the status.
 func (s *service) process() health.Process {
 	p := health.Process{
-		Shards: func() []localtier.ShardStatus { return s.now.Load().writer.Status() },
+		Shards: s.writer.Shards,
 		Left: func(ctx context.Context) ([]node.LeftShard, error) {
-			now := s.now.Load()
-			return s.left(ctx, now.top, now.writer)
+			now := s.writer.Epoch()
+			return s.left(ctx, now.Topology, now.Writer)
 		},
 		RewritingHeld: s.room.Held,
 	}

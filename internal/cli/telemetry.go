@@ -87,8 +87,8 @@ func (s *surroundings) shown(t *tier) {
 func (s *service) watched() telemetry.Sources {
 	src := s.tier.watched()
 	src.Writer = func() telemetry.Shards {
-		if now := s.now.Load(); now != nil {
-			return now.writer
+		if now := s.writer.Epoch(); now != nil {
+			return now.Writer
 		}
 		return nil
 	}
@@ -106,9 +106,9 @@ var errRecovering = errors.New("recovery is in progress")
 
 // ready is what /readyz says, but for the way out, which is told by it alone.
 func (s *service) ready() error {
-	now := s.now.Load()
+	now := s.writer.Epoch()
 	if now == nil {
 		return errRecovering
 	}
-	return s.serving(now.writer).Ready()
+	return now.Ready()
 }

@@ -82,7 +82,7 @@ func (a *serverCommands) upUntil(ctx context.Context, u *upFlags, log *slog.Logg
 	if err != nil {
 		return err
 	}
-	defer func() { err = u.owner.listen.out.closing(err, t) }()
+	defer func() { err = u.owner.listen.closing(err, t) }()
 	if err := u.owner.listen.telemetry.start(ctx, "up", t, log); err != nil {
 		return err
 	}

@@ -28,8 +28,8 @@ func (s *service) useVolume(ctx context.Context, address string) (end func(), _ 
 	return func() {
 		limit := volumeCheckTime
 		if out := s.flags.listen.out; out != nil {
-			out.step("checking the volume")
-			limit = min(limit, time.Until(out.begin())/2)
+			out.Step("checking the volume")
+			limit = min(limit, time.Until(out.Begin())/2)
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 		defer cancel()
@@ -41,8 +41,8 @@ func (s *service) useVolume(ctx context.Context, address string) (end func(), _ 
 func (l *listenFlags) beginAuditor(ctx context.Context, t *tier, id string) (end func()) {
 	release := volumes.BeginAuditor(ctx, t.Node, id)
 	return func() {
-		l.out.step("releasing the auditor's lease")
-		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), l.out.begin())
+		l.out.Step("releasing the auditor's lease")
+		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), l.out.Begin())
 		defer cancel()
 		release(ctx)
 	}

@@ -184,7 +184,7 @@ func (a *serverCommands) writerUntil(ctx context.Context, w *writerFlags, log *s
 	if err != nil {
 		return err
 	}
-	defer func() { err = w.owner.listen.out.closing(err, t) }()
+	defer func() { err = w.owner.listen.closing(err, t) }()
 	if err := w.owner.listen.telemetry.start(ctx, "writer", t, log); err != nil {
 		return err
 	}

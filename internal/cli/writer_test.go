@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -171,7 +172,7 @@ func TestRFC0008_10_ListenerOpensAfterRecovery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: drainTime}, backend: backendFlags{dir: dir}}
+	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: server.DrainTime}, backend: backendFlags{dir: dir}}
 	tr, err := o.backend.open(ctx, &app{}, node.ModeCreate)
 	if err != nil {
 		t.Fatal(err)

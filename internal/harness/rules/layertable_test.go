@@ -18,6 +18,7 @@ var layers = map[string]layer{
 	"command":     {"cmd internal/cli", "all"},
 	"library":     {".", "all"},
 	"selftest":    {"internal/selftest", "all"},
+	"server":      {"internal/server", "protocol service state storage base " + storageCore},
 	"prommetrics": {"prommetrics", "protocol service"},
 	"otlpjson":    {"otlpjson", "protocol"},
 	"protocol": { // parsing, limits and encoding

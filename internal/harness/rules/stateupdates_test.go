@@ -16,7 +16,7 @@ var (
 )
 
 // builtOnState are the layers that write state records, or are built on those that do.
-var builtOnState = strings.Fields("state core partitions service protocol localtier shardparts wal command")
+var builtOnState = strings.Fields("state core partitions service protocol localtier shardparts wal server command")
 
 // handWrittenConflictLoops returns the loops that repeat an attempt and test for catalog.ErrConflict,
 // directly or through a predicate. It covers the packages that write state records or are built on

@@ -1,4 +1,4 @@
-package cli
+package server
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 )
 
 // hanging is a service whose bucket does not answer: its flush ends with its context only.
-func hanging() *httpService {
-	return &httpService{flush: func(ctx context.Context) error {
+func hanging() *HTTP {
+	return &HTTP{Flush: func(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()
 	}}
