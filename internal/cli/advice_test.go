@@ -55,7 +55,7 @@ func TestProgressRateCountsFromTheStart(t *testing.T) {
 		_, err = io.Copy(io.Discard, in.text)
 		stopOnError(t, err)
 		time.Sleep(time.Second)
-		in.showProgress()
+		in.Decoded(&rowformat.Decoder{})
 		if got := in.bar.State().KBsPerSecond; got != 2 {
 			t.Errorf("2 KiB in a second is shown as %v KiB/s", got)
 		}

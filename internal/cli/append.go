@@ -12,7 +12,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/bulk"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -122,8 +122,8 @@ func (a *rowCommands) append(ctx context.Context, o *appendFlags, args []string)
 	if err != nil {
 		return err
 	}
-	ap := &appender{client: c, results: map[string]*appended{}, ack: ack}
-	if ap.decoder, err = o.decoder(args); err != nil {
+	options := bulk.Options{Client: c, Ack: ack, IfLast: o.ifLast}
+	if options.Decoder, err = o.decoder(args); err != nil {
 		return err
 	}
 	paths, err := a.inputPaths(o.files)
@@ -131,29 +131,30 @@ func (a *rowCommands) append(ctx context.Context, o *appendFlags, args []string)
 		return err
 	}
 	if o.once {
-		ap.producer = o.producer
+		options.Producer = o.producer
 	}
-	if ap.ifLast = o.ifLast; o.ifLast != "" && !o.once {
-		ap.producer = localtier.Producer{ID: uuid.NewString(), Sequence: 1}
+	if o.ifLast != "" && !o.once {
+		options.Producer = localtier.Producer{ID: uuid.NewString(), Sequence: 1}
 	}
+	ap := bulk.NewAppender(options)
 	err = a.appendFiles(ctx, ap, o, paths)
 	switch {
-	case o.ifLast != "" && err == nil && len(ap.results) == 0:
+	case o.ifLast != "" && err == nil && len(ap.Results) == 0:
 		return usage("--if-last needs at least one row, but the input has none; the position was not checked")
 	case o.ifLast != "" && errors.Is(err, client.ErrUnknown):
-		return fmt.Errorf("%w; to get the result, run the same command with --producer %q --sequence %d", err, ap.producer.ID, ap.producer.Sequence)
+		return fmt.Errorf("%w; to get the result, run the same command with --producer %q --sequence %d", err, ap.Producer.ID, ap.Producer.Sequence)
 	}
-	if err != nil && len(ap.results) == 0 && ctx.Err() == nil {
-		if bad := (*inputError)(nil); errors.As(err, &bad) && !errors.Is(err, client.ErrUnknown) {
+	if err != nil && len(ap.Results) == 0 && ctx.Err() == nil {
+		if bad := (*bulk.InputError)(nil); errors.As(err, &bad) && !errors.Is(err, client.ErrUnknown) {
 			return withAcknowledged(err, 0)
 		}
 		return asked(err)
 	}
 	// What was acknowledged is said even if a later batch was not.
-	loss := lost.mark(ap.results)
+	loss := lost.mark(ap.Results)
 	said := a.printAppended(ap, o.keyField != "")
 	if err != nil {
-		err = withAcknowledged(err, ap.rows())
+		err = withAcknowledged(err, ap.Rows())
 	}
 	return firstOf(errors.Join(loss, err), said)
 }
@@ -183,52 +184,34 @@ func (a *rowCommands) appendClient(o *appendFlags, lost *lostRows) (*client.Clie
 	return c, nil
 }
 
-// appended is what a stream's rows got.
-type appended struct {
-	Stream string        `json:"stream"`
-	Epoch  segment.Epoch `json:"epoch"`
-	Shard  segment.Shard `json:"shard"`
-	Term   segment.Term  `json:"term"`
-	First  segment.Seq   `json:"first"`
-	Last   segment.Seq   `json:"last"`
-	Rows   int64         `json:"rows"`
-	// The positions with the term whose history they belong to: cat --from takes one.
-	FirstToken string `json:"first_token,omitempty"`
-	LastToken  string `json:"last_token,omitempty"`
-	// LastLost is the newest acknowledged row that was lost. Rows still counts the lost rows.
-	LastLost string `json:"last_lost,omitempty"`
-	// Repeated means that an earlier command stored the rows.
-	Repeated bool `json:"repeated,omitempty"`
-}
-
 // appendedMany is the result of append --key-field.
 type appendedMany struct {
-	Rows    int64      `json:"rows"`
-	Streams []appended `json:"streams"`
+	Rows    int64         `json:"rows"`
+	Streams []bulk.Result `json:"streams"`
 	// These count the rows that went to the default stream, and those without a usable time.
 	Unrouted int `json:"unrouted,omitempty"`
 	Untimed  int `json:"untimed,omitempty"`
 }
 
-func (a *rowCommands) printAppended(ap *appender, many bool) error {
-	all := ap.sorted()
-	rows := ap.rows()
+func (a *rowCommands) printAppended(ap *bulk.Appender, many bool) error {
+	all := ap.Sorted()
+	rows := ap.Rows()
 	count := countOf(rows, "row")
-	if slices.ContainsFunc(all, func(r appended) bool { return r.LastLost != "" }) {
+	if slices.ContainsFunc(all, func(r bulk.Result) bool { return r.LastLost != "" }) {
 		count += " (some were lost)"
 	}
 	if many {
-		if warning := ap.decoder.FallbackWarning(); warning != "" {
+		if warning := ap.Decoder.FallbackWarning(); warning != "" {
 			fmt.Fprintf(a.err, "strandline: warning: %s; --strict fails at such rows instead\n", printable.Name(warning))
 		}
 		if a.json {
-			return a.printJSON(appendedMany{Rows: rows, Streams: all, Unrouted: ap.decoder.Unrouted.Events, Untimed: ap.decoder.Untimed.Events})
+			return a.printJSON(appendedMany{Rows: rows, Streams: all, Unrouted: ap.Decoder.Unrouted.Events, Untimed: ap.Decoder.Untimed.Events})
 		}
 		_, err := fmt.Fprintf(a.out, "%s into %s\n", count, countOf(len(all), "stream"))
 		return err
 	}
 	if len(all) == 0 {
-		all = append(all, appended{})
+		all = append(all, bulk.Result{})
 	}
 	if all[0].Repeated {
 		fmt.Fprintln(a.err, "strandline: nothing new was stored: an earlier append with this --producer and --sequence already stored these rows, "+
@@ -243,10 +226,4 @@ func (a *rowCommands) printAppended(ap *appender, many bool) error {
 	}
 	_, err := fmt.Fprintf(a.out, "%s: %s, seq %d to %d; the last one is %s\n", printable.Name(all[0].Stream), count, all[0].First, all[0].Last, all[0].LastToken)
 	return err
-}
-
-// tooMuch refuses an input that is to be one append.
-func tooMuch() error {
-	return fmt.Errorf("with --producer or --if-last the input is one append, of at most %d rows and %d bytes (each row adds %d); nothing was sent: split the input",
-		httpapi.MaxRows, maxLineBytes, frameRowBytes)
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/strandline/strandline/segment"
 )
 
 // numberedLines returns lines of about 1 KiB for three streams in turn.
@@ -74,23 +72,5 @@ func TestBulkAppendConfirmsTheRowsBeforeABadLine(t *testing.T) {
 		want(t, exitFailed, "line 3001", "acknowledged before the error: 3,000 rows")
 	if got := strings.Count(cli(t, "", with([]string{"cat", "--prefix", "s"}, tier...)...).out, "\n"); got != 3000 {
 		t.Errorf("the bucket has %d rows", got)
-	}
-}
-
-func TestOutstandingBatchesNameWhereToResume(t *testing.T) {
-	t.Parallel()
-	var sent sentBatches
-	for line := 1; line <= 6; line += 2 {
-		b := &rowBatch{}
-		stopOnError(t, b.add([]byte("a"), &segment.Row{}, line))
-		stopOnError(t, b.add([]byte("b"), &segment.Row{}, line+1))
-		sent.add(b)
-	}
-	for _, stream := range []string{"a", "b", "a"} {
-		sent.acknowledge(stream)
-	}
-	e := partialFailure(sent.outstanding(), io.ErrClosedPipe)
-	if e.line != 3 || e.last != 6 || e.missing["a"] != 5 || e.missing["b"] != 4 || !e.split {
-		t.Errorf("got %+v", *e)
 	}
 }

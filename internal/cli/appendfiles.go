@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/bulk"
 	"github.com/strandline/strandline/internal/rowformat"
 )
 
@@ -97,20 +97,18 @@ func checkInputFile(path string) error {
 }
 
 // appendFiles decodes and splits each file separately, so that no row spans two of them.
-func (a *rowCommands) appendFiles(ctx context.Context, ap *appender, o *appendFlags, paths []string) error {
-	ap.streams = ap.client.NewMultiAppender(client.AppendOptions{Ack: ap.ack, ExactTimes: ap.sendsEnvelopes()})
-	single := ap.producer.ID != ""
-	ap.batches = batchPipeline{send: ap.send, next: &rowBatch{envelopes: ap.sendsEnvelopes(), atomic: single}}
+func (a *rowCommands) appendFiles(ctx context.Context, ap *bulk.Appender, o *appendFlags, paths []string) error {
+	single := ap.Producer.ID != ""
 	for i, path := range paths {
-		before := ap.rows()
+		before := ap.Rows()
 		err := context.Cause(ctx)
 		if err == nil || i == 0 { // after a signal, the input in a pipe is still drained
 			err = a.appendFile(ctx, ap, o, path)
 		}
-		partial, isPartial := errors.AsType[*partialError](err)
+		partial, isPartial := errors.AsType[*bulk.PartialError](err)
 		countsSuffice := a.json && len(paths) == 1 // the JSON result counts each stream's rows of all files
 		if isPartial && !countsSuffice {
-			partial.listMissing(a.err)
+			partial.ListMissing(a.err)
 		}
 		switch {
 		case err == nil:
@@ -121,27 +119,22 @@ func (a *rowCommands) appendFiles(ctx context.Context, ap *appender, o *appendFl
 		case isPartial:
 			return fmt.Errorf("--file %q: %w; to resume, omit %s and each stream's acknowledged rows of this one", path, err, countOf(i, "earlier file"))
 		default:
-			return fmt.Errorf("--file %q: %w; to resume, omit %s and %s of this one", path, err, countOf(i, "earlier file"), countOf(ap.rows()-before, "acknowledged row"))
+			return fmt.Errorf("--file %q: %w; to resume, omit %s and %s of this one", path, err, countOf(i, "earlier file"), countOf(ap.Rows()-before, "acknowledged row"))
 		}
 	}
-	if !single {
-		return nil
-	}
-	sending, cancel := graced(ctx, finishTime)
-	defer cancel()
-	return ap.batches.flush(sending)
+	return ap.Finish(ctx)
 }
 
-func (a *rowCommands) appendFile(ctx context.Context, ap *appender, o *appendFlags, path string) error {
-	in, err := a.openAppendSource(path, ap.decoder.Format)
+func (a *rowCommands) appendFile(ctx context.Context, ap *bulk.Appender, o *appendFlags, path string) error {
+	in, err := a.openAppendSource(path, ap.Decoder.Format)
 	if err != nil {
 		return err
 	}
 	defer in.close()
-	in.checkIndent = !o.formatGiven && ap.decoder.Format == rowformat.Lines && o.keyField == "" && o.timeField == ""
-	if o.formatGiven && ap.decoder.Format == rowformat.Lines {
+	in.checkIndent = !o.formatGiven && ap.Decoder.Format == rowformat.Lines && o.keyField == "" && o.timeField == ""
+	if o.formatGiven && ap.Decoder.Format == rowformat.Lines {
 		in.sniff = false
 	}
-	in.notedUTC = ap.decoder.AssumedUTC
-	return ap.run(ctx, in)
+	in.notedUTC = ap.Decoder.AssumedUTC
+	return ap.Run(ctx, in)
 }

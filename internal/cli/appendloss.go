@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/bulk"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -34,7 +35,7 @@ func (l *lostRows) add(stream string, last segment.Token) {
 }
 
 // mark notes the losses in the results, and returns the command's error, if any.
-func (l *lostRows) mark(results map[string]*appended) error {
+func (l *lostRows) mark(results map[string]*bulk.Result) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.streams) == 0 {

@@ -99,16 +99,19 @@ func (in *appendSource) close() {
 	}
 }
 
-func (in *appendSource) showProgress() {
+func (in *appendSource) Text() io.Reader { return in.text }
+
+func (in *appendSource) Decoded(d *rowformat.Decoder) {
+	in.noteAssumedUTC(d)
 	_ = in.bar.Set64(in.counted.bytes.Load()) // as in close
 }
 
-// inspect refuses or warns of input that is probably not in the chosen format.
-func (in *appendSource) inspect(c chunk) error {
-	if err := in.refuseEncoded(c.head); err != nil {
+// Inspect refuses or warns of input that is probably not in the chosen format.
+func (in *appendSource) Inspect(head []byte, records []rowformat.Record) error {
+	if err := in.refuseEncoded(head); err != nil {
 		return err
 	}
-	in.warnIfIndented(c.records)
+	in.warnIfIndented(records)
 	return nil
 }
 

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/strandline/strandline/internal/bulk"
 )
 
 // result of one command line.
@@ -382,7 +384,7 @@ func TestDay(t *testing.T) {
 	up := startUp(t, dir, "--shards", "2")
 	r := cli(t, "one\ntwo\nthree", "append", "day", "--server", up.url, "--ack", "shared", "--json")
 	r.want(t, exitOK)
-	var got appended
+	var got bulk.Result
 	if err := json.Unmarshal([]byte(r.out), &got); err != nil || got.Rows != 3 || got.Last != got.First+2 {
 		t.Fatalf("append printed %s: %v", r.out, err)
 	}

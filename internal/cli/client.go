@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -42,7 +41,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 		return client.Config{}, err
 	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.MaxIdleConnsPerHost = postsAtOnce
+	t.MaxIdleConnsPerHost = idleConnections
 	clear := ""
 	if isTerminal(a.err) {
 		clear = "\r\x1b[K" // a progress bar may stand on the line
@@ -173,17 +172,5 @@ func asSequence(err error, p localtier.Producer) error {
 	return err
 }
 
-// graced lets what is under way when a command is interrupted end, so that it can be told.
-func graced(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	out, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() {
-		t := time.NewTimer(d)
-		defer t.Stop()
-		select {
-		case <-t.C:
-			cancel(context.Cause(ctx))
-		case <-out.Done():
-		}
-	})
-	return out, func() { stop(); cancel(context.Canceled) }
-}
+// idleConnections is how many connections to one server a command keeps open.
+const idleConnections = 8

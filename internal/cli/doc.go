@@ -19,7 +19,7 @@
 //	telemetry.go       what metrics and traces look at
 //	auditorflags.go    the duties' knobs; auditorserve.go an auditor's routes
 //	client.go          commands through a server; owners.go who answers for a shard
-//	appendrows.go, catrows.go   rows in, rows out
+//	append.go, catrows.go   rows in, rows out
 //	target.go, defaultserver.go   where requests go without --server
 //	alarms.go, statuslocal.go, unread.go, untaken.go   how status is printed (internal/server/health decides it); doctorprint.go: what doctor says
 //	exit.go, help.go   exit codes, help

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/bulk"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -14,7 +15,7 @@ func TestPositionsThatNeverWere(t *testing.T) {
 	dir := t.TempDir()
 	up := startUp(t, dir, "--shards", "1")
 	r := cli(t, "a\nb\nc\n", "append", "s", "--server", up.url, "--ack", "shared", "--json")
-	var got appended
+	var got bulk.Result
 	if r.want(t, exitOK); json.Unmarshal([]byte(r.out), &got) != nil {
 		t.Fatal(r.out)
 	}

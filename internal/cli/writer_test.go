@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/bulk"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/localtier"
@@ -227,7 +228,7 @@ func TestTokensAndProducers(t *testing.T) {
 	disk := t.TempDir()
 	w := startWriter(t, tier, disk)
 	name := streamOf(4, 0)
-	appendJSON := func(in string, args ...string) (got appended) {
+	appendJSON := func(in string, args ...string) (got bulk.Result) {
 		t.Helper()
 		r := cli(t, in, with([]string{"append", name, "--server", w.url, "--json"}, args...)...)
 		if r.want(t, exitOK); json.Unmarshal([]byte(r.out), &got) != nil {

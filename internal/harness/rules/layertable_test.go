@@ -22,7 +22,7 @@ var layers = map[string]layer{
 	"prommetrics": {"prommetrics", "protocol service"},
 	"otlpjson":    {"otlpjson", "protocol"},
 	"protocol": { // parsing, limits and encoding
-		folders: `internal/httpapi internal/otlp internal/console internal/rowformat internal/kafka internal/cli/direct
+		folders: `internal/httpapi internal/otlp internal/console internal/rowformat internal/kafka internal/bulk internal/cli/direct
 			internal/server/telemetry internal/server/tlsfiles internal/recovery/undelete`,
 		imports: "client service state storage base " + storageCore,
 	},

@@ -1,4 +1,4 @@
-package cli
+package bulk
 
 import (
 	"bufio"
@@ -6,13 +6,15 @@ import (
 	"io"
 	"maps"
 	"slices"
+
+	"github.com/strandline/strandline/internal/base/printable"
 )
 
 // maxStreamsNamed keeps an error short when --key-field feeds many streams.
 const maxStreamsNamed = 10
 
-// partialError is the failure of a batch of which some appends were acknowledged.
-type partialError struct {
+// PartialError is the failure of a batch of which some appends were acknowledged.
+type PartialError struct {
 	err        error
 	line, last int
 	missing    map[string]int // each incomplete stream's first line that was not acknowledged
@@ -20,8 +22,8 @@ type partialError struct {
 }
 
 // partialFailure returns nil if none of the batch was acknowledged.
-func partialFailure(b *rowBatch, err error) *partialError {
-	e := &partialError{err: err, line: b.line, last: b.last, missing: map[string]int{}}
+func partialFailure(b *rowBatch, err error) *PartialError {
+	e := &PartialError{err: err, line: b.line, last: b.last, missing: map[string]int{}}
 	begun := map[string]bool{}
 	for _, s := range slices.Concat(b.rounds...) {
 		if s.acknowledged {
@@ -37,24 +39,24 @@ func partialFailure(b *rowBatch, err error) *partialError {
 	return e
 }
 
-func (e *partialError) Unwrap() error { return e.err }
+func (e *PartialError) Unwrap() error { return e.err }
 
-func (e *partialError) Error() string {
+func (e *PartialError) Error() string {
 	rows := "the rows"
 	if e.split {
 		rows = "some or all rows"
 	}
 	names := slices.Sorted(maps.Keys(e.missing))
 	text := fmt.Sprintf("%v; lines %d to %d were acknowledged only in part, without %s of %s %q",
-		e.err, e.line, e.last, rows, countOf(len(names), "stream"), names[:min(len(names), maxStreamsNamed)])
+		e.err, e.line, e.last, rows, printable.Count(len(names), "stream"), names[:min(len(names), maxStreamsNamed)])
 	if len(names) > maxStreamsNamed {
 		text += fmt.Sprintf(" and %d more", len(names)-maxStreamsNamed)
 	}
 	return text
 }
 
-// listMissing prints where each stream must resume, unless the error's text is enough for that.
-func (e *partialError) listMissing(w io.Writer) {
+// ListMissing prints where each stream must resume, unless the error's text is enough for that.
+func (e *PartialError) ListMissing(w io.Writer) {
 	if !e.split && len(e.missing) <= maxStreamsNamed {
 		return
 	}

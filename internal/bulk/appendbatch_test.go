@@ -1,4 +1,4 @@
-package cli
+package bulk
 
 import (
 	"context"
@@ -53,7 +53,7 @@ func TestPartialBatchNamesWhereToResume(t *testing.T) {
 		s.acknowledged = s.stream != "7"
 	}
 	var out strings.Builder
-	partialFailure(b, io.ErrClosedPipe).listMissing(&out)
+	partialFailure(b, io.ErrClosedPipe).ListMissing(&out)
 	if got := out.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, `line 2050: "0"`) || !strings.Contains(got, `line 7: "7"`) {
 		t.Errorf("got %q", got)
 	}
@@ -73,5 +73,30 @@ func TestPipelineStopsAtFirstFailure(t *testing.T) {
 	results <- nil
 	if err := p.flush(t.Context()); !errors.Is(err, io.ErrClosedPipe) || sent != 1 {
 		t.Errorf("%d batches were sent: %v", sent, err)
+	}
+}
+
+func TestOutstandingBatchesNameWhereToResume(t *testing.T) {
+	t.Parallel()
+	var sent sentBatches
+	for line := 1; line <= 6; line += 2 {
+		b := &rowBatch{}
+		stopOnError(t, b.add([]byte("a"), &segment.Row{}, line))
+		stopOnError(t, b.add([]byte("b"), &segment.Row{}, line+1))
+		sent.add(b)
+	}
+	for _, stream := range []string{"a", "b", "a"} {
+		sent.acknowledge(stream)
+	}
+	e := partialFailure(sent.outstanding(), io.ErrClosedPipe)
+	if e.line != 3 || e.last != 6 || e.missing["a"] != 5 || e.missing["b"] != 4 || !e.split {
+		t.Errorf("got %+v", *e)
+	}
+}
+
+func stopOnError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

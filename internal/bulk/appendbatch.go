@@ -1,4 +1,4 @@
-package cli
+package bulk
 
 import (
 	"time"
@@ -89,7 +89,7 @@ func (b *rowBatch) fits(row *segment.Row, limit int) bool {
 
 func (b *rowBatch) add(stream []byte, row *segment.Row, line int) error {
 	size, bodySize := len(row.Payload)+len(row.Txn), b.bodySize(row)
-	if size > maxLineBytes {
+	if size > MaxLineBytes {
 		return errLongRow
 	}
 	to := b.recent

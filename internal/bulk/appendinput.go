@@ -1,4 +1,4 @@
-package cli
+package bulk
 
 import (
 	"bytes"
@@ -34,16 +34,16 @@ type chunk struct {
 	moreReady bool // the next record has been read
 }
 
-// inputError is a fault at a line of the input. The rows before it are valid.
-type inputError struct {
+// InputError is a fault at a line of the input. The rows before it are valid.
+type InputError struct {
 	at  rowformat.Place
 	err error
 }
 
-func (e *inputError) Error() string { return fmt.Sprintf("%s: %v", e.at, e.err) }
-func (e *inputError) Unwrap() error { return e.err }
+func (e *InputError) Error() string { return fmt.Sprintf("%s: %v", e.at, e.err) }
+func (e *InputError) Unwrap() error { return e.err }
 
-var errLongRow = fmt.Errorf("longer than %d bytes, the limit for a row: split it", maxLineBytes)
+var errLongRow = fmt.Errorf("longer than %d bytes, the limit for a row: split it", MaxLineBytes)
 
 // block is the result of one read.
 type block struct {
@@ -178,7 +178,7 @@ func (s *lineSplitter) fill() bool {
 			if err = cmp.Or(err, s.endOfRecords()); err == nil {
 				return false
 			}
-			c.err = &inputError{s.input.Place(), err}
+			c.err = &InputError{s.input.Place(), err}
 			break
 		}
 		size := len(s.next.Data) + 1
@@ -193,7 +193,7 @@ func (s *lineSplitter) fill() bool {
 
 // endOfRecords returns why no further record can come, or nil.
 func (s *lineSplitter) endOfRecords() error {
-	longest := maxLineBytes
+	longest := MaxLineBytes
 	if s.input.Format == rowformat.Envelope {
 		longest = maxEnvelopeBytes
 	}
@@ -204,4 +204,19 @@ func (s *lineSplitter) endOfRecords() error {
 		return fmt.Errorf("%w; this line is incomplete and was not sent", s.err)
 	}
 	return s.err
+}
+
+// graced lets what is under way when a command is interrupted end, so that it can be told.
+func graced(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	out, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		t := time.NewTimer(d)
+		defer t.Stop()
+		select {
+		case <-t.C:
+			cancel(context.Cause(ctx))
+		case <-out.Done():
+		}
+	})
+	return out, func() { stop(); cancel(context.Canceled) }
 }
