@@ -1,4 +1,4 @@
-package relayexpiry
+package auditor
 
 import (
 	"cmp"
@@ -14,31 +14,31 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// pageSize is the most objects that S3 lists or deletes in one request.
-const pageSize = 1000
+// relayPageSize is the most objects that S3 lists or deletes in one request.
+const relayPageSize = 1000
 
-type bucket struct {
-	deps     Deps
+type relayBucket struct {
+	deps     relayDeps
 	class    segment.Class
 	store    *objstore.Store
 	isTarget bool // writers upload relay objects here
 	pending  bool // it may hold relay objects
-	clock    storeClock
+	clock    relayClock
 }
 
-// result is the outcome of one listing.
-type result struct {
+// relayResult is the outcome of one listing.
+type relayResult struct {
 	deleted, kept int
 	nextExpiry    time.Duration // until the oldest kept object expires
 	err           error         // the first one
 }
 
 // expire deletes as it lists, so that a backlog of any size takes one page of memory.
-func (b *bucket) expire(ctx context.Context) result {
-	r := result{nextExpiry: relayobject.Life}
+func (b *relayBucket) expire(ctx context.Context) relayResult {
+	r := relayResult{nextExpiry: relayobject.Life}
 	catalogNow, err := b.deps.Catalog.Now(ctx)
 	if err != nil {
-		return result{err: fmt.Errorf("read the database's clock: %w", err)}
+		return relayResult{err: fmt.Errorf("read the database's clock: %w", err)}
 	}
 	storeTime := sync.OnceValues(func() (time.Time, error) { return b.deps.StoreTime(ctx) })
 	for page, err := range b.pages(ctx) {
@@ -63,13 +63,13 @@ func (b *bucket) expire(ctx context.Context) result {
 
 // updateClock learns the store's time from a page. While writers relay, that is accurate enough.
 // After they stop it needs storeTime, or auditor --once would never delete the newest objects.
-func (b *bucket) updateClock(page []objstore.Info, catalogNow time.Time, storeTime func() (time.Time, error)) error {
+func (b *relayBucket) updateClock(page []objstore.Info, catalogNow time.Time, storeTime func() (time.Time, error)) error {
 	listed := b.deps.Clock()
 	for _, o := range page {
 		b.clock.observe(o.Modified, listed)
 	}
 	now := b.clock.now(catalogNow)
-	inDoubt := func(o objstore.Info) bool { return lifeLeft(o, catalogNow) <= 0 && lifeLeft(o, now) > minPause }
+	inDoubt := func(o objstore.Info) bool { return lifeLeft(o, catalogNow) <= 0 && lifeLeft(o, now) > minRelayPause }
 	if !slices.ContainsFunc(page, inDoubt) {
 		return nil
 	}
@@ -86,7 +86,7 @@ func lifeLeft(o objstore.Info, now time.Time) time.Duration {
 }
 
 // selectExpired returns the keys to delete, and counts the others as kept.
-func (r *result) selectExpired(page []objstore.Info, now time.Time) (keys []string) {
+func (r *relayResult) selectExpired(page []objstore.Info, now time.Time) (keys []string) {
 	for _, o := range page {
 		left := lifeLeft(o, now)
 		if left <= 0 {
@@ -100,7 +100,7 @@ func (r *result) selectExpired(page []objstore.Info, now time.Time) (keys []stri
 }
 
 // pages lists the relay objects. It omits other keys under their prefix, which are not ours to delete.
-func (b *bucket) pages(ctx context.Context) iter.Seq2[[]objstore.Info, error] {
+func (b *relayBucket) pages(ctx context.Context) iter.Seq2[[]objstore.Info, error] {
 	return func(yield func([]objstore.Info, error) bool) {
 		var page []objstore.Info
 		for o, err := range b.store.List(ctx, relayobject.Prefix, "") {
@@ -111,7 +111,7 @@ func (b *bucket) pages(ctx context.Context) iter.Seq2[[]objstore.Info, error] {
 			if relayobject.IsKey(o.Key) {
 				page = append(page, o)
 			}
-			if len(page) < pageSize {
+			if len(page) < relayPageSize {
 				continue
 			}
 			if !yield(page, nil) {

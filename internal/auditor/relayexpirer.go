@@ -1,4 +1,4 @@
-package relayexpiry
+package auditor
 
 import (
 	"context"
@@ -16,12 +16,12 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// minPause separates listings. An object is then listed about six times, which costs under 1% of
+// minRelayPause separates listings. An object is then listed about six times, which costs under 1% of
 // its upload when pages are full.
-const minPause = time.Minute
+const minRelayPause = time.Minute
 
-// Deps are what an Expirer needs from the auditor.
-type Deps struct {
+// relayDeps are what an relayExpirer needs from the auditor.
+type relayDeps struct {
 	Catalog catalog.Catalog
 	Classes objstore.Classes
 	Clock   func() time.Time // monotonic
@@ -31,31 +31,43 @@ type Deps struct {
 	Delete func(ctx context.Context, class segment.Class, store *objstore.Store, keys []string) (int, error)
 }
 
-// Expirer deletes expired relay objects. It is not safe for concurrent use.
-type Expirer struct {
-	deps    Deps
-	buckets []*bucket
-	next    time.Time  // by Deps.Clock
+// relayExpirer decides when the auditor lists relay objects, and which of them it deletes.
+//
+// The catalog does not record whether writers relay, and every listing costs money. A bucket is
+// therefore listed only for one of these reasons:
+//
+//   - The previous listing failed, or left objects behind.
+//   - A Kafka listener has a zone, and slots were published since the previous check. A new auditor
+//     assumes that they were.
+//   - The daily sweep saw relay objects.
+//
+// Auditors do not coordinate. Keys are never reused, so deleting one twice is harmless.
+//
+// It deletes expired relay objects. It is not safe for concurrent use.
+type relayExpirer struct {
+	deps    relayDeps
+	buckets []*relayBucket
+	next    time.Time  // by relayDeps.Clock
 	slots   segment.ID // the sum of all chains' ends at the previous check
 }
 
-// New returns an Expirer that is due.
-func New(d Deps) *Expirer {
-	e := &Expirer{deps: d}
+// newRelayExpirer returns an relayExpirer that is due.
+func newRelayExpirer(d relayDeps) *relayExpirer {
+	e := &relayExpirer{deps: d}
 	target, _ := relayobject.Store(d.Classes) // without a standard class, only the sweep causes listings
 	for _, class := range slices.Sorted(maps.Keys(d.Classes)) {
 		for _, store := range d.Classes[class] {
-			e.buckets = append(e.buckets, &bucket{deps: d, class: segment.Class(class), store: store, isTarget: store == target})
+			e.buckets = append(e.buckets, &relayBucket{deps: d, class: segment.Class(class), store: store, isTarget: store == target})
 		}
 	}
 	return e
 }
 
 // Due reports whether it is time for RunOnce.
-func (e *Expirer) Due() bool { return !e.deps.Clock().Before(e.next) }
+func (e *relayExpirer) Due() bool { return !e.deps.Clock().Before(e.next) }
 
 // ScheduleAll makes a listing of every bucket due. A former primary, or a copy of one, can hold relay objects too.
-func (e *Expirer) ScheduleAll() {
+func (e *relayExpirer) ScheduleAll() {
 	e.next = time.Time{}
 	for _, b := range e.buckets {
 		b.pending = true
@@ -63,7 +75,7 @@ func (e *Expirer) ScheduleAll() {
 }
 
 // RunOnce lists the buckets that may hold relay objects, and deletes the expired ones.
-func (e *Expirer) RunOnce(ctx context.Context) (deleted int, err error) {
+func (e *relayExpirer) RunOnce(ctx context.Context) (deleted int, err error) {
 	pause := relayobject.Life
 	active, err := e.mayHaveRelayed(ctx)
 	for _, b := range e.buckets {
@@ -71,7 +83,7 @@ func (e *Expirer) RunOnce(ctx context.Context) (deleted int, err error) {
 			b.pending = true
 		}
 		if !b.pending {
-			b.clock = storeClock{} // so that drift does not add up
+			b.clock = relayClock{} // so that drift does not add up
 			continue
 		}
 		r := b.expire(ctx)
@@ -81,15 +93,15 @@ func (e *Expirer) RunOnce(ctx context.Context) (deleted int, err error) {
 		err = errors.Join(err, r.err)
 	}
 	if err != nil {
-		pause = minPause
+		pause = minRelayPause
 	}
-	e.next = e.deps.Clock().Add(max(pause, minPause))
+	e.next = e.deps.Clock().Add(max(pause, minRelayPause))
 	return deleted, err
 }
 
 // mayHaveRelayed reports whether writers with a zone were active since the previous call.
 // One zone is enough, because a writer that owns no shard announces nothing but can still relay.
-func (e *Expirer) mayHaveRelayed(ctx context.Context) (bool, error) {
+func (e *relayExpirer) mayHaveRelayed(ctx context.Context) (bool, error) {
 	if zoned, err := e.hasZone(ctx); err != nil || !zoned {
 		return false, err
 	}
@@ -105,7 +117,7 @@ func (e *Expirer) mayHaveRelayed(ctx context.Context) (bool, error) {
 	return e.slots != previous, nil
 }
 
-func (e *Expirer) hasZone(ctx context.Context) (bool, error) {
+func (e *relayExpirer) hasZone(ctx context.Context) (bool, error) {
 	announced, err := topic.ReadAnnouncements(ctx, statetable.Of(e.deps.Catalog))
 	if err != nil {
 		return false, fmt.Errorf("read the writers' zones: %w", err)
