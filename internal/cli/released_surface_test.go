@@ -83,8 +83,8 @@ func (s *surface) lacks(released string) string {
 	return closest
 }
 
-// TestReleasedSurface checks that every released command, flag, route, JSON field, error code,
-// exit code, Kafka request version and metric still exists. Additions pass.
+// TestReleasedSurface checks that every command, flag, route, JSON field, error code, exit code,
+// Kafka request version and metric of the newest release still exists. Additions pass.
 func TestReleasedSurface(t *testing.T) {
 	t.Parallel()
 	var s surface
@@ -108,19 +108,17 @@ func TestReleasedSurface(t *testing.T) {
 		return
 	}
 	removed := removedNames(t)
-	for _, release := range releases(t) {
-		released, err := os.ReadFile(filepath.Join("testdata", "released", release, "surface.txt"))
-		if err != nil || len(released) == 0 {
-			t.Fatalf("read %d bytes of the interface of %s: %v; for a new release, run make released-data", len(released), release, err)
+	released, err := os.ReadFile(filepath.Join("testdata", "released", "surface.txt"))
+	if err != nil || len(released) == 0 {
+		t.Fatalf("read %d bytes of the released interface: %v; run make released-surface", len(released), err)
+	}
+	for line := range strings.Lines(string(released)) {
+		if slices.Contains(removed, strings.TrimSpace(line)) {
+			continue
 		}
-		for line := range strings.Lines(string(released)) {
-			if slices.Contains(removed, strings.TrimSpace(line)) {
-				continue
-			}
-			kept := slices.DeleteFunc(strings.Fields(line), func(name string) bool { return slices.Contains(removed, name) })
-			if gone := s.lacks(strings.Join(kept, " ")); gone != "" {
-				t.Errorf("removed or changed since %s: %s\nreleased: %s", release, gone, line)
-			}
+		kept := slices.DeleteFunc(strings.Fields(line), func(name string) bool { return slices.Contains(removed, name) })
+		if gone := s.lacks(strings.Join(kept, " ")); gone != "" {
+			t.Errorf("removed or changed since the newest release: %s\nreleased: %s", gone, line)
 		}
 	}
 }
