@@ -42,7 +42,10 @@ DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
 RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/internal/s3test|/(catalog|check|cli|doctor|rebuild|segment)$$
 # The exceptions are the in-memory catalog and store, and the suites that all drivers share.
 RACE_HARNESSES = catalogtest memory memstore storetest
-RACE_SHORT_PKGS = $$($(GO) list -e $(PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$')) $(RACE_HARNESSES:%=./internal/harness/%)
+# It also leaves out the packages in which neither the code nor a test starts a goroutine.
+CONCURRENT_PKGS = $(GO) list -e -f '{{.ImportPath}} {{.Dir}}' $(PKGS) | \
+	while read -r pkg dir; do ! grep -qsE '(^|[[:space:]])go [[:alnum:]_.]+[[(]|\.(Try)?Go\(|AfterFunc\(' "$$dir"/*.go || echo "$$pkg"; done
+RACE_SHORT_PKGS = $$($(CONCURRENT_PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$')) $(RACE_HARNESSES:%=./internal/harness/%)
 LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim test-sim-long checks release-check race race-compile race-short race-drivers
