@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
+	"github.com/strandline/strandline/internal/kafka/stored/relayexpiry"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
@@ -68,7 +69,7 @@ type Auditor struct {
 	judge    *orphan.Judge
 	sweeper  *orphan.Sweeper
 	keys     keySchedule
-	relay    *relayExpirer // used only by the sweep duty
+	relay    *relayexpiry.Expirer // used only by the sweep duty
 
 	versioning versioning
 	expiring   lastingAlarm
@@ -138,7 +139,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	}
 	a.outageSuspected = make(chan struct{}, 1)
 	a.cleaner = a.newCleaner()
-	a.relay = newRelayExpirer(relayDeps{Catalog: d.Catalog, Classes: d.Classes, Clock: d.Clock, StoreTime: a.storeTime, Delete: a.deleteRelayObjects})
+	a.relay = relayexpiry.New(relayexpiry.Deps{Catalog: d.Catalog, Classes: d.Classes, Clock: d.Clock, StoreTime: a.storeTime, Delete: a.deleteRelayObjects})
 	a.reaper.AfterProbes = a.recordProbes
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()

@@ -14,7 +14,7 @@
 //	orphan        intents older than the orphan grace; mirror keys
 //	teardown      refs below a raised live_from
 //	sweep         daily: uploads and keys that nothing watches, strays below trimmed;
-//	              more often, expired relay objects (relayobjects.go, relayexpirer.go)
+//	              more often, expired relay objects (relayobjects.go runs internal/kafka/stored/relayexpiry)
 //
 // Any number of auditors may run: a marker's lease shares the work, and every
 // duty is safe to run twice at once. One that dies loses nothing, because what is

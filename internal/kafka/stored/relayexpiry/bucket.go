@@ -1,4 +1,4 @@
-package auditor
+package relayexpiry
 
 import (
 	"cmp"
@@ -14,31 +14,31 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// relayPageSize is the most objects that S3 lists or deletes in one request.
-const relayPageSize = 1000
+// pageSize is the most objects that S3 lists or deletes in one request.
+const pageSize = 1000
 
-type relayBucket struct {
-	deps     relayDeps
+type bucket struct {
+	deps     Deps
 	class    segment.Class
 	store    *objstore.Store
 	isTarget bool // writers upload relay objects here
 	pending  bool // it may hold relay objects
-	clock    relayClock
+	clock    storeClock
 }
 
-// relayResult is the outcome of one listing.
-type relayResult struct {
+// result is the outcome of one listing.
+type result struct {
 	deleted, kept int
 	nextExpiry    time.Duration // until the oldest kept object expires
 	err           error         // the first one
 }
 
 // expire deletes as it lists, so that a backlog of any size takes one page of memory.
-func (b *relayBucket) expire(ctx context.Context) relayResult {
-	r := relayResult{nextExpiry: relayobject.Life}
+func (b *bucket) expire(ctx context.Context) result {
+	r := result{nextExpiry: relayobject.Life}
 	catalogNow, err := b.deps.Catalog.Now(ctx)
 	if err != nil {
-		return relayResult{err: fmt.Errorf("read the database's clock: %w", err)}
+		return result{err: fmt.Errorf("read the database's clock: %w", err)}
 	}
 	storeTime := sync.OnceValues(func() (time.Time, error) { return b.deps.StoreTime(ctx) })
 	for page, err := range b.pages(ctx) {
@@ -63,13 +63,13 @@ func (b *relayBucket) expire(ctx context.Context) relayResult {
 
 // updateClock learns the store's time from a page. While writers relay, that is accurate enough.
 // After they stop it needs storeTime, or auditor --once would never delete the newest objects.
-func (b *relayBucket) updateClock(page []objstore.Info, catalogNow time.Time, storeTime func() (time.Time, error)) error {
+func (b *bucket) updateClock(page []objstore.Info, catalogNow time.Time, storeTime func() (time.Time, error)) error {
 	listed := b.deps.Clock()
 	for _, o := range page {
 		b.clock.observe(o.Modified, listed)
 	}
 	now := b.clock.now(catalogNow)
-	inDoubt := func(o objstore.Info) bool { return lifeLeft(o, catalogNow) <= 0 && lifeLeft(o, now) > minRelayPause }
+	inDoubt := func(o objstore.Info) bool { return lifeLeft(o, catalogNow) <= 0 && lifeLeft(o, now) > minPause }
 	if !slices.ContainsFunc(page, inDoubt) {
 		return nil
 	}
@@ -86,7 +86,7 @@ func lifeLeft(o objstore.Info, now time.Time) time.Duration {
 }
 
 // selectExpired returns the keys to delete, and counts the others as kept.
-func (r *relayResult) selectExpired(page []objstore.Info, now time.Time) (keys []string) {
+func (r *result) selectExpired(page []objstore.Info, now time.Time) (keys []string) {
 	for _, o := range page {
 		left := lifeLeft(o, now)
 		if left <= 0 {
@@ -100,7 +100,7 @@ func (r *relayResult) selectExpired(page []objstore.Info, now time.Time) (keys [
 }
 
 // pages lists the relay objects. It omits other keys under their prefix, which are not ours to delete.
-func (b *relayBucket) pages(ctx context.Context) iter.Seq2[[]objstore.Info, error] {
+func (b *bucket) pages(ctx context.Context) iter.Seq2[[]objstore.Info, error] {
 	return func(yield func([]objstore.Info, error) bool) {
 		var page []objstore.Info
 		for o, err := range b.store.List(ctx, relayobject.Prefix, "") {
@@ -111,7 +111,7 @@ func (b *relayBucket) pages(ctx context.Context) iter.Seq2[[]objstore.Info, erro
 			if relayobject.IsKey(o.Key) {
 				page = append(page, o)
 			}
-			if len(page) < relayPageSize {
+			if len(page) < pageSize {
 				continue
 			}
 			if !yield(page, nil) {

@@ -1,4 +1,4 @@
-package auditor
+package relayexpiry
 
 import (
 	"context"
@@ -16,12 +16,12 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// minRelayPause separates listings. An object is then listed about six times, which costs under 1% of
+// minPause separates listings. An object is then listed about six times, which costs under 1% of
 // its upload when pages are full.
-const minRelayPause = time.Minute
+const minPause = time.Minute
 
-// relayDeps are what an relayExpirer needs from the auditor.
-type relayDeps struct {
+// Deps are what an Expirer needs from the auditor.
+type Deps struct {
 	Catalog catalog.Catalog
 	Classes objstore.Classes
 	Clock   func() time.Time // monotonic
@@ -31,43 +31,31 @@ type relayDeps struct {
 	Delete func(ctx context.Context, class segment.Class, store *objstore.Store, keys []string) (int, error)
 }
 
-// relayExpirer decides when the auditor lists relay objects, and which of them it deletes.
-//
-// The catalog does not record whether writers relay, and every listing costs money. A bucket is
-// therefore listed only for one of these reasons:
-//
-//   - The previous listing failed, or left objects behind.
-//   - A Kafka listener has a zone, and slots were published since the previous check. A new auditor
-//     assumes that they were.
-//   - The daily sweep saw relay objects.
-//
-// Auditors do not coordinate. Keys are never reused, so deleting one twice is harmless.
-//
-// It deletes expired relay objects. It is not safe for concurrent use.
-type relayExpirer struct {
-	deps    relayDeps
-	buckets []*relayBucket
-	next    time.Time  // by relayDeps.Clock
+// Expirer deletes expired relay objects. It is not safe for concurrent use.
+type Expirer struct {
+	deps    Deps
+	buckets []*bucket
+	next    time.Time  // by Deps.Clock
 	slots   segment.ID // the sum of all chains' ends at the previous check
 }
 
-// newRelayExpirer returns an relayExpirer that is due.
-func newRelayExpirer(d relayDeps) *relayExpirer {
-	e := &relayExpirer{deps: d}
+// New returns an Expirer that is due.
+func New(d Deps) *Expirer {
+	e := &Expirer{deps: d}
 	target, _ := relayobject.Store(d.Classes) // without a standard class, only the sweep causes listings
 	for _, class := range slices.Sorted(maps.Keys(d.Classes)) {
 		for _, store := range d.Classes[class] {
-			e.buckets = append(e.buckets, &relayBucket{deps: d, class: segment.Class(class), store: store, isTarget: store == target})
+			e.buckets = append(e.buckets, &bucket{deps: d, class: segment.Class(class), store: store, isTarget: store == target})
 		}
 	}
 	return e
 }
 
 // Due reports whether it is time for RunOnce.
-func (e *relayExpirer) Due() bool { return !e.deps.Clock().Before(e.next) }
+func (e *Expirer) Due() bool { return !e.deps.Clock().Before(e.next) }
 
 // ScheduleAll makes a listing of every bucket due. A former primary, or a copy of one, can hold relay objects too.
-func (e *relayExpirer) ScheduleAll() {
+func (e *Expirer) ScheduleAll() {
 	e.next = time.Time{}
 	for _, b := range e.buckets {
 		b.pending = true
@@ -75,7 +63,7 @@ func (e *relayExpirer) ScheduleAll() {
 }
 
 // RunOnce lists the buckets that may hold relay objects, and deletes the expired ones.
-func (e *relayExpirer) RunOnce(ctx context.Context) (deleted int, err error) {
+func (e *Expirer) RunOnce(ctx context.Context) (deleted int, err error) {
 	pause := relayobject.Life
 	active, err := e.mayHaveRelayed(ctx)
 	for _, b := range e.buckets {
@@ -83,7 +71,7 @@ func (e *relayExpirer) RunOnce(ctx context.Context) (deleted int, err error) {
 			b.pending = true
 		}
 		if !b.pending {
-			b.clock = relayClock{} // so that drift does not add up
+			b.clock = storeClock{} // so that drift does not add up
 			continue
 		}
 		r := b.expire(ctx)
@@ -93,15 +81,15 @@ func (e *relayExpirer) RunOnce(ctx context.Context) (deleted int, err error) {
 		err = errors.Join(err, r.err)
 	}
 	if err != nil {
-		pause = minRelayPause
+		pause = minPause
 	}
-	e.next = e.deps.Clock().Add(max(pause, minRelayPause))
+	e.next = e.deps.Clock().Add(max(pause, minPause))
 	return deleted, err
 }
 
 // mayHaveRelayed reports whether writers with a zone were active since the previous call.
 // One zone is enough, because a writer that owns no shard announces nothing but can still relay.
-func (e *relayExpirer) mayHaveRelayed(ctx context.Context) (bool, error) {
+func (e *Expirer) mayHaveRelayed(ctx context.Context) (bool, error) {
 	if zoned, err := e.hasZone(ctx); err != nil || !zoned {
 		return false, err
 	}
@@ -117,7 +105,7 @@ func (e *relayExpirer) mayHaveRelayed(ctx context.Context) (bool, error) {
 	return e.slots != previous, nil
 }
 
-func (e *relayExpirer) hasZone(ctx context.Context) (bool, error) {
+func (e *Expirer) hasZone(ctx context.Context) (bool, error) {
 	announced, err := topic.ReadAnnouncements(ctx, statetable.Of(e.deps.Catalog))
 	if err != nil {
 		return false, fmt.Errorf("read the writers' zones: %w", err)
