@@ -50,8 +50,7 @@ func (a *assigner) waitsForBucket() bool {
 
 // writesSuspended reports whether the bucket has yet to pass its startup check.
 func (a *assigner) writesSuspended() bool {
-	d, ok := a.bucket.Set.First().Driver().(interface{ WritesSuspended() bool })
-	return ok && d.WritesSuspended()
+	return a.bucket.Set.First().Driver().WritesSuspended()
 }
 
 // probe checks the bucket, but only while a shard may be about to move: an idle deployment

@@ -53,7 +53,7 @@ func (w *Writer) Commit() (Info, error) {
 func (w *Writer) commitPlain() (Info, error) {
 	w.closed = true
 	opts := PutOptions{IfNoneMatch: true, Meta: withNonce(w.opts.Meta, w.nonce)}
-	if d, ok := w.s.driver.(stagingDriver); ok && d.StagesPutsOf(w.s.driver) {
+	if w.s.driver.StagesPutsOf(w.s.driver) {
 		opts.BeforeVisible = w.opts.BeforeVisible
 	} else if err := w.beforeVisible(); err != nil {
 		return Info{}, err
@@ -64,13 +64,6 @@ func (w *Writer) commitPlain() (Info, error) {
 	return w.s.publish(w.ctx, publication{op: OpPut, key: w.key, nonce: w.nonce, before: w.before, call: func(ctx context.Context) (Info, error) {
 		return w.s.put(ctx, w.key, w.cur, opts)
 	}})
-}
-
-// stagingDriver is a Driver whose Put calls PutOptions.BeforeVisible between storing the bytes and publishing them.
-type stagingDriver interface {
-	// StagesPutsOf is true only for the receiver itself. A wrapper that embeds it inherits the
-	// method, but may replace the options or also write elsewhere.
-	StagesPutsOf(Driver) bool
 }
 
 func (w *Writer) beforeVisible() error {

@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"time"
 )
@@ -135,11 +136,6 @@ type Expiration struct {
 	NeedsMark bool
 }
 
-// Inspector is the optional side of a Driver that doctor asks. It makes no change.
-type Inspector interface {
-	Settings(ctx context.Context) (Settings, error)
-}
-
 // Driver makes one attempt per call: no retries inside, the client's own are off.
 // Every error wraps one kind of errors.go. A mutation whose answer was lost is
 // ErrAmbiguous, never ErrUnavailable. Drivers are safe for concurrent use.
@@ -175,8 +171,35 @@ type Driver interface {
 	// far as the store shows them.
 	ListUploads(ctx context.Context, prefix string) ([]Upload, error)
 
+	// Settings reads the bucket's configuration. A store without any returns NoSettings.
+	Settings(ctx context.Context) (Settings, error)
+	// StagesPutsOf reports whether Put calls PutOptions.BeforeVisible between storing the bytes and
+	// publishing them. It may be true only if outermost is the receiver itself, because a wrapper
+	// inherits the method, but may replace the options or also write elsewhere.
+	StagesPutsOf(outermost Driver) bool
+	// WritesSuspended reports whether writes are refused until the bucket passes its startup check.
+	WritesSuspended() bool
+
 	Capabilities() Capabilities
 	// Name is the driver's URL without credentials, for messages.
 	Name() string
 	Close() error
+}
+
+// Defaults is embedded by a Driver that wraps no other. It neither stages puts nor suspends writes.
+type Defaults struct{}
+
+// StagesPutsOf implements Driver.
+func (Defaults) StagesPutsOf(Driver) bool { return false }
+
+// WritesSuspended implements Driver.
+func (Defaults) WritesSuspended() bool { return false }
+
+// NoSettings returns the Settings of a store that has none, such as "a directory".
+func NoSettings(store string) Settings {
+	unknown := map[string]error{}
+	for _, field := range []string{"Versioning", "ObjectLock", "Expiry", "AbortsAfter", "SoftDelete"} {
+		unknown[field] = &Error{Op: "settings", Key: field, Kind: ErrUnsupported, Err: fmt.Errorf("%s has no such setting", store)}
+	}
+	return Settings{Unknown: unknown}
 }

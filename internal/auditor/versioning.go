@@ -50,13 +50,9 @@ func (a *Auditor) checkVersioning(ctx context.Context) (caveats []string, err er
 }
 
 func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (caveat string, _ error) {
-	inspector, ok := store.Driver().(objstore.Inspector)
-	if !ok {
-		return "", nil // a store without bucket settings, as at startup
-	}
 	bounded, cancel := context.WithTimeout(ctx, a.cfg.Lease/3)
 	defer cancel()
-	settings, err := inspector.Settings(bounded)
+	settings, err := store.Driver().Settings(bounded)
 	if err == nil {
 		a.checkUnsafe(ctx, store.Name(), settings)
 	}

@@ -27,28 +27,11 @@ func bare(d objstore.Driver) objstore.Driver {
 	}
 }
 
-func settingsOf(ctx context.Context, d objstore.Driver) (objstore.Settings, error) {
-	if inspector, ok := d.(objstore.Inspector); ok {
-		return inspector.Settings(ctx)
-	}
-	return objstore.Settings{}, &objstore.Error{Op: "settings", Key: d.Name(), Kind: objstore.ErrUnsupported}
-}
-
-// The wrappers pass Settings on, so that the auditor sees versioning through them.
-
-func (u unclosed) Settings(ctx context.Context) (objstore.Settings, error) {
-	return settingsOf(ctx, u.Driver)
-}
-
-func (u *unverified) Settings(ctx context.Context) (objstore.Settings, error) {
-	return settingsOf(ctx, u.Driver)
-}
-
 func (a *away) Settings(ctx context.Context) (objstore.Settings, error) {
 	if err := a.reach(ctx); err != nil {
 		return objstore.Settings{}, err
 	}
-	return settingsOf(ctx, a.Driver)
+	return a.Driver.Settings(ctx)
 }
 
 // tolerateVersioning makes Check report versioning instead of refusing it, if the directory has

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -123,6 +124,30 @@ func TestUnverifiedBucketIsReadOnlyUntilTheCheckPasses(t *testing.T) {
 			}
 			b.denied.Store(false)
 			time.Sleep(2 * recheckMax)
+		}
+	})
+}
+
+func TestObjectCacheShowsThatWritesAreSuspended(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &awkwardBucket{Driver: memstore.New(memstore.Options{})}
+		b.denied.Store(true)
+		n, err := b.open(t, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cache := objcache.Wrap(unclosed{n.Classes["standard"].First().Driver()}, objcache.Config{})
+		cached, err := n.cachedStore(n.Classes["standard"].First(), cache)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !cached.Driver().WritesSuspended() {
+			t.Error("writes are not suspended before the check has passed")
+		}
+		b.denied.Store(false)
+		time.Sleep(2 * recheckMax)
+		if cached.Driver().WritesSuspended() {
+			t.Error("writes are suspended after the check has passed")
 		}
 	})
 }

@@ -137,14 +137,6 @@ func (d *Driver) Stats() Stats {
 // errSlow: an instance took longer than it may.
 var errSlow = errors.New("timed out waiting for a response")
 
-// Settings returns the bucket's settings, which the cache does not affect.
-func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
-	if inspector, ok := d.Driver.(objstore.Inspector); ok {
-		return inspector.Settings(ctx)
-	}
-	return objstore.Settings{}, &objstore.Error{Op: "settings", Key: d.Name(), Kind: objstore.ErrUnsupported}
-}
-
 // Uncached returns the inner driver.
 func (d *Driver) Uncached() objstore.Driver { return d.Driver }
 

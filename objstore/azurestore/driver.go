@@ -17,6 +17,8 @@ import (
 
 // Driver is an objstore.Driver. It is safe for concurrent use.
 type Driver struct {
+	objstore.Defaults
+
 	account   *service.Client
 	container *container.Client
 	transport *s3wire.Transport

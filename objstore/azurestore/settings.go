@@ -17,8 +17,6 @@ const (
 	blockLifetime = 7 * day
 )
 
-var _ objstore.Inspector = (*Driver)(nil)
-
 // Settings reports lifecycle rules only if it can use the management API. The Blob API shows versioning
 // only in the response to a write, so Versioning is as of this driver's latest one.
 func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {

@@ -36,6 +36,8 @@ type Options struct {
 
 // Driver is an open directory. It is safe for concurrent use.
 type Driver struct {
+	objstore.Defaults
+
 	root   string
 	anchor string // a path that exists as long as the bucket is mounted
 	clock  func() time.Time

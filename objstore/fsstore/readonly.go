@@ -9,7 +9,7 @@ import (
 )
 
 // readOnly refuses the changes of an objstore.Driver.
-type readOnly struct{}
+type readOnly struct{ objstore.Defaults }
 
 func refuse(op objstore.Op, key string) error {
 	return &objstore.Error{Op: string(op), Key: key, Kind: objstore.ErrUnsupported, Err: errors.New("a copy that another tool has made can only be read")}
@@ -45,4 +45,8 @@ func (readOnly) ListUploads(context.Context, string) ([]objstore.Upload, error) 
 
 func (readOnly) Capabilities() objstore.Capabilities {
 	return objstore.Capabilities{DirectoryPrefix: true, MaxDeleteSet: maxDelete}
+}
+
+func (readOnly) Settings(context.Context) (objstore.Settings, error) {
+	return objstore.NoSettings("a directory"), nil
 }

@@ -11,8 +11,10 @@ import (
 
 const opOpen objstore.Op = "open"
 
-// Driver is an objstore.Driver and an objstore.Inspector. It is safe for concurrent use.
+// Driver is an objstore.Driver. It is safe for concurrent use.
 type Driver struct {
+	objstore.Defaults
+
 	transport *s3wire.Transport
 	endpoint  string
 	space     s3wire.Space

@@ -16,6 +16,8 @@ import (
 
 // Driver is an objstore.Driver. It is safe for concurrent use.
 type Driver struct {
+	objstore.Defaults
+
 	core      *minio.Core
 	transport *s3wire.Transport
 	space     s3wire.Space

@@ -19,6 +19,8 @@ import (
 
 // Driver is an objstore.Driver. It is safe for concurrent use.
 type Driver struct {
+	objstore.Defaults
+
 	client    *s3.Client
 	sessions  *sessions // of a directory bucket
 	transport *s3wire.Transport

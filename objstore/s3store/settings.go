@@ -13,8 +13,6 @@ import (
 	"github.com/strandline/strandline/objstore/internal/s3wire"
 )
 
-var _ objstore.Inspector = (*Driver)(nil)
-
 // Settings asks what the bucket's owner configured, with three requests at once: a start
 // waits for them. What was refused stands in Unknown.
 func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {

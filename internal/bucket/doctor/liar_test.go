@@ -26,7 +26,7 @@ type said struct{ err error }
 // made, may change it, or end it with an error.
 type liar struct {
 	objstore.Driver
-	settings *objstore.Settings // nil: it is no Inspector that knows anything
+	settings *objstore.Settings // nil: it knows only the date
 	asked    error
 
 	onPut      func(context.Context, call) error

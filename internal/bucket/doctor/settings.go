@@ -74,12 +74,8 @@ func (s *session) ask(ctx context.Context) (objstore.Settings, error) {
 	if a.asked {
 		return a.settings, a.err
 	}
-	inspector, ok := s.d.Driver.(objstore.Inspector)
-	if !ok {
-		return objstore.Settings{}, skips("the driver cannot read the bucket's settings")
-	}
 	a.before = s.opts.Clock()
-	a.settings, a.err = inspector.Settings(ctx)
+	a.settings, a.err = s.d.Settings(ctx)
 	a.after = s.opts.Clock()
 	a.asked = a.err == nil
 	s.d.remember(func() {

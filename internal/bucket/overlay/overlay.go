@@ -15,6 +15,7 @@ type Source interface {
 	Head(ctx context.Context, key string) (objstore.Info, error)
 	List(ctx context.Context, prefix, startAfter, token string, limit int) (objstore.Page, error)
 	ListUploads(ctx context.Context, prefix string) ([]objstore.Upload, error)
+	Settings(ctx context.Context) (objstore.Settings, error)
 	Capabilities() objstore.Capabilities
 	Name() string
 }
@@ -29,6 +30,8 @@ type Options struct {
 
 // Driver is the overlay of one bucket.
 type Driver struct {
+	objstore.Defaults
+
 	source Source
 	spool  *Spool
 	opt    Options
@@ -66,12 +69,9 @@ func (d *Driver) Capabilities() objstore.Capabilities {
 	return c
 }
 
-// Settings implements objstore.Inspector.
+// Settings are those of the source.
 func (d *Driver) Settings(ctx context.Context) (objstore.Settings, error) {
-	if inspector, ok := d.source.(objstore.Inspector); ok {
-		return inspector.Settings(ctx)
-	}
-	return objstore.Settings{}, nil
+	return d.source.Settings(ctx)
 }
 
 // Name is that of the source.

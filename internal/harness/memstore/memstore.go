@@ -52,6 +52,8 @@ type Options struct {
 
 // Driver is the store. It is safe for concurrent use.
 type Driver struct {
+	objstore.Defaults
+
 	opts Options
 
 	mu         sync.Mutex // everything below
@@ -102,6 +104,11 @@ func (d *Driver) Capabilities() objstore.Capabilities {
 		RangeCopy: true, ConditionalComplete: !d.opts.BlindComplete, MinCopy: d.opts.MinCopy, MinPart: d.opts.MinPart, EqualParts: d.opts.EqualParts,
 		ListUploads: true, MaxDeleteSet: d.opts.MaxDelete,
 	}
+}
+
+// Settings reports that there are none.
+func (d *Driver) Settings(context.Context) (objstore.Settings, error) {
+	return objstore.NoSettings("a store in memory"), nil
 }
 
 // Name is "mem:".

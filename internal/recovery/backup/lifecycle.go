@@ -15,13 +15,9 @@ import (
 // is long enough, because new snapshots keep naming the first copy of an unchanged object.
 func (r *Runner) checkLifecycle(ctx context.Context) error {
 	to := r.opts.To
-	inspector, ok := to.Driver().(objstore.Inspector)
-	if !ok {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, objstore.DefaultCallTimeout)
 	defer cancel()
-	settings, err := inspector.Settings(ctx)
+	settings, err := to.Driver().Settings(ctx)
 	if err := r.checkDefect(ctx, settings.Defect); err != nil {
 		return err
 	}

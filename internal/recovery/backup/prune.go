@@ -326,13 +326,9 @@ func (p *prune) abortUploads(ctx context.Context) error {
 }
 
 func (p *prune) noteVersioning(ctx context.Context) {
-	inspector, ok := p.from.Store.Driver().(objstore.Inspector)
-	if !ok {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, objstore.DefaultCallTimeout)
 	defer cancel()
-	settings, err := inspector.Settings(ctx)
+	settings, err := p.from.Store.Driver().Settings(ctx)
 	if err != nil {
 		return
 	}

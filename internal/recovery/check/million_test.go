@@ -34,6 +34,13 @@ type million struct {
 	leaked  int
 }
 
+// millionBucket is a million as a driver. The catalog and the driver both have a method Settings.
+type millionBucket struct{ *million }
+
+func (millionBucket) Settings(context.Context) (objstore.Settings, error) {
+	return objstore.NoSettings("a script"), nil
+}
+
 func newMillion(objects int) *million {
 	m := &million{each: 1000, leaked: 100}
 	for i := range objects / m.each {
@@ -252,7 +259,7 @@ func BenchmarkMillionObjects(b *testing.B) {
 
 func manyObjects(t testing.TB, objects int, most int64) (peak int64) {
 	m := newMillion(objects)
-	store, err := objstore.New(m, objstore.Config{})
+	store, err := objstore.New(millionBucket{m}, objstore.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -133,6 +133,10 @@ func (b *viewBucket) List(_ context.Context, prefix, _, token string, limit int)
 
 func (*viewBucket) ListUploads(context.Context, string) ([]objstore.Upload, error) { return nil, nil }
 
+func (*viewBucket) Settings(context.Context) (objstore.Settings, error) {
+	return objstore.NoSettings("a snapshot"), nil
+}
+
 func (b *viewBucket) Capabilities() objstore.Capabilities { return b.contents.Capabilities(b.index) }
 
 func (b *viewBucket) Name() string { return b.name }

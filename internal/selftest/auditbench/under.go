@@ -98,3 +98,8 @@ func (u *under) Name() string { return u.Driver.Name() + "/" + strings.TrimSuffi
 
 // Close leaves the driver below open: it is the caller's.
 func (u *under) Close() error { return nil }
+
+// Settings hides those of the bucket, so that a run does not depend on its versioning.
+func (*under) Settings(context.Context) (objstore.Settings, error) {
+	return objstore.NoSettings("a benchmark's prefix"), nil
+}

@@ -73,7 +73,7 @@ func transitions(t *testing.T, open Opener) {
 			rule += "<Transition><Days>90</Days><StorageClass>" + class + "</StorageClass></Transition>"
 		}
 		s := newScript(t, open, plain(http.StatusOK, "application/xml", "<LifecycleConfiguration><Rule>"+rule+"</Rule></LifecycleConfiguration>"))
-		got, err := s.driver.(objstore.Inspector).Settings(t.Context())
+		got, err := s.driver.Settings(t.Context())
 		if err != nil || got.Unknown["Expiry"] != nil || len(got.Expiry) != want {
 			t.Errorf("%s: %+v, %v; want %d harmful rules", classes, got, err, want)
 		}
