@@ -25,13 +25,12 @@ type StatusOptions struct {
 	// Objects counts the objects in the buckets, at one LIST request per 1,000.
 	Objects bool
 	// Writers makes a writer query the others, so that shards and problems cover all of them.
-	// A server that is too old for this returns ErrInvalid.
 	Writers bool
 	// Probe makes the server time one or two requests to the bucket, so that a slow bucket shows
-	// even if it is idle. Release 0.5.0 and older return ErrInvalid.
+	// even if it is idle.
 	Probe bool
 	// Partial limits the time. If it runs out, the status has the field "incomplete", and the fields
-	// that were not read are empty or zero. Release 0.5.0 and older return ErrInvalid.
+	// that were not read are empty or zero.
 	Partial bool
 }
 
@@ -57,7 +56,7 @@ func (c *Client) Events(ctx context.Context, before int64, limit int, out any) e
 }
 
 // Usage decodes GET /v1/usage into out: the stored bytes of the streams with a prefix, grouped by depth
-// levels of their names, in up to limit entries. Release 0.5.0 and older lack the route.
+// levels of their names, in up to limit entries.
 func (c *Client) Usage(ctx context.Context, prefix string, depth, limit int, out any) error {
 	q := url.Values{"prefix": {prefix}, "depth": {strconv.Itoa(depth)}, "limit": {strconv.Itoa(limit)}}
 	return c.get(ctx, "sum stored bytes", "/v1/usage", q, out)

@@ -123,7 +123,7 @@ func (c *Client) readAfter(ctx context.Context, stream string, position segment.
 	return err
 }
 
-// flushedTerms returns the current terms in a flush's response. An older server sends none.
+// flushedTerms returns the current terms in a flush's response.
 func flushedTerms(a *answer) (terms []shardTerm) {
 	var body struct {
 		Terms []struct {
@@ -147,8 +147,7 @@ func (c *Client) confirmFlushed(ctx context.Context, appends map[shardTerm][]*la
 	}
 	var errs []error
 	for _, ofTerm := range appends {
-		// A token that cannot read has no way to check. It would fail after every clean handover,
-		// and with an older server always.
+		// A token that cannot read has no way to check. It would fail after every clean handover.
 		needsReadScope := len(current) > 0 && c.cfg.OnLoss != nil
 		if err := c.checkForLoss(ctx, ofTerm); err != nil && (needsReadScope || !errors.Is(err, ErrForbidden)) {
 			errs = append(errs, fmt.Errorf("a takeover may have lost acknowledged rows; see strandline status: %w", err))

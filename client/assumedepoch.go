@@ -1,14 +1,13 @@
 package client
 
 import (
-	"cmp"
 	"strings"
 )
 
 // pinEpoch adds the epoch that the server assumed to the request, so that it means the same rows
-// if it is resumed after a reshard. Of older servers, only an owner reports its epoch.
+// if it is resumed after a reshard.
 func (r *reading) pinEpoch(a *answer) {
-	epoch := cmp.Or(a.header.Get("Strandline-Assumed-Epoch"), a.header.Get("Strandline-Epoch"))
+	epoch := a.header.Get("Strandline-Assumed-Epoch")
 	if epoch == "" || r.pulls || r.q.query.Has("epoch") {
 		return
 	}

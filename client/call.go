@@ -75,14 +75,6 @@ func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, er
 	if !q.repeat && c.shouldAvoid(ctx, base) {
 		return nil, &lostError{err: errFrozen}
 	}
-	if err := c.checkPath(ctx, q.path, base); err != nil {
-		return nil, err
-	}
-	return c.exchange(ctx, q, base)
-}
-
-// exchange sends one request and receives its response.
-func (c *Client) exchange(ctx context.Context, q *call, base string) (*answer, error) {
 	req, err := c.request(ctx, q, base)
 	if err != nil {
 		return nil, err
@@ -157,7 +149,7 @@ func (c *Client) request(ctx context.Context, q *call, base string) (*http.Reque
 		req.Header[name] = v
 	}
 	req.Header.Set(endMarkerHeader, "true")
-	if fragile, _ := pathRisk(q.path); fragile {
+	if proxyCanChange(q.path) {
 		req.Header.Set(pathHeader, q.path)
 	}
 	if q.direct && !c.forwarding.wanted() {

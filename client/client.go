@@ -107,11 +107,10 @@ type Client struct {
 	reached    atomic.Bool
 	warnedOpen atomic.Bool
 
-	forwarding   forwarding
-	checkedPaths checkedPaths
-	atRisk       appendsAtRisk
-	unreported   atomic.Pointer[lastAppend] // a loss; see takeLoss
-	producers    producerPool
+	forwarding forwarding
+	atRisk     appendsAtRisk
+	unreported atomic.Pointer[lastAppend] // a loss; see takeLoss
+	producers  producerPool
 
 	mu     sync.Mutex
 	owners map[place]string   // where a place was served last

@@ -153,21 +153,17 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 	if o.Limit < 0 {
 		return fmt.Errorf("consume %q: %w: Limit %d", stream, ErrConfig, o.Limit)
 	}
-	left, pause, wait := cmp.Or(o.Limit, math.MaxInt), consumePollMin, o.Follow
+	left, pause := cmp.Or(o.Limit, math.MaxInt), consumePollMin
 	for left > 0 {
 		began := time.Now()
-		batch, more, err := c.pullBatch(ctx, stream, o.Name, min(left, consumeRows), wait)
-		if wait && len(batch) == 0 && errors.Is(err, ErrInvalid) { // an older server refuses the parameter
-			wait = false
-			continue
-		}
+		batch, more, err := c.pullBatch(ctx, stream, o.Name, min(left, consumeRows), o.Follow)
 		if len(batch) > 0 {
 			last := batch[len(batch)-1].Position()
 			if err := handle(batch); err != nil {
 				return err
 			}
 			left, pause = left-len(batch), consumePollMin
-			if err = c.ackHandled(ctx, stream, o.Name, last); err == nil && (more || wait) {
+			if err = c.ackHandled(ctx, stream, o.Name, last); err == nil && (more || o.Follow) {
 				continue
 			}
 		}

@@ -54,7 +54,6 @@ func (c *Client) do(ctx context.Context, q *call) (*answer, error) {
 		var p *Problem
 		if err == nil {
 			p = problemOf(j.at, a.status, a.header, a.body)
-			blameProxy(p, q.path)
 			err = p
 		}
 		c.log.Debug("attempt failed", "op", q.op, "server", j.at, "err", err)

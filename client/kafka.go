@@ -1,11 +1,6 @@
 package client
 
 import (
-	"errors"
-	"fmt"
-	"net/http"
-	"strings"
-
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
@@ -43,13 +38,4 @@ func textOrBinary(text *string, binary []byte) []byte {
 		return binary
 	}
 	return []byte(*text)
-}
-
-// explainOffsetRefusal adds the next step if a server does not know offsetParameter.
-func explainOffsetRefusal(err error) error {
-	p, ok := errors.AsType[*Problem](err)
-	if ok && p.Status == http.StatusBadRequest && strings.Contains(p.Detail, `"`+offsetParameter+`"`) {
-		return fmt.Errorf("%w; reading from an offset needs a server of release 0.6.0 or later, so upgrade it or read the bucket directly", err)
-	}
-	return err
 }

@@ -31,9 +31,8 @@ const (
 )
 
 // MultiAppender appends to many streams in few requests. Each append has a producer, as
-// with an Appender, so retries store nothing twice. With an older server it sends one request per
-// stream. A call may have any size, and is cheapest with many rows per stream. It is not safe for
-// concurrent use.
+// with an Appender, so retries store nothing twice. A call may have any size, and is cheapest with
+// many rows per stream. It is not safe for concurrent use.
 type MultiAppender struct {
 	client  *Client
 	options AppendOptions
@@ -48,10 +47,9 @@ type MultiAppender struct {
 	own            int    // streams that got their own producer since ownSince
 	ownSince       time.Time
 
-	mu          sync.Mutex // guards the fields below while requests are in flight
-	shards      uint32     // as last reported by a server
-	owners      map[segment.Shard]string
-	unsupported map[string]bool // owners without the multi-stream route; "" is the configured URL
+	mu     sync.Mutex // guards the fields below while requests are in flight
+	shards uint32     // as last reported by a server
+	owners map[segment.Shard]string
 }
 
 // pendingAppend is one stream's rows in a call of MultiAppender.Append.
@@ -82,7 +80,7 @@ func (c *Client) NewMultiAppender(o AppendOptions) *MultiAppender {
 	return &MultiAppender{
 		producerPrefix: "m" + base64.RawURLEncoding.EncodeToString(id[:]),
 		client:         c, options: AppendOptions{Ack: o.Ack, ExactTimes: o.ExactTimes, IfLast: o.IfLast}, streams: map[string]*Appender{},
-		shards: 1, owners: map[segment.Shard]string{}, unsupported: map[string]bool{},
+		shards: 1, owners: map[segment.Shard]string{},
 	}
 }
 

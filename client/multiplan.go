@@ -74,9 +74,8 @@ func (m *MultiAppender) byOwner(appends []*pendingAppend) map[string][]*pendingA
 	groups := map[string][]*pendingAppend{}
 	for _, p := range appends {
 		p.shard = segment.ShardOf(p.to.stream, m.shards)
-		if owner := m.owners[p.shard]; !m.unsupported[owner] {
-			groups[owner] = append(groups[owner], p)
-		}
+		owner := m.owners[p.shard]
+		groups[owner] = append(groups[owner], p)
 	}
 	for _, group := range groups {
 		slices.SortFunc(group, func(p, q *pendingAppend) int { return cmp.Or(cmp.Compare(p.shard, q.shard), p.index-q.index) })

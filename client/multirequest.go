@@ -18,10 +18,7 @@ const multiPath = "/v1/rows"
 // Those that it leaves without a result, such as a lone one, are for single-stream requests.
 func (m *MultiAppender) post(ctx context.Context, r multiRequest) (moved []*pendingAppend, _ error) {
 	owner, appends := r.owner, r.appends
-	m.mu.Lock()
-	unsupported := m.unsupported[owner]
-	m.mu.Unlock()
-	if len(appends) == 1 || unsupported {
+	if len(appends) == 1 {
 		return nil, nil
 	}
 	q, err := m.request(r)
@@ -35,16 +32,8 @@ func (m *MultiAppender) post(ctx context.Context, r multiRequest) (moved []*pend
 	for _, p := range appends {
 		p.uncertain = p.uncertain || errors.Is(err, ErrUnknown) || err == nil && a.uncertain
 	}
-	if p := (*Problem)(nil); errors.As(err, &p) && ctx.Err() == nil {
-		switch p.Status {
-		case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusForbidden: // an older server, or a proxy set up for one
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			m.unsupported[owner] = true
-			return nil, nil
-		case http.StatusRequestEntityTooLarge: // a proxy's limit
-			return nil, nil
-		}
+	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusRequestEntityTooLarge && ctx.Err() == nil {
+		return nil, nil // a proxy's limit
 	}
 	if err != nil {
 		return nil, err

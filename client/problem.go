@@ -102,9 +102,6 @@ func problemOf(server string, status int, h http.Header, body []byte) *Problem {
 		p.RequestID = h.Get("X-Request-Id")
 	}
 	p.RetryAfter = retryAfter(h.Get("Retry-After"))
-	if status == http.StatusBadRequest && strings.Contains(p.Detail, "ack=mirrored: ") { // only older versions reject the level
-		p.Detail = server + " runs an older version without ack=mirrored, so nothing was appended; upgrade that writer, or use ack=shared"
-	}
 	return p
 }
 

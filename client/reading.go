@@ -24,10 +24,8 @@ type reading struct {
 	limit  int    // rows; 0: none
 	pulls  bool   // the rows behind a cursor: asked for again, they begin where they began
 
-	since, until time.Time
-	filters      bool // the server does not support time bounds, so they are applied here
-	pinned       bool // the server chose the start; see pinStart
-	published    bool // see ReadOptions.Published
+	pinned    bool // the server chose the start; see pinStart
+	published bool // see ReadOptions.Published
 
 	yield func(Row, error) bool
 	over  bool // the caller's loop ended, or the limit is met
@@ -43,7 +41,7 @@ func (r *reading) run(ctx context.Context) error {
 	for {
 		r.ask()
 		a, err := r.do(ctx, &r.q)
-		if r.filterLocally(err) || r.restartAtFork(err) || dropPublished(r.q.query, err) {
+		if r.restartAtFork(err) || dropPublished(r.q.query, err) {
 			continue
 		}
 		if p, ok := errors.AsType[*Problem](err); ok && (errors.Is(p, ErrNoStream) || errors.Is(p, ErrDeleted)) {
@@ -58,7 +56,7 @@ func (r *reading) run(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return explainOffsetRefusal(err)
+			return err
 		}
 		from := originOf(a.header)
 		if r.prefersOwner(from) && r.toOwner(from.owner, a.server) {
@@ -100,19 +98,6 @@ func (r *reading) run(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", r.q.op, context.Cause(ctx))
 		}
 	}
-}
-
-// filterLocally reports whether to retry without time bounds, which older servers refuse.
-func (r *reading) filterLocally(err error) bool {
-	var p *Problem
-	if !r.q.query.Has("since") && !r.q.query.Has("until") || r.q.query.Has("tail") || !errors.As(err, &p) || p.Status != http.StatusBadRequest {
-		return false
-	}
-	r.q.query.Del("since")
-	r.q.query.Del("until")
-	r.q.query.Del("limit")
-	r.filters = true
-	return true
 }
 
 // pinStart replaces a start relative to the end of the stream with the position that the server
@@ -205,7 +190,7 @@ func (r *reading) ask() {
 	if r.pulls && r.rows > 0 { // a reshard must not move the rest of the pull to another epoch
 		r.q.query.Set("epoch", strconv.FormatUint(uint64(r.last.Epoch), 10))
 	}
-	if r.limit > 0 && !r.pulls && !r.filters {
+	if r.limit > 0 && !r.pulls {
 		r.q.query.Set("limit", strconv.Itoa(r.limit-r.rows))
 	}
 	if r.last.Seq > 0 && !r.pulls {
@@ -283,9 +268,6 @@ func (r *reading) take(row Row) error {
 	}
 	r.last, r.moved = row, true
 	r.last.Row.Txn, r.last.Row.Payload, r.last.Kafka = nil, nil, nil
-	if t := time.Unix(0, row.Time); t.Before(r.since) || !r.until.IsZero() && !t.Before(r.until) {
-		return nil
-	}
 	r.rows++
 	if !r.yield(row, nil) || r.rows == r.limit {
 		r.over = true

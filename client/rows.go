@@ -152,7 +152,7 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 		q.query.Set(publishedParameter, "true")
 	}
 	return func(yield func(Row, error) bool) {
-		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, published: o.Published, limit: o.Limit, since: o.Since, until: o.Until, yield: yield}
+		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, published: o.Published, limit: o.Limit, yield: yield}
 		r.q.query = cloned(q.query) // each range over the rows is a read of its own
 		if err := r.run(ctx); err != nil && !r.over {
 			yield(Row{}, markIncomplete(err))

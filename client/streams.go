@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -31,10 +30,6 @@ type Stream struct {
 	Unpublished Position  `json:"unpublished,omitzero"`
 	Deleted     bool      `json:"deleted"`
 	Created     time.Time `json:"created"`
-}
-
-func (s *Stream) emptied() bool {
-	return s.Unpublished == Position{} && segment.Pos(s.Last).Less(segment.Pos(s.LiveFrom))
 }
 
 // StreamInfo is a Stream with its details.
@@ -91,8 +86,7 @@ func (c *Client) DescribeStreams(ctx context.Context, prefix string) iter.Seq2[S
 // ListOptions select the streams of ListStreams.
 type ListOptions struct {
 	Prefix string
-	// Live omits deleted and emptied streams. A server too old to filter sends them all, and the
-	// client omits those that a delete, a trim or a retention rule emptied.
+	// Live omits deleted and emptied streams.
 	Live bool
 	// Details fills in StreamInfo.Details, at one catalog query per stream.
 	Details bool
@@ -104,19 +98,15 @@ type ListOptions struct {
 // ListStreams is Streams with options.
 func (c *Client) ListStreams(ctx context.Context, o ListOptions) iter.Seq2[StreamInfo, error] {
 	return func(yield func(StreamInfo, error) bool) {
-		after, request := "", o
+		after := ""
 		for {
-			page, err := c.streamsPage(ctx, request, after)
-			if request.Live && errors.Is(err, ErrInvalid) {
-				request.Live = false // older servers refuse the parameter
-				continue
-			}
+			page, err := c.streamsPage(ctx, o, after)
 			if err != nil {
 				yield(StreamInfo{}, err)
 				return
 			}
 			for i := range page {
-				if (!o.Live || !page[i].emptied()) && !yield(page[i], nil) {
+				if !yield(page[i], nil) {
 					return
 				}
 			}
@@ -200,7 +190,6 @@ func (c *Client) Trim(ctx context.Context, stream, below string) (Trimmed, error
 // for the auditor's --gc-max-age. It works on a stream that is already deleted. It returns
 // before the rows are removed, which takes a running auditor about three read graces
 // (30 minutes by default).
-// A server too old to purge refuses the request and deletes nothing.
 func (c *Client) Purge(ctx context.Context, stream string) (Trimmed, error) {
 	return document[Trimmed](ctx, c, &call{
 		op: "purge " + strconv.Quote(stream), method: http.MethodDelete, path: "/v1/streams/" + segmentOf(stream),

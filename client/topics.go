@@ -52,9 +52,9 @@ type TopicPartition struct {
 	// Bytes is the size of the uploaded records before compression. Unpublished means that a writer may have more.
 	Bytes       int64 `json:"bytes,omitempty"`
 	Unpublished bool  `json:"unpublished,omitempty"`
-	// SentBytes is the size of the uploaded records as they were sent, which retention.bytes limits. Servers before 0.5.0 omit it.
+	// SentBytes is the size of the uploaded records as they were sent, which retention.bytes limits.
 	SentBytes int64 `json:"sent_bytes,omitempty"`
-	// StoredBytes is their size in the bucket. Release 0.5.0 and older omit it.
+	// StoredBytes is their size in the bucket.
 	StoredBytes int64 `json:"stored_bytes,omitempty"`
 }
 

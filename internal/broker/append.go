@@ -105,7 +105,7 @@ func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Re
 		},
 		Remote: func(ctx context.Context, owner string) (err error) {
 			res, err = s.peers.remote.Append(ctx, owner, s.caller, &a)
-			s.peers.noteResult(ctx, owner, true, err)
+			s.peers.noteResult(ctx, owner, err)
 			return err
 		},
 	})

@@ -203,7 +203,7 @@ func (s *Session) forwardAppends(ctx context.Context, owner string, appends []Ap
 	ctx, stop := s.peers.whileOwner(ctx, s.ChainOf(appends[0].Stream), owner)
 	defer stop()
 	results, err := s.peers.remote.AppendMany(ctx, owner, s.caller, appends)
-	s.peers.noteResult(ctx, owner, true, err)
+	s.peers.noteResult(ctx, owner, err)
 	failed, unreachable := errors.AsType[*UnreachableError](err)
 	if err == nil || Moved(err) || errors.Is(err, errors.ErrUnsupported) || unreachable && !failed.Sent {
 		return results, false

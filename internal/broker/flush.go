@@ -151,10 +151,9 @@ func (f *flushing) callOwner(ctx context.Context, owner string, rows []catalog.C
 	peer := f.peers.peer(owner)
 	peer.locked(func() { changes = peer.changes })
 	flushed, err := f.peers.remote.Flush(call, owner, f.caller)
-	f.peers.noteResult(ctx, owner, false, err)
 	if err == nil {
 		// A writer that restarted on an empty disk has the owner's address, but not its shards.
-		rows = slices.DeleteFunc(rows, func(row catalog.ChainRow) bool { return flushed == nil || slices.Contains(flushed, row.Shard) })
+		rows = slices.DeleteFunc(rows, func(row catalog.ChainRow) bool { return slices.Contains(flushed, row.Shard) })
 		if len(rows) == 0 {
 			peer.locked(func() { peer.flushed, peer.confirmed = max(peer.flushed, changes), true })
 		}

@@ -23,9 +23,7 @@ const (
 
 // peerState is what this process knows about another writer.
 type peerState struct {
-	mu         sync.Mutex
-	reached    bool
-	redirected bool // clients were sent there because it was never reached
+	mu sync.Mutex
 
 	probing  chan struct{} // closed when the probe in flight ends; nil if there is none
 	probedAt time.Time
@@ -58,19 +56,10 @@ func (s *peerState) locked(f func()) {
 // forwardedKey is the key of a record. Without from, it is the prefix of all records of an owner.
 func forwardedKey(owner, from string) string { return forwardedPrefix + owner + " " + from }
 
-// noteResponse records that an owner responded to a request, which may have changed its shard.
-func (p *peers) noteResponse(ctx context.Context, owner string, changed bool) {
-	peer := p.peer(owner)
-	peer.locked(func() { peer.reached = true })
-	if changed {
+// noteResult is noteChange unless a forwarded change failed to reach the shard's owner.
+func (p *peers) noteResult(ctx context.Context, owner string, err error) {
+	if _, failed := errors.AsType[*UnreachableError](err); !failed && !errors.Is(err, localtier.ErrNotOwner) {
 		p.noteChange(ctx, owner)
-	}
-}
-
-// noteResult is noteResponse for the result of a call to the Remote.
-func (p *peers) noteResult(ctx context.Context, owner string, changes bool, err error) {
-	if _, failed := errors.AsType[*UnreachableError](err); !failed {
-		p.noteResponse(ctx, owner, changes && !errors.Is(err, localtier.ErrNotOwner))
 	}
 }
 
@@ -103,17 +92,4 @@ func (p *peers) mayHoldForwarded(ctx context.Context, owner, self string) bool {
 	return pending || err != nil || slices.ContainsFunc(records, func(r catalog.StateRecord) bool {
 		return !confirmed || r.Key != forwardedKey(owner, self)
 	})
-}
-
-// onlyClientsReach reports whether an owner's address appears to work only for clients: a request
-// has waited for it in vain, and no writer is known to have reached it.
-func (p *peers) onlyClientsReach(ctx context.Context, owner string, waited bool) (only bool) {
-	peer := p.peer(owner)
-	if peer.locked(func() { only = !peer.reached && (waited || peer.redirected) }); !only {
-		return false
-	}
-	page, err := catalog.StateOf(p.catalog).ListState(ctx, forwardedKey(owner, ""), "", 1)
-	only = err != nil || len(page.Records) == 0
-	peer.locked(func() { peer.redirected = only })
-	return only
 }

@@ -15,7 +15,7 @@ type Remote interface {
 	// AppendMany returns a result for each append, or errors.ErrUnsupported if the owner can only take
 	// them singly. The appends have the same Ack, Key, Request and ConfirmLater.
 	AppendMany(ctx context.Context, owner string, c Caller, appends []Append) ([]AppendResult, error)
-	// Flush returns the shards that the owner published. A nil list means all that it owns.
+	// Flush returns the shards that the owner published.
 	Flush(ctx context.Context, owner string, c Caller) ([]segment.Shard, error)
 	// DeletePrefix returns errors.ErrUnsupported if the owner cannot limit a delete to its own shards.
 	DeletePrefix(ctx context.Context, owner string, c Caller, q PrefixDelete) (PrefixDeleted, error)

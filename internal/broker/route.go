@@ -17,15 +17,13 @@ type Delivery struct {
 	Chain func(*Session) segment.Chain
 	// Local serves the request in this process.
 	Local func(*Session) error
-	// Remote sends it to an owner, with the errors of a Remote. If it passes the response on by
-	// itself, it must call NoteResponse first.
+	// Remote sends it to an owner, with the errors of a Remote. If it passes the response to a change
+	// on by itself, it must call NoteChange first.
 	Remote func(ctx context.Context, owner string) error
 	// Repeatable allows sending it again after a lost response.
 	Repeatable bool
 	// Fallback tries Local when there is no reachable owner; the catalog and bucket may be enough.
 	Fallback bool
-	// Redirectable allows referring the caller to the owner as a last resort.
-	Redirectable bool
 }
 
 // Deliver runs a request here or at its shard's owner, and retries while the shard moves. Append
@@ -43,10 +41,8 @@ func (s *Session) Deliver(ctx context.Context, d Delivery) error {
 	return s.peers.deliver(ctx, s.caller, &d)
 }
 
-// NoteResponse records that an owner responded to a relayed request, which may have changed its shard.
-func (b *Broker) NoteResponse(ctx context.Context, owner string, changed bool) {
-	b.peers.noteResponse(ctx, owner, changed)
-}
+// NoteChange records that an owner responded to a relayed request that may have changed its shard.
+func (b *Broker) NoteChange(ctx context.Context, owner string) { b.peers.noteChange(ctx, owner) }
 
 func (d *Delivery) retries(failed *UnreachableError) bool {
 	return failed != nil && !failed.Redirect && (!failed.Sent || d.Repeatable)
@@ -70,10 +66,6 @@ func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
 			unanswered = failed
 		}
 		waited := !p.holds(c, owner) || time.Since(began) > s.Delays().ForBoth(2*s.opts.Hold)
-		if d.Redirectable && failed != nil && !failed.Sent && p.onlyClientsReach(ctx, owner, waited) {
-			failed.Redirect = true
-			return failed
-		}
 		if waited || wakeup.Sleep(ctx, holdPoll) != nil {
 			if errors.Is(err, localtier.ErrNotOwner) {
 				err = p.unserved(c, owner)
@@ -106,7 +98,6 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 		watched, stop := p.whileOwner(ctx, c, owner)
 		defer stop()
 		err = d.Remote(watched, owner)
-		p.noteResult(ctx, owner, false, err)
 	}
 	var failed *UnreachableError
 	if !d.Fallback || owner != "" && (!errors.As(err, &failed) || failed.Sent && !d.Repeatable) {

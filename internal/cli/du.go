@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,11 +37,7 @@ func (a *diagnoseCommands) duCommand() *cobra.Command {
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
 			var u health.Usage
-			err := c.Usage(cmd.Context(), prefix, *depth, *limit, &u)
-			if problem := new(client.Problem); errors.As(err, &problem) && problem.Status == http.StatusNotFound {
-				return fmt.Errorf("%w; du needs a server newer than 0.5.0, or --catalog and --store instead of --server", err)
-			}
-			if err != nil {
+			if err := c.Usage(cmd.Context(), prefix, *depth, *limit, &u); err != nil {
 				return err
 			}
 			if a.json {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -222,9 +221,6 @@ func TestDuThroughAServer(t *testing.T) {
 			t.Errorf("%s: status %d", query, status)
 		}
 	}
-	older := httptest.NewServer(http.NotFoundHandler())
-	defer older.Close()
-	cli(t, "", "du", "--server", older.URL).want(t, exitFailed, "--catalog")
 }
 
 func TestConsoleStorageInBrowser(t *testing.T) {

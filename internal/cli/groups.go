@@ -2,9 +2,7 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -40,9 +38,6 @@ func readLags(read func(after string, page *lagPage) error) (all []groups.Lag, _
 
 func listGroupOffsets(ctx context.Context, c *client.Client, stream string) (out []groupOffset, _ error) {
 	lags, err := readLags(func(after string, page *lagPage) error { return c.Groups(ctx, stream, after, page) })
-	if problem, ok := errors.AsType[*client.Problem](err); ok && problem.Status == http.StatusNotFound {
-		return nil, nil // an older server has no groups
-	}
 	for _, g := range lags {
 		for _, p := range g.Partitions {
 			out = append(out, groupOffset{p, g.Group, true, g.Topic, g.Members, g.Updated})

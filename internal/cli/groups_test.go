@@ -21,12 +21,7 @@ func TestGroupsInCursorList(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		body := `{"groups":[{"group":"billing","topic":"orders","partitions":[{"partition":0,"offset":40,"lag":2}]}],"next":"n"}`
-		switch q := r.URL.Query(); {
-		case q.Get("stream") == "older":
-			w.Header().Set("Content-Type", "application/problem+json")
-			w.WriteHeader(http.StatusNotFound)
-			body = `{"status":404,"code":"not-found"}`
-		case q.Get("after") == "n":
+		if r.URL.Query().Get("after") == "n" {
 			body = `{"groups":[{"group":"mailer","topic":"orders","partitions":[{"partition":0,"offset":41}]}]}`
 		}
 		_, _ = w.Write([]byte(body))
@@ -35,9 +30,6 @@ func TestGroupsInCursorList(t *testing.T) {
 	c, err := client.New(client.Config{URL: server.URL})
 	if err != nil {
 		t.Fatal(err)
-	}
-	if offsets, err := listGroupOffsets(t.Context(), c, "older"); err != nil || offsets != nil {
-		t.Errorf("from an older server: %v, %v", offsets, err)
 	}
 	offsets, err := listGroupOffsets(t.Context(), c, "")
 	if err != nil {

@@ -51,7 +51,7 @@ type prefixProtection struct {
 func (a *deleteCommands) setProtection(ctx context.Context, tg target, p prefixProtection) error {
 	return a.withTarget(ctx, tg, node.ModeWrite, func(c *client.Client) error {
 		if err := c.SetProtection(ctx, p.Prefix, p.Protected); err != nil {
-			return explainNoProtection(err)
+			return err
 		}
 		if !p.Protected {
 			return printResult(a.app, p, fmt.Sprintf("Turned off the deletion protection of prefix %q.", p.Prefix))
@@ -64,7 +64,7 @@ func (a *deleteCommands) listProtected(ctx context.Context, tg target) error {
 	return a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		prefixes, err := c.ProtectedPrefixes(ctx)
 		if err != nil {
-			return explainNoProtection(err)
+			return err
 		}
 		if a.json {
 			return a.printJSON(prefixes)
@@ -75,11 +75,4 @@ func (a *deleteCommands) listProtected(ctx context.Context, tg target) error {
 		}
 		return table(a.out, rows)
 	})
-}
-
-func explainNoProtection(err error) error {
-	if problemCode(err) == "no-such-route" {
-		return fmt.Errorf("%w; deletion protection needs a writer newer than 0.5.0", err)
-	}
-	return err
 }

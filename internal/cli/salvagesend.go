@@ -40,9 +40,9 @@ func (s *salvageSender) send(ctx context.Context, stream string, rows []segment.
 	if follows {
 		inTerm := a
 		inTerm.request.Owner = &stranded.OwnerTerm{Epoch: s.last.Epoch, Term: s.last.Term}
-		got, err = inTerm.attempt(ctx, s.owner)
+		got, err = inTerm.sendTo(ctx, s.owner)
 	}
-	if !follows || errors.Is(err, client.ErrCondition) || errors.Is(err, client.ErrInvalid) {
+	if !follows || errors.Is(err, client.ErrCondition) {
 		if err = s.confirm(ctx); err == nil {
 			got, err = a.sendTo(ctx, s.owner)
 		}
@@ -68,22 +68,7 @@ func (s *salvageSender) confirm(ctx context.Context) error {
 	return nil
 }
 
-// sendTo appends the rows, and retries with a simpler request if the owner rejects it as invalid.
-// Release 0.3.0 knows no origin, and earlier releases know no salvage request at all.
 func (a *salvagedAppend) sendTo(ctx context.Context, owner *client.Client) (client.Appended, error) {
-	got, err := a.attempt(ctx, owner)
-	withoutOrigin := a.request
-	withoutOrigin.Origin = nil
-	for _, simpler := range []stranded.SalvageRequest{withoutOrigin, {}} {
-		if errors.Is(err, client.ErrInvalid) && simpler != a.request {
-			a.request = simpler
-			got, err = a.attempt(ctx, owner)
-		}
-	}
-	return got, err
-}
-
-func (a *salvagedAppend) attempt(ctx context.Context, owner *client.Client) (client.Appended, error) {
 	o := a.options
 	o.IfLast = a.request.String()
 	return owner.Append(ctx, a.stream, a.rows, o)

@@ -48,9 +48,6 @@ func (p writerProbe) Entry(ctx context.Context, address string, caller broker.Ca
 		return e, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode == http.StatusNotFound { // an older release, which has no entry
-		return e, nil
-	}
 	if resp.StatusCode != http.StatusOK {
 		return e, fmt.Errorf("GET /v1/entry returned status %d", resp.StatusCode)
 	}

@@ -41,13 +41,13 @@ func TestReshardBeyondTheEntryPorts(t *testing.T) {
 	awaitStatus("--kafka-entry-shards 4", "--server", up.url)
 }
 
-func TestOnlyAMissingRouteMeansNoEntry(t *testing.T) {
+func TestEntryFailsUnlessTheWriterReportsIt(t *testing.T) {
 	t.Parallel()
-	for status, fails := range map[int]bool{http.StatusNotFound: false, http.StatusForbidden: true, http.StatusOK: true} {
+	for _, status := range []int{http.StatusNotFound, http.StatusForbidden, http.StatusOK} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "not JSON", status) }))
 		e, err := writerProbe{server.Client().Transport}.Entry(t.Context(), server.URL, broker.Caller{})
 		server.Close()
-		if e.ShardPorts != 0 || (err != nil) != fails {
+		if e.ShardPorts != 0 || err == nil {
 			t.Errorf("status %d: %+v, %v", status, e, err)
 		}
 	}

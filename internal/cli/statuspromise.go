@@ -10,7 +10,7 @@ import (
 
 func (a *diagnoseCommands) printPromise(report *health.Report) {
 	if report.Promise == nil {
-		return // an older server
+		return // the status is incomplete
 	}
 	if text := report.Promise.String(); text != "" {
 		fmt.Fprint(a.out, "\n", printable.Text(text))

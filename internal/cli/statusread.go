@@ -137,15 +137,6 @@ func (a *diagnoseCommands) serverStatus(ctx context.Context, tg target, objects 
 		defer cancel()
 		err := request(bounded)
 		o.Probe = false
-		if errors.Is(err, client.ErrInvalid) { // release 0.5.0 or older
-			o.Partial = false
-			err = request(bounded)
-		}
-		if errors.Is(err, client.ErrInvalid) {
-			fmt.Fprintln(a.err, "strandline: warning: this server is too old to query the other writers, so their problems are not shown")
-			o.Writers = false
-			err = request(bounded)
-		}
 		if err != nil && errors.Is(bounded.Err(), context.DeadlineExceeded) {
 			return &exitError{exitUnavailable, fmt.Errorf("the server sent no status within %v; try another --server, or --catalog and --store: %w", statusTime, err)}
 		}

@@ -28,19 +28,6 @@ func TestStatusNamesWhatHangs(t *testing.T) {
 	served.want(t, exitUnavailable, "--server")
 }
 
-func TestStatusOfAServerWithoutTheProbe(t *testing.T) {
-	t.Parallel()
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if q := r.URL.Query(); q.Has("probe") || !q.Has("writers") {
-			http.Error(w, `{"status":400,"code":"invalid-request"}`, http.StatusBadRequest)
-			return
-		}
-		_, _ = w.Write([]byte(`{"problems":[]}`))
-	}))
-	defer older.Close()
-	cli(t, "", "status", "--server", older.URL).want(t, exitOK, "Healthy.")
-}
-
 func TestIncompleteStatusFails(t *testing.T) {
 	t.Parallel()
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -104,10 +104,10 @@ func dueInTopic(ctx context.Context, c *client.Client, t *client.Topic, changed 
 	empty, unmeasured := true, false
 	for _, p := range t.Details {
 		empty = empty && p.Start == p.End && !p.Unpublished
-		unmeasured = unmeasured || bytes >= 0 && (p.Unpublished || !hasSizes(t))
-		if excess := countedBytes(p) - bytes; bytes >= 0 && excess > 0 {
+		unmeasured = unmeasured || bytes >= 0 && p.Unpublished
+		if excess := p.SentBytes - bytes; bytes >= 0 && excess > 0 {
 			due.Streams, due.Bytes = due.Streams+1, due.Bytes+excess
-			due.Rows += max(1, int64(math.Round(float64(p.Records)*float64(excess)/float64(countedBytes(p)))))
+			due.Rows += max(1, int64(math.Round(float64(p.Records)*float64(excess)/float64(p.SentBytes))))
 		}
 	}
 	switch {

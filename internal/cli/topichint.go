@@ -2,21 +2,16 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -111,48 +106,9 @@ func (t hintTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return resp, err
 	}
 	answer, _ := url.ParseQuery(resp.Header.Get(httpapi.TopicHeader)) // an invalid one counts as none
-	// An older server needs a second request, which successful reads and appends should not pay for.
-	seemsDeleted := resp.StatusCode == http.StatusOK && h.deletes()
-	misleading := resp.StatusCode == http.StatusNotFound || seemsDeleted
-	partitions, _ := strconv.ParseInt(answer.Get("partitions"), 10, 32) // releases up to 0.5.0 omit it
-	needsCount := h.asPartition && answer.Get("stream") != "" && partitions == 0
-	switch {
-	case needsCount && !h.answered.Swap(true):
-		h.show(t.askOlderServer(r, "?limit=1"))
-	case answer.Has("stream") && !h.answered.Swap(true):
+	if answer.Has("stream") && !h.answered.Swap(true) {
+		partitions, _ := strconv.ParseInt(answer.Get("partitions"), 10, 32)
 		h.show(topics.Namesake{Stream: answer.Get("stream"), Compacted: answer.Get("compacted") == "true", Partitions: int32(partitions)})
-	case misleading && !h.answered.Swap(true):
-		h.show(t.askOlderServer(r, "?limit=1"))
 	}
 	return resp, nil
-}
-
-func (h *topicHint) deletes() bool {
-	return slices.Contains([]string{"rm", "trim", "retention set"}, pathOf(h.cmd))
-}
-
-// askOlderServer describes the topic at the server of an earlier request, with the same token.
-func (t hintTransport) askOlderServer(earlier *http.Request, query string) (none topics.Namesake) {
-	const maxBytes = 1 << 20
-	ctx, cancel := context.WithTimeout(earlier.Context(), time.Second)
-	defer cancel()
-	server, _, _ := strings.Cut(earlier.URL.String(), "/v1/")
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, server+"/v1/topics/"+t.hint.name+query, http.NoBody)
-	if err != nil {
-		return none
-	}
-	req.Header["Authorization"] = earlier.Header["Authorization"]
-	resp, err := t.next.RoundTrip(req)
-	if err != nil {
-		return none
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode == http.StatusBadRequest && query != "" { // release 0.3.0 has no limit
-		return t.askOlderServer(earlier, "")
-	}
-	var described client.Topic
-	if json.NewDecoder(io.LimitReader(resp.Body, maxBytes)).Decode(&described) != nil || len(described.Details) == 0 {
-		return none
-	}
-	return topics.Namesake{Stream: described.Details[0].Stream, Partitions: int32(described.Partitions)}
 }

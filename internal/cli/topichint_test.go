@@ -2,16 +2,10 @@ package cli
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/strandline/strandline/internal/httpapi"
 )
 
 // suggested returns the arguments of the command in a note about a topic.
@@ -91,27 +85,4 @@ func TestTopicsAreShownOnlyToTheirTokens(t *testing.T) {
 		got.want(t, exitOK, "Kafka address: localhost:1\n", "external address: localhost:2\n", "entry address: localhost:3\n", "orders (1 topic, 2 partitions)")
 	}
 	as("root", "status --json").want(t, exitOK, `"topic_count"`, `"orders"`, `"localhost:3"`)
-}
-
-func TestTopicNoteWithAnOlderServer(t *testing.T) {
-	t.Parallel()
-	up := startUp(t, t.TempDir(), "--kafka", "127.0.0.1:0")
-	cli(t, "", "topics", "create", "orders", "--server", up.url).want(t, exitOK)
-	address, err := url.Parse(up.url)
-	stopOnError(t, err)
-	var lookups atomic.Int64
-	older := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		r.SetURL(address)
-		if r.Out.Header.Del(httpapi.TopicHeader); strings.HasPrefix(r.In.URL.Path, "/v1/topics") {
-			r.Out.URL.RawQuery = strings.Replace(r.Out.URL.RawQuery, "limit", "unknown", 1)
-			lookups.Add(1)
-		}
-	}})
-	defer older.Close()
-	if cli(t, "row\n", "append", "plain", "--server", older.URL).want(t, exitOK); lookups.Load() != 0 {
-		t.Error("an append made an extra request")
-	}
-	cli(t, "", "cat", "orders", "--server", older.URL).want(t, exitFailed, "cat --prefix topics/orders/")
-	cli(t, "row\n", "append", "orders", "--server", older.URL).want(t, exitOK)
-	cli(t, "", "rm", "orders", "--server", older.URL).want(t, exitOK, "topics delete orders")
 }

@@ -211,9 +211,7 @@ func (a *kafkaCommands) topicsDescribe() *cobra.Command {
 			if err := table(a.out, partitionRows(&t)); err != nil {
 				return err
 			}
-			if hasSizes(&t) {
-				a.printTopicTotal(&t)
-			}
+			a.printTopicTotal(&t)
 			if slices.ContainsFunc(t.Details, func(p client.TopicPartition) bool { return p.Leader == "" }) {
 				fmt.Fprintln(a.out, "\nKafka clients cannot use a partition without a leader. Its shard needs a running writer with --kafka; see strandline status.")
 			}
@@ -242,12 +240,10 @@ func partitionRows(t *client.Topic) [][]string {
 			rows[i+1] = append(rows[i+1], strconv.FormatInt(p.Cleaned, 10), at)
 		}
 	}
-	if hasSizes(t) {
-		rows[0] = append(rows[0], "RECORDS", "SIZE")
-		for i, p := range t.Details {
-			records, size := partitionSize(t, p)
-			rows[i+1] = append(rows[i+1], records, size)
-		}
+	rows[0] = append(rows[0], "RECORDS", "SIZE")
+	for i, p := range t.Details {
+		records, size := partitionSize(t, p)
+		rows[i+1] = append(rows[i+1], records, size)
 	}
 	if topicStoredBytes(t) > 0 {
 		rows[0] = append(rows[0], "STORED")
@@ -258,7 +254,6 @@ func partitionRows(t *client.Topic) [][]string {
 	return rows
 }
 
-// topicStoredBytes is 0 if the server is too old to report it.
 func topicStoredBytes(t *client.Topic) (bytes int64) {
 	for _, p := range t.Details {
 		bytes += p.StoredBytes
@@ -266,14 +261,8 @@ func topicStoredBytes(t *client.Topic) (bytes int64) {
 	return bytes
 }
 
-// hasSizes is false for an older server, which reports no defaults either.
-func hasSizes(t *client.Topic) bool { return t.Defaults != nil }
-
-// countedBytes returns what retention.bytes limits. On a server before 0.5.0, that is the size before compression.
-func countedBytes(p client.TopicPartition) int64 { return cmp.Or(p.SentBytes, p.Bytes) }
-
 func partitionSize(t *client.Topic, p client.TopicPartition) (records, size string) {
-	if records, size = countText(p.Records), bytesText(countedBytes(p)); p.Unpublished {
+	if records, size = countText(p.Records), bytesText(p.SentBytes); p.Unpublished {
 		size += " *"
 	}
 	if p.Start < 0 {
@@ -287,7 +276,7 @@ func partitionSize(t *client.Topic, p client.TopicPartition) (records, size stri
 func (a *kafkaCommands) printTopicTotal(t *client.Topic) {
 	var total client.TopicPartition
 	for _, p := range t.Details {
-		total.Records, total.SentBytes = total.Records+p.Records, total.SentBytes+countedBytes(p)
+		total.Records, total.SentBytes = total.Records+p.Records, total.SentBytes+p.SentBytes
 		total.Start, total.Unpublished = min(total.Start, p.Start), total.Unpublished || p.Unpublished
 	}
 	records, size := partitionSize(t, total)

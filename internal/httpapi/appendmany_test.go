@@ -35,14 +35,14 @@ func rowPerStream(streams int, payload string) map[string][]segment.Row {
 
 func TestMultiAppenderRequests(t *testing.T) {
 	for name, x := range map[string]struct {
-		streams           int
-		requests          int64 // at the configured URL, for two calls
-		lose, old, reader bool
+		streams                int
+		requests               int64 // at the configured URL, for two calls
+		lose, tooLarge, reader bool
 	}{
 		"direct":                              {streams: 1500, requests: 4},
 		"lost response":                       {streams: 20, requests: 3, lose: true},
-		"older server":                        {streams: 20, requests: 41, old: true},
-		"lost response, then an older server": {streams: 20, requests: 42, lose: true, old: true},
+		"a proxy's limit":                     {streams: 20, requests: 42, tooLarge: true},
+		"lost response, then a proxy's limit": {streams: 20, requests: 43, lose: true, tooLarge: true},
 		"another owner":                       {streams: 20, requests: 1, reader: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -53,8 +53,8 @@ func TestMultiAppenderRequests(t *testing.T) {
 				case requests.Add(1) == 1 && x.lose:
 					s.serveWriter(httptest.NewRecorder(), r)
 					panic(http.ErrAbortHandler)
-				case x.old && r.URL.Path == "/v1/rows":
-					noRoute(w, r)
+				case x.tooLarge && r.URL.Path == "/v1/rows":
+					w.WriteHeader(http.StatusRequestEntityTooLarge)
 				case x.reader:
 					s.other.Config.Handler.ServeHTTP(w, r)
 				default:

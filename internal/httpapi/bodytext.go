@@ -34,11 +34,10 @@ func asUTF8(r *http.Request, body []byte, held *room) ([]byte, error) {
 	return text, err
 }
 
-// fromGoClient reports whether a body may come from package client. Every release of it sends
+// fromGoClient reports whether a body may come from package client. It sends
 // arbitrary payloads as text/plain, each followed by a line feed.
 func fromGoClient(h http.Header, body []byte) bool {
-	return headerValue(h, "Content-Type") == "text/plain" && bytes.HasSuffix(body, []byte{'\n'}) &&
-		(h.Get(endMarkerHeader) != "" || mayBeReleasedClient(h))
+	return headerValue(h, "Content-Type") == "text/plain" && bytes.HasSuffix(body, []byte{'\n'}) && h.Get(endMarkerHeader) != ""
 }
 
 // splitsByDefault reports whether a body becomes one row per line although no format asked for that.

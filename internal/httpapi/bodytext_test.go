@@ -27,7 +27,6 @@ func TestBodyText(t *testing.T) {
 		"bytes on purpose":      {one + "?format=lines", bytesType, "", big, big[:5], ""},
 		"undeclared zstd":       {one, formType, "", string(zstd.EncodeTo(nil, []byte("a"))), "", "Content-Encoding"},
 		"client":                {one, "text/plain", endMarkerHeader + ": true", big, big[:5], ""},
-		"first client":          {one, "text/plain", goAgent, big, big[:5], ""},
 		"other Go program":      {one, "text/plain", goAgent, little, "", "invalid-request"},
 		"indented":              {one, formType, "", indented, "[| 1|]", "format=json"},
 		"indented on purpose":   {one + "?format=lines", "", "", indented, "[| 1|]", ""},

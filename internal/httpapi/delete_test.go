@@ -110,20 +110,20 @@ func TestDeleteHonoursConditions(t *testing.T) {
 	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusBadRequest, "If-Match", "If-Match", "1.2")
 }
 
-func TestConditionReachesAnOlderOwnerAsAParameter(t *testing.T) {
+func TestConditionReachesTheOwnerAsAParameter(t *testing.T) {
 	t.Parallel()
 	a, b := newPeerPair(t)
 	_, stream := nameOnShard("s", 1)
-	// Like an older server, it ignores the headers and refuses the parameter.
+	// The owner names the parameter in its refusal.
 	b.routes.Store(new(http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := checkQuery(r.URL.RawQuery, []string{"ack"}); err != nil {
 			writeProblem(w, problemOf(err))
 		}
 	}))))
-	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "too old", "If-Match", "1.9")
-	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "too old", "If-None-Match", "*")
-	a.expect("POST "+stream+"/rows?if_last=none", "x", http.StatusBadRequest, "too old")
-	a.expect("DELETE "+stream, "", http.StatusBadRequest, "too old", "If-Match", "1.9")
+	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "if_last", "If-Match", "1.9")
+	a.expect("POST "+stream+"/rows", "x", http.StatusBadRequest, "if_last", "If-None-Match", "*")
+	a.expect("POST "+stream+"/rows?if_last=none", "x", http.StatusBadRequest, "if_last")
+	a.expect("DELETE "+stream, "", http.StatusBadRequest, "if_last", "If-Match", "1.9")
 	a.expect("DELETE "+stream+"?mistyped=1", "", http.StatusBadRequest, "no such parameter")
 }
 

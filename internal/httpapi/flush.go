@@ -34,7 +34,7 @@ type flushResult struct {
 	Status string `json:"status"`
 	// Skipped shards were not confirmed, and did not have to be.
 	Skipped []segment.Shard `json:"skipped,omitempty"`
-	// Shards tells a forwarding writer what was flushed. The first release does not send it.
+	// Shards tells a forwarding writer what was flushed.
 	Shards []segment.Shard `json:"shards,omitzero"`
 	// Terms are the current terms of the selected shards, if the client prefers a full response.
 	Terms []shardTerm `json:"terms,omitempty"`

@@ -177,15 +177,7 @@ func (f *forwarding) deliver(session *broker.Session) error {
 	return session.Deliver(r.Context(), broker.Delivery{
 		Chain: func(s *broker.Session) segment.Chain { return target(s, r) },
 		Local: f.serve, Remote: f.relay, Repeatable: repeatable, Fallback: !f.appends,
-		Redirectable: !session.Automatic() && mayBeReleasedClient(r.Header),
 	})
-}
-
-// mayBeReleasedClient reports whether a request could be from the first release's client, which
-// relies on a 421 where writers advertise addresses that only clients can reach. It does not
-// identify itself, so this only ever selects that release's behaviour.
-func mayBeReleasedClient(h http.Header) bool {
-	return strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/") && h.Get(endMarkerHeader) == ""
 }
 
 // serve runs the route here. With an error, it has written no response.
@@ -234,10 +226,12 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }() // read to its end, or abandoned
-	f.server.Broker.NoteResponse(ctx, owner, f.route.Method != http.MethodGet)
+	if f.route.Method != http.MethodGet {
+		f.server.Broker.NoteChange(ctx, owner)
+	}
 	if resp.ContentLength >= 0 || resp.StatusCode == http.StatusUnauthorized {
 		body, err := readResponse(owner, resp)
-		if p := f.oldOwnerRefusal(owner, resp.StatusCode, body); p != nil {
+		if p := f.tokenRefusal(owner, resp.StatusCode, body); p != nil {
 			writeProblem(f.w, *p)
 		} else if err == nil {
 			f.writeHeader(owner, resp)

@@ -255,9 +255,8 @@ func TestOwnerThatOnlyClientsCanReach(t *testing.T) {
 		return nil, errors.New("no route to host")
 	}
 	a.skipHold()
-	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL, idempotencyHeader, "k") // as the released client sends it
-	a.expect("POST "+stream+"/rows", "x", http.StatusMisdirectedRequest, b.URL)                         // with AtMostOnce
-	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL, "User-Agent", "curl/8")
+	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL, idempotencyHeader, "k")
+	a.expect("POST "+stream+"/rows", "x", http.StatusServiceUnavailable, b.URL)
 	a.expect("POST /v1/flush", "", http.StatusOK, `"skipped":[1]`)
 }
 

@@ -362,7 +362,6 @@ func TestChangesAreRecordedWithTheToken(t *testing.T) {
 	}
 }
 
-// An older owner ignores the lines of limited tokens.
 func TestOwnerThatDoesNotKnowTheToken(t *testing.T) {
 	x := newTeams(t)
 	root, err := access.NewEntry("root", "append,read,admin", secretOf("root"))

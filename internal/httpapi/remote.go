@@ -248,21 +248,7 @@ func readResponse(owner string, resp *http.Response) ([]byte, error) {
 	if err != nil {
 		return nil, &broker.UnreachableError{Owner: owner, Cause: err, Sent: true}
 	}
-	if resp.StatusCode == http.StatusBadRequest {
-		return body, refusedLevel(owner, body)
-	}
 	return body, nil
-}
-
-// refusedLevel explains the response of an owner that predates ack=mirrored, which blames the request.
-func refusedLevel(owner string, body []byte) error {
-	var p problem
-	if json.Unmarshal(body, &p) == nil && strings.Contains(p.Detail, "ack=mirrored: ") {
-		p.Status = http.StatusBadRequest
-		p.Detail = fmt.Sprintf("the stream's owner %s runs an older version without ack=mirrored, so nothing was appended; upgrade that writer, or use ack=shared", owner)
-		return &ownerRefusal{problem: p}
-	}
-	return nil
 }
 
 // callPeer sends a request whose response is a JSON document.
@@ -285,7 +271,7 @@ func callPeer[T any](ctx context.Context, p *Remote, owner string, c peerCall) (
 	case !ok && json.Unmarshal(body, &refusal.problem) == nil && refusal.Code != "":
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // optional
 		refusal.Status, refusal.retryAfter = resp.StatusCode, time.Duration(seconds)*time.Second
-		refusal.blameOldOwner(owner)
+		refusal.explainRefusedToken(owner)
 		return out, refusal
 	}
 	return out, &broker.UnreachableError{Owner: owner, Cause: fmt.Errorf("unexpected body with status %d", resp.StatusCode), Sent: true}

@@ -134,8 +134,8 @@ func (p *Remote) AppendMany(ctx context.Context, owner string, c broker.Caller, 
 	got, err := callPeer[appendResults](ctx, p, owner, call)
 	refused, _ := errors.AsType[*ownerRefusal](err)
 	switch {
-	case refused != nil && (refused.Status == http.StatusNotFound || refused.Status == http.StatusRequestEntityTooLarge):
-		return nil, errors.ErrUnsupported // version 0.1.0 has no such route, and encoding can enlarge a body
+	case refused != nil && refused.Status == http.StatusRequestEntityTooLarge:
+		return nil, errors.ErrUnsupported // encoding can enlarge a body
 	case err != nil:
 		return nil, err
 	case len(got.Results) != len(appends):

@@ -99,14 +99,3 @@ func TestForwardedSharedAppendsHaveTheirOwnLimit(t *testing.T) {
 	<-a.served.places.sharedForwards
 	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusOK, `"last":3`)
 }
-
-func TestOlderOwnerRefusesMirroredAppends(t *testing.T) {
-	t.Parallel()
-	a, b := newPeerPair(t)
-	name, stream := nameOnShard("s", 1)
-	b.routes.Store(new(http.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		reply(w, http.StatusBadRequest, problem{Code: "bad-request", Detail: "bad request: ack=mirrored: use local or shared"})
-	}))))
-	a.expect("POST "+stream+"/rows?ack=mirrored", "x", http.StatusBadRequest, "upgrade that writer")
-	a.expect("POST /v1/rows?ack=mirrored", `{"stream":"`+name+`","rows":1}`+"\nx\n", http.StatusBadRequest, "upgrade that writer")
-}

@@ -110,11 +110,7 @@ export class Client {
   // Returns the status, with the writers' newer view of their shards merged into the chains.
   // A caller must ask for an incomplete status, because its zeros are not figures.
   async status({ mayBeIncomplete = false } = {}) {
-    const query = { objects: "false", writers: true }; // counting objects would list the bucket
-    const status = await this.json("v1/status", { ...query, partial: true }).catch((error) => {
-      if (error.body?.status !== 400) throw error;
-      return this.json("v1/status", query); // a load balancer chose a server of release 0.5.0
-    });
+    const status = await this.json("v1/status", { objects: "false", writers: true, partial: true }); // counting objects would list the bucket
     if (status.incomplete && !mayBeIncomplete) throw new Problem({ title: "The status is incomplete", detail: status.problems[0].what, status: 503 }, new Headers());
     this.waitedMs = status.silent ? WRITER_TIMEOUT_MS : 0;
     const owned = new Map(status.shards.map((s) => [`${s.epoch}.${s.shard}.${s.term}`, s]));

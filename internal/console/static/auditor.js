@@ -1,4 +1,4 @@
-import { activity, recentWork } from "./activity.js";
+import { activity } from "./activity.js";
 import { badge, card, code, h, list, note, pager, table } from "./dom.js";
 import { bytes, count, number, relative } from "./format.js";
 
@@ -130,7 +130,7 @@ function eventRow(event, status) {
 export function auditor(page) {
   return [h("h1", {}, "Auditor"), page.poll(async () => {
     const { before } = page.params;
-    const [status, { events, next }, work] = await Promise.all([page.api.status(), page.api.json("v1/events", { before, limit: 25 }), recentWork(page.api)]);
+    const [status, { events, next }, work] = await Promise.all([page.api.status(), page.api.json("v1/events", { before, limit: 25 }), page.api.json("v1/activity")]);
     return [
       !before && [h("div", { class: "columns" }, blockers(status), activity("Recent compactions and deletes", [...work.deletes, ...work.compactions], status.time)), backlog(status)],
       card("Events", table(["When", "Kind", "Event"], events.map((e) => eventRow(e, status)), "No events recorded."),

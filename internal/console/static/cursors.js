@@ -55,9 +55,6 @@ function transactionTable(open) {
     note(`${number(open.length)} open, oldest first. Readers of committed records wait for them. See `, code("strandline transactions"), "."));
 }
 
-// A server of an older release, behind the same load balancer, lacks the route.
-const openTransactions = (api) => api.json("v1/transactions").catch((error) => (error.body?.code === "no-such-route" ? [] : Promise.reject(error)));
-
 export function cursors(page) {
   const { params } = page;
   const [lags, box] = [new LagHistory(), h("div")];
@@ -80,5 +77,5 @@ export function cursors(page) {
   return [h("h1", {}, "Cursors"), tiles(state, h("div", { class: "wide" }, totalLagTile(page))),
     card(null, h("div", { class: "toolbar" }, filterField("Filter by cursor or stream", page, "cursors", draw)), box),
     !page.limited && page.poll(async () => shardConsumers(await page.api.status()), []),
-    !page.limited && page.poll(async () => transactionTable(await openTransactions(page.api)), [])];
+    !page.limited && page.poll(async () => transactionTable(await page.api.json("v1/transactions")), [])];
 }

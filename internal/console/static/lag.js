@@ -40,9 +40,7 @@ function lagPoller(api, filter) {
 export function totalLagTile(page) {
   const poll = lagPoller(page.api);
   return page.pollSlowly(async () => {
-    // A server of an older release, behind the same load balancer, lacks the route.
-    const lag = await poll().catch((error) => (error.body?.code === "no-such-route" ? null : Promise.reject(error)));
-    if (!lag) return tile("Total lag", "–", "Unknown to this server");
+    const lag = await poll();
     return tile("Total lag", lagText(lag.total, "record"),
       [`${lagText(lag.groups)} in `, link("groups", "groups"), `, ${lagText(lag.cursors)} in `, link("cursors", "cursors")],
       timeChart(lag.points, lag.now, "records", number));

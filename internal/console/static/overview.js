@@ -55,7 +55,7 @@ function health(status, servers) {
       status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]));
 }
 
-// Behind a load balancer, the status can come from an older server, which reports no promise.
+// An incomplete status has no promise.
 function durability({ promise }) {
   if (!promise) return null;
   if (promise.met) return card("Durability", note(promise.note ?? "By default, a row is stored in two places before it is acknowledged."));

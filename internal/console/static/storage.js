@@ -1,4 +1,4 @@
-import { activity, recentWork } from "./activity.js";
+import { activity } from "./activity.js";
 import { badge, card, h, link, list, note, pager, svg, table, tile, tiles } from "./dom.js";
 import { bytes, count, number, relative, sentence } from "./format.js";
 import { storedBytes } from "./usage.js";
@@ -56,7 +56,7 @@ export function storage(page, role) {
   return [
     top,
     page.poll(async () => {
-      const [status, usage, work] = await Promise.all([page.api.status(), page.api.json("v1/storage"), recentWork(page.api)]);
+      const [status, usage, work] = await Promise.all([page.api.status(), page.api.json("v1/storage"), page.api.json("v1/activity")]);
       return [activity("Recent deletes", work.deletes, status.time), shards(page, status, usage)];
     }),
     page.poll(async () => {

@@ -13,8 +13,7 @@ import (
 // Liveness is a writer's response to a check that needs neither the catalog nor the bucket.
 type Liveness struct {
 	// Run identifies the process of an automatic writer.
-	Run string
-	// Dependencies is zero for release 0.5.0 and older.
+	Run          string
 	Dependencies Dependencies
 }
 

@@ -18,7 +18,7 @@ type Report struct {
 	*Status
 	// Problems is empty if the deployment is healthy.
 	Problems []Problem `json:"problems"`
-	// Promise is nil in the response of an older server, and if the status is incomplete.
+	// Promise is nil if the status is incomplete.
 	Promise *Promise `json:"promise,omitempty"`
 	// Server is the process that made the report, if it has an address.
 	Server *Server `json:"server,omitempty"`
