@@ -3,38 +3,19 @@ package orphan
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
-// Deleter is the hand that deletes. Its dry form deletes nothing and records what
-// would go, and why the rest stays; whoever holds it changes nothing in the
-// catalog either. It is safe for concurrent use.
+// Deleter is the hand that deletes. It is safe for concurrent use.
 type Deleter struct {
 	classes objstore.Classes
-	dry     bool
 	gate    catalog.Gate                                   // nil: open
 	ask     func(ctx context.Context) error                // nil: deletes may go on
 	confirm func(ctx context.Context, keys []string) error // nil: deletes go through gate
-
-	mu    sync.Mutex // lines
-	lines []Line
 }
-
-// Line is one decision of a dry run.
-type Line struct {
-	Key    string        `json:"key"`
-	Class  segment.Class `json:"class,omitempty"`
-	Goes   bool          `json:"goes"`
-	Reason string        `json:"reason"`
-}
-
-// maxLines bounds what a dry run remembers.
-const maxLines = 100_000
 
 // NewDeleter deletes from the buckets of each class.
 func NewDeleter(classes objstore.Classes) *Deleter { return &Deleter{classes: classes} }
@@ -61,12 +42,6 @@ func (d *Deleter) Through(ctx context.Context, act func(ctx context.Context) err
 	}
 	return d.gate(ctx, act)
 }
-
-// NewDryRun records and deletes nothing.
-func NewDryRun(classes objstore.Classes) *Deleter { return &Deleter{classes: classes, dry: true} }
-
-// Dry says whether this is the dry form.
-func (d *Deleter) Dry() bool { return d.dry }
 
 // Slots deletes slots from every bucket of class: a key is gone when it is gone
 // everywhere, and absence is fine. There is one result for each key, in order. The
@@ -103,9 +78,6 @@ func (d *Deleter) MirrorKeys(ctx context.Context, keys []string) ([]objstore.Del
 }
 
 func (d *Deleter) keys(ctx context.Context, class segment.Class, keys []string) (results []objstore.DeleteResult, err error) {
-	if d.dry {
-		return nil, fmt.Errorf("%w: a dry run deletes nothing", objstore.ErrInvalid)
-	}
 	set, err := d.classes.Set(string(class))
 	if err != nil {
 		return nil, err
@@ -125,32 +97,4 @@ func (d *Deleter) keys(ctx context.Context, class segment.Class, keys []string) 
 		err = send(ctx)
 	}
 	return results, err
-}
-
-// WouldGo records that a key would be deleted.
-func (d *Deleter) WouldGo(class segment.Class, key, reason string) {
-	d.record(Line{Key: key, Class: class, Goes: true, Reason: reason})
-}
-
-// Stays records why a key is kept; only the dry form remembers it.
-func (d *Deleter) Stays(class segment.Class, key, reason string) {
-	d.record(Line{Key: key, Class: class, Reason: reason})
-}
-
-func (d *Deleter) record(l Line) {
-	if !d.dry {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.lines) < maxLines {
-		d.lines = append(d.lines, l)
-	}
-}
-
-// Lines is what a dry run decided so far, at most 100,000 lines.
-func (d *Deleter) Lines() []Line {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.Clone(d.lines)
 }

@@ -23,12 +23,11 @@ const (
 	NoIntent   Outcome = "no intent"
 	TooYoung   Outcome = "too young"   // left due when its age and deadline allow
 	ArmedSince Outcome = "armed since" // announced again during the run; left due as that says
-	WouldJudge Outcome = "would judge" // dry run
 )
 
 // Kept says whether the outcome leaves an object where it is.
 func (o Outcome) Kept() bool {
-	return o == IsNamed || o == TooYoung || o == ArmedSince || o == WouldJudge
+	return o == IsNamed || o == TooYoung || o == ArmedSince
 }
 
 // Catalog is what the judge needs of the catalog.
@@ -36,9 +35,7 @@ type Catalog interface {
 	IntentCondemner
 	IntentBurner
 	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
 	Intent(ctx context.Context, key string) (catalog.Intent, error)
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
 	RemoveIntent(ctx context.Context, key string) (bool, error)
 	Resolve(ctx context.Context, m catalog.MarkerRef) error
 	Postpone(ctx context.Context, m catalog.MarkerRef, in time.Duration, cause string) error
@@ -74,8 +71,6 @@ func (j *Judge) RunOnce(ctx context.Context, m catalog.Marker) (Report, error) {
 		return Report{Outcome: NoIntent}, j.cat.Resolve(ctx, m.MarkerRef)
 	case err != nil:
 		return Report{}, fmt.Errorf("judge %s: %w", m.ID, err)
-	case j.del.Dry():
-		return j.dryRun(ctx, m, intent)
 	case intent.State == catalog.IntentBurned:
 		return j.lastLook(ctx, m, intent)
 	}
@@ -186,48 +181,6 @@ func (j *Judge) lastLook(ctx context.Context, m catalog.Marker, intent catalog.I
 
 // burnedRight is the right that a burned row is: no commit names its key again.
 func burnedRight(intent catalog.Intent) Right { return Right{key: intent.Key, class: intent.Class} }
-
-// dryRun tells what RunOnce would do; it changes nothing.
-func (j *Judge) dryRun(ctx context.Context, m catalog.Marker, intent catalog.Intent) (Report, error) {
-	now, err := j.cat.Now(ctx)
-	if err != nil {
-		return Report{}, err
-	}
-	settings, err := j.cat.Settings(ctx)
-	if err != nil {
-		return Report{}, err
-	}
-	refs, err := j.cat.Liveness(ctx, m.ID)
-	if err != nil {
-		return Report{}, err
-	}
-	outcome, reason := plan(now, settings, intent, len(refs))
-	if outcome == WouldJudge {
-		j.del.WouldGo(intent.Class, intent.Key, reason)
-	} else {
-		j.del.Stays(intent.Class, intent.Key, reason)
-	}
-	return Report{Outcome: outcome}, nil
-}
-
-// plan is the judge's decision on what was seen. It is pure; in a wet run the
-// catalog takes the same decision within the condemning transaction.
-func plan(now time.Time, s catalog.Settings, intent catalog.Intent, refs int) (Outcome, string) {
-	grace := s.OrphanGrace.Deleting(now, catalog.DefaultOrphanGrace)
-	switch {
-	case intent.State == catalog.IntentBurned && lookDue(now, intent) > 0:
-		return TooYoung, "tombstoned; its final check is not due"
-	case intent.State != catalog.IntentStanding:
-		return WouldJudge, "its intent is " + string(intent.State)
-	case refs > 0:
-		return IsNamed, "a ref points to it"
-	case now.Before(intent.Announced.Add(grace)):
-		return TooYoung, "its intent is younger than the orphan grace"
-	case now.Before(intent.Deadline):
-		return TooYoung, "its job's deadline has not passed"
-	}
-	return WouldJudge, "it is unreferenced and its job has ended"
-}
 
 // settled says whether key is one that this package may let die.
 func settled(key string) bool {

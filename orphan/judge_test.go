@@ -279,27 +279,6 @@ func TestBurnedKeyStaysWhileItCanBeDerived(t *testing.T) {
 	}
 }
 
-func TestJudgeDryRun(t *testing.T) {
-	x := newTier(t)
-	job(x, key, time.Minute)
-	put(x, key, "orphan")
-	x.Clock.Advance(audittest.OrphanGrace)
-	del := orphan.NewDryRun(x.Classes)
-	rep, err := one(x, orphan.NewJudge(x.DB, x.Classes, del))
-	x.Must(err)
-	if lines := del.Lines(); rep.Outcome != orphan.WouldJudge || len(lines) != 1 || !lines[0].Goes || lines[0].Key != key {
-		t.Fatalf("%+v, lines %+v", rep, lines)
-	}
-	if in := x.Intents(); in[0].State != catalog.IntentStanding || !slices.Contains(x.Keys(), key) {
-		t.Fatal("a dry run changed something")
-	}
-	if _, err := del.Slots(t.Context(), segment.ClassStandard, []string{segment.SlotKey(x.Chain, 1)}); err == nil {
-		t.Fatal("a dry Deleter deleted")
-	}
-	x.Clock.Advance(time.Minute)
-	x.RunDry()
-}
-
 // A settled key has one way to die: no Deleter takes it without a Right.
 func TestDeleterTakesSettledKeysByRightOnly(t *testing.T) {
 	x := newTier(t)

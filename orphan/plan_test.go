@@ -6,39 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
 )
-
-func TestPlanJudgesOnlyWhatIsOldAndOver(t *testing.T) {
-	now := time.Unix(100_000, 0)
-	s := catalog.Settings{OrphanGrace: catalog.Margin{Seeded: true, Value: time.Hour}}
-	old := catalog.Intent{State: catalog.IntentStanding, Announced: now.Add(-time.Hour), Deadline: now}
-	for name, c := range map[string]struct {
-		change func(*catalog.Intent)
-		refs   int
-		want   Outcome
-	}{
-		"old, its job over":             {func(*catalog.Intent) {}, 0, WouldJudge},
-		"a second too young":            {func(i *catalog.Intent) { i.Announced = i.Announced.Add(time.Second) }, 0, TooYoung},
-		"K2: its job may still publish": {func(i *catalog.Intent) { i.Deadline = now.Add(1) }, 0, TooYoung},
-		"a ref names it":                {func(*catalog.Intent) {}, 1, IsNamed},
-		"condemned before":              {func(i *catalog.Intent) { i.State = catalog.IntentCondemned }, 0, WouldJudge},
-		"burned a day ago":              {func(i *catalog.Intent) { i.State, i.Changed = catalog.IntentBurned, now.Add(-catalog.BurnDelay) }, 0, WouldJudge},
-		"burned just now":               {func(i *catalog.Intent) { i.State, i.Changed = catalog.IntentBurned, now }, 0, TooYoung},
-	} {
-		in := old
-		c.change(&in)
-		if got, reason := plan(now, s, in, c.refs); got != c.want || reason == "" {
-			t.Errorf("%s: %s (%q), want %s", name, got, reason, c.want)
-		}
-	}
-	if got, _ := plan(now, catalog.Settings{}, old, 0); got != WouldJudge {
-		t.Errorf("a grace that nobody seeded is the default of an hour: %s", got)
-	}
-}
 
 // uploadStore is a bucket of uploads whose aborts misbehave.
 type uploadStore struct {

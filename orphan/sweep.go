@@ -29,13 +29,12 @@ type SweepCatalog interface {
 type Sweeper struct {
 	cat     SweepCatalog
 	classes objstore.Classes
-	del     *Deleter
 	reclaim bool
 }
 
-// NewSweeper wires a sweeper; del only says whether this is a dry run.
-func NewSweeper(cat SweepCatalog, classes objstore.Classes, del *Deleter, reclaim bool) *Sweeper {
-	return &Sweeper{cat: cat, classes: classes, del: del, reclaim: reclaim}
+// NewSweeper wires a sweeper.
+func NewSweeper(cat SweepCatalog, classes objstore.Classes, reclaim bool) *Sweeper {
+	return &Sweeper{cat: cat, classes: classes, reclaim: reclaim}
 }
 
 // Found is a key of which the sweep has something to say.
@@ -159,24 +158,15 @@ func (s *Sweeper) seeUploads(ctx context.Context, store *objstore.Store, seen vi
 func (s *Sweeper) act(ctx context.Context, aborts []strayUpload, orphans []strayKey, r *SweepReport) error {
 	var errs []error
 	for _, u := range aborts {
-		if s.del.Dry() {
-			s.del.WouldGo("", u.Key, "an untracked unfinished upload older than the orphan grace")
-			continue
-		}
 		errs = append(errs, abortOne(ctx, u.store, u.Key, u.ID, &r.Aborts))
 	}
 	for _, o := range orphans {
 		if strings.HasPrefix(o.key, segment.MirrorPrefix) {
 			// The auditor's orphan check deletes it unless it is in use.
-			if s.del.Dry() {
-				s.del.Stays(o.class, o.key, "a mirror key older than the orphan grace: the sweep schedules its orphan check")
-			} else {
-				errs = append(errs, s.cat.Arm(ctx, catalog.DutyOrphan, o.key, o.class, 0))
-			}
+			errs = append(errs, s.cat.Arm(ctx, catalog.DutyOrphan, o.key, o.class, 0))
 			continue
 		}
-		if s.del.Dry() || !s.reclaim {
-			s.del.Stays(o.class, o.key, "not tracked by the catalog: pass --sweep to delete it")
+		if !s.reclaim {
 			continue
 		}
 		// Crash here: the rest is found by the next sweep.

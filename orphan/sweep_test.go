@@ -17,7 +17,7 @@ import (
 )
 
 func sweeper(x *audittest.Tier, reclaim bool) *orphan.Sweeper {
-	return orphan.NewSweeper(x.DB, x.Classes, orphan.NewDeleter(x.Classes), reclaim)
+	return orphan.NewSweeper(x.DB, x.Classes, reclaim)
 }
 
 // littered is a tier with something of every shape, old enough to be judged.
@@ -130,7 +130,7 @@ func TestK16SweepWithAnErrorActsOnNothing(t *testing.T) {
 			f.Start()
 			store := f.Store(x)
 			classes := objstore.Classes{string(segment.ClassStandard): {store}}
-			_, err := orphan.NewSweeper(f.Catalog(x), classes, orphan.NewDeleter(classes), true).RunOnce(t.Context())
+			_, err := orphan.NewSweeper(f.Catalog(x), classes, true).RunOnce(t.Context())
 			if f.Hit() == "" || err == nil || !errors.Is(err, objstore.ErrUnavailable) && !errors.Is(err, catalog.ErrUnavailable) {
 				t.Fatalf("%v (hit %q)", err, f.Hit())
 			}

@@ -38,7 +38,7 @@ func gatedRooms(x *audittest.Tier, store *objstore.Store, cat catalog.Catalog, g
 		Tier: x, cat: cat, store: store,
 		reaper:  reap.New(cat, classes, del, probe.DefaultGCLeast),
 		trimmer: reap.NewTrimmer(cat, classes, del, 1<<30),
-		walker:  reap.NewWalker(cat, classes, del),
+		walker:  reap.NewWalker(cat, classes),
 		reclaim: reap.NewReclaimer(cat, classes, del),
 	}
 }

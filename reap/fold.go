@@ -105,10 +105,7 @@ func planFold(records []trimRecordAt, old time.Time) (replaced []string, loose i
 }
 
 func (t *Trimmer) deleteRecords(ctx context.Context, at place, keys []string) (int, error) {
-	if len(keys) == 0 || t.del.Dry() {
-		for _, key := range keys {
-			t.del.WouldGo(at.class, key, "a snapshot of the trim journal replaced it a grace ago")
-		}
+	if len(keys) == 0 {
 		return 0, nil
 	}
 	results, err := t.del.TrimRecords(ctx, at.class, keys)
@@ -123,9 +120,6 @@ func (t *Trimmer) deleteRecords(ctx context.Context, at place, keys []string) (i
 
 // putSnapshot creates the snapshot at its number, or not at all.
 func (t *Trimmer) putSnapshot(ctx context.Context, store *objstore.Store, chain segment.Chain, snapshot *segment.TrimRecord) (written bool, err error) {
-	if t.del.Dry() {
-		return false, nil
-	}
 	row, err := t.cat.Chain(ctx, chain)
 	if err != nil {
 		return false, err

@@ -73,9 +73,6 @@ func (t *Trimmer) openJournal(ctx context.Context, chain segment.Chain) (j *trim
 // advancePastListed marks the listed numbers as used, in case a record's writer failed to. Otherwise
 // a new record could get the key of a deleted one, and a delayed delete would then remove it.
 func (t *Trimmer) advancePastListed(ctx context.Context, j *trimJournal) error {
-	if t.del.Dry() {
-		return nil
-	}
 	row, err := t.cat.Chain(ctx, j.chain)
 	if err != nil {
 		return err
@@ -150,9 +147,6 @@ func (j *trimJournal) merge(ctx context.Context, after string) (_ []segment.Stre
 // merge, and then deletes the listed ones. No new record is marked as a snapshot, because a
 // released auditor would delete the parts before it.
 func (t *Trimmer) rewriteJournal(ctx context.Context, j *trimJournal, streams []segment.StreamTrim, more bool) (deleted int, err error) {
-	if t.del.Dry() {
-		return 0, nil
-	}
 	for {
 		var after string
 		if more {

@@ -60,7 +60,7 @@ func TestWalkDoesNotRelyOnTheKeyOfADeletedRecord(t *testing.T) {
 	_, err := x.DB.DeleteStream(t.Context(), "s")
 	x.Must(err)
 	cat := &staleNumber{WalkCatalog: x.DB}
-	for _, result := range reap.NewWalker(cat, x.Classes, orphan.NewDeleter(x.Classes)).RunOnce(t.Context(), x.Markers(catalog.DutyTeardown)) {
+	for _, result := range reap.NewWalker(cat, x.Classes).RunOnce(t.Context(), x.Markers(catalog.DutyTeardown)) {
 		x.Must(result.Err)
 	}
 	_, err = x.Store.Delete(t.Context(), []string{segment.TrimKey(x.Chain, cat.used)})

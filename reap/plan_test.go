@@ -16,22 +16,19 @@ import (
 func TestPlanReapDeletesOnlyConfirmedAllDead(t *testing.T) {
 	for _, v := range []probe.Verdict{probe.Stand, probe.GCWorthy, probe.Reapable, probe.Gone, "unheard of"} {
 		for _, confirmed := range []bool{false, true} {
-			a, reason := planReap(v, confirmed)
+			a := planReap(v, confirmed)
 			if (a == doCondemn) != (v == probe.Reapable && confirmed) {
 				t.Errorf("%s, confirmed %v: action %d", v, confirmed, a)
 			}
-			if reason == "" {
-				t.Errorf("%s, confirmed %v: no reason", v, confirmed)
-			}
 		}
 	}
-	if a, _ := planReap(probe.Reapable, false); a != doConfirm {
+	if a := planReap(probe.Reapable, false); a != doConfirm {
 		t.Errorf("all dead, unconfirmed: action %d, want confirm", a)
 	}
-	if a, _ := planReap(probe.GCWorthy, true); a != doGC {
+	if a := planReap(probe.GCWorthy, true); a != doGC {
 		t.Errorf("gc-worthy: action %d", a)
 	}
-	if a, _ := planReap(probe.Gone, true); a != doBury {
+	if a := planReap(probe.Gone, true); a != doBury {
 		t.Errorf("gone: action %d", a)
 	}
 }
@@ -66,12 +63,12 @@ func TestPlanTrim(t *testing.T) {
 		"a row below trimmed":        {plan: catalog.TrimPlan{Chain: chainAt(2, 3, 5, 9), Due: true, Slots: slotsOf(1, 2)}, err: catalog.ErrCorrupt},
 	} {
 		t.Run(name, func(t *testing.T) {
-			right, why, err := planTrim(c.plan)
+			right, due, err := planTrim(c.plan)
 			switch {
 			case c.err == nil && err != nil, c.err != nil && err == nil, c.err != nil && !errors.Is(c.err, errAny) && !errors.Is(err, c.err):
 				t.Fatalf("error %v, want %v", err, c.err)
-			case c.kept != (why != ""):
-				t.Fatalf("reason %q, kept %v", why, c.kept)
+			case due != (!c.kept && c.err == nil):
+				t.Fatalf("due %v, kept %v", due, c.kept)
 			case right.from != c.from || right.to != c.to:
 				t.Fatalf("[%d, %d), want [%d, %d)", right.from, right.to, c.from, c.to)
 			}

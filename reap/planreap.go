@@ -13,19 +13,19 @@ const (
 	doBury
 )
 
-// planReap is the decision of the two-phase reap. It is pure; reason is what a dry
-// run prints. Only a confirmed marker's all-dead verdict deletes: the first
+// planReap is the decision of the two-phase reap. It is pure.
+// Only a confirmed marker's all-dead verdict deletes: the first
 // all-dead look made it confirmed, a grace ago.
-func planReap(v probe.Verdict, confirmed bool) (action, string) {
+func planReap(v probe.Verdict, confirmed bool) action {
 	switch {
 	case v == probe.Gone:
-		return doBury, "the object does not exist"
+		return doBury
 	case v == probe.Reapable && confirmed:
-		return doCondemn, "it has had no live rows for a full grace period"
+		return doCondemn
 	case v == probe.Reapable:
-		return doConfirm, "it has no live rows; its grace period starts now"
+		return doConfirm
 	case v == probe.GCWorthy:
-		return doGC, "it has live rows, and enough dead ones for a rewrite"
+		return doGC
 	}
-	return doResolve, "it has live rows"
+	return doResolve
 }

@@ -33,28 +33,26 @@ func (e *NamedError) Error() string {
 		e.Ref.Key, e.Ref.Stream, e.Ref.FirstPos(), e.Ref.LastPos())
 }
 
-// planTrim decides which condemned slots go. It is pure; why says what keeps them
-// if none does. The catalog holds the same against its rows again in AdvanceTrim.
-func planTrim(p catalog.TrimPlan) (right slotRight, why string, err error) {
+// planTrim decides which condemned slots go. It is pure; due is false if
+// none does. The catalog holds the same against its rows again in AdvanceTrim.
+func planTrim(p catalog.TrimPlan) (right slotRight, due bool, err error) {
 	c := &p.Chain
 	switch {
-	case c.Condemned == c.Trimmed:
-		return slotRight{}, "no slot is marked for deletion", nil
-	case !p.Due:
-		return slotRight{}, "marked for deletion at " + c.CondemnedAt.UTC().Format("15:04:05.000") + ", waiting for its grace period", nil
+	case c.Condemned == c.Trimmed, !p.Due:
+		return slotRight{}, false, nil
 	case len(p.Named) > 0:
-		return slotRight{}, "", &NamedError{Ref: p.Named[0]}
+		return slotRight{}, false, &NamedError{Ref: p.Named[0]}
 	case len(p.Slots) == 0:
-		return slotRight{}, "", fmt.Errorf("%w: chain %s has no slot rows in [%d, %d): run fsck", catalog.ErrCorrupt, c.Chain, c.Trimmed, c.Condemned)
+		return slotRight{}, false, fmt.Errorf("%w: chain %s has no slot rows in [%d, %d): run fsck", catalog.ErrCorrupt, c.Chain, c.Trimmed, c.Condemned)
 	}
 	next := c.Trimmed
 	for i := range p.Slots {
 		if p.Slots[i].ID != next || next >= c.Condemned {
-			return slotRight{}, "", fmt.Errorf("%w: chain %s: slot row %d where %d was expected: run fsck", catalog.ErrCorrupt, c.Chain, p.Slots[i].ID, next)
+			return slotRight{}, false, fmt.Errorf("%w: chain %s: slot row %d where %d was expected: run fsck", catalog.ErrCorrupt, c.Chain, p.Slots[i].ID, next)
 		}
 		next++
 	}
-	return slotRight{chain: c.Chain, from: c.Trimmed, to: next}, "", nil
+	return slotRight{chain: c.Chain, from: c.Trimmed, to: next}, true, nil
 }
 
 type conclusion int

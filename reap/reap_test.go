@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
@@ -333,28 +332,6 @@ func TestGoneWithoutAnExplanationIsRecorded(t *testing.T) {
 	}
 	x.RunDry()
 	x.MustBeClean()
-}
-
-// A dry run changes nothing and says what would go and why the rest stays.
-func TestReapDryRun(t *testing.T) {
-	x := settled(t, "s", "t")
-	confirmed(x, "s")
-	x.Must(x.DB.Arm(t.Context(), catalog.DutyReapCheck, segment.StreamKey("t", 1, 21, 0), segment.ClassStandard, 0))
-	del := orphan.NewDryRun(x.Classes)
-	ms := plain(x).take(catalog.DutyReapCheck)
-	reap.New(x.DB, x.Classes, del, probe.DefaultGCLeast).RunOnce(t.Context(), ms)
-	lines := del.Lines()
-	if len(lines) != 2 {
-		t.Fatalf("lines %+v, want two", lines)
-	}
-	for _, l := range lines {
-		if l.Goes != strings.Contains(l.Key, "/s/") || l.Reason == "" {
-			t.Errorf("%+v", l)
-		}
-	}
-	if len(x.Settled()) != 2 || len(x.Intents()) != 0 || len(x.Markers(catalog.DutyReapCheck)) != 2 {
-		t.Fatal("a dry run changed something")
-	}
 }
 
 func TestSweepReapEveryCallFails(t *testing.T) {

@@ -29,8 +29,6 @@ const (
 	ArmedSince Outcome = "armed since" // an arm during the run; stays due
 	Refused    Outcome = "refused"     // the condemn found it named or announced; looked at again
 	Dropped    Outcome = "dropped"     // named between condemn and delete: recorded, kept (K4)
-	WouldReap  Outcome = "would reap"  // dry run
-	Kept       Outcome = "kept"        // dry run, with its reason
 )
 
 // Catalog is what the two-phase reap needs of the catalog.
@@ -66,7 +64,7 @@ const (
 // Reaper runs reap-checks.
 type Reaper struct {
 	// AfterProbes, if set, gets the results of a pass before any marker is resolved. Setting
-	// a result's Err keeps its marker and its object. A dry run does not call it.
+	// a result's Err keeps its marker and its object.
 	AfterProbes func(ctx context.Context, results []Result)
 
 	cat     Catalog
@@ -94,7 +92,7 @@ func (r *Reaper) RunOnce(ctx context.Context, markers []catalog.Marker) []Result
 		}
 		return results
 	}
-	if r.AfterProbes != nil && !r.del.Dry() {
+	if r.AfterProbes != nil {
 		r.AfterProbes(ctx, results)
 	}
 	var spool spool
@@ -165,13 +163,8 @@ func refsFault(results []Result) error {
 
 // act executes the plan for one marker; deletes only spool.
 func (r *Reaper) act(ctx context.Context, res *Result, sp *spool) {
-	a, reason := planReap(res.Verdict, res.Marker.Confirmed)
-	if r.del.Dry() {
-		r.tell(res, a, reason)
-		return
-	}
 	m := res.Marker
-	switch a {
+	switch planReap(res.Verdict, m.Confirmed) {
 	case doResolve:
 		res.Outcome, res.Err = Stands, r.cat.Resolve(ctx, m.MarkerRef)
 	case doGC:
@@ -192,15 +185,4 @@ func (r *Reaper) armGC(ctx context.Context, m catalog.Marker) error {
 		return err
 	}
 	return r.cat.Resolve(ctx, m.MarkerRef)
-}
-
-// tell is the dry run of act.
-func (r *Reaper) tell(res *Result, a action, reason string) {
-	if a == doCondemn {
-		res.Outcome = WouldReap
-		r.del.WouldGo(res.Marker.Class, res.Marker.ID, reason)
-		return
-	}
-	res.Outcome = Kept
-	r.del.Stays(res.Marker.Class, res.Marker.ID, reason)
 }

@@ -18,7 +18,6 @@ type ReclaimOutcome string
 // The outcomes.
 const (
 	ReclaimDone ReclaimOutcome = "done" // no ref wholly below the watermark is left; resolved
-	ReclaimDry  ReclaimOutcome = "dry run"
 )
 
 // ReclaimReport is one run of a chain's reclaim.
@@ -51,7 +50,7 @@ type Reclaimer struct {
 	page    int
 }
 
-// NewReclaimer wires a reclaimer; of del it needs the gate, and whether this is a dry run.
+// NewReclaimer wires a reclaimer; of del it needs the gate.
 func NewReclaimer(cat ReclaimCatalog, classes objstore.Classes, del *orphan.Deleter) *Reclaimer {
 	return &Reclaimer{cat: cat, classes: classes, del: del, page: walkPage}
 }
@@ -75,9 +74,6 @@ func (r *Reclaimer) RunOnce(ctx context.Context, m catalog.Marker) (ReclaimRepor
 		return rep, err
 	}
 	rep.Watermark = row.WatermarkSeq
-	if r.del.Dry() {
-		return rep, r.dryRun(ctx, at, &rep)
-	}
 	for _, step := range []func(context.Context, place, *ReclaimReport) error{r.writeHead, r.retire, r.straddling, r.armTrim} {
 		if err := step(ctx, at, &rep); err != nil {
 			return rep, fmt.Errorf("reclaim %s: %w", chain, err)
@@ -176,24 +172,4 @@ func (r *Reclaimer) armTrim(ctx context.Context, at place, _ *ReclaimReport) err
 	}
 	// Crash after it: nothing is left to retire; the next run comes here again.
 	return r.cat.Arm(ctx, catalog.DutyTrimCheck, catalog.ChainID(at.chain), "", settings.ReadGrace.Deleting(now, catalog.DefaultReadGrace))
-}
-
-// dryRun tells of the objects whose refs would be retired, a page of them.
-func (r *Reclaimer) dryRun(ctx context.Context, at place, rep *ReclaimReport) error {
-	if err := CheckHead(ctx, at.set.First(), r.cat, at.chain); err != nil {
-		return err
-	}
-	refs, _, err := r.cat.DeadRefs(ctx, at.chain, r.page)
-	if err != nil {
-		return err
-	}
-	rep.Outcome = ReclaimDry
-	seen := map[string]bool{}
-	for i := range refs {
-		if ref := &refs[i]; ref.Key != "" && !seen[ref.Key] {
-			seen[ref.Key] = true
-			r.del.Stays(ref.Class, ref.Key, fmt.Sprintf("its refs up to seq %d must be removed first, followed by a grace period", rep.Watermark))
-		}
-	}
-	return nil
 }

@@ -41,7 +41,7 @@ func (t *Trimmer) excludeKept(ctx context.Context, at place, look *strayLook) er
 	plan, err := t.cat.DueSlots(ctx, at.chain, trimBatch)
 	for _, id := range plan.Kept {
 		if key := segment.SlotKey(at.chain, id); look.seen[key] {
-			t.keep(at, look, key, "it could not be compacted or deleted, and is checked for deletion separately")
+			look.keep(key)
 		}
 	}
 	return err
@@ -82,7 +82,7 @@ func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) e
 	}
 	if !ok {
 		for _, key := range slices.Sorted(maps.Keys(look.seen)) {
-			t.keep(at, look, key, "it may hold lost rows, and the catalog has no ChainRefs method to check that")
+			look.keep(key)
 		}
 		return nil
 	}
@@ -96,14 +96,13 @@ func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) e
 			return err
 		}
 		if keep {
-			t.keep(at, look, key, "it may hold the only copy of lost rows: run strandline rebuild to recover them")
+			look.keep(key)
 		}
 	}
 	return nil
 }
 
-func (t *Trimmer) keep(at place, look *strayLook, key, reason string) {
+func (look *strayLook) keep(key string) {
 	delete(look.seen, key)
 	look.report.Kept++
-	t.del.Stays(at.class, key, reason)
 }

@@ -108,12 +108,6 @@ func (l *strayLook) below(ctx context.Context, store *objstore.Store) error {
 
 func (t *Trimmer) deleteStrays(ctx context.Context, class segment.Class, seen map[string]bool, r *StrayReport) error {
 	keys := slices.Sorted(maps.Keys(seen))
-	if t.del.Dry() {
-		for _, key := range keys {
-			t.del.WouldGo(class, key, "a slot below trimmed")
-		}
-		return nil
-	}
 	if len(keys) == 0 {
 		return nil
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,7 +19,6 @@ type WalkOutcome string
 const (
 	WalkDone  WalkOutcome = "done"        // no ref wholly below live_from is left; resolved
 	WalkArmed WalkOutcome = "armed since" // trimmed further during the run; stays due
-	WalkDry   WalkOutcome = "dry run"
 )
 
 // WalkCatalog is what the teardown needs of the catalog.
@@ -39,12 +37,11 @@ type WalkCatalog interface {
 type Walker struct {
 	cat     WalkCatalog
 	classes objstore.Classes
-	del     *orphan.Deleter
 }
 
-// NewWalker wires a walker; del only says whether this is a dry run.
-func NewWalker(cat WalkCatalog, classes objstore.Classes, del *orphan.Deleter) *Walker {
-	return &Walker{cat: cat, classes: classes, del: del}
+// NewWalker wires a walker.
+func NewWalker(cat WalkCatalog, classes objstore.Classes) *Walker {
+	return &Walker{cat: cat, classes: classes}
 }
 
 // WalkResult is what became of one teardown marker. With an Err the marker stands.
@@ -79,12 +76,6 @@ func (w *Walker) RunOnce(ctx context.Context, markers []catalog.Marker) []WalkRe
 		if results[i].Err == nil {
 			found = append(found, pages[i].Stream)
 		}
-	}
-	if w.del.Dry() {
-		for i := range results {
-			results[i].Outcome = WalkDry
-		}
-		return results
 	}
 	failed := w.journal(ctx, found)
 	var small []smallWalk

@@ -35,7 +35,7 @@ func TestManyTeardownsShareTransactions(t *testing.T) {
 			}
 			return do(ctx)
 		})
-		for _, r := range reap.NewWalker(cat, x.Classes, deleter(x)).RunOnce(x.Ctx(), x.Take(catalog.DutyTeardown)) {
+		for _, r := range reap.NewWalker(cat, x.Classes).RunOnce(x.Ctx(), x.Take(catalog.DutyTeardown)) {
 			if r.Err != nil || r.Outcome != reap.WalkDone || r.Retired != 1 {
 				t.Errorf("%+v", r)
 			}

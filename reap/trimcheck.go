@@ -22,7 +22,6 @@ const (
 	TrimCondemned TrimOutcome = "condemned" // slots condemned now; due one grace from now
 	TrimWaits     TrimOutcome = "waits"     // condemned before, their grace runs; due at its end
 	TrimArmed     TrimOutcome = "armed since"
-	TrimDry       TrimOutcome = "dry run"
 )
 
 // TrimReport is one run of the trim-check.
@@ -99,9 +98,6 @@ func (t *Trimmer) check(ctx context.Context, m catalog.Marker) (TrimReport, erro
 	if err != nil {
 		return TrimReport{}, err
 	}
-	if t.del.Dry() {
-		return t.dryRun(ctx, at)
-	}
 	row, err := t.cat.AdvanceRewritten(ctx, chain, t.holdMax)
 	if err != nil {
 		return TrimReport{Chain: row}, fmt.Errorf("trim-check %s: rewritten: %w", chain, err)
@@ -127,8 +123,8 @@ func (t *Trimmer) deleteDue(ctx context.Context, at place, r *TrimReport) error 
 			return err
 		}
 		r.Chain = plan.Chain
-		right, why, err := planTrim(plan)
-		if err != nil || why != "" {
+		right, due, err := planTrim(plan)
+		if err != nil || !due {
 			return err
 		}
 		if !headWritten && !r.seen.condemns(plan.Chain.Condemned) {
@@ -262,24 +258,4 @@ func (t *Trimmer) waitOut(ctx context.Context, m catalog.Marker, row *catalog.Ch
 	}
 	grace := settings.ReadGrace.Deleting(now, catalog.DefaultReadGrace)
 	return t.cat.Postpone(ctx, m.MarkerRef, max(0, row.CondemnedAt.Add(grace).Sub(now)), "")
-}
-
-// dryRun tells what step 2 would delete, and why the rest stays.
-func (t *Trimmer) dryRun(ctx context.Context, at place) (TrimReport, error) {
-	plan, err := t.cat.DueSlots(ctx, at.chain, trimBatch)
-	if err != nil {
-		return TrimReport{}, err
-	}
-	r := TrimReport{Outcome: TrimDry, Chain: plan.Chain}
-	right, why, err := planTrim(plan)
-	if err != nil {
-		return r, err
-	}
-	if why != "" {
-		t.del.Stays(at.class, segment.SlotKey(at.chain, plan.Chain.Trimmed), why)
-	}
-	for _, key := range storedKeys(right, &plan) {
-		t.del.WouldGo(at.class, key, "marked for deletion, and its grace period has passed")
-	}
-	return r, nil
 }

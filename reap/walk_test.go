@@ -315,7 +315,7 @@ func TestTeardownWithoutABucketFails(t *testing.T) {
 	x := settled(t, "a")
 	_, err := x.DB.DeleteStream(t.Context(), "a")
 	x.Must(err)
-	w := reap.NewWalker(x.DB, objstore.Classes{"express": {x.Store}}, deleter(x))
+	w := reap.NewWalker(x.DB, objstore.Classes{"express": {x.Store}})
 	results := w.RunOnce(t.Context(), x.Take(catalog.DutyTeardown))
 	if len(results) != 1 || results[0].Err == nil || results[0].Retired != 0 {
 		t.Fatalf("%+v, want a refusal", results)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/catalog/retries"
 )
 
@@ -60,23 +59,6 @@ func (s *Settler) RunMarker(ctx context.Context, m catalog.Marker, owner string)
 	}
 	// A crash before the release leaves the marker to nobody for one lease.
 	return rep, errors.Join(err, lease.release(ctx))
-}
-
-// Explain says what a marker's run would do now. It changes nothing.
-func (s *Settler) Explain(ctx context.Context, m catalog.Marker) (string, error) {
-	deadline, err := s.jobDeadline(ctx)
-	if err != nil {
-		return "", err
-	}
-	d, err := s.owed(ctx, m, order{catalog.Holder{Duty: m.Duty, ID: m.ID}, s.bound(deadline), &s.cfg})
-	if err != nil || d.idle != "" {
-		return d.idle, err
-	}
-	refs, stored := 0, int64(0)
-	for _, j := range d.jobs {
-		j.each(func(r *catalog.Ref) { refs, stored = refs+1, stored+r.Stored })
-	}
-	return fmt.Sprintf("%d bytes of %s would move into %s, %s the first", stored, printable.Count(refs, "ref"), printable.Count(len(d.jobs), "object"), d.jobs[0].key(d.jobs[0].revision)), nil
 }
 
 // pay runs one batch of a marker under its lease.

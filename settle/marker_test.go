@@ -144,30 +144,6 @@ func TestRunWhoseRowsAreAllTrimmed(t *testing.T) {
 	x.buries()
 }
 
-func TestExplainChangesNothing(t *testing.T) {
-	for _, sc := range scenes() {
-		t.Run(sc.name, func(t *testing.T) {
-			x := smallParts(t)
-			sc.build(x)
-			m := x.taken(sc.duty)
-			w := &world{}
-			why, err := x.through(w).Explain(t.Context(), m)
-			if err != nil || why == "" {
-				t.Fatalf("%q, %v", why, err)
-			}
-			for _, c := range w.log {
-				if c != sc.reads && c != "Liveness" && c != "Settings" && c != "Now" {
-					t.Errorf("call %s", c)
-				}
-			}
-			x.convergeDebts()
-			if why, err := x.through(&world{}).Explain(t.Context(), m); err != nil || (why != IdleDead && why != IdleTail && why != IdlePacks) {
-				t.Errorf("afterwards: %q, %v", why, err)
-			}
-		})
-	}
-}
-
 // TestSweepRewrites fails every call of each policy once, in every form. Each time
 // another settler converges, and the cleanup finds nothing lost and nothing unwatched.
 func TestSweepRewrites(t *testing.T) {

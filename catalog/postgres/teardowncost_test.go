@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 )
 
@@ -43,7 +42,7 @@ func TestTeardownStatements(t *testing.T) {
 	before, err := server.Statements()
 	must(err)
 	retired := 0
-	for _, r := range reap.NewWalker(verbs.Forward(d), classes, orphan.NewDeleter(classes)).RunOnce(ctx, markers) {
+	for _, r := range reap.NewWalker(verbs.Forward(d), classes).RunOnce(ctx, markers) {
 		must(r.Err)
 		retired += r.Retired
 	}

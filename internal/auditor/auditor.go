@@ -28,8 +28,9 @@ type Settler interface {
 	RunOnce(ctx context.Context, chain segment.Chain, owner string) (settle.Report, error)
 	// RunMarker serves a marker of gc, tail-fill or pack-merge.
 	RunMarker(ctx context.Context, m catalog.Marker, owner string) (settle.Report, error)
-	// Explain says what RunMarker would do now, or why nothing. It changes nothing.
-	Explain(ctx context.Context, m catalog.Marker) (string, error)
+	// Drain empties slots ahead of their schedule.
+	Drain(ctx context.Context, chain segment.Chain, through segment.ID, owner string) (settle.Report, error)
+	partitionCleaner
 }
 
 // Deps are what an auditor works with; none has a default but Budget, Around and Wait.
@@ -124,17 +125,14 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	cfg = cfg.withDefaults()
 	guard := &guard{cat: d.Catalog, classes: d.Classes, clock: d.Clock, log: d.Logger, ledger: newLedger()}
 	del := orphan.NewDeleter(d.Classes)
-	var trims reap.TrimCatalog = savingProducers{d.Catalog, d.Classes, cfg.ProducerWindow}
-	if cfg.DryRun {
-		del, trims = orphan.NewDryRun(d.Classes), d.Catalog
-	}
+	trims := savingProducers{d.Catalog, d.Classes, cfg.ProducerWindow}
 	a := &Auditor{
 		Deps: d, cfg: cfg, ledger: guard.ledger, del: del,
 		guard: guard, monitor: witness.MonitorOf(d.Catalog, d.Classes),
 		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes, Concurrency: cfg.Concurrency},
 		trimmer:  reap.NewTrimmer(trims, d.Classes, del, cfg.ConsumerHoldMax),
 		reaper:   reap.New(d.Catalog, d.Classes, del, cfg.GCLeast),
-		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, del, cfg.Sweep),
+		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, cfg.Sweep),
 		failures: map[string]error{}, chains: map[segment.Chain]pause{}, met: map[catalog.MarkerRef]int{}, told: map[string]bool{},
 	}
 	a.outageSuspected = make(chan struct{}, 1)
@@ -143,9 +141,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	a.reaper.AfterProbes = a.recordProbes
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
 	a.witness = a.deleteWitness()
-	if !cfg.DryRun {
-		del.Asking(a.witnessed, a.guard.still).Confirming(a.confirmDelete)
-	}
+	del.Asking(a.witnessed, a.guard.still).Confirming(a.confirmDelete)
 	a.duties = a.wire()
 	a.stalls = newStalls(a.duties)
 	return a, nil
@@ -156,7 +152,6 @@ func (a *Auditor) Summary() Summary {
 	s := a.ledger.snapshot(a.Clock(), 2*a.cfg.BackoffMax)
 	a.stalls.show(&s)
 	s.Cleaning = a.cleaner.Totals()
-	s.DryRun = a.del.Lines()
 	s.Lost = len(a.lostKeys())
 	s.Versioned, s.Expiring = a.versioning.enabled.count(), a.expiring.count()
 	s.Budget = a.Budget.summary()

@@ -285,48 +285,6 @@ func TestRolledBackCatalogStopsTheReap(t *testing.T) {
 	x.MustBeClean()
 }
 
-func TestDryRunChangesNothingAndTellsWhy(t *testing.T) {
-	x := newTier(t)
-	x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400}, audittest.Write{Stream: "t", Rows: 20, Size: 400})
-	x.RunDry()
-	drop(x, "s")
-	once(x, x.Auditor("a", auditor.Config{}))
-	x.Clock.Advance(audittest.ReadGrace)
-	once(x, x.Auditor("a", auditor.Config{})) // confirmed
-	x.Slot(audittest.Write{Stream: "t", Rows: 20, Size: 400})
-	x.SettleAll()
-	x.Clock.Advance(audittest.ReadGrace)
-	f := &audittest.Faults{}
-	f.Start()
-	keys, calls := x.Keys(), []string{}
-	sum, err := x.AuditorOn("dry", auditor.Config{DryRun: true}, f.Store(x), f.Catalog(x)).Once(x.Ctx(), auditor.OnceOptions{})
-	x.Must(err)
-	for _, c := range f.Calls() {
-		name, _, _ := strings.Cut(strings.TrimPrefix(c, "store "), " ")
-		if !slices.Contains([]string{"Now", "ListState", "GetStates", "Settings", "Topologies", "Chains", "Chain", "MarkersOf", "Liveness", "Intent", "DueSlots", "get", "head", "list", "list-uploads"}, name) {
-			calls = append(calls, c)
-		}
-	}
-	if len(calls) > 0 || !slices.Equal(keys, x.Keys()) {
-		t.Fatalf("a dry run made the calls %v", calls)
-	}
-	goes := map[string]bool{}
-	for _, l := range sum.DryRun {
-		if l.Reason == "" {
-			t.Errorf("%+v has no reason", l)
-		}
-		if l.Goes {
-			goes[l.Key] = true
-		}
-	}
-	if len(goes) != 1 || !goes[segment.StreamKey("s", 1, 1, 0)] {
-		t.Fatalf("would go: %v", goes)
-	}
-	f.Heal()
-	x.RunDry()
-	x.MustBeClean()
-}
-
 // A settle that fails pauses its chain only for a while, and is told.
 func TestFailingSettleIsPausedAndTold(t *testing.T) {
 	x := newTier(t)
@@ -481,13 +439,6 @@ func TestRunWorksUntilItsContextEnds(t *testing.T) {
 	}
 	x.RunDry()
 	x.MustBeClean()
-}
-
-func TestRunRefusesADryRun(t *testing.T) {
-	x := newTier(t)
-	if err := x.Auditor("a", auditor.Config{DryRun: true}).Run(t.Context()); err == nil {
-		t.Fatal("accepted")
-	}
 }
 
 func TestNewRefusesMissingDeps(t *testing.T) {

@@ -15,16 +15,14 @@ import (
 
 const cleanDuty = string(cleaner.Duty)
 
-// cleaningSettler is the part of *settle.Settler that cleans compacted topics.
-type cleaningSettler interface {
-	drainer
+// partitionCleaner is the part of Settler that cleans compacted topics.
+type partitionCleaner interface {
 	Clean(context.Context, cleaned.Batch) (settle.Report, error)
 }
 
 func (a *Auditor) newCleaner() *cleaner.Cleaner {
 	deps := cleaner.Deps{ID: a.ID, Catalog: a.Catalog, Classes: a.Classes, Monitor: a.monitor, Logger: a.Logger, Clock: a.Clock}
 	return cleaner.New(deps, cleaner.Config{
-		DryRun:       a.cfg.DryRun,
 		Period:       a.cfg.CleanEvery + a.cfg.Interval,
 		TombstoneLag: a.cfg.GCMaxAge,
 		KeyBytes:     a.cfg.CleanKeyBytes,
@@ -35,32 +33,22 @@ func (a *Auditor) newCleaner() *cleaner.Cleaner {
 
 // runClean runs a pass of the cleaner every CleanEvery, or sooner if the last one left work or failed.
 func (a *Auditor) runClean(ctx context.Context) (int, error) {
-	settler, ok := a.Settler.(cleaningSettler)
-	if !ok {
+	if a.restsFrom(&a.cleanedAt, a.cfg.CleanEvery) {
 		return 0, nil
 	}
-	if !a.cfg.DryRun && a.restsFrom(&a.cleanedAt, a.cfg.CleanEvery) {
-		return 0, nil
-	}
-	result, err := a.cleaner.Run(ctx, cleanerHost{Auditor: a, settler: settler})
+	result, err := a.cleaner.Run(ctx, cleanerHost{a})
 	if result.Again || err != nil {
 		a.lookAgain(&a.cleanedAt)
-	}
-	for _, p := range result.WouldClean {
-		a.del.Stays(segment.ClassStandard, p.Stream, fmt.Sprintf("%s: the partition would be cleaned (%s)", cleanDuty, p.Reason))
 	}
 	return result.Worked, err
 }
 
 // cleanerHost implements cleaner.Host, which documents its methods.
-type cleanerHost struct {
-	*Auditor
-	settler cleaningSettler
-}
+type cleanerHost struct{ *Auditor }
 
 func (h cleanerHost) Drain(ctx context.Context, c segment.Chain, through segment.ID) (outputs int, _ error) {
 	for range maxBatches {
-		r, err := h.settler.Drain(ctx, c, through, h.ID+"/"+cleanDuty) // not the settle duty's lease
+		r, err := h.Settler.Drain(ctx, c, through, h.ID+"/"+cleanDuty) // not the settle duty's lease
 		h.moved(string(catalog.DutySettle), &r)
 		outputs += r.Outputs
 		if err != nil {
@@ -78,7 +66,7 @@ func (h cleanerHost) Drain(ctx context.Context, c segment.Chain, through segment
 }
 
 func (h cleanerHost) Rewrite(ctx context.Context, batch cleaned.Batch) (cleaner.Rewritten, error) {
-	r, err := h.settler.Clean(ctx, batch)
+	r, err := h.Settler.Clean(ctx, batch)
 	h.moved(cleanDuty, &r)
 	failures := map[string]error{}
 	for _, f := range r.Failures {

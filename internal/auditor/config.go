@@ -57,7 +57,6 @@ type Config struct {
 	AbsorbEvery     time.Duration
 	RetentionEvery  time.Duration
 	Sweep           bool // reclaim settled keys that nothing watches
-	DryRun          bool // only explain the queued tasks; unlike auditor --dry-run, it omits settle and retention rules
 	ConsumerHoldMax int64
 	// GCLeast dead bytes, and half of the object, are worth a rewrite.
 	GCLeast int64

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/catalog/retries"
 	"github.com/strandline/strandline/segment"
-	"github.com/strandline/strandline/settle"
 )
 
 // reviewEvery is how stale Summary.Dead may be about the work of other auditors.
@@ -22,11 +21,6 @@ const reviewEvery = time.Minute
 const slotPatience = time.Minute
 
 var errSlotPending = errors.New("waiting for an earlier slot to be settled")
-
-// drainer is the part of *settle.Settler that empties slots ahead of their schedule.
-type drainer interface {
-	Drain(ctx context.Context, chain segment.Chain, through segment.ID, owner string) (settle.Report, error)
-}
 
 // runGC is the gc duty: it finds dead bytes, acts on the deadlines that have passed, and
 // rewrites objects. A step that fails does not hold up the next.
@@ -179,11 +173,7 @@ func (a *Auditor) expireSlots(ctx context.Context, m catalog.Marker, last segmen
 
 // drain settles one batch of the slots up to last.
 func (a *Auditor) drain(ctx context.Context, last segment.Key) (progress bool, err error) {
-	settler, ok := a.Settler.(drainer)
-	if !ok {
-		return false, nil // the slots are settled on their normal schedule
-	}
-	r, err := settler.Drain(ctx, last.Chain, last.ID, a.ID+"/gc") // not the settle duty's lease
+	r, err := a.Settler.Drain(ctx, last.Chain, last.ID, a.ID+"/gc") // not the settle duty's lease
 	a.moved(string(catalog.DutyGC), &r)
 	if err == nil && !onlyKeptSlots(r.Failures) && !raced(&r) {
 		a.alarms(ctx, catalog.DutyGC, r.Failures)

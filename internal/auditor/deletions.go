@@ -109,9 +109,6 @@ func (d *deletions) cut(r *catalog.Ref, bytes int64) {
 
 // recordDeletions writes the records of a finished pass.
 func (a *Auditor) recordDeletions(ctx context.Context, d *deletions) error {
-	if a.cfg.DryRun {
-		return nil
-	}
 	// A settle may have dropped the deleted rows before the teardown saw their refs, so
 	// the slots that hold them are derived from the streams too.
 	err := a.newLocator().addSpans(ctx, d.spans, sortedValues(d.streams))

@@ -32,7 +32,6 @@
 //	config.go    Config
 //	run.go       Run: the schedule
 //	once.go      Once: until nothing is due
-//	dryrun.go    what the deleting duties would do
 //	pass.go      one duty once: guard, take, run, put back
 //	duties.go    each duty's step
 //	sweeping.go  the daily looks, and those that are asked for

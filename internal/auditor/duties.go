@@ -177,7 +177,7 @@ func (a *Auditor) runTeardown(ctx context.Context) (int, error) {
 	}
 	done := 0
 	deleted := a.newDeletions()
-	for _, r := range reap.NewWalker(deleted, a.Classes, a.del).RunOnce(ctx, markers) {
+	for _, r := range reap.NewWalker(deleted, a.Classes).RunOnce(ctx, markers) {
 		a.ledger.count(name, "refs retired", r.Retired)
 		if r.Outcome != "" {
 			a.ledger.outcome(name, string(r.Outcome), false)

@@ -20,7 +20,7 @@ type Expirer interface {
 // expire applies the rules every RetentionEvery. A trim cannot be undone, so a clock step
 // pauses expiry as it does deletion.
 func (a *Auditor) expire(ctx context.Context) (int, error) {
-	if a.Expirer == nil || a.cfg.DryRun || a.restsFrom(&a.expired, a.cfg.RetentionEvery) {
+	if a.Expirer == nil || a.restsFrom(&a.expired, a.cfg.RetentionEvery) {
 		return 0, nil
 	}
 	trims, err := a.Expirer.Expire(ctx, a.guard.still)
@@ -35,7 +35,7 @@ func (a *Auditor) expire(ctx context.Context) (int, error) {
 }
 
 func (a *Auditor) recordArrivals(ctx context.Context, trimCheck catalog.Marker) error {
-	if a.Expirer == nil || a.cfg.DryRun {
+	if a.Expirer == nil {
 		return nil
 	}
 	chain, err := catalog.ParseChainID(trimCheck.ID)

@@ -30,7 +30,7 @@ const (
 
 // keepVoidSlots keeps the void slots after a chain's rewritten cursor, which wait for accept-loss.
 func (a *Auditor) keepVoidSlots(ctx context.Context, row *catalog.ChainRow) error {
-	if a.cfg.DryRun || row.Rewritten >= row.AbsorbedEnd {
+	if row.Rewritten >= row.AbsorbedEnd {
 		return nil
 	}
 	pending, err := a.Catalog.MarkersOf(ctx, catalog.DutySettle, catalog.SettleID(row.Chain, row.Rewritten-1), voidPage)
@@ -222,11 +222,10 @@ func (a *Auditor) resumeChain(ctx context.Context, c segment.Chain) error {
 }
 
 func (a *Auditor) meetNeed(ctx context.Context, slot segment.Key, need slotNeed) error {
-	settler, canDrain := a.Settler.(drainer)
-	if need != needsDrain || !canDrain {
+	if need != needsDrain {
 		return nil
 	}
-	r, err := settler.Drain(ctx, slot.Chain, slot.ID, a.ID+"/"+slot.String()) // not another job's lease
+	r, err := a.Settler.Drain(ctx, slot.Chain, slot.ID, a.ID+"/"+slot.String()) // not another job's lease
 	a.moved(string(catalog.DutySettle), &r)
 	if err == nil && len(r.Failures) > 0 {
 		a.repairs.watch(r.Failures[0].Err)

@@ -15,7 +15,6 @@ import (
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
 // keyRetry is how often an old key that pieces still name is checked. It is about the time in
@@ -105,10 +104,6 @@ func (a *Auditor) runMirrorKeys(ctx context.Context) (deleted int, err error) {
 		return 0, fmt.Errorf("read the mirror keys: %w", err)
 	}
 	plan := planKeys(&status, grace)
-	if a.cfg.DryRun {
-		a.explainKeys(&status, plan)
-		return 0, nil
-	}
 	if plan.retire {
 		if err := table.RetireKeys(ctx, mirrortable.KeyLife); err != nil {
 			return 0, fmt.Errorf("retire mirror keys: %w", err)
@@ -130,16 +125,6 @@ func (a *Auditor) runMirrorKeys(ctx context.Context) (deleted int, err error) {
 		a.keys.set(start.Add(plan.wait))
 	}
 	return deleted, failure
-}
-
-func (a *Auditor) explainKeys(s *mirrortable.Status, plan keyPlan) {
-	for _, key := range s.Keys {
-		if object := mirror.KeyObject(key.ID); slices.Contains(plan.remove, key.ID) {
-			a.del.WouldGo(segment.ClassStandard, object, "a mirror key that has been retired for one read grace")
-		} else {
-			a.del.Stays(segment.ClassStandard, object, "a mirror key that is in use, or was retired less than one read grace ago")
-		}
-	}
 }
 
 // deleteKeys returns the keys that are deleted, also with an error.
@@ -190,10 +175,6 @@ func (a *Auditor) confirmKeysRetired(ctx context.Context, objects []string) erro
 
 // judgeMirrorKey is the orphan check of a key object that the catalog may not list.
 func (a *Auditor) judgeMirrorKey(ctx context.Context, m catalog.Marker, id mirrortable.KeyID) error {
-	if a.cfg.DryRun {
-		a.del.Stays(m.Class, m.ID, "a mirror key: it is deleted after the orphan grace unless it is in use or a rebuild holds it")
-		return nil
-	}
 	held, _, err := mirror.HeldKeys(ctx, statetable.Of(a.Catalog))
 	if err != nil {
 		return err

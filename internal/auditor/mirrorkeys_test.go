@@ -18,7 +18,6 @@ import (
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/check"
-	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -57,10 +56,6 @@ func TestMirrorKeyIsDeletedOneGraceAfterItsLastUse(t *testing.T) {
 		t.Fatal("a key was deleted within the read grace")
 	}
 	x.Clock.Advance(time.Minute)
-	dry := once(x, x.Auditor("dry", auditor.Config{DryRun: true})).DryRun
-	if i := slices.IndexFunc(dry, func(l orphan.Line) bool { return l.Key == mirror.KeyObject(unused.ID) }); i < 0 || !dry[i].Goes || !keyStored(x, unused.ID) {
-		t.Errorf("dry run: %+v", dry)
-	}
 	if once(x, a); keyStored(x, unused.ID) {
 		t.Error("the unused key outlived its grace")
 	}

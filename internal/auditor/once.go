@@ -28,13 +28,9 @@ type OnceOptions struct {
 
 // Once runs what is due until nothing is due, then returns what was done. Its
 // error joins what still stands failed: those markers are postponed, and a later
-// run takes them again. In a dry run it tells what would go, and changes nothing.
+// run takes them again.
 func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 	if err := a.checkCatalog(ctx); a.monitor.Stale() != nil {
-		return a.Summary(), err
-	}
-	if a.cfg.DryRun { // it takes no share of the budgets either
-		err := a.dryRun(ctx)
 		return a.Summary(), err
 	}
 	if err := a.register(ctx); err != nil {

@@ -32,7 +32,7 @@ func (a *Auditor) pass(ctx context.Context, d duty) (int, error) {
 	if err := a.monitor.Stale(); err != nil {
 		return 0, err
 	}
-	if d.deletes && !a.cfg.DryRun {
+	if d.deletes {
 		if ok, err := a.mayDelete(ctx, d.name); !ok {
 			return 0, err
 		}

@@ -34,12 +34,10 @@ func (a *Auditor) expireRelayObjects(ctx context.Context) int {
 	return deleted
 }
 
-// storeTime rewrites the witness and returns its timestamp. A dry run gets that of the previous write.
+// storeTime rewrites the witness and returns its timestamp.
 func (a *Auditor) storeTime(ctx context.Context) (time.Time, error) {
-	if !a.cfg.DryRun {
-		if err := a.checkWith(ctx, a.witness.Advance); err != nil {
-			return time.Time{}, err
-		}
+	if err := a.checkWith(ctx, a.witness.Advance); err != nil {
+		return time.Time{}, err
 	}
 	return a.witness.Written(ctx)
 }
@@ -47,12 +45,6 @@ func (a *Auditor) storeTime(ctx context.Context) (time.Time, error) {
 // deleteRelayObjects checks the clocks and the deployment ID before each request. It does not
 // advance the witness, because no catalog refers to a relay object.
 func (a *Auditor) deleteRelayObjects(ctx context.Context, class segment.Class, store *objstore.Store, keys []string) (deleted int, _ error) {
-	if a.cfg.DryRun {
-		for _, key := range keys {
-			a.del.WouldGo(class, key, "an expired relay object")
-		}
-		return 0, nil
-	}
 	if err := a.guard.still(ctx); err != nil {
 		return 0, err
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -171,17 +170,12 @@ func TestSkewNeverShortensTheLifeOfRelayObjects(t *testing.T) {
 	}
 }
 
-func TestSingleRunsAndDryRunsOverRelayObjects(t *testing.T) {
+func TestSingleRunsOverRelayObjects(t *testing.T) {
 	t.Parallel()
 	x := newRelayTier(t, "a")
 	putRelayObjects(x.Tier, 2)
 	x.Clock.Advance(relayobject.Life)
 	putRelayObjects(x.Tier, 1)
-	lines := once(x.Tier, x.sweeper(auditor.Config{DryRun: true})).DryRun
-	if expired := slices.DeleteFunc(lines, func(l orphan.Line) bool { return !l.Goes }); len(expired) != 2 {
-		t.Errorf("dry run: %+v", expired)
-	}
-	wantRelayObjects(x.Tier, 3)
 	once(x.Tier, x.sweeper(auditor.Config{}))
 	wantRelayObjects(x.Tier, 1)
 	x.Clock.Advance(relayobject.Life)

@@ -79,9 +79,6 @@ func (r *repairs) release(o *damagedObject, finished bool) {
 
 // checkRepairs makes one HEAD request per damaged object, and downloads only those that have changed.
 func (a *Auditor) checkRepairs(ctx context.Context) {
-	if a.cfg.DryRun {
-		return
-	}
 	for _, o := range a.repairs.dequeue() {
 		finished, err := a.checkRepair(ctx, o)
 		if err != nil {

@@ -124,10 +124,6 @@ func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch 
 	if _, blocked, err := order.Blocker(ctx, row.Chain); err != nil || blocked {
 		return false, err
 	}
-	if a.cfg.DryRun {
-		a.del.Stays(epoch.Class, segment.HeadKey(row.Chain), fmt.Sprintf("its watermark would rise from seq %d to %d", row.WatermarkSeq, w.Seq))
-		return false, nil
-	}
 	// Crash here: nothing is given up. After it: the marker stands with the watermark.
 	_, err = a.Catalog.RaiseWatermark(ctx, w)
 	if errors.Is(err, catalog.ErrConflict) {

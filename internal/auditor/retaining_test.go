@@ -226,37 +226,6 @@ func TestSweepRetentionEveryCallFails(t *testing.T) {
 	})
 }
 
-// A dry run says what would be given up, and whose refs would go; nothing changes.
-func TestDryRunOfRetention(t *testing.T) {
-	x := newTier(t)
-	x.Policy(tenRows)
-	slots(x, 2)
-	x.RunDry()
-	slots(x, 2)
-	x.Raise(2)
-	x.Release()
-	f := &audittest.Faults{}
-	f.Start()
-	sum := once(x, x.AuditorOn("dry", auditor.Config{DryRun: true}, f.Store(x), f.Catalog(x)))
-	for _, c := range f.Calls() {
-		if slices.Contains([]string{"RaiseWatermark", "ArmWatchers", "RetireRefs", "Arm", "Resolve", "TakeDue"}, c) || strings.HasPrefix(c, "store put") {
-			t.Errorf("a dry run called %s", c)
-		}
-	}
-	var told []string
-	for _, l := range sum.DryRun {
-		if strings.Contains(l.Reason, "rise from seq 20 to 30") || strings.Contains(l.Reason, "up to seq 20 must be removed") {
-			told = append(told, l.Key)
-		}
-	}
-	if len(told) != 2 || watermark(x) != 20 {
-		t.Errorf("told of %q in %+v", told, sum.DryRun)
-	}
-	f.Heal()
-	x.RunDry()
-	x.MustBeClean()
-}
-
 // absorb-check asks the store nothing about a closed chain.
 func TestClosedChainsNeedNoAbsorbCheck(t *testing.T) {
 	x := newTier(t)

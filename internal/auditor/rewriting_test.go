@@ -13,14 +13,13 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
-	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
 
 var rewrites = []catalog.Duty{catalog.DutyPackMerge, catalog.DutyTailFill, catalog.DutyGC}
 
-// policing is a settler whose RunMarker and Explain are the test's.
+// policing is a settler whose RunMarker is the test's.
 type policing struct {
 	auditor.Settler
 	run func(ctx context.Context, m catalog.Marker) (settle.Report, error)
@@ -264,36 +263,4 @@ func TestPoliciesRunDry(t *testing.T) {
 	if streams, packs := x.Keys(segment.KeyStream), x.Keys(segment.KeyPack); len(streams) != 2 || len(packs) != 3 {
 		t.Errorf("%v and %v stand, want the full tail and the one after, the packs of four slots, of two, and the rewritten one", streams, packs)
 	}
-}
-
-// TestDryRunSaysWhatWouldBeRewritten, and why the rest is not, and changes nothing.
-func TestDryRunSaysWhatWouldBeRewritten(t *testing.T) {
-	x := newTier(t)
-	x.Policies()
-	for range 2 {
-		x.Slot(audittest.Write{Stream: "big", Rows: 20, Size: 400}, audittest.Write{Stream: "tiny", Rows: 1, Size: 40})
-		x.SettleAll()
-	}
-	object := segment.StreamKey("big", 1, 1, 0)
-	owe(x, catalog.DutyGC, object)
-	owe(x, catalog.DutyGC, segment.StreamKey("nobody", 1, 1, 0))
-	keys := x.Keys()
-	sum := once(x, x.Auditor("dry", auditor.Config{DryRun: true, Duties: []string{"gc", "tail-fill", "pack-merge"}}))
-	want := map[string]string{
-		"tail-fill: ":  "would move into",
-		"pack-merge: ": "would move into",
-		"gc: ":         "no ref names the object alive",
-	}
-	for prefix, text := range want {
-		if !slices.ContainsFunc(sum.DryRun, func(l orphan.Line) bool {
-			return !l.Goes && strings.HasPrefix(l.Reason, prefix) && strings.Contains(l.Reason, text)
-		}) {
-			t.Errorf("%q … %q is not said: %+v", prefix, text, sum.DryRun)
-		}
-	}
-	if len(sum.DryRun) != 4 || !slices.Equal(keys, x.Keys()) || len(x.Markers(catalog.DutyGC)) != 2 {
-		t.Errorf("%+v; %v", sum.DryRun, x.Keys())
-	}
-	x.RunDry()
-	x.MustBeClean()
 }

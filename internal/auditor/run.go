@@ -2,7 +2,6 @@ package auditor
 
 import (
 	"context"
-	"errors"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -11,9 +10,6 @@ import (
 // duty has its own loop, so that a long one holds up no other; at most
 // Config.Concurrency of them work at once.
 func (a *Auditor) Run(ctx context.Context) error {
-	if a.cfg.DryRun {
-		return errors.New("auditor: a dry run has no schedule: use Once")
-	}
 	slots := make(chan struct{}, a.cfg.Concurrency)
 	a.pollCatalog(ctx)
 	g, ctx := errgroup.WithContext(ctx)

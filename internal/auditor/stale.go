@@ -30,9 +30,7 @@ func (a *Auditor) checkCatalog(ctx context.Context) error {
 			return foreign
 		}
 	}
-	if !a.cfg.DryRun { // the alarm is recorded in the catalog
-		a.noteHeads(ctx, err)
-	}
+	a.noteHeads(ctx, err)
 	return err
 }
 
@@ -47,7 +45,7 @@ func (a *Auditor) checkWith(ctx context.Context, check func(context.Context) err
 		}
 	}
 	err := check(ctx)
-	if witness.IsStale(err) && !a.cfg.DryRun {
+	if witness.IsStale(err) {
 		a.noteHeads(ctx, err)
 	}
 	return err

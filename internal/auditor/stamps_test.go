@@ -96,10 +96,6 @@ func TestReplacedBucketStopsDeletes(t *testing.T) {
 	if len(other.Settled()) != 1 {
 		t.Fatal("another deployment's object was deleted")
 	}
-	_, err = x.AuditorOn("dry", auditor.Config{DryRun: true}, other.Store, x.DB).Once(x.Ctx(), auditor.OnceOptions{})
-	if !errors.Is(err, auditor.ErrNotOurs) {
-		t.Fatalf("a dry run: %v", err)
-	}
 	x.RunDry()
 	x.MustBeClean()
 }

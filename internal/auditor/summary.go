@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/orphan"
 )
 
 // DutySummary is what one duty did.
@@ -51,7 +50,6 @@ type Summary struct {
 	Auditors int              `json:"auditors"`      // whose lease lives, as last read
 	Garbage  map[string]int64 `json:"garbage_bytes"` // that this auditor knows of, by what it waits for
 	Lost     int              `json:"lost_objects"`  // that live refs name and no bucket has, as last looked at
-	DryRun   []orphan.Line    `json:"dry_run,omitempty"`
 	Budget   *BudgetSummary   `json:"budget,omitempty"`
 	// Dead covers the whole deployment, as last read by the gc duty.
 	Dead catalog.DeadTotals `json:"dead"`

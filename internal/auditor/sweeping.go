@@ -39,9 +39,6 @@ func (a *Auditor) sweepOne(ctx context.Context, m catalog.Marker) (err error) {
 		return err
 	}
 	a.ledger.outcome(string(catalog.DutySweep), "done", false)
-	if a.cfg.DryRun {
-		return nil
-	}
 	return a.Catalog.Postpone(ctx, m.MarkerRef, again, "")
 }
 
@@ -56,7 +53,7 @@ func (a *Auditor) sweepAll(ctx context.Context, _ catalog.Marker) error {
 	a.ledger.count(name, "reap-checks armed", r.Armed)
 	a.ledger.keep(name, "unwatched", r.Unwatched)
 	a.ledger.keep(name, "unknown shape", r.Unknown)
-	if err != nil || len(r.Found) == 0 || a.cfg.DryRun {
+	if err != nil || len(r.Found) == 0 {
 		return err
 	}
 	for _, f := range r.Found {
@@ -125,7 +122,7 @@ func (a *Auditor) ensureSweeps(ctx context.Context) error {
 	a.mu.Lock()
 	fresh := !a.ensured.IsZero() && a.rest(a.ensured.Add(a.cfg.Lease)) > 0
 	a.mu.Unlock()
-	if fresh || a.cfg.DryRun {
+	if fresh {
 		return nil
 	}
 	missing, err := a.sweepIDs(ctx)

@@ -84,7 +84,7 @@ func TestDeletersKeepWhatTheyCannotCheck(t *testing.T) {
 	x.Clock.Advance(2 * audittest.OrphanGrace)
 	for want, cat := range []catalog.Catalog{opaque{x.DB}, x.DB} {
 		del := orphan.NewDeleter(x.Classes)
-		swept, err := orphan.NewSweeper(struct{ orphan.SweepCatalog }{cat}, x.Classes, del, true).RunOnce(x.Ctx())
+		swept, err := orphan.NewSweeper(struct{ orphan.SweepCatalog }{cat}, x.Classes, true).RunOnce(x.Ctx())
 		x.Must(err)
 		strays, err := reap.NewTrimmer(struct{ reap.TrimCatalog }{cat}, x.Classes, del, 1).Strays(x.Ctx(), x.Chain)
 		x.Must(err)

@@ -37,7 +37,7 @@ func TestAuditorServesThePolicies(t *testing.T) {
 		up.end(t)
 		cli(t, "", append(audit, "--settle-age", "0s", "--duty", "settle")...).want(t, exitOK, "settle")
 	}
-	cli(t, "", append(audit, "--dry-run")...).want(t, exitOK, "pack-merge: ", "would move into")
+	cli(t, "", append(audit, "--dry-run")...).want(t, exitOK, "pack-merge", "1 object written")
 	cli(t, "", append(audit, "--budget-bytes", "1MiB", "--budget-requests", "100")...).
 		want(t, exitOK, "pack-merge", "1 object written", "budget (shared by", "/s", "requests/s")
 	cli(t, "", "fsck", "--dir", dir).want(t, exitOK, "clean")

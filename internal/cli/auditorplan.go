@@ -19,8 +19,7 @@ const planListRows = 20
 // planAudit is auditor --once in a sandbox.
 func (a *serverCommands) planAudit(ctx context.Context, r *auditorRun, live *tier, log *slog.Logger) error {
 	sandbox := &tier{}
-	cfg := node.AuditorConfig{Duties: r.flags.config, Settle: r.flags.settling()}
-	result, err := dryrun.Run(ctx, live.Node, cfg, func(ctx context.Context, n *node.Node) (auditor.Summary, error) {
+	result, err := dryrun.Run(ctx, live.Node, func(ctx context.Context, n *node.Node) (auditor.Summary, error) {
 		sandbox.Node = n
 		aud, err := r.prepare(ctx, sandbox, log)
 		if err != nil {
@@ -67,13 +66,7 @@ func (a *serverCommands) printAuditPlan(r *dryrun.Result) error {
 	for _, o := range largestFirst {
 		deleted = append(deleted, []string{o.Key, bytesText(o.Bytes)})
 	}
-	kept := [][]string{{"QUEUED OBJECT OR TASK", "STATE BEFORE THE RUN"}}
-	for _, line := range r.DryRun {
-		if !line.Goes {
-			kept = append(kept, []string{line.Key, line.Reason})
-		}
-	}
-	for _, list := range [][][]string{kept, deleted, expired, planTotals(&r.Plan)} {
+	for _, list := range [][][]string{deleted, expired, planTotals(&r.Plan)} {
 		if err := a.printPlanList(list); err != nil {
 			return err
 		}

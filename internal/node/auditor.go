@@ -52,12 +52,9 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 		cfg.Around = cfg.Room.around(cfg.Around)
 	}
 	cfg.Duties.CleanKeyBytes = cmp.Or(cfg.Duties.CleanKeyBytes, n.heap.Share(6, auditor.DefaultCleanKeyBytes))
-	cat := base
-	if !cfg.Duties.DryRun {
-		cat, cfg.Around = recording, n.maintainingJournal(cfg.Around, cfg.Once)
-	}
+	cfg.Around = n.maintainingJournal(cfg.Around, cfg.Once)
 	return auditor.New(auditor.Deps{
-		ID: id, Catalog: n.monitored(cat), Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
+		ID: id, Catalog: n.monitored(recording), Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
 		Expirer: n.newExpirer(base),
 	}, cfg.Duties)
 }

@@ -80,7 +80,7 @@ func (x *site) realRun() auditor.Summary {
 }
 
 func (x *site) dryRun(audit dryrun.Audit) *dryrun.Result {
-	result, err := dryrun.Run(x.Ctx(), x.node(x.readOnly), x.cfg, audit)
+	result, err := dryrun.Run(x.Ctx(), x.node(x.readOnly), audit)
 	x.Must(err)
 	return result
 }
@@ -272,7 +272,7 @@ func TestDryRunDeletesTheCatalogOfAKilledOne(t *testing.T) {
 
 func TestNoPlanIfTheAuditorDoesNotStart(t *testing.T) {
 	x, refused := newSite(t, onSQLite(t)), errors.New("refused")
-	result, err := dryrun.Run(x.Ctx(), x.node(x.readOnly), x.cfg, func(context.Context, *node.Node) (auditor.Summary, error) {
+	result, err := dryrun.Run(x.Ctx(), x.node(x.readOnly), func(context.Context, *node.Node) (auditor.Summary, error) {
 		return auditor.Summary{}, refused
 	})
 	if result != nil || !errors.Is(err, refused) {

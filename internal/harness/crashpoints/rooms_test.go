@@ -30,7 +30,7 @@ func (w *world) trimmer(f *audittest.Faults) *reap.Trimmer {
 
 func (w *world) walker(f *audittest.Faults) *reap.Walker {
 	classes := w.classesOn(f)
-	return reap.NewWalker(f.Catalog(w.Tier), classes, orphan.NewDeleter(classes))
+	return reap.NewWalker(f.Catalog(w.Tier), classes)
 }
 
 func (w *world) judgeOn(f *audittest.Faults) *orphan.Judge {

@@ -373,24 +373,6 @@ func TestCleaningExcludesOlderReleasesFirst(t *testing.T) {
 	})
 }
 
-func TestDryRunCleansNothing(t *testing.T) {
-	inCleanSite(t, "max.compaction.lag.ms=1", func(t *testing.T, x *cleanSite) {
-		x.w.publishPairs("a=1", "a=2")
-		x.audit("settle")
-		x.w.publishPairs("a=3")
-		x.cfg.Duties.DryRun, x.around = true, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
-			if v.Mutates {
-				t.Errorf("a dry run calls %s", v.Name)
-			}
-			return do(ctx)
-		}
-		if lines := x.audit("clean").DryRun; len(lines) != 1 {
-			t.Errorf("%+v", lines)
-		}
-		x.wantPairs("a=1 a=2 a=3")
-	})
-}
-
 func TestTrimDuringTheScansCostsNoRetry(t *testing.T) {
 	inCleanSite(t, "cleanup.policy=compact,delete", func(t *testing.T, x *cleanSite) {
 		x.w.publishPairs("b=1", "a=1", "a=2")

@@ -59,7 +59,7 @@ func (t *tier) kill(ctx context.Context, from, to int) error {
 
 // teardown walks what was killed: the objects' reap-checks are due one grace later.
 func (t *tier) teardown(ctx context.Context) error {
-	walker := reap.NewWalker(t.cat, t.classes, orphan.NewDeleter(t.classes))
+	walker := reap.NewWalker(t.cat, t.classes)
 	for {
 		due, err := t.take(ctx, catalog.DutyTeardown)
 		if err != nil || len(due) == 0 {

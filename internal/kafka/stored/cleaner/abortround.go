@@ -78,7 +78,7 @@ func (c *pass) loadOutcomes(ctx context.Context) (*journal.Proven, error) {
 
 // removeAborts takes the round's next step, if it can.
 func (c *pass) removeAborts(ctx context.Context) error {
-	if !c.memory.list.Transactions || c.cfg.DryRun || c.until(c.memory.aborts.next) > 0 {
+	if !c.memory.list.Transactions || c.until(c.memory.aborts.next) > 0 {
 		return nil
 	}
 	r := &abortRound{shardPass: &shardPass{pass: c}}

@@ -32,8 +32,6 @@ type Deps struct {
 
 // Config has no defaults. The auditor derives it from its own validated settings.
 type Config struct {
-	// DryRun changes nothing, and fills Result.WouldClean.
-	DryRun bool
 	// Period is the longest expected time from one pass to the next.
 	Period time.Duration
 	// TombstoneLag is how long a tombstone may wait for cleaning, whatever the topic's maximum lag.
@@ -82,14 +80,6 @@ type Result struct {
 	Worked int
 	// Again means that more work is ready, so the next pass should not wait for its schedule.
 	Again bool
-	// WouldClean has the due partitions of a dry run.
-	WouldClean []DuePartition
-}
-
-// DuePartition is a partition that needs cleaning.
-type DuePartition struct {
-	Stream string
-	Reason Reason
 }
 
 // Run checks the partitions of compacted topics, shard by shard, and cleans those that are due.

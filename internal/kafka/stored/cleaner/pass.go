@@ -106,7 +106,7 @@ func (c *pass) forgetOtherTopics(ctx context.Context, topics []topic.Compacted) 
 	for i := range topics {
 		ids[topics[i].ID] = true
 	}
-	if c.cfg.DryRun || m.topicIDs != nil && maps.Equal(ids, m.topicIDs) {
+	if m.topicIDs != nil && maps.Equal(ids, m.topicIDs) {
 		return nil
 	}
 	records, err := catalog.AllState(ctx, c.state, cleaned.Keys)

@@ -18,7 +18,7 @@ const planRefs = 64
 // never reads a slot itself, so each is downloaded once and no commit of settle is refused.
 func (s *shardPass) planSettled(ctx context.Context, partitions []*candidate) error {
 	for len(partitions) > 0 {
-		if err := s.plan(ctx, partitions); err != nil || s.cfg.DryRun {
+		if err := s.plan(ctx, partitions); err != nil {
 			return err
 		}
 		drained := map[segment.Chain]bool{}

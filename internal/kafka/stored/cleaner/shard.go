@@ -145,7 +145,7 @@ func (s *shardPass) observe(ctx context.Context) (err error) {
 // trustedNow is the catalog's clock. After a step, cleaning pauses as deletion does.
 func (s *shardPass) trustedNow(ctx context.Context) (time.Time, error) {
 	now, err := s.Catalog.Now(ctx)
-	if err == nil && !s.cfg.DryRun {
+	if err == nil {
 		err = s.host.CheckClocks(ctx)
 	}
 	return now, err
@@ -166,7 +166,7 @@ func (s *shardPass) save(ctx context.Context, partitions []*candidate) error {
 				changed, changes = append(changed, p), append(changes, catalog.StateChange{Key: p.key, Value: value, Expect: p.Version})
 			}
 		}
-		if len(changes) == 0 || s.cfg.DryRun {
+		if len(changes) == 0 {
 			continue
 		}
 		records, err := s.state.UpdateState(ctx, changes...)
@@ -218,13 +218,7 @@ func (s *shardPass) runBatch(ctx context.Context, planned []*candidate) error {
 	expiry := s.expireTombstones(ctx, planned) // cleaning continues without it
 	due := slices.DeleteFunc(slices.Clone(planned), func(p *candidate) bool { return p.Err != nil || !p.Schedule(s.timing.Now, p.slot) })
 	err := s.save(ctx, planned)
-	if s.cfg.DryRun {
-		for _, p := range planned {
-			if p.Reason != NotDue {
-				s.result.WouldClean = append(s.result.WouldClean, DuePartition{Stream: p.Stream.Name, Reason: p.Reason})
-			}
-		}
-	} else if err == nil && len(due) > 0 {
+	if err == nil && len(due) > 0 {
 		err = s.clean(ctx, due)
 	}
 	for _, p := range planned {

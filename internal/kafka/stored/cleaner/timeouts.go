@@ -29,7 +29,7 @@ func (c *pass) sweepTransactions(ctx context.Context) error {
 }
 
 func (c *Cleaner) sweepLanes(ctx context.Context) error {
-	if c.cfg.DryRun || !c.hasTransactions.Load() {
+	if !c.hasTransactions.Load() {
 		return nil
 	}
 	aborted, err := txn.Sweep(ctx, c.Catalog)

@@ -54,7 +54,7 @@ func (s *shardPass) expireTombstones(ctx context.Context, planned []*candidate) 
 	firstSlot, search := s.host.FirstSlots(), &copySearch{shardPass: s, byName: map[string]*expiring{}}
 	var nowHidden []*cleaned.Tombstones
 	for _, p := range planned {
-		if p.Err != nil || s.cfg.DryRun || !s.mayExpire(p) {
+		if p.Err != nil || !s.mayExpire(p) {
 			continue
 		}
 		p.nextExpiry = s.Clock().Add(s.readGrace())
