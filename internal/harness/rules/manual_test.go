@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestPrintedLinks keeps the pages and headings that released binaries, alert rules, dashboards
-// and deployment files name. A moved page leaves a link, which TestPageLinks checks.
+// TestPrintedLinks keeps the pages and headings that the newest release's binary, alert rules,
+// dashboards and deployment files name. A moved page leaves a link, which TestPageLinks checks.
 func TestPrintedLinks(t *testing.T) {
 	pages := markdownPages(t)
 	for link := range strings.FieldsSeq(string(read(t, "internal/harness/rules/testdata/printed-links.txt"))) {
