@@ -41,6 +41,8 @@ type backendFlags struct {
 	stream string
 	// allShards is the same for a read of many streams.
 	allShards bool
+	// keepLevel is for strandline upgrade, which migrates only after its confirmation.
+	keepLevel bool
 	// source is registered only by the commands that can read without the catalog.
 	source readSource
 }
@@ -78,6 +80,7 @@ func (b *backendFlags) config() (node.Config, error) {
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
 		CatalogSchema: b.schema, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
 		Check: b.prove, FirstCheck: b.firstCheck, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream, AllShards: b.allShards,
+		KeepLevel: b.keepLevel,
 	}, err
 }
 

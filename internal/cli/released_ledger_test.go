@@ -92,12 +92,9 @@ func TestReleasedLedger(t *testing.T) {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()
 						d := openArchive(t, path, engine)
-						level := d.formatLevel(t)
 						check(d, t)
 						d.checkConsistent(t)
-						if got := d.formatLevel(t); got != level || level < formatlevel.Release04 {
-							t.Errorf("format level %d, released %d", got, level)
-						}
+						d.checkLevel(t, firstWithBackups)
 					})
 				}
 			})
@@ -164,9 +161,15 @@ func (d *dataSet) rebuildUndoingOpen(t *testing.T) {
 	}
 }
 
+func (d *dataSet) nodeConfig() node.Config {
+	return node.Config{Catalog: d.catalog, MaxConns: 2, Stores: []string{"standard=file://" + filepath.Join(d.dir, "bucket")}}
+}
+
+// withNode leaves the format level as it is.
 func (d *dataSet) withNode(t *testing.T, use func(*node.Node)) {
 	t.Helper()
-	cfg := node.Config{Catalog: d.catalog, MaxConns: 2, Stores: []string{"standard=file://" + filepath.Join(d.dir, "bucket")}}
+	cfg := d.nodeConfig()
+	cfg.KeepLevel = true
 	n, err := node.Open(t.Context(), cfg, node.ModeWrite)
 	stopOnError(t, err)
 	defer func() { stopOnError(t, n.Close()) }()

@@ -57,7 +57,7 @@ func TestReleasedMigration(t *testing.T) {
 						check(d, t)
 						d.checkUsers(t)
 						d.checkConsistent(t)
-						d.checkLevel(t, release)
+						d.checkLevel(t, firstWithBackups)
 					})
 				}
 			})
@@ -115,20 +115,29 @@ var releasedLevels = map[string]struct {
 func (d *dataSet) checkLevel(t *testing.T, release string) {
 	t.Helper()
 	released := releasedLevels[release]
-	driver, name, query, want := "sqlite", filepath.Join(d.dir, "catalog.db"), "PRAGMA user_version", released.sqlite
+	want := released.sqlite
 	if d.engine == "postgres" {
-		driver, name, query, want = "pgx", d.catalog, "SELECT max(version_id) FROM strandline.goose_db_version", released.postgres
+		want = released.postgres
 	}
-	db, err := sql.Open(driver, name)
-	stopOnError(t, err)
-	var version int
-	stopOnError(t, errors.Join(db.QueryRowContext(t.Context(), query).Scan(&version), db.Close()))
-	if version != want {
+	if version := d.schemaVersion(t); version != want {
 		t.Errorf("schema version %d, want %d", version, want)
 	}
 	if level := d.formatLevel(t); level != released.level {
 		t.Errorf("format level %d, want %d", level, released.level)
 	}
+}
+
+// schemaVersion is what every transaction of every release compares with the versions that it knows.
+func (d *dataSet) schemaVersion(t *testing.T) (version int) {
+	t.Helper()
+	driver, name, query := "sqlite", filepath.Join(d.dir, "catalog.db"), "PRAGMA user_version"
+	if d.engine == "postgres" {
+		driver, name, query = "pgx", d.catalog, "SELECT max(version_id) FROM strandline.goose_db_version"
+	}
+	db, err := sql.Open(driver, name)
+	stopOnError(t, err)
+	stopOnError(t, errors.Join(db.QueryRowContext(t.Context(), query).Scan(&version), db.Close()))
+	return version
 }
 
 // checkMigrationContents fails if the data set lacks a stored form that clients cannot tell from the plain one.

@@ -20,13 +20,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// lastOfOlderLevel is a release at whose level most features need strandline upgrade.
-const lastOfOlderLevel = "3d20cae4"
-
 // TestRollingUpgrade replaces two writers of the newest release, while an idempotent producer
 // and a group stay connected, and a shipper sends and retries keyed requests. Each version takes a shard from the other, forwards requests to it,
 // and compacts and reads its rows. On PostgreSQL, appends are mirrored.
-// It does the same from lastOfOlderLevel. Both runs end by raising the format level.
+// It ends by raising the format level.
 func TestRollingUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a released binary")
@@ -34,30 +31,32 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	all := releases(t)
 	current := buildBinary(t)
-	for _, release := range slices.Compact([]string{lastOfOlderLevel, all[len(all)-1]}) {
-		released := strings.TrimSpace(string(runProgram(t, filepath.Join(moduleRoot, "tools", "released"), "binary", release)))
-		for _, engine := range []string{"sqlite", "postgres"} {
-			t.Run(release+"/"+engine, func(t *testing.T) {
-				t.Parallel()
-				u := startUpgrade(t, engine, released)
-				u.check("released-writers", current)
-				u.replace(0, syscall.SIGTERM, current)
-				if engine == "postgres" { // SQLite does not show the release of a process
-					cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "nothing was changed", "0.6.0")
-				}
-				u.check("one-upgraded", released)
-				u.replace(1, syscall.SIGTERM, released)
-				u.check("shard-handed-back", current)
-				u.replace(1, syscall.SIGKILL, current)
-				u.check("both-upgraded", released)
-				u.finish(released, current)
-				if release != lastOfOlderLevel {
-					u.downgrade(released)
-				}
-				u.exclude(released)
-			})
-		}
+	released := releasedProgram(t, all[len(all)-1])
+	for _, engine := range []string{"sqlite", "postgres"} {
+		t.Run(engine, func(t *testing.T) {
+			t.Parallel()
+			u := startUpgrade(t, engine, released)
+			u.check("released-writers", current)
+			u.replace(0, syscall.SIGTERM, current)
+			if engine == "postgres" { // SQLite does not show the release of a process
+				cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "stays at 0.6.0")
+			}
+			u.check("one-upgraded", released)
+			u.replace(1, syscall.SIGTERM, released)
+			u.check("shard-handed-back", current)
+			u.replace(1, syscall.SIGKILL, current)
+			u.check("both-upgraded", released)
+			u.finish(released, current)
+			u.downgrade(released)
+			u.exclude(released)
+		})
 	}
+}
+
+// releasedProgram returns the path of a release's binary.
+func releasedProgram(t *testing.T, release string) string {
+	t.Helper()
+	return strings.TrimSpace(string(runProgram(t, filepath.Join(moduleRoot, "tools", "released"), "binary", release)))
 }
 
 // upgrade is a deployment of two automatic writers, with its clients.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
-	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/node"
@@ -19,17 +18,10 @@ import (
 )
 
 // upgradeEffects leaves out what the deployment already has.
-func upgradeEffects(level formatlevel.Level, keepsCompression bool, acks acklevel.Change) string {
+func upgradeEffects(level formatlevel.Level, acks acklevel.Change) string {
 	text := "The upgrade has these effects:\n"
-	if !keepsCompression {
+	if level < formatlevel.Oldest {
 		text += "  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.\n"
-	}
-	if level < formatlevel.Release05 {
-		text += "  - Features that need a newer format level become available, such as catalog-failover lossless.\n"
-	}
-	if level < formatlevel.Release06 {
-		text += "  - A damaged slot no longer delays the deletion of later ones.\n"
-		text += "  - Deletion protection becomes available.\n"
 	}
 	if level < formatlevel.Release07 {
 		text += "  - A request to many streams takes one entry of each shard's producer window, instead of one per stream.\n"
@@ -54,26 +46,31 @@ type upgradeReport struct {
 }
 
 func (a *configureCommands) upgradeCommand() *cobra.Command {
-	var backend backendFlags
-	var yes bool
+	backend := backendFlags{keepLevel: true}
+	var yes, force bool
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Give an older deployment the newest format level and defaults",
 		Long: "With PostgreSQL, the minimum acknowledgement becomes mirrored, unless you have chosen a minimum or disabled mirroring. " +
-			"Kafka batches keep their compression, catalog failovers can be declared lossless, and a damaged slot does not delay the deletion of others. Versions up to 0.6.0 can no longer use the deployment.\n\n" +
+			"A request to many streams takes one entry of the producer window. Versions up to 0.6.0 can no longer use the deployment.\n\n" +
 			"Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data and needs no restart. The format level cannot be lowered again. " +
 			"A deployment that this version created does not need it.",
 		Args: cobra.NoArgs,
 	}
 	backend.register(cmd.Flags())
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&force, "force", false, "continue although older processes are connected to the database; those of this deployment stop working")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		t, err := backend.open(cmd.Context(), a.app, node.ModeWrite)
 		if err != nil {
 			return err
 		}
 		defer func() { err = closing(err, t) }()
-		changed, err := a.upgrade(cmd.Context(), t, yes)
+		older := formatlevel.RefuseIfSeen
+		if force {
+			older = formatlevel.Fence
+		}
+		changed, err := a.upgrade(cmd.Context(), t, yes, older)
 		if err != nil {
 			return err
 		}
@@ -86,12 +83,8 @@ func (a *configureCommands) upgradeCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *configureCommands) upgrade(ctx context.Context, t *tier, yes bool) (changed bool, _ error) {
+func (a *configureCommands) upgrade(ctx context.Context, t *tier, yes bool, older formatlevel.OlderProcesses) (changed bool, _ error) {
 	level, err := formatlevel.Read(ctx, t.Catalog)
-	if err != nil {
-		return false, err
-	}
-	stage, err := packing.Read(ctx, t.Catalog)
 	if err != nil {
 		return false, err
 	}
@@ -99,15 +92,18 @@ func (a *configureCommands) upgrade(ctx context.Context, t *tier, yes bool) (cha
 	if err != nil {
 		return false, err
 	}
-	oldFormat := level < formatlevel.Newest || stage != packing.Done
+	oldFormat := level < formatlevel.Newest
 	if changed = oldFormat || acks.Needed(); changed {
-		fmt.Fprint(a.err, upgradeEffects(level, stage == packing.Done, acks))
+		fmt.Fprint(a.err, upgradeEffects(level, acks))
 		if !yes && !a.confirmed(ctx, "Upgrade the deployment?") {
 			return false, usage("nothing was changed: pass --yes to confirm")
 		}
 	}
+	if err := formatlevel.Migrate(ctx, t.Direct, t.Classes, older); err != nil {
+		return false, err
+	}
 	if oldFormat {
-		err = upgradeFormat(ctx, t, stage)
+		err = upgradeFormat(ctx, t, older)
 	} else {
 		// An interrupted run may not have recorded the level in the bucket.
 		err = formatlevel.Upgrade(ctx, t.Catalog)
@@ -132,26 +128,23 @@ func upgradeAcks(ctx context.Context, t *tier, acks acklevel.Change) error {
 	return mirror.AwaitWriters(ctx, t.Catalog)
 }
 
-func upgradeFormat(ctx context.Context, t *tier, stage packing.Stage) error {
+func upgradeFormat(ctx context.Context, t *tier, older formatlevel.OlderProcesses) error {
+	raise := formatlevel.Upgrade
+	if older == formatlevel.Fence {
+		raise = formatlevel.ForceUpgrade
+	}
 	// PostgreSQL shows the release of a session only once that is a second old.
 	if err := wakeup.Wait(ctx, time.Second); err != nil {
 		return err
 	}
 	err := journal.Batch(ctx, func(ctx context.Context) error {
-		if err := formatlevel.Upgrade(ctx, t.Catalog); err != nil {
-			return err
-		}
-		// The last checkpoint may be that of an older release, which has no events.
-		if err := journal.RequestCheckpoint(ctx, t.Catalog); err != nil {
+		if err := raise(ctx, t.Catalog); err != nil {
 			return err
 		}
 		return t.Catalog.Audit(ctx, "upgrade", "format level", "raised, so older releases refuse the deployment")
 	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return fmt.Errorf("nothing was changed: %w", err)
+		return fmt.Errorf("the format level stays at 0.6.0: %w", err)
 	}
-	if err != nil || stage == packing.Done {
-		return err
-	}
-	return packing.Apply(ctx, t.Catalog)
+	return err
 }

@@ -8,9 +8,13 @@ import (
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
 )
 
-func TestReleasedDataKeepsCompressionAfterTheUpgrade(t *testing.T) {
+func TestReleasedDataKeepsCompressionAfterTheMigration(t *testing.T) {
 	t.Parallel()
 	d := openArchive(t, archivePath(firstWithTopics, "sqlite-topics"), "sqlite")
+	cli(t, "", d.args("upgrade")...).want(t, exitUsage, "--yes", "codec")
+	if level := d.formatLevel(t); level != formatlevel.Release03 {
+		t.Errorf("format level %d after an upgrade that was not confirmed", level)
+	}
 	address := freeAddress(t)
 	waitForShards(t, start(t, with(d.writerArgs(t.TempDir()), "--steal", "--kafka", address)...).url, 2)
 	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("t"))
@@ -28,18 +32,13 @@ func TestReleasedDataKeepsCompressionAfterTheUpgrade(t *testing.T) {
 			}
 		}
 	}
-	if cli(t, "", d.args("upgrade")...).want(t, exitUsage, "--yes"); compressed() {
-		t.Error("a batch was packed before the upgrade")
-	}
-	cli(t, "", d.args("catalog-failover", "lossless", "--yes")...).want(t, exitFailed, "strandline upgrade")
-	cli(t, "", d.args("status")...).want(t, exitOK, "strandline upgrade")
+	eventually(t, "a batch keeps its compression", compressed)
 	before := d.formatLevel(t)
 	cli(t, "", d.args("upgrade", "--yes")...).want(t, exitOK, "Upgraded")
-	if after := d.formatLevel(t); before != formatlevel.Release03 || after != formatlevel.Newest {
+	if after := d.formatLevel(t); before != formatlevel.Release06 || after != formatlevel.Newest {
 		t.Errorf("format level %d before the upgrade, and %d after it", before, after)
 	}
 	cli(t, "", d.args("upgrade", "--json")...).want(t, exitOK, `"upgraded": true`, `"changed": false`)
 	cli(t, "", d.args("upgrade")...).want(t, exitOK, "already")
-	eventually(t, "a batch keeps its compression", compressed)
 	d.checkConsistent(t)
 }

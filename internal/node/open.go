@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/base/private"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -52,6 +53,9 @@ type Config struct {
 	AllShards bool
 	// Opening, if set, follows the progress of Open.
 	Opening *Opening
+	// KeepLevel opens an old deployment for writing without migrating it. The caller either
+	// migrates it before its first write, or writes only what every release can read.
+	KeepLevel bool
 
 	use BucketUse // for Check
 }
@@ -143,6 +147,11 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 	}
 	if err := n.guard(ctx, m.readsOnly() && IsPostgres(c.Catalog)); err != nil {
 		return n, err
+	}
+	if !m.readsOnly() && !c.KeepLevel {
+		if err := formatlevel.Migrate(ctx, n.monitored(n.Catalog), n.Classes, formatlevel.RefuseIfSeen); err != nil {
+			return n, err
+		}
 	}
 	n.Catalog = journal.New(n.monitored(n.Catalog), n.Classes).Catalog()
 	n.Reads = n.Classes

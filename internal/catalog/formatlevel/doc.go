@@ -5,6 +5,7 @@
 // A journaled state record makes their rebuild fail, and tells this version's rebuild the level.
 //
 //	a new deployment        Initialize   the newest level
+//	a writable open         Migrate      at least Oldest
 //	strandline upgrade      Upgrade      the newest level
 //	a rebuild               Restore      the level that the deployment had
 //	a feature of 0.4.0      RaiseTo04    Release04

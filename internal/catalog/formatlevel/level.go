@@ -45,13 +45,17 @@ func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
 
 // ReadState is Read for a caller that has only the state records.
 func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
+	var keys []string
+	for _, level := range stored[Release04:] {
+		keys = append(keys, level.key)
+	}
+	found, err := statetable.GetStates(ctx, state, keys)
+	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+		return Release03, err
+	}
 	for level := Newest; level > Release03; level-- {
-		_, err := state.GetState(ctx, stored[level].key)
-		if err == nil {
+		if _, ok := found[stored[level].key]; ok {
 			return level, nil
-		}
-		if !errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrNoState) {
-			return Release03, err
 		}
 	}
 	return Release03, nil

@@ -10,9 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
@@ -31,32 +29,18 @@ func TestANewDeploymentHasTheNewestLevel(t *testing.T) {
 	})
 }
 
-func TestAnExistingDeploymentIsRaisedOnlyOnRequest(t *testing.T) {
-	setAndUnset := func(ctx context.Context, cat catalog.Catalog) error {
-		return errors.Join(acklevel.SetMinimum(ctx, cat, acklevel.Shared), acklevel.SetMinimum(ctx, cat, acklevel.Local))
-	}
-	for name, c := range map[string]struct {
-		raise func(context.Context, catalog.Catalog) error
-		want  formatlevel.Level
-	}{
-		"upgrade": {formatlevel.Upgrade, formatlevel.Newest},
-		"packing": {packing.Apply, formatlevel.Release04},
-		"min-ack": {setAndUnset, formatlevel.Release04},
-	} {
-		t.Run(name, func(t *testing.T) {
-			sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
-				x.CreatedBy03()
-				x.Rebuild(false)
-				sitetest.Must(x.Node(nil).Bootstrap(t.Context(), 0))(t)
-				wantLevel(t, x.Cat, formatlevel.Release03)
+func TestARebuildMigratesAndOnlyAnUpgradeRaisesFurther(t *testing.T) {
+	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		x.CreatedBy03()
+		x.Rebuild(false)
+		sitetest.Must(x.Node(nil).Bootstrap(t.Context(), 0))(t)
+		wantLevel(t, x.Cat, formatlevel.Release06)
 
-				x.Must(c.raise(t.Context(), x.Node(nil).Catalog))
-				wantLevel(t, x.Cat, c.want)
-				x.Rebuild(false)
-				wantLevel(t, x.Cat, c.want)
-			})
-		})
-	}
+		x.Must(formatlevel.Upgrade(t.Context(), x.Node(nil).Catalog))
+		wantLevel(t, x.Cat, formatlevel.Newest)
+		x.Rebuild(false)
+		wantLevel(t, x.Cat, formatlevel.Newest)
+	})
 }
 
 // withOlderProcess is a catalog to which a process of an older release is connected.

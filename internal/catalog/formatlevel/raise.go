@@ -14,13 +14,18 @@ import (
 // In a journal batch, the level survives a rebuild once that batch ends. It can be repeated.
 // The error may be forgotten.ErrOlderProcess or errors.ErrUnsupported, and nothing has changed then.
 func RaiseTo04(ctx context.Context, cat catalog.Catalog) error {
-	return raise(ctx, cat, Release04, false)
+	return raise(ctx, cat, Release04, RefuseIfSeen)
 }
 
 // Upgrade raises a journaled catalog to the newest level, and records that in the bucket. Only
 // strandline upgrade calls it. It can be repeated, and has the errors of RaiseTo04.
 func Upgrade(ctx context.Context, cat catalog.Catalog) error {
-	return journal.Batch(ctx, func(ctx context.Context) error { return raise(ctx, cat, Newest, false) })
+	return journal.Batch(ctx, func(ctx context.Context) error { return raise(ctx, cat, Newest, RefuseIfSeen) })
+}
+
+// ForceUpgrade is Upgrade, but fences the older processes that it sees.
+func ForceUpgrade(ctx context.Context, cat catalog.Catalog) error {
+	return journal.Batch(ctx, func(ctx context.Context) error { return raise(ctx, cat, Newest, Fence) })
 }
 
 // Initialize gives a catalog without epochs the newest level. The journal's first checkpoint, which
@@ -29,7 +34,7 @@ func Upgrade(ctx context.Context, cat catalog.Catalog) error {
 // A catalog that an older process already uses, or that cannot store a level, stays as it is. That
 // is safe, because every feature raises or reads the level before it relies on it.
 func Initialize(ctx context.Context, cat catalog.Catalog) error {
-	err := raise(ctx, cat, Newest, false)
+	err := raise(ctx, cat, Newest, RefuseIfSeen)
 	cannotStore := errors.Is(err, errors.ErrUnsupported) || errors.Is(err, catalog.ErrNoState)
 	if cannotStore || errors.Is(err, forgotten.ErrOlderProcess) {
 		return nil
@@ -44,22 +49,36 @@ func Restore(ctx context.Context, cat catalog.Catalog, state map[string][]byte) 
 	if level == Release03 {
 		return nil
 	}
-	return raise(ctx, cat, level, true)
+	return raise(ctx, cat, level, Fence)
 }
 
-func raise(ctx context.Context, cat catalog.Catalog, to Level, despiteOlder bool) error {
-	schema := stored[to].schema
-	schema.Force = despiteOlder
-	if _, err := forgotten.Apply(ctx, cat, schema); err != nil {
+func raise(ctx context.Context, cat catalog.Catalog, to Level, older OlderProcesses) error {
+	if err := exclude(ctx, cat, to, older); err != nil {
 		return err
 	}
 	// A crash here keeps older releases out before anything relies on it. The caller repeats both steps.
+	return record(ctx, cat, to)
+}
+
+// exclude sets the schema version of a level.
+func exclude(ctx context.Context, cat catalog.Catalog, to Level, older OlderProcesses) error {
+	schema := stored[to].schema
+	schema.Force = older == Fence
+	_, err := forgotten.Apply(ctx, cat, schema)
+	return err
+}
+
+// record stores the state records of a level, in one transaction.
+func record(ctx context.Context, cat catalog.Catalog, to Level) error {
 	var records []catalog.StateChange
 	for _, level := range stored[Release04 : to+1] {
 		records = append(records, catalog.StateChange{Key: level.key, Value: []byte("true"), Expect: catalog.AnyVersion})
 	}
 	if to >= Release05 {
 		records = append(records, catalog.StateChange{Key: statetable.WitnessAfter04, Value: []byte("true"), Expect: catalog.AnyVersion})
+	}
+	if to >= Release06 {
+		records = append(records, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte("allowed"), Expect: catalog.AnyVersion})
 	}
 	_, err := catalog.StateOf(cat).UpdateState(ctx, records...)
 	return err

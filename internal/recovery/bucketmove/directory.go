@@ -58,6 +58,7 @@ func Directory(ctx context.Context, c node.Config, target string, o Options) (m 
 // withBucket opens the deployment with another first standard bucket, and calls use.
 func withBucket(ctx context.Context, c node.Config, bucket string, m node.Mode, use func(*node.Node) error) error {
 	c.Check, c.Stores = nil, StoresAfter(c.Stores, bucket)
+	c.KeepLevel = true // a migration would write to the new bucket, and so outdate the old one
 	n, err := node.Open(ctx, c, m)
 	if err != nil {
 		return err

@@ -102,6 +102,12 @@ func (j *Journal) put(ctx context.Context, key string, r *Record) error {
 	return err
 }
 
+// HasEntries reports whether the catalog has ever begun an entry.
+func HasEntries(ctx context.Context, cat catalog.Catalog) (bool, error) {
+	last, err := lastNumber(ctx, catalog.StateOf(cat))
+	return last > 0, err
+}
+
 func lastNumber(ctx context.Context, state catalog.StateStore) (uint64, error) {
 	r, err := state.GetState(ctx, NumberKey)
 	if errors.Is(err, catalog.ErrNotFound) {

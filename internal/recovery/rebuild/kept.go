@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -79,7 +78,7 @@ func (r *run) keptPage(c *chain) *catalog.LoadPage {
 			parked.Markers = append(parked.Markers, catalog.Armed{ID: catalog.SettleID(c.Chain, id), Class: c.top.Class})
 		}
 	}
-	if len(checks.Markers)+len(page.Slots) == 0 || formatlevel.Of(r.state) < formatlevel.Release06 {
+	if len(checks.Markers)+len(page.Slots) == 0 {
 		return nil
 	}
 	page.Markers = []catalog.LoadMarkers{checks, parked}

@@ -46,7 +46,7 @@ func (r *run) load(ctx context.Context) error {
 		return err
 	}
 	r.created = cat
-	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadEvents, r.loadRows, r.loadSettings, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
+	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadEvents, r.loadRows, r.loadSettings, r.migrate, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
 				return ErrSuperseded
@@ -59,6 +59,11 @@ func (r *run) load(ctx context.Context) error {
 
 func (r *run) loadFormatLevel(ctx context.Context, cat catalog.Catalog) error {
 	return formatlevel.Restore(ctx, cat, r.state)
+}
+
+// migrate does not wait for older processes, because the rebuild has already stopped them.
+func (r *run) migrate(ctx context.Context, cat catalog.Catalog) error {
+	return formatlevel.Migrate(ctx, cat, r.Classes, formatlevel.Fence)
 }
 
 func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {
