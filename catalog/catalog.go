@@ -4,11 +4,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 
-// Catalog is the whole of the verbs. Consumers declare the few they need as their
-// own interface; this one is what an implementation provides and what cmd wires.
+// Catalog is the whole of the verbs. No method is optional, and nothing looks for one with a type
+// assertion, so a wrapper that embeds a Catalog hides nothing. A wrapper that overrides a method for
+// one item must also override its batch form, such as Stream and FindStreams.
 // Implementations are safe for concurrent use by goroutines and by processes.
 type Catalog interface {
 	Deployment
@@ -20,6 +22,21 @@ type Catalog interface {
 	Markers
 	Reader
 	Inspector
+	StateStore
+	Batcher
+	ClosedConsumers
+	Forgetter
+	Loader
+	Sizer
+	// Mirror returns the store of mirrored rows, and makes no request. SQLite's is always off.
+	Mirror(ctx context.Context) (mirrortable.Store, error)
+	// Server returns what only PostgreSQL has, or NoServer. It makes no request.
+	Server() Server
+	// Pool is the state of the connections. It uses none of them.
+	Pool() Pool
+	// Newer is ErrNewer if the latest transaction found a schema that this build does not know.
+	// It makes no request.
+	Newer() error
 	// Close waits for verbs under way.
 	Close() error
 }

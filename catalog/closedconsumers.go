@@ -8,7 +8,6 @@ import (
 )
 
 // ClosedConsumers creates and removes consumers of closed chains, which have no owner to do it.
-// All three catalogs implement it.
 type ClosedConsumers interface {
 	// SetClosedConsumer makes a consumer exist or not, and is idempotent. A new consumer starts at
 	// the watermark. An open chain is ErrConflict.

@@ -2,42 +2,12 @@ package catalog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
 
 	"github.com/strandline/strandline/segment"
 )
-
-// StreamGetter looks up one stream. Every Catalog is one.
-type StreamGetter interface {
-	Stream(ctx context.Context, name string) (Stream, error)
-}
-
-// streamFinder is a catalog that can look up many streams in one query.
-type streamFinder interface {
-	FindStreams(ctx context.Context, names []string) ([]Stream, error)
-}
-
-// FindStreams returns the streams with the given distinct names, in any order, and omits
-// names that do not exist. It uses c's own FindStreams method if there is one.
-func FindStreams(ctx context.Context, c StreamGetter, names []string) ([]Stream, error) {
-	if f, ok := c.(streamFinder); ok {
-		return f.FindStreams(ctx, names)
-	}
-	out := make([]Stream, 0, len(names))
-	for _, name := range names {
-		switch s, err := c.Stream(ctx, name); {
-		case err == nil:
-			s.Name = name
-			out = append(out, s)
-		case !errors.Is(err, ErrNotFound):
-			return nil, fmt.Errorf("stream %q: %w", name, err)
-		}
-	}
-	return out, nil
-}
 
 // Trims maps a stream to its first seq in one epoch that no trim or delete has removed.
 // It is a cache: clear it to see later trims.
@@ -48,7 +18,7 @@ const maxTrims = 50_000
 
 // Load makes sure that t has an entry for each of names, which may repeat. It may drop other
 // entries. A stream that the catalog does not know has never been trimmed.
-func (t Trims) Load(ctx context.Context, c StreamGetter, epoch segment.Epoch, names []string) error {
+func (t Trims) Load(ctx context.Context, c Catalog, epoch segment.Epoch, names []string) error {
 	if len(t) > maxTrims {
 		clear(t)
 	}
@@ -59,7 +29,7 @@ func (t Trims) Load(ctx context.Context, c StreamGetter, epoch segment.Epoch, na
 		}
 	}
 	for page := range slices.Chunk(missing, MaxPage) {
-		streams, err := FindStreams(ctx, c, page)
+		streams, err := c.FindStreams(ctx, page)
 		if err != nil {
 			clear(t)
 			return fmt.Errorf("look up trimmed streams: %w", err)

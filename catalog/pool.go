@@ -10,15 +10,3 @@ type Pool struct {
 	Waits  int64
 	Waited time.Duration
 }
-
-// Pooled is a catalog that keeps connections. The question costs none of them.
-type Pooled interface {
-	Pool() Pool
-}
-
-// Versioned is a catalog that holds its schema against this build's in each transaction.
-type Versioned interface {
-	// Newer is ErrNewer if the latest transaction found a schema that this build does not know.
-	// The question costs nothing.
-	Newer() error
-}

@@ -7,15 +7,11 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// ChainReader is what an EpochOrder reads. If it also has Reader's ChainRefs, two chains are
-// ordered only where a stream with live rows in the older one belongs to the newer one.
-// Otherwise they are ordered wherever the shard counts allow such a stream.
+// ChainReader is what an EpochOrder reads. Two chains are ordered only where a stream with live
+// rows in the older one belongs to the newer one.
 type ChainReader interface {
 	SlotPager
 	Chain(ctx context.Context, c segment.Chain) (ChainRow, error)
-}
-
-type refPager interface {
 	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]Ref, error)
 }
 
@@ -136,16 +132,12 @@ func (o *EpochOrder) successors(ctx context.Context, row *ChainRow, candidates [
 	if unexpiredRows(row) == 0 {
 		return nil, nil
 	}
-	pager, ok := o.cat.(refPager)
-	if !ok {
-		return candidates, nil
-	}
 	pending := make(map[segment.Chain]bool, len(candidates))
 	for _, c := range candidates {
 		pending[c] = true
 	}
 	for from := row.WatermarkSeq + 1; len(pending) > 0; {
-		refs, err := pager.ChainRefs(ctx, row.Chain, from, page)
+		refs, err := o.cat.ChainRefs(ctx, row.Chain, from, page)
 		if err != nil {
 			return nil, fmt.Errorf("read the refs of chain %s: %w", row.Chain, err)
 		}

@@ -3,7 +3,7 @@ package catalog
 import (
 	"context"
 	"errors"
-	"fmt"
+	"math"
 	"time"
 )
 
@@ -44,45 +44,33 @@ type StatePage struct {
 }
 
 // StateStore holds small records that need no table of their own. Keys are arbitrary bytes
-// in byte order; each feature uses its own prefix. All three catalogs implement it.
+// in byte order; each feature uses its own prefix.
 type StateStore interface {
 	// GetState returns ErrNotFound if the key does not exist.
 	GetState(ctx context.Context, key string) (StateRecord, error)
+	// GetStates returns the records that exist, by key.
+	GetStates(ctx context.Context, keys []string) (map[string]StateRecord, error)
+	// NamedStates returns, by key, the records of every owner that have one of the names. After the
+	// prefix, all keys must have the form OWNER/NAME or OWNER/NAME#PAGE. Those parts are printable ASCII
+	// without "/", "#" or a backslash.
+	NamedStates(ctx context.Context, prefix string, names []string) ([]StateRecord, error)
 	// ListState returns up to PageSize(limit) records with the prefix and a key above after.
-	// If limit is math.MinInt, it may return all of them.
+	// If limit is Unpaged, it returns all of them.
 	ListState(ctx context.Context, prefix, after string, limit int) (StatePage, error)
 	// UpdateState applies up to MaxPage changes to distinct keys, all or none, and returns one
 	// record per change (version 0 for a delete). A version mismatch is ErrConflict. After
 	// ErrAmbiguous, read the records to learn the outcome.
 	UpdateState(ctx context.Context, changes ...StateChange) ([]StateRecord, error)
+	// Journal returns the recovery journal that records the changes made through this value, or nil.
+	Journal() Journal
 }
+
+// Unpaged as the limit of ListState returns every record, from one snapshot.
+const Unpaged = math.MinInt
 
 // ErrNoState means that the catalog has no state store and this process cannot create one.
 // Such a catalog reads as empty. The error is also ErrInvalid, or ErrNotFound from GetState.
 var ErrNoState = errors.New("the catalog has no state table")
-
-// StateOf returns the state store of a catalog, given as any of its interfaces. If it has
-// none, the result is empty and rejects updates with ErrNoState.
-func StateOf[C any](c C) StateStore {
-	if s, ok := any(c).(StateStore); ok {
-		return s
-	}
-	return noState{}
-}
-
-type noState struct{}
-
-func (noState) GetState(_ context.Context, key string) (StateRecord, error) {
-	return StateRecord{}, fmt.Errorf("%w: state record %q: %w", ErrNotFound, key, ErrNoState)
-}
-
-func (noState) ListState(context.Context, string, string, int) (StatePage, error) {
-	return StatePage{}, nil
-}
-
-func (noState) UpdateState(context.Context, ...StateChange) ([]StateRecord, error) {
-	return nil, fmt.Errorf("%w: %w: it does not implement catalog.StateStore", ErrInvalid, ErrNoState)
-}
 
 // AllState lists every record with the prefix. Separate pages are separate snapshots.
 func AllState(ctx context.Context, s StateStore, prefix string) ([]StateRecord, error) {

@@ -1,9 +1,7 @@
 package catalog
 
 import (
-	"context"
 	"fmt"
-	"slices"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -18,7 +16,7 @@ type StreamCut struct {
 	// Below. Otherwise the batch fails with ErrConflict ("consumer") and changes nothing.
 	AckedIn segment.Chain
 	// Through, if set, is the last row that Delete may remove. A stream that has later rows is
-	// trimmed instead. A catalog without its own TrimStreams method ignores it.
+	// trimmed instead.
 	Through segment.Pos
 }
 
@@ -46,35 +44,4 @@ func CheckCutConsumers(cuts []StreamCut, lock func(segment.Chain) (ChainRow, err
 		}
 	}
 	return nil
-}
-
-type batchTrimmer interface {
-	TrimStreams(ctx context.Context, cuts []StreamCut) ([]Stream, error)
-}
-
-// TrimStreams is TrimStream or DeleteStream for up to MaxPage distinct streams, and returns them
-// in the order of cuts. If c has its own TrimStreams method, the batch is one transaction.
-// Otherwise an error can leave the first cuts applied.
-func TrimStreams(ctx context.Context, c Trimmer, cuts []StreamCut) (out []Stream, err error) {
-	if len(cuts) == 0 {
-		return nil, nil
-	}
-	if b, ok := c.(batchTrimmer); ok {
-		return b.TrimStreams(ctx, cuts)
-	}
-	if slices.ContainsFunc(cuts, StreamCut.waitsForConsumers) {
-		return nil, Invalid("TrimStreams", "this catalog cannot check consumers and trim in one transaction, so the rows are kept")
-	}
-	out = make([]Stream, len(cuts))
-	for i, cut := range cuts {
-		if cut.Delete {
-			out[i], err = c.DeleteStream(ctx, cut.Name)
-		} else {
-			out[i], err = c.TrimStream(ctx, cut.Name, cut.Below)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("stream %q: %w", cut.Name, err)
-		}
-	}
-	return out, nil
 }

@@ -350,7 +350,7 @@ func TestScanTurnsToRefsOnAWordOnly(t *testing.T) {
 
 // blink keeps a stream's refs from one pass of a scan, as a rewrite between its pages does.
 type blink struct {
-	coldload.Catalog
+	catalog.Catalog
 	stream string
 	passes int
 }

@@ -3,7 +3,6 @@ package coldload
 import (
 	"context"
 
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -11,6 +10,6 @@ import (
 // not a topic's partition. The result shares the row's bytes, so pass row.Clone() to keep it. The
 // first call for a partition queries the catalog.
 func (r *Reader) Kafka(ctx context.Context, stream string, row segment.Row) (*segment.KafkaRecord, error) {
-	fields, _, err := r.topicPrefix.Fields(ctx, statetable.Of(r.catalog), stream, row)
+	fields, _, err := r.topicPrefix.Fields(ctx, r.catalog, stream, row)
 	return fields, err
 }

@@ -34,7 +34,7 @@ func TestScanBesideRetention(t *testing.T) {
 	sameScan(t, got, chainRows(x, 0, map[string]segment.Seq{"b": math.MaxUint64}))
 }
 
-func readerOn(t *testing.T, x *tiertest.Tier, c coldload.Catalog) *coldload.Reader {
+func readerOn(t *testing.T, x *tiertest.Tier, c catalog.Catalog) *coldload.Reader {
 	t.Helper()
 	r, err := coldload.New(c, x.Classes, coldload.Config{Clock: x.Clock.Now})
 	if err != nil {
@@ -45,7 +45,7 @@ func readerOn(t *testing.T, x *tiertest.Tier, c coldload.Catalog) *coldload.Read
 
 // neighbour has one more stream, in another chain whose watermark is 864.
 type neighbour struct {
-	coldload.Catalog
+	catalog.Catalog
 	plans int
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -54,7 +53,7 @@ func (r *Reader) checkGap(ctx context.Context, stream string, from segment.Pos, 
 	if !exists {
 		p, kind = nil, ErrDeleted
 	}
-	next, err := forgotten.SkipGap(ctx, statetable.Of(r.catalog), stream, from, p)
+	next, err := forgotten.SkipGap(ctx, r.catalog, stream, from, p)
 	if err != nil || next == from {
 		return err
 	}

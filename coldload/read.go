@@ -8,7 +8,6 @@ import (
 	"iter"
 	"math"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -20,30 +19,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Catalog is what a reader asks of the catalog.
-type Catalog interface {
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-	Shards
-}
-
-// Shards is what a shard scan asks besides.
-type Shards interface {
-	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error) // tokens
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-	Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error)
-	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]catalog.Ref, error)
-	RefsAcross(ctx context.Context, c segment.Chain, at segment.Seq, after *catalog.Ref, limit int) (refs []catalog.Ref, more bool, err error)
-	Stream(ctx context.Context, name string) (catalog.Stream, error)
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-}
-
 // Reader reads streams. It is safe for concurrent use. Between reads it keeps only footers
 // and the chunks in which limited reads ended.
 type Reader struct {
-	catalog Catalog
+	catalog catalog.Catalog
 	classes objstore.Classes
 	cfg     Config
 	footers *footerCache
@@ -58,7 +37,7 @@ type Reader struct {
 }
 
 // New wires a Reader.
-func New(cat Catalog, classes objstore.Classes, cfg Config) (*Reader, error) {
+func New(cat catalog.Catalog, classes objstore.Classes, cfg Config) (*Reader, error) {
 	cfg = cfg.WithDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err

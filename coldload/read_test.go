@@ -247,7 +247,7 @@ func TestK29BelowTheWatermark(t *testing.T) {
 
 // planner counts and changes what the catalog answers.
 type planner struct {
-	coldload.Catalog
+	catalog.Catalog
 	calls  atomic.Int64
 	change func(call int64, p *catalog.Plan)
 }

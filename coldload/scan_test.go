@@ -272,7 +272,7 @@ func TestScanHole(t *testing.T) {
 
 // forgetful has no refs of a stream any more.
 type forgetful struct {
-	coldload.Catalog
+	catalog.Catalog
 	stream string
 }
 

@@ -29,7 +29,7 @@ type chunkScan struct {
 	counts map[string]int
 }
 
-func newChunkScan(t *testing.T, x *tiertest.Tier, c coldload.Catalog, cfg coldload.Config) *chunkScan {
+func newChunkScan(t *testing.T, x *tiertest.Tier, c catalog.Catalog, cfg coldload.Config) *chunkScan {
 	r, err := coldload.New(c, x.Classes, cfg)
 	check(t, err)
 	return &chunkScan{t: t, x: x, reader: r, ahead: selection.Ahead{Progress: &selection.Progress{}}, counts: map[string]int{}}
@@ -141,7 +141,7 @@ func TestScanByChunkYieldsEachRowOnce(t *testing.T) {
 
 // editedRefs changes the first listing of a chain's refs.
 type editedRefs struct {
-	coldload.Catalog
+	catalog.Catalog
 	edit func([]catalog.Ref) []catalog.Ref
 }
 

@@ -14,7 +14,7 @@ import (
 
 // counted counts the refs that a scan reads.
 type counted struct {
-	coldload.Catalog
+	catalog.Catalog
 	refs int
 }
 
@@ -71,7 +71,7 @@ func TestScanReadsRefsOnce(t *testing.T) {
 // torn gives one pass of a scan a ref again behind its first page, as a rewrite between two
 // pages does that put a longer one in its place.
 type torn struct {
-	coldload.Catalog
+	catalog.Catalog
 	torn  int // passes that are yet to be
 	first catalog.Ref
 }

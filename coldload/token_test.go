@@ -108,7 +108,7 @@ func TestResumeForkMeanwhile(t *testing.T) {
 
 // beforePlan does something once, before the first plan.
 type beforePlan struct {
-	coldload.Catalog
+	catalog.Catalog
 	do func()
 }
 

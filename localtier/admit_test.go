@@ -65,7 +65,7 @@ func TestNotOwnerNamesTheOwner(t *testing.T) {
 
 // unseen is a catalog that does not answer for chains, on demand.
 type unseen struct {
-	Catalog
+	catalog.Catalog
 	away atomic.Bool
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
@@ -29,27 +28,11 @@ const (
 	AckMirrored Ack = "mirrored"
 )
 
-// Catalog is what a writer needs of one.
-type Catalog interface {
-	absorb.Catalog
-	AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error)
-	RenewChain(ctx context.Context, c segment.Chain, owner segment.UUID, term segment.Term, lease time.Duration) (catalog.ChainRow, error)
-	ReleaseChain(ctx context.Context, c segment.Chain, owner segment.UUID, term segment.Term) error
-	// Terms and Slots prove what of a directory the chain has.
-	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
-	Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error)
-	// Topologies says when the epoch is over, and its retention.
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	RaiseWatermark(ctx context.Context, w catalog.Watermark) (catalog.ChainRow, error)
-	Session(ctx context.Context) (catalog.Session, error)
-	Now(ctx context.Context) (time.Time, error)
-}
-
 // Options are a Writer's dependencies.
 type Options struct {
 	// Dir holds a directory for each shard; made if missing.
 	Dir     string
-	Catalog Catalog
+	Catalog catalog.Catalog
 	Classes objstore.Classes
 	// Topology is the open epoch; its class names the bucket set.
 	Topology catalog.Topology

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/segment"
 )
@@ -156,7 +155,7 @@ func TestAppendManyMeetsTheMinimumAck(t *testing.T) {
 	for level, mirrored := range map[acklevel.Level]int64{acklevel.Mirrored: 5, acklevel.Shared: 0} {
 		withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
 			b.enableMirror()
-			noError(t, acklevel.SetMinimum(t.Context(), b.writer.opts.Catalog.(catalog.Catalog), level))
+			noError(t, acklevel.SetMinimum(t.Context(), b.writer.opts.Catalog, level))
 			time.Sleep(2 * witnessEvery)
 			before, _, _ := b.mirrorCounts()
 			mustAppendMany(t, b.writer, manyAppends(5, 1, AckLocal))

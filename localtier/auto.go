@@ -38,7 +38,7 @@ type Assignment struct {
 type assigner struct {
 	w      *Writer
 	id     string
-	chains assign.Catalog
+	chains catalog.Catalog
 	bucket absorb.Bucket
 	limits *limits
 	lock   io.Closer
@@ -64,10 +64,6 @@ type assigner struct {
 
 // openAuto joins the automatic writers and takes the shards that are available at once.
 func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) {
-	chains, ok := o.Catalog.(assign.Catalog)
-	if !ok {
-		return nil, fmt.Errorf("%w: Options.Auto needs a complete catalog.Catalog", ErrInvalid)
-	}
 	lock, err := lockAutoDir(o)
 	if err != nil {
 		return nil, err
@@ -78,7 +74,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	}
 	w := &Writer{opts: o, shards: map[segment.Shard]*shardLog{}, over: make(chan struct{})}
 	w.auto = &assigner{
-		w: w, id: id.String(), chains: chains, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
+		w: w, id: id.String(), chains: o.Catalog, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
 		trust: trust{heard: lease.Lease{Life: assign.Trust, Now: time.Now}}, prober: assign.NewProber(o.Network),
 	}
@@ -197,7 +193,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 
 func (a *assigner) update(ctx context.Context, changes ...catalog.StateChange) error {
 	call := a.w.opts.latency.calls.Begin(0)
-	_, err := catalog.StateOf(a.w.opts.Catalog).UpdateState(ctx, changes...)
+	_, err := a.w.opts.Catalog.UpdateState(ctx, changes...)
 	call.End(catalogResponded(err))
 	return err
 }

@@ -75,7 +75,7 @@ func (a *autoShard) claimTerm(ctx context.Context, row catalog.ChainRow) (steal 
 		Version: basis.Claim.Version, Member: a.member, Owner: a.Owner(), Term: row.Term + 1,
 		Preempts: steal, Local: backlog && !ownRowsSafe, Slack: a.trust.slack() > 0,
 	}
-	stored, err := catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
+	stored, err := a.Catalog.UpdateState(ctx, claim.Put(a.Chain))
 	if errors.Is(err, catalog.ErrConflict) {
 		return steal, errLostRace
 	}
@@ -95,8 +95,7 @@ func (a *autoShard) claimTerm(ctx context.Context, row catalog.ChainRow) (steal 
 // preempt reports whether the term after row's may be acquired in spite of the lease. As in
 // claimTerm, the compare-and-set decides a race with the owner's first local acknowledgement.
 func (s *shardLog) preempt(ctx context.Context, row catalog.ChainRow) (bool, error) {
-	state := catalog.StateOf(s.catalog)
-	record, err := state.GetState(ctx, assign.ClaimKey(s.chain))
+	record, err := s.catalog.GetState(ctx, assign.ClaimKey(s.chain))
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return false, fmt.Errorf("read the shard's claim: %w", err)
 	}
@@ -104,7 +103,7 @@ func (s *shardLog) preempt(ctx context.Context, row catalog.ChainRow) (bool, err
 		return false, nil
 	}
 	claim := assign.Claim{Version: record.Version, Owner: s.owner, Term: row.Term + 1, Preempts: true}
-	_, err = state.UpdateState(ctx, claim.Put(s.chain))
+	_, err = s.catalog.UpdateState(ctx, claim.Put(s.chain))
 	if errors.Is(err, catalog.ErrConflict) {
 		return false, nil
 	}
@@ -118,7 +117,7 @@ func (s *shardLog) preempt(ctx context.Context, row catalog.ChainRow) (bool, err
 func (a *autoShard) checkClaim(ctx context.Context) (version int64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
 	defer cancel()
-	record, err := catalog.StateOf(a.Catalog).GetState(ctx, assign.ClaimKey(a.Chain))
+	record, err := a.Catalog.GetState(ctx, assign.ClaimKey(a.Chain))
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return 0, err
 	}
@@ -145,7 +144,7 @@ func (a *autoShard) swapClaim(ctx context.Context, claim assign.Claim) error {
 	claim.Owner, claim.Term = a.Owner(), a.Term()
 	claim.Slack = a.trust.slack() > 0 && !claim.Local && !claim.Released
 	a.hasSlack.Store(false) // an update that fails may still take effect
-	_, err := catalog.StateOf(a.Catalog).UpdateState(ctx, claim.Put(a.Chain))
+	_, err := a.Catalog.UpdateState(ctx, claim.Put(a.Chain))
 	a.hasSlack.Store(claim.Slack && err == nil)
 	return err
 }

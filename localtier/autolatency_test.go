@@ -40,16 +40,21 @@ func TestHeartbeatPublishesCatalogLatency(t *testing.T) {
 
 // measuredCatalog reports another latency each time.
 type measuredCatalog struct {
-	*verbs.Forwarder
+	catalog.Catalog
+	catalog.NoServer
 	readings *atomic.Int64
 }
+
+func (c measuredCatalog) Server() catalog.Server { return c }
+
+func (measuredCatalog) Remote() bool { return true }
 
 func (c measuredCatalog) Latency() time.Duration { return time.Duration(c.readings.Add(1)) }
 
 func TestNewLatencyCausesNoHeartbeat(t *testing.T) {
 	withFleet(t, 1, func(f *fleet) {
 		w := f.start("a", func(o *Options) {
-			o.Catalog = verbs.Forward(measuredCatalog{verbs.Forward(o.Catalog.(catalog.Catalog)), new(atomic.Int64)})
+			o.Catalog = measuredCatalog{Catalog: o.Catalog, readings: new(atomic.Int64)}
 		})
 		w.auto.halt(f.Context())
 		noError(f.T, w.auto.heartbeat(f.Context()))

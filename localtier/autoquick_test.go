@@ -205,7 +205,7 @@ func TestTakerWaitsUntilTheOwnerStopsServing(t *testing.T) {
 			var revive sync.Once
 			var revived atomic.Bool
 			b := n.join("b", func(o *Options) {
-				o.Catalog = beforeClaim{verbs.Forward(o.Catalog.(catalog.Catalog)), func() {
+				o.Catalog = beforeClaim{o.Catalog, func() {
 					revive.Do(func() {
 						a.noCatalog.Store(false)
 						time.Sleep(time.Second)
@@ -229,7 +229,7 @@ func TestTakerWaitsUntilTheOwnerStopsServing(t *testing.T) {
 }
 
 type beforeClaim struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	hook func()
 }
 
@@ -237,7 +237,7 @@ func (c beforeClaim) UpdateState(ctx context.Context, changes ...catalog.StateCh
 	if changes[0].Key == assign.ClaimKey(segment.Chain{Epoch: 1}) {
 		c.hook()
 	}
-	return c.Forwarder.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }
 
 func TestFailingWriterWaitsForItsShards(t *testing.T) {

@@ -52,7 +52,7 @@ func (n *network) joinDistant(name string) *distantWriter {
 	w.fleetWriter = n.join(name, func(o *Options) {
 		set := o.Classes[string(segment.ClassStandard)]
 		set[0] = newStore(n.T, distantBucket{set[0].Driver(), w})
-		o.Catalog = verbs.Around(o.Catalog.(catalog.Catalog), func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+		o.Catalog = verbs.Around(o.Catalog, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
 			if v.Name == "GetState" && v.About[0] == assign.ClaimKey(segment.Chain{Epoch: 1}) {
 				w.claimChecks.Add(1)
 			}

@@ -156,7 +156,7 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 // outwaitIncumbent returns once the previous owner can no longer trust its claim. Until then it would
 // serve reads that lack this writer's appends.
 func (a *autoShard) outwaitIncumbent(ctx context.Context) error {
-	if err := assign.Outwait(ctx, catalog.StateOf(a.Catalog), a.incumbent); err != nil {
+	if err := assign.Outwait(ctx, a.Catalog, a.incumbent); err != nil {
 		return err
 	}
 	a.incumbent = assign.Incumbent{}

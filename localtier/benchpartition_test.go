@@ -15,7 +15,7 @@ func BenchmarkPartitionAppend(b *testing.B) {
 	for _, rows := range []int{1, 100} {
 		b.Run(fmt.Sprintf("rows=%d", rows), func(b *testing.B) {
 			wr := benchWriter(b)
-			prefix, err := topic.RecordPrefix(b.Context(), wr.opts.Catalog.(topic.StreamLister), "")
+			prefix, err := topic.RecordPrefix(b.Context(), wr.opts.Catalog, "")
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/timeout"
@@ -21,7 +20,7 @@ func (s *shardLog) recordCleanEnd(ctx context.Context) {
 		return
 	}
 	err := timeout.Do(ctx, s.limits.latency.delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
-		return stranded.RecordCleanTerm(ctx, statetable.Writable(s.catalog), s.chain, s.term)
+		return stranded.RecordCleanTerm(ctx, s.catalog, s.chain, s.term)
 	})
 	if err != nil && !errors.Is(err, catalog.ErrNoState) {
 		s.log.Info("cannot record that the term ended with all rows published", "chain", s.chain.String(), "error", err)

@@ -132,12 +132,8 @@ func (s *shardLog) enqueueConditional(ctx context.Context, q *request, frames []
 
 // readTip combines the catalog, which has absorbed rows and trims, with the local index.
 func (s *shardLog) readTip(ctx context.Context, stream string, want segment.Token, tip *streamTip) error {
-	cat, ok := s.catalog.(planner)
-	if !ok {
-		return fmt.Errorf("%w: a conditional append needs a catalog with a Plan method", ErrInvalid)
-	}
 	absorbed := s.chainRow().NextSeq // read first, so that the plan covers every row before it
-	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	plan, err := s.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return fmt.Errorf("read the end of stream %q: %w", stream, err)
 	}
@@ -159,7 +155,7 @@ func (s *shardLog) readTip(ctx context.Context, stream string, want segment.Toke
 		tip.matches = tip.since == 0
 	case tip.deleted || want.Seq != tip.last.Seq:
 	case want.Epoch == 0:
-		tip.matches, err = true, s.checkBareSeq(ctx, cat, stream, tip)
+		tip.matches, err = true, s.checkBareSeq(ctx, s.catalog, stream, tip)
 	case want.Epoch == tip.last.Epoch:
 		tip.matches, err = s.inHistory(ctx, stream, want)
 	}
@@ -189,7 +185,7 @@ func (s *shardLog) lastLocal(ctx context.Context, stream string, from segment.Se
 }
 
 // checkBareSeq refuses a seq without an epoch that may also name an older row of the stream.
-func (s *shardLog) checkBareSeq(ctx context.Context, cat planner, stream string, tip *streamTip) error {
+func (s *shardLog) checkBareSeq(ctx context.Context, cat catalog.Catalog, stream string, tip *streamTip) error {
 	if tip.since == 0 || tip.since == tip.last.Epoch {
 		return nil
 	}

@@ -19,7 +19,7 @@ func TestMirroredConsumerAcksNeedNoUploadAndSurviveTheDisk(t *testing.T) {
 		withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
 			ctx, o := t.Context(), b.writer.opts
 			b.enableMirror()
-			noError(t, acklevel.SetMinimum(ctx, o.Catalog.(catalog.Catalog), acklevel.Mirrored))
+			noError(t, acklevel.SetMinimum(ctx, o.Catalog, acklevel.Mirrored))
 			time.Sleep(2 * witnessEvery)
 			first := b.writer.Status()[0].NextSeq
 			for range published {

@@ -24,7 +24,7 @@ const pullBytes = 16 << 20
 // First from the bucket, acknowledge them, and pull again. Rows of reserved streams are
 // left out; acknowledge past them with any later row.
 //
-// Trimmed and deleted rows are left out too, if Options.Catalog is a catalog.StreamGetter, as
+// Trimmed and deleted rows are left out too, if Options.Catalog is a catalog.Catalog, as
 // every catalog.Catalog is. If nothing else follows the cursor, Pull moves the cursor past
 // them: the consumer has no row to acknowledge, and would block retention. The same goes for
 // the holes of an import.
@@ -99,15 +99,11 @@ func (s *shardLog) pullLive(ctx context.Context, cursor segment.Seq, limit int) 
 
 // dropTrimmed removes trimmed rows. Any process may trim, so only the catalog knows them.
 func (s *shardLog) dropTrimmed(ctx context.Context, trims catalog.Trims, rows []ShardRow) ([]ShardRow, error) {
-	streams, err := catalogWith[catalog.StreamGetter](ctx, s.catalog, "Stream")
-	if err != nil {
-		return nil, fmt.Errorf("pull from chain %s: look up deleted rows: %w", s.chain, err)
-	}
 	names := make([]string, len(rows))
 	for i := range rows {
 		names[i] = rows[i].Stream
 	}
-	if err := forgotten.LoadTrims(ctx, trims, streams, segment.Pos{Epoch: s.chain.Epoch, Seq: rows[0].Seq}, names); err != nil {
+	if err := forgotten.LoadTrims(ctx, trims, s.catalog, segment.Pos{Epoch: s.chain.Epoch, Seq: rows[0].Seq}, names); err != nil {
 		return nil, fmt.Errorf("pull from chain %s: %w", s.chain, err)
 	}
 	return slices.DeleteFunc(rows, func(r ShardRow) bool { return r.Seq < trims[r.Stream] }), nil

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/forgotten"
@@ -20,13 +19,6 @@ import (
 // slot is condemned, the writer keeps no copy of it. That covers what housekeeping leaves
 // alone: segments held for consumers and readers, the newest segment of an idle shard,
 // and spare files. Their live rows are read from the bucket. See keptcopies.go for kept slots.
-
-// evictCatalog is what eviction reads beyond Catalog. Without it, eviction uses the chain
-// rows that lease renewals return, and Config.HydrateAll keeps every segment.
-type evictCatalog interface {
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-}
 
 // evictState is what a shard's eviction depends on. It runs again when this changes.
 type evictState struct {
@@ -50,7 +42,7 @@ func (w *Writer) evictLoop(ctx context.Context) {
 }
 
 func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) error {
-	rows, err := w.chainRows(ctx)
+	rows, err := w.opts.Catalog.Chains(ctx)
 	if err != nil {
 		return fmt.Errorf("read the chains: %w", err)
 	}
@@ -94,7 +86,7 @@ func (s *shardLog) mayBeCleaned(ctx context.Context) bool {
 	if s.limits.topics.Prefix().Get() == "" {
 		return false
 	}
-	page, err := statetable.Of(s.catalog).ListState(ctx, statetable.Cleaned, "", 1)
+	page, err := s.catalog.ListState(ctx, statetable.Cleaned, "", 1)
 	return err != nil || len(page.Records) > 0
 }
 
@@ -123,19 +115,6 @@ func (p *progress) hideBefore(end segment.Seq) {
 	p.hiddenThrough = max(p.hiddenThrough+1, end) - 1
 }
 
-// chainRows returns at least the rows of this writer's chains, in one query.
-func (w *Writer) chainRows(ctx context.Context) (rows []catalog.ChainRow, err error) {
-	if cat, ok, err := unwrap.As[evictCatalog](ctx, w.opts.Catalog); err != nil {
-		return nil, err
-	} else if ok {
-		return cat.Chains(ctx)
-	}
-	for _, s := range w.held() {
-		rows = append(rows, s.chainRow())
-	}
-	return rows, nil
-}
-
 // deletedEnds returns the highest trim position in each shard, if HydrateAll is set.
 func (w *Writer) deletedEnds(ctx context.Context) (map[segment.Shard]segment.Seq, error) {
 	const pageSize = 1000
@@ -143,12 +122,8 @@ func (w *Writer) deletedEnds(ctx context.Context) (map[segment.Shard]segment.Seq
 	if !w.opts.Config.HydrateAll {
 		return ends, nil
 	}
-	cat, ok, err := unwrap.As[evictCatalog](ctx, w.opts.Catalog)
-	if !ok {
-		return ends, err
-	}
 	for after := ""; ; {
-		page, err := cat.Streams(ctx, after, pageSize)
+		page, err := w.opts.Catalog.Streams(ctx, after, pageSize)
 		for i := range page {
 			if after = page[i].Name; page[i].LiveFrom.Epoch == w.opts.Topology.Epoch {
 				shard := segment.ShardOf(after, w.opts.Topology.Shards)
@@ -162,7 +137,7 @@ func (w *Writer) deletedEnds(ctx context.Context) (map[segment.Shard]segment.Seq
 			break
 		}
 	}
-	horizon, err := forgotten.Load(ctx, statetable.Of(w.opts.Catalog))
+	horizon, err := forgotten.Load(ctx, w.opts.Catalog)
 	for c, last := range horizon.Lasts() {
 		if c.Epoch == w.opts.Topology.Epoch {
 			ends[c.Shard] = max(ends[c.Shard], last+1)

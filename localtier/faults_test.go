@@ -131,7 +131,7 @@ func TestSweepCatalog(t *testing.T) {
 
 // publishUnder writes and publishes with a fault somewhere, then heals, starts again
 // on the same directory, and looks for every acknowledged row.
-func publishUnder(t *testing.T, w *world, hit func() bool, heal func(), c Catalog) {
+func publishUnder(t *testing.T, w *world, hit func() bool, heal func(), c catalog.Catalog) {
 	t.Helper()
 	with := func(o *Options) {
 		if c != nil {
@@ -188,7 +188,7 @@ func publishUnder(t *testing.T, w *world, hit func() bool, heal func(), c Catalo
 
 // faultyCatalog fails one call, before or after it was made.
 type faultyCatalog struct {
-	Catalog
+	catalog.Catalog
 	at      int
 	applied bool
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/wal"
@@ -36,7 +35,7 @@ func (v *verdict) isHeld(now time.Time) bool {
 
 // beginHold records that a verdict's rows are held.
 func (j *quarantineJudge) beginHold(ctx context.Context, q Quarantine, v *verdict, since lostcommits.Server) error {
-	stored, err := statetable.Writable(j.Catalog).UpdateState(ctx, stranded.NoteHeld())
+	stored, err := j.Catalog.UpdateState(ctx, stranded.NoteHeld())
 	if err != nil {
 		return fmt.Errorf("record that rows are held: %w", err)
 	}

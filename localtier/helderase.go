@@ -14,7 +14,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -57,7 +56,7 @@ func (j *quarantineJudge) eraseDeleted(ctx context.Context, q Quarantine, v *ver
 // eraser is one run of eraseDeleted.
 type eraser struct {
 	fs      wal.FS
-	cat     shardenv.Catalog
+	cat     catalog.Catalog
 	q       Quarantine
 	verdict *verdict
 	deletes map[string]streamDeletes
@@ -122,11 +121,8 @@ func (e *eraser) noteIfDeleted(ctx context.Context, l leftOver, b *segment.Batch
 	}
 	d, known := e.deletes[b.Stream]
 	if !known {
-		streams, err := catalogWith[streamLookup](ctx, e.cat, "Stream")
-		if err != nil {
-			return err
-		}
-		if d.stream, d.deleted, err = recordedDeletes(ctx, streams, b.Stream); err != nil {
+		var err error
+		if d.stream, d.deleted, err = recordedDeletes(ctx, e.cat, b.Stream); err != nil {
 			return err
 		}
 		e.deletes[b.Stream] = d

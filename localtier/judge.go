@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
@@ -163,7 +162,7 @@ func (j *quarantineJudge) storeVerdict(ctx context.Context, q Quarantine, left [
 		return nil, err
 	}
 	if len(v.Left) == 0 || v.Hold != nil {
-		err = stranded.Resolve(ctx, statetable.Writable(j.Catalog), j.Chain, q.Writer)
+		err = stranded.Resolve(ctx, j.Catalog, j.Chain, q.Writer)
 	} else {
 		err = j.reportUnmarked(ctx, q, left)
 	}

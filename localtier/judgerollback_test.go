@@ -12,7 +12,7 @@ import (
 
 // rollsBackAtSlots reverts to an empty chain when its slots are first read.
 type rollsBackAtSlots struct {
-	Catalog
+	catalog.Catalog
 	empty    catalog.ChainRow
 	reverted bool
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/stranded"
@@ -47,11 +46,10 @@ func (j *quarantineJudge) findUnacknowledged(ctx context.Context, q Quarantine, 
 	if unmarked, err := marks.IsUnmarked(j.FS, q.Dir); unmarked || err != nil {
 		return nil, err
 	}
-	state := statetable.Of(j.Catalog)
-	if suspected, err := stranded.Suspected(ctx, state, j.Chain, q.Writer); suspected || err != nil {
+	if suspected, err := stranded.Suspected(ctx, j.Catalog, j.Chain, q.Writer); suspected || err != nil {
 		return nil, err
 	}
-	if generation, err := catalog.Generation(ctx, state); generation != r.Generation || err != nil {
+	if generation, err := catalog.Generation(ctx, j.Catalog); generation != r.Generation || err != nil {
 		return nil, err
 	}
 	if lost, err := j.lostFromMirror(ctx, q, first); lost || err != nil {
@@ -74,7 +72,7 @@ func (j *quarantineJudge) lostFromMirror(ctx context.Context, q Quarantine, firs
 	if receipt != nil && receipt.Next > first.Base {
 		return true, nil
 	}
-	return mirror.LossAccepted(ctx, statetable.Of(j.Catalog), j.Chain, first.Term)
+	return mirror.LossAccepted(ctx, j.Catalog, j.Chain, first.Term)
 }
 
 // auditUnacknowledged records that rows are about to be deleted.

@@ -13,7 +13,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/localtier/wal"
@@ -24,31 +23,19 @@ import (
 // holding it would keep the deleted rows of all later ones. Eviction therefore first saves it outside
 // the log, as an object that an operator can upload. The writer never reads that file.
 
-// keptCatalog is what the copies of kept slots need beyond Catalog. Without it, none is saved.
-type keptCatalog interface {
-	catalog.MarkerLister
-	catalog.SlotPager
-	lostrows.MarkerGetter
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
-}
-
 // saveKeptCopies saves the kept slots among the segments up to last. It fails only if the catalog
 // does, because a full or failing disk must not delay a purge.
 func saveKeptCopies(ctx context.Context, s *shardLog, last segment.ID) error {
 	if last == 0 {
 		return nil
 	}
-	cat, ok, err := unwrap.As[keptCatalog](ctx, s.catalog)
-	if !ok {
-		return err
-	}
-	kept, err := lostrows.ListKept(ctx, cat, segment.SlotPrefix(s.chain))
+	kept, err := lostrows.ListKept(ctx, s.catalog, segment.SlotPrefix(s.chain))
 	if err != nil {
 		return err
 	}
 	sealed := s.wal.Sealed()
 	for _, slot := range kept {
-		row, found, err := lostrows.RowOf(ctx, cat, slot)
+		row, found, err := lostrows.RowOf(ctx, s.catalog, slot)
 		if err != nil {
 			return err
 		}
@@ -131,18 +118,14 @@ func deleteKeptCopy(ctx context.Context, o *Options, path string) error {
 // isObsoleteCopy reports whether the slot is released, or the copy may have deleted rows that the bucket
 // lacks. A purge waits for a kept slot only while that is stored, and the copy must not outlive the purge.
 func isObsoleteCopy(ctx context.Context, o *Options, slot segment.Key) (bool, error) {
-	cat, ok, err := unwrap.As[keptCatalog](ctx, o.Catalog)
-	if !ok {
-		return false, err
-	}
-	marker, err := cat.Marker(ctx, catalog.DutyTrimCheck, slot.String())
+	marker, err := o.Catalog.Marker(ctx, catalog.DutyTrimCheck, slot.String())
 	if errors.Is(err, catalog.ErrNotFound) {
 		return true, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	if live, err := servesAllRows(ctx, cat, slot); err != nil || live {
+	if live, err := servesAllRows(ctx, o.Catalog, slot); err != nil || live {
 		return false, err
 	}
 	set, err := o.Classes.Set(string(marker.Class))
@@ -156,7 +139,7 @@ func isObsoleteCopy(ctx context.Context, o *Options, slot segment.Key) (bool, er
 }
 
 // servesAllRows reports whether a slot has a live ref for each of its rows.
-func servesAllRows(ctx context.Context, cat keptCatalog, slot segment.Key) (bool, error) {
+func servesAllRows(ctx context.Context, cat catalog.Catalog, slot segment.Key) (bool, error) {
 	row, found, err := lostrows.RowOf(ctx, cat, slot)
 	if !found {
 		return false, err

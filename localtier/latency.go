@@ -7,14 +7,13 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/objstore"
 )
 
 // writerLatency knows how long the catalog and the bucket take to respond to this writer.
 type writerLatency struct {
 	buckets  objstore.Set
-	database latency.Source              // nil unless the catalog measures its own round trips
+	database catalog.Server
 	calls    latency.Meter               // small, periodic catalog calls, which stand in for round trips otherwise
 	upload   atomic.Pointer[timedUpload] // the latest of a segment
 }
@@ -32,14 +31,13 @@ func (l *writerLatency) noteUpload(began time.Time) {
 }
 
 func newWriterLatency(o Options) *writerLatency {
-	database, _ := unwrap.Find[latency.Source](o.Catalog)
-	return &writerLatency{buckets: o.Classes[string(o.Topology.Class)], database: database}
+	return &writerLatency{buckets: o.Classes[string(o.Topology.Class)], database: o.Catalog.Server()}
 }
 
 // report makes no request.
 func (l *writerLatency) report() latency.Report {
 	r := latency.Report{Catalog: l.calls.Recent(), Bucket: l.buckets.First().Latency()}
-	if l.database != nil {
+	if l.database.Remote() {
 		r.Catalog = l.database.Latency()
 	}
 	return r
@@ -51,8 +49,8 @@ func (l *writerLatency) delays() latency.Delays {
 		return latency.Delays{}
 	}
 	d := latency.Delays{Catalog: l.calls.Delay(), Bucket: l.buckets.First().Delay()}
-	if database, ok := l.database.(latency.Delayed); ok {
-		d.Catalog = database.Delay()
+	if l.database.Remote() {
+		d.Catalog = l.database.Delay()
 	}
 	return d
 }

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 )
@@ -22,7 +21,7 @@ func TestMinAckRaisesEveryAppend(t *testing.T) {
 		{acklevel.Shared, true, 0, 0},
 	} {
 		withSlowBucket(t, 1, Config{Ack: AckLocal}, func(t *testing.T, b *slowBucket) {
-			ctx, cat := t.Context(), b.writer.opts.Catalog.(catalog.Catalog)
+			ctx, cat := t.Context(), b.writer.opts.Catalog
 			_, err := topic.RecordPrefix(ctx, cat, "")
 			noError(t, err)
 			if c.mirror {

@@ -38,7 +38,7 @@ type shardLog struct {
 	shards  uint32 // of its epoch
 	dir     string
 	cfg     Config
-	catalog Catalog
+	catalog catalog.Catalog
 	bucket  absorb.Bucket
 	classes objstore.Classes
 	witness *witness.Witness

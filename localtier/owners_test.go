@@ -359,7 +359,7 @@ func TestLocalTermAheadOfCatalog(t *testing.T) {
 	}
 }
 
-type backThen struct{ Catalog }
+type backThen struct{ catalog.Catalog }
 
 func (c backThen) Chain(ctx context.Context, ch segment.Chain) (catalog.ChainRow, error) {
 	row, err := c.Catalog.Chain(ctx, ch)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -13,11 +12,9 @@ import (
 
 func (s *shardLog) newPartitions() *partitions.Shard {
 	return partitions.NewShard(partitionLog{s}, partitions.Options{
-		Chain: s.chain, Topics: s.limits.topics, State: statetable.Writable(s.catalog), Classes: s.classes, Now: s.now, Logger: s.log,
-		Delays: s.limits.latency.delays,
-		Catalog: func(ctx context.Context) (topic.Catalog, error) {
-			return catalogWith[topic.Catalog](ctx, s.catalog, "Plan")
-		},
+		Chain: s.chain, Topics: s.limits.topics, State: s.catalog, Classes: s.classes, Now: s.now, Logger: s.log,
+		Delays:  s.limits.latency.delays,
+		Catalog: s.catalog,
 	})
 }
 
@@ -75,5 +72,5 @@ func (w *Writer) confirmFence(ctx context.Context) error {
 	for _, s := range w.held() {
 		shards = append(shards, s.partitions)
 	}
-	return w.limits.topics.ConfirmFence(ctx, statetable.Of(w.opts.Catalog), shards)
+	return w.limits.topics.ConfirmFence(ctx, w.opts.Catalog, shards)
 }

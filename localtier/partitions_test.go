@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -24,11 +23,11 @@ import (
 
 const partition0 = "topics/t/0"
 
-func createTopic(t *testing.T, cat topic.StreamLister) {
+func createTopic(t *testing.T, cat catalog.Catalog) {
 	t.Helper()
 	_, err := topic.RecordPrefix(t.Context(), cat, "")
 	noError(t, err)
-	_, err = catalog.StateOf(cat).UpdateState(t.Context(), catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}")})
+	_, err = cat.UpdateState(t.Context(), catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}")})
 	noError(t, err)
 }
 
@@ -84,7 +83,7 @@ func endsAt(t *testing.T, w *Writer, want int64) {
 func storesRecords(t *testing.T, w *Writer, want string) {
 	t.Helper()
 	noError(t, w.Flush(t.Context()))
-	plan, err := w.opts.Catalog.(planner).Plan(t.Context(), catalog.PlanRequest{Stream: partition0})
+	plan, err := w.opts.Catalog.Plan(t.Context(), catalog.PlanRequest{Stream: partition0})
 	noError(t, err)
 	var got []string
 	for i := range plan.Refs {
@@ -367,7 +366,7 @@ func TestPartitionRecognisesTheLastFiveBatches(t *testing.T) {
 
 // prefixReads counts the reads of the topic prefix.
 type prefixReads struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	n *atomic.Int64
 }
 
@@ -375,14 +374,14 @@ func (c prefixReads) GetState(ctx context.Context, key string) (catalog.StateRec
 	if strings.HasPrefix(key, statetable.Kafka) {
 		c.n.Add(1)
 	}
-	return c.Forwarder.GetState(ctx, key)
+	return c.Catalog.GetState(ctx, key)
 }
 
 func TestWriterWithoutTopicsDoesNotPollForThem(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 2, func(f *fleet) {
 		var reads atomic.Int64
-		w := f.start("a", func(o *Options) { o.Catalog = prefixReads{verbs.Forward(f.cat), &reads} })
+		w := f.start("a", func(o *Options) { o.Catalog = prefixReads{f.cat, &reads} })
 		f.write(w, AckShared, "plain", "shop/7")
 		if time.Sleep(time.Minute); reads.Load() != 0 {
 			f.Errorf("%d queries", reads.Load())
@@ -419,7 +418,7 @@ func TestPartitionKeepsTheGapOfALossWhenItsRowsAreDeleted(t *testing.T) {
 		a := f.start("a")
 		producesAt(f.T, a.Writer, batchOf("a"), 0)
 		noError(f.T, a.Close(f.Context()))
-		noError(f.T, topic.RecordLoss(f.Context(), catalog.StateOf(f.cat), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: 2}}))
+		noError(f.T, topic.RecordLoss(f.Context(), f.cat, topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: 2}}))
 		b := f.start("b", stealing)
 		producesAt(f.T, b.Writer, batchOf("b"), 1+topic.LossGap)
 		b.kill()

@@ -96,11 +96,11 @@ func TestCopyOfARunningDirectory(t *testing.T) {
 // TestProofByMergedSlots: the row of a trimmed slot tells of those before it, too, and of
 // the last one's segment.
 func TestProofByMergedSlots(t *testing.T) {
-	leftsRows(t, 3, func(c Catalog) Catalog { return mergedSlots{trimmedChain{c}} })
+	leftsRows(t, 3, func(c catalog.Catalog) catalog.Catalog { return mergedSlots{trimmedChain{c}} })
 }
 
 // leftsRows: of five rows that were set aside, so many are not proven by what cat tells.
-func leftsRows(t *testing.T, rows uint64, cat func(Catalog) Catalog) {
+func leftsRows(t *testing.T, rows uint64, cat func(catalog.Catalog) catalog.Catalog) {
 	t.Helper()
 	w := newWorld(t, 1)
 	w.leftOverRows(t)
@@ -112,7 +112,7 @@ func leftsRows(t *testing.T, rows uint64, cat func(Catalog) Catalog) {
 }
 
 // trimmedChain has the chain's slots trimmed: only then are their rows forgotten or merged.
-type trimmedChain struct{ Catalog }
+type trimmedChain struct{ catalog.Catalog }
 
 func (c trimmedChain) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
 	row, err := c.Catalog.Chain(ctx, chain)
@@ -134,10 +134,10 @@ func (c mergedSlots) Slots(ctx context.Context, chain segment.Chain, from segmen
 // TestProofOfATermGivenTwice: behind a catalog that was rolled back another writer may have had
 // the same term. Where the slots' rows stand, and none is of these segments, it proves nothing.
 func TestProofOfATermGivenTwice(t *testing.T) {
-	leftsRows(t, 5, func(c Catalog) Catalog { return othersSlots{c} })
+	leftsRows(t, 5, func(c catalog.Catalog) catalog.Catalog { return othersSlots{c} })
 }
 
-type othersSlots struct{ Catalog }
+type othersSlots struct{ catalog.Catalog }
 
 func (c othersSlots) Slots(ctx context.Context, chain segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error) {
 	rows, err := c.Catalog.Slots(ctx, chain, from, limit)

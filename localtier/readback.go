@@ -8,18 +8,12 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/slotread"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
 // Appends made by releases that stored no digest are verified by reading their rows.
-
-// planner is the part of the catalog that locates rows in the bucket.
-type planner interface {
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-}
 
 // comparison counts the stored rows in [from, last.Last] that equal a request's.
 type comparison struct {
@@ -69,15 +63,12 @@ func (s *shardLog) matchesStored(ctx context.Context, q *request, last segment.P
 
 func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *comparison) error {
 	const maxRefs = 1000 // far more than one append is ever split into
-	cat, err := catalogWith[planner](ctx, s.catalog, "Plan")
+	ctx, err := s.rollback.pinAbsorbed(ctx)
 	if err != nil {
 		return err
 	}
-	if ctx, err = s.rollback.pinAbsorbed(ctx); err != nil {
-		return err
-	}
 	from, to := segment.Pos{Epoch: epoch, Seq: c.from}, segment.Pos{Epoch: epoch, Seq: c.last.Last}
-	plan, err := planWithForgotten(ctx, s, cat, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
+	plan, err := planWithForgotten(ctx, s, s.catalog, catalog.PlanRequest{Stream: c.q.stream, From: from, To: to, Limit: maxRefs})
 	if err != nil {
 		return err
 	}
@@ -97,7 +88,7 @@ func (s *shardLog) compareShared(ctx context.Context, epoch segment.Epoch, c *co
 }
 
 // planWithForgotten returns an empty plan for an unknown stream. If the stream may be forgotten, LiveFrom is after its rows.
-func planWithForgotten(ctx context.Context, s *shardLog, cat planner, r catalog.PlanRequest) (catalog.Plan, error) {
+func planWithForgotten(ctx context.Context, s *shardLog, cat catalog.Catalog, r catalog.PlanRequest) (catalog.Plan, error) {
 	plan, err := cat.Plan(ctx, r)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return plan, err
@@ -105,7 +96,7 @@ func planWithForgotten(ctx context.Context, s *shardLog, cat planner, r catalog.
 	if len(plan.Refs) > 0 {
 		return plan, nil
 	}
-	h, err := forgotten.Of(ctx, statetable.Of(s.catalog), r.Stream)
+	h, err := forgotten.Of(ctx, s.catalog, r.Stream)
 	if err != nil {
 		return plan, err
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/segment"
 )
@@ -90,7 +89,7 @@ func endedBefore(terms []catalog.TermRow, term segment.Term, id segment.ID) bool
 
 // lostSlotRows returns the slots that the rebuild could not read. Their First equals Next if
 // it found their rows in other objects.
-func lostSlotRows(ctx context.Context, cat catalog.SlotPager, row catalog.ChainRow) ([]catalog.SlotRow, error) {
+func lostSlotRows(ctx context.Context, cat catalog.Catalog, row catalog.ChainRow) ([]catalog.SlotRow, error) {
 	lost, err := unreadableSlots(ctx, cat, row)
 	if err != nil {
 		return nil, err
@@ -136,7 +135,7 @@ func (j *quarantineJudge) unpublishedRows(ctx context.Context, row catalog.Chain
 		return nil, err
 	}
 	if row.Closed {
-		generation, err := catalog.Generation(ctx, statetable.Of(j.Catalog))
+		generation, err := catalog.Generation(ctx, j.Catalog)
 		if err != nil {
 			return nil, err
 		}

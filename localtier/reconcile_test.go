@@ -105,7 +105,7 @@ func (w *world) identity(dir string) segment.UUID {
 // TestProofByTerm: slots that were trimmed, and their rows forgotten, are proven by the
 // term table; a catalog that cannot say keeps everything.
 func TestProofByTerm(t *testing.T) {
-	leftsRows(t, 3, func(c Catalog) Catalog { return noSlots{trimmedChain{c}} })
+	leftsRows(t, 3, func(c catalog.Catalog) catalog.Catalog { return noSlots{trimmedChain{c}} })
 
 	w := newWorld(t, 1)
 	w.leftOverRows(t)
@@ -132,7 +132,7 @@ func (noSlots) Slots(context.Context, segment.Chain, segment.ID, int) ([]catalog
 	return nil, nil
 }
 
-type noTerms struct{ Catalog }
+type noTerms struct{ catalog.Catalog }
 
 func (noTerms) Terms(context.Context, segment.Chain) ([]catalog.TermRow, error) {
 	return nil, fmt.Errorf("%w: injected", catalog.ErrUnavailable)

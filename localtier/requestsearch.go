@@ -106,17 +106,14 @@ func (b *batchSearch) onDisk(ctx context.Context, from segment.Seq) error {
 // inBucket takes a batch to be absent only if every row of the stream in the range is live, or
 // marked lost. A retry restores lost rows, but must not bring deleted ones back.
 func (b *batchSearch) inBucket(ctx context.Context, to segment.Seq) error {
-	cat, err := catalogWith[planner](ctx, b.s.catalog, "Plan")
+	ctx, err := b.s.rollback.pinAbsorbed(ctx)
 	if err != nil {
-		return err
-	}
-	if ctx, err = b.s.rollback.pinAbsorbed(ctx); err != nil {
 		return err
 	}
 	epoch, deleted := b.chain.Epoch, false
 	page := catalog.PlanRequest{Stream: b.stream, From: segment.Pos{Epoch: epoch, Seq: b.from}, To: segment.Pos{Epoch: epoch, Seq: to}, Limit: searchPage}
 	for more := true; more; {
-		plan, err := planWithForgotten(ctx, b.s, cat, page)
+		plan, err := planWithForgotten(ctx, b.s, b.s.catalog, page)
 		if err != nil {
 			return err
 		}

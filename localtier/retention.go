@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -118,7 +117,7 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	if err != nil {
 		return catalog.ChainRow{}, false, fmt.Errorf("read the catalog's clock: %w", err)
 	}
-	rules, _, err := catalog.ReadPrefixRules(ctx, statetable.Of(s.catalog))
+	rules, _, err := catalog.ReadPrefixRules(ctx, s.catalog)
 	if err != nil {
 		return catalog.ChainRow{}, false, err
 	}
@@ -133,9 +132,6 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 	}
 	if _, row, ok := plan(); !ok {
 		return row, false, nil
-	}
-	if err := s.witness.RequireState(ctx); err != nil {
-		return catalog.ChainRow{}, false, err
 	}
 	if err := s.checkOlderEpochs(ctx); err != nil {
 		return catalog.ChainRow{}, false, err

@@ -206,7 +206,7 @@ func TestRetainLostAnswer(t *testing.T) {
 }
 
 type lostWatermark struct {
-	Catalog
+	catalog.Catalog
 	calls int
 }
 

@@ -15,7 +15,7 @@ func TestWatermarkWaitsForPrefixRules(t *testing.T) {
 	w.keepRows(1)
 	for i, rules := range []string{fmt.Sprintf(`{"s":%d}`, 24*time.Hour), `{}`} {
 		change := catalog.StateChange{Key: catalog.PrefixRulesKey, Value: []byte(rules), Expect: catalog.AnyVersion}
-		if _, err := catalog.StateOf(w.cat).UpdateState(t.Context(), change); err != nil {
+		if _, err := w.cat.UpdateState(t.Context(), change); err != nil {
 			t.Fatal(err)
 		}
 		if out := mustRetain(t, a); out.Raised != (i == 1) {

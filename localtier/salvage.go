@@ -15,7 +15,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier/wal"
@@ -154,7 +153,7 @@ func SalvageWith(ctx context.Context, q Quarantine, o SalvageOptions) (SalvageRe
 	if err != nil || o.DryRun {
 		return result, err
 	}
-	return result, stranded.Resolve(ctx, statetable.Writable(o.Catalog), q.Chain, q.Writer)
+	return result, stranded.Resolve(ctx, o.Catalog, q.Chain, q.Writer)
 }
 
 func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResult, err error) {

@@ -42,13 +42,9 @@ func (s *shardLog) readSalvageRequest(q *request) error {
 // before sending them, but a delete can come in between. So the owner repeats the check in order
 // with its deletes.
 func (s *shardLog) enqueueUnlessDeleted(ctx context.Context, q *request, from segment.Token, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
-	cat, ok := s.catalog.(streamLookup)
-	if !ok {
-		return 0, queued, fmt.Errorf("%w: salvage needs a catalog with a Stream method", ErrInvalid)
-	}
 	for {
 		q.tip = &streamTip{pausesEnded: s.pauses.endedCount(), anyEnd: true}
-		_, deleted, err := deletedSince(ctx, cat, q.stream, from.Pos(), from.Term)
+		_, deleted, err := deletedSince(ctx, s.catalog, q.stream, from.Pos(), from.Term)
 		if err != nil {
 			return 0, queued, err
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier/internal/forced"
@@ -122,7 +121,7 @@ func (f *salvageFilter) applyCutoffs(ctx context.Context, frame *leftFrame, dele
 	if f.kept[frame.Stream] && !mayHaveOffsets(frame.Stream) {
 		return deleted, nil
 	}
-	before, err := stranded.TrimmedBefore(ctx, statetable.Of(f.cat), frame.Stream, f.fork, frame.of.Term)
+	before, err := stranded.TrimmedBefore(ctx, f.cat, frame.Stream, f.fork, frame.of.Term)
 	if err != nil {
 		return 0, err
 	}
@@ -170,17 +169,13 @@ func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, left
 	return streams, nil
 }
 
-type streamLookup interface {
-	Stream(ctx context.Context, name string) (catalog.Stream, error)
-}
-
 // recordedDeletes returns a stream, with the LiveFrom it had if it was forgotten, and its deletes.
-func recordedDeletes(ctx context.Context, cat streamLookup, stream string) (catalog.Stream, stranded.Deleted, error) {
+func recordedDeletes(ctx context.Context, cat catalog.Catalog, stream string) (catalog.Stream, stranded.Deleted, error) {
 	s, err := cat.Stream(ctx, stream)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return s, stranded.Deleted{}, fmt.Errorf("check whether the stream was deleted: %w", err)
 	}
-	d, err := stranded.DeletionOf(ctx, statetable.Of(cat), stream)
+	d, err := stranded.DeletionOf(ctx, cat, stream)
 	if s.LiveFrom.Less(d.End) {
 		s.LiveFrom = d.End
 	}
@@ -188,13 +183,13 @@ func recordedDeletes(ctx context.Context, cat streamLookup, stream string) (cata
 }
 
 // deletedSince reports whether a delete or trim covers all of a term's rows that were stranded from fork on.
-func deletedSince(ctx context.Context, cat streamLookup, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
+func deletedSince(ctx context.Context, cat catalog.Catalog, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
 	s, d, err := recordedDeletes(ctx, cat, stream)
 	if all := fork.Less(s.LiveFrom) || d.Covers(fork, term); err != nil || all {
 		return s, all, err
 	}
 	// What follows matters only for a disk that was not known to be outstanding.
-	horizon, err := forgotten.Of(ctx, statetable.Of(cat), stream)
+	horizon, err := forgotten.Of(ctx, cat, stream)
 	if err != nil {
 		return s, false, err
 	}
@@ -214,12 +209,8 @@ func deletedSince(ctx context.Context, cat streamLookup, stream string, fork seg
 }
 
 // hasRowBefore reports whether a live row before the fork shows that a stream was not deleted since.
-func hasRowBefore(ctx context.Context, cat streamLookup, stream string, fork segment.Pos) (bool, error) {
-	plans, err := catalogWith[planner](ctx, cat, "Plan")
-	if err != nil {
-		return false, err
-	}
-	plan, err := plans.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+func hasRowBefore(ctx context.Context, cat catalog.Catalog, stream string, fork segment.Pos) (bool, error) {
+	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return false, fmt.Errorf("read the start of the stream: %w", err)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/slotread"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -35,7 +34,7 @@ func (t *salvageTopics) committed(ctx context.Context, f *leftFrame) (bool, erro
 	if t.cat == nil {
 		return false, fmt.Errorf("%w: only the catalog knows whether their transaction committed; use SalvageWith", ErrInvalid)
 	}
-	prefix, err := t.prefix.Load(ctx, statetable.Of(t.cat))
+	prefix, err := t.prefix.Load(ctx, t.cat)
 	if err != nil || prefix != topic.PrefixOf(f.Stream) {
 		return true, err
 	}
@@ -60,7 +59,7 @@ func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork 
 	if prefix == "" {
 		return false, nil
 	}
-	recorded, err := t.prefix.Load(ctx, statetable.Of(t.cat))
+	recorded, err := t.prefix.Load(ctx, t.cat)
 	if err != nil {
 		return false, err
 	}
@@ -68,7 +67,7 @@ func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork 
 		return false, nil // the stream is only named like a partition
 	}
 	name, _, _ := prefix.Parse(stream)
-	compacted, err := topic.KeepsLastValues(ctx, statetable.Of(t.cat), name)
+	compacted, err := topic.KeepsLastValues(ctx, t.cat, name)
 	if err != nil || compacted {
 		return compacted, err
 	}
@@ -78,7 +77,7 @@ func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork 
 // cleanedSince finds the gaps of a topic that is no longer compacted. They can hide a resent copy
 // of a quarantined row, which must not come back after the row that replaced it.
 func (t *salvageTopics) cleanedSince(ctx context.Context, name, stream string, fork segment.Pos) (bool, error) {
-	if was, err := topic.WasCompacted(ctx, statetable.Of(t.cat), name); err != nil || !was {
+	if was, err := topic.WasCompacted(ctx, t.cat, name); err != nil || !was {
 		return false, err // aborted rows leave gaps in any topic
 	}
 	page := catalog.PlanRequest{Stream: stream, From: fork, Limit: catalog.MaxPage}

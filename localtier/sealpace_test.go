@@ -19,7 +19,7 @@ import (
 // produceBlocked keeps five batches in flight for each partition. They arrive a little apart.
 func (b *slowBucket) produceBlocked(partitions, rounds int, client string) {
 	ctx := b.t.Context()
-	_, err := topic.RecordPrefix(ctx, b.writer.opts.Catalog.(catalog.Catalog), "")
+	_, err := topic.RecordPrefix(ctx, b.writer.opts.Catalog, "")
 	noError(b.t, err)
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -35,7 +35,7 @@ func (v shardView) StreamEnds(ctx context.Context, from segment.Seq) (map[string
 }
 
 func (v shardView) TrimCatalog(ctx context.Context) (catalog.Catalog, error) {
-	return catalogWith[catalog.Catalog](ctx, v.s.catalog, "TrimStream")
+	return v.s.catalog, nil
 }
 
 func (v shardView) Ending() bool { return v.s.progress.refusal() != nil }

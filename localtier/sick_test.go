@@ -69,7 +69,7 @@ func (f *sickFile) Sync() error {
 
 // awayCatalog is one that does not answer for a while.
 type awayCatalog struct {
-	Catalog
+	catalog.Catalog
 	away atomic.Bool
 }
 

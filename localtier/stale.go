@@ -223,11 +223,7 @@ func (o Options) blameCatalog(ctx context.Context, err error) error {
 
 // replayLost spares readers the wait for an idle shard's next lease renewal.
 func (w *Writer) replayLost(ctx context.Context) {
-	cat, ok := w.opts.Catalog.(witness.Catalog)
-	if !ok {
-		return
-	}
-	rows, err := cat.Chains(ctx)
+	rows, err := w.opts.Catalog.Chains(ctx)
 	if err != nil {
 		return // the lease renewal reports an outage
 	}

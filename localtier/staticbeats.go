@@ -40,7 +40,7 @@ func (w *Writer) staticBeatLoop(ctx context.Context) {
 		}
 		saved := saveBeat(o.fs(), filepath.Join(o.Dir, staticBeatFile), heartbeats.Last()) == nil
 		if saved && !pruned {
-			pruned = pruneStaticBeats(ctx, statetable.Writable(o.Catalog), previous) == nil
+			pruned = pruneStaticBeats(ctx, o.Catalog, previous) == nil
 		}
 	})
 }

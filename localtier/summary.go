@@ -15,11 +15,6 @@ type slotSummary struct {
 	text    string
 }
 
-// refLister is the optional part of the catalog that lists an object's rows.
-type refLister interface {
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
-}
-
 // slotSummaries lets each slot describe the rows of its predecessor. It is safe for concurrent use.
 type slotSummaries struct {
 	*shardenv.Env
@@ -52,15 +47,14 @@ func (s *slotSummaries) metadata(ctx context.Context, p parcel) map[string]strin
 // registeredSummary describes a slot from before a restart or takeover without a bucket request.
 // It is empty unless the catalog lists all of the slot's rows. An upload does not depend on it.
 func (s *slotSummaries) registeredSummary(ctx context.Context, id segment.ID, uuid segment.UUID) string {
-	cat, ok := s.Catalog.(refLister)
-	if !ok || id == 0 {
+	if id == 0 {
 		return ""
 	}
 	slots, err := s.Catalog.Slots(ctx, s.Chain, id, 1)
 	if err != nil || len(slots) == 0 || slots[0].UUID != uuid || slots[0].First == slots[0].Next {
 		return ""
 	}
-	refs, err := cat.Liveness(ctx, segment.SlotKey(s.Chain, id))
+	refs, err := s.Catalog.Liveness(ctx, segment.SlotKey(s.Chain, id))
 	if err != nil {
 		return ""
 	}

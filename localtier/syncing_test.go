@@ -150,7 +150,7 @@ func TestABurstTakesOneUploadPerShard(t *testing.T) {
 	const shards, partitions, rounds = 3, 12, 4
 	withSlowBucket(t, shards, Config{SharedWindow: sealing.DirectoryWindow}, func(t *testing.T, b *slowBucket) {
 		ctx := t.Context()
-		_, err := topic.RecordPrefix(ctx, b.writer.opts.Catalog.(catalog.Catalog), "")
+		_, err := topic.RecordPrefix(ctx, b.writer.opts.Catalog, "")
 		noError(t, err)
 		for round := range int64(rounds) {
 			ended := make(chan struct{})

@@ -34,7 +34,7 @@ func checkPairLimit(t *testing.T, minimum Ack, l limittest.Limit, step func(limi
 				n.require(minimum)
 			}
 			measured := func(o *Options) {
-				cat := o.Catalog.(catalog.Catalog)
+				cat := o.Catalog
 				if c.Delays.Catalog > 0 {
 					cat = withSlowHeartbeats(cat, minimum)
 				}
@@ -207,7 +207,7 @@ func TestTimeLimitOfRecordingACleanEnd(t *testing.T) {
 		s := p.owner.held()[0]
 		p.Stall()
 		s.recordCleanEnd(p.Context())
-		terms, err := stranded.CleanTerms(p.Context(), catalog.StateOf(s.catalog), s.chain)
+		terms, err := stranded.CleanTerms(p.Context(), s.catalog, s.chain)
 		noError(p.T, err)
 		return len(terms) == 1
 	})
@@ -220,7 +220,7 @@ func TestTimeLimitOfDeletingAMembersRecord(t *testing.T) {
 		a := p.standby.auto
 		p.Stall()
 		noError(p.T, a.close(p.Context()))
-		_, err := catalog.StateOf(a.w.opts.Catalog).GetState(p.Context(), assign.MemberPrefix+a.id)
+		_, err := a.w.opts.Catalog.GetState(p.Context(), assign.MemberPrefix+a.id)
 		return errors.Is(err, catalog.ErrNotFound)
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -24,7 +23,7 @@ func (l topicLog) NoteImport(name string) { l.w.limits.topics.NoteImport(name) }
 
 // check returns ErrInvalid unless a stream is a partition.
 func (l topicLog) check(ctx context.Context, stream string) error {
-	prefix, err := l.Prefix().Load(ctx, statetable.Of(l.w.opts.Catalog))
+	prefix, err := l.Prefix().Load(ctx, l.w.opts.Catalog)
 	if err == nil && !prefix.Has(stream) {
 		err = fmt.Errorf("%w: stream %q is not a partition of a topic", ErrInvalid, stream)
 	}

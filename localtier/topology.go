@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -47,7 +46,7 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	if err != nil {
 		return catalog.ChainRow{}, err
 	}
-	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
+	if o.mirror, err = o.Catalog.Mirror(ctx); err != nil {
 		return catalog.ChainRow{}, err
 	}
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard, newLimits(o))

@@ -16,7 +16,6 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -56,11 +55,10 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if o.unchecked = isUnchecked(err); err != nil && !o.unchecked {
 		return nil, err
 	}
-	if o.mirror, err = mirrortable.Of(ctx, o.Catalog); err != nil {
+	if o.mirror, err = o.Catalog.Mirror(ctx); err != nil {
 		return nil, err
 	}
 	o.task = wakeup.Of(ctx)
-	o.warnWithoutState()
 	if o.Auto {
 		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})
 	}

@@ -5,26 +5,15 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/bucket/objread"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
-// planner is the optional part of a SweepCatalog that locates rows.
-type planner interface {
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-}
-
 // onlyCopy reports whether an untracked object has rows that are neither deleted nor served by
 // another object that exists. A restored catalog does not know the output of later compactions.
 func (s *Sweeper) onlyCopy(ctx context.Context, store *objstore.Store, key string, seen view) (bool, error) {
-	cat, ok, err := unwrap.As[planner](ctx, s.cat)
-	if !ok {
-		return true, err // it cannot be ruled out
-	}
 	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
 	if objread.IsLost(err) {
 		return false, nil
@@ -38,7 +27,7 @@ func (s *Sweeper) onlyCopy(ctx context.Context, store *objstore.Store, key strin
 		if c.Last >= seen.chains[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}].NextSeq {
 			return true, nil
 		}
-		if served, err := s.served(ctx, cat, c, exists); err != nil || !served {
+		if served, err := s.served(ctx, s.cat, c, exists); err != nil || !served {
 			return true, err
 		}
 	}
@@ -46,10 +35,10 @@ func (s *Sweeper) onlyCopy(ctx context.Context, store *objstore.Store, key strin
 }
 
 // served reports whether every object that the catalog lists for a chunk's rows exists.
-func (s *Sweeper) served(ctx context.Context, cat planner, c *segment.Chunk, exists map[string]bool) (bool, error) {
+func (s *Sweeper) served(ctx context.Context, cat catalog.Catalog, c *segment.Chunk, exists map[string]bool) (bool, error) {
 	req := catalog.PlanRequest{Stream: c.Stream, From: segment.Pos{Epoch: c.Epoch, Seq: c.First}, To: segment.Pos{Epoch: c.Epoch, Seq: c.Last}}
 	for {
-		plan, err := cat.Plan(ctx, req)
+		plan, err := s.cat.Plan(ctx, req)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return true, nil // all of the stream has expired
 		}
@@ -60,7 +49,7 @@ func (s *Sweeper) served(ctx context.Context, cat planner, c *segment.Chunk, exi
 			ref := &plan.Refs[i]
 			req.From = ref.LastPos().Next()
 			if ref.Kind == catalog.RefLost && ref.Bytes == 0 {
-				if accepted, err := lostrows.WasAccepted(ctx, statetable.Of(s.cat), ref.Chain); !accepted {
+				if accepted, err := lostrows.WasAccepted(ctx, s.cat, ref.Chain); !accepted {
 					return false, err // a rebuild did not find these rows, and no operator accepted their loss
 				}
 			}

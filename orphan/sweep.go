@@ -12,28 +12,17 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// SweepCatalog is what the sweep needs of the catalog.
-type SweepCatalog interface {
-	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-	Intent(ctx context.Context, key string) (catalog.Intent, error)
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
-	Marker(ctx context.Context, d catalog.Duty, id string) (catalog.Marker, error)
-	Arm(ctx context.Context, d catalog.Duty, id string, class segment.Class, in time.Duration) error
-}
-
 // Sweeper looks for what nothing watches. With Reclaim, unwatched settled objects
 // get a reap-check and die by the two phases like any other; without, they are
 // reported. Keys of unknown shape are reported and never touched.
 type Sweeper struct {
-	cat     SweepCatalog
+	cat     catalog.Catalog
 	classes objstore.Classes
 	reclaim bool
 }
 
 // NewSweeper wires a sweeper.
-func NewSweeper(cat SweepCatalog, classes objstore.Classes, reclaim bool) *Sweeper {
+func NewSweeper(cat catalog.Catalog, classes objstore.Classes, reclaim bool) *Sweeper {
 	return &Sweeper{cat: cat, classes: classes, reclaim: reclaim}
 }
 

@@ -12,7 +12,7 @@ import (
 
 // EraseTrims rewrites a chain's trim records without those of forgotten streams. It is for the
 // auditor, which first removes those streams from the recovery journal.
-func EraseTrims(ctx context.Context, t *Trimmer, chain segment.Chain, h forgotten.Horizon, cat catalog.StreamGetter) error {
+func EraseTrims(ctx context.Context, t *Trimmer, chain segment.Chain, h forgotten.Horizon, cat catalog.Catalog) error {
 	j, streams, more, err := t.readJournal(ctx, chain)
 	if err != nil || len(j.records) == 0 {
 		return errors.Join(err, j.damage)
@@ -32,7 +32,7 @@ func EraseTrims(ctx context.Context, t *Trimmer, chain segment.Chain, h forgotte
 }
 
 // withoutForgotten leaves out the trims that the horizon covers and that the catalog no longer has.
-func withoutForgotten(ctx context.Context, trims []segment.StreamTrim, h forgotten.Horizon, cat catalog.StreamGetter) ([]segment.StreamTrim, error) {
+func withoutForgotten(ctx context.Context, trims []segment.StreamTrim, h forgotten.Horizon, cat catalog.Catalog) ([]segment.StreamTrim, error) {
 	var covered []string
 	for _, t := range trims {
 		if !h.End(t.Name).Less(t.LiveFrom) {
@@ -44,7 +44,7 @@ func withoutForgotten(ctx context.Context, trims []segment.StreamTrim, h forgott
 		for _, name := range names {
 			liveFrom[name] = segment.Pos{}
 		}
-		found, err := catalog.FindStreams(ctx, cat, names)
+		found, err := cat.FindStreams(ctx, names)
 		if err != nil {
 			return nil, err
 		}

@@ -41,12 +41,12 @@ func TestFoldListsAgainIfARecordDisappears(t *testing.T) {
 
 // staleNumber answers the first read of a chain, and then lets another auditor use its next record number.
 type staleNumber struct {
-	reap.WalkCatalog
+	catalog.Catalog
 	used uint64
 }
 
 func (c *staleNumber) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
-	row, err := c.WalkCatalog.Chain(ctx, chain)
+	row, err := c.Catalog.Chain(ctx, chain)
 	if err != nil || c.used != 0 {
 		return row, err
 	}
@@ -59,7 +59,7 @@ func TestWalkDoesNotRelyOnTheKeyOfADeletedRecord(t *testing.T) {
 	x := settled(t, "s")
 	_, err := x.DB.DeleteStream(t.Context(), "s")
 	x.Must(err)
-	cat := &staleNumber{WalkCatalog: x.DB}
+	cat := &staleNumber{Catalog: x.DB}
 	for _, result := range reap.NewWalker(cat, x.Classes).RunOnce(t.Context(), x.Markers(catalog.DutyTeardown)) {
 		x.Must(result.Err)
 	}

@@ -28,11 +28,6 @@ type HeadStore interface {
 	PutIfMatch(ctx context.Context, key string, body []byte, etag string) (objstore.Info, error)
 }
 
-// HeadCatalog is the row that a head is held against.
-type HeadCatalog interface {
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-}
-
 // readHead returns the head that stands and its ETag; nil and "" if none does.
 func readHead(ctx context.Context, store HeadStore, chain segment.Chain) (*segment.Head, string, error) {
 	key := segment.HeadKey(chain)
@@ -54,7 +49,7 @@ func readHead(ctx context.Context, store HeadStore, chain segment.Chain) (*segme
 // read first and the row after it, so a row that is behind was rolled back; and it
 // is replaced only if it still is what was read. A head that is up to date is left.
 // written is the store's clock at a write of ours, zero if there was none to do.
-func WriteHead(ctx context.Context, store HeadStore, cat HeadCatalog, chain segment.Chain) (written time.Time, err error) {
+func WriteHead(ctx context.Context, store HeadStore, cat catalog.Catalog, chain segment.Chain) (written time.Time, err error) {
 	return writeHead(ctx, store, cat, chain, nil)
 }
 
@@ -70,7 +65,7 @@ func (s *seenHead) condemns(end segment.ID) bool {
 }
 
 // writeHead is WriteHead through the gate of del, which advances the witness first.
-func (p place) writeHead(ctx context.Context, del *orphan.Deleter, cat HeadCatalog) (written time.Time, err error) {
+func (p place) writeHead(ctx context.Context, del *orphan.Deleter, cat catalog.Catalog) (written time.Time, err error) {
 	err = del.Through(ctx, func(ctx context.Context) error {
 		written, err = writeHead(ctx, p.set.First(), cat, p.chain, nil)
 		return err
@@ -80,7 +75,7 @@ func (p place) writeHead(ctx context.Context, del *orphan.Deleter, cat HeadCatal
 
 // writeHead begins from a head that the caller read before, if seen is not nil: should it
 // have been replaced since, the write is lost and the head read again.
-func writeHead(ctx context.Context, store HeadStore, cat HeadCatalog, chain segment.Chain, seen *seenHead) (written time.Time, err error) {
+func writeHead(ctx context.Context, store HeadStore, cat catalog.Catalog, chain segment.Chain, seen *seenHead) (written time.Time, err error) {
 	var last error
 	for range headTries {
 		if seen == nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -28,30 +27,16 @@ type ReclaimReport struct {
 	Straddling int         // refs that it cuts in two, whose objects are watched now
 }
 
-// ReclaimCatalog is what the reclaim needs of the catalog.
-type ReclaimCatalog interface {
-	HeadCatalog
-	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	DeadRefs(ctx context.Context, c segment.Chain, limit int) (refs []catalog.Ref, more bool, err error)
-	StraddlingRefs(ctx context.Context, c segment.Chain, after *catalog.Ref, limit int) (refs []catalog.Ref, more bool, err error)
-	ArmWatchers(ctx context.Context, refs []catalog.Ref) error
-	RetireRefs(ctx context.Context, refs []catalog.Ref) (int, error)
-	Arm(ctx context.Context, d catalog.Duty, id string, class segment.Class, in time.Duration) error
-	Resolve(ctx context.Context, m catalog.MarkerRef) error
-}
-
 // Reclaimer retires what a chain's watermark gave up (03 §9 step 4).
 type Reclaimer struct {
-	cat     ReclaimCatalog
+	cat     catalog.Catalog
 	classes objstore.Classes
 	del     *orphan.Deleter
 	page    int
 }
 
 // NewReclaimer wires a reclaimer; of del it needs the gate.
-func NewReclaimer(cat ReclaimCatalog, classes objstore.Classes, del *orphan.Deleter) *Reclaimer {
+func NewReclaimer(cat catalog.Catalog, classes objstore.Classes, del *orphan.Deleter) *Reclaimer {
 	return &Reclaimer{cat: cat, classes: classes, del: del, page: walkPage}
 }
 

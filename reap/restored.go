@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/segment"
@@ -55,7 +54,7 @@ func (t *Trimmer) keepAfterRebuild(ctx context.Context, look *strayLook) error {
 	}
 	// A rebuild stores its generation before it ends, and the first auditor its session afterwards.
 	for _, key := range []string{statetable.Generation, statetable.Session} {
-		record, err := statetable.Of(t.cat).GetState(ctx, key)
+		record, err := t.cat.GetState(ctx, key)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return nil
 		}
@@ -76,17 +75,7 @@ func (t *Trimmer) keepRestored(ctx context.Context, at place, look *strayLook) e
 	if len(look.seen) == 0 || !look.row.Closed { // a rebuild closes every chain
 		return nil
 	}
-	cat, ok, err := unwrap.As[lostrows.Lister](ctx, t.cat)
-	if err != nil {
-		return err
-	}
-	if !ok {
-		for _, key := range slices.Sorted(maps.Keys(look.seen)) {
-			look.keep(key)
-		}
-		return nil
-	}
-	wanted, err := lostrows.FindWanted(ctx, cat, at.chain)
+	wanted, err := lostrows.FindWanted(ctx, t.cat, at.chain)
 	if err != nil {
 		return err
 	}

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
 // WalkOutcome of one stream's teardown.
@@ -21,26 +19,14 @@ const (
 	WalkArmed WalkOutcome = "armed since" // trimmed further during the run; stays due
 )
 
-// WalkCatalog is what the teardown needs of the catalog.
-type WalkCatalog interface {
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-	AdvanceJournal(ctx context.Context, c segment.Chain, n uint64) error
-	WalkStream(ctx context.Context, streamID int64, limit int) (catalog.WalkPage, error)
-	ArmWatchers(ctx context.Context, refs []catalog.Ref) error
-	RetireRefs(ctx context.Context, refs []catalog.Ref) (int, error)
-	Resolve(ctx context.Context, m catalog.MarkerRef) error
-	Postpone(ctx context.Context, m catalog.MarkerRef, in time.Duration, cause string) error
-}
-
 // Walker runs teardowns: after a stream's live_from rose, its dead refs are retired.
 type Walker struct {
-	cat     WalkCatalog
+	cat     catalog.Catalog
 	classes objstore.Classes
 }
 
 // NewWalker wires a walker.
-func NewWalker(cat WalkCatalog, classes objstore.Classes) *Walker {
+func NewWalker(cat catalog.Catalog, classes objstore.Classes) *Walker {
 	return &Walker{cat: cat, classes: classes}
 }
 

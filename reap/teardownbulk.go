@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 const (
@@ -35,7 +34,7 @@ func (w *Walker) pagesTogether(ctx context.Context, markers []catalog.Marker) ma
 			ids = append(ids, id)
 		}
 	}
-	pages, _ := streambatch.WalkStreams(ctx, w.cat, ids, bulkRefs)
+	pages, _ := w.cat.WalkStreams(ctx, ids, bulkRefs)
 	byMarker := make(map[string]catalog.WalkPage, len(pages))
 	for id, page := range pages {
 		byMarker[catalog.StreamID(id)] = page
@@ -65,7 +64,7 @@ func (w *Walker) walkTogether(ctx context.Context, walks []smallWalk) {
 			markers[i] = s.result.Marker.MarkerRef
 		}
 		// A later trim has changed the marker's version, and leaves it due.
-		err := streambatch.ResolveTeardowns(ctx, w.cat, markers)
+		err := w.cat.ResolveTeardowns(ctx, markers)
 		for _, s := range group {
 			s.result.Outcome, s.result.Retired, s.result.Err = WalkDone, len(s.page.Dead), err
 		}

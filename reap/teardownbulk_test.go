@@ -24,7 +24,7 @@ func TestManyTeardownsShareTransactions(t *testing.T) {
 		}
 		x.Slot(writes...)
 		x.SettleAll()
-		_, err := catalog.TrimStreams(x.Ctx(), x.DB, cuts)
+		_, err := x.DB.TrimStreams(x.Ctx(), cuts)
 		x.Must(err)
 		calls := 0
 		cat := verbs.Around(x.DB, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {

@@ -38,24 +38,9 @@ type TrimReport struct {
 	home *objstore.Store // has the head
 }
 
-// TrimCatalog is what the slots' check needs of the catalog.
-type TrimCatalog interface {
-	HeadCatalog
-	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	AdvanceRewritten(ctx context.Context, c segment.Chain, consumerHoldMax int64) (catalog.ChainRow, error)
-	DueSlots(ctx context.Context, c segment.Chain, limit int) (catalog.TrimPlan, error)
-	AdvanceTrim(ctx context.Context, c segment.Chain, from, to segment.ID) (catalog.ChainRow, error)
-	CondemnSlots(ctx context.Context, m catalog.MarkerRef, c segment.Chain, expect, to segment.ID) (catalog.ChainRow, error)
-	AdvanceJournal(ctx context.Context, c segment.Chain, n uint64) error
-	Resolve(ctx context.Context, m catalog.MarkerRef) error
-	Postpone(ctx context.Context, m catalog.MarkerRef, in time.Duration, cause string) error
-}
-
 // Trimmer runs trim-checks and the daily look for strays.
 type Trimmer struct {
-	cat     TrimCatalog
+	cat     catalog.Catalog
 	classes objstore.Classes
 	del     *orphan.Deleter
 	holdMax int64
@@ -65,7 +50,7 @@ type Trimmer struct {
 
 // NewTrimmer wires a trimmer. consumerHoldMax is how many bytes of slots a slow
 // durable consumer may hold back.
-func NewTrimmer(cat TrimCatalog, classes objstore.Classes, del *orphan.Deleter, consumerHoldMax int64) *Trimmer {
+func NewTrimmer(cat catalog.Catalog, classes objstore.Classes, del *orphan.Deleter, consumerHoldMax int64) *Trimmer {
 	return &Trimmer{cat: cat, classes: classes, del: del, holdMax: consumerHoldMax}
 }
 

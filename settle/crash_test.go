@@ -501,7 +501,10 @@ func TestHeartbeatEndsTheBatchOfALostLease(t *testing.T) {
 	})
 }
 
-type takenOver struct{ n, after int }
+type takenOver struct {
+	catalog.Catalog
+	n, after int
+}
 
 func (c *takenOver) LeaseDuty(context.Context, catalog.Holder, time.Duration) error {
 	if c.n++; c.n >= c.after {

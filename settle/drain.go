@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,14 +18,13 @@ const (
 func (s *Settler) Drain(ctx context.Context, chain segment.Chain, through segment.ID, owner string) (Report, error) {
 	now := *s
 	now.cfg.SettleBytes = -1
-	now.Catalog = draining{s.Catalog, statetable.Of(s.Catalog), through}
+	now.Catalog = draining{s.Catalog, through}
 	return now.RunOnce(ctx, chain, owner)
 }
 
 // draining is a catalog whose windows are the slots to drain.
 type draining struct {
-	Catalog
-	catalog.StateStore
+	catalog.Catalog
 	through segment.ID
 }
 

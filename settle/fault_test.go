@@ -105,7 +105,7 @@ func (w *world) driver(d objstore.Driver) objstore.Driver {
 
 // faulty puts the faults into a catalog's calls.
 type faulty struct {
-	Catalog
+	catalog.Catalog
 	w *world
 }
 

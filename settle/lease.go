@@ -17,7 +17,7 @@ var errLeaseLost = errors.New("another auditor holds this job's lease")
 // lease is the one lease of a duty on a chain or a marker, renewed while a batch is under
 // way. A stalled process loses it; what it does afterwards the commits refuse.
 type lease struct {
-	cat    Leases
+	cat    catalog.Catalog
 	holder catalog.Holder
 	length time.Duration
 	clock  func() time.Time

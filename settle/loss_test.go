@@ -147,7 +147,7 @@ func TestK8HoleOrShortBodyIsNeverCommitted(t *testing.T) {
 
 // liar changes the refs of a window.
 type liar struct {
-	Catalog
+	catalog.Catalog
 	lie func([]catalog.Ref)
 }
 

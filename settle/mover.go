@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -73,7 +72,7 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 		m.transfers = max(m.cfg.Workers/2, 1)
 		m.sources.memory = min(m.sources.memory, int64(m.transfers)*windowBytes)
 	}
-	generation, err := catalog.Generation(ctx, statetable.Of(s.Catalog))
+	generation, err := catalog.Generation(ctx, s.Catalog)
 	if err != nil {
 		return nil, err
 	}

@@ -114,7 +114,7 @@ func TestLargeBatchesTakeTurns(t *testing.T) {
 }
 
 // staleLastRun makes the last run of every commit conflict.
-type staleLastRun struct{ Catalog }
+type staleLastRun struct{ catalog.Catalog }
 
 func (c staleLastRun) CommitRewrite(ctx context.Context, r catalog.Rewrite) (catalog.Rewritten, error) {
 	r.Runs = slices.Clone(r.Runs)

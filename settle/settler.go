@@ -16,57 +16,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Catalog is what settling asks of the catalog, by guarantee.
-type Catalog interface {
-	Leases
-	Duty
-	Debts
-	Outputs
-	Records
-}
-
-// Leases keep two settlers from doing the same work; safety does not rest on them.
-type Leases interface {
-	LeaseDuty(ctx context.Context, h catalog.Holder, lease time.Duration) error
-	ReleaseDuty(ctx context.Context, h catalog.Holder) error
-}
-
-// Duty is the work owed and what became of it.
-type Duty interface {
-	Window(ctx context.Context, c segment.Chain, maxBytes int64) (catalog.Window, error)
-	ResolveSettled(ctx context.Context, c segment.Chain, markers []catalog.MarkerRef) (int, error)
-	Postpone(ctx context.Context, m catalog.MarkerRef, in time.Duration, cause string) error
-}
-
-// Debts are the markers of the other policies, and what they look at.
-type Debts interface {
-	// Liveness and Plan: a gc's object, a tail object and what follows it.
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-	PackWindow(ctx context.Context, c segment.Chain, generation uint32, packs int) (catalog.PackWindow, error)
-	Arm(ctx context.Context, d catalog.Duty, id string, class segment.Class, in time.Duration) error
-	Resolve(ctx context.Context, m catalog.MarkerRef) error
-}
-
-// Outputs are the mover's verbs (03 §4 steps 1 and 5).
-type Outputs interface {
-	Announce(ctx context.Context, a catalog.Announce) (catalog.Intent, error)
-	AddUpload(ctx context.Context, key, nonce, upload string) error
-	DropUpload(ctx context.Context, key, nonce, upload string) error
-	CommitRewrite(ctx context.Context, r catalog.Rewrite) (catalog.Rewritten, error)
-}
-
-// Records: the database's clock, the safety margins, and what an operator must hear of.
-type Records interface {
-	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Audit(ctx context.Context, kind, subject, detail string) error
-}
-
 // Deps are what a Settler works with. Clock, NewNonce and NewUUID have no
 // defaults: a test pins them, cmd wires them.
 type Deps struct {
-	Catalog  Catalog
+	Catalog  catalog.Catalog
 	Classes  objstore.Classes
 	Clock    func() time.Time
 	Logger   *slog.Logger

@@ -213,7 +213,7 @@ func (x *tier) makeRows(w write) []segment.Row {
 }
 
 // deps of a settler over a store and a catalog.
-func (x *tier) deps(store *objstore.Store, cat Catalog) Deps {
+func (x *tier) deps(store *objstore.Store, cat catalog.Catalog) Deps {
 	return Deps{
 		Catalog: cat, Classes: objstore.Classes{string(segment.ClassStandard): {store}}, Clock: x.clock.Now,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), NewNonce: uuid.NewString, NewUUID: uuid.New,
@@ -225,7 +225,7 @@ func now() Config { return Config{SettleAge: -1, StreamObjectMin: 64 << 10} }
 
 func (x *tier) settler(cfg Config) *Settler { return x.settlerOn(x.store, x.db, cfg) }
 
-func (x *tier) settlerOn(store *objstore.Store, cat Catalog, cfg Config) *Settler {
+func (x *tier) settlerOn(store *objstore.Store, cat catalog.Catalog, cfg Config) *Settler {
 	x.t.Helper()
 	s, err := New(x.deps(store, cat), cfg)
 	must(x.t, err)

@@ -27,7 +27,7 @@ func (c wrongSum) Liveness(ctx context.Context, key string) ([]catalog.LiveRef, 
 
 // rewritePack settles the streams a and s into one pack, with several chunks of s, and rewrites that.
 // It expects that no ref names an object with a chunk that is unused, which nothing would erase.
-func (x *tier) rewritePack(cat Catalog, before func(key string)) Report {
+func (x *tier) rewritePack(cat catalog.Catalog, before func(key string)) Report {
 	x.t.Helper()
 	cfg := now()
 	cfg.StreamObjectMin = 64 << 20

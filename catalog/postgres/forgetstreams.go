@@ -8,9 +8,9 @@ import (
 	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
-// ForgetStreams implements forgotten.Store. It locks the streams first, and in name order like an
+// ForgetStreams implements catalog.Forgetter. It locks the streams first, and in name order like an
 // absorb, so that the delete sees the refs and markers of whoever held them.
-func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int, err error) {
+func (d *DB) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed int, err error) {
 	n := len(b.Streams)
 	names, markers := make([]string, n), make([]string, n)
 	lastEpochs, lastSeqs, liveEpochs, liveSeqs, ids := make([]int64, n), make([]int64, n), make([]int64, n), make([]int64, n), make([]int64, n)
@@ -55,7 +55,7 @@ const olderSessions = `SELECT count(*), coalesce(string_agg(DISTINCT coalesce(ho
  AND (application_name LIKE '%strandline%' OR application_name = current_setting('application_name'))
  AND pid <> ALL (ARRAY(SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid = 1398035020 AND objid::int8 = $1 AND pid IS NOT NULL))`
 
-func (t *tx) excludeOlder(b forgotten.Batch) error {
+func (t *tx) excludeOlder(b catalog.ForgetBatch) error {
 	version := forgetVersion
 	if b.Exclude03 {
 		version = after03Version

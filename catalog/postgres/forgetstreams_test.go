@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/streams/forgotten"
@@ -14,25 +15,25 @@ import (
 
 func TestForgettingExcludesOlderReleases(t *testing.T) {
 	t.Parallel()
-	t.Run("0.2.0", func(t *testing.T) { testExcludes(t, "SELECT", forgotten.Batch{}, forgetVersion) })
+	t.Run("0.2.0", func(t *testing.T) { testExcludes(t, "SELECT", catalog.ForgetBatch{}, forgetVersion) })
 	t.Run("0.3.0", func(t *testing.T) {
-		testExcludes(t, "SELECT pg_advisory_lock_shared(1398035020, 1001)", forgotten.Batch{Exclude03: true}, after03Version)
+		testExcludes(t, "SELECT pg_advisory_lock_shared(1398035020, 1001)", catalog.ForgetBatch{Exclude03: true}, after03Version)
 	})
 	t.Run("0.4.0", func(t *testing.T) {
 		const login = "SELECT pg_advisory_lock_shared(1398035020, 1001), pg_advisory_lock_shared(1398035020, 1002)"
-		testExcludes(t, login, forgotten.Batch{Exclude03: true, Exclude04: true}, after04Version)
+		testExcludes(t, login, catalog.ForgetBatch{Exclude03: true, Exclude04: true}, after04Version)
 	})
 	t.Run("0.5.0", func(t *testing.T) {
 		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1003) n"
-		testExcludes(t, login, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true}, after05Version)
+		testExcludes(t, login, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true}, after05Version)
 	})
 	t.Run("0.6.0", func(t *testing.T) {
 		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1004) n"
-		testExcludes(t, login, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}, after06Version)
+		testExcludes(t, login, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}, after06Version)
 	})
 }
 
-func testExcludes(t *testing.T, olderLogin string, b forgotten.Batch, excluding int64) {
+func testExcludes(t *testing.T, olderLogin string, b catalog.ForgetBatch, excluding int64) {
 	t.Parallel()
 	ctx, opt := t.Context(), Options{DSN: pgserver.NewDatabase(t)}
 	d := openWith(t, opt)
@@ -73,7 +74,7 @@ func testExcludes(t *testing.T, olderLogin string, b forgotten.Batch, excluding 
 		wantSame(t, "mirror mode", c.mode.get(), mirrortable.Unused)
 	}
 
-	must(d.ForgetStreams(ctx, forgotten.Batch{}))
+	must(d.ForgetStreams(ctx, catalog.ForgetBatch{}))
 	w := newMirrorWorld(t, d)
 	w.ok(w.Enable(ctx))
 	w.ok(errors.Join(w.Drain(ctx), w.Disable(ctx)))

@@ -48,8 +48,8 @@ func (m mirrorStore) read(ctx context.Context, verb string, fn func(t *tx, hasTa
 }
 
 func (m mirrorStore) AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error {
-	_, err := m.d.changeClosed(ctx, mirrortable.AckVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
-		return mirrortable.MoveCursor(row, term, k)
+	_, err := m.d.changeClosed(ctx, catalog.AckMirroredVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return catalog.MoveMirroredCursor(row, term, k)
 	})
 	return err
 }
@@ -63,7 +63,7 @@ func (m mirrorStore) Discard(ctx context.Context, c segment.Chain, from segment.
 }
 
 func (m mirrorStore) RegisterKey(ctx context.Context, id mirrortable.KeyID) error {
-	return m.change(ctx, "RegisterMirrorKey", mirrortable.ErrOff, func(t *tx) error {
+	return m.change(ctx, "RegisterMirrorKey", catalog.ErrMirrorOff, func(t *tx) error {
 		// A repeated call also writes, so that its commit waits for the synchronous standby.
 		var refused bool
 		_, err := t.one("INSERT INTO mirror_key VALUES ($1, $2, 0, false) ON CONFLICT (id) DO UPDATE SET created = mirror_key.created RETURNING revoked OR retired <> 0",
@@ -72,7 +72,7 @@ func (m mirrorStore) RegisterKey(ctx context.Context, id mirrortable.KeyID) erro
 			return err
 		}
 		if refused {
-			return mirrortable.ErrKeyRetired
+			return catalog.ErrMirrorKeyRetired
 		}
 		return nil
 	})
@@ -133,14 +133,14 @@ func (t *tx) absorbMirrored(slot *catalog.SlotRow, term segment.Term) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	if err := mirrortable.CheckAbsorb(slot, extents); err != nil {
+	if err := catalog.CheckMirroredAbsorb(slot, extents); err != nil {
 		return err
 	}
-	gate := mirrortable.GateAfter(slot, term, draining)
+	gate := catalog.GateAfter(slot, term, draining)
 	t.exec(`INSERT INTO mirror_gate VALUES ($1::int8, $2::int8, $3, $4)
  ON CONFLICT (epoch, shard) DO UPDATE SET term = excluded.term, next_seq = excluded.next_seq`, epoch, shard, int64(gate.Term), int64(gate.NextSeq))
 	for _, e := range extents {
-		if mirrortable.Replaces(slot, &e.Segment) {
+		if catalog.ReplacesPieces(slot, &e.Segment) {
 			t.exec("DELETE FROM mirror "+piecesOfChain+" AND base = $3 AND id = $4 AND uuid = $5", epoch, shard, int64(e.Base), int64(e.ID), e.UUID[:])
 		}
 	}

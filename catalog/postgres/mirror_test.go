@@ -28,7 +28,7 @@ type mirrorWorld struct {
 
 func newMirrorWorld(t *testing.T, cat catalog.Catalog) *mirrorWorld {
 	prepareChain(t, cat)
-	return &mirrorWorld{Store: must(mirrortable.Of(t.Context(), cat)), t: t, cat: cat, key: uuidOf(7)}
+	return &mirrorWorld{Store: must(cat.Mirror(t.Context())), t: t, cat: cat, key: uuidOf(7)}
 }
 
 func chainOf(shard segment.Shard) segment.Chain { return segment.Chain{Epoch: 1, Shard: shard} }
@@ -150,8 +150,8 @@ func mirrorSwitch(w *mirrorWorld, _ *catalogtest.Clock) {
 	ctx, c := w.t.Context(), chainOf(0)
 	off := func(mode mirrortable.Mode) {
 		w.t.Helper()
-		w.refuses(mirrortable.ErrOff, w.piece(c, 2, 0))
-		w.is(w.RegisterKey(ctx, w.key), mirrortable.ErrOff)
+		w.refuses(catalog.ErrMirrorOff, w.piece(c, 2, 0))
+		w.is(w.RegisterKey(ctx, w.key), catalog.ErrMirrorOff)
 		w.ok(errors.Join(w.Discard(ctx, c, 0), w.RevokeKeys(ctx, []mirrortable.KeyID{w.key}), w.RetireKeys(ctx, 0), w.ForgetKey(ctx, w.key), w.Drain(ctx), w.Disable(ctx)))
 		w.holds()
 		wantSame(w.t, "extents", must(w.Extents(ctx, c)), nil)
@@ -301,15 +301,15 @@ func mirrorKeys(w *mirrorWorld, clock *catalogtest.Clock) {
 	w.append(mirrortable.Stored, w.piece(c, 2, 0))
 	p := w.piece(c, 2, 1)
 	p.Key = unused
-	w.refuses(mirrortable.ErrKeyRetired, p)
+	w.refuses(catalog.ErrMirrorKeyRetired, p)
 	w.ok(w.RegisterKey(ctx, unused))
 	clock.Advance(time.Minute)
 	w.ok(errors.Join(w.RegisterKey(ctx, unused), w.RegisterKey(ctx, young), w.RetireKeys(ctx, time.Minute), w.ForgetKey(ctx, young)))
 	wantSame(w.t, "keys", w.status().Keys, []mirrortable.Key{
 		{ID: w.key, Created: created}, {ID: unused, Created: created, Retired: clock.Now()}, {ID: young, Created: clock.Now()},
 	})
-	w.refuses(mirrortable.ErrKeyRetired, p)
-	w.is(w.RegisterKey(ctx, unused), mirrortable.ErrKeyRetired)
+	w.refuses(catalog.ErrMirrorKeyRetired, p)
+	w.is(w.RegisterKey(ctx, unused), catalog.ErrMirrorKeyRetired)
 	w.ok(w.ForgetKey(ctx, unused))
 	wantSame(w.t, "number of keys", len(w.status().Keys), 2)
 	w.holds(w.piece(c, 2, 0))
@@ -321,6 +321,6 @@ func mirrorKeys(w *mirrorWorld, clock *catalogtest.Clock) {
 		{ID: young, Created: clock.Now()},
 		{ID: unknown, Created: clock.Now(), Revoked: true, Retired: clock.Now()},
 	})
-	w.refuses(mirrortable.ErrKeyRetired, w.piece(c, 2, 1))
-	w.is(w.RegisterKey(ctx, w.key), mirrortable.ErrKeyRetired)
+	w.refuses(catalog.ErrMirrorKeyRetired, w.piece(c, 2, 1))
+	w.is(w.RegisterKey(ctx, w.key), catalog.ErrMirrorKeyRetired)
 }

@@ -89,7 +89,7 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 	if d.readOnly {
 		return nil, fmt.Errorf("%w: %s", catalog.ErrReadOnly, appendVerb)
 	}
-	if err := mirrortable.Validate(pieces); err != nil || len(pieces) == 0 {
+	if err := catalog.ValidatePieces(pieces); err != nil || len(pieces) == 0 {
 		return nil, err
 	}
 	before := m.Known()
@@ -102,7 +102,7 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 			return nil, checkErr
 		}
 		if m.Known() != mirrortable.Enabled {
-			return nil, mirrortable.ErrOff
+			return nil, catalog.ErrMirrorOff
 		}
 	}
 	if err != nil {
@@ -115,14 +115,14 @@ func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (ma
 
 func (r *appendResult) outcomes(chains []*mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
 	if r.version != mirrorVersion {
-		return nil, mirrortable.ErrOff
+		return nil, catalog.ErrMirrorOff
 	}
 	outcomes := make(map[segment.Chain]mirrortable.Outcome, len(chains))
 	for i, first := range chains {
 		switch r.terms[i] {
 		case int64(first.Term):
 			if !r.keyValid {
-				return nil, mirrortable.ErrKeyRetired
+				return nil, catalog.ErrMirrorKeyRetired
 			}
 			outcomes[first.Chain] = mirrortable.Stored
 		case gateBusy:

@@ -110,7 +110,7 @@ func testMirrorLocks(t *testing.T, insert func(*DB, *pgx.Conn, []mirrortable.Pie
 	w.is(whileOpen(t, d, holdCommit(other, func() error { return slow.RetireKeys(ctx, 0) }), func() error {
 		_, err := w.Append(ctx, []mirrortable.Piece{p})
 		return err
-	}), mirrortable.ErrKeyRetired)
+	}), catalog.ErrMirrorKeyRetired)
 	w.holds(first, second, free)
 }
 
@@ -152,7 +152,7 @@ func TestMirrorSchemaVersion(t *testing.T) {
 	must(Rename(ctx, opt, "previous"))
 	openWith(t, opt)
 	w.holds()
-	w.refuses(mirrortable.ErrOff, p)
+	w.refuses(catalog.ErrMirrorOff, p)
 	_, others, err := Schemas(ctx, opt)
 	w.ok(err)
 	wantSame(t, "other initialised catalogs", others, nil)

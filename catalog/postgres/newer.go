@@ -62,5 +62,3 @@ func (d *DB) Newer() error {
 	}
 	return nil
 }
-
-var _ catalog.Versioned = (*DB)(nil)

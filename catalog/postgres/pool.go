@@ -14,5 +14,3 @@ func (d *DB) Pool() catalog.Pool {
 		Waits: s.EmptyAcquireCount() + d.queue.waits.Load(), Waited: s.EmptyAcquireWaitTime() + time.Duration(d.queue.waited.Load()),
 	}
 }
-
-var _ catalog.Pooled = (*DB)(nil)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,7 +14,6 @@ const settingDeployment = "deployment"
 
 // Now is the clock that all verbs of this database judge by.
 func (d *DB) Now(ctx context.Context) (now time.Time, err error) {
-	unwrap.Offer(ctx, d)
 	err = d.read(ctx, "Now", func(t *tx) error {
 		err := t.finish()
 		now = t.now

@@ -5,7 +5,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // LiveBytes implements catalog.Sizer.
@@ -33,7 +32,7 @@ func (d *DB) LiveObjects(ctx context.Context, afterKey string, limit int) (out [
 }
 
 // StreamSizes pages through the sums of refs by stream, for strandline du.
-func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.StreamSize, err error) {
+func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (out []catalog.StreamSize, err error) {
 	err = d.read(ctx, "StreamSizes", func(t *tx) error {
 		out = nil
 		t.ask(column.StreamSizes, column.ScanStreamSize(&out), []byte(max(prefix, after)), []byte(column.PrefixEnd(prefix)), []byte(after), int64(catalog.PageSize(limit)))
@@ -43,7 +42,7 @@ func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (
 }
 
 // ObjectSizes pages through the sums of refs by object, for strandline du.
-func (d *DB) ObjectSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.ObjectSize, err error) {
+func (d *DB) ObjectSizes(ctx context.Context, prefix, after string, limit int) (out []catalog.ObjectSize, err error) {
 	err = d.read(ctx, "ObjectSizes", func(t *tx) error {
 		out = nil
 		t.ask(column.ObjectSizes("off"), column.ScanObjectSize(&out), max(prefix, after), column.KeyPrefixEnd(prefix), int64(catalog.PageSize(limit)))

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/strandline/strandline/internal/catalog/standby"
+	"github.com/strandline/strandline/catalog"
 )
 
 // askStandby uses only what every role can see: the names of standbys, and the waits of its own
@@ -23,12 +23,10 @@ FROM current_setting('synchronous_standby_names') names, (
 // probeAcquireWait is how long StandbyStatus waits for the pool, which hanging commits may have filled.
 const probeAcquireWait = 500 * time.Millisecond
 
-var _ standby.Prober = (*DB)(nil)
-
 // StandbyStatus tells Strandline's own packages about the synchronous standby.
-func (d *DB) StandbyStatus(ctx context.Context) (standby.Status, error) {
+func (d *DB) StandbyStatus(ctx context.Context) (catalog.StandbyStatus, error) {
 	if err := d.enter(); err != nil {
-		return standby.Status{}, err
+		return catalog.StandbyStatus{}, err
 	}
 	defer d.closing.RUnlock()
 	if status, err := d.readStandbyPooled(ctx); err == nil {
@@ -36,26 +34,26 @@ func (d *DB) StandbyStatus(ctx context.Context) (standby.Status, error) {
 	}
 	c, err := connectOutsidePool(ctx, d.pool.Config())
 	if err != nil {
-		return standby.Status{}, mapError("StandbyStatus", err)
+		return catalog.StandbyStatus{}, mapError("StandbyStatus", err)
 	}
 	status, err := readStandby(ctx, c)
 	return status, mapError("StandbyStatus", errors.Join(err, c.Close(ctx)))
 }
 
-func (d *DB) readStandbyPooled(ctx context.Context) (standby.Status, error) {
+func (d *DB) readStandbyPooled(ctx context.Context) (catalog.StandbyStatus, error) {
 	waiting, cancel := context.WithTimeout(ctx, probeAcquireWait)
 	defer cancel()
 	c, err := d.queue.acquire(waiting, d.pool)
 	if err != nil {
-		return standby.Status{}, err
+		return catalog.StandbyStatus{}, err
 	}
 	defer d.queue.release(c)
 	return readStandby(ctx, c.Conn())
 }
 
 // readStandby returns the zero status on a standby, and on a server that hides its statistics.
-func readStandby(ctx context.Context, c *pgx.Conn) (standby.Status, error) {
-	var s standby.Status
+func readStandby(ctx context.Context, c *pgx.Conn) (catalog.StandbyStatus, error) {
+	var s catalog.StandbyStatus
 	var longestMillis int64
 	err := queryActivity(ctx, c, asObserver, func(b *pgx.Batch) {
 		b.Queue(askStandby, stalledAfter.Milliseconds()).QueryRow(func(row pgx.Row) error {
@@ -63,10 +61,10 @@ func readStandby(ctx context.Context, c *pgx.Conn) (standby.Status, error) {
 		})
 	})
 	if errors.Is(err, pgx.ErrNoRows) || codeOf(err) == codeNoRight {
-		return standby.Status{}, nil
+		return catalog.StandbyStatus{}, nil
 	}
 	if err != nil {
-		return standby.Status{}, err
+		return catalog.StandbyStatus{}, err
 	}
 	s.Known, s.Longest = true, time.Duration(longestMillis)*time.Millisecond
 	return s, nil

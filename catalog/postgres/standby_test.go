@@ -30,7 +30,7 @@ func newStandbyWorld(t *testing.T) *standbyWorld {
 	w.mirrorWorld = newMirrorWorld(t, w.db)
 	w.open()
 	must(w.db.UpdateState(t.Context(), catalog.StateChange{Key: "swapped", Value: []byte("old")}))
-	wantSame(t, "without a standby", w.probe(w.db), standby.Status{Known: true})
+	wantSame(t, "without a standby", w.probe(w.db), catalog.StandbyStatus{Known: true})
 	w.standby = w.primary.Standby(t, true)
 	if s := w.probe(w.db); !s.Synchronous() || s.Missing() {
 		t.Fatalf("with a standby: %+v", s)
@@ -47,7 +47,9 @@ func (w *standbyWorld) openAs(t *testing.T, role string, opt Options) *DB {
 	return openWith(t, opt)
 }
 
-func (w *standbyWorld) probe(d *DB) standby.Status { return must(standby.Probe(w.t.Context(), d)) }
+func (w *standbyWorld) probe(d *DB) catalog.StandbyStatus {
+	return must(d.Server().StandbyStatus(w.t.Context()))
+}
 
 // waiting counts the sessions that wait for the standby.
 func (w *standbyWorld) waiting() (n int) {

@@ -13,8 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
-var _ catalog.StateStore = (*DB)(nil)
-
 // The row with the empty key is no record, and no listing includes it. On a server with a synchronous
 // standby, it has the version and time of the latest delete; see standby.Observation.Records.
 const (
@@ -236,3 +234,6 @@ func (t *tx) writeState(changes []catalog.StateChange, stored map[string]int64, 
 	}
 	return nil
 }
+
+// Journal implements catalog.StateStore. Only a wrapper has one.
+func (*DB) Journal() catalog.Journal { return nil }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/objstore"
@@ -42,7 +41,7 @@ func TestTeardownStatements(t *testing.T) {
 	before, err := server.Statements()
 	must(err)
 	retired := 0
-	for _, r := range reap.NewWalker(verbs.Forward(d), classes).RunOnce(ctx, markers) {
+	for _, r := range reap.NewWalker(d, classes).RunOnce(ctx, markers) {
 		must(r.Err)
 		retired += r.Retired
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/column"
 )
 
-// TrimStreams implements catalog.TrimStreams in one transaction. Like an absorb, it locks the
+// TrimStreams implements catalog.Catalog in one transaction. Like an absorb, it locks the
 // streams in name order.
 func (d *DB) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
 	err = d.write(ctx, "TrimStreams", func(t *tx) error {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/segment"
 )
@@ -16,7 +15,6 @@ const settingDeployment = "deployment"
 
 // Now is the clock that all verbs of this database judge by.
 func (d *DB) Now(ctx context.Context) (time.Time, error) {
-	unwrap.Offer(ctx, d)
 	if err := ctx.Err(); err != nil {
 		return time.Time{}, mapError("Now", err)
 	}

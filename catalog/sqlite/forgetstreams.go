@@ -11,8 +11,8 @@ import (
 // lastStreamID includes forgotten streams, whose ids may still be in markers.
 const lastStreamID = "SELECT max(coalesce((SELECT max(id) FROM stream), 0), coalesce((SELECT value FROM counter WHERE name = 'stream'), 0))"
 
-// ForgetStreams implements forgotten.Store.
-func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int, err error) {
+// ForgetStreams implements catalog.Forgetter.
+func (d *DB) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed int, err error) {
 	err = d.write(ctx, "ForgetStreams", func(t *tx) error {
 		removed = 0
 		if err := d.excludeOlder(t, b); err != nil {
@@ -54,7 +54,7 @@ func (d *DB) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int,
 	return removed, nil
 }
 
-func (d *DB) excludeOlder(t *tx, b forgotten.Batch) error {
+func (d *DB) excludeOlder(t *tx, b catalog.ForgetBatch) error {
 	want := forgetVersion
 	if b.Exclude03 {
 		want = after03Version

@@ -39,5 +39,3 @@ func (d *DB) Newer() error {
 	}
 	return nil
 }
-
-var _ catalog.Versioned = (*DB)(nil)

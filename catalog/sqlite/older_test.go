@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
@@ -62,7 +63,7 @@ func TestForgettingWaitsForOlderProcesses(t *testing.T) {
 		if line, err := bufio.NewReader(out).ReadString('\n'); line != "open\n" {
 			t.Fatalf("the other process: %q, %v", line, err)
 		}
-		_, err := d.ForgetStreams(t.Context(), forgotten.Batch{})
+		_, err := d.ForgetStreams(t.Context(), catalog.ForgetBatch{})
 		if want := older && seesLocks; errors.Is(err, forgotten.ErrOlderProcess) != want || !want && err != nil {
 			t.Errorf("older %t: %v", older, err)
 		}
@@ -74,13 +75,13 @@ func TestForgettingWaitsForOlderProcesses(t *testing.T) {
 	if err := d.pool.QueryRowContext(t.Context(), "PRAGMA user_version").Scan(&version); err != nil || version <= schemaVersion {
 		t.Errorf("an older release accepts version %d: %v", version, err)
 	}
-	for _, b := range []forgotten.Batch{{Exclude03: true}, {}} {
+	for _, b := range []catalog.ForgetBatch{{Exclude03: true}, {}} {
 		_, err := d.ForgetStreams(t.Context(), b)
 		if err = errors.Join(err, d.pool.QueryRowContext(t.Context(), "PRAGMA user_version").Scan(&version)); err != nil || version <= forgetVersion {
 			t.Errorf("release 0.3.0 accepts version %d: %v", version, err)
 		}
 	}
-	for _, b := range []forgotten.Batch{{Exclude04: true}, {Exclude03: true}} {
+	for _, b := range []catalog.ForgetBatch{{Exclude04: true}, {Exclude03: true}} {
 		_, err := d.ForgetStreams(t.Context(), b)
 		if err = errors.Join(err, d.pool.QueryRowContext(t.Context(), "PRAGMA user_version").Scan(&version)); err != nil || version <= after03Version {
 			t.Errorf("release 0.4.0 accepts version %d: %v", version, err)

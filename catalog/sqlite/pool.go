@@ -11,5 +11,3 @@ func (d *DB) Pool() catalog.Pool {
 	}
 	return p
 }
-
-var _ catalog.Pooled = (*DB)(nil)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // LiveBytes implements catalog.Sizer.
@@ -31,7 +30,7 @@ func (d *DB) LiveObjects(ctx context.Context, afterKey string, limit int) (out [
 }
 
 // StreamSizes pages through the sums of refs by stream, for strandline du.
-func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.StreamSize, err error) {
+func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (out []catalog.StreamSize, err error) {
 	err = d.read(ctx, "StreamSizes", func(t *tx) error {
 		out = nil
 		return t.query(column.StreamSizes, column.ScanStreamSize(&out), max(prefix, after), column.PrefixEnd(prefix), after, int64(catalog.PageSize(limit)))
@@ -40,7 +39,7 @@ func (d *DB) StreamSizes(ctx context.Context, prefix, after string, limit int) (
 }
 
 // ObjectSizes pages through the sums of refs by object, for strandline du.
-func (d *DB) ObjectSizes(ctx context.Context, prefix, after string, limit int) (out []streambatch.ObjectSize, err error) {
+func (d *DB) ObjectSizes(ctx context.Context, prefix, after string, limit int) (out []catalog.ObjectSize, err error) {
 	err = d.read(ctx, "ObjectSizes", func(t *tx) error {
 		out = nil
 		return t.query(column.ObjectSizes("offset"), column.ScanObjectSize(&out), max(prefix, after), column.KeyPrefixEnd(prefix), int64(catalog.PageSize(limit)))

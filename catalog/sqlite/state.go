@@ -16,8 +16,6 @@ import (
 // that do not know the table would refuse the catalog.
 const stateTable = "CREATE TABLE IF NOT EXISTS state (key BLOB PRIMARY KEY, value BLOB, version INTEGER NOT NULL, updated INTEGER NOT NULL) WITHOUT ROWID"
 
-var _ catalog.StateStore = (*DB)(nil)
-
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	page, exists, err := d.stateRange(ctx, "GetState", key, key, 1)
@@ -157,3 +155,6 @@ func (t *tx) nextStateVersion(changes []catalog.StateChange) (int64, error) {
 	}
 	return last + 1, t.exec("INSERT OR REPLACE INTO counter VALUES ('state', ?)", last+1)
 }
+
+// Journal implements catalog.StateStore. Only a wrapper has one.
+func (*DB) Journal() catalog.Journal { return nil }

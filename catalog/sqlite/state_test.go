@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // A reader works before and after the state table appears, and the schema version stays at
@@ -53,7 +52,7 @@ func TestUnpagedStateListing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for limit, want := range map[int]int{0: catalog.MaxPage, statetable.Unpaged: len(changes)} {
+	for limit, want := range map[int]int{0: catalog.MaxPage, catalog.Unpaged: len(changes)} {
 		page, err := d.ListState(t.Context(), "p/", "", limit)
 		if err != nil || len(page.Records) != want || page.More != (want < len(changes)) {
 			t.Errorf("limit %d: %d records, more %t, error %v", limit, len(page.Records), page.More, err)

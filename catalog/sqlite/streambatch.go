@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // LiveStreams pages by name through the streams with a prefix that have a live row.
@@ -63,4 +64,9 @@ func (d *DB) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) 
 // AuditAll is Audit for many events in one transaction.
 func (d *DB) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
 	return d.write(ctx, "AuditAll", func(t *tx) error { return t.auditAll(events) })
+}
+
+// PlanStreams makes one Plan for each request, because SQLite has no round trips to save.
+func (d *DB) PlanStreams(ctx context.Context, requests []catalog.PlanRequest) ([]catalog.Plan, error) {
+	return streambatch.PlanEach(ctx, d, requests)
 }

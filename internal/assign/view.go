@@ -13,11 +13,6 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Catalog lists chains. Its state store is found with catalog.StateOf.
-type Catalog interface {
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-}
-
 // View is the state of one epoch.
 type View struct {
 	Now     time.Time // the catalog's clock
@@ -29,7 +24,7 @@ type View struct {
 }
 
 // Read reads the chains and then the claims, so that no term is seen without its claim.
-func Read(ctx context.Context, c Catalog, epoch segment.Epoch) (*View, error) {
+func Read(ctx context.Context, c catalog.Catalog, epoch segment.Epoch) (*View, error) {
 	rows, err := c.Chains(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the shards: %w", err)
@@ -37,7 +32,7 @@ func Read(ctx context.Context, c Catalog, epoch segment.Epoch) (*View, error) {
 	v, claims := &View{}, map[string]Claim{}
 	first := ClaimKey(segment.Chain{Epoch: epoch})
 	for after, more := "", true; more; {
-		page, err := catalog.StateOf(c).ListState(ctx, prefix, after, 0)
+		page, err := c.ListState(ctx, prefix, after, 0)
 		if err != nil {
 			return nil, fmt.Errorf("list the writers: %w", err)
 		}

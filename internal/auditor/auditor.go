@@ -140,7 +140,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	a.relay = relayexpiry.New(relayexpiry.Deps{Catalog: d.Catalog, Classes: d.Classes, Clock: d.Clock, StoreTime: a.storeTime, Delete: a.deleteRelayObjects})
 	a.reaper.AfterProbes = a.recordProbes
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
-	a.witness = a.deleteWitness()
+	a.witness = a.monitor.Witness
 	del.Asking(a.witnessed, a.guard.still).Confirming(a.confirmDelete)
 	a.duties = a.wire()
 	a.stalls = newStalls(a.duties)

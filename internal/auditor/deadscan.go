@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/probe"
@@ -111,7 +110,7 @@ func (a *Auditor) allDeletions(ctx context.Context) (_ map[segment.Chain][]deadS
 		}
 	}
 	// An upload that arrived late may hold rows of a forgotten stream.
-	horizon, err := forgotten.Load(ctx, statetable.Of(a.Catalog))
+	horizon, err := forgotten.Load(ctx, a.Catalog)
 	if err != nil {
 		return nil, false, err
 	}
@@ -200,7 +199,7 @@ func (a *Auditor) deadInSlot(ctx context.Context, key string, class segment.Clas
 		for i := range chunks {
 			names[i] = chunks[i].Stream
 		}
-		streams, err := catalog.FindStreams(ctx, a.Catalog, slices.Compact(names))
+		streams, err := a.Catalog.FindStreams(ctx, slices.Compact(names))
 		if err != nil {
 			return 0, err
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -44,15 +43,11 @@ func (d *deletions) WalkStream(ctx context.Context, streamID int64, limit int) (
 }
 
 func (d *deletions) WalkStreams(ctx context.Context, ids []int64, limit int) (map[int64]catalog.WalkPage, error) {
-	pages, err := streambatch.WalkStreams(ctx, d.Catalog, ids, limit)
+	pages, err := d.Catalog.WalkStreams(ctx, ids, limit)
 	for _, page := range pages {
 		d.noteWalk(&page)
 	}
 	return pages, err
-}
-
-func (d *deletions) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) error {
-	return streambatch.ResolveTeardowns(ctx, d.Catalog, markers)
 }
 
 func (d *deletions) noteWalk(page *catalog.WalkPage) {

@@ -23,8 +23,7 @@ func eraseEvery(readGrace time.Duration) time.Duration { return readGrace / 8 }
 // eraseNames removes forgotten streams from the journal and the trim records, and reports whether
 // none is left there. It rewrites both, so it runs at most once per eraseEvery across all auditors.
 func (a *Auditor) eraseNames(ctx context.Context) (done bool, _ error) {
-	state := catalog.StateOf(a.Catalog)
-	pending, err := state.GetState(ctx, forgotten.UnerasedKey)
+	pending, err := a.Catalog.GetState(ctx, forgotten.UnerasedKey)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return true, nil
 	}
@@ -40,7 +39,7 @@ func (a *Auditor) eraseNames(ctx context.Context) (done bool, _ error) {
 		err = a.rewriteRecords(ctx, pending.Version)
 	}
 	if err == nil {
-		_, err = state.UpdateState(ctx, catalog.StateChange{Key: pending.Key, Expect: pending.Version, Delete: true})
+		_, err = a.Catalog.UpdateState(ctx, catalog.StateChange{Key: pending.Key, Expect: pending.Version, Delete: true})
 	}
 	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, errHeld) {
 		return false, nil
@@ -53,12 +52,12 @@ func (a *Auditor) eraseNames(ctx context.Context) (done bool, _ error) {
 
 // rewriteRecords starts with the journal, whose old entries list rows that only a trim explains.
 func (a *Auditor) rewriteRecords(ctx context.Context, request int64) error {
-	horizon, err := forgotten.Load(ctx, catalog.StateOf(a.Catalog))
+	horizon, err := forgotten.Load(ctx, a.Catalog)
 	if err != nil {
 		return err
 	}
 	// An earlier call may have begun this request, so the horizon must not be newer than it.
-	if pending, err := catalog.StateOf(a.Catalog).GetState(ctx, forgotten.UnerasedKey); err == nil {
+	if pending, err := a.Catalog.GetState(ctx, forgotten.UnerasedKey); err == nil {
 		request = pending.Version
 	} else if !errors.Is(err, catalog.ErrNotFound) {
 		return err
@@ -75,13 +74,12 @@ func (a *Auditor) rewriteRecords(ctx context.Context, request int64) error {
 
 // eraseLateTrims removes forgotten streams from trim records that arrived after the last rewrite.
 func (a *Auditor) eraseLateTrims(ctx context.Context, chain segment.Chain) error {
-	state := catalog.StateOf(a.Catalog)
-	horizon, err := forgotten.Load(ctx, state)
+	horizon, err := forgotten.Load(ctx, a.Catalog)
 	if err != nil || len(horizon.Lasts()) == 0 {
 		return err
 	}
 	// While a request is pending, the journal may need these trims. eraseNames then removes them.
-	if _, err := state.GetState(ctx, forgotten.UnerasedKey); !errors.Is(err, catalog.ErrNotFound) {
+	if _, err := a.Catalog.GetState(ctx, forgotten.UnerasedKey); !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
 	return reap.EraseTrims(ctx, a.trimmer, chain, horizon, a.Catalog)
@@ -125,8 +123,7 @@ func (f *finished) erase(ctx context.Context) error {
 
 // eraseCursors keeps a stream whose cursor shows that the name is in use again.
 func (f *finished) eraseCursors(ctx context.Context) error {
-	state := catalog.StateOf(f.Catalog)
-	return streamops.EachCursor(ctx, state, func(name string, next segment.Pos, remove catalog.StateChange) error {
+	return streamops.EachCursor(ctx, f.Catalog, func(name string, next segment.Pos, remove catalog.StateChange) error {
 		s, purged := f.streams[name]
 		if !purged {
 			return nil
@@ -135,7 +132,7 @@ func (f *finished) eraseCursors(ctx context.Context) error {
 			delete(f.streams, name)
 			return nil
 		}
-		_, err := state.UpdateState(ctx, remove, forgotten.MarkUnerased())
+		_, err := f.Catalog.UpdateState(ctx, remove, forgotten.MarkUnerased())
 		return err
 	})
 }

@@ -24,7 +24,7 @@ const purgedName = journal.PurgedName
 // No job can derive such a key again, and the sweep finds an upload that arrives late.
 func (f *finished) eraseFromCatalog(ctx context.Context) error {
 	r := newRedactor(slices.Sorted(maps.Keys(f.streams)))
-	var b forgotten.Batch
+	var b catalog.ForgetBatch
 	err := f.eachIntent(ctx, segment.ObjPrefix, func(in *catalog.Intent) {
 		if in.State == catalog.IntentBurned && r.text(in.Key) != in.Key {
 			b.Burned = append(b.Burned, in.Key)

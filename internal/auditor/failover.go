@@ -60,8 +60,7 @@ func (a *Auditor) recordSession(ctx context.Context, announced time.Time) (notic
 }
 
 func (a *Auditor) tryRecordSession(ctx context.Context, announced time.Time) (noticed time.Time, err error) {
-	state := statetable.Writable(a.Catalog)
-	stored, err := state.GetState(ctx, statetable.Session)
+	stored, err := a.Catalog.GetState(ctx, statetable.Session)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return time.Time{}, err
 	}
@@ -79,7 +78,7 @@ func (a *Auditor) tryRecordSession(ctx context.Context, announced time.Time) (no
 		if err != nil {
 			return time.Time{}, err
 		}
-		written, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.Session, Value: value, Expect: stored.Version})
+		written, err := a.Catalog.UpdateState(ctx, catalog.StateChange{Key: statetable.Session, Value: value, Expect: stored.Version})
 		if err != nil {
 			return time.Time{}, err
 		}

@@ -82,7 +82,7 @@ func TestSlotBelowTrimmedIsKeptForOneGraceAfterARebuild(t *testing.T) {
 	_, err := x.Store.PutOnce(x.Ctx(), slot, body, nil)
 	x.Must(err)
 	x.Clock.Advance(2 * audittest.OrphanGrace)
-	_, err = catalog.StateOf(x.DB).UpdateState(x.Ctx(), catalog.StateChange{Key: catalog.GenerationKey, Value: []byte("1")})
+	_, err = x.DB.UpdateState(x.Ctx(), catalog.StateChange{Key: catalog.GenerationKey, Value: []byte("1")})
 	x.Must(err)
 	x.Must(x.DB.Arm(x.Ctx(), catalog.DutySweep, catalog.ChainID(x.Chain), "", 0))
 	for _, wantKept := range []bool{true, true, false} {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/forgotten"
@@ -215,7 +214,7 @@ func (f *finished) keepIf(keep func(s *catalog.Stream) bool) {
 // keepStranded keeps the streams of shards whose rows may still be salvaged. Each would need a
 // record by name in its place.
 func (f *finished) keepStranded(ctx context.Context) error {
-	failovers, err := stranded.List(ctx, statetable.Of(f.Catalog))
+	failovers, err := stranded.List(ctx, f.Catalog)
 	for i := range failovers {
 		if top := catalog.EpochIn(f.epochs, failovers[i].Epoch); top != nil {
 			f.keepIf(func(s *catalog.Stream) bool { return segment.ShardOf(s.Name, top.Shards) == failovers[i].Shard })
@@ -237,7 +236,7 @@ func (f *finished) keepMarked(ctx context.Context) error {
 
 // keepWithCursors needs no lock: a cursor that is created later starts after the last row.
 func (f *finished) keepWithCursors(ctx context.Context) error {
-	return streamops.EachCursor(ctx, statetable.Of(f.Catalog), func(stream string, _ segment.Pos, _ catalog.StateChange) error {
+	return streamops.EachCursor(ctx, f.Catalog, func(stream string, _ segment.Pos, _ catalog.StateChange) error {
 		delete(f.streams, stream)
 		return nil
 	})

@@ -19,7 +19,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/auditor"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
@@ -89,7 +88,7 @@ func TestPurgeErasesTheName(t *testing.T) {
 		e.remove()
 		e.purge("gone")
 		e.audit(auditor.Config{})
-		state, err := catalog.AllState(e.Ctx(), catalog.StateOf(e.DB), "")
+		state, err := catalog.AllState(e.Ctx(), e.DB, "")
 		e.Must(err)
 		for _, r := range state {
 			if text := r.Key + string(r.Value); strings.Contains(text, "gone") || strings.Contains(text, hex.EncodeToString([]byte("gone"))) {
@@ -163,9 +162,9 @@ func TestSweepErasesTheNameInALateTrimRecord(t *testing.T) {
 }
 
 // withOlder is a catalog to which a process of an older release is connected.
-type withOlder struct{ *verbs.Forwarder }
+type withOlder struct{ catalog.Catalog }
 
-func (withOlder) ForgetStreams(context.Context, forgotten.Batch) (int, error) {
+func (withOlder) ForgetStreams(context.Context, catalog.ForgetBatch) (int, error) {
 	return 0, forgotten.ErrOlderProcess
 }
 
@@ -175,7 +174,7 @@ func TestOlderProcessKeepsStreamsAndPurges(t *testing.T) {
 	e.remove()
 	e.purge("gone")
 	for range 6 {
-		_, err := e.AuditorOn("a", forgetSoon, e.Store, withOlder{verbs.Forward(e.DB)}).Once(e.Ctx(), auditor.OnceOptions{})
+		_, err := e.AuditorOn("a", forgetSoon, e.Store, withOlder{e.DB}).Once(e.Ctx(), auditor.OnceOptions{})
 		e.Must(err)
 		e.Clock.Advance(audittest.ReadGrace)
 	}
@@ -191,7 +190,7 @@ func TestOlderProcessKeepsStreamsAndPurges(t *testing.T) {
 
 // lateReclaim is a catalog in which another auditor retires the expired refs just before streams are forgotten.
 type lateReclaim struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	e *erasure
 }
 
@@ -201,12 +200,12 @@ func (lateReclaim) RetireRefs(context.Context, []catalog.Ref) (int, error) {
 
 func (lateReclaim) ArmWatchers(context.Context, []catalog.Ref) error { return nil }
 
-func (c lateReclaim) ForgetStreams(ctx context.Context, b forgotten.Batch) (int, error) {
+func (c lateReclaim) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (int, error) {
 	refs, _, err := c.e.DB.DeadRefs(ctx, c.e.Chain, catalog.MaxPage)
 	c.e.Must(err)
 	_, err = c.e.DB.RetireRefs(ctx, refs)
 	c.e.Must(err)
-	return c.Forwarder.ForgetStreams(ctx, b)
+	return c.Catalog.ForgetStreams(ctx, b)
 }
 
 func TestExpiredStreamOutlivesItsObjects(t *testing.T) {
@@ -218,7 +217,7 @@ func TestExpiredStreamOutlivesItsObjects(t *testing.T) {
 	_, err := e.DB.RaiseWatermark(e.Ctx(), end)
 	e.Must(err)
 	for range 8 {
-		_, err := e.AuditorOn("a", forgetSoon, e.Store, lateReclaim{verbs.Forward(e.DB), e}).Once(e.Ctx(), auditor.OnceOptions{})
+		_, err := e.AuditorOn("a", forgetSoon, e.Store, lateReclaim{e.DB, e}).Once(e.Ctx(), auditor.OnceOptions{})
 		if !errors.Is(err, catalog.ErrUnavailable) {
 			e.Must(err)
 		}
@@ -241,7 +240,7 @@ func TestHorizonSparesOtherStreams(t *testing.T) {
 	e.remove()
 	e.audit(forgetSoon)
 	e.audit(forgetSoon)
-	h, err := forgotten.Load(e.Ctx(), catalog.StateOf(e.DB))
+	h, err := forgotten.Load(e.Ctx(), e.DB)
 	e.Must(err)
 	var sharing []string
 	for i := 0; len(sharing) < 2; i++ {
@@ -321,7 +320,7 @@ func TestMetadataFollowsLiveStreams(t *testing.T) {
 		if n := len(e.streams()); n != 2 || bytes.Contains(records, []byte("job/")) {
 			t.Fatalf("round %d: %d streams, or their names in the bucket", round, n)
 		}
-		state, err := catalog.AllState(e.Ctx(), catalog.StateOf(e.DB), "")
+		state, err := catalog.AllState(e.Ctx(), e.DB, "")
 		e.Must(err)
 		if markers := len(e.Markers(catalog.DutyTeardown)); len(state) > 256+16 || markers > 0 {
 			t.Fatalf("round %d: %d state records, %d teardowns", round, len(state), markers)

@@ -25,19 +25,18 @@ func TestPartitionIsForgottenOnlyAfterItsTopic(t *testing.T) {
 	t.Parallel()
 	const partition = "topics/t/0"
 	e := &erasure{Tier: audittest.New(t, memstore.Options{})}
-	state := catalog.StateOf(e.DB)
 	_, err := topic.RecordPrefix(e.Ctx(), e.DB, "")
 	e.Must(err)
 	e.Slot(audittest.Write{Stream: partition, Rows: 2, Size: 10}, audittest.Write{Stream: "kept", Rows: 2, Size: 256})
 	deleted, err := e.DB.DeleteStream(e.Ctx(), partition)
 	e.Must(err)
-	e.Must(topic.SaveEnd(e.Ctx(), state, partition, topic.End{Last: deleted.Last, Next: 2}))
+	e.Must(topic.SaveEnd(e.Ctx(), e.DB, partition, topic.End{Last: deleted.Last, Next: 2}))
 	for _, exists := range []bool{true, false} {
-		_, err = state.UpdateState(e.Ctx(), catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}"), Expect: catalog.AnyVersion, Delete: !exists})
+		_, err = e.DB.UpdateState(e.Ctx(), catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}"), Expect: catalog.AnyVersion, Delete: !exists})
 		e.Must(err)
 		e.audit(forgetSoon)
 		e.audit(forgetSoon)
-		end, _, err := topic.LoadEnd(e.Ctx(), state, partition)
+		end, _, err := topic.LoadEnd(e.Ctx(), e.DB, partition)
 		e.Must(err)
 		if slices.Contains(e.streams(), partition) != exists || (end.Next == 2) != exists {
 			t.Fatalf("the topic exists: %v; streams %v, saved end %+v", exists, e.streams(), end)
@@ -66,7 +65,7 @@ func TestLateUploadOfAForgottenPartitionMovesNoOffsetOfALaterTopic(t *testing.T)
 			e.Damaged = true
 			late := e.forgetPartition(partition)
 
-			state, commitKey := catalog.StateOf(e.DB), topic.CommitKey("g", "t")
+			commitKey := topic.CommitKey("g", "t")
 			changes := []catalog.StateChange{
 				{Key: topic.TopicKeys + "t", Value: []byte("{}")},
 				topic.Commits{TopicID: "later", Partitions: map[int32]topic.CommittedOffset{0: {Offset: c.start}}}.Put(commitKey),
@@ -74,10 +73,10 @@ func TestLateUploadOfAForgottenPartitionMovesNoOffsetOfALaterTopic(t *testing.T)
 			if c.start > 0 {
 				changes = append(changes, topic.End{Next: c.start, Imported: true}.Put(partition, 0))
 			}
-			_, err := state.UpdateState(e.Ctx(), changes...)
+			_, err := e.DB.UpdateState(e.Ctx(), changes...)
 			e.Must(err)
 			if c.loss > 0 {
-				e.Must(topic.RecordLoss(e.Ctx(), state, topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: c.loss}}))
+				e.Must(topic.RecordLoss(e.Ctx(), e.DB, topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: c.loss}}))
 			}
 			if c.rows > 0 {
 				e.Slot(audittest.Write{Stream: partition, Rows: c.rows, Size: 10})

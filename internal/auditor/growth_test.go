@@ -13,7 +13,7 @@ import (
 
 // inventory counts what the catalog and the bucket hold.
 func (e *erasure) inventory() map[string]int {
-	state, err := catalog.AllState(e.Ctx(), catalog.StateOf(e.DB), "")
+	state, err := catalog.AllState(e.Ctx(), e.DB, "")
 	e.Must(err)
 	events, err := e.DB.AuditRows(e.Ctx(), 0, 0)
 	e.Must(err)

@@ -17,7 +17,7 @@ import (
 )
 
 func (x *damagedTier) setState(key, value string) {
-	_, err := catalog.StateOf(x.DB).UpdateState(x.Ctx(), catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion})
+	_, err := x.DB.UpdateState(x.Ctx(), catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion})
 	x.Must(err)
 }
 

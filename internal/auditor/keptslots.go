@@ -146,14 +146,13 @@ func releaseKey(slot segment.Key) string { return statetable.Kept + slot.String(
 // releaseKeptSlot starts the read grace of an unreferenced slot, or deletes the slot after it.
 func (a *Auditor) releaseKeptSlot(ctx context.Context, m catalog.Marker, row *catalog.ChainRow, grace time.Duration) (progress bool, _ error) {
 	slot, _ := lostrows.KeptBy(m.Duty, m.ID)
-	state := catalog.StateOf(a.Catalog)
-	found, err := state.ListState(ctx, releaseKey(slot), "", 1)
+	found, err := a.Catalog.ListState(ctx, releaseKey(slot), "", 1)
 	if err != nil {
 		return false, err
 	}
 	if len(found.Records) == 0 {
 		release := catalog.StateChange{Key: releaseKey(slot), Value: []byte("{}"), Expect: catalog.AnyVersion}
-		if _, err := state.UpdateState(ctx, release); err != nil {
+		if _, err := a.Catalog.UpdateState(ctx, release); err != nil {
 			return false, err
 		}
 		return true, a.leave(ctx, m, grace)
@@ -172,7 +171,7 @@ func (a *Auditor) releaseKeptSlot(ctx context.Context, m catalog.Marker, row *ca
 }
 
 func (a *Auditor) forgetRelease(ctx context.Context, slot segment.Key) error {
-	_, err := catalog.StateOf(a.Catalog).UpdateState(ctx, catalog.StateChange{Key: releaseKey(slot), Expect: catalog.AnyVersion, Delete: true})
+	_, err := a.Catalog.UpdateState(ctx, catalog.StateChange{Key: releaseKey(slot), Expect: catalog.AnyVersion, Delete: true})
 	return err
 }
 

@@ -161,7 +161,7 @@ func TestRestoredSlotOutlivesItsRefsByAGrace(t *testing.T) {
 	x.ignoreFailures(6)
 	x.flip(key) // restores it
 	releases := func() int {
-		records, err := catalog.AllState(x.Ctx(), catalog.StateOf(x.DB), statetable.Kept)
+		records, err := catalog.AllState(x.Ctx(), x.DB, statetable.Kept)
 		x.Must(err)
 		return len(records)
 	}
@@ -278,7 +278,7 @@ func TestPurgeWaitsForItsRowsInAKeptSlot(t *testing.T) {
 
 func TestNoSlotIsPassedBeforeTheUpgrade(t *testing.T) {
 	x := newDamagedTier(newTier(t))
-	_, err := catalog.StateOf(x.DB).UpdateState(x.Ctx(), catalog.StateChange{Key: statetable.RebuildAfter05, Expect: catalog.AnyVersion, Delete: true})
+	_, err := x.DB.UpdateState(x.Ctx(), catalog.StateChange{Key: statetable.RebuildAfter05, Expect: catalog.AnyVersion, Delete: true})
 	x.Must(err)
 	damaged, later := x.slot("bad"), x.slot("good")
 	x.flip(damaged)

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/objstore"
@@ -23,10 +21,8 @@ const keyRetry = 10 * time.Second
 
 // keySchedule spaces the checks of the registered keys, which have no markers.
 type keySchedule struct {
-	mu    sync.Mutex
-	table mirrortable.Store // nil until first use
-	blind bool              // the catalog does not report whether it has a mirror
-	next  time.Time         // by the process's clock
+	mu   sync.Mutex
+	next time.Time // by the process's clock
 }
 
 func (k *keySchedule) due(now time.Time) bool {
@@ -39,28 +35,6 @@ func (k *keySchedule) set(next time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.next = next
-}
-
-// mirrorTable returns the catalog's mirror. If blind is set, the table is None.
-func (a *Auditor) mirrorTable(ctx context.Context) (table mirrortable.Store, blind bool, err error) {
-	k := &a.keys
-	k.mu.Lock()
-	table, blind = k.table, k.blind
-	k.mu.Unlock()
-	if table != nil {
-		return table, blind, nil
-	}
-	provider, found, err := unwrap.As[mirrortable.Provider](ctx, a.Catalog)
-	if table = (mirrortable.None{}); found {
-		table, err = provider.Mirror(ctx)
-	}
-	if err != nil {
-		return nil, false, fmt.Errorf("find the catalog's mirror: %w", err)
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.table, k.blind = table, !found
-	return table, !found, nil
 }
 
 // keyPlan is what to do with the registered keys.
@@ -90,7 +64,7 @@ func planKeys(s *mirrortable.Status, grace time.Duration) keyPlan {
 
 // runMirrorKeys retires the old keys that no piece names, and deletes them one read grace later.
 func (a *Auditor) runMirrorKeys(ctx context.Context) (deleted int, err error) {
-	table, _, err := a.mirrorTable(ctx)
+	table, err := a.Catalog.Mirror(ctx)
 	if err != nil || table.Known() != mirrortable.Enabled || !a.keys.due(a.Clock()) {
 		return 0, err
 	}
@@ -152,12 +126,9 @@ func (a *Auditor) confirmKeysRetired(ctx context.Context, objects []string) erro
 	if len(objects) == 0 {
 		return nil
 	}
-	table, blind, err := a.mirrorTable(ctx)
+	table, err := a.Catalog.Mirror(ctx)
 	if err != nil {
 		return err
-	}
-	if blind {
-		return fmt.Errorf("%w: cannot check whether %s is in use; the wrapper in Deps.Catalog must pass its context to Now", catalog.ErrInvalid, objects[0])
 	}
 	status, err := table.Status(ctx)
 	if err != nil {
@@ -175,7 +146,7 @@ func (a *Auditor) confirmKeysRetired(ctx context.Context, objects []string) erro
 
 // judgeMirrorKey is the orphan check of a key object that the catalog may not list.
 func (a *Auditor) judgeMirrorKey(ctx context.Context, m catalog.Marker, id mirrortable.KeyID) error {
-	held, _, err := mirror.HeldKeys(ctx, statetable.Of(a.Catalog))
+	held, _, err := mirror.HeldKeys(ctx, a.Catalog)
 	if err != nil {
 		return err
 	}
@@ -194,7 +165,7 @@ func (a *Auditor) judgeMirrorKey(ctx context.Context, m catalog.Marker, id mirro
 
 // removeUnregistered returns the rest of the orphan grace if the key is too young.
 func (a *Auditor) removeUnregistered(ctx context.Context, id mirrortable.KeyID) (wait time.Duration, err error) {
-	table, _, err := a.mirrorTable(ctx)
+	table, err := a.Catalog.Mirror(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -37,7 +37,7 @@ func auditFor(x *audittest.Tier, a *auditor.Auditor, span, step time.Duration) {
 // strayKey stores a key without registering it.
 func strayKey(x *audittest.Tier) mirrortable.KeyID {
 	id := uuid.New()
-	if _, err := mirror.CreateKey(x.Ctx(), mirrortable.None{}, x.Classes, id); !errors.Is(err, mirrortable.ErrOff) {
+	if _, err := mirror.CreateKey(x.Ctx(), catalog.NoMirror{}, x.Classes, id); !errors.Is(err, catalog.ErrMirrorOff) {
 		x.T.Fatal(err)
 	}
 	return id
@@ -163,7 +163,7 @@ func TestPurgeDeletesTheKeyOfABusyWriterInThreeGraces(t *testing.T) {
 				// The auditor never sees the writer without a piece.
 				publish()
 				var err error
-				if publish, err = x.Mirror(key, audittest.Write{Stream: "kept", Rows: 1}); errors.Is(err, mirrortable.ErrKeyRetired) {
+				if publish, err = x.Mirror(key, audittest.Write{Stream: "kept", Rows: 1}); errors.Is(err, catalog.ErrMirrorKeyRetired) {
 					key, created = x.MirrorKey(), x.Clock.Now()
 					publish, err = x.Mirror(key, audittest.Write{Stream: "kept", Rows: 1})
 				}
@@ -178,7 +178,7 @@ func TestPurgeDeletesTheKeyOfABusyWriterInThreeGraces(t *testing.T) {
 				once(x, a)
 				x.Clock.Advance(grace / steps)
 			}
-			records, err := catalog.AllState(x.Ctx(), catalog.StateOf(x.DB), statetable.Purge)
+			records, err := catalog.AllState(x.Ctx(), x.DB, statetable.Purge)
 			if left := x.Markers(catalog.DutyPurge); len(left) > 0 || len(records) > 0 || err != nil {
 				t.Errorf("after three graces: %+v, %+v, %v", left, records, err)
 			}
@@ -189,8 +189,8 @@ func TestPurgeDeletesTheKeyOfABusyWriterInThreeGraces(t *testing.T) {
 func TestKeyHeldByARebuildBlocksAPurge(t *testing.T) {
 	t.Parallel()
 	x := newTier(t)
-	e, id, state := newErasure(x, 256), strayKey(x), catalog.StateOf(x.DB)
-	_, err := state.UpdateState(x.Ctx(), catalog.StateChange{Key: mirror.HeldState, Value: []byte(`["` + id.String() + `"]`)})
+	e, id := newErasure(x, 256), strayKey(x)
+	_, err := x.DB.UpdateState(x.Ctx(), catalog.StateChange{Key: mirror.HeldState, Value: []byte(`["` + id.String() + `"]`)})
 	x.Must(err)
 	x.Must(x.DB.Arm(x.Ctx(), catalog.DutyOrphan, mirror.KeyObject(id), segment.ClassStandard, 0))
 	e.remove()
@@ -204,7 +204,7 @@ func TestKeyHeldByARebuildBlocksAPurge(t *testing.T) {
 	if !keyStored(x, id) || len(e.holders()) > 0 || len(x.Markers(catalog.DutyPurge)) != 1 {
 		t.Fatalf("keys %v, rows in %v, purges %v", x.Keys(segment.KeyMirror), e.holders(), x.Markers(catalog.DutyPurge))
 	}
-	_, err = state.UpdateState(x.Ctx(), catalog.StateChange{Key: mirror.HeldState, Delete: true, Expect: catalog.AnyVersion})
+	_, err = x.DB.UpdateState(x.Ctx(), catalog.StateChange{Key: mirror.HeldState, Delete: true, Expect: catalog.AnyVersion})
 	x.Must(err)
 	if e.audit(auditor.Config{}); keyStored(x, id) || len(x.Markers(catalog.DutyPurge)) > 0 {
 		t.Error("the released key or its purge remains")

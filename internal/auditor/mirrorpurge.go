@@ -32,7 +32,7 @@ func (p *purge) checkMirrorKeys(ctx context.Context, grace time.Duration) {
 	waits, err := p.awaitedKeys(ctx)
 	var held []mirrortable.KeyID
 	if err == nil && len(waits) > 0 {
-		held, _, err = mirror.HeldKeys(ctx, statetable.Of(p.Catalog))
+		held, _, err = mirror.HeldKeys(ctx, p.Catalog)
 	}
 	if err == nil && len(waits) > 0 {
 		err = p.hastenKeys(ctx, waits, held, grace)
@@ -47,13 +47,13 @@ func (p *purge) checkMirrorKeys(ctx context.Context, grace time.Duration) {
 
 // awaitedKeys returns the stored keys that each stream waits for, if any.
 func (p *purge) awaitedKeys(ctx context.Context) (map[string][]mirrortable.KeyID, error) {
-	table, blind, err := p.mirrorTable(ctx)
+	table, err := p.Catalog.Mirror(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// The keys that a rebuild or disabling the mirror leaves behind have orphan markers.
 	list, used := p.markedKeys, table.Known() != mirrortable.Unused
-	if used || blind {
+	if used {
 		list = func(ctx context.Context) ([]mirrortable.KeyID, error) { return mirror.StoredKeys(ctx, p.Classes) }
 	}
 	stored, err := list(ctx)
@@ -87,8 +87,8 @@ func (p *purge) markedKeys(ctx context.Context) (ids []mirrortable.KeyID, err er
 
 // keysAtStart returns those of the stored keys that existed when the stream's purge was first seen.
 func (p *purge) keysAtStart(ctx context.Context, name string, stored []mirrortable.KeyID) ([]mirrortable.KeyID, error) {
-	state, key := statetable.Writable(p.Catalog), statetable.Purge+name
-	have, err := state.GetState(ctx, key)
+	key := statetable.Purge + name
+	have, err := p.Catalog.GetState(ctx, key)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (p *purge) keysAtStart(ctx context.Context, name string, stored []mirrortab
 		record = purgeKeys{LiveFrom: p.liveFrom[name], Keys: slices.Clone(stored)}
 		value, err := json.Marshal(&record)
 		if err == nil {
-			_, err = state.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: catalog.AnyVersion})
+			_, err = p.Catalog.UpdateState(ctx, catalog.StateChange{Key: key, Value: value, Expect: catalog.AnyVersion})
 		}
 		if err != nil {
 			return nil, fmt.Errorf("record the mirror keys of a purge: %w", err)
@@ -109,7 +109,7 @@ func (p *purge) keysAtStart(ctx context.Context, name string, stored []mirrortab
 
 // hastenKeys starts the deletion of the keys that would otherwise miss the purge's deadline.
 func (p *purge) hastenKeys(ctx context.Context, waits map[string][]mirrortable.KeyID, held []mirrortable.KeyID, grace time.Duration) error {
-	table, _, err := p.mirrorTable(ctx)
+	table, err := p.Catalog.Mirror(ctx)
 	if err != nil || table.Known() == mirrortable.Unused {
 		return err
 	}
@@ -153,6 +153,6 @@ func (a *Auditor) dropKeyLists(ctx context.Context, names []string) error {
 	for i, name := range names {
 		changes[i] = catalog.StateChange{Key: statetable.Purge + name, Delete: true, Expect: catalog.AnyVersion}
 	}
-	_, err := statetable.Writable(a.Catalog).UpdateState(ctx, changes...)
+	_, err := a.Catalog.UpdateState(ctx, changes...)
 	return err
 }

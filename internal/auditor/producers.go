@@ -8,7 +8,6 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -50,6 +49,6 @@ func (c savingProducers) save(ctx context.Context, row catalog.ChainRow) error {
 }
 
 func (c savingProducers) hasCheckpoints(ctx context.Context) (bool, error) {
-	level, err := formatlevel.ReadState(ctx, statetable.Of(c.Catalog))
+	level, err := formatlevel.ReadState(ctx, c.Catalog)
 	return level >= formatlevel.Release05, err
 }

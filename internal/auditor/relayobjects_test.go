@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
@@ -32,7 +31,7 @@ type relayTier struct {
 func newRelayTier(t *testing.T, zone string) *relayTier {
 	x := &relayTier{Tier: newTier(t), fault: func(faultstore.Call) faultstore.Fault { return faultstore.Fault{} }}
 	once(x.Tier, x.sweeper(auditor.Config{}))
-	x.Must(topic.Announce(x.Ctx(), catalog.StateOf(x.DB), x.Chain, 1, topic.Leader{Address: "w1:9092", Zone: zone}))
+	x.Must(topic.Announce(x.Ctx(), x.DB, x.Chain, 1, topic.Leader{Address: "w1:9092", Zone: zone}))
 	return x
 }
 
@@ -44,18 +43,18 @@ func (x *relayTier) sweeper(cfg auditor.Config) *auditor.Auditor {
 		}
 		return x.fault(c)
 	})
-	return x.AuditorOn("a", cfg, x.Open(faulty), skewedDatabase{verbs.Forward(x.DB), x.skew})
+	return x.AuditorOn("a", cfg, x.Open(faulty), skewedDatabase{x.DB, x.skew})
 }
 
 func (x *relayTier) publish() { x.Slot(audittest.Write{Stream: "s", Rows: 1, Size: 8}) }
 
 type skewedDatabase struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	skew time.Duration
 }
 
 func (c skewedDatabase) Now(ctx context.Context) (time.Time, error) {
-	now, err := c.Forwarder.Now(ctx)
+	now, err := c.Catalog.Now(ctx)
 	return now.Add(c.skew), err
 }
 

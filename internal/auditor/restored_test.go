@@ -24,10 +24,12 @@ func TestSweepKeepsTheOnlyCopy(t *testing.T) {
 	x.RunDry()
 	rewritten := x.Settled()
 	db.Restore(backup)
+	// A bucket that the first release wrote has no witness.
+	_, err := x.Mem.Delete(x.Ctx(), []string{segment.WitnessKey()})
+	x.Must(err)
 	for range 4 {
 		x.Clock.Advance(audittest.OrphanGrace)
-		// The wrapper hides the witness, as on a bucket that the first release wrote.
-		once(x, x.AuditorOn("a", auditor.Config{Sweep: true, Duties: []string{"sweep", "reap-check"}}, x.Store, struct{ catalog.Catalog }{db}))
+		once(x, x.AuditorOn("a", auditor.Config{Sweep: true, Duties: []string{"sweep", "reap-check"}}, x.Store, db))
 	}
 	if len(rewritten) != 1 || slices.Equal(before, rewritten) || !slices.Equal(x.Settled(), rewritten) {
 		t.Errorf("%v was rewritten to %v, and the sweep left %v", before, rewritten, x.Settled())

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
@@ -106,7 +105,7 @@ func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch 
 	if err != nil {
 		return false, err
 	}
-	rules, _, err := catalog.ReadPrefixRules(ctx, statetable.Of(a.Catalog))
+	rules, _, err := catalog.ReadPrefixRules(ctx, a.Catalog)
 	if err != nil {
 		return false, err
 	}
@@ -117,9 +116,6 @@ func (a *Auditor) retainChain(ctx context.Context, row *catalog.ChainRow, epoch 
 	w, ok := catalog.PlanRetention(in)
 	if !ok {
 		return false, nil
-	}
-	if err := a.witness.RequireState(ctx); err != nil {
-		return false, err
 	}
 	if _, blocked, err := order.Blocker(ctx, row.Chain); err != nil || blocked {
 		return false, err

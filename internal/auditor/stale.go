@@ -6,19 +6,9 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
-
-// deleteWitness returns the monitor's witness, unless a wrapper hides the state store from it.
-func (a *Auditor) deleteWitness() *witness.Witness {
-	if _, ok := a.Catalog.(catalog.StateStore); ok {
-		return a.monitor.Witness
-	}
-	a.Logger.Warn("the catalog has no state store, so a restored catalog may go unnoticed until the next delete; add the methods of catalog.StateStore to Deps.Catalog")
-	return witness.New(statetable.Writable(a.Catalog), a.Classes)
-}
 
 // checkCatalog fails if the catalog is stale or cannot be checked. It rarely reads the bucket.
 func (a *Auditor) checkCatalog(ctx context.Context) error {
@@ -38,11 +28,6 @@ func (a *Auditor) checkCatalog(ctx context.Context) error {
 func (a *Auditor) checkWith(ctx context.Context, check func(context.Context) error) error {
 	if err := a.checkCatalog(ctx); err != nil {
 		return err
-	}
-	if _, own := a.Catalog.(catalog.StateStore); !own {
-		if err := a.witness.RequireState(ctx); err != nil {
-			return err
-		}
 	}
 	err := check(ctx)
 	if witness.IsStale(err) {

@@ -1,8 +1,6 @@
 package auditor_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -20,11 +18,6 @@ import (
 
 type wrapper struct{ catalog.Catalog }
 
-// opaque hides the catalog that it wraps, as a proxy in another process would.
-type opaque struct{ catalog.Catalog }
-
-func (o opaque) Now(context.Context) (time.Time, error) { return o.Catalog.Now(context.Background()) }
-
 func TestRetentionRulesSurviveAWrapper(t *testing.T) {
 	t.Parallel()
 	x := newTier(t)
@@ -33,14 +26,13 @@ func TestRetentionRulesSurviveAWrapper(t *testing.T) {
 	x.Release()
 	x.Must(witness.New(x.DB, x.Classes).Advance(x.Ctx()))
 	setRules := func(rules string) {
-		_, err := catalog.StateOf(x.DB).UpdateState(x.Ctx(), catalog.StateChange{Key: catalog.PrefixRulesKey, Value: []byte(rules), Expect: catalog.AnyVersion})
+		_, err := x.DB.UpdateState(x.Ctx(), catalog.StateChange{Key: catalog.PrefixRulesKey, Value: []byte(rules), Expect: catalog.AnyVersion})
 		x.Must(err)
 	}
 	setRules(fmt.Sprintf(`{"s":%d}`, 1000*time.Hour))
 	once(x, x.AuditorOn("a", auditor.Config{}, x.Store, wrapper{x.DB}))
-	_, err := x.AuditorOn("a", auditor.Config{}, x.Store, opaque{x.DB}).Once(x.Ctx(), auditor.OnceOptions{})
-	if w := watermark(x); w != 0 || !errors.Is(err, catalog.ErrNoState) {
-		t.Fatalf("protected rows expired up to %d (%v)", w, err)
+	if w := watermark(x); w != 0 {
+		t.Fatalf("protected rows expired up to %d", w)
 	}
 	setRules(`{}`)
 	once(x, x.AuditorOn("a", auditor.Config{}, x.Store, wrapper{x.DB}))
@@ -68,7 +60,7 @@ func TestDeletesThroughAWrapperAdvanceTheWitness(t *testing.T) {
 	db.Restore(newest)
 }
 
-func TestDeletersKeepWhatTheyCannotCheck(t *testing.T) {
+func TestDeletersCheckThroughAWrapper(t *testing.T) {
 	t.Parallel()
 	x := newTier(t)
 	x.Damaged = true
@@ -82,14 +74,12 @@ func TestDeletersKeepWhatTheyCannotCheck(t *testing.T) {
 		x.Must(err)
 	}
 	x.Clock.Advance(2 * audittest.OrphanGrace)
-	for want, cat := range []catalog.Catalog{opaque{x.DB}, x.DB} {
-		del := orphan.NewDeleter(x.Classes)
-		swept, err := orphan.NewSweeper(struct{ orphan.SweepCatalog }{cat}, x.Classes, true).RunOnce(x.Ctx())
-		x.Must(err)
-		strays, err := reap.NewTrimmer(struct{ reap.TrimCatalog }{cat}, x.Classes, del, 1).Strays(x.Ctx(), x.Chain)
-		x.Must(err)
-		if swept.Armed != want || strays.Deleted != want || slices.Contains(x.Slots(), slot) != (want == 0) {
-			t.Errorf("%T: %+v, %+v", cat, swept, strays)
-		}
+	del := orphan.NewDeleter(x.Classes)
+	swept, err := orphan.NewSweeper(wrapper{x.DB}, x.Classes, true).RunOnce(x.Ctx())
+	x.Must(err)
+	strays, err := reap.NewTrimmer(wrapper{x.DB}, x.Classes, del, 1).Strays(x.Ctx(), x.Chain)
+	x.Must(err)
+	if swept.Armed != 1 || strays.Deleted != 1 || slices.Contains(x.Slots(), slot) {
+		t.Errorf("%+v, %+v", swept, strays)
 	}
 }

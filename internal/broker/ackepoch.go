@@ -6,7 +6,6 @@ import (
 	"iter"
 	"sync"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -62,7 +61,7 @@ func (e *epoch) checkAckAfterTakeover(ctx context.Context, c segment.Chain, name
 	return streamops.BareAck{
 		Name: name, Next: segment.Pos{Epoch: c.Epoch, Seq: k.Cursor + 1}, Last: segment.Pos{Epoch: c.Epoch, Seq: row.Seq},
 		Pulled: pulled, LocalEnd: k.Cursor + segment.Seq(k.Lag),
-	}.Check(ctx, catalog.StateOf(e.catalog), terms)
+	}.Check(ctx, e.catalog, terms)
 }
 
 // deliveries records the highest seq that this process has sent to each consumer. Forgetting an

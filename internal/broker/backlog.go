@@ -58,9 +58,8 @@ func drainKey(closed segment.Chain, name string) string {
 // claimDrain lets one shard at a time deliver a closed chain, so that the workers of a split
 // shard do not all process its rows. A lost claim causes only redelivery.
 func (e *epoch) claimDrain(ctx context.Context, closed segment.Chain, name string, shard segment.Shard) (bool, error) {
-	state := catalog.StateOf(e.catalog)
 	claim := catalog.StateChange{Key: drainKey(closed, name), Value: strconv.AppendUint(nil, uint64(shard), 10)}
-	page, err := state.ListState(ctx, claim.Key, "", 1)
+	page, err := e.catalog.ListState(ctx, claim.Key, "", 1)
 	switch {
 	case err != nil:
 		return false, err
@@ -72,7 +71,7 @@ func (e *epoch) claimDrain(ctx context.Context, closed segment.Chain, name strin
 	default:
 		claim.Expect = page.Records[0].Version
 	}
-	switch _, err := state.UpdateState(ctx, claim); {
+	switch _, err := e.catalog.UpdateState(ctx, claim); {
 	case errors.Is(err, catalog.ErrConflict):
 		return false, nil
 	case err != nil && !errors.Is(err, catalog.ErrNoState):
@@ -83,15 +82,11 @@ func (e *epoch) claimDrain(ctx context.Context, closed segment.Chain, name strin
 
 // releaseDrain is best effort, because a claim expires anyway.
 func (e *epoch) releaseDrain(ctx context.Context, closed segment.Chain, name string) {
-	_, _ = catalog.StateOf(e.catalog).UpdateState(ctx, catalog.StateChange{Key: drainKey(closed, name), Expect: catalog.AnyVersion, Delete: true})
+	_, _ = e.catalog.UpdateState(ctx, catalog.StateChange{Key: drainKey(closed, name), Expect: catalog.AnyVersion, Delete: true})
 }
 
 func (e *epoch) setClosed(ctx context.Context, closed segment.Chain, name string, exists bool) error {
-	cat, ok := e.catalog.(catalog.ClosedConsumers)
-	if !ok {
-		return fmt.Errorf("change the consumers of closed chain %s: %w", closed, errors.ErrUnsupported)
-	}
-	_, err := cat.SetClosedConsumer(ctx, closed, name, exists)
+	_, err := e.catalog.SetClosedConsumer(ctx, closed, name, exists)
 	if err == nil && !exists {
 		e.releaseDrain(ctx, closed, name)
 	}

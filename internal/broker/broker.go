@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -85,7 +84,7 @@ type Broker struct {
 	role    Role
 	opts    Options
 	parts   Parts
-	catalog Catalog
+	catalog catalog.Catalog
 	reader  Reader
 	mirror  *mirror.Source
 	trimmer Trimmer // nil if the process changes nothing
@@ -93,7 +92,7 @@ type Broker struct {
 	peers   *peers // nil without Options.Remote
 
 	inspector Inspector
-	events    EventLog
+	events    catalog.Catalog
 	witness   *witness.Guard // may be nil
 	measure   func() latency.Report
 
@@ -158,8 +157,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 	if o.NewID == nil {
 		o.NewID = rand.Text
 	}
-	if cat, ok := p.Catalog.(catalog.Catalog); ok && p.Cuts == nil {
-		p.Cuts = journal.NewCuts(cat, p.Classes)
+	if p.Catalog != nil && p.Cuts == nil {
+		p.Cuts = journal.NewCuts(p.Catalog, p.Classes)
 	}
 	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog
@@ -187,10 +186,10 @@ func (b *Broker) Role() Role { return b.role }
 func (b *Broker) Deployment() segment.UUID { return b.deployment }
 
 // Catalog returns the catalog, for listings that involve no row.
-func (b *Broker) Catalog() Catalog { return b.catalog }
+func (b *Broker) Catalog() catalog.Catalog { return b.catalog }
 
 // State returns the catalog's state table.
-func (b *Broker) State() catalog.StateStore { return statetable.Writable(b.catalog) }
+func (b *Broker) State() catalog.StateStore { return b.catalog }
 
 // Stale returns an error while the catalog is known to need a rebuild. It makes no request.
 func (b *Broker) Stale() error {

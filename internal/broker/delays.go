@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/base/unwrap"
 )
 
 // Delays returns what extends this process's time limits. It makes no request.
@@ -13,9 +12,7 @@ func (b *Broker) Delays() latency.Delays {
 		return log.Delays()
 	}
 	var d latency.Delays
-	if database, ok := unwrap.Find[latency.Delayed](b.catalog); ok {
-		d.Catalog = database.Delay()
-	}
+	d.Catalog = b.catalog.Server().Delay()
 	for _, set := range b.parts.Classes {
 		d.Bucket = max(d.Bucket, set.First().Delay())
 	}

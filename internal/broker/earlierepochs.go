@@ -91,7 +91,7 @@ func (b *Broker) isStillLive(ctx context.Context, row liveRow) bool {
 }
 
 // inLiveRange reports whether pos is between the stream's first and last live rows of its epoch.
-func inLiveRange(ctx context.Context, cat Catalog, stream string, pos segment.Pos) (bool, error) {
+func inLiveRange(ctx context.Context, cat catalog.Catalog, stream string, pos segment.Pos) (bool, error) {
 	p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, From: pos, Limit: 1})
 	if err != nil || len(p.Refs) == 0 || p.Refs[0].Epoch != pos.Epoch || p.Dead(pos) {
 		return false, err

@@ -8,7 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 )
 
-type unreachableChains struct{ Catalog }
+type unreachableChains struct{ catalog.Catalog }
 
 func (unreachableChains) Chains(context.Context) ([]catalog.ChainRow, error) {
 	return nil, catalog.ErrUnavailable

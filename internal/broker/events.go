@@ -8,11 +8,6 @@ import (
 	"github.com/strandline/strandline/objstore"
 )
 
-// EventLog is the part of a catalog.Catalog that stores events.
-type EventLog interface {
-	Audit(ctx context.Context, kind, subject, detail string) error
-}
-
 // The kinds of events that record a caller's change.
 const (
 	eventDelete         = "delete"

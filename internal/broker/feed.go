@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
 )
@@ -29,7 +30,7 @@ const (
 // feeds is the page cache of a broker.
 type feeds struct {
 	mu       sync.Mutex // also guards the mutable fields of each feed, page and load
-	catalog  Catalog
+	catalog  catalog.Catalog
 	byKey    map[string]*feed
 	order    list.List // of loaded pages, oldest first
 	bytes    int

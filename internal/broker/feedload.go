@@ -147,7 +147,7 @@ func (l *load) enterEpoch(ctx context.Context, epoch segment.Epoch) (err error) 
 
 // absorbedTerm returns the newest term with an absorbed slot. Its history has every absorbed row.
 // The lookup is guarded, because a catalog that was restored since the rows were read has an older term.
-func absorbedTerm(ctx context.Context, cat Catalog, c segment.Chain) (term segment.Term, _ error) {
+func absorbedTerm(ctx context.Context, cat catalog.Catalog, c segment.Chain) (term segment.Term, _ error) {
 	terms, err := cat.Terms(witness.Reading(ctx, c), c)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return 0, err

@@ -59,7 +59,7 @@ func (f *feed) checkedSince(p *page, at time.Time) bool {
 	return !p.liveAt.Before(at)
 }
 
-func (t *feedTrims) check(ctx context.Context, cat Catalog, p *page) (bool, error) {
+func (t *feedTrims) check(ctx context.Context, cat catalog.Catalog, p *page) (bool, error) {
 	c, ok := t.chains[p.chain]
 	if !ok || p.rows[0].seq < c.from {
 		row, err := cat.Chain(ctx, p.chain)

@@ -134,7 +134,7 @@ func (f *flushing) requires(ctx context.Context, owner string) bool {
 	if f.explicit() || b.Automatic() || f.peers.mayHoldForwarded(ctx, owner, b.addressIn(f.owners)) {
 		return true
 	}
-	automatic, err := catalog.StateOf(f.peers.catalog).ListState(ctx, assign.MemberPrefix, "", 1)
+	automatic, err := f.peers.catalog.ListState(ctx, assign.MemberPrefix, "", 1)
 	return err != nil || len(automatic.Records) > 0
 }
 

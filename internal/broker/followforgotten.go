@@ -7,8 +7,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/unwrap"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -36,17 +34,12 @@ func (w *streamWatch) caughtUp(polled time.Time, exists bool) {
 // hasPosition reports whether the client relies on receiving every row after a position.
 func (f *follower) hasPosition() bool { return f.resumed || f.sent != segment.Pos{} }
 
-type settingsReader interface {
-	Settings(ctx context.Context) (catalog.Settings, error)
-}
-
 // watchedThroughout reports whether no pause between the follower's polls reached the read grace.
 func (f *follower) watchedThroughout(ctx context.Context) (bool, error) {
-	cat, ok, err := unwrap.As[settingsReader](ctx, f.catalog)
-	if !ok || f.watch.polled.IsZero() {
-		return false, err
+	if f.watch.polled.IsZero() {
+		return false, nil
 	}
-	settings, err := cat.Settings(ctx)
+	settings, err := f.catalog.Settings(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -61,7 +54,7 @@ func (f *follower) checkAbsent(ctx context.Context) error {
 	if w.longest = w.pause(); name == "" || !f.hasPosition() || w.checked == f.pos && w.longest < recheckAfter {
 		return nil
 	}
-	next, err := forgotten.SkipGap(ctx, statetable.Of(f.catalog), name, f.pos, nil)
+	next, err := forgotten.SkipGap(ctx, f.catalog, name, f.pos, nil)
 	if err != nil {
 		return err
 	}

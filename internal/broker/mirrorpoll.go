@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/mirror"
@@ -23,7 +24,7 @@ const MirrorPoll = 100 * time.Millisecond
 // It runs only while there is one.
 type mirrorTails struct {
 	source  *mirror.Source
-	catalog Catalog
+	catalog catalog.Catalog
 	polls   *atomic.Int64 // shared with tips, whose polls it orders against its own
 	heap    memlimit.Heap
 	delays  func() latency.Delays

@@ -134,7 +134,7 @@ func (b *Broker) mayHaveLocalRows(ctx context.Context, row *catalog.ChainRow, le
 		return false, nil
 	}
 	mark := stranded.Holder{Epoch: row.Epoch, Shard: row.Shard, Writer: row.Owner}.Mark()
-	switch _, err := catalog.StateOf(b.catalog).GetState(ctx, mark.Key); {
+	switch _, err := b.catalog.GetState(ctx, mark.Key); {
 	case err == nil:
 		return true, nil
 	case errors.Is(err, catalog.ErrNoState): // the catalog is older than marks
@@ -154,13 +154,13 @@ func (b *Broker) leftNoRows(ctx context.Context, row *catalog.ChainRow) bool {
 	}
 	// A static writer has no claim. It keeps a mark while it may have such rows.
 	mark := stranded.Holder{Epoch: row.Epoch, Shard: row.Shard, Writer: row.Owner}.Mark()
-	_, err = catalog.StateOf(b.catalog).GetState(ctx, mark.Key)
+	_, err = b.catalog.GetState(ctx, mark.Key)
 	return errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrNoState)
 }
 
 // withClaim adds the claim of an automatic writer, if there is one, to a chain's row.
 func (b *Broker) withClaim(ctx context.Context, row *catalog.ChainRow) (assign.Shard, error) {
-	record, err := catalog.StateOf(b.catalog).GetState(ctx, assign.ClaimKey(row.Chain))
+	record, err := b.catalog.GetState(ctx, assign.ClaimKey(row.Chain))
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return assign.Shard{}, fmt.Errorf("look up the owner of shard %d: %w", row.Shard, err)
 	}

@@ -18,14 +18,14 @@ import (
 
 // Parts are what a broker is built on. Every method that a safety check needs is required here.
 type Parts struct {
-	Catalog   Catalog
+	Catalog   catalog.Catalog
 	Reader    Reader
 	Classes   objstore.Classes // for the keys of mirrored rows
 	Trimmer   Trimmer          // nil if the process changes nothing
 	Streams   *streamops.Manager
 	Inspector Inspector
-	Events    EventLog      // nil records no change
-	Cuts      *journal.Cuts // nil: made from Catalog and Classes
+	Events    catalog.Catalog // nil records no change
+	Cuts      *journal.Cuts   // nil: made from Catalog and Classes
 }
 
 // Writer is the part of a *localtier.Writer that the broker uses.
@@ -62,19 +62,6 @@ type Reader interface {
 	ShardScanner
 	Check(ctx context.Context, stream string, tok segment.Token) error
 	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error
-}
-
-// Catalog is the part of a catalog.Catalog that every role uses.
-type Catalog interface {
-	ShardCatalog
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-	AckClosed(ctx context.Context, c segment.Chain, consumer string, seq segment.Seq) (catalog.ChainRow, error)
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Now(ctx context.Context) (time.Time, error)
-	Session(ctx context.Context) (catalog.Session, error)
 }
 
 // Trimmer is the part of a catalog.Catalog that deletes rows.

@@ -135,7 +135,7 @@ func (p *peers) refreshOwners(ctx context.Context) error {
 		}
 	}
 	// Without the heartbeats, no owner counts as silent.
-	page, err := catalog.StateOf(p.catalog).ListState(ctx, assign.MemberPrefix, "", 0)
+	page, err := p.catalog.ListState(ctx, assign.MemberPrefix, "", 0)
 	heartbeatsRead := err == nil
 	if heartbeatsRead && len(page.Records) > 0 {
 		next.silences = heartbeatAges(page)

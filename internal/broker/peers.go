@@ -32,7 +32,7 @@ const (
 // peers tracks the other writers.
 type peers struct {
 	broker  *Broker
-	catalog Catalog
+	catalog catalog.Catalog
 	remote  Remote
 
 	owners atomic.Pointer[ownerTable]

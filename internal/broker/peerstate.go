@@ -79,7 +79,7 @@ func (p *peers) noteChange(ctx context.Context, owner string) {
 	defer cancel()
 	key := forwardedKey(owner, p.broker.addressIn(p.owners.Load().addresses))
 	// Local appends must survive a catalog outage, so a failure is left to a later change.
-	_, err := catalog.StateOf(p.catalog).UpdateState(ctx, catalog.StateChange{Key: key, Value: []byte("{}"), Expect: catalog.AnyVersion})
+	_, err := p.catalog.UpdateState(ctx, catalog.StateChange{Key: key, Value: []byte("{}"), Expect: catalog.AnyVersion})
 	peer.recorded, peer.retryAt = err == nil, time.Now().Add(recordRetry)
 }
 
@@ -88,7 +88,7 @@ func (p *peers) mayHoldForwarded(ctx context.Context, owner, self string) bool {
 	var pending, confirmed bool
 	peer := p.peer(owner)
 	peer.locked(func() { pending, confirmed = peer.changes > peer.flushed, peer.confirmed })
-	records, err := catalog.AllState(ctx, catalog.StateOf(p.catalog), forwardedKey(owner, ""))
+	records, err := catalog.AllState(ctx, p.catalog, forwardedKey(owner, ""))
 	return pending || err != nil || slices.ContainsFunc(records, func(r catalog.StateRecord) bool {
 		return !confirmed || r.Key != forwardedKey(owner, self)
 	})

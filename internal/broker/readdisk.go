@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -82,7 +81,7 @@ func (r *streamRead) missesNothing(ctx context.Context, p *catalog.Plan) bool {
 	if !r.resumed {
 		return true
 	}
-	next, err := forgotten.SkipGap(ctx, statetable.Of(r.catalog), r.stream, r.next, p)
+	next, err := forgotten.SkipGap(ctx, r.catalog, r.stream, r.next, p)
 	return err == nil && next == r.next
 }
 

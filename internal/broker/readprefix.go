@@ -272,7 +272,7 @@ func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) erro
 	names := r.begunIn(top)
 	slices.Sort(names)
 	for page := range slices.Chunk(names, catalog.MaxPage) {
-		streams, err := catalog.FindStreams(ctx, r.catalog, page)
+		streams, err := r.catalog.FindStreams(ctx, page)
 		found := make(map[string]bool, len(streams))
 		for i := 0; i < len(streams) && err == nil; i++ {
 			found[streams[i].Name], err = true, r.overtaken(&streams[i])

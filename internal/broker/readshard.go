@@ -103,17 +103,11 @@ type ShardScanner interface {
 	ScanWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error]
 }
 
-// ShardCatalog reports where a chain's and a stream's live rows begin.
-type ShardCatalog interface {
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-	Stream(ctx context.Context, name string) (catalog.Stream, error)
-}
-
 // ShardSource reads a shard from the owner's disk and the bucket.
 type ShardSource struct {
 	Local   ShardLog // nil reads only published rows
 	Cold    ShardScanner
-	Catalog ShardCatalog
+	Catalog catalog.Catalog
 
 	// handedOver, if set, must hold for the bucket to complete a read after Local has lost the shard.
 	handedOver func() bool

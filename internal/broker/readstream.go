@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/forgotten"
@@ -170,7 +169,7 @@ func (b *Broker) publishedUpTo(ctx context.Context, chain segment.Chain, term se
 		return err == nil && row.NextSeq >= end
 	}
 	if end == 0 {
-		clean, err := stranded.CleanTerms(ctx, statetable.Of(b.catalog), chain)
+		clean, err := stranded.CleanTerms(ctx, b.catalog, chain)
 		return err == nil && slices.Contains(clean, term)
 	}
 	terms, err := b.catalog.Terms(ctx, chain)
@@ -183,7 +182,7 @@ func (r *streamRead) checkDisk(ctx context.Context, trims *trimFilter) error {
 	if r.skipped || r.resumed && forgotten.IsResumed(r.next) {
 		return nil
 	}
-	h, err := forgotten.Of(ctx, statetable.Of(r.catalog), r.stream)
+	h, err := forgotten.Of(ctx, r.catalog, r.stream)
 	if r.next.Less(h.End(r.stream)) {
 		trims.liveAt, trims.fromStart = time.Time{}, true
 	}
@@ -193,7 +192,7 @@ func (r *streamRead) checkDisk(ctx context.Context, trims *trimFilter) error {
 // explainAbsence reports a stream that may have been forgotten as deleted. Only a read from the
 // first position gets this far, because it must not fail for a new stream.
 func (r *streamRead) explainAbsence(ctx context.Context, from segment.Pos, absent error) error {
-	h, err := forgotten.Of(ctx, statetable.Of(r.catalog), r.stream)
+	h, err := forgotten.Of(ctx, r.catalog, r.stream)
 	if end := h.End(r.stream); from.Less(end) {
 		return &coldload.ReadError{Stream: r.stream, At: from, First: end, Kind: coldload.ErrDeleted, Err: forgotten.ErrGap}
 	}

@@ -31,7 +31,7 @@ func (b *Broker) allUnmarkedLosses(ctx context.Context) ([]lostrows.Finding, err
 	if b.noUnmarkedLoss.Load() {
 		return nil, nil
 	}
-	found, err := lostrows.Unaccepted(ctx, catalog.StateOf(b.catalog))
+	found, err := lostrows.Unaccepted(ctx, b.catalog)
 	if err != nil {
 		return nil, err
 	}

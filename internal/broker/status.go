@@ -77,10 +77,10 @@ func (n nodeInspector) read(ctx context.Context) (*health.Status, error) {
 	if err != nil || st.Incomplete != nil {
 		return st, err
 	}
-	if st.Kafka, err = n.topics.Read(ctx, catalog.StateOf(n.Catalog)); err != nil {
+	if st.Kafka, err = n.topics.Read(ctx, n.Catalog); err != nil {
 		return st, st.Interrupt(ctx, n.Node, err)
 	}
-	announced, err := topic.ReadAnnouncements(ctx, catalog.StateOf(n.Catalog))
+	announced, err := topic.ReadAnnouncements(ctx, n.Catalog)
 	if err != nil {
 		return st, st.Interrupt(ctx, n.Node, err)
 	}

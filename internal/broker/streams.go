@@ -105,10 +105,10 @@ type listing struct {
 
 // lookUpPending prepares a listing of live streams. If a stream's rows were published since pending
 // was read, the catalog alone decides whether it is live.
-func (l *listing) lookUpPending(ctx context.Context, cat catalog.StreamGetter) error {
+func (l *listing) lookUpPending(ctx context.Context, cat catalog.Catalog) error {
 	l.stored = map[string]catalog.Stream{}
 	for names := range slices.Chunk(l.names, catalog.MaxPage) {
-		found, err := catalog.FindStreams(ctx, cat, names)
+		found, err := cat.FindStreams(ctx, names)
 		if err != nil {
 			return err
 		}

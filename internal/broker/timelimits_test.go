@@ -137,7 +137,7 @@ func TestTimeLimitOfAPrefixReadsWaitForOwners(t *testing.T) {
 		b := forwardingBroker(t, c)
 		owner := &movingOwner{remoteOwner: b.peers.remote.(*remoteOwner), until: time.Now().Add(c.Takes)}
 		b.peers.remote, b.catalog, b.reader = owner, c.Catalog(owner), nothingPublished{}
-		if _, err := catalog.StateOf(b.catalog).UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: localWriter}.Mark()); err != nil {
+		if _, err := b.catalog.UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: localWriter}.Mark()); err != nil {
 			t.Fatal(err)
 		}
 		r := &prefixRead{Session: b.As(Caller{}), chain: segment.Chain{Epoch: 1}}

@@ -32,7 +32,7 @@ type tip struct {
 
 // tips polls the catalog for followers, once per interval for each chain and once for all streams.
 type tips struct {
-	catalog catalog.StreamGetter
+	catalog catalog.Catalog
 	every   time.Duration
 	delays  func() latency.Delays
 	polls   atomic.Int64 // queries so far
@@ -146,7 +146,7 @@ func (t *tips) assign(key string, p *poll, after int64) (streams []string) {
 
 func (t *tips) findStreams(ctx context.Context, names []string, into map[string]tip) error {
 	for names := range slices.Chunk(names, catalog.MaxPage) {
-		streams, err := catalog.FindStreams(ctx, t.catalog, names)
+		streams, err := t.catalog.FindStreams(ctx, names)
 		if err != nil {
 			return err
 		}

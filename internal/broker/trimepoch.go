@@ -11,7 +11,7 @@ import (
 
 // checkBareTrim refuses a trim at a bare seq while the stream has live rows in an earlier epoch.
 // Whatever the seq, the trim would delete all of those.
-func checkBareTrim(ctx context.Context, cat Catalog, stream string, below Position) error {
+func checkBareTrim(ctx context.Context, cat catalog.Catalog, stream string, below Position) error {
 	if !below.Bare || below.Epoch <= 1 {
 		return nil
 	}
@@ -31,7 +31,7 @@ func checkBareTrim(ctx context.Context, cat Catalog, stream string, below Positi
 }
 
 // hasNoRowBefore reports whether the catalog shows that a stream's live rows, and any later ones, start at or after pos.
-func hasNoRowBefore(ctx context.Context, cat Catalog, stream string, pos segment.Pos) bool {
+func hasNoRowBefore(ctx context.Context, cat catalog.Catalog, stream string, pos segment.Pos) bool {
 	p, err := cat.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil {
 		return false

@@ -23,7 +23,7 @@ const (
 
 // trimFilter applies trims and deletes to rows from a writer's files, which know nothing of them.
 type trimFilter struct {
-	catalog catalog.StreamGetter
+	catalog catalog.Catalog
 	// liveAt is a time at which none of the rows had been trimmed, or zero.
 	liveAt time.Time
 	// strict makes a trimmed row an error, as in a stream read. A shard read omits it.

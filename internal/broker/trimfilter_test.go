@@ -9,14 +9,22 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/segment"
 )
 
 // oneTrim is a catalog in which every stream has the same first live position.
-type oneTrim struct{ live segment.Pos }
+type oneTrim struct {
+	catalog.Catalog
+	live segment.Pos
+}
 
 func (c *oneTrim) Stream(context.Context, string) (catalog.Stream, error) {
 	return catalog.Stream{LiveFrom: c.live}, nil
+}
+
+func (c *oneTrim) FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error) {
+	return memory.Unbatched(c).FindStreams(ctx, names)
 }
 
 func TestStalledLocalReadHonoursTrim(t *testing.T) {
@@ -29,7 +37,7 @@ func TestStalledLocalReadHonoursTrim(t *testing.T) {
 	}
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			cat := &oneTrim{}
+			cat := &oneTrim{Catalog: memory.New(memory.Options{})}
 			f := trimFilter{catalog: cat, liveAt: time.Now(), strict: strict}
 			var got []segment.Seq
 			var end error

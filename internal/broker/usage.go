@@ -2,11 +2,9 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"unicode/utf8"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/health"
@@ -24,21 +22,17 @@ func (s *Session) Usage(ctx context.Context, q health.UsageQuery) (*health.Usage
 	if err := s.Stale(); err != nil {
 		return nil, err
 	}
-	cat, ok := s.catalog.(health.SizingCatalog)
-	if !ok {
-		return nil, fmt.Errorf("this catalog cannot sum sizes: %w", errors.ErrUnsupported)
-	}
-	topics, err := topic.LoadPrefix(ctx, catalog.StateOf(cat))
+	topics, err := topic.LoadPrefix(ctx, s.catalog)
 	if err != nil {
 		return nil, err
 	}
-	u, err := health.ReadUsage(ctx, cat, q, r.Streams.Within(q.Prefix), topics)
+	u, err := health.ReadUsage(ctx, s.catalog, q, r.Streams.Within(q.Prefix), topics)
 	if err != nil {
 		return nil, err
 	}
 	u.Limited = r.Limited()
 	if q.Prefix == "" && !u.Limited {
-		u.Bucket, err = health.ReadBucketUsage(ctx, cat, u.Total.Stored)
+		u.Bucket, err = health.ReadBucketUsage(ctx, s.catalog, u.Total.Stored)
 	}
 	return u, err
 }

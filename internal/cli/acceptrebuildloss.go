@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 )
@@ -14,7 +13,7 @@ import (
 const acceptRebuildAdvice = "put the missing objects back and rebuild again, or salvage what you can and run strandline accept-loss --rebuild"
 
 func (a *recoverCommands) acceptRebuildLoss(ctx context.Context, t *tier, f lossFlags) error {
-	findings, err := lostrows.Unaccepted(ctx, catalog.StateOf(t.Catalog))
+	findings, err := lostrows.Unaccepted(ctx, t.Catalog)
 	if err != nil {
 		return err
 	}

@@ -156,7 +156,7 @@ func (a *serverCommands) auditUntil(ctx context.Context, r *auditorRun, log *slo
 	if r.listen.http != "" {
 		run = (&auditService{serverCommands: a, flags: &r.listen, tier: t, aud: aud, log: log}).run
 	}
-	defer runReporter(ctx, health.StallReporter{Node: t.Node, State: catalog.StateOf(t.Catalog), Logger: log, Auditor: aud}.Run)()
+	defer runReporter(ctx, health.StallReporter{Node: t.Node, State: t.Catalog, Logger: log, Auditor: aud}.Run)()
 	defer runReporter(ctx, t.workReporter(aud).Run)()
 	defer runReporter(ctx, t.RespondToRebuilds)()
 	return firstOf(ignoreCancel(ctx, run(ctx)), a.printSummary(t, aud.Summary()))

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/catalog/standby"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/catalogfailover"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
@@ -94,7 +93,7 @@ func (a *configureCommands) declareFailover(ctx context.Context, t *tier, to los
 		return err
 	}
 	if to == lostcommits.Lossless && to != before {
-		replication, err := standby.Probe(ctx, t.Direct)
+		replication, err := t.Direct.Server().StandbyStatus(ctx)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/node"
@@ -44,7 +43,7 @@ func TestStatusReportsLostCommitsAndGaps(t *testing.T) {
 
 	d.withNode(t, func(n *node.Node) {
 		stopOnError(t, lostcommits.Report(t.Context(), n.Catalog, "row 1.7 is missing"))
-		stopOnError(t, topic.RecordLoss(t.Context(), catalog.StateOf(n.Catalog), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: 7}}))
+		stopOnError(t, topic.RecordLoss(t.Context(), n.Catalog, topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: 7}}))
 	})
 	run("catalog-failover lossless --yes").want(t, exitOK, "lost commits") // the chart repeats this unattended
 	run("catalog-failover --dismiss-loss").want(t, exitUsage, "--yes")

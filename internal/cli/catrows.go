@@ -19,7 +19,6 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -239,10 +238,9 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 		return rows
 	}
 	var prefix topic.PrefixCache
-	state := statetable.Of(t.Catalog)
 	return func(yield func(broker.Row, error) bool) {
 		for row, err := range rows {
-			if prefix.Expose(ctx, state, row.Stream, &row.Row); !yield(row, err) {
+			if prefix.Expose(ctx, t.Catalog, row.Stream, &row.Row); !yield(row, err) {
 				return
 			}
 		}

@@ -28,7 +28,7 @@ func (a *recoverCommands) quarantineDismiss() *cobra.Command {
 				return err
 			}
 			defer func() { err = closing(err, t) }()
-			if forgotten, err := volumes.Forget(cmd.Context(), catalog.StateOf(t.Catalog), args[0]); err != nil {
+			if forgotten, err := volumes.Forget(cmd.Context(), t.Catalog, args[0]); err != nil {
 				return err
 			} else if forgotten {
 				if a.json {
@@ -55,7 +55,7 @@ func (a *recoverCommands) quarantineDismiss() *cobra.Command {
 }
 
 func dismiss(ctx context.Context, cat catalog.Catalog, writer string) ([]stranded.Failover, error) {
-	failovers, err := stranded.List(ctx, catalog.StateOf(cat))
+	failovers, err := stranded.List(ctx, cat)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func dismiss(ctx context.Context, cat catalog.Catalog, writer string) ([]strande
 			if err := cat.Audit(ctx, "dismissed", f.Chain().String(), detail); err != nil {
 				return err
 			}
-			if err := f.Dismiss(ctx, catalog.StateOf(cat)); err != nil {
+			if err := f.Dismiss(ctx, cat); err != nil {
 				return err
 			}
 		}

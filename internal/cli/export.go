@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/export"
@@ -157,7 +156,7 @@ func (a *rowCommands) openExportSource(ctx context.Context, f *exportFlags) (*ti
 		return nil, err
 	}
 	// Only an index shows whether the deployment keeps its topics under another prefix.
-	prefix, err := topic.LoadPrefix(ctx, catalog.StateOf(t.Catalog))
+	prefix, err := topic.LoadPrefix(ctx, t.Catalog)
 	usesDefault := prefix == "" || prefix == topic.DefaultPrefix
 	if err == nil && usesDefault {
 		return t, nil

@@ -62,7 +62,7 @@ func (a *configureCommands) minAckCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		table, err := mirrortable.Of(ctx, t.Catalog)
+		table, err := t.Catalog.Mirror(ctx)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
@@ -86,11 +87,11 @@ func (f *mirrorFlags) command(a *configureCommands, name string, mode node.Mode,
 			return err
 		}
 		defer func() { err = closing(err, r.tier) }()
-		store, err := mirrortable.Of(ctx, r.Catalog)
+		store, err := r.Catalog.Mirror(ctx)
 		if err != nil {
 			return err
 		}
-		_, r.unsupported = store.(mirrortable.None)
+		_, r.unsupported = store.(catalog.NoMirror)
 		if r.status, err = store.Status(ctx); err != nil {
 			return err
 		}

@@ -121,7 +121,7 @@ func (s *rebuildSite) markUnverified() {
 	value, err := json.Marshal(finding)
 	stopOnError(s.t, err)
 	change := catalog.StateChange{Key: lostrows.FindingKey(finding.Chain()), Value: value, Expect: catalog.AnyVersion}
-	_, err = catalog.StateOf(n.Catalog).UpdateState(s.t.Context(), change)
+	_, err = n.Catalog.UpdateState(s.t.Context(), change)
 	stopOnError(s.t, errors.Join(err, n.Close()))
 }
 

@@ -220,14 +220,13 @@ func (d *dataSet) recordThisServer(t *testing.T) {
 func (d *dataSet) editTransactions(t *testing.T, pattern string, replace func([]byte) []byte) {
 	matches := regexp.MustCompile(pattern)
 	d.withNode(t, func(n *node.Node) {
-		state := catalog.StateOf(n.Catalog)
-		records, err := catalog.AllState(t.Context(), state, statetable.Transactions)
+		records, err := catalog.AllState(t.Context(), n.Catalog, statetable.Transactions)
 		stopOnError(t, err)
 		var changes []catalog.StateChange
 		for _, r := range records {
 			changes = append(changes, catalog.StateChange{Key: r.Key, Value: matches.ReplaceAllFunc(r.Value, replace), Expect: r.Version})
 		}
-		_, err = state.UpdateState(t.Context(), changes...)
+		_, err = n.Catalog.UpdateState(t.Context(), changes...)
 		stopOnError(t, err)
 	})
 }
@@ -236,7 +235,7 @@ func (d *dataSet) editTransactions(t *testing.T, pattern string, replace func([]
 func (d *dataSet) checkLedgerContents(t *testing.T) {
 	var pages []catalog.StateRecord
 	d.withNode(t, func(n *node.Node) {
-		records, err := catalog.AllState(t.Context(), catalog.StateOf(n.Catalog), topic.CommitKeys)
+		records, err := catalog.AllState(t.Context(), n.Catalog, topic.CommitKeys)
 		stopOnError(t, err)
 		pages = slices.DeleteFunc(records, func(r catalog.StateRecord) bool { return !topic.IsCommitPage(r.Key) })
 	})

@@ -133,7 +133,7 @@ func (d *dataSet) journalHasLevel(t *testing.T) bool {
 			hasLevel := slices.ContainsFunc(record.State, func(s journal.State) bool { return string(s.Key) == statetable.RebuildAfter05 })
 			found = found || hasLevel && record.Version == 5
 		}
-		pending, err := catalog.AllState(t.Context(), catalog.StateOf(n.Direct), statetable.Journal+"pending/")
+		pending, err := catalog.AllState(t.Context(), n.Direct, statetable.Journal+"pending/")
 		if err != nil || len(pending) > 0 {
 			t.Errorf("%d changes wait for their entry: %v", len(pending), err)
 		}

@@ -8,9 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/server/telemetry"
 	"github.com/strandline/strandline/objstore"
 )
@@ -49,15 +47,10 @@ func (f *telemetryFlags) start(ctx context.Context, command string, t *tier, log
 	if t.Catalog == nil {
 		return nil
 	}
-	if pooled, ok := t.Direct.(catalog.Pooled); ok {
-		t.pool = pooled.Pool
-	}
-	if versioned, ok := t.Direct.(catalog.Versioned); ok {
-		t.newer = versioned.Newer
-	}
+	t.pool, t.newer = t.Direct.Pool, t.Direct.Newer
 	t.Catalog = p.Catalog(t.Catalog)
 	t.WatchCatalog(ctx)
-	t.mirror, err = mirrortable.Of(ctx, t.Catalog)
+	t.mirror, err = t.Catalog.Mirror(ctx)
 	return err
 }
 

@@ -69,7 +69,7 @@ func (h *topicHint) fromCatalog(ctx context.Context, cat catalog.Catalog) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	if found, err := topics.FindNamesake(ctx, catalog.StateOf(cat), h.name); err == nil {
+	if found, err := topics.FindNamesake(ctx, cat, h.name); err == nil {
 		h.show(found)
 	}
 }

@@ -24,7 +24,7 @@ func (a *configureCommands) confirmReshard(ctx context.Context, t *tier, plan no
 		if err != nil {
 			return err
 		}
-		table, err := mirrortable.Of(ctx, t.Catalog)
+		table, err := t.Catalog.Mirror(ctx)
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -19,7 +18,7 @@ func (a *configureCommands) warnOfEntryPorts(ctx context.Context, t *tier, plan 
 	if !addsShards {
 		return false
 	}
-	if announced, err := topic.ReadAnnouncements(ctx, catalog.StateOf(t.Catalog)); err == nil && len(announced) == 0 {
+	if announced, err := topic.ReadAnnouncements(ctx, t.Catalog); err == nil && len(announced) == 0 {
 		return false // Kafka is not in use
 	}
 	unchecked := func(writers, reason string) {

@@ -80,7 +80,7 @@ func Events(ctx context.Context, cat catalog.Inspector, before int64, limit int)
 	return page, nil
 }
 
-func (s *server) events(r *http.Request, cat inventory) (EventPage, error) {
+func (s *server) events(r *http.Request, cat catalog.Catalog) (EventPage, error) {
 	q := r.URL.Query()
 	limit, err := limitOf(q.Get("limit"), DefaultPage, MaxPage)
 	if err != nil {

@@ -20,8 +20,10 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -128,6 +130,7 @@ func notLocal(first segment.Seq) func(from, to segment.Seq) ([]segment.Seq, erro
 
 // bucket is what is absorbed, look by look: the last one stays.
 type bucket struct {
+	stateless
 	live    segment.Pos
 	deleted bool
 	looks   [][]segment.Seq // nil: no such stream
@@ -229,6 +232,10 @@ func (b *bucket) Stream(context.Context, string) (catalog.Stream, error) {
 	return catalog.Stream{LiveFrom: b.live}, nil
 }
 
+func (b *bucket) FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error) {
+	return memory.Unbatched(b).FindStreams(ctx, names)
+}
+
 func (b *bucket) Streams(context.Context, string, int) ([]catalog.Stream, error) { return nil, nil }
 
 func (b *bucket) Terms(context.Context, segment.Chain) ([]catalog.TermRow, error) { return nil, nil }
@@ -248,6 +255,9 @@ func (b *bucket) AckClosed(_ context.Context, c segment.Chain, name string, seq 
 }
 
 func handler(w *writer, b *bucket) http.Handler {
+	if b == nil {
+		b = &bucket{}
+	}
 	d := setup{Reader: b, Catalog: b, Epoch: 1, Shards: 1, Status: emptyStatus}
 	if w != nil {
 		d.Writer = w
@@ -318,3 +328,22 @@ func mustProblem(t testing.TB, w *httptest.ResponseRecorder) (p problem) {
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func (*bucket) Session(context.Context) (catalog.Session, error) { return "", nil }
+
+// stateless is the rest of a fake catalog. It has no state records, and its other verbs panic.
+type stateless struct{ catalog.Catalog }
+
+func (stateless) Server() catalog.Server { return catalog.NoServer{} }
+
+func (stateless) Mirror(context.Context) (mirrortable.Store, error) { return catalog.NoMirror{}, nil }
+
+func (stateless) GetState(context.Context, string) (catalog.StateRecord, error) {
+	return catalog.StateRecord{}, catalog.ErrNotFound
+}
+
+func (stateless) GetStates(context.Context, []string) (map[string]catalog.StateRecord, error) {
+	return map[string]catalog.StateRecord{}, nil
+}
+
+func (stateless) ListState(context.Context, string, string, int) (catalog.StatePage, error) {
+	return catalog.StatePage{}, nil
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -108,7 +109,7 @@ func (p *plenty) RowsWithin(_ context.Context, _ string, from segment.Pos, b col
 func TestFollowStuckClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, p := newPipes(), &plenty{rows: 200}
-		s := serverOf(setup{Reader: p, Catalog: p, Epoch: 1, Shards: 1})
+		s := serverOf(setup{Reader: p, Catalog: memory.Unbatched(p), Epoch: 1, Shards: 1})
 		srv := NewServer(s.handler(), discard())
 		go func() { _ = srv.Serve(l) }()
 		defer func() { _ = srv.Close() }()

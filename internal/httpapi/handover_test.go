@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -18,13 +17,13 @@ import (
 
 // movingCatalog names a former owner of shard 1 for a number of lookups.
 type movingCatalog struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	former  string
 	lookups atomic.Int64
 }
 
 func (m *movingCatalog) Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error) {
-	row, err := m.Forwarder.Chain(ctx, c)
+	row, err := m.Catalog.Chain(ctx, c)
 	if c.Shard == 1 && m.lookups.Add(-1) >= 0 {
 		row.Address = m.former
 	}
@@ -35,7 +34,7 @@ func TestWriterDoesNotRedirectToItself(t *testing.T) {
 	a, b := newPeerPair(t)
 	s := a.site
 	s.must(a.writer.Close(t.Context()))
-	cat := &movingCatalog{Forwarder: verbs.Forward(s.cat), former: a.URL}
+	cat := &movingCatalog{Catalog: s.cat, former: a.URL}
 	var err error
 	a.writer, err = localtier.Open(t.Context(), localtier.Options{
 		Dir: t.TempDir(), Catalog: cat, Classes: s.classes, Topology: s.topo, Shards: []segment.Shard{0}, Address: a.URL,

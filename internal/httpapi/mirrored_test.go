@@ -27,7 +27,7 @@ import (
 )
 
 func (s *site) enableMirror() mirrortable.Store {
-	table, err := mirrortable.Of(s.t.Context(), s.cat)
+	table, err := s.cat.Mirror(s.t.Context())
 	s.must(errors.Join(err, table.Enable(s.t.Context())))
 	return table
 }

@@ -26,7 +26,7 @@ type objectPage struct {
 }
 
 // objects merges three listings by key: referenced objects, objects awaiting deletion, and slots.
-func (s *server) objects(r *http.Request, cat inventory) (objectPage, error) {
+func (s *server) objects(r *http.Request, cat catalog.Catalog) (objectPage, error) {
 	ctx, after, page := r.Context(), r.URL.Query().Get("after"), objectPage{Objects: []objectOut{}}
 	limit, err := limitOf(r.URL.Query().Get("limit"), DefaultPage, MaxPage)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *server) objects(r *http.Request, cat inventory) (objectPage, error) {
 	return page, nil
 }
 
-func describeObject(ctx context.Context, cat inventory, key string, live, slotSize int64) (objectOut, error) {
+func describeObject(ctx context.Context, cat catalog.Catalog, key string, live, slotSize int64) (objectOut, error) {
 	o, prefix := objectOut{Key: key, Kind: "unknown", LiveBytes: live}, key+" "
 	if k, err := segment.ParseKey(key); err == nil {
 		o.Kind = k.Kind.String()
@@ -89,7 +89,7 @@ func describeObject(ctx context.Context, cat inventory, key string, live, slotSi
 }
 
 // slotSizes returns the first limit slots after a key that have not been deleted.
-func slotSizes(ctx context.Context, cat inventory, after string, limit int) (map[string]int64, error) {
+func slotSizes(ctx context.Context, cat catalog.Catalog, after string, limit int) (map[string]int64, error) {
 	chains, err := cat.Chains(ctx)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/segment"
 )
@@ -85,10 +86,13 @@ func TestTrimWhereNothingIsGivenUp(t *testing.T) {
 // TestWithoutAReader: an auditor has no rows to serve, and says so of their paths.
 func TestWithoutAReader(t *testing.T) {
 	h := handlerOf(setup{
-		Catalog: &bucket{}, Epoch: 1, Shards: 1, Status: emptyStatus,
+		Catalog: memory.New(memory.Options{}), Epoch: 1, Shards: 1, Status: emptyStatus,
 		Explain: func(context.Context, broker.Question) (*check.Explanation, error) { return &check.Explanation{}, nil }, Metrics: http.NotFoundHandler(),
 	})
 	served := map[string]bool{"/v1/status": true, "/v1/explain": true, "/healthz": true, "/readyz": true, "/metrics": true, "/v1/openapi.json": true, "/v1/openapi.yaml": true}
+	for _, inventory := range []string{"/v1/events", "/v1/storage", "/v1/usage", "/v1/activity", "/v1/objects"} {
+		served[inventory] = true
+	}
 	tried := 0
 	for _, r := range Routes() {
 		path := strings.NewReplacer("{stream}", "s", "{shard}", "0", "{name}", "n").Replace(r.Pattern)

@@ -21,7 +21,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -228,7 +227,7 @@ func TestPrefixReadNoticesATrimAfterAClosingEpoch(t *testing.T) {
 	s.flush()
 	reader, err := coldload.New(s.cat, s.classes, coldload.Config{})
 	s.must(err)
-	served := serverOf(setup{Writer: s.writer, Reader: shortStretches{reader}, Catalog: firstEpochClosing{verbs.Forward(s.cat)}, Epoch: 2, Shards: 1})
+	served := serverOf(setup{Writer: s.writer, Reader: shortStretches{reader}, Catalog: firstEpochClosing{s.cat}, Epoch: 2, Shards: 1})
 	var failure error
 	for row, err := range served.Broker.As(broker.Caller{}).ReadPrefix(t.Context(), broker.PrefixRead{Prefix: "p/"}) {
 		failure = err
@@ -242,10 +241,10 @@ func TestPrefixReadNoticesATrimAfterAClosingEpoch(t *testing.T) {
 	}
 }
 
-type firstEpochClosing struct{ *verbs.Forwarder }
+type firstEpochClosing struct{ catalog.Catalog }
 
 func (c firstEpochClosing) Topologies(ctx context.Context) ([]catalog.Topology, error) {
-	tops, err := c.Forwarder.Topologies(ctx)
+	tops, err := c.Catalog.Topologies(ctx)
 	if err == nil {
 		tops[0].State = catalog.TopologyClosing
 	}

@@ -135,7 +135,7 @@ func (s *server) table() []route {
 		global(off(unary("GET", "/v1/explain", ScopeRead, replying(s, s.explain), "key", "stream", "pos", "read"), !s.Broker.Inspects())),
 		global(inventoryRoute(s, "/v1/events", s.events, "before", "limit")),
 		global(inventoryRoute(s, "/v1/storage", s.storage)),
-		filtered(off(unary("GET", "/v1/usage", ScopeRead, replying(s, s.usage), "prefix", "depth", "limit"), !s.sumsSizes())),
+		filtered(unary("GET", "/v1/usage", ScopeRead, replying(s, s.usage), "prefix", "depth", "limit")),
 		global(inventoryRoute(s, "/v1/activity", s.activity)),
 		global(inventoryRoute(s, "/v1/objects", s.objects, "after", "limit")),
 		named(route{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.refuseLogsAck(s.logs)), off: s.Logs == nil}),

@@ -24,7 +24,7 @@ type setup struct {
 	Writer  broker.Writer
 	Reader  broker.Reader
 	Classes objstore.Classes
-	Catalog broker.Catalog
+	Catalog catalog.Catalog
 	Trimmer broker.Trimmer
 	Streams *streamops.Manager
 	Epoch   segment.Epoch
@@ -37,7 +37,7 @@ type setup struct {
 	Stopping         <-chan struct{}
 
 	Tokens *access.Tokens
-	Events broker.EventLog
+	Events catalog.Catalog
 
 	Remote        *Remote
 	Bodies        *Bodies
@@ -63,6 +63,9 @@ func (s setup) deps() Deps {
 	}
 	if s.Tokens != nil {
 		o.Tokens, s.Guard = s.Tokens, s.Tokens.GuardScope
+	}
+	if s.Catalog == nil {
+		s.Catalog = stateless{}
 	}
 	parts := broker.Parts{Events: s.Events, Catalog: s.Catalog, Reader: s.Reader, Classes: s.Classes, Trimmer: s.Trimmer, Streams: s.Streams}
 	if s.Status != nil || s.Explain != nil {

@@ -9,24 +9,17 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// inventory is a catalog that can serve the events, storage and objects routes.
-type inventory interface {
-	catalog.Catalog
-	catalog.Sizer
-}
-
-// inventoryRoute is a route that answers from the catalog alone. It is off if the catalog is not an inventory.
-func inventoryRoute[T any](s *server, pattern string, answer func(*http.Request, inventory) (T, error), query ...string) route {
-	cat, ok := s.Broker.Catalog().(inventory)
+// inventoryRoute is a route that answers from the catalog alone.
+func inventoryRoute[T any](s *server, pattern string, answer func(*http.Request, catalog.Catalog) (T, error), query ...string) route {
 	serve := s.unary(func(w http.ResponseWriter, r *http.Request) {
-		out, err := answer(r, cat)
+		out, err := answer(r, s.Broker.Catalog())
 		if err != nil {
 			s.fail(w, r, err)
 			return
 		}
 		reply(w, http.StatusOK, out)
 	})
-	return route{Route: Route{http.MethodGet, pattern, ScopeRead}, serve: serve, query: append([]string{}, query...), gives: jsonType, off: !ok}
+	return route{Route: Route{http.MethodGet, pattern, ScopeRead}, serve: serve, query: append([]string{}, query...), gives: jsonType}
 }
 
 type storageOut struct {
@@ -41,7 +34,7 @@ type settledShard struct {
 	SettledSeq segment.Seq   `json:"settled_seq"`
 }
 
-func (s *server) storage(r *http.Request, cat inventory) (storageOut, error) {
+func (s *server) storage(r *http.Request, cat catalog.Catalog) (storageOut, error) {
 	ctx, out := r.Context(), storageOut{Shards: []settledShard{}, Price: health.GiBMonthPrice}
 	chains, err := cat.Chains(ctx)
 	if err != nil {
@@ -68,7 +61,7 @@ func (s *server) storage(r *http.Request, cat inventory) (storageOut, error) {
 }
 
 // settledSeq is the last seq before the chain's first unsettled slot.
-func settledSeq(ctx context.Context, cat inventory, c *catalog.ChainRow, settles bool) (segment.Seq, error) {
+func settledSeq(ctx context.Context, cat catalog.Catalog, c *catalog.ChainRow, settles bool) (segment.Seq, error) {
 	last, unsettled := max(c.NextSeq, 1)-1, c.Rewritten
 	if unsettled >= c.AbsorbedEnd {
 		return last, nil

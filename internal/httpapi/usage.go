@@ -24,11 +24,6 @@ func (s *server) usage(w http.ResponseWriter, r *http.Request) (*health.Usage, e
 	return s.session(w, r).Usage(r.Context(), health.UsageQuery{Prefix: q.Get("prefix"), Depth: depth, Limit: limit})
 }
 
-func (s *server) sumsSizes() bool {
-	_, ok := s.Broker.Catalog().(health.SizingCatalog)
-	return ok
-}
-
-func (s *server) activity(r *http.Request, cat inventory) (health.RecentWork, error) {
-	return health.ReadRecentWork(r.Context(), catalog.StateOf(cat))
+func (s *server) activity(r *http.Request, cat catalog.Catalog) (health.RecentWork, error) {
+	return health.ReadRecentWork(r.Context(), cat)
 }

@@ -42,7 +42,7 @@ func FindLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes
 	if err := witness.Verify(ctx, cat, classes); err != nil {
 		return nil, err
 	}
-	table, err := mirrortable.Of(ctx, cat)
+	table, err := cat.Mirror(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func FindLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes
 			loss.Spans, loss.Rows = append(loss.Spans, *span), loss.Rows+span.Rows
 		}
 	}
-	held, version, err := HeldKeys(ctx, statetable.Of(cat))
+	held, version, err := HeldKeys(ctx, cat)
 	loss.HeldKeys, loss.heldVersion = append([]mirrortable.KeyID{}, held...), version
 	return loss, err
 }
@@ -126,7 +126,7 @@ func checkAbandoned(ctx context.Context, cat catalog.Catalog, table mirrortable.
 // Accept deletes the damaged rows and releases the held keys. Each event is recorded first, so
 // that no loss goes unreported; after a crash, a second run records it again.
 func (l *Unrecoverable) Accept(ctx context.Context, cat catalog.Catalog) error {
-	table, err := mirrortable.Of(ctx, cat)
+	table, err := cat.Mirror(ctx)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (l *Unrecoverable) Accept(ctx context.Context, cat catalog.Catalog) error {
 	if err := cat.Audit(ctx, catalog.AuditLoss, "mirrored rows from before a rebuild", fmt.Sprintf("their keys (%d) are released for deletion", len(l.HeldKeys))); err != nil {
 		return err
 	}
-	if _, err := statetable.Writable(cat).UpdateState(ctx, catalog.StateChange{Key: HeldState, Delete: true, Expect: l.heldVersion}); err != nil {
+	if _, err := cat.UpdateState(ctx, catalog.StateChange{Key: HeldState, Delete: true, Expect: l.heldVersion}); err != nil {
 		return err
 	}
 	// After a crash here the keys wait for their daily check.
@@ -171,7 +171,7 @@ func recordAccepted(ctx context.Context, cat catalog.Catalog, c segment.Chain) e
 		return err
 	}
 	record := catalog.StateChange{Key: acceptedKey(c, row.LastTerm), Value: []byte("{}"), Expect: catalog.AnyVersion}
-	_, err = statetable.Writable(cat).UpdateState(ctx, record)
+	_, err = cat.UpdateState(ctx, record)
 	return err
 }
 
@@ -198,7 +198,7 @@ func skipLostOffsets(ctx context.Context, cat catalog.Catalog, s LostSpan) error
 	if top := catalog.EpochIn(epochs, s.Epoch); top != nil {
 		loss.Shards = top.Shards
 	}
-	return topic.RecordLoss(ctx, statetable.Writable(cat), loss)
+	return topic.RecordLoss(ctx, cat, loss)
 }
 
 // checkOrphans schedules the auditor's check of keys that the catalog does not list. Purges wait for it.

@@ -98,7 +98,7 @@ func TestGoldenPiece(t *testing.T) {
 
 // storedPieces is a mirror with fixed pieces, one per page.
 type storedPieces struct {
-	mirrortable.None
+	catalog.NoMirror
 	pieces   []mirrortable.Piece
 	absorbed segment.Seq
 }

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/base/unwrap"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -14,13 +14,13 @@ import (
 
 // Source gives a reader the mirrored rows of a deployment. It is safe for concurrent use.
 type Source struct {
-	catalog unwrap.Clock
+	catalog catalog.Catalog
 	keys    *Keyring
 	table   atomic.Pointer[mirrortable.Store]
 }
 
 // NewSource makes no request.
-func NewSource(cat unwrap.Clock, classes objstore.Classes) *Source {
+func NewSource(cat catalog.Catalog, classes objstore.Classes) *Source {
 	return &Source{catalog: cat, keys: NewKeyring(classes)}
 }
 
@@ -29,7 +29,7 @@ func NewSource(cat unwrap.Clock, classes objstore.Classes) *Source {
 func (s *Source) Table(ctx context.Context) (mirrortable.Store, error) {
 	table := s.table.Load()
 	if table == nil {
-		found, err := mirrortable.Of(ctx, s.catalog)
+		found, err := s.catalog.Mirror(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("check for mirrored rows: %w", err)
 		}

@@ -102,7 +102,7 @@ func TestDisableWaitsForRowsThatAFailoverMayHaveLost(t *testing.T) {
 		publish()
 		mark := stranded.MirrorMark{Holder: stranded.Holder{Epoch: x.Chain.Epoch, Shard: x.Chain.Shard, Term: 1}, Server: lostcommits.Server{Session: "earlier"}}
 		store := func(change catalog.StateChange) {
-			_, err := catalog.StateOf(x.DB).UpdateState(t.Context(), change)
+			_, err := x.DB.UpdateState(t.Context(), change)
 			x.Must(err)
 		}
 		store(mark.Put())

@@ -175,7 +175,7 @@ func TestWriterRestartsWithoutItsBucket(t *testing.T) {
 		o := newOutage(t, s)
 		n, err := Open(t.Context(), o.cfg, ModeCreate)
 		o.must(err)
-		state := catalog.StateOf(n.Direct)
+		state := n.Direct
 		old, err := state.GetState(t.Context(), witness.StateKey)
 		o.must(err)
 		o.must(n.Witness.Advance(t.Context()))

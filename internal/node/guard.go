@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,7 +19,7 @@ func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
 	if mayBeStandby {
 		n.Witness.Lag = standbyLag
 	}
-	if db, ok := n.Direct.(*postgres.DB); ok {
+	if db := n.Catalog.Server(); db.Remote() {
 		n.Witness.ShareConnection()
 		n.Witness.WatchIncarnations(db.Incarnations)
 		n.Witness.Standby = func(ctx context.Context) bool {

@@ -47,7 +47,7 @@ func (n *Node) RefuseOutdated(ctx context.Context) error {
 // refuseOtherCopy fails if the catalog was rebuilt from another copy of the bucket. A rebuild marks
 // the bucket before it creates the catalog, so otherwise the bucket's generation is never lower.
 func (n *Node) refuseOtherCopy(ctx context.Context) error {
-	generation, err := catalog.Generation(ctx, catalog.StateOf(n.Direct))
+	generation, err := catalog.Generation(ctx, n.Direct)
 	set := n.Classes[string(segment.ClassStandard)]
 	if err != nil || generation == 0 || len(set) == 0 || isAway(set.First()) {
 		return err
@@ -72,7 +72,7 @@ func (n *Node) refuseOtherCopy(ctx context.Context) error {
 // after a crash. A missing slot alone is damage, which must not prevent a start. So the evidence is
 // a greater lag, or both together. A bucket without a witness, such as a replica, gives none.
 func (n *Node) outdated(ctx context.Context, store *objstore.Store) (string, error) {
-	page, err := catalog.StateOf(n.Direct).ListState(ctx, witness.StateKey, "", 1)
+	page, err := n.Direct.ListState(ctx, witness.StateKey, "", 1)
 	if err != nil || len(page.Records) == 0 || page.Records[0].Key != witness.StateKey {
 		return "", err
 	}

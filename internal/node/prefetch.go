@@ -157,7 +157,7 @@ func (c *Config) startupGets(ctx context.Context, cat catalog.Catalog, class seg
 	}
 	if class == segment.ClassStandard {
 		gets = append(gets, getRequest{witness.Key, objstore.Whole})
-		if generation, _ := catalog.Generation(ctx, catalog.StateOf(cat)); generation > 0 {
+		if generation, _ := catalog.Generation(ctx, cat); generation > 0 {
 			gets = append(gets, stamp) // for refuseOtherCopy
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/internal/base/private"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/witness"
@@ -119,7 +118,7 @@ func (c *Config) drainMirror(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	table, err := mirrortable.Of(ctx, cat)
+	table, err := cat.Mirror(ctx)
 	if err == nil {
 		err = table.Drain(ctx)
 	}
@@ -179,7 +178,7 @@ func leftByRebuild(ctx context.Context, cat catalog.Catalog, classes objstore.Cl
 	if err != nil {
 		return false
 	}
-	generation, _ := catalog.Generation(ctx, catalog.StateOf(cat)) // 0 for a catalog without state
+	generation, _ := catalog.Generation(ctx, cat) // 0 for a catalog without state
 	return generation == stamp.Generation || !slices.ContainsFunc(epochs, func(t catalog.Topology) bool {
 		return t.State == catalog.TopologyOpen || t.State == catalog.TopologyClosing
 	})

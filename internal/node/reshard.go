@@ -256,7 +256,7 @@ func (r *Reshard) drainAndClose(ctx context.Context, top catalog.Topology) error
 		}
 		err = r.closeChains(ctx, top, take)
 		// The next epoch must take no rows while a replaced owner still serves reads without them.
-		if waitErr := assign.Outwait(ctx, catalog.StateOf(r.Node.Catalog), take.owners...); waitErr != nil {
+		if waitErr := assign.Outwait(ctx, r.Node.Catalog, take.owners...); waitErr != nil {
 			return errors.Join(err, waitErr)
 		}
 		// An owner that returns with a local append at the last moment gets the rest of the drain.

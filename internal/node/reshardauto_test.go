@@ -89,7 +89,7 @@ func (o *autoOwner) put(ack localtier.Ack) error {
 // requireShared sets a minimum acknowledgement, and waits until the writer has adopted it.
 func (o *autoOwner) requireShared() {
 	minimum := catalog.StateChange{Key: statetable.WitnessMinAck, Value: []byte(localtier.AckShared), Expect: catalog.AnyVersion}
-	_, err := catalog.StateOf(o.node.Catalog).UpdateState(o.Context(), minimum)
+	_, err := o.node.Catalog.UpdateState(o.Context(), minimum)
 	o.must(err)
 	time.Sleep(15 * time.Second)
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore"
 )
@@ -30,9 +29,7 @@ func (n *Node) measuredDelays() (d latency.Delays) {
 			d.Bucket = max(d.Bucket, set.First().Delay())
 		}
 	}
-	if database, ok := unwrap.Find[latency.Delayed](n.Direct); ok {
-		d.Catalog = database.Delay()
-	}
+	d.Catalog = n.Direct.Server().Delay()
 	return d
 }
 

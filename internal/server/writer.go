@@ -69,7 +69,7 @@ func (w *Writer) Start(ctx context.Context, c WriterConfig, top catalog.Topology
 	if err := epochs.Start(ctx, top); err != nil {
 		return nil, err
 	}
-	stalls := health.StallReporter{Node: c.Node, State: catalog.StateOf(c.Node.Catalog), Logger: c.Logger, Shards: w.Shards, Auditor: c.Auditor}
+	stalls := health.StallReporter{Node: c.Node, State: c.Node.Catalog, Logger: c.Logger, Shards: w.Shards, Auditor: c.Auditor}
 	return []Task{{"writer", epochs.Run}, {"topics", c.Stack.Run}, {"stall reporter", stalls.Run}}, nil
 }
 

@@ -31,7 +31,7 @@ func openScratchCatalog(ctx context.Context, path string, clock func() time.Time
 	if err != nil {
 		return nil, fmt.Errorf("%w; set TMPDIR to a local directory with free space", err)
 	}
-	return &scratchCatalog{DB: db, clock: clock, mirror: mirrortable.None{}}, nil
+	return &scratchCatalog{DB: db, clock: clock, mirror: catalog.NoMirror{}}, nil
 }
 
 func (c *scratchCatalog) fill(ctx context.Context, source catalog.Catalog, classes objstore.Classes) (err error) {
@@ -62,10 +62,17 @@ func (c *scratchCatalog) fillFromPostgres(ctx context.Context, db *postgres.DB) 
 	return err
 }
 
-// Timeline is that of the source, so that the copy does not look like a failover.
-func (c *scratchCatalog) Timeline(context.Context) (string, error) { return c.timeline, nil }
+func (c *scratchCatalog) Server() catalog.Server { return sourceServer{timeline: c.timeline} }
 
-// Mirror implements mirrortable.Provider.
+// sourceServer has the timeline of the source, so that the copy does not look like a failover.
+type sourceServer struct {
+	catalog.NoServer
+	timeline string
+}
+
+func (s sourceServer) Timeline(context.Context) (string, error) { return s.timeline, nil }
+
+// Mirror implements catalog.Catalog.
 func (c *scratchCatalog) Mirror(context.Context) (mirrortable.Store, error) { return c.mirror, nil }
 
 // TrimStreams is how retention rules expire rows.

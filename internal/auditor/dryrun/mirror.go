@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
@@ -13,21 +14,21 @@ import (
 // scratchMirror is a copy of the mirror's status, with the changes that an auditor makes to its
 // keys. It has no mirrored rows, because the jobs only work on published ones.
 type scratchMirror struct {
-	mirrortable.None
+	catalog.NoMirror
 	clock func() time.Time
 
 	mu     sync.Mutex
 	status mirrortable.Status // only Keys changes
 }
 
-func copyMirror(ctx context.Context, source mirrortable.Provider, clock func() time.Time) (mirrortable.Store, error) {
+func copyMirror(ctx context.Context, source catalog.Catalog, clock func() time.Time) (mirrortable.Store, error) {
 	table, err := source.Mirror(ctx)
 	if err != nil {
 		return nil, err
 	}
 	status, err := table.Status(ctx)
 	if err != nil || !status.Enabled {
-		return mirrortable.None{}, err
+		return catalog.NoMirror{}, err
 	}
 	return &scratchMirror{clock: clock, status: status}, nil
 }

@@ -1,6 +1,6 @@
 package column
 
-import "github.com/strandline/strandline/internal/catalog/streambatch"
+import "github.com/strandline/strandline/catalog"
 
 // These expressions are about a ref r, its stream s and its chain c.
 const (
@@ -44,9 +44,9 @@ const StreamSizes = "SELECT s.name, CAST(SUM(CASE WHEN " + refIsLive + " THEN " 
  GROUP BY s.name ORDER BY s.name`
 
 // ScanStreamSize returns a function that appends one row of StreamSizes.
-func ScanStreamSize(out *[]streambatch.StreamSize) func(Scan) error {
+func ScanStreamSize(out *[]catalog.StreamSize) func(Scan) error {
 	return func(scan Scan) error {
-		var s streambatch.StreamSize
+		var s catalog.StreamSize
 		var name []byte
 		err := scan(&name, &s.Rows, &s.Bytes, &s.Estimated)
 		s.Name = string(name)
@@ -70,9 +70,9 @@ func ObjectSizes(offset string) string {
 func KeyPrefixEnd(prefix string) string { return prefix + "\x7f" }
 
 // ScanObjectSize returns a function that appends one row of ObjectSizes.
-func ScanObjectSize(out *[]streambatch.ObjectSize) func(Scan) error {
+func ScanObjectSize(out *[]catalog.ObjectSize) func(Scan) error {
 	return func(scan Scan) error {
-		var o streambatch.ObjectSize
+		var o catalog.ObjectSize
 		err := scan(&o.Key, &o.Rows, &o.Chunks, &o.Bytes, &o.LiveBytes, &o.End)
 		*out = append(*out, o)
 		return err

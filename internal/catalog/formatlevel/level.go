@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // Level names the oldest release that can use a deployment. The numbers are not stored.
@@ -29,18 +28,18 @@ const (
 
 // stored says how each level is stored. A deployment also has the records of all lower levels.
 var stored = [...]struct {
-	key    string          // the journaled record
-	schema forgotten.Batch // forgets no stream, and only sets the schema version
+	key    string              // the journaled record
+	schema catalog.ForgetBatch // forgets no stream, and only sets the schema version
 }{
-	Release04: {statetable.RebuildAfter03, forgotten.Batch{Exclude03: true}},
-	Release05: {statetable.RebuildAfter04, forgotten.Batch{Exclude03: true, Exclude04: true}},
-	Release06: {statetable.RebuildAfter05, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true}},
-	Release07: {statetable.RebuildAfter06, forgotten.Batch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}},
+	Release04: {statetable.RebuildAfter03, catalog.ForgetBatch{Exclude03: true}},
+	Release05: {statetable.RebuildAfter04, catalog.ForgetBatch{Exclude03: true, Exclude04: true}},
+	Release06: {statetable.RebuildAfter05, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true}},
+	Release07: {statetable.RebuildAfter06, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}},
 }
 
 // Read returns the highest level that the catalog has a record of.
 func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
-	return ReadState(ctx, catalog.StateOf(cat))
+	return ReadState(ctx, cat)
 }
 
 // ReadState is Read for a caller that has only the state records.

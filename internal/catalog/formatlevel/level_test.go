@@ -46,10 +46,10 @@ func TestARebuildMigratesAndOnlyAnUpgradeRaisesFurther(t *testing.T) {
 // withOlderProcess is a catalog to which a process of an older release is connected.
 type withOlderProcess struct {
 	*memory.Catalog
-	schema forgotten.Batch
+	schema catalog.ForgetBatch
 }
 
-func (c *withOlderProcess) ForgetStreams(_ context.Context, b forgotten.Batch) (int, error) {
+func (c *withOlderProcess) ForgetStreams(_ context.Context, b catalog.ForgetBatch) (int, error) {
 	if !b.Force {
 		return 0, forgotten.ErrOlderProcess
 	}

@@ -57,7 +57,7 @@ func migrate(ctx context.Context, cat catalog.Catalog, classes objstore.Classes,
 	}
 	journaled := journal.New(cat, classes).Catalog()
 	if level >= Oldest {
-		return journal.Resume(ctx, catalog.StateOf(journaled), func(key string) bool { return key == statetable.RebuildAfter05 })
+		return journal.Resume(ctx, journaled, func(key string) bool { return key == statetable.RebuildAfter05 })
 	}
 	epochs, err := cat.Topologies(ctx)
 	if err != nil {

@@ -80,6 +80,6 @@ func record(ctx context.Context, cat catalog.Catalog, to Level) error {
 	if to >= Release06 {
 		records = append(records, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte("allowed"), Expect: catalog.AnyVersion})
 	}
-	_, err := catalog.StateOf(cat).UpdateState(ctx, records...)
+	_, err := cat.UpdateState(ctx, records...)
 	return err
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 const verb = "UpdateState"
@@ -56,9 +55,9 @@ func Range(prefix, after string) (first, last string) {
 	return max(prefix, after+"\x00"), prefix + strings.Repeat("\xff", max(0, catalog.MaxStateKey-len(prefix)))
 }
 
-// PageSize is catalog.PageSize, except for statetable.Unpaged. Callers may add one to it.
+// PageSize is catalog.PageSize, except for catalog.Unpaged. Callers may add one to it.
 func PageSize(limit int) int {
-	if limit == statetable.Unpaged {
+	if limit == catalog.Unpaged {
 		return math.MaxInt - 1
 	}
 	return catalog.PageSize(limit)

@@ -21,9 +21,9 @@ const ConfirmKey = Session + "-confirm"
 // A write on a promoted standby proves nothing about an earlier read. So either bind ctx to the
 // read's session with catalog.Within, which makes a failover catalog.ErrSessionEnded, or check
 // afterwards that the catalog still has what was read.
-func Confirm[C any](ctx context.Context, cat C) error {
+func Confirm(ctx context.Context, state catalog.StateStore) error {
 	// Deleting a missing key is a write that leaves nothing behind. With a key of its own, no caller waits for another.
-	_, err := Writable(cat).UpdateState(ctx, catalog.StateChange{Key: ConfirmKey + "@" + rand.Text(), Expect: catalog.AnyVersion, Delete: true})
+	_, err := state.UpdateState(ctx, catalog.StateChange{Key: ConfirmKey + "@" + rand.Text(), Expect: catalog.AnyVersion, Delete: true})
 	if err == nil || errors.Is(err, catalog.ErrNoState) { // such a catalog has no witness either, and is reported at startup
 		return nil
 	}

@@ -1,18 +1,14 @@
 package statetable_test
 
 import (
-	"context"
-	"errors"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/harness/memory"
 )
 
 func TestFamiliesMatchTheManual(t *testing.T) {
@@ -37,32 +33,5 @@ func TestFamiliesMatchTheManual(t *testing.T) {
 	}
 	if !statetable.IsJournaled(catalog.PrefixRulesKey) || statetable.IsJournaled(catalog.GenerationKey) {
 		t.Error("a rebuild must restore the retention rules, and not the generation")
-	}
-}
-
-type wrapper struct{ catalog.Catalog }
-
-// opaque does not pass its context on.
-type opaque struct{ catalog.Catalog }
-
-func (o opaque) Now(context.Context) (time.Time, error) { return o.Catalog.Now(context.Background()) }
-
-func TestStoreBehindAWrapper(t *testing.T) {
-	t.Parallel()
-	ctx, db := t.Context(), memory.New(memory.Options{})
-	change := catalog.StateChange{Key: "k", Expect: catalog.AnyVersion}
-	if _, err := statetable.Of(wrapper{db}).UpdateState(ctx, change); !errors.Is(err, catalog.ErrNoState) {
-		t.Errorf("update through Of: %v", err)
-	}
-	if _, err := statetable.Writable(wrapper{db}).UpdateState(ctx, change); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := statetable.Of(wrapper{wrapper{db}}).GetState(ctx, "k"); err != nil {
-		t.Error(err)
-	}
-	for cat, want := range map[catalog.Catalog]bool{db: false, wrapper{db}: false, opaque{db}: true} {
-		if missing, err := statetable.Missing(ctx, cat); missing != want || err != nil {
-			t.Errorf("%T: missing %t, %v", cat, missing, err)
-		}
 	}
 }

@@ -70,3 +70,10 @@ func two[A, B any](ctx context.Context, x *around, v Verb, do func(context.Conte
 	}
 	return a, b, nil
 }
+
+// The accessors make no request, so they are no verbs.
+
+func (x *around) Server() catalog.Server   { return x.catalog.Server() }
+func (x *around) Journal() catalog.Journal { return x.catalog.Journal() }
+func (x *around) Pool() catalog.Pool       { return x.catalog.Pool() }
+func (x *around) Newer() error             { return x.catalog.Newer() }

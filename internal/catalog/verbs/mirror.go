@@ -4,14 +4,15 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 
 // Mirror returns the catalog's mirror, each of whose requests is a verb.
 func (x *around) Mirror(ctx context.Context) (mirrortable.Store, error) {
-	store, err := mirrortable.Of(ctx, x.catalog)
-	if _, none := store.(mirrortable.None); none || err != nil {
+	store, err := x.catalog.Mirror(ctx)
+	if _, none := store.(catalog.NoMirror); none || err != nil {
 		return store, err
 	}
 	return aroundMirror{x, store}, nil
@@ -60,7 +61,7 @@ func (m aroundMirror) Discard(ctx context.Context, c segment.Chain, from segment
 }
 
 func (m aroundMirror) AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error {
-	return m.x.call(ctx, Verb{Name: mirrortable.AckVerb, Mutates: true, About: []any{c, k.Name, k.Cursor}}, func(ctx context.Context) error {
+	return m.x.call(ctx, Verb{Name: catalog.AckMirroredVerb, Mutates: true, About: []any{c, k.Name, k.Cursor}}, func(ctx context.Context) error {
 		return m.store.AckConsumer(ctx, c, term, k)
 	})
 }

@@ -5,49 +5,43 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
-// GetState forwards to the catalog's state store.
 func (x *around) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	return one(ctx, x, Verb{Name: "GetState", About: []any{withoutID(key)}}, func(ctx context.Context) (catalog.StateRecord, error) {
-		return catalog.StateOf(x.catalog).GetState(ctx, key)
+		return x.catalog.GetState(ctx, key)
 	})
 }
 
-// GetStates forwards the optional batch read.
 func (x *around) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
 	v := Verb{Name: "GetStates"}
 	if len(keys) > 0 {
 		v.About = []any{withoutID(keys[0]), len(keys)}
 	}
 	return one(ctx, x, v, func(ctx context.Context) (map[string]catalog.StateRecord, error) {
-		return statetable.GetStates(ctx, catalog.StateOf(x.catalog), keys)
+		return x.catalog.GetStates(ctx, keys)
 	})
 }
 
-// NamedStates forwards the optional filtered listing.
 func (x *around) NamedStates(ctx context.Context, prefix string, names []string) ([]catalog.StateRecord, error) {
 	return one(ctx, x, Verb{Name: "NamedStates", About: []any{withoutID(prefix), len(names)}}, func(ctx context.Context) ([]catalog.StateRecord, error) {
-		return statetable.NamedStates(ctx, catalog.StateOf(x.catalog), prefix, names)
+		return x.catalog.NamedStates(ctx, prefix, names)
 	})
 }
 
-// ListState forwards to the catalog's state store.
 func (x *around) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	return one(ctx, x, Verb{Name: "ListState", About: []any{withoutID(prefix)}}, func(ctx context.Context) (catalog.StatePage, error) {
-		return catalog.StateOf(x.catalog).ListState(ctx, prefix, after, limit)
+		return x.catalog.ListState(ctx, prefix, after, limit)
 	})
 }
 
-// UpdateState forwards to the catalog's state store.
 func (x *around) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	v := Verb{Name: "UpdateState", Mutates: true}
 	if len(changes) > 0 {
 		v.About = []any{withoutID(changes[0].Key), len(changes)}
 	}
 	return one(ctx, x, v, func(ctx context.Context) ([]catalog.StateRecord, error) {
-		return catalog.StateOf(x.catalog).UpdateState(ctx, changes...)
+		return x.catalog.UpdateState(ctx, changes...)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,7 +18,7 @@ func TestEveryVerb(t *testing.T) {
 	all := reflect.TypeFor[catalog.Catalog]()
 	for i := range all.NumMethod() {
 		name := all.Method(i).Name
-		if name == "Close" {
+		if makesNoRequest := []string{"Close", "Journal", "Mirror", "Newer", "Pool", "Server"}; slices.Contains(makesNoRequest, name) {
 			continue
 		}
 		var met []string
@@ -31,7 +32,11 @@ func TestEveryVerb(t *testing.T) {
 		for j := range args {
 			args[j] = reflect.Zero(m.Type().In(j))
 		}
-		out := m.Call(args)
+		call := m.Call
+		if m.Type().IsVariadic() {
+			call = m.CallSlice
+		}
+		out := call(args)
 		if len(met) != 1 || met[0] != name {
 			t.Errorf("%s went through the function as %v", name, met)
 		}

@@ -12,7 +12,7 @@ import (
 // findForgotten sets gone to the known streams that the catalog has forgotten, whether or not their names
 // are in use again. Each has a position after the last row that it can have lost without a purge.
 func (r *run) findForgotten(ctx context.Context) (err error) {
-	r.horizon, err = forgotten.Load(ctx, catalog.StateOf(r.catalog))
+	r.horizon, err = forgotten.Load(ctx, r.catalog)
 	if err != nil {
 		return err
 	}

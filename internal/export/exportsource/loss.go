@@ -193,7 +193,7 @@ func (r *run) refresh(ctx context.Context, page []entry) (map[string]segment.Pos
 	for i := range page {
 		names[i] = page[i].Name
 	}
-	found, err := catalog.FindStreams(ctx, r.catalog, names)
+	found, err := r.catalog.FindStreams(ctx, names)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/streams/forgotten"
@@ -107,8 +106,8 @@ func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 }
 
 func (r *run) resolveTopic(ctx context.Context) (err error) {
-	state, name := catalog.StateOf(r.catalog), r.query.Topic
-	r.topics, err = topic.LoadPrefix(ctx, state)
+	name := r.query.Topic
+	r.topics, err = topic.LoadPrefix(ctx, r.catalog)
 	if err != nil || name == "" {
 		return err
 	}
@@ -119,11 +118,11 @@ func (r *run) resolveTopic(ctx context.Context) (err error) {
 	if len(r.cursor.Chains) > 0 { // a topic that was deleted since then may have lost rows
 		return nil
 	}
-	exists, err := topic.Exists(ctx, state, name)
+	exists, err := topic.Exists(ctx, r.catalog, name)
 	if err != nil || exists {
 		return err
 	}
-	live, err := streambatch.LiveStreams(ctx, r.catalog, r.query.Prefix, "", 1)
+	live, err := r.catalog.LiveStreams(ctx, r.query.Prefix, "", 1)
 	if err == nil && (len(live) == 0 || r.topics == "") {
 		return fmt.Errorf("%q: %w; see strandline topics list", name, ErrNoTopic)
 	}

@@ -33,14 +33,14 @@ func (s *site) storeTopic(fields string) {
 	record := []byte(`{"partitions":1,` + fields + `}`)
 	for _, key := range []string{topic.TopicKeys + "t", topic.ChangedKey, statetable.RebuildTopics} {
 		change := catalog.StateChange{Key: key, Value: record, Expect: catalog.AnyVersion}
-		sitetest.Must(catalog.StateOf(s.Cat).UpdateState(s.T.Context(), change))(s.T)
+		sitetest.Must(s.Cat.UpdateState(s.T.Context(), change))(s.T)
 	}
 }
 
 // recordCut saves the outcomes that a rebuild returns to.
 func (s *site) recordCut() {
 	used := catalog.StateChange{Key: statetable.RebuildTransactions, Value: []byte("true")}
-	sitetest.Must(catalog.StateOf(s.Cat).UpdateState(s.T.Context(), used))(s.T)
+	sitetest.Must(s.Cat.UpdateState(s.T.Context(), used))(s.T)
 	s.Must(journal.New(s.Cat, s.Classes).WriteCheckpoint(s.T.Context()))
 }
 

@@ -116,7 +116,7 @@ func (r *run) undeletedPartitions(ctx context.Context, topics []string) (streams
 		for i, name := range page {
 			keys[i] = topic.TopicKeys + name
 		}
-		records, err := statetable.GetStates(ctx, catalog.StateOf(r.catalog), keys)
+		records, err := statetable.GetStates(ctx, r.catalog, keys)
 		if err != nil {
 			return nil, fmt.Errorf("look up the selected topics: %w", err)
 		}

@@ -21,11 +21,11 @@ type topicState struct {
 
 // loadTopic must follow the read of the chains, so that the run has no row of a later topic of that name.
 func (r *run) loadTopic(ctx context.Context) error {
-	state, name := catalog.StateOf(r.catalog), r.query.Topic
+	name := r.query.Topic
 	if name == "" {
 		return nil
 	}
-	found, defaults, err := topic.Read(ctx, state, name)
+	found, defaults, err := topic.Read(ctx, r.catalog, name)
 	if err != nil {
 		return fmt.Errorf("look up topic %q: %w", name, err)
 	}
@@ -42,7 +42,7 @@ func (r *run) loadTopic(ctx context.Context) error {
 	if !topic.Compacts(defaults.Effective(record.Configs)) {
 		return nil
 	}
-	compacted, err := new(topic.CompactedList).Load(ctx, state)
+	compacted, err := new(topic.CompactedList).Load(ctx, r.catalog)
 	if i := slices.IndexFunc(compacted, func(c topic.Compacted) bool { return c.Name == name }); i >= 0 {
 		r.topic.cleaning = &compacted[i].Cleaning
 	}

@@ -16,7 +16,7 @@ import (
 // recordTopicPrefix makes partitions of the streams whose records the test has numbered itself.
 func (s *site) recordTopicPrefix() {
 	change := catalog.StateChange{Key: topic.PrefixKey, Value: []byte(topic.DefaultPrefix)}
-	sitetest.Must(catalog.StateOf(s.Cat).UpdateState(s.T.Context(), change))(s.T)
+	sitetest.Must(s.Cat.UpdateState(s.T.Context(), change))(s.T)
 }
 
 func (s *site) transact(p *txn.Producer, step func(*txn.Update, *txn.Producer)) {
@@ -25,7 +25,7 @@ func (s *site) transact(p *txn.Producer, step func(*txn.Update, *txn.Producer)) 
 		u.Put(p)
 		return nil
 	}))
-	*p = sitetest.Must(txn.ReadProducers(s.T.Context(), catalog.StateOf(s.Cat), p.ID))(s.T)[p.ID]
+	*p = sitetest.Must(txn.ReadProducers(s.T.Context(), s.Cat, p.ID))(s.T)[p.ID]
 }
 
 func (s *site) begin(id string) *txn.Producer {

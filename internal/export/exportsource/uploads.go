@@ -61,7 +61,7 @@ func (s *Source) AwaitUploads(ctx context.Context, flush func(owner string) (upl
 }
 
 func (s *Source) mirroredEnds(ctx context.Context) (map[segment.Chain]segment.Seq, error) {
-	mirror, err := mirrortable.Of(ctx, s.catalog)
+	mirror, err := s.catalog.Mirror(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ func (x *Tier) EnableMirror() mirrortable.Store {
 }
 
 func (x *Tier) mirrorTable() mirrortable.Store {
-	table, err := mirrortable.Of(x.Ctx(), x.DB)
+	table, err := x.DB.Mirror(x.Ctx())
 	x.Must(err)
 	return table
 }

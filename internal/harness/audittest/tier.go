@@ -161,7 +161,7 @@ func (x *Tier) Policies() {
 }
 
 // Settler moves as Settling says.
-func (x *Tier) Settler(store *objstore.Store, cat settle.Catalog) *settle.Settler {
+func (x *Tier) Settler(store *objstore.Store, cat catalog.Catalog) *settle.Settler {
 	s, err := settle.New(settle.Deps{
 		Catalog: cat, Classes: objstore.Classes{string(segment.ClassStandard): {store}}, Clock: x.Clock.Now,
 		Logger: Logger(), NewNonce: uuid.NewString, NewUUID: uuid.New,

@@ -56,12 +56,11 @@ func (d *database) growth(fill func()) (bytes float64) {
 }
 
 func (d *database) voidEveryLane() {
-	state := catalog.StateOf(d.catalog)
-	heads, err := txn.ReadHeads(d.Context(), state)
+	heads, err := txn.ReadHeads(d.Context(), d.catalog)
 	d.must(err)
 	var changes []catalog.StateChange
 	for _, head := range heads.Lanes {
-		u := txn.NewUpdate(state, head, time.Now())
+		u := txn.NewUpdate(d.catalog, head, time.Now())
 		u.Jump(0)
 		changes = append(changes, u.Changes()...)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/catalog/postgres"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,7 +31,7 @@ func openDatabase(tb testing.TB) *database {
 	tb.Cleanup(func() { d.must(d.catalog.Close()) })
 	_, err = d.catalog.Init(tb.Context(), segment.UUID{1})
 	d.must(err)
-	mirror, err := mirrortable.Of(tb.Context(), d.catalog)
+	mirror, err := d.catalog.Mirror(tb.Context())
 	d.must(err)
 	d.must(mirror.Enable(tb.Context()))
 	return d
@@ -56,7 +55,7 @@ func (d *database) exec(script string) {
 
 func (d *database) put(changes ...catalog.StateChange) {
 	d.Helper()
-	_, err := catalog.StateOf(d.catalog).UpdateState(d.Context(), changes...)
+	_, err := d.catalog.UpdateState(d.Context(), changes...)
 	d.must(err)
 }
 

@@ -15,7 +15,7 @@ func testEventRetention(t *testing.T, open Open) {
 	w := NewWorld(t, open)
 	record := func(kind string, n int) {
 		for events := range slices.Chunk(slices.Repeat([]catalog.AuditRow{{Kind: kind}}, n), 5000) {
-			w.OK(auditAll(w, events))
+			w.OK(streambatch.AuditAll(w.Ctx, w.C, events))
 		}
 	}
 	record("takeover", 2)
@@ -42,13 +42,4 @@ func testEventRetention(t *testing.T, open Open) {
 	for kind, want := range map[string]int{"takeover": 2, "user-set": 3, "trim": 0, catalog.AuditLoss: 1, "damage": streambatch.IncidentsKept, "routine": catalog.AuditKept} {
 		Equal(t, "events of the kind "+kind, kept[kind], want)
 	}
-}
-
-// auditAll keeps a batch together for the catalogs of a Twin, which would store one event at a time.
-func auditAll(w *World, events []catalog.AuditRow) error {
-	store := func(c catalog.Catalog) error { return streambatch.AuditAll(w.Ctx, c, events) }
-	if twin, ok := w.C.(*Twin); ok {
-		return do(twin, "AuditAll", store)
-	}
-	return store(w.C)
 }

@@ -17,7 +17,7 @@ func testFindStreams(t *testing.T, open Open) {
 	for i := range want {
 		names = append(names, want[i].Name)
 	}
-	got, err := catalog.FindStreams(w.Ctx, w.C, names)
+	got, err := w.C.FindStreams(w.Ctx, names)
 	w.OK(err)
 	slices.SortFunc(got, func(a, b catalog.Stream) int { return strings.Compare(a.Name, b.Name) })
 	if len(want) == 0 || !slices.Equal(got, want) {

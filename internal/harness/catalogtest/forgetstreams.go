@@ -1,7 +1,6 @@
 package catalogtest
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
@@ -11,14 +10,11 @@ import (
 
 func testForgetStreams(t *testing.T, open Open) {
 	w := NewWorld(t, open)
-	if _, err := forgotten.Apply(w.Ctx, w.C, forgotten.Batch{}); errors.Is(err, errors.ErrUnsupported) {
-		return // such a catalog keeps its streams
-	}
 	w.Absorb("b:2")
 	w.Absorb("a:2") // it gets the highest ID
 	forget := func(why string, s catalog.Stream, want int) {
 		t.Helper()
-		n, err := forgotten.Apply(w.Ctx, w.C, forgotten.Batch{Streams: []catalog.Stream{s}})
+		n, err := forgotten.Apply(w.Ctx, w.C, catalog.ForgetBatch{Streams: []catalog.Stream{s}})
 		w.OK(err)
 		Equal(t, why, n, want)
 	}
@@ -50,7 +46,7 @@ func testForgetStreams(t *testing.T, open Open) {
 	e.Subject, e.Detail = "x", "y"
 	key := segment.StreamKey("b", 1, 3, 0)
 	w.Announce(key, "n")
-	_, err = forgotten.Apply(w.Ctx, w.C, forgotten.Batch{Events: []catalog.AuditRow{e}, Burned: []string{key}})
+	_, err = forgotten.Apply(w.Ctx, w.C, catalog.ForgetBatch{Events: []catalog.AuditRow{e}, Burned: []string{key}})
 	w.OK(err)
 	events, err = w.C.AuditRows(w.Ctx, e.Seq-1, 1)
 	w.OK(err)

@@ -44,21 +44,19 @@ func testAckClosed(t *testing.T, open Open) {
 	w.OK(ack("slow", 2))
 	Equal(t, "never back", w.Row().Consumers[1].Cursor, 3)
 	w.OK(ack("slow", 5)) // the last row
-	if closed, ok := w.C.(catalog.ClosedConsumers); ok {
-		set := func(name string, exists bool) {
-			_, err := closed.SetClosedConsumer(w.Ctx, w.Chain, name, exists)
-			w.OK(err)
-		}
-		set("late", true)
-		set("slow", true)
-		Equal(t, "created", w.Row().Consumers[1], segment.Consumer{Name: "late"})
-		Equal(t, "unchanged", w.Row().Consumers[2].Cursor, 5)
-		before = armed()
-		set("late", false)
-		set("late", false)
-		Equal(t, "consumers left", len(w.Row().Consumers), 2)
-		Equal(t, "trim-check is armed", armed() != before, true)
+	set := func(name string, exists bool) {
+		_, err := w.C.SetClosedConsumer(w.Ctx, w.Chain, name, exists)
+		w.OK(err)
 	}
+	set("late", true)
+	set("slow", true)
+	Equal(t, "created", w.Row().Consumers[1], segment.Consumer{Name: "late"})
+	Equal(t, "unchanged", w.Row().Consumers[2].Cursor, 5)
+	before = armed()
+	set("late", false)
+	set("late", false)
+	Equal(t, "consumers left", len(w.Row().Consumers), 2)
+	Equal(t, "trim-check is armed", armed() != before, true)
 }
 
 func testMarkerVerb(t *testing.T, open Open) {

@@ -15,12 +15,9 @@ import (
 // testState checks the optional state store.
 func testState(t *testing.T, open Open) {
 	w := NewWorld(t, open)
-	s := catalog.StateOf(w.C)
+	s := w.C
 	_, err := s.GetState(w.Ctx, "a")
 	w.Is(err, catalog.ErrNotFound, "")
-	if _, ok := w.C.(catalog.StateStore); !ok {
-		return
-	}
 	stateVersions(t, w, s)
 	stateListing(t, w, s)
 	stateBatches(t, w, s)
@@ -130,7 +127,7 @@ func stateByName(t *testing.T, w *World, s catalog.StateStore) {
 		_, err := s.UpdateState(w.Ctx, catalog.StateChange{Key: key})
 		w.OK(err)
 	}
-	found, err := statetable.NamedStates(w.Ctx, s, "n/o/", []string{"t", "10", "missing"})
+	found, err := s.NamedStates(w.Ctx, "n/o/", []string{"t", "10", "missing"})
 	w.OK(err)
 	if !slices.EqualFunc(found, want, func(r catalog.StateRecord, key string) bool { return r.Key == key }) {
 		t.Errorf("got %+v, want the keys %q", found, want)

@@ -15,7 +15,7 @@ func testLiveStreams(t *testing.T, open Open) {
 	w := NewWorld(t, open)
 	w.Absorb("expired:2 p:1")
 	w.Absorb("a:1 p:1 p-again:1 p-deleted:1 p-emptied:1 pé:1 q:1")
-	_, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{
+	_, err := w.C.TrimStreams(w.Ctx, []catalog.StreamCut{
 		{Name: "p-again", Delete: true},
 		{Name: "p-deleted", Delete: true},
 		{Name: "p-emptied", Below: w.Refs("p-emptied")[0].LastPos().Next()},
@@ -37,7 +37,7 @@ func testLiveStreams(t *testing.T, open Open) {
 		{"p", "pé", 0, ""},
 		{"p-d", "", 0, ""},
 	} {
-		streams, err := streambatch.LiveStreams(w.Ctx, w.C, c.prefix, c.after, c.limit)
+		streams, err := w.C.LiveStreams(w.Ctx, c.prefix, c.after, c.limit)
 		w.OK(err)
 		var names []string
 		for _, s := range streams {
@@ -52,7 +52,7 @@ func testLiveStreams(t *testing.T, open Open) {
 // testTeardownBatches compares the batch operations with those for one stream.
 func testTeardownBatches(t *testing.T, open Open) {
 	w := acrossWorld(t, open)
-	_, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{
+	_, err := w.C.TrimStreams(w.Ctx, []catalog.StreamCut{
 		{Name: "a", Below: segment.Pos{Epoch: 1, Seq: 5000}},
 		{Name: "b", Below: segment.Pos{Epoch: 1, Seq: 4000}},
 		{Name: "e", Delete: true},
@@ -67,7 +67,7 @@ func testTeardownBatches(t *testing.T, open Open) {
 		want[s.ID], err = w.C.WalkStream(w.Ctx, s.ID, 3)
 		w.OK(err)
 	}
-	got, err := streambatch.WalkStreams(w.Ctx, w.C, ids, 3)
+	got, err := w.C.WalkStreams(w.Ctx, ids, 3)
 	if w.OK(err); !reflect.DeepEqual(got, want) {
 		t.Errorf("pages %+v, want %+v", got, want)
 	}
@@ -84,7 +84,7 @@ func testTeardownBatches(t *testing.T, open Open) {
 	Equal(t, "teardowns", len(taken), 4)
 	again, err := w.C.DeleteStream(w.Ctx, "a")
 	w.OK(err)
-	w.OK(streambatch.ResolveTeardowns(w.Ctx, w.C, taken))
+	w.OK(w.C.ResolveTeardowns(w.Ctx, taken))
 	left, err := w.C.MarkersOf(w.Ctx, catalog.DutyTeardown, "", 10)
 	w.OK(err)
 	if due := take(); len(left) != 1 || len(due) != 1 || due[0].ID != catalog.StreamID(again.ID) {
@@ -99,7 +99,7 @@ func testPlanStreams(t *testing.T, open Open) {
 	for range 3 {
 		w.Absorb("a:2 deleted:1 trimmed:2")
 	}
-	_, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: "deleted", Delete: true}, {Name: "trimmed", Below: w.Refs("trimmed")[1].LastPos()}})
+	_, err := w.C.TrimStreams(w.Ctx, []catalog.StreamCut{{Name: "deleted", Delete: true}, {Name: "trimmed", Below: w.Refs("trimmed")[1].LastPos()}})
 	w.OK(err)
 	_, err = w.raise(3, 1, w.Term)
 	w.OK(err)
@@ -111,7 +111,7 @@ func testPlanStreams(t *testing.T, open Open) {
 	}
 	got, err := streambatch.PlanStreams(w.Ctx, w.C, requests)
 	w.OK(err)
-	want, err := streambatch.PlanStreams(w.Ctx, struct{ streambatch.Planner }{w.C}, requests)
+	want, err := streambatch.PlanEach(w.Ctx, w.C, requests)
 	w.OK(err)
 	for i, r := range requests {
 		if !reflect.DeepEqual(got[i], want[i]) {
@@ -137,7 +137,5 @@ func testAuditAll(t *testing.T, open Open) {
 	w.OK(streambatch.AuditAll(w.Ctx, w.C, restored))
 	events, err = w.C.AuditRows(w.Ctx, 0, 0)
 	w.OK(err)
-	if _, keepsTimes := w.C.(streambatch.Catalog); keepsTimes {
-		Equal(t, "the time of a restored event", events[len(events)-1].Time.UnixNano(), restored[0].Time.UnixNano())
-	}
+	Equal(t, "the time of a restored event", events[len(events)-1].Time.UnixNano(), restored[0].Time.UnixNano())
 }

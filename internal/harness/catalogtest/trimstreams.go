@@ -15,9 +15,9 @@ func testTrimStreams(t *testing.T, open Open) {
 	w.OK(err)
 	trimmed, deleted := all[1], catalog.DeleteStream(all[0])
 	trimmed.LiveFrom = trimmed.Last
-	got, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: trimmed.Name, Below: trimmed.Last}, {Name: deleted.Name, Delete: true}})
+	got, err := w.C.TrimStreams(w.Ctx, []catalog.StreamCut{{Name: trimmed.Name, Below: trimmed.Last}, {Name: deleted.Name, Delete: true}})
 	w.OK(err)
-	_, err = catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: trimmed.Name, Below: segment.Pos{Epoch: 1, Seq: 1}}})
+	_, err = w.C.TrimStreams(w.Ctx, []catalog.StreamCut{{Name: trimmed.Name, Below: segment.Pos{Epoch: 1, Seq: 1}}})
 	w.OK(err)
 	for i, want := range []catalog.Stream{trimmed, deleted} {
 		stored, err := w.C.Stream(w.Ctx, want.Name)
@@ -27,9 +27,9 @@ func testTrimStreams(t *testing.T, open Open) {
 		_, scheduled := w.Marker(catalog.DutyTeardown, catalog.StreamID(want.ID))
 		Equal(t, "teardown scheduled", scheduled, true)
 	}
-	_, err = catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: "missing", Delete: true}})
+	_, err = w.C.TrimStreams(w.Ctx, []catalog.StreamCut{{Name: "missing", Delete: true}})
 	w.Is(err, catalog.ErrNotFound, "")
-	_, err = catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{{Name: trimmed.Name, Below: trimmed.Last.Next().Next()}})
+	_, err = w.C.TrimStreams(w.Ctx, []catalog.StreamCut{{Name: trimmed.Name, Below: trimmed.Last.Next().Next()}})
 	w.Is(err, catalog.ErrBeyondTip, "")
 }
 
@@ -42,7 +42,7 @@ func testTrimStreamsWaitsForConsumers(t *testing.T, open Open) {
 	cut := func(name string, below segment.Seq) catalog.StreamCut {
 		return catalog.StreamCut{Name: name, Below: segment.Pos{Epoch: w.Chain.Epoch, Seq: below}, AckedIn: w.Chain}
 	}
-	_, err = catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{cut("a", 3), cut("b", 5)})
+	_, err = w.C.TrimStreams(w.Ctx, []catalog.StreamCut{cut("a", 3), cut("b", 5)})
 	if errors.Is(err, catalog.ErrInvalid) {
 		return // a catalog without batches refuses every such cut
 	}
@@ -50,7 +50,7 @@ func testTrimStreamsWaitsForConsumers(t *testing.T, open Open) {
 	s, err := w.C.Stream(w.Ctx, "a")
 	w.OK(err)
 	Equal(t, "live_from after a refused batch", s.LiveFrom, segment.Pos{})
-	got, err := catalog.TrimStreams(w.Ctx, w.C, []catalog.StreamCut{cut("a", 3), cut("b", 4)})
+	got, err := w.C.TrimStreams(w.Ctx, []catalog.StreamCut{cut("a", 3), cut("b", 4)})
 	w.OK(err)
 	Equal(t, "live_from", got[1].LiveFrom.Seq, 4)
 }

@@ -2,9 +2,11 @@ package catalogtest
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -297,3 +299,93 @@ func (w *Twin) Debts(ctx context.Context) (catalog.Debts, error) {
 func (w *Twin) RefsByKey(ctx context.Context, after *catalog.Ref, limit int) ([]catalog.LiveRef, error) {
 	return call(w, "RefsByKey", func(cat catalog.Catalog) ([]catalog.LiveRef, error) { return cat.RefsByKey(ctx, after, limit) })
 }
+
+func (w *Twin) FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error) {
+	return call(w, "FindStreams", func(cat catalog.Catalog) ([]catalog.Stream, error) { return cat.FindStreams(ctx, names) })
+}
+
+func (w *Twin) LiveStreams(ctx context.Context, prefix, after string, limit int) ([]catalog.Stream, error) {
+	return call(w, "LiveStreams", func(cat catalog.Catalog) ([]catalog.Stream, error) { return cat.LiveStreams(ctx, prefix, after, limit) })
+}
+
+func (w *Twin) PlanStreams(ctx context.Context, requests []catalog.PlanRequest) ([]catalog.Plan, error) {
+	return call(w, "PlanStreams", func(cat catalog.Catalog) ([]catalog.Plan, error) { return cat.PlanStreams(ctx, requests) })
+}
+
+func (w *Twin) WalkStreams(ctx context.Context, ids []int64, limit int) (map[int64]catalog.WalkPage, error) {
+	return call(w, "WalkStreams", func(cat catalog.Catalog) (map[int64]catalog.WalkPage, error) { return cat.WalkStreams(ctx, ids, limit) })
+}
+
+func (w *Twin) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef) error {
+	return do(w, "ResolveTeardowns", func(cat catalog.Catalog) error { return cat.ResolveTeardowns(ctx, markers) })
+}
+
+func (w *Twin) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
+	return call(w, "GetStates", func(cat catalog.Catalog) (map[string]catalog.StateRecord, error) { return cat.GetStates(ctx, keys) })
+}
+
+func (w *Twin) NamedStates(ctx context.Context, prefix string, names []string) ([]catalog.StateRecord, error) {
+	return call(w, "NamedStates", func(cat catalog.Catalog) ([]catalog.StateRecord, error) { return cat.NamedStates(ctx, prefix, names) })
+}
+
+func (w *Twin) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
+	return call(w, "TrimStreams", func(cat catalog.Catalog) ([]catalog.Stream, error) { return cat.TrimStreams(ctx, cuts) })
+}
+
+func (w *Twin) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
+	return do(w, "AuditAll", func(cat catalog.Catalog) error { return cat.AuditAll(ctx, events) })
+}
+
+func (w *Twin) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	return call(w, "GetState", func(cat catalog.Catalog) (catalog.StateRecord, error) { return cat.GetState(ctx, key) })
+}
+
+func (w *Twin) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	return call(w, "ListState", func(cat catalog.Catalog) (catalog.StatePage, error) { return cat.ListState(ctx, prefix, after, limit) })
+}
+
+func (w *Twin) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	return call(w, "UpdateState", func(cat catalog.Catalog) ([]catalog.StateRecord, error) { return cat.UpdateState(ctx, changes...) })
+}
+
+func (w *Twin) SetClosedConsumer(ctx context.Context, c segment.Chain, name string, exists bool) (catalog.ChainRow, error) {
+	return call(w, "SetClosedConsumer", func(cat catalog.Catalog) (catalog.ChainRow, error) {
+		return cat.SetClosedConsumer(ctx, c, name, exists)
+	})
+}
+
+func (w *Twin) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (int, error) {
+	return call(w, "ForgetStreams", func(cat catalog.Catalog) (int, error) { return cat.ForgetStreams(ctx, b) })
+}
+
+func (w *Twin) Load(ctx context.Context, pages iter.Seq[*catalog.LoadPage]) error {
+	return do(w, "Load", func(cat catalog.Catalog) error { return cat.Load(ctx, pages) })
+}
+
+func (w *Twin) LiveBytes(ctx context.Context) (int64, error) {
+	return call(w, "LiveBytes", func(cat catalog.Catalog) (int64, error) { return cat.LiveBytes(ctx) })
+}
+
+func (w *Twin) LiveObjects(ctx context.Context, afterKey string, limit int) ([]catalog.LiveObject, error) {
+	return call(w, "LiveObjects", func(cat catalog.Catalog) ([]catalog.LiveObject, error) { return cat.LiveObjects(ctx, afterKey, limit) })
+}
+
+func (w *Twin) StreamSizes(ctx context.Context, prefix, after string, limit int) ([]catalog.StreamSize, error) {
+	return call(w, "StreamSizes", func(cat catalog.Catalog) ([]catalog.StreamSize, error) {
+		return cat.StreamSizes(ctx, prefix, after, limit)
+	})
+}
+
+func (w *Twin) ObjectSizes(ctx context.Context, prefix, after string, limit int) ([]catalog.ObjectSize, error) {
+	return call(w, "ObjectSizes", func(cat catalog.Catalog) ([]catalog.ObjectSize, error) {
+		return cat.ObjectSizes(ctx, prefix, after, limit)
+	})
+}
+
+// Mirror is always off, because SQLite has none to compare.
+func (*Twin) Mirror(context.Context) (mirrortable.Store, error) { return catalog.NoMirror{}, nil }
+
+func (*Twin) Server() catalog.Server   { return catalog.NoServer{} }
+func (*Twin) Journal() catalog.Journal { return nil }
+func (w *Twin) Pool() catalog.Pool     { return w.first.Pool() }
+func (w *Twin) Newer() error           { return w.first.Newer() }

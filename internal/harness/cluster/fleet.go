@@ -123,7 +123,7 @@ func (r *run) keepStreams() {
 		cursors = append(cursors, catalog.StateChange{Key: fmt.Sprintf("%s%x/harness", statetable.Cursors, name), Value: []byte("{}")})
 	}
 	r.changeCatalog(func(cat catalog.Catalog) error {
-		_, err := catalog.StateOf(cat).UpdateState(r.ctx, cursors...)
+		_, err := cat.UpdateState(r.ctx, cursors...)
 		return err
 	})
 }

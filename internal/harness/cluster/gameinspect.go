@@ -17,7 +17,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier/wal"
@@ -66,7 +65,7 @@ func (s *strandlinePlatform) settlePromotions(o *outcome) {
 		return
 	}
 	failovers := retry(s.run, "list the failovers", func(ctx context.Context) ([]stranded.Failover, error) {
-		return stranded.List(ctx, catalog.StateOf(s.catalog))
+		return stranded.List(ctx, s.catalog)
 	})
 	dismissed := map[string]bool{}
 	for _, f := range failovers {

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/reap"
 	"github.com/strandline/strandline/segment"
 )
@@ -276,7 +277,7 @@ func TestATeardownWalkMidKill(t *testing.T) {
 	f := &audittest.Faults{Pick: audittest.Cut(2, isCall("RetireRefs"))}
 	f.Start()
 	classes := w.classesOn(f)
-	walked := reap.NewWalker(oneAPage{f.Catalog(w.Tier)}, classes).RunOnce(t.Context(), w.Take(catalog.DutyTeardown))
+	walked := reap.NewWalker(memory.Unbatched(oneAPage{f.Catalog(w.Tier)}), classes).RunOnce(t.Context(), w.Take(catalog.DutyTeardown))
 	f.Heal()
 
 	_, left := w.refsIn()

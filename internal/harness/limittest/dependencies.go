@@ -30,7 +30,7 @@ func (c *Case) Catalog(inner catalog.Catalog) catalog.Catalog {
 		}
 		return do(ctx)
 	})
-	return &measuredCatalog{verbs.Forward(stalling), c.Delays.Catalog}
+	return &measuredCatalog{Catalog: stalling, delay: c.Delays.Catalog}
 }
 
 // EmptyCatalog is Catalog for a new deployment in memory.
@@ -44,9 +44,14 @@ func (c *Case) EmptyCatalog(t *testing.T) catalog.Catalog {
 }
 
 type measuredCatalog struct {
-	*verbs.Forwarder
+	catalog.Catalog
+	catalog.NoServer
 	delay time.Duration
 }
+
+func (m *measuredCatalog) Server() catalog.Server { return m }
+
+func (*measuredCatalog) Remote() bool { return true }
 
 func (m *measuredCatalog) Delay() time.Duration { return m.delay }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -15,7 +14,6 @@ const schemaVersion = 4
 
 // Now is the clock that all verbs judge by.
 func (c *Catalog) Now(ctx context.Context) (time.Time, error) {
-	unwrap.Offer(ctx, c)
 	if err := ctx.Err(); err != nil {
 		return time.Time{}, typed("Now", err)
 	}
@@ -167,3 +165,12 @@ func (t *tx) addEvent(e catalog.AuditRow) {
 	t.audit.set(e.Seq, e)
 	t.expireEvents()
 }
+
+// Server implements catalog.Catalog.
+func (*Catalog) Server() catalog.Server { return catalog.NoServer{} }
+
+// Pool is empty, because there are no connections.
+func (*Catalog) Pool() catalog.Pool { return catalog.Pool{} }
+
+// Newer is nil, because there is no schema.
+func (*Catalog) Newer() error { return nil }

@@ -4,11 +4,10 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
-// ForgetStreams implements forgotten.Store.
-func (c *Catalog) ForgetStreams(ctx context.Context, b forgotten.Batch) (removed int, err error) {
+// ForgetStreams implements catalog.Forgetter.
+func (c *Catalog) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed int, err error) {
 	err = c.write(ctx, "ForgetStreams", func(t *tx) error {
 		for i := range b.Streams {
 			s := &b.Streams[i]

@@ -31,18 +31,18 @@ func (m mirrorStore) Known() mirrortable.Mode {
 }
 
 func (m mirrorStore) Append(ctx context.Context, pieces []mirrortable.Piece) (map[segment.Chain]mirrortable.Outcome, error) {
-	if err := mirrortable.Validate(pieces); err != nil {
+	if err := catalog.ValidatePieces(pieces); err != nil {
 		return nil, err
 	}
 	outcomes := make(map[segment.Chain]mirrortable.Outcome)
 	err := m.c.write(ctx, "AppendMirror", func(t *tx) error {
 		if !t.mirroring {
-			return mirrortable.ErrOff
+			return catalog.ErrMirrorOff
 		}
 		for _, p := range pieces {
 			gate, _ := t.gate.get(p.Chain)
 			if key, ok := t.mirrorKey.get(p.Key); gate.Term == p.Term && (!ok || key.Revoked || !key.Retired.IsZero()) && !t.skip[mirrortable.GuardRetiredKey] {
-				return mirrortable.ErrKeyRetired
+				return catalog.ErrMirrorKeyRetired
 			}
 			outcomes[p.Chain] = t.addPiece(p)
 		}
@@ -136,8 +136,8 @@ func (m mirrorStore) Extents(ctx context.Context, c segment.Chain) (extents []mi
 }
 
 func (m mirrorStore) AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error {
-	_, err := m.c.changeClosed(ctx, mirrortable.AckVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
-		return mirrortable.MoveCursor(row, term, k)
+	_, err := m.c.changeClosed(ctx, catalog.AckMirroredVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+		return catalog.MoveMirroredCursor(row, term, k)
 	})
 	return err
 }
@@ -169,11 +169,11 @@ func (m mirrorStore) RegisterKey(ctx context.Context, id mirrortable.KeyID) erro
 	return m.c.write(ctx, "RegisterMirrorKey", func(t *tx) error {
 		switch key, exists := t.mirrorKey.get(id); {
 		case !t.mirroring:
-			return mirrortable.ErrOff
+			return catalog.ErrMirrorOff
 		case !exists:
 			t.mirrorKey.set(id, mirrortable.Key{ID: id, Created: t.now})
 		case key.Revoked || !key.Retired.IsZero():
-			return mirrortable.ErrKeyRetired
+			return catalog.ErrMirrorKeyRetired
 		}
 		return nil
 	})

@@ -73,13 +73,13 @@ func (t *tx) mirrorAbsorbed(a *catalog.Absorb, term segment.Term) error {
 		return nil
 	}
 	if !a.Void {
-		if err := mirrortable.CheckAbsorb(slot, t.extents(slot.Chain)); err != nil && !t.skip[mirrortable.GuardMirroredRows] {
+		if err := catalog.CheckMirroredAbsorb(slot, t.extents(slot.Chain)); err != nil && !t.skip[mirrortable.GuardMirroredRows] {
 			return err
 		}
-		t.gate.set(slot.Chain, mirrortable.GateAfter(slot, term, t.draining))
+		t.gate.set(slot.Chain, catalog.GateAfter(slot, term, t.draining))
 	}
 	t.dropPieces(slot.Chain, func(p *pieceRow) bool {
-		return mirrortable.Replaces(slot, &p.Segment) || a.Void || t.skip[mirrortable.GuardLaterPieces]
+		return catalog.ReplacesPieces(slot, &p.Segment) || a.Void || t.skip[mirrortable.GuardLaterPieces]
 	})
 	return nil
 }

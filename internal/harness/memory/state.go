@@ -8,8 +8,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
-var _ catalog.StateStore = (*Catalog)(nil)
-
 // GetState implements catalog.StateStore.
 func (c *Catalog) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	page, err := c.stateRange(ctx, "GetState", key, key, 1)
@@ -65,3 +63,6 @@ func (c *Catalog) UpdateState(ctx context.Context, changes ...catalog.StateChang
 	}
 	return out, nil
 }
+
+// Journal implements catalog.StateStore. Only a wrapper has one.
+func (*Catalog) Journal() catalog.Journal { return nil }

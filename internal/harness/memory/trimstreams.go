@@ -7,7 +7,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/column"
 )
 
-// TrimStreams implements catalog.TrimStreams in one transaction.
+// TrimStreams implements catalog.Catalog in one transaction.
 func (c *Catalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
 	err = c.write(ctx, "TrimStreams", func(t *tx) error {
 		if err := catalog.CheckCutConsumers(cuts, t.row); err != nil && !t.skip[Consumer] {

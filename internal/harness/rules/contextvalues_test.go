@@ -18,7 +18,6 @@ var contextValues = map[string]string{
 	"internal/base/stall watchKey{}": "only observes: it records when work last made progress",
 	"internal/base/wakeup taskKey{}": "crosses the released catalog and store interfaces, to name a goroutine; only the simulator sets it",
 
-	"internal/base/unwrap requestKey{}":         "crosses wrappers of the released catalog.Catalog, to find the driver",
 	"internal/recovery/journal batchKey{}":      "crosses the released catalog.Catalog, to collect changes for one journal record",
 	"internal/catalog/standby unconfirmedKey{}": "crosses the released catalog.Catalog, to read without the standby",
 	"internal/recovery/witness readingKey{}":    "crosses the released catalog.Catalog, to name the chain that is read",

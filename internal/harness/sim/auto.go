@@ -9,8 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
-	"github.com/strandline/strandline/internal/catalog/verbs"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -40,22 +38,9 @@ func (p *process) automatic() bool {
 	return cfg.auto && p.name[0] == 'w' && (p.name != "w3" || cfg.Seed%4 != 0 || cfg.brokers)
 }
 
-// statefulCatalog is a catalog with its state store and mirror, for wrappers that override any of them.
-type statefulCatalog struct {
-	catalog.Catalog
-	catalog.StateStore
-	mirrored catalog.Catalog
-}
-
-func (c statefulCatalog) Mirror(ctx context.Context) (mirrortable.Store, error) {
-	return mirrortable.Of(ctx, c.mirrored)
-}
-
-func stateful(c catalog.Catalog) statefulCatalog { return statefulCatalog{c, catalog.StateOf(c), c} }
-
 // assignmentChecker sees an automatic writer's catalog calls as they are applied.
 type assignmentChecker struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	p        *process
 	reads    int // counted at most about once per heartbeat
 	readAt   time.Time
@@ -76,7 +61,7 @@ func (p *process) checkAssignment(c catalog.Catalog) catalog.Catalog {
 	if !p.automatic() {
 		return c
 	}
-	return &assignmentChecker{Forwarder: verbs.Forward(c), p: p, members: map[string]sighting{}}
+	return &assignmentChecker{Catalog: c, p: p, members: map[string]sighting{}}
 }
 
 func (c *assignmentChecker) silent(id string) bool {
@@ -86,7 +71,7 @@ func (c *assignmentChecker) silent(id string) bool {
 }
 
 func (c *assignmentChecker) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.Forwarder.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	if !strings.HasPrefix(assign.MemberPrefix, prefix) {
 		return page, err
 	}
@@ -108,14 +93,14 @@ func (c *assignmentChecker) UpdateState(ctx context.Context, changes ...catalog.
 		return c.applyHeartbeat(ctx, changes[0])
 	}
 	if len(changes) != 1 || changes[0].Delete || !strings.HasPrefix(changes[0].Key, assign.ClaimPrefix) {
-		return c.Forwarder.UpdateState(ctx, changes...)
+		return c.Catalog.UpdateState(ctx, changes...)
 	}
 	before, _ := c.GetState(ctx, changes[0].Key) // zero if there is none
 	k, old := c.p.sim.check, assign.ClaimOf(before)
 	if old.Local && assign.ClaimOf(catalog.StateRecord{Value: changes[0].Value}).Local {
 		k.carriedClaims[before.Key] = append(k.carriedClaims[before.Key], old)
 	}
-	stored, err := c.Forwarder.UpdateState(ctx, changes...)
+	stored, err := c.Catalog.UpdateState(ctx, changes...)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +135,7 @@ func (c *assignmentChecker) updatesOwnTerm(row catalog.ChainRow, claim assign.Cl
 }
 
 func (c *assignmentChecker) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
-	row, err := c.Forwarder.AcquireChain(ctx, a)
+	row, err := c.Catalog.AcquireChain(ctx, a)
 	if err == nil {
 		c.acquired = append(c.acquired, row)
 	}

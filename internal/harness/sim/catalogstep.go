@@ -3,35 +3,69 @@ package sim
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/catalog/verbs"
-	"github.com/strandline/strandline/internal/streams/forgotten"
+	"github.com/strandline/strandline/internal/harness/memory"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
 
-// newCatalog is c with every verb of the process a step. Close ends nothing: the catalog is
-// everybody's.
+// newCatalog is c with every verb of the process a step. So is each item of a batch.
+// Close ends nothing: the catalog is everybody's.
 func newCatalog(p *process, c catalog.Catalog) catalog.Catalog {
-	steps := verbs.Around(c, p.verb)
-	return forgettingCatalog{statefulCatalog{stepCatalog{steps}, catalog.StateOf(steps), steps}, steps.(forgotten.Store)}
+	return stepCatalog{memory.Unbatched(verbs.Around(c, p.verb)), p}
 }
 
-// withState gives a wrapper the state store of the catalog it wraps, unless it has its own.
-func withState(wrapper, inner catalog.Catalog) catalog.Catalog {
-	if _, ok := wrapper.(catalog.StateStore); ok {
-		return wrapper
-	}
-	return statefulCatalog{wrapper, catalog.StateOf(inner), inner}
+type stepCatalog struct {
+	catalog.Catalog
+	p *process
 }
-
-type stepCatalog struct{ catalog.Catalog }
 
 // Close implements catalog.Catalog.
 func (stepCatalog) Close() error { return nil }
+
+// TrimStreams makes each trim a step of its own, unless they must check consumers, must spare later rows or are of partitions.
+func (c stepCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
+	needsBatch := func(cut catalog.StreamCut) bool {
+		return cut.AckedIn != segment.Chain{} || cut.Through != segment.Pos{} || topic.DefaultPrefix.Has(cut.Name)
+	}
+	if slices.ContainsFunc(cuts, needsBatch) {
+		return c.Catalog.TrimStreams(ctx, cuts)
+	}
+	out := make([]catalog.Stream, len(cuts))
+	for i, cut := range cuts {
+		var err error
+		if cut.Delete {
+			out[i], err = c.DeleteStream(ctx, cut.Name)
+		} else {
+			out[i], err = c.TrimStream(ctx, cut.Name, cut.Below)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("stream %q: %w", cut.Name, err)
+		}
+	}
+	return out, nil
+}
+
+func (c stepCatalog) Server() catalog.Server { return stepServer{c.Catalog.Server(), c.p} }
+
+type stepServer struct {
+	catalog.Server
+	p *process
+}
+
+// Timeline is a step, because it is a request that can fail, or arrive after a promotion.
+func (s stepServer) Timeline(ctx context.Context) (string, error) {
+	if err := s.p.verb(ctx, verbs.Verb{Name: "Timeline"}, func(context.Context) error { return nil }); err != nil {
+		return "", err
+	}
+	return s.Server.Timeline(ctx)
+}
 
 // verb makes one verb.
 func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 )
 
@@ -12,7 +11,7 @@ const heartbeatLost = "acknowledged heartbeat lost"
 
 // heartbeatWatcher sees an automatic writer's catalog calls as the writer does, after the faults.
 type heartbeatWatcher struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	p *process
 }
 
@@ -20,11 +19,11 @@ func (p *process) watchHeartbeats(c catalog.Catalog) catalog.Catalog {
 	if !p.automatic() {
 		return c
 	}
-	return heartbeatWatcher{verbs.Forward(c), p}
+	return heartbeatWatcher{c, p}
 }
 
 func (c heartbeatWatcher) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	stored, err := c.Forwarder.UpdateState(ctx, changes...)
+	stored, err := c.Catalog.UpdateState(ctx, changes...)
 	if err == nil && len(changes) == 1 && isHeartbeat(changes[0]) {
 		c.p.heartbeat.Store(&stored[0])
 	}
@@ -35,7 +34,7 @@ func (c heartbeatWatcher) UpdateState(ctx context.Context, changes ...catalog.St
 func (c *assignmentChecker) applyHeartbeat(ctx context.Context, change catalog.StateChange) ([]catalog.StateRecord, error) {
 	s, acknowledged := c.p.sim, c.p.heartbeat.Load()
 	before, _ := s.cat.GetState(ctx, change.Key) // zero if there is none
-	stored, err := c.Forwarder.UpdateState(ctx, change)
+	stored, err := c.Catalog.UpdateState(ctx, change)
 	lost := acknowledged != nil && before.Key == acknowledged.Key && before.Version < acknowledged.Version
 	if err != nil || !lost {
 		return stored, err

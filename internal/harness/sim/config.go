@@ -189,14 +189,14 @@ func (h *Hooks) catalog(name string, c catalog.Catalog) catalog.Catalog {
 	if h.Catalog == nil {
 		return c
 	}
-	return withState(h.Catalog(name, c), c)
+	return h.Catalog(name, c)
 }
 
 func (h *Hooks) above(name string, c catalog.Catalog) catalog.Catalog {
 	if h.Above == nil {
 		return c
 	}
-	return withState(h.Above(name, c), c)
+	return h.Above(name, c)
 }
 
 func (h *Hooks) writer(w broker.Writer) broker.Writer {

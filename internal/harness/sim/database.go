@@ -5,10 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
@@ -18,6 +16,7 @@ import (
 // session, and a promotion also changes its timeline.
 type database struct {
 	*memory.Catalog
+	catalog.NoServer
 	timeline atomic.Int64
 	hooks    *Hooks
 	// standby is what a disconnected standby has, and nil while it is connected. Until it returns,
@@ -31,11 +30,7 @@ type database struct {
 	reopened atomic.Bool
 }
 
-// Now lets the product find Timeline through its wrappers.
-func (d *database) Now(ctx context.Context) (time.Time, error) {
-	unwrap.Offer(ctx, d)
-	return d.Catalog.Now(ctx)
-}
+func (d *database) Server() catalog.Server { return d }
 
 // Timeline returns the system identifier and the timeline. It fails if ctx is bound to an earlier session.
 func (d *database) Timeline(ctx context.Context) (string, error) {

@@ -9,9 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
-	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier"
@@ -47,23 +45,6 @@ func (s *Sim) isIdle(stream string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Now().Before(s.idleUntil[stream])
-}
-
-// forgettingCatalog is a process's catalog.
-type forgettingCatalog struct {
-	statefulCatalog
-	forgotten.Store
-}
-
-// TrimStreams makes each trim a step of its own, unless they must check consumers, must spare later rows or are of partitions.
-func (c forgettingCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
-	needsBatch := func(cut catalog.StreamCut) bool {
-		return cut.AckedIn != segment.Chain{} || cut.Through != segment.Pos{} || topic.DefaultPrefix.Has(cut.Name)
-	}
-	if slices.ContainsFunc(cuts, needsBatch) {
-		return catalog.TrimStreams(ctx, c.mirrored, cuts)
-	}
-	return catalog.TrimStreams(ctx, c.statefulCatalog, cuts)
 }
 
 func (k *checker) noteStreams(v memory.View) {
@@ -190,21 +171,21 @@ func (k *checker) forgottenEnd(name string) (end segment.Pos) {
 
 // forgetPlants forget a stream too early, or leave nothing in its place.
 func forgetPlants() []Plant {
-	above := func(name string, rule Rule, actions func(*script), wrap func(*verbs.Forwarder) catalog.Catalog) Plant {
+	above := func(name string, rule Rule, actions func(*script), wrap func(catalog.Catalog) catalog.Catalog) Plant {
 		return Plant{Name: "forget: " + name, Rules: []Rule{rule}, tune: forgetting(actions), plant: func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(c) }
 		}}
 	}
-	noHorizon := func(c *verbs.Forwarder) catalog.Catalog { return dropsState{c, forgotten.UnerasedKey} }
+	noHorizon := func(c catalog.Catalog) catalog.Catalog { return dropsState{c, forgotten.UnerasedKey} }
 	return []Plant{
-		above("while a slot holds its rows", ruleForget, forgetAndRecreate, func(c *verbs.Forwarder) catalog.Catalog { return forgetsEarly{c} }),
+		above("while a slot holds its rows", ruleForget, forgetAndRecreate, func(c catalog.Catalog) catalog.Catalog { return forgetsEarly{c} }),
 		{Name: "forget: too early, in random runs", Rules: []Rule{ruleForget}, tune: func(cfg *Config) { *cfg = cfg.WithForgetting() }, plant: func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return forgetsEarly{verbs.Forward(c)} }
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return forgetsEarly{c} }
 		}},
 		above("no horizon for reads", ruleForget, forgetAndRecreate, noHorizon),
-		above("no record for salvage", ruleSalvage, forgetAfterFailover, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, ".DeletionOf"} }),
-		above("no horizon for salvage", ruleSalvage, forgetAfterDismissal, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, ".deletedSince"} }),
-		above("only the horizon for salvage", "I1", lateRows{before: replace, after: finishPurges}.play, func(c *verbs.Forwarder) catalog.Catalog {
+		above("no record for salvage", ruleSalvage, forgetAfterFailover, func(c catalog.Catalog) catalog.Catalog { return hidesState{c, ".DeletionOf"} }),
+		above("no horizon for salvage", ruleSalvage, forgetAfterDismissal, func(c catalog.Catalog) catalog.Catalog { return hidesState{c, ".deletedSince"} }),
+		above("only the horizon for salvage", "I1", lateRows{before: replace, after: finishPurges}.play, func(c catalog.Catalog) catalog.Catalog {
 			return hidesState{c, ".OutstandingDisks"}
 		}),
 	}
@@ -219,18 +200,18 @@ func forgetting(actions func(*script)) func(*Config) {
 }
 
 // forgetsEarly tells the auditor that all slots are deleted.
-type forgetsEarly struct{ *verbs.Forwarder }
+type forgetsEarly struct{ catalog.Catalog }
 
 func (c forgetsEarly) Slots(ctx context.Context, chain segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error) {
 	if calledFrom(".firstStored") {
 		return nil, nil
 	}
-	return c.Forwarder.Slots(ctx, chain, from, limit)
+	return c.Catalog.Slots(ctx, chain, from, limit)
 }
 
 // hidesState shows one function an empty state table.
 type hidesState struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	from string
 }
 
@@ -242,18 +223,18 @@ func (c hidesState) key(key string) string {
 }
 
 func (c hidesState) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	return c.Forwarder.GetState(ctx, c.key(key))
+	return c.Catalog.GetState(ctx, c.key(key))
 }
 
 func (c hidesState) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
 	if calledFrom(c.from) {
 		keys = nil
 	}
-	return c.Forwarder.GetStates(ctx, keys)
+	return c.Catalog.GetStates(ctx, keys)
 }
 
 func (c hidesState) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	return c.Forwarder.ListState(ctx, c.key(prefix), after, limit)
+	return c.Catalog.ListState(ctx, c.key(prefix), after, limit)
 }
 
 // removeAndForget deletes the stream, and runs auditors until it is forgotten.
@@ -346,10 +327,10 @@ func forgetAfterFailover(s *script) {
 func forgetAfterDismissal(s *script) {
 	s.crash(s.strandRows())
 	p := s.spawn("op1")
-	failovers, err := stranded.List(p.ctx, catalog.StateOf(p.catalog))
+	failovers, err := stranded.List(p.ctx, p.catalog)
 	s.must(err)
 	for _, f := range failovers {
-		s.must(stranded.Resolve(p.ctx, catalog.StateOf(p.catalog), f.Chain(), f.Writer))
+		s.must(stranded.Resolve(p.ctx, p.catalog, f.Chain(), f.Writer))
 	}
 	s.removeAndForget(true)
 }

@@ -80,12 +80,12 @@ func (c *Config) layout() acklevel.Layout {
 // mirrorAfterRebuild checks that the rebuild has enabled mirroring. The operator does so instead if the
 // report advises it after a fault, or if the minimum shared leaves it off.
 func (s *Sim) mirrorAfterRebuild(report *rebuild.Report) error {
-	if err := s.watchMirror(); !errors.Is(err, mirrortable.ErrOff) {
+	if err := s.watchMirror(); !errors.Is(err, catalog.ErrMirrorOff) {
 		return err
 	}
 	advised := slices.ContainsFunc(report.Notes, func(note string) bool { return strings.Contains(note, "strandline upgrade") })
 	if !advised && s.cfg.load.minAck != acklevel.Shared {
-		return mirrortable.ErrOff
+		return catalog.ErrMirrorOff
 	}
 	return s.check.mirror.table.Enable(context.Background())
 }
@@ -110,7 +110,7 @@ func (s *Sim) watchMirror() error {
 		return err
 	}
 	if !status.Enabled {
-		return mirrortable.ErrOff
+		return catalog.ErrMirrorOff
 	}
 	return nil
 }

@@ -12,33 +12,34 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 // autoPlants each disable one guard of automatic assignment.
 func autoPlants() []Plant {
-	plant := func(name string, rule Rule, tune func(*Config), wrap func(statefulCatalog) catalog.Catalog) Plant {
+	plant := func(name string, rule Rule, tune func(*Config), wrap func(catalog.Catalog) catalog.Catalog) Plant {
 		return Plant{Name: "auto: " + name, Rules: []Rule{rule}, plant: func(cfg *Config) {
 			cfg.Hooks.Above = func(role string, c catalog.Catalog) catalog.Catalog {
 				if role[0] != 'w' {
 					return c
 				}
-				return wrap(stateful(c))
+				return memory.Unbatched(wrap(c))
 			}
 		}}.in(tune)
 	}
 	return []Plant{
-		plant("local rows are not recorded", ruleStranded, incident(failedDrain).tune, func(c statefulCatalog) catalog.Catalog { return omitsLocal{c} }),
+		plant("local rows are not recorded", ruleStranded, incident(failedDrain).tune, func(c catalog.Catalog) catalog.Catalog { return omitsLocal{c} }),
 		plant("local rows are accepted after a takeover", ruleStranded, incident(ownerWakesDuringTakeover).tune, ignoresTakeover),
-		plant("a claim ignores the version", ruleStranded, incident(ownerWakesDuringTakeover).tune, func(c statefulCatalog) catalog.Catalog { return claimsBlindly{c} }),
-		plant("a failed drain counts as clean", ruleStranded, incident(failedDrain).tune, func(c statefulCatalog) catalog.Catalog { return releasesAlways{c} }),
-		plant("heartbeats are ignored", ruleRobbed, incident(catalogOutage).tune, func(c statefulCatalog) catalog.Catalog { return &ignoresHeartbeats{statefulCatalog: c} }),
-		plant("an outage counts as silence", ruleRobbed, incident(catalogOutage).tune, func(c statefulCatalog) catalog.Catalog { return &ignoresOutage{statefulCatalog: c} }),
-		plant("a cloned disk counts as a restart", ruleEarlyMove, scenario(clonedDisk, 1, 1), func(c statefulCatalog) catalog.Catalog { return forgetsOwner{c} }),
-		plant("a flapping member counts as stable", ruleEarlyMove, scenario(flappingMember, 1, 2), func(c statefulCatalog) catalog.Catalog { return alwaysStable{c} }),
-		plant("leases end by the catalog's clock", ruleEarlyMove, scenario(catalogClockStep, 2, 1), func(c statefulCatalog) catalog.Catalog { return &trustsCatalogClock{statefulCatalog: c} }),
-		plant("a thawed owner trusts its lease", ruleStaleOwner, scenario(thawedOwner, 2, 1), func(c statefulCatalog) catalog.Catalog { return skipsConfirmation{c} }),
+		plant("a claim ignores the version", ruleStranded, incident(ownerWakesDuringTakeover).tune, func(c catalog.Catalog) catalog.Catalog { return claimsBlindly{c} }),
+		plant("a failed drain counts as clean", ruleStranded, incident(failedDrain).tune, func(c catalog.Catalog) catalog.Catalog { return releasesAlways{c} }),
+		plant("heartbeats are ignored", ruleRobbed, incident(catalogOutage).tune, func(c catalog.Catalog) catalog.Catalog { return &ignoresHeartbeats{Catalog: c} }),
+		plant("an outage counts as silence", ruleRobbed, incident(catalogOutage).tune, func(c catalog.Catalog) catalog.Catalog { return &ignoresOutage{Catalog: c} }),
+		plant("a cloned disk counts as a restart", ruleEarlyMove, scenario(clonedDisk, 1, 1), func(c catalog.Catalog) catalog.Catalog { return forgetsOwner{c} }),
+		plant("a flapping member counts as stable", ruleEarlyMove, scenario(flappingMember, 1, 2), func(c catalog.Catalog) catalog.Catalog { return alwaysStable{c} }),
+		plant("leases end by the catalog's clock", ruleEarlyMove, scenario(catalogClockStep, 2, 1), func(c catalog.Catalog) catalog.Catalog { return &trustsCatalogClock{Catalog: c} }),
+		plant("a thawed owner trusts its lease", ruleStaleOwner, scenario(thawedOwner, 2, 1), func(c catalog.Catalog) catalog.Catalog { return skipsConfirmation{c} }),
 		Plant{Name: "auto: a failed bucket probe is ignored", Rules: []Rule{ruleEarlyMove}, plant: func(cfg *Config) {
 			cfg.Hooks.Requests = func(role string, d objstore.Driver) objstore.Driver {
 				if role[0] != 'w' {
@@ -52,7 +53,7 @@ func autoPlants() []Plant {
 				if !strings.HasPrefix(role, "op") {
 					return c
 				}
-				return editsClaims{stateful(c), func(claim *assign.Claim) { claim.Local = false }}
+				return memory.Unbatched(editsClaims{c, func(claim *assign.Claim) { claim.Local = false }})
 			}
 		}}.in(scenario(reshardWithFrozenOwner, 1, 1)),
 	}
@@ -69,52 +70,52 @@ func editClaim(key string, value []byte, edit func(*assign.Claim)) []byte {
 	return value
 }
 
-type omitsLocal struct{ statefulCatalog }
+type omitsLocal struct{ catalog.Catalog }
 
 func (c omitsLocal) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	changes[0].Value = editClaim(changes[0].Key, changes[0].Value, func(c *assign.Claim) { c.Local = false })
-	return c.StateStore.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }
 
 // ignoresTakeover does not see that a taker has claimed the next term.
-func ignoresTakeover(c statefulCatalog) catalog.Catalog {
+func ignoresTakeover(c catalog.Catalog) catalog.Catalog {
 	return editsClaims{c, func(claim *assign.Claim) { claim.Preempts = false }}
 }
 
 // editsClaims changes every claim that is read.
 type editsClaims struct {
-	statefulCatalog
+	catalog.Catalog
 	edit func(*assign.Claim)
 }
 
 func (c editsClaims) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	r, err := c.StateStore.GetState(ctx, key)
+	r, err := c.Catalog.GetState(ctx, key)
 	r.Value = editClaim(key, r.Value, c.edit)
 	return r, err
 }
 
 func (c editsClaims) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	for i, r := range page.Records {
 		page.Records[i].Value = editClaim(r.Key, r.Value, c.edit)
 	}
 	return page, err
 }
 
-type claimsBlindly struct{ statefulCatalog }
+type claimsBlindly struct{ catalog.Catalog }
 
 func (c claimsBlindly) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	if strings.HasPrefix(changes[0].Key, assign.ClaimPrefix) {
 		changes[0].Expect = catalog.AnyVersion
 	}
-	return c.StateStore.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }
 
 // releasesAlways treats the shards of a draining member as released.
-type releasesAlways struct{ statefulCatalog }
+type releasesAlways struct{ catalog.Catalog }
 
 func (c releasesAlways) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	for i, r := range page.Records {
 		page.Records[i].Value = editClaim(r.Key, r.Value, func(claim *assign.Claim) {
 			if slices.ContainsFunc(page.Records, func(r catalog.StateRecord) bool {
@@ -130,7 +131,7 @@ func (c releasesAlways) ListState(ctx context.Context, prefix, after string, lim
 
 // ignoresHeartbeats sees no change in the records of other members.
 type ignoresHeartbeats struct {
-	statefulCatalog
+	catalog.Catalog
 	self string
 }
 
@@ -138,11 +139,11 @@ func (c *ignoresHeartbeats) UpdateState(ctx context.Context, changes ...catalog.
 	if isHeartbeat(changes[0]) {
 		c.self = changes[0].Key
 	}
-	return c.StateStore.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }
 
 func (c *ignoresHeartbeats) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	for i, r := range page.Records {
 		if strings.HasPrefix(r.Key, assign.MemberPrefix) && r.Key != c.self {
 			page.Records[i].Version = 1
@@ -157,7 +158,7 @@ func isHeartbeat(c catalog.StateChange) bool {
 
 // ignoresOutage keeps planning on the last view while the catalog is unreachable.
 type ignoresOutage struct {
-	statefulCatalog
+	catalog.Catalog
 	mu     sync.Mutex
 	chains []catalog.ChainRow
 	page   catalog.StatePage
@@ -166,10 +167,10 @@ type ignoresOutage struct {
 
 func (c *ignoresOutage) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	if !isHeartbeat(changes[0]) {
-		return c.StateStore.UpdateState(ctx, changes...)
+		return c.Catalog.UpdateState(ctx, changes...)
 	}
 	c.self, changes[0].Expect = changes[0].Key, catalog.AnyVersion
-	stored, err := c.StateStore.UpdateState(ctx, changes...)
+	stored, err := c.Catalog.UpdateState(ctx, changes...)
 	if err != nil {
 		stored = []catalog.StateRecord{{Key: c.self}}
 	}
@@ -187,7 +188,7 @@ func (c *ignoresOutage) Chains(ctx context.Context) ([]catalog.ChainRow, error) 
 }
 
 func (c *ignoresOutage) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	if !strings.HasPrefix(assign.MemberPrefix, prefix) {
 		return page, err
 	}
@@ -205,10 +206,10 @@ func (c *ignoresOutage) ListState(ctx context.Context, prefix, after string, lim
 }
 
 // forgetsOwner does not remember that it saw a silent owner running.
-type forgetsOwner struct{ statefulCatalog }
+type forgetsOwner struct{ catalog.Catalog }
 
 func (c forgetsOwner) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.StateStore.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	for i, r := range page.Records {
 		page.Records[i].Value = editClaim(r.Key, r.Value, func(claim *assign.Claim) {
 			if slices.ContainsFunc(page.Records, func(r catalog.StateRecord) bool {
@@ -222,7 +223,7 @@ func (c forgetsOwner) ListState(ctx context.Context, prefix, after string, limit
 }
 
 // alwaysStable reports itself stable from its first heartbeat.
-type alwaysStable struct{ statefulCatalog }
+type alwaysStable struct{ catalog.Catalog }
 
 func (c alwaysStable) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	var m assign.Member
@@ -230,13 +231,13 @@ func (c alwaysStable) UpdateState(ctx context.Context, changes ...catalog.StateC
 		m.Stable = true
 		changes[0].Value = m.Put().Value
 	}
-	return c.StateStore.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }
 
 // trustsCatalogClock makes each lease look new, so that the planner recomputes its deadline
 // from the catalog's clock in every round.
 type trustsCatalogClock struct {
-	statefulCatalog
+	catalog.Catalog
 	reads atomic.Int64
 }
 
@@ -249,13 +250,13 @@ func (c *trustsCatalogClock) Chains(ctx context.Context) ([]catalog.ChainRow, er
 }
 
 // skipsConfirmation serves a read without asking the catalog whether a later term exists.
-type skipsConfirmation struct{ statefulCatalog }
+type skipsConfirmation struct{ catalog.Catalog }
 
 func (c skipsConfirmation) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	if ctx.Value(thawRead{}) != nil {
 		return catalog.StateRecord{}, catalog.ErrNotFound
 	}
-	return c.StateStore.GetState(ctx, key)
+	return c.Catalog.GetState(ctx, key)
 }
 
 func (c skipsConfirmation) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {

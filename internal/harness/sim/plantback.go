@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -18,13 +17,13 @@ import (
 // letters of the affected processes.
 func rollbackPlants() []Plant {
 	rules := []Rule{ruleRollback}
-	above := func(name, roles string, rules []Rule, wrap func(*verbs.Forwarder) catalog.Catalog) Plant {
+	above := func(name, roles string, rules []Rule, wrap func(catalog.Catalog) catalog.Catalog) Plant {
 		return Plant{Name: name, Rules: rules, plant: func(cfg *Config) {
 			cfg.Hooks.Above = func(name string, c catalog.Catalog) catalog.Catalog {
 				if !strings.Contains(roles, name[:1]) {
 					return c
 				}
-				return wrap(verbs.Forward(c))
+				return wrap(c)
 			}
 		}}
 	}
@@ -38,18 +37,18 @@ func rollbackPlants() []Plant {
 			}
 		}}
 	}
-	skips := func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} }
+	skips := func(c catalog.Catalog) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} }
 	// A pass that is bound to its session would stop before the second read.
-	trustsAcrossSessions := func(c *verbs.Forwarder) catalog.Catalog { return trusting(noSessions{c}) }
+	trustsAcrossSessions := func(c catalog.Catalog) catalog.Catalog { return trusting(noSessions{c}) }
 	deletes := []Rule{"I2", ruleCondemn}
 	return []Plant{
 		above("a term that the witness does not record", "wao", rules, skips).in(restarts(60)),
 		above("a delete that the witness does not record", "wao", deletes, skips).in(scripted(restoreAfterDeletes)),
 		above("a trim that the witness does not record", "o", rules, skips).in(scripted(restoreAfterTrim)),
-		above("a witness published before its commit", "w", rules, func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, nil} }),
-		above("a term not read again after the witness", "w", rules, func(c *verbs.Forwarder) catalog.Catalog { return &trustsCommits{Forwarder: c} }).in(restarts(0)),
+		above("a witness published before its commit", "w", rules, func(c catalog.Catalog) catalog.Catalog { return skipsWitness{c, nil} }),
+		above("a term not read again after the witness", "w", rules, func(c catalog.Catalog) catalog.Catalog { return &trustsCommits{Catalog: c} }).in(restarts(0)),
 		above("a condemn not read again after the witness", "a", deletes, trustsAcrossSessions).in(failover("CondemnKey", 0)),
-		above("a stale catalog without an alarm", "ae", rules, func(c *verbs.Forwarder) catalog.Catalog { return keepsQuiet{c} }).in(scripted(restoreAfterDeletes)),
+		above("a stale catalog without an alarm", "ae", rules, func(c catalog.Catalog) catalog.Catalog { return keepsQuiet{c} }).in(scripted(restoreAfterDeletes)),
 		blind("a reader that ignores the witness", witness.Key).in(scripted(restoreAfterTrim)),
 		blind("a reader that ignores unregistered slots", segment.SegPrefix).in(scripted(forgottenFence)),
 		Plant{Name: "a trim acknowledged without a journal entry", Rules: rules, plant: func(cfg *Config) { cfg.Hooks.NoJournal = true }}.in(scripted(dropAfterTrim)),
@@ -88,7 +87,7 @@ func (d findsNothing) Get(ctx context.Context, key string, r objstore.Range, ifM
 
 // skipsWitness returns result instead of committing a mark.
 type skipsWitness struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	result error
 }
 
@@ -96,20 +95,20 @@ func (c skipsWitness) UpdateState(ctx context.Context, changes ...catalog.StateC
 	if changes[0].Key == witness.StateKey {
 		return make([]catalog.StateRecord, len(changes)), c.result
 	}
-	return c.Forwarder.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }
 
 // trustsCommits assumes that its acquires and condemns are still in the catalog.
 type trustsCommits struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	committed sync.Map // chain rows by chain, and true by condemned key
 }
 
 // trusting disables the second read before a delete, which would also stop a missing condemn.
-func trusting(c catalog.Catalog) catalog.Catalog { return &trustsCommits{Forwarder: verbs.Forward(c)} }
+func trusting(c catalog.Catalog) catalog.Catalog { return &trustsCommits{Catalog: c} }
 
 func (c *trustsCommits) CondemnIntent(ctx context.Context, m catalog.MarkerRef) (catalog.Verdict, catalog.Intent, error) {
-	verdict, intent, err := c.Forwarder.CondemnIntent(ctx, m)
+	verdict, intent, err := c.Catalog.CondemnIntent(ctx, m)
 	if verdict == catalog.Condemned {
 		c.committed.Store(m.ID, true)
 	}
@@ -117,7 +116,7 @@ func (c *trustsCommits) CondemnIntent(ctx context.Context, m catalog.MarkerRef) 
 }
 
 func (c *trustsCommits) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
-	row, err := c.Forwarder.AcquireChain(ctx, a)
+	row, err := c.Catalog.AcquireChain(ctx, a)
 	if err == nil {
 		c.committed.Store(a.Chain, row)
 	}
@@ -125,7 +124,7 @@ func (c *trustsCommits) AcquireChain(ctx context.Context, a catalog.Acquire) (ca
 }
 
 func (c *trustsCommits) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
-	row, err := c.Forwarder.Chain(ctx, chain)
+	row, err := c.Catalog.Chain(ctx, chain)
 	if acquired, ok := c.committed.Load(chain); ok && row.Term < acquired.(catalog.ChainRow).Term {
 		row = acquired.(catalog.ChainRow)
 	}
@@ -133,7 +132,7 @@ func (c *trustsCommits) Chain(ctx context.Context, chain segment.Chain) (catalog
 }
 
 func (c *trustsCommits) CondemnKey(ctx context.Context, m catalog.MarkerRef) error {
-	err := c.Forwarder.CondemnKey(ctx, m)
+	err := c.Catalog.CondemnKey(ctx, m)
 	if err == nil {
 		c.committed.Store(m.ID, true)
 	}
@@ -144,15 +143,15 @@ func (c *trustsCommits) Intent(ctx context.Context, key string) (catalog.Intent,
 	if _, ok := c.committed.LoadAndDelete(key); ok {
 		return catalog.Intent{Key: key, State: catalog.IntentCondemned}, nil
 	}
-	return c.Forwarder.Intent(ctx, key)
+	return c.Catalog.Intent(ctx, key)
 }
 
 // keepsQuiet drops the alarm.
-type keepsQuiet struct{ *verbs.Forwarder }
+type keepsQuiet struct{ catalog.Catalog }
 
 func (c keepsQuiet) Audit(ctx context.Context, kind, subject, detail string) error {
 	if kind == "rolled-back" {
 		return nil
 	}
-	return c.Forwarder.Audit(ctx, kind, subject, detail)
+	return c.Catalog.Audit(ctx, kind, subject, detail)
 }

@@ -24,7 +24,7 @@ func brokerPlants() []Plant {
 			cfg.Hooks.Broker = func(p *broker.Parts, _ *httpapi.Remote) { p.Reader = ignoresForks{p.Reader} }
 		}},
 		{Name: "broker: a cursor forgets its term", Rules: []Rule{ruleCursor}, tune: diskLostWithRows, plant: func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return forgetsCursorTerm{stateful(c)} }
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return forgetsCursorTerm{c} }
 		}},
 	}
 }
@@ -59,7 +59,7 @@ type ignoresForks struct{ broker.Reader }
 func (ignoresForks) Check(context.Context, string, segment.Token) error { return nil }
 
 // forgetsCursorTerm stores a cursor as if the rows before it were published.
-type forgetsCursorTerm struct{ statefulCatalog }
+type forgetsCursorTerm struct{ catalog.Catalog }
 
 func (c forgetsCursorTerm) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	var fields map[string]json.RawMessage
@@ -67,5 +67,5 @@ func (c forgetsCursorTerm) UpdateState(ctx context.Context, changes ...catalog.S
 		delete(fields, "term")
 		changes[0].Value, _ = json.Marshal(fields) // it was just decoded
 	}
-	return c.StateStore.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }

@@ -17,7 +17,7 @@ func catalogPlants() []Plant {
 	above := func(name string, rules []Rule, wrap func(name string, c catalog.Catalog) catalog.Catalog, guards ...memory.Guard) Plant {
 		return Plant{Name: name, Rules: rules, plant: func(cfg *Config) {
 			cfg.skip(guards...)
-			cfg.Hooks.Above = wrap
+			cfg.Hooks.Above = func(name string, c catalog.Catalog) catalog.Catalog { return memory.Unbatched(wrap(name, c)) }
 		}}
 	}
 	return []Plant{
@@ -31,7 +31,7 @@ func catalogPlants() []Plant {
 		above("reap at the first look", []Rule{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksOnce{c} }, memory.Confirmed),
 		above("liveness by first seq", []Rule{"I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksAtFirst{c} }, memory.Named).in(scripted(trimInsidePack)),
 		above("ref retired without its guard", []Rule{"I1"}, func(_ string, c catalog.Catalog) catalog.Catalog { return walksTooFar{c} }, memory.Retire),
-		above("reap without condemn", []Rule{ruleCondemn}, func(_ string, c catalog.Catalog) catalog.Catalog { return trusting(withState(condemnsNothing{c}, c)) }),
+		above("reap without condemn", []Rule{ruleCondemn}, func(_ string, c catalog.Catalog) catalog.Catalog { return trusting(condemnsNothing{c}) }),
 		above("retire before the watchers are armed", []Rule{"I3", "I5"}, func(_ string, c catalog.Catalog) catalog.Catalog { return armsNoWatcher{c} }),
 		above("retention ahead of a consumer", []Rule{ruleRetention}, func(_ string, c catalog.Catalog) catalog.Catalog { return retainsTooLittle{c} }, memory.Consumer).in(scripted(retentionWithIdleConsumer)),
 		above("settle keeps the link to the row before a cut", []Rule{"I7"}, func(_ string, c catalog.Catalog) catalog.Catalog { return linksBeforeCuts{c} }).in(scripted(trimAheadOfFollower)),

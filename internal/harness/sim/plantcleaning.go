@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -31,14 +30,14 @@ func cleaningPlants() []Plant {
 	}
 	misreading := func(from, text, as string) Hooks {
 		return Hooks{Above: func(_ string, c catalog.Catalog) catalog.Catalog {
-			return misreadsState{verbs.Forward(c), from, text, as}
+			return misreadsState{c, from, text, as}
 		}}
 	}
 	const auditor = "(*CompactedList).Load"
 	return []Plant{
 		plant("two keys have one hash", ruleLastValue, Hooks{Key: func(key []byte) []byte { return bytes.ReplaceAll(key, []byte("2"), []byte("3")) }}),
 		plant("an older value is overlooked", ruleTombstone, Hooks{Above: func(_ string, c catalog.Catalog) catalog.Catalog {
-			return hidesFirstRef{verbs.Forward(c)}
+			return hidesFirstRef{c}
 		}}),
 		plant("a rebuild chooses an uncleaned copy", ruleTombstone, Hooks{Requests: func(_ string, d objstore.Driver) objstore.Driver {
 			return hidesCleanedPacks{d}
@@ -61,7 +60,7 @@ func cleaningPlants() []Plant {
 
 // misreadsState replaces a text in the state records that one function reads, or that all do.
 type misreadsState struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	from, text, as string
 }
 
@@ -72,17 +71,17 @@ func (c misreadsState) edit(r *catalog.StateRecord) {
 }
 
 func (c misreadsState) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	r, err := c.Forwarder.GetState(ctx, key)
+	r, err := c.Catalog.GetState(ctx, key)
 	c.edit(&r)
 	return r, err
 }
 
 func (c misreadsState) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
-	return statetable.GetStates(ctx, struct{ catalog.StateStore }{c}, keys)
+	return memory.Unbatched(c).GetStates(ctx, keys)
 }
 
 func (c misreadsState) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.Forwarder.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	for i := range page.Records {
 		c.edit(&page.Records[i])
 	}
@@ -102,10 +101,10 @@ func (d hidesCleanedPacks) List(ctx context.Context, prefix, after, token string
 }
 
 // hidesFirstRef tells the cleaner that a partition's first ref is trimmed.
-type hidesFirstRef struct{ *verbs.Forwarder }
+type hidesFirstRef struct{ catalog.Catalog }
 
 func (c hidesFirstRef) PlanStreams(ctx context.Context, requests []catalog.PlanRequest) ([]catalog.Plan, error) {
-	plans, err := c.Forwarder.PlanStreams(ctx, requests)
+	plans, err := c.Catalog.PlanStreams(ctx, requests)
 	for i := range plans {
 		if p := &plans[i]; len(p.Refs) > 1 && calledFrom("(*shardPass).plan") {
 			p.Refs, p.LiveFrom = p.Refs[1:], p.Refs[1].FirstPos()

@@ -31,7 +31,7 @@ func deletePlants() []Plant {
 			plant: writer(func(w broker.Writer) broker.Writer { return pausesNothing{w} }),
 		},
 		{Name: "delete: an unreachable holder is ignored", Rules: missed, tune: deletesOfLocalRows((*Sim).crashOwner), plant: func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return hidesHolder{stateful(c)} }
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return hidesHolder{c} }
 		}},
 		{Name: "salvage: the owner does not check for a delete", Rules: []Rule{ruleSalvage}, tune: scripted(deleteDuringSalvage), plant: func(cfg *Config) {
 			cfg.Hooks.Writer = func(w broker.Writer) broker.Writer { return dropsCondition{w} }
@@ -84,7 +84,7 @@ func (w pausesNothing) PauseStreams(ctx context.Context, name string, prefix boo
 }
 
 // hidesHolder tells a delete that its shard never had an owner.
-type hidesHolder struct{ statefulCatalog }
+type hidesHolder struct{ catalog.Catalog }
 
 func (c hidesHolder) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
 	row, err := c.Catalog.Chain(ctx, chain)

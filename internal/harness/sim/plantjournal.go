@@ -6,7 +6,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/localtier"
@@ -19,34 +18,34 @@ func journalPlants() []Plant {
 	plant := func(name string, actions func(*script), hooks Hooks) Plant {
 		return Plant{Name: "journal: " + name, Rules: []Rule{ruleRebuild}, tune: scripted(actions), plant: func(cfg *Config) { cfg.Hooks = hooks }}
 	}
-	above := func(wrap func(*verbs.Forwarder) catalog.Catalog) Hooks {
-		return Hooks{Above: func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }}
+	above := func(wrap func(catalog.Catalog) catalog.Catalog) Hooks {
+		return Hooks{Above: func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(c) }}
 	}
 	return []Plant{
-		plant("an entry does not name the one before", losesEntries, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesLinks{c} })),
-		plant("a checkpoint omits purges", dropDuringPurge, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesPurges{c} })),
+		plant("an entry does not name the one before", losesEntries, above(func(c catalog.Catalog) catalog.Catalog { return hidesLinks{c} })),
+		plant("a checkpoint omits purges", dropDuringPurge, above(func(c catalog.Catalog) catalog.Catalog { return hidesPurges{c} })),
 		plant("expired slots are deleted unrecorded", dropAfterExpiry, Hooks{
 			Requests: func(_ string, d objstore.Driver) objstore.Driver { return blindIn{d, "journal.condemnedFooter"} },
 		}),
 	}
 }
 
-type hidesLinks struct{ *verbs.Forwarder }
+type hidesLinks struct{ catalog.Catalog }
 
 func (c hidesLinks) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	if strings.HasPrefix(prefix, statetable.Journal) && calledFrom("(*Journal).writeLinked") {
 		return catalog.StatePage{}, nil
 	}
-	return c.Forwarder.ListState(ctx, prefix, after, limit)
+	return c.Catalog.ListState(ctx, prefix, after, limit)
 }
 
-type hidesPurges struct{ *verbs.Forwarder }
+type hidesPurges struct{ catalog.Catalog }
 
 func (c hidesPurges) MarkersOf(ctx context.Context, d catalog.Duty, after string, limit int) ([]catalog.Marker, error) {
 	if calledFrom("(*entry).addAllPurges") {
 		return nil, nil
 	}
-	return c.Forwarder.MarkersOf(ctx, d, after, limit)
+	return c.Catalog.MarkersOf(ctx, d, after, limit)
 }
 
 // losesEntries loses the record of a trim, first with a later one and then as the newest.

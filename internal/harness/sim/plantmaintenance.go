@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 )
@@ -33,7 +32,7 @@ func maintenancePlants() []Plant {
 		}}
 	}
 	losingEnds := func(cfg *Config, from string) {
-		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return savesNoEnd{verbs.Forward(c), from} }
+		cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return savesNoEnd{c, from} }
 	}
 	return []Plant{
 		plant("records are deleted before their end is saved", ruleNoSkip, func(cfg *Config) { losingEnds(cfg, "topic.SaveEnds") }, func(cfg *Config) {
@@ -49,14 +48,14 @@ func maintenancePlants() []Plant {
 		}),
 		plant("a timeout counts an outage", ruleOutage, func(cfg *Config) {
 			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog {
-				return misreadsState{verbs.Forward(c), "", `"attended"`, `"other"`}
+				return misreadsState{c, "", `"attended"`, `"other"`}
 			}
 		}, func(cfg *Config) {
 			cfg.maintenance.restarts, cfg.maintenance.outage, cfg.txns.producers, cfg.txns.think = 2, 30*time.Second, 4, 10*time.Second
 		}),
 		{Name: "maintenance: lost heartbeats are not reported", Rules: []Rule{ruleUnreported}, tune: losesZone, plant: func(cfg *Config) {
 			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog {
-				return dropsState{verbs.Forward(c), statetable.SessionLoss}
+				return dropsState{c, statetable.SessionLoss}
 			}
 		}},
 		plant("reads are not confirmed", ruleStable, func(cfg *Config) { cfg.Hooks.UnconfirmedReads = true }, func(cfg *Config) {
@@ -67,7 +66,7 @@ func maintenancePlants() []Plant {
 
 // savesNoEnd drops the ends of partitions that a function saves, and reports success.
 type savesNoEnd struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	from string
 }
 
@@ -75,5 +74,5 @@ func (c savesNoEnd) UpdateState(ctx context.Context, changes ...catalog.StateCha
 	if strings.HasPrefix(changes[0].Key, topic.EndKey("")) && calledFrom(c.from) {
 		return make([]catalog.StateRecord, len(changes)), nil
 	}
-	return c.Forwarder.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
@@ -29,13 +28,13 @@ func mirrorPlants() []Plant {
 	skip := func(g memory.Guard) func(*Config) { return func(cfg *Config) { cfg.skip(g) } }
 	noCommit := sending(func([]mirrortable.Piece) []mirrortable.Piece { return nil })
 	noReplay := inMirror(func(m mirrortable.Store) mirrortable.Store { return noExtents{m} })
-	gateAtAcquire := inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return termBegunAtAcquire{c} })
-	unconfirmed := inCatalogOf("w2", func(c *verbs.Forwarder) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })
+	gateAtAcquire := inCatalog(func(c catalog.Catalog) catalog.Catalog { return termBegunAtAcquire{c} })
+	unconfirmed := inCatalogOf("w2", func(c catalog.Catalog) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })
 	busy := plant("a busy gate acknowledged", diskLost, inMirror(func(m mirrortable.Store) mirrortable.Store { return ignoresBusy{m} }))
 	busy.tune = func(cfg *Config) {
 		mirrorScript(diskLost)(cfg)
 		cfg.Hooks.Catalog = func(_ string, c catalog.Catalog) catalog.Catalog {
-			return withMirror{verbs.Forward(c), func(m mirrortable.Store) mirrortable.Store { return &busyOnce{Store: m} }}
+			return withMirror{c, func(m mirrortable.Store) mirrortable.Store { return &busyOnce{Store: m} }}
 		}
 	}
 	return []Plant{
@@ -45,7 +44,7 @@ func mirrorPlants() []Plant {
 		plant("acquire leaves the gate open", frozenOwnerWakes, skip(mirrortable.GuardGateClosed)),
 		plant("gate opened at acquire, with a clone", cloneDuringUpload, gateAtAcquire, skip(mirrortable.GuardGateAtAbsorb)),
 		plant("gate opened at acquire, with a late fence", lateFenceAfterTakeBack, gateAtAcquire, skip(mirrortable.GuardGateAtAbsorb)),
-		plant("only the UUID of an absorbed segment compared", lateReplayAfterTakeBack, inCatalogOf("w1", func(c *verbs.Forwarder) catalog.Catalog { return assumesWholeSegment{c} })),
+		plant("only the UUID of an absorbed segment compared", lateReplayAfterTakeBack, inCatalogOf("w1", func(c catalog.Catalog) catalog.Catalog { return assumesWholeSegment{c} })),
 		plant("no restart check", oldSnapshotRestarts, noReplay),
 		plant("unsynced bytes sent", diskFills, editingFrames(addUnsyncedFrame)),
 		plant("only mirrored frames sent", interleavedLocalRows, editingFrames(dropLocalFrame)),
@@ -59,14 +58,14 @@ func mirrorPlants() []Plant {
 		}),
 		plant("absorb deletes all pieces", crashBetweenReplayedSegments, skip(mirrortable.GuardLaterPieces)),
 		plant("void deletes pieces", corruptSlotVoided, skip(mirrortable.GuardVoidPieces)),
-		plant("replay under the new term", diskLost, skip(mirrortable.GuardMirroredRows), inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return absorbsInOwnTerm{c} })),
+		plant("replay under the new term", diskLost, skip(mirrortable.GuardMirroredRows), inCatalog(func(c catalog.Catalog) catalog.Catalog { return absorbsInOwnTerm{c} })),
 		plant("retry answered without waiting", localAppendRetriedAsMirrored, answeredLocally(func(_ broker.Writer, o localtier.AppendOptions) bool { return o.Producer.ID != "" })),
 		plant("unmirrored position reported", conditionFailsThenDiskLost, answeredLocally(func(_ broker.Writer, o localtier.AppendOptions) bool { return o.IfLast == "none" })),
 		plant("chain closed without replay", reshardWithDeadOwner, noReplay, skip(mirrortable.GuardMirroredRows)),
 		plant("pieces from a later snapshot", absorbDuringRead, inMirror(func(m mirrortable.Store) mirrortable.Store { return noSnapshot{m} })),
 		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".poll"} })),
 		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".CheckAbsorbed"} })),
-		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return noSessions{c} })),
+		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c catalog.Catalog) catalog.Catalog { return noSessions{c} })),
 		plant("replay uploaded before confirming", rollbackLosesReplay, unconfirmed),
 		plant("fence uploaded before confirming", rollbackLosesFence, unconfirmed),
 		plant("rebuild leaves gates open", rebuildWithLiveWriter, inMirror(func(m mirrortable.Store) mirrortable.Store { return noDrain{m} })),
@@ -75,18 +74,18 @@ func mirrorPlants() []Plant {
 	}
 }
 
-func inCatalog(wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+func inCatalog(wrap func(catalog.Catalog) catalog.Catalog) func(*Config) {
 	return inCatalogOf("", wrap)
 }
 
 // inCatalogOf wraps the catalog of the processes whose names have a prefix.
-func inCatalogOf(prefix string, wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+func inCatalogOf(prefix string, wrap func(catalog.Catalog) catalog.Catalog) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Hooks.Above = func(name string, c catalog.Catalog) catalog.Catalog {
 			if !strings.HasPrefix(name, prefix) {
 				return c
 			}
-			return wrap(verbs.Forward(c))
+			return wrap(c)
 		}
 	}
 }
@@ -155,16 +154,16 @@ func addUnsyncedFrame(p *mirrortable.Piece, raw []byte) ([]byte, error) {
 }
 
 func inMirror(wrap func(mirrortable.Store) mirrortable.Store) func(*Config) {
-	return inCatalog(func(c *verbs.Forwarder) catalog.Catalog { return withMirror{c, wrap} })
+	return inCatalog(func(c catalog.Catalog) catalog.Catalog { return withMirror{c, wrap} })
 }
 
 type withMirror struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	wrap func(mirrortable.Store) mirrortable.Store
 }
 
 func (c withMirror) Mirror(ctx context.Context) (mirrortable.Store, error) {
-	store, err := c.Forwarder.Mirror(ctx)
+	store, err := c.Catalog.Mirror(ctx)
 	return c.wrap(store), err
 }
 
@@ -250,21 +249,21 @@ func (m noSnapshot) Read(ctx context.Context, q mirrortable.Query) (mirrortable.
 	return page, err
 }
 
-type noSessions struct{ *verbs.Forwarder }
+type noSessions struct{ catalog.Catalog }
 
 func (noSessions) Session(context.Context) (catalog.Session, error) { return "", nil }
 
 // termBegunAtAcquire makes a writer believe that its term already has a slot.
-type termBegunAtAcquire struct{ *verbs.Forwarder }
+type termBegunAtAcquire struct{ catalog.Catalog }
 
 func (c termBegunAtAcquire) AcquireChain(ctx context.Context, a catalog.Acquire) (catalog.ChainRow, error) {
-	row, err := c.Forwarder.AcquireChain(ctx, a)
+	row, err := c.Catalog.AcquireChain(ctx, a)
 	row.LastTerm = row.Term
 	return row, err
 }
 
 func (c termBegunAtAcquire) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
-	row, err := c.Forwarder.Chain(ctx, chain)
+	row, err := c.Catalog.Chain(ctx, chain)
 	if row.Address == "w1" && row.Term > 1 {
 		row.LastTerm = row.Term
 	}
@@ -272,19 +271,19 @@ func (c termBegunAtAcquire) Chain(ctx context.Context, chain segment.Chain) (cat
 }
 
 // assumesWholeSegment reports the owner's three local rows as part of the replayed slot.
-type assumesWholeSegment struct{ *verbs.Forwarder }
+type assumesWholeSegment struct{ catalog.Catalog }
 
 func (c assumesWholeSegment) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
-	row, err := c.Forwarder.Chain(ctx, chain)
+	row, err := c.Catalog.Chain(ctx, chain)
 	if row.AbsorbedEnd == 3 && row.LastTerm == 1 {
 		row.NextSeq += 3
 	}
 	return row, err
 }
 
-type absorbsInOwnTerm struct{ *verbs.Forwarder }
+type absorbsInOwnTerm struct{ catalog.Catalog }
 
 func (c absorbsInOwnTerm) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Absorbed, error) {
 	a.Slot.Term = max(a.Slot.Term, a.CallerTerm)
-	return c.Forwarder.AbsorbSlot(ctx, a)
+	return c.Catalog.AbsorbSlot(ctx, a)
 }

@@ -16,34 +16,34 @@ import (
 
 // strandedPlants let retention pass a consumer, salvage restore deleted rows, or a loss go unreported.
 func strandedPlants() []Plant {
-	above := func(name string, rule Rule, actions func(*script), wrap func(*verbs.Forwarder) catalog.Catalog) Plant {
+	above := func(name string, rule Rule, actions func(*script), wrap func(catalog.Catalog) catalog.Catalog) Plant {
 		return Plant{Name: name, Rules: []Rule{rule}, tune: scripted(actions), plant: func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(c) }
 		}}
 	}
-	dropping := func(family string) func(*verbs.Forwarder) catalog.Catalog {
-		return func(c *verbs.Forwarder) catalog.Catalog { return dropsState{c, family} }
+	dropping := func(family string) func(catalog.Catalog) catalog.Catalog {
+		return func(c catalog.Catalog) catalog.Catalog { return dropsState{c, family} }
 	}
 	return []Plant{
-		above("consumer: acknowledged before the catalog has it", ruleSkipped, consumerDuringExpiry, func(c *verbs.Forwarder) catalog.Catalog { return dropsConsumers{c} }),
+		above("consumer: acknowledged before the catalog has it", ruleSkipped, consumerDuringExpiry, func(c catalog.Catalog) catalog.Catalog { return dropsConsumers{c} }),
 		{Name: "consumer: trims that do not check it", Rules: []Rule{ruleSkipped}, tune: scripted(consumerDuringExpiry), plant: func(cfg *Config) { cfg.skip(memory.Consumer) }},
 		above("salvage: a delete that is not recorded", ruleSalvage, deleteAfterFailover, dropping(statetable.Deleted)),
 		above("salvage: the same, before a rebuild", ruleSalvage, rebuildAfterDelete, dropping(statetable.Deleted)),
 		above("salvage: a prefix that is not recorded", ruleSalvage, lateRows{byPrefix: true, unknown: true, after: replace}.play, dropping(statetable.Deleted)),
 		above("salvage: a forced delete that is not recorded", ruleSalvage, lateRows{after: replace}.play, dropping(statetable.Deleted)),
-		above("delete: a restart ignores a forced one", ruleDelete, lateRows{after: restart}.play, func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, "forced.List"} }),
+		above("delete: a restart ignores a forced one", ruleDelete, lateRows{after: restart}.play, func(c catalog.Catalog) catalog.Catalog { return hidesState{c, "forced.List"} }),
 		{Name: "delete: a writer omits its note for a forced one", Rules: []Rule{"I1"}, tune: scripted(silentOwner{after: (*silence).writeAndRestart, liveFrom: 4}.play), plant: func(cfg *Config) {
 			cfg.Hooks.Disk = func(_ string, d wal.FS) wal.FS { return omitsNote{d} }
 		}},
-		above("delete: rows that a forced one keeps are not reported", ruleFinal, silentOwner{after: (*silence).writeAndRestart, liveFrom: 4}.play, func(c *verbs.Forwarder) catalog.Catalog { return dropsEvents{c} }),
-		above("salvage: trims ignored", ruleSalvage, trimAfterFailover, func(c *verbs.Forwarder) catalog.Catalog { return hidesTrims{c} }),
+		above("delete: rows that a forced one keeps are not reported", ruleFinal, silentOwner{after: (*silence).writeAndRestart, liveFrom: 4}.play, func(c catalog.Catalog) catalog.Catalog { return dropsEvents{c} }),
+		above("salvage: trims ignored", ruleSalvage, trimAfterFailover, func(c catalog.Catalog) catalog.Catalog { return hidesTrims{c} }),
 		above("salvage: local rows not recorded", ruleUnreported, deleteAfterFailover, dropping(statetable.Local)),
 	}
 }
 
 // dropsState pretends to store the records of one family.
 type dropsState struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	family string
 }
 
@@ -51,24 +51,24 @@ func (c dropsState) UpdateState(ctx context.Context, changes ...catalog.StateCha
 	if len(changes) > 0 && strings.HasPrefix(changes[0].Key, c.family) {
 		return make([]catalog.StateRecord, len(changes)), nil
 	}
-	return c.Forwarder.UpdateState(ctx, changes...)
+	return c.Catalog.UpdateState(ctx, changes...)
 }
 
-type dropsEvents struct{ *verbs.Forwarder }
+type dropsEvents struct{ catalog.Catalog }
 
 func (dropsEvents) Audit(context.Context, string, string, string) error { return nil }
 
-type dropsConsumers struct{ *verbs.Forwarder }
+type dropsConsumers struct{ catalog.Catalog }
 
 func (c dropsConsumers) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Absorbed, error) {
 	a.Consumers = nil
-	return c.Forwarder.AbsorbSlot(ctx, a)
+	return c.Catalog.AbsorbSlot(ctx, a)
 }
 
-type hidesTrims struct{ *verbs.Forwarder }
+type hidesTrims struct{ catalog.Catalog }
 
 func (c hidesTrims) Stream(ctx context.Context, name string) (catalog.Stream, error) {
-	s, err := c.Forwarder.Stream(ctx, name)
+	s, err := c.Catalog.Stream(ctx, name)
 	s.LiveFrom = segment.Pos{}
 	return s, err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
@@ -35,16 +35,16 @@ func topicPlants() []Plant {
 			}
 		}}
 	}
-	above := func(wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+	above := func(wrap func(catalog.Catalog) catalog.Catalog) func(*Config) {
 		return func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(c) }
 		}
 	}
 	hiding := func(from string) func(*Config) {
-		return above(func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, from} })
+		return above(func(c catalog.Catalog) catalog.Catalog { return hidesState{c, from} })
 	}
 	dropping := func(family string) func(*Config) {
-		return above(func(c *verbs.Forwarder) catalog.Catalog { return dropsState{c, family} })
+		return above(func(c catalog.Catalog) catalog.Catalog { return dropsState{c, family} })
 	}
 	writer := func(wrap func(broker.Writer) broker.Writer) func(*Config) {
 		return func(cfg *Config) { cfg.Hooks.Writer = wrap }
@@ -66,9 +66,9 @@ func topicPlants() []Plant {
 	savesNoEnds := hiding(".partitionPrefix") // as release 0.4.0, whose gaps consumers must still cross
 	removals := topicLoad{ownerCrashes: 1, removals: 6}
 	return []Plant{
-		plant("a deletion overlooks acks=1", ruleFinal, above(func(c *verbs.Forwarder) catalog.Catalog { return trustsClaims{hidesState{c, ".MayResume"}} }), topicLoad{ownerCrashes: 1, topicDeletes: 10}, loneAutoWriter),
+		plant("a deletion overlooks acks=1", ruleFinal, above(func(c catalog.Catalog) catalog.Catalog { return trustsClaims{hidesState{c, ".MayResume"}} }), topicLoad{ownerCrashes: 1, topicDeletes: 10}, loneAutoWriter),
 		plant("a deletion is not recorded", ruleFinal, dropping(statetable.Deleted), topicLoad{ownerCrashes: 1, topicDeletes: 3}),
-		plant("a forced delete skips the writer", ruleFinal, above(func(c *verbs.Forwarder) catalog.Catalog { return confirmsUploads{c} }), removals, manyJobs),
+		plant("a forced delete skips the writer", ruleFinal, above(func(c catalog.Catalog) catalog.Catalog { return confirmsUploads{c} }), removals, manyJobs),
 		plant("a deleted prefix is not recorded", ruleFinal, hiding(".addPrefixes"), removals, manyJobs),
 		plant("salvage has only the horizon", "I1", hiding(".OutstandingDisks"), topicLoad{ownerCrashes: 1, purgedJobs: 5}, manyJobs, forgets),
 		plant("DeleteRecords overlooks acks=1", ruleFinal, writer(func(w broker.Writer) broker.Writer { return pausesNothing{w} }), topicLoad{hastyDeletes: 50}),
@@ -78,15 +78,15 @@ func topicPlants() []Plant {
 		plant("a rebuild's gap resets a group", ruleOffset, hiding(".skipLeadingGap"), topicLoad{members: 1, recordDeletes: 20, expiries: 3}, rebuilt),
 		plant("the gap after an expiry resets a group", ruleOffset, writer(func(w broker.Writer) broker.Writer { return forgetsGap{w} }), topicLoad{members: 1, ownerCrashes: 3, expiries: 4}, savesNoEnds),
 		plant("a gap at the end is not crossed", ruleOffset, func(cfg *Config) { cfg.Hooks.Fetched = func(f *topics.Fetched) { f.AtEnd = false } }, topicLoad{members: 1}, rebuilt, uploadsSoon),
-		plant("a commit applies to the next topic", ruleGroup, above(func(c *verbs.Forwarder) catalog.Catalog { return oneTopicID{c} }), topicLoad{members: 2, topicDeletes: 6}),
+		plant("a commit applies to the next topic", ruleGroup, above(func(c catalog.Catalog) catalog.Catalog { return oneTopicID{c} }), topicLoad{members: 2, topicDeletes: 6}),
 		plant("a partition moves before its revocation", ruleOwner, func(cfg *Config) { cfg.Hooks.Beat = func(b *membership.Beat) { clear(b.Owned) } }, topicLoad{members: 3, newProtocol: 70}),
-		plant("the retry of deleted batches is refused", ruleRetry, above(func(c *verbs.Forwarder) catalog.Catalog { return hidesDeletedBatches{c} }), topicLoad{recordDeletes: 20, lostAcks: 80}, rebuilt),
+		plant("the retry of deleted batches is refused", ruleRetry, above(func(c catalog.Catalog) catalog.Catalog { return hidesDeletedBatches{c} }), topicLoad{recordDeletes: 20, lostAcks: 80}, rebuilt),
 		plant("a retry after salvage is stored twice", "I1", writer(func(w broker.Writer) broker.Writer { return dropsCondition{w} }), topicLoad{lostAcks: 50}, rebuilt, uploadsLate),
 		plant("an append in two quarantines is stored twice", "I1", overlooksOtherQuarantines, topicLoad{ownerCrashes: 3, lostAcks: 100}, uploadsLate, uploadsFail, func(cfg *Config) {
 			cfg.Writers, cfg.Auditors, cfg.Lease, cfg.load.outage = 3, 0, 3*time.Second, time.Second
 		}),
 		plant("the minimum acknowledgement is ignored", "I8", dropping(statetable.RebuildMinAck), topicLoad{ownerCrashes: 3, minAck: acklevel.Shared}),
-		plant("an auditor overlooks a failover", "I4", above(func(c *verbs.Forwarder) catalog.Catalog { return oneSession{c} }), topicLoad{diesWithCatalog: true}, func(cfg *Config) {
+		plant("an auditor overlooks a failover", "I4", above(func(c catalog.Catalog) catalog.Catalog { return oneSession{c} }), topicLoad{diesWithCatalog: true}, func(cfg *Config) {
 			cfg.Rollback, cfg.failoverAt, cfg.failoverSteps, cfg.ReadGrace = true, "CommitRewrite", 1, time.Hour
 			cfg.Steps, cfg.auditPause, cfg.OrphanGrace = 2000, 0, 15*time.Second
 		}),
@@ -141,8 +141,8 @@ func (w dropsSecondOrigin) AppendWith(ctx context.Context, stream string, rows [
 }
 
 // hidesEnds shows a writer no saved end and no loss.
-func hidesEnds(c *verbs.Forwarder) catalog.Catalog {
-	return hidesState{verbs.Forward(hidesState{c, ".readEnds"}), ".readEnd"}
+func hidesEnds(c catalog.Catalog) catalog.Catalog {
+	return hidesState{hidesState{c, ".readEnds"}, ".readEnd"}
 }
 
 // trustsClaims lets a deletion rely on a stopped writer's claim alone.
@@ -156,10 +156,10 @@ func (c trustsClaims) GetState(ctx context.Context, key string) (catalog.StateRe
 }
 
 // confirmsUploads tells a forced delete that the writer has published its rows.
-type confirmsUploads struct{ *verbs.Forwarder }
+type confirmsUploads struct{ catalog.Catalog }
 
 func (c confirmsUploads) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.Forwarder.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	for i := 0; prefix == statetable.RebuildForced && i < len(page.Records); i++ {
 		r := &page.Records[i]
 		r.Value = []byte(strings.Replace(string(r.Value), string(stranded.Requested), string(stranded.Uploaded), 1))
@@ -168,10 +168,10 @@ func (c confirmsUploads) ListState(ctx context.Context, prefix, after string, li
 }
 
 // oneTopicID shows groups the same ID for every topic of a name.
-type oneTopicID struct{ *verbs.Forwarder }
+type oneTopicID struct{ catalog.Catalog }
 
 func (c oneTopicID) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	r, err := c.Forwarder.GetState(ctx, key)
+	r, err := c.Catalog.GetState(ctx, key)
 	if def := new(topics.Definition); strings.HasPrefix(key, topic.TopicKeys) && calledFrom(".liveTopics") && json.Unmarshal(r.Value, def) == nil {
 		def.ID = key
 		r.Value, err = json.Marshal(def)
@@ -180,25 +180,25 @@ func (c oneTopicID) GetState(ctx context.Context, key string) (catalog.StateReco
 }
 
 func (c oneTopicID) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
-	return statetable.GetStates(ctx, struct{ catalog.StateStore }{c}, keys)
+	return memory.Unbatched(c).GetStates(ctx, keys)
 }
 
-type hidesDeletedBatches struct{ *verbs.Forwarder }
+type hidesDeletedBatches struct{ catalog.Catalog }
 
 func (c hidesDeletedBatches) Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error) {
 	if calledFrom(".findDeletedBatch") {
 		return catalog.Plan{}, nil
 	}
-	return c.Forwarder.Plan(ctx, r)
+	return c.Catalog.Plan(ctx, r)
 }
 
-type oneSession struct{ *verbs.Forwarder }
+type oneSession struct{ catalog.Catalog }
 
 func (c oneSession) Session(ctx context.Context) (catalog.Session, error) {
 	if calledFrom(".tryRecordSession") {
 		return "1", nil
 	}
-	return c.Forwarder.Session(ctx)
+	return c.Catalog.Session(ctx)
 }
 
 // forgetsGap hides where a partition skipped offsets because its last rows had expired.

@@ -14,8 +14,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
@@ -32,22 +31,22 @@ func transactionPlants() []Plant {
 			}
 		}}
 	}
-	above := func(wrap func(*verbs.Forwarder) catalog.Catalog) func(*Config) {
+	above := func(wrap func(catalog.Catalog) catalog.Catalog) func(*Config) {
 		return func(cfg *Config) {
-			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(verbs.Forward(c)) }
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return wrap(c) }
 		}
 	}
 	hiding := func(from string) func(*Config) {
-		return above(func(c *verbs.Forwarder) catalog.Catalog { return hidesState{c, from} })
+		return above(func(c catalog.Catalog) catalog.Catalog { return hidesState{c, from} })
 	}
 	misreading := func(from, text, as string) func(*Config) {
-		return above(func(c *verbs.Forwarder) catalog.Catalog { return misreadsState{c, from, text, as} })
+		return above(func(c catalog.Catalog) catalog.Catalog { return misreadsState{c, from, text, as} })
 	}
 	remembering := func(during txn.State) func(*Config) {
-		return above(func(c *verbs.Forwarder) catalog.Catalog { return remembersOpen{c, new(sync.Map), during} })
+		return above(func(c catalog.Catalog) catalog.Catalog { return remembersOpen{c, new(sync.Map), during} })
 	}
 	needingTopics := func(refuses bool) func(*Config) {
-		return above(func(c *verbs.Forwarder) catalog.Catalog { return needsTopics{c, new(sync.Map), refuses} })
+		return above(func(c catalog.Catalog) catalog.Catalog { return needsTopics{c, new(sync.Map), refuses} })
 	}
 	unlimitedIn := func(function string) func(*Config) { return func(cfg *Config) { cfg.Hooks.UnlimitedIn = function } }
 	const reader, noRange = "(*View).next", `"first":18446744073709551615`
@@ -94,14 +93,14 @@ func transactionPlants() []Plant {
 			cfg.load.members, cfg.txns.members, cfg.txns.producers, cfg.txns.readers, cfg.Span = 10, 100, 0, 0, 2*time.Minute
 		}),
 		plant("a timeout runs while no writer does", ruleEnds, misreading(".sweepLanes", `"attended"`, `"other"`)),
-		plant("a transaction times out before it is resumed", ruleEnds, above(func(c *verbs.Forwarder) catalog.Catalog {
+		plant("a transaction times out before it is resumed", ruleEnds, above(func(c catalog.Catalog) catalog.Catalog {
 			const sweep = "(*Coordinator).sweep"
-			return misreadsState{verbs.Forward(misreadsState{c, sweep, `"attended"`, `"other"`}), sweep, `"deadline":"2`, `"deadline":"1`}
+			return misreadsState{misreadsState{c, sweep, `"attended"`, `"other"`}, sweep, `"deadline":"2`, `"deadline":"1`}
 		}), func(cfg *Config) { cfg.txns.resumed = 70 }),
 
 		plant("a deleted topic blocks the commit", ruleDropped, needingTopics(true), deletes),
 		plant("a deleted topic keeps its pending offset", ruleDropped, needingTopics(false), deletes),
-		plant("a new ID starts at epoch 1", ruleFound, above(func(c *verbs.Forwarder) catalog.Catalog { return knowsEveryID{c} })),
+		plant("a new ID starts at epoch 1", ruleFound, above(func(c catalog.Catalog) catalog.Catalog { return knowsEveryID{c} })),
 		plant("an open transaction is listed as empty", ruleFound, misreading("transactions.(*Session).List", string(txn.Ongoing), string(txn.Empty)), abandons),
 		plant("a new owner describes the wrong producer", ruleFound, misreading(".listOpen", `"producer_id"`, `"other"`), abandons, func(cfg *Config) { cfg.load.ownerCrashes = 1 }),
 		plant("a token reaches any ID at the coordinator", ruleToken, unlimitedIn(".checkID"), intruders),
@@ -114,7 +113,7 @@ func transactionPlants() []Plant {
 		plant("a rebuild restores a commit without its rows", ruleAtomic, inMirror(func(m mirrortable.Store) mirrortable.Store { return seemsEmpty{m} }), rebuilt, uploadsLate),
 		plant("an unknown transaction has committed", ruleAborted, withoutVoids(reader), rebuilt, unmirrored),
 		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageTopics).committed"), rebuilt, uploadsLate),
-		plant("a failover reuses numbers", ruleAtomic, above(func(c *verbs.Forwarder) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
+		plant("a failover reuses numbers", ruleAtomic, above(func(c catalog.Catalog) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
 		plant("a failover is taken for a restart", ruleUnreported, func(cfg *Config) { cfg.Hooks.SameTimelineIn = "lostcommits.Read" }, uploadsLate, failsOver, losesWriter),
 		plant("a commit overlooks lost rows", ruleAtomic, func(cfg *Config) {
 			cfg.Hooks.SameTimelineIn = "txn.ReadRule" // otherwise a new coordinator fences every earlier producer
@@ -153,13 +152,13 @@ func losesWriter(cfg *Config) {
 
 // remembersOpen shows a partition's owner an earlier open transaction of an ID.
 type remembersOpen struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	open   *sync.Map // of catalog.StateRecord, by key
 	during txn.State // of the ID; empty for always
 }
 
 func (c remembersOpen) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	r, err := c.Forwarder.GetState(ctx, key)
+	r, err := c.Catalog.GetState(ctx, key)
 	if err != nil || !strings.HasPrefix(key, txn.ProducerKeys) || !calledFrom(".readTransaction") {
 		return r, err
 	}
@@ -173,13 +172,13 @@ func (c remembersOpen) GetState(ctx context.Context, key string) (catalog.StateR
 
 // needsTopics makes a commit fail on a deleted topic, or shows it the topic as it was before.
 type needsTopics struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	live    *sync.Map // of catalog.StateRecord, by key
 	refuses bool
 }
 
 func (c needsTopics) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	r, err := c.Forwarder.GetState(ctx, key)
+	r, err := c.Catalog.GetState(ctx, key)
 	if !strings.HasPrefix(key, topic.TopicKeys) {
 		return r, err
 	}
@@ -195,14 +194,14 @@ func (c needsTopics) GetState(ctx context.Context, key string) (catalog.StateRec
 }
 
 func (c needsTopics) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
-	return statetable.GetStates(ctx, struct{ catalog.StateStore }{c}, keys)
+	return memory.Unbatched(c).GetStates(ctx, keys)
 }
 
 // knowsEveryID shows a coordinator a record with epoch 0 for an ID that has none.
-type knowsEveryID struct{ *verbs.Forwarder }
+type knowsEveryID struct{ catalog.Catalog }
 
 func (c knowsEveryID) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	r, err := c.Forwarder.GetState(ctx, key)
+	r, err := c.Catalog.GetState(ctx, key)
 	if !errors.Is(err, catalog.ErrNotFound) || !calledFrom("(*batch).readProducers") {
 		return r, err
 	}
@@ -211,17 +210,17 @@ func (c knowsEveryID) GetState(ctx context.Context, key string) (catalog.StateRe
 }
 
 // sameSession shows every lane as written in the database's current session.
-type sameSession struct{ *verbs.Forwarder }
+type sameSession struct{ catalog.Catalog }
 
 func (c sameSession) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	if prefix != txn.HeadKeys || !calledFrom(".ReadUpdate") {
-		return c.Forwarder.ListState(ctx, prefix, after, limit)
+		return c.Catalog.ListState(ctx, prefix, after, limit)
 	}
 	now, err := c.Session(ctx)
 	if err != nil {
 		return catalog.StatePage{}, err
 	}
-	return misreadsState{c.Forwarder, "", `"session":`, fmt.Sprintf(`"session":%q,"other":`, now)}.ListState(ctx, prefix, after, limit)
+	return misreadsState{c.Catalog, "", `"session":`, fmt.Sprintf(`"session":%q,"other":`, now)}.ListState(ctx, prefix, after, limit)
 }
 
 // hastyWriter acknowledges the batches of transactions after a second, even if the bucket lacks them.

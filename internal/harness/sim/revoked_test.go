@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
 )
@@ -52,7 +51,7 @@ func TestDeleteDecidedAfterRevocationIsReported(t *testing.T) {
 		restoreHarmlessly(s)
 		beginRebuild(s)
 		a := s.spawn("a1")
-		a.catalog = hidesWitness{verbs.Forward(a.catalog)}
+		a.catalog = hidesWitness{a.catalog}
 		s.must(s.audit(a))
 	})(&cfg)
 	synctest.Test(t, func(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/stranded"
@@ -138,7 +137,7 @@ func (k *checker) maySkip(i int) bool {
 // expectReported checks that a failover is reported exactly if rows are missing.
 func (s *script) expectReported() {
 	p := s.spawn("op9")
-	failovers, err := stranded.List(p.ctx, catalog.StateOf(p.catalog))
+	failovers, err := stranded.List(p.ctx, p.catalog)
 	s.must(err)
 	missing := slices.ContainsFunc(s.model.records, s.check.isLeftBehind)
 	s.expect(missing == (len(failovers) > 0), ruleUnreported, "rows are missing: %t; reported failovers: %+v", missing, failovers)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
@@ -85,7 +84,7 @@ func (s *script) spawn(name string) *process {
 // spawnWithoutWitness creates a process that, like one of the first release, never advances the witness.
 func (s *script) spawnWithoutWitness(name string) *process {
 	p := s.spawn(name)
-	p.catalog = skipsWitness{verbs.Forward(p.catalog), catalog.ErrNoState}
+	p.catalog = skipsWitness{p.catalog, catalog.ErrNoState}
 	return p
 }
 

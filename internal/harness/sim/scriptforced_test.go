@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier"
@@ -108,7 +107,7 @@ func TestStatusReportsWhatAForcedDeleteLeaves(t *testing.T) {
 		"uploaded late, then replaced": {silentOwner{nil, func(x *silence) {
 			x.crash(x.owner)
 			p := x.spawn("w1")
-			p.catalog = hidesState{verbs.Forward(p.catalog), "forced.List"} // like release 0.3.0
+			p.catalog = hidesState{p.catalog, "forced.List"} // like release 0.3.0
 			x.crash(x.publish(p))
 			x.expectStatus(1, 0)
 			replace(x.script)

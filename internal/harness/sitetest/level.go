@@ -27,6 +27,6 @@ func (x *Site) removeState(keys ...string) {
 	for _, key := range keys {
 		changes = append(changes, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion})
 	}
-	state := catalog.StateOf(x.Node(nil).Catalog)
+	state := x.Node(nil).Catalog
 	x.Must(journal.Batch(x.T.Context(), func(ctx context.Context) error { return ErrOf(state.UpdateState(ctx, changes...)) }))
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -207,7 +206,7 @@ func (w *Writer) Kill() {
 }
 
 func (x *Site) EnableMirror() {
-	x.Must(Must(mirrortable.Of(x.T.Context(), x.Cat))(x.T).Enable(x.T.Context()))
+	x.Must(Must(x.Cat.Mirror(x.T.Context()))(x.T).Enable(x.T.Context()))
 }
 
 // Audit compacts, expires, deletes and forgets what it can within a few read graces.

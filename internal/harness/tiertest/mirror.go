@@ -24,7 +24,7 @@ type Unpublished struct {
 func (x *Tier) Unpublished(writes ...Write) *Unpublished {
 	x.T.Helper()
 	ctx := x.T.Context()
-	table, err := mirrortable.Of(ctx, x.Catalog)
+	table, err := x.Catalog.Mirror(ctx)
 	x.must(err)
 	x.must(table.Enable(ctx))
 	x.Slot()

@@ -58,7 +58,7 @@ func (w *groupWorld) want(err, kind error) {
 }
 
 func (w *groupWorld) put(key, value string) {
-	w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion})), nil)
+	w.want(sitetest.ErrOf(w.Catalog.UpdateState(w.ctx, catalog.StateChange{Key: key, Value: []byte(value), Expect: catalog.AnyVersion})), nil)
 }
 
 func (w *groupWorld) createTopic(name, id string) {
@@ -66,7 +66,7 @@ func (w *groupWorld) createTopic(name, id string) {
 }
 
 func (w *groupWorld) records(prefix string) []catalog.StateRecord {
-	all, err := catalog.AllState(w.ctx, catalog.StateOf(w.Catalog), prefix)
+	all, err := catalog.AllState(w.ctx, w.Catalog, prefix)
 	w.want(err, nil)
 	return all
 }
@@ -121,20 +121,20 @@ func (c *countedCatalog) GetState(ctx context.Context, key string) (catalog.Stat
 	if c.reads.Add(1); c.down.Load() {
 		return catalog.StateRecord{}, catalog.ErrUnavailable
 	}
-	return catalog.StateOf(c.Catalog).GetState(ctx, key)
+	return c.Catalog.GetState(ctx, key)
 }
 
 func (c *countedCatalog) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	if c.reads.Add(1); c.down.Load() {
 		return catalog.StatePage{}, catalog.ErrUnavailable
 	}
-	return catalog.StateOf(c.Catalog).ListState(ctx, prefix, after, limit)
+	return c.Catalog.ListState(ctx, prefix, after, limit)
 }
 
 func (c *countedCatalog) UpdateState(ctx context.Context, changes ...catalog.StateChange) (out []catalog.StateRecord, err error) {
 	c.writes.Add(1)
 	apply := func() (err error) {
-		out, err = catalog.StateOf(c.Catalog).UpdateState(context.WithoutCancel(ctx), changes...)
+		out, err = c.Catalog.UpdateState(context.WithoutCancel(ctx), changes...)
 		return err
 	}
 	if update := c.update.Swap(nil); update != nil {
@@ -309,7 +309,7 @@ func TestGroupWithoutStoredMembersKeepsItsOffsets(t *testing.T) {
 					if size > 1 || statetable.IsJournaled(r.Key) {
 						t.Fatalf("%s is stored", r.Key)
 					}
-					w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, deleteRecord(r.Key))), nil)
+					w.want(sitetest.ErrOf(w.Catalog.UpdateState(w.ctx, deleteRecord(r.Key))), nil)
 				}
 				next := w.takeOver()
 				w.want(next.commit(member, "t", 6), membership.ErrUnknownMember)
@@ -375,7 +375,7 @@ func TestLagOmitsTheGapOfALoss(t *testing.T) {
 		w.Write("topics/t/0", localtier.AckShared, 5, 10)
 		w.Stop()
 		next := sitetest.Must(x.Cat.Chain(t.Context(), segment.Chain{Epoch: 1}))(t).NextSeq
-		x.Must(topic.RecordLoss(t.Context(), catalog.StateOf(x.Cat), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}}))
+		x.Must(topic.RecordLoss(t.Context(), x.Cat, topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}}))
 		w = startWriter(x)
 		wantLag := func(from, want int64) {
 			t.Helper()
@@ -487,7 +487,7 @@ func TestGroupLimits(t *testing.T) {
 		for i := range catalog.MaxPage {
 			heads = append(heads, catalog.StateChange{Key: groupKey(groupHeadsPrefix, fmt.Sprint(i)), Value: []byte("{}")})
 		}
-		w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, heads...)), nil)
+		w.want(sitetest.ErrOf(w.Catalog.UpdateState(w.ctx, heads...)), nil)
 		for range newGroupBurst + reserveBurst - 1 {
 			w.want(c.admitGroup("another"), nil)
 		}
@@ -552,7 +552,7 @@ func TestGroupLagsAreFilteredBeforePaging(t *testing.T) {
 			commit.Offsets = []PartitionOffset{{topics.Partition{Topic: "t", Index: 1}, CommittedOffset{Offset: 2}}, {Partition: topics.Partition{Topic: "u", Index: 0}}}
 			w.want(sitetest.ErrOf(c.CommitOffsets(w.ctx, name, commit)), nil)
 		}
-		w.want(sitetest.ErrOf(catalog.StateOf(w.Catalog).UpdateState(w.ctx, topic.End{Next: 7}.Put("topics/t/1", 0))), nil)
+		w.want(sitetest.ErrOf(w.Catalog.UpdateState(w.ctx, topic.End{Next: 7}.Put("topics/t/1", 0))), nil)
 		c.writer.term.Store(0) // any process can list them
 		var got []string
 		for q := (LagQuery{Limit: 1}); ; {

@@ -206,7 +206,7 @@ func (c *Coordinator) dropOffsets(ctx context.Context, ids map[string]string) er
 // process that stalls here therefore spares the offsets in a new topic of the same name.
 func (c *Coordinator) tryDropOffsets(ctx context.Context, ids map[string]string) error {
 	names := slices.Sorted(maps.Keys(ids))
-	records, err := statetable.NamedStates(ctx, c.broker.State(), topic.CommitKeys, names)
+	records, err := c.broker.State().NamedStates(ctx, topic.CommitKeys, names)
 	if err != nil || len(records) == 0 {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
@@ -20,7 +19,7 @@ import (
 
 // meteredState counts the bytes of offsets and topics that are written and read.
 type meteredState struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	written, read atomic.Int64
 	older         atomic.Bool // a process of release 0.3.0 runs
 }
@@ -31,26 +30,26 @@ func (m *meteredState) UpdateState(ctx context.Context, changes ...catalog.State
 			m.written.Add(int64(len(c.Value)))
 		}
 	}
-	return m.Forwarder.UpdateState(ctx, changes...)
+	return m.Catalog.UpdateState(ctx, changes...)
 }
 
 func (m *meteredState) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
-	found, err := m.Forwarder.GetStates(ctx, keys)
+	found, err := m.Catalog.GetStates(ctx, keys)
 	for _, r := range found {
 		m.read.Add(int64(len(r.Value)))
 	}
 	return found, err
 }
 
-func (m *meteredState) ForgetStreams(ctx context.Context, b forgotten.Batch) (int, error) {
+func (m *meteredState) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (int, error) {
 	if b.Exclude03 && m.older.Load() {
 		return 0, forgotten.ErrOlderProcess
 	}
-	return m.Forwarder.ForgetStreams(ctx, b)
+	return m.Catalog.ForgetStreams(ctx, b)
 }
 
 func startMetered(x *sitetest.Site) (realWriter, *meteredState) {
-	m := &meteredState{Forwarder: verbs.Forward(x.Cat)}
+	m := &meteredState{Catalog: x.Cat}
 	x.Cat = m
 	return startWriter(x), m
 }
@@ -96,7 +95,7 @@ func TestPagesOverrideTheMainRecord(t *testing.T) {
 		w, m := startMetered(x)
 		wantRecords := func(want int) {
 			t.Helper()
-			if got := len(sitetest.Must(catalog.AllState(ctx, catalog.StateOf(x.Cat), topic.CommitKeys))(t)); got != want {
+			if got := len(sitetest.Must(catalog.AllState(ctx, x.Cat, topic.CommitKeys))(t)); got != want {
 				t.Fatalf("%d records, want %d", got, want)
 			}
 		}
@@ -137,15 +136,14 @@ func TestDeletingATopicCostsNothingForUnrelatedGroups(t *testing.T) {
 		sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 			w := startWriter(x)
 			w.createCommitted(x, "doomed", 4)
-			state := catalog.StateOf(x.Cat)
 			for i := range groups {
 				commits := topic.Commits{TopicID: "other", Partitions: map[int32]CommittedOffset{0: {Offset: 1}}}
-				sitetest.Must(state.UpdateState(t.Context(), commits.Put(topic.CommitKey(fmt.Sprint(i), "doomed2"))))(t)
+				sitetest.Must(x.Cat.UpdateState(t.Context(), commits.Put(topic.CommitKey(fmt.Sprint(i), "doomed2"))))(t)
 			}
 			before := x.Queries.Load()
 			x.Must(w.topics.For(w.caller).DeleteTopic(x.Counted(), "doomed"))
 			n = x.Queries.Load() - before
-			if left := sitetest.Must(catalog.AllState(t.Context(), state, topic.CommitKeys))(t); len(left) != groups {
+			if left := sitetest.Must(catalog.AllState(t.Context(), x.Cat, topic.CommitKeys))(t); len(left) != groups {
 				t.Errorf("%d records of offsets are left, want %d", len(left), groups)
 			}
 		})

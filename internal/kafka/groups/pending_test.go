@@ -28,7 +28,7 @@ func TestCommitKeepsOffsetsWhileADeletionCanBeUndone(t *testing.T) {
 		"emptied":        {topics.Definition{ID: "first", Partitions: 2, Deleting: true}, false},
 		"created again":  {topics.Definition{ID: "second", Partitions: 2}, false},
 	} {
-		state := catalog.StateOf(memory.New(memory.Options{}))
+		state := memory.New(memory.Options{})
 		record := catalog.StateChange{Key: topic.TopicKeys + "t", Value: sitetest.Must(json.Marshal(c.topic))(t)}
 		sitetest.Must(state.UpdateState(t.Context(), record))(t)
 		changes := sitetest.Must(ApplyPending(t.Context(), state, pending))(t)

@@ -62,7 +62,7 @@ var retriedRequests = map[string]retriedRequest{
 func requestedState(x *sitetest.Site) string {
 	var lines []string
 	for _, prefix := range []string{topic.TopicKeys, topic.DefaultsKey, topic.CommitKeys, statetable.Cursors} {
-		for _, r := range sitetest.Must(catalog.AllState(x.T.Context(), catalog.StateOf(x.Cat), prefix))(x.T) {
+		for _, r := range sitetest.Must(catalog.AllState(x.T.Context(), x.Cat, prefix))(x.T) {
 			lines = append(lines, r.Key+" "+string(r.Value))
 		}
 	}
@@ -105,7 +105,7 @@ func (r retriedRequest) test(t *testing.T, moves bool) {
 			w = startWriter(x)
 		}
 		x.Want(r.send(ctx, w), r.retried)
-		if left := sitetest.Must(catalog.AllState(ctx, catalog.StateOf(x.Cat), statetable.Journal+"pending/"))(t); len(left) > 0 {
+		if left := sitetest.Must(catalog.AllState(ctx, x.Cat, statetable.Journal+"pending/"))(t); len(left) > 0 {
 			t.Errorf("the next request would write another entry for %q", left[0].Value)
 		}
 		want := requestedState(x)

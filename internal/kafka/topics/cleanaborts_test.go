@@ -30,7 +30,7 @@ type cleanedTransaction struct {
 
 func (x *cleanSite) begin(id string, pairs ...string) *cleanedTransaction {
 	ctx, tx := x.T.Context(), &cleanedTransaction{x: x}
-	sitetest.Must(catalog.StateOf(x.Cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildTransactions, Value: []byte("true"), Expect: catalog.AnyVersion}))(x.T)
+	sitetest.Must(x.Cat.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildTransactions, Value: []byte("true"), Expect: catalog.AnyVersion}))(x.T)
 	stream, _ := x.Cat.Stream(ctx, orders0Stream) // zero before the first row
 	tx.ID, tx.Timeout, tx.Topics = id, 1000*time.Hour, []txn.Topic{{Name: "orders", After: map[int32]segment.Pos{0: stream.Last}}}
 	tx.change((*txn.Update).Begin)
@@ -84,7 +84,7 @@ func (tx *cleanedTransaction) wantForgotten() {
 }
 
 func (x *cleanSite) round() cleaned.Round {
-	return sitetest.Must(cleaned.LoadRound(x.T.Context(), catalog.StateOf(x.Cat)))(x.T)
+	return sitetest.Must(cleaned.LoadRound(x.T.Context(), x.Cat))(x.T)
 }
 
 // wantStored compares the published rows, whatever their outcomes.
@@ -285,7 +285,7 @@ func TestOwnersFenceLateBatchesAndTheirDisks(t *testing.T) {
 			}
 		}
 		tx.wantForgotten()
-		if left := sitetest.Must(catalog.AllState(t.Context(), catalog.StateOf(x.Cat), cleaned.ConfirmationKeys))(t); len(left) > 0 {
+		if left := sitetest.Must(catalog.AllState(t.Context(), x.Cat, cleaned.ConfirmationKeys))(t); len(left) > 0 {
 			t.Errorf("%+v", left)
 		}
 	})

@@ -89,7 +89,7 @@ func TestCleaningContinuesAroundDamage(t *testing.T) {
 		"an unreadable topic": func(x *cleanSite) {
 			x.w.publishPairs("a=1", "a=2")
 			x.w.Stop()
-			sitetest.Must(catalog.StateOf(x.Cat).UpdateState(x.T.Context(), catalog.StateChange{Key: topic.TopicKeys + "bad", Value: []byte("{")}))(x.T)
+			sitetest.Must(x.Cat.UpdateState(x.T.Context(), catalog.StateChange{Key: topic.TopicKeys + "bad", Value: []byte("{")}))(x.T)
 			x.idleDespiteDamage(3)
 			x.wantStored("a=2")
 			x.Want(sitetest.ErrOf(x.tryAudit("clean")), catalog.ErrCorrupt)
@@ -103,10 +103,9 @@ func TestCleaningContinuesAroundDamage(t *testing.T) {
 
 // garble makes a state record unreadable, and returns a function that repairs it.
 func (x *cleanSite) garble(key string) (repair func()) {
-	state := catalog.StateOf(x.Cat)
-	original := sitetest.Must(state.GetState(x.T.Context(), key))(x.T).Value
+	original := sitetest.Must(x.Cat.GetState(x.T.Context(), key))(x.T).Value
 	put := func(value []byte) {
-		sitetest.Must(state.UpdateState(x.T.Context(), catalog.StateChange{Key: key, Value: value, Expect: catalog.AnyVersion}))(x.T)
+		sitetest.Must(x.Cat.UpdateState(x.T.Context(), catalog.StateChange{Key: key, Value: value, Expect: catalog.AnyVersion}))(x.T)
 	}
 	put([]byte("{"))
 	return func() { put(original) }

@@ -280,7 +280,7 @@ func TestCleaningAroundALostObject(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 		}
-		if got := sitetest.Must(cleaned.Sum(t.Context(), catalog.StateOf(x.Cat), time.Now()))(t); got.BehindSeconds < 120 {
+		if got := sitetest.Must(cleaned.Sum(t.Context(), x.Cat, time.Now()))(t); got.BehindSeconds < 120 {
 			t.Errorf("%+v", got)
 		}
 		sitetest.Must(x.Cat.AcceptLoss(t.Context(), pack, orders0Stream))(t)
@@ -353,10 +353,10 @@ func TestStalledJobPublishesNoUncleanedCopy(t *testing.T) {
 func TestCleaningExcludesOlderReleasesFirst(t *testing.T) {
 	inCleanSite(t, "max.compaction.lag.ms=1", func(t *testing.T, x *cleanSite) {
 		excluded := func() error {
-			return sitetest.ErrOf(catalog.StateOf(x.Cat).GetState(t.Context(), statetable.RebuildAfter03))
+			return sitetest.ErrOf(x.Cat.GetState(t.Context(), statetable.RebuildAfter03))
 		}
 		x.CreatedBy04()
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter03, Delete: true, Expect: catalog.AnyVersion}))(t)
+		sitetest.Must(x.Cat.UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter03, Delete: true, Expect: catalog.AnyVersion}))(t)
 		x.w.publishPairs("a=1", "b=1")
 		x.audit()
 		x.w.publishPairs("a=2")

@@ -63,7 +63,7 @@ func TestCleaningRequestsFollowShards(t *testing.T) {
 		}
 		x.Must(x.w.DeleteTopic(t.Context(), "orders"))
 		x.idle(8, catalog.BurnDelay)
-		if left := sitetest.Must(catalog.AllState(t.Context(), catalog.StateOf(x.Cat), cleaned.Keys))(t); len(left) > 0 {
+		if left := sitetest.Must(catalog.AllState(t.Context(), x.Cat, cleaned.Keys))(t); len(left) > 0 {
 			t.Errorf("%d records outlive their topic", len(left))
 		}
 		if left := sitetest.Must(x.Cat.Intents(t.Context(), "", 10))(t); len(left) > 0 {

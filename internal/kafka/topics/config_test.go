@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
@@ -61,7 +60,7 @@ func TestConfigsReadBackAsSet(t *testing.T) {
 		x.start().Stop()
 		ctx, s := t.Context(), x.command()
 		released := catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"id":"A","partitions":1,"max_message_bytes":99}`)}
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(ctx, released))(t)
+		sitetest.Must(x.Cat.UpdateState(ctx, released))(t)
 		want := overrides{retentionConfig: unlimited, cleanupConfig: "delete", retentionBytesConfig: "5", "message.format.version": "2.8-IV1"}
 		for name, value := range want {
 			x.Must(setConfig(t, s, name, value+" "))
@@ -69,7 +68,7 @@ func TestConfigsReadBackAsSet(t *testing.T) {
 		x.Rebuild(false)
 		s, want[maxMessageConfig] = x.command(), "99"
 		wantConfigs(t, s, want)
-		sitetest.Must(catalog.StateOf(x.Cat).GetState(ctx, statetable.RebuildAfter03))(t)
+		sitetest.Must(x.Cat.GetState(ctx, statetable.RebuildAfter03))(t)
 
 		streams := s.broker.Parts().Streams
 		x.Must(streams.ChangeRule(ctx, streamops.RuleChange{Prefix: "topics/orders/", Age: time.Second}))
@@ -113,7 +112,7 @@ func TestEventsNameOnlyChangedConfigs(t *testing.T) {
 func TestConfigsWithAnEffectWaitForOlderProcesses(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		x.start().create("orders", 1)
-		x.Cat = withOlderProcess{verbs.Forward(x.Cat)}
+		x.Cat = withOlderProcess{x.Cat}
 		s := x.command()
 		for name, value := range (overrides{cleanupConfig: "compact,delete", retentionBytesConfig: "0", timeTypeConfig: logAppendTime, timeAfterConfig: "1", timeDifferenceConfig: "1", maxMessageConfig: "0"}) {
 			x.Want(setConfig(t, s, name, value), ErrTopicConfig)
@@ -171,7 +170,7 @@ func TestCreationOnFirstUseCanBeOff(t *testing.T) {
 		}
 		x.Want(use("__transaction_state"), ErrNoTopic)
 		released := Definition{ID: "A", Partitions: 1}.changes("__transaction_state", 0)
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(ctx, append(released, w.announceChange())...))(t)
+		sitetest.Must(x.Cat.UpdateState(ctx, append(released, w.announceChange())...))(t)
 		x.Must(w.admits(Partition{Topic: "__transaction_state"}))
 		x.Must(w.Enable(ctx, Options{Advertise: "a.invalid:1", NoAutoCreate: true}))
 		x.Want(use("orders"), ErrNoTopic)
@@ -193,7 +192,7 @@ func TestRetentionBySize(t *testing.T) {
 				t.Fatalf("got %+v, want the start %d", got, want)
 			}
 		}
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(ctx, catalog.StateChange{Key: catalog.PrefixRulesKey, Value: []byte(`{"~hold":0}`)}))(t)
+		sitetest.Must(x.Cat.UpdateState(ctx, catalog.StateChange{Key: catalog.PrefixRulesKey, Value: []byte(`{"~hold":0}`)}))(t)
 		x.Must(setConfig(t, other.Session, retentionBytesConfig, "35000"))
 		x.Must(setConfig(t, other.Session, retentionConfig, "-1")) // it must keep the hold
 		startsAt(0)

@@ -109,7 +109,7 @@ func TestDeleteRecordsCoversQuarantinedOnes(t *testing.T) {
 		w.appendLocal(orders0Stream)
 		w.Kill()
 		sitetest.Must(x.start().DeleteRecords(t.Context(), orders0, Latest))(t)
-		if d := sitetest.Must(stranded.DeletionOf(t.Context(), catalog.StateOf(x.Cat), orders0Stream))(t); !d.Covers(fork, 1) {
+		if d := sitetest.Must(stranded.DeletionOf(t.Context(), x.Cat, orders0Stream))(t); !d.Covers(fork, 1) {
 			t.Errorf("salvage would restore the record: %+v", d)
 		}
 	})

@@ -64,7 +64,7 @@ func TestDatabaseFailoverReusesNoOffset(t *testing.T) {
 					if end := w.wantToEnd(7, 8); end/topic.LossGap != int64(c.gaps) {
 						t.Errorf("the end is %d, want %d gaps", end, c.gaps)
 					}
-					if got := sitetest.Must(stranded.List(t.Context(), catalog.StateOf(x.Cat)))(t); len(got) != c.gaps || c.gaps > 0 && (!got[0].Mirrored || got[0].LastSafe != 2) {
+					if got := sitetest.Must(stranded.List(t.Context(), x.Cat))(t); len(got) != c.gaps || c.gaps > 0 && (!got[0].Mirrored || got[0].LastSafe != 2) {
 						t.Errorf("reported failovers: %+v", got)
 					}
 				})

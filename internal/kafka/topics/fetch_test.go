@@ -196,10 +196,9 @@ func TestConsumerCrossesTheGapAfterLostLastRows(t *testing.T) {
 			w.Write(orders0Stream, localtier.AckShared, 3, 10)
 		}
 		w.Stop()
-		state := catalog.StateOf(x.Cat)
-		_, version, err := topic.LoadEnd(ctx, state, orders0Stream)
+		_, version, err := topic.LoadEnd(ctx, x.Cat, orders0Stream)
 		x.Must(err)
-		sitetest.Must(state.UpdateState(ctx, topic.End{}.Put(orders0Stream, version)))(t) // as after a crash
+		sitetest.Must(x.Cat.UpdateState(ctx, topic.End{}.Put(orders0Stream, version)))(t) // as after a crash
 		last := sitetest.Must(x.Cat.Plan(ctx, catalog.PlanRequest{Stream: orders0Stream, Limit: 2}))(t).Refs[1]
 		sitetest.Must(x.Cat.TrimStream(ctx, orders0Stream, last.FirstPos()))(t)
 		sitetest.Must(x.Bucket.Delete(ctx, []string{last.Key}))(t)
@@ -304,7 +303,7 @@ func TestFetchCrossesTheGapOfALoss(t *testing.T) {
 		w.Write(orders0Stream, localtier.AckShared, 5, 10)
 		w.Stop()
 		next := sitetest.Must(x.Cat.Chain(t.Context(), segment.Chain{Epoch: 1}))(t).NextSeq
-		x.Must(topic.RecordLoss(t.Context(), catalog.StateOf(x.Cat), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}}))
+		x.Must(topic.RecordLoss(t.Context(), x.Cat, topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}}))
 		w = x.start()
 		const resumed = 5 + topic.LossGap
 		x.Must(w.fetch(7).Err)
@@ -327,10 +326,10 @@ func TestFetchReportsMissingOffsets(t *testing.T) {
 		w.Write(orders0Stream, localtier.AckShared, 5, 10)
 		w.Stop()
 		// Three records are gone, and the catalog has no trace of them.
-		end, _, err := topic.LoadEnd(t.Context(), catalog.StateOf(x.Cat), orders0Stream)
+		end, _, err := topic.LoadEnd(t.Context(), x.Cat, orders0Stream)
 		x.Must(err)
 		end.Next += 3
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(t.Context(), end.Put(orders0Stream, catalog.AnyVersion)))(t)
+		sitetest.Must(x.Cat.UpdateState(t.Context(), end.Put(orders0Stream, catalog.AnyVersion)))(t)
 		w = x.start()
 		w.Write(orders0Stream, localtier.AckShared, 2, 10)
 		for offset := range int64(10) {

@@ -239,7 +239,7 @@ func TestDiskServesNoCleanedRow(t *testing.T) {
 			x.keepOnly(1, 0, []int64{2})
 			progress := sitetest.Must(json.Marshal(cleaned.Progress{Through: segment.Pos{Epoch: 1, Seq: 3}}))(t)
 			key := cleaned.Key(sitetest.Must(x.command().Definition(t.Context(), "orders"))(t).ID, 0)
-			sitetest.Must(catalog.StateOf(x.Cat).UpdateState(t.Context(), catalog.StateChange{Key: key, Value: progress, Expect: catalog.AnyVersion}))(t)
+			sitetest.Must(x.Cat.UpdateState(t.Context(), catalog.StateChange{Key: key, Value: progress, Expect: catalog.AnyVersion}))(t)
 			if time.Sleep(2 * broker.ReadLeaseTime); restart {
 				x.NextDir = w.Dir
 				w = x.start()

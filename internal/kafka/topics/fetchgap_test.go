@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/localtier"
@@ -30,7 +29,7 @@ func (w *topicWriter) wantToEnd(from int64, records int) int64 {
 
 func (x *topicSite) loseLastRows(term segment.Term) {
 	next := sitetest.Must(x.Cat.Chain(x.T.Context(), segment.Chain{Epoch: 1}))(x.T).NextSeq
-	x.Must(topic.RecordLoss(x.T.Context(), catalog.StateOf(x.Cat), topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}, Term: term}))
+	x.Must(topic.RecordLoss(x.T.Context(), x.Cat, topic.OffsetGap{At: segment.Pos{Epoch: 1, Seq: next}, Term: term}))
 }
 
 func TestConsumersCrossTheGapsOfLosses(t *testing.T) {

@@ -34,23 +34,23 @@ func TestForcedDeleteCoversExactlyTheEarlierRows(t *testing.T) {
 		t.Run(fmt.Sprintf("dead=%t prefix=%t", dead, byPrefix), func(t *testing.T) {
 			inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 				x.CreatedBy03()
-				ctx, w, state := t.Context(), x.start(), catalog.StateOf(x.Cat)
+				ctx, w := t.Context(), x.start()
 				if w.appendLocal("s"); dead {
 					w.Kill()
 				}
 				skipped := sitetest.Must(x.forceDelete(ctx, "s", byPrefix))(t)
-				covered := sitetest.Must(stranded.DeletionOf(ctx, state, "s"))(t).Covers(segment.Pos{Epoch: 1, Seq: 1}, 1)
+				covered := sitetest.Must(stranded.DeletionOf(ctx, x.Cat, "s"))(t).Covers(segment.Pos{Epoch: 1, Seq: 1}, 1)
 				if term := sitetest.Must(x.Cat.Chain(ctx, segment.Chain{Epoch: 1}))(t).Term; len(skipped) != 1 || dead != covered || term != 1 {
 					t.Errorf("skipped %v, term %d, covered for salvage: %t", skipped, term, covered)
 				}
-				_, err := state.GetState(ctx, statetable.RebuildAfter03)
+				_, err := x.Cat.GetState(ctx, statetable.RebuildAfter03)
 				x.Want(err, catalog.ErrNotFound)
 				if dead {
 					w = x.start()
 				}
 				w.appendLocal("s")
 				w.Stop()
-				if left := sitetest.Must(stranded.ListForced(ctx, state))(t); len(left) > 0 {
+				if left := sitetest.Must(stranded.ListForced(ctx, x.Cat))(t); len(left) > 0 {
 					t.Errorf("records remain: %v", left)
 				}
 				if s := sitetest.Must(x.Cat.Stream(ctx, "s"))(t); max(s.LiveFrom.Seq, 1) != s.Last.Seq {
@@ -65,7 +65,7 @@ func TestForcedDeleteWaitsOnlyForAWriterThatMayBeInContact(t *testing.T) {
 	for lease, waits := range map[time.Duration][]time.Duration{time.Hour: {stranded.ForcedWait, 0}, time.Second: {0, 0}} {
 		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 			sitetest.Must(x.Cat.AcquireChain(t.Context(), catalog.Acquire{Chain: segment.Chain{Epoch: 1}, Owner: segment.UUID{1}, Lease: lease}))(t)
-			sitetest.Must(catalog.StateOf(x.Cat).UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: segment.UUID{1}, Term: 1}.Mark()))(t)
+			sitetest.Must(x.Cat.UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: segment.UUID{1}, Term: 1}.Mark()))(t)
 			time.Sleep(time.Minute) // virtual, like the waits
 			for i, want := range waits {
 				began := time.Now()
@@ -86,7 +86,7 @@ func TestCancelledForcedDeleteDeletesNothing(t *testing.T) {
 		_, err := x.forceDelete(ctx, "s", false)
 		x.Want(err, context.DeadlineExceeded)
 		time.Sleep(2 * time.Minute)
-		left := sitetest.Must(stranded.ListForced(t.Context(), catalog.StateOf(x.Cat)))(t)
+		left := sitetest.Must(stranded.ListForced(t.Context(), x.Cat))(t)
 		if s := sitetest.Must(x.Cat.Stream(t.Context(), "s"))(t); s.Last.Less(s.LiveFrom) || len(left) > 0 {
 			t.Errorf("%+v, with the records %v", s, left)
 		}

@@ -105,7 +105,7 @@ func TestRequestsDoNotGrowWithPartitions(t *testing.T) {
 			x.Must((&sizeRetention{Service: w.Service, measured: map[string]measurement{}}).step(ctx))
 		})
 		time.Sleep(15 * time.Second)
-		saved := sitetest.Must(catalog.AllState(t.Context(), catalog.StateOf(x.Cat), topic.EndKey("")))(t)
+		saved := sitetest.Must(catalog.AllState(t.Context(), x.Cat, topic.EndKey("")))(t)
 		if len(saved) != int(n) || slices.ContainsFunc(saved, func(r catalog.StateRecord) bool { return r.Version != saved[0].Version }) {
 			t.Errorf("%d quiet partitions were not saved in one transaction: %v", n, saved)
 		}

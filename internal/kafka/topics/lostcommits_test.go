@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -24,15 +23,13 @@ const primaryTimeline, promotedTimeline = "system/1", "system/2"
 // serverPair is a database that can start from any state on any timeline.
 type serverPair struct {
 	*memory.Catalog
+	catalog.NoServer
 	timeline atomic.Pointer[string]
 }
 
-func (p *serverPair) Timeline(context.Context) (string, error) { return *p.timeline.Load(), nil }
+func (p *serverPair) Server() catalog.Server { return p }
 
-func (p *serverPair) Now(ctx context.Context) (time.Time, error) {
-	unwrap.Offer(ctx, p)
-	return p.Catalog.Now(ctx)
-}
+func (p *serverPair) Timeline(context.Context) (string, error) { return *p.timeline.Load(), nil }
 
 func (p *serverPair) startFrom(state *memory.Snapshot, timeline string) {
 	p.timeline.Store(&timeline)
@@ -61,7 +58,7 @@ func withMirroredTopic(t *testing.T, declared lostcommits.Failover, test func(*t
 
 func (x *topicSite) wantGaps(want int) {
 	x.T.Helper()
-	if got := sitetest.Must(topic.ListGaps(x.T.Context(), catalog.StateOf(x.Cat)))(x.T); len(got) != want {
+	if got := sitetest.Must(topic.ListGaps(x.T.Context(), x.Cat))(x.T); len(got) != want {
 		x.T.Errorf("got the gaps %v, want %d", got, want)
 	}
 }

@@ -180,7 +180,6 @@ func TestCompactedBatchesAreAboutAsSmallAsRows(t *testing.T) {
 
 func TestAnExistingDeploymentPacksOnlyAfterItsUpgrade(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		state := catalog.StateOf(x.Cat)
 		x.CreatedBy03()
 		w := x.start()
 		want := func(name, compression string, packed bool) {
@@ -193,7 +192,7 @@ func TestAnExistingDeploymentPacksOnlyAfterItsUpgrade(t *testing.T) {
 			}
 		}
 		want("before", "producer", false)
-		x.Want(sitetest.ErrOf(state.GetState(t.Context(), statetable.RebuildAfter03)), catalog.ErrNotFound)
+		x.Want(sitetest.ErrOf(x.Cat.GetState(t.Context(), statetable.RebuildAfter03)), catalog.ErrNotFound)
 		x.Must(packing.Apply(t.Context(), x.Node(nil).Catalog))
 		want("after", "producer", true)
 		want("declined", "uncompressed", false)

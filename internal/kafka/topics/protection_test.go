@@ -91,7 +91,7 @@ func TestProtectionRefusesEveryDeleteAndSurvivesARebuild(t *testing.T) {
 		for _, byPrefix := range []bool{false, true} {
 			x.Want(sitetest.ErrOf(x.forceDelete(ctx, orders0Stream, byPrefix)), streamops.ErrProtected)
 		}
-		if pending := sitetest.Must(stranded.ListForced(ctx, catalog.StateOf(x.Cat)))(t); len(pending) > 0 {
+		if pending := sitetest.Must(stranded.ListForced(ctx, x.Cat))(t); len(pending) > 0 {
 			t.Errorf("refused deletes are pending: %v", pending)
 		}
 
@@ -123,7 +123,7 @@ func TestProtectionNeedsTheUpgrade(t *testing.T) {
 	withEachProtection(t, func(t *testing.T, w *topicWriter, set protectionSwitch) {
 		for _, key := range []string{statetable.RebuildAfter05, statetable.RebuildAfter06} {
 			lower := catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}
-			sitetest.Must(catalog.StateOf(w.x.Cat).UpdateState(t.Context(), lower))(t)
+			sitetest.Must(w.x.Cat.UpdateState(t.Context(), lower))(t)
 		}
 		w.x.Want(set(t, w.Session, true), streamops.ErrUnenforceable)
 		w.x.Must(w.DeleteTopic(t.Context(), "orders"))
@@ -143,7 +143,7 @@ func TestUnreadableProtectionKeepsTheData(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.create("orders", 1)
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(t.Context(), catalog.StateChange{Key: "retention/protected", Value: []byte("{")}))(t)
+		sitetest.Must(x.Cat.UpdateState(t.Context(), catalog.StateChange{Key: "retention/protected", Value: []byte("{")}))(t)
 		w.wantDeletesRefused(catalog.ErrCorrupt, "upgrade")
 	})
 }

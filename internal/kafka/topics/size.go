@@ -131,7 +131,7 @@ func sizeCut(runs []storedRun, limit int64) segment.Pos {
 // findStreams omits the streams without live rows.
 func (s *Service) findStreams(ctx context.Context, names []string) (all []catalog.Stream, _ error) {
 	for page := range slices.Chunk(names, topic.Page) {
-		found, err := catalog.FindStreams(ctx, s.broker.Catalog(), page)
+		found, err := s.broker.Catalog().FindStreams(ctx, page)
 		if err != nil {
 			return nil, err
 		}

@@ -106,7 +106,7 @@ func (m *sizeModel) send(w *topicWriter, p Produce) {
 func (m *sizeModel) commit() {
 	ctx, n := m.x.T.Context(), m.x.Node(nil)
 	used := catalog.StateChange{Key: statetable.RebuildTransactions, Value: []byte("true"), Expect: catalog.AnyVersion}
-	sitetest.Must(catalog.StateOf(n.Catalog).UpdateState(ctx, used))(m.x.T)
+	sitetest.Must(n.Catalog.UpdateState(ctx, used))(m.x.T)
 	m.client.change(func(u *txn.Update) { u.Commit(&m.client.Producer) })
 	m.x.Must(journal.NewCuts(n.Catalog, n.Reads).Flush(ctx, 0))
 }

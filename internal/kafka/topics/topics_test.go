@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -152,7 +153,7 @@ func TestRecreatedTopicStartsAtZero(t *testing.T) {
 		b = x.start(1)
 		x.Want(b.admits(p), ErrNoTopic)
 		time.Sleep(3 * topicsPoll)
-		if d := sitetest.Must(stranded.DeletionOf(ctx, catalog.StateOf(x.Cat), stream))(t); !d.Covers(fork, term) {
+		if d := sitetest.Must(stranded.DeletionOf(ctx, x.Cat, stream))(t); !d.Covers(fork, term) {
 			t.Errorf("salvage would restore the dead owner's rows: %+v", d)
 		}
 		recreate()
@@ -232,15 +233,15 @@ func TestRacingDeletionsSucceed(t *testing.T) {
 }
 
 // withOlderProcess is a catalog to which a process of an older release is connected.
-type withOlderProcess struct{ *verbs.Forwarder }
+type withOlderProcess struct{ catalog.Catalog }
 
-func (withOlderProcess) ForgetStreams(context.Context, forgotten.Batch) (int, error) {
+func (withOlderProcess) ForgetStreams(context.Context, catalog.ForgetBatch) (int, error) {
 	return 0, forgotten.ErrOlderProcess
 }
 
 func TestTopicsWaitForOlderProcesses(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.Cat = withOlderProcess{verbs.Forward(x.Cat)}
+		x.Cat = withOlderProcess{x.Cat}
 		s := x.command()
 		if err := s.Enable(t.Context(), Options{Advertise: "a.invalid:1"}); err == nil {
 			t.Fatal("topics were enabled, although an older auditor would omit them from its checkpoints")
@@ -371,14 +372,14 @@ func TestTopicOperationsCheckTheName(t *testing.T) {
 		}
 	}
 	for name, op := range topicOperations(t.Context()) {
-		withoutACLs := broker.Parts{}.New(broker.RoleWriter, broker.Options{})
+		withoutACLs := broker.Parts{Catalog: memory.New(memory.Options{})}.New(broker.RoleWriter, broker.Options{})
 		withoutACLs.PrefixCache().Set(topic.DefaultPrefix)
 		withoutACLs.Directory().Set(&acl.Snapshot{})
 		if err := op.call(New(withoutACLs).as(broker.Caller{Principal: acl.Principal{Name: "User:a"}})); !broker.IsAny(err, access.ErrForbidden) {
 			t.Errorf("%s as a principal without ACLs: %v", name, err)
 		}
 		for _, scope := range anyScope {
-			b := broker.Parts{}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken(scope)})
+			b := broker.Parts{Catalog: memory.New(memory.Options{})}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken(scope)})
 			b.PrefixCache().Set(topic.DefaultPrefix)
 			if err := op.call(New(b).as(broker.Caller{})); !broker.IsAny(err, access.ErrForbidden) || broker.IsAny(err, access.ErrLimited) != slices.Contains(op.scopes, scope) {
 				t.Errorf("%s with the scope %s: %v", name, scope, err)

@@ -197,7 +197,7 @@ func (c *Coordinator) readShardStates(ctx context.Context, session catalog.Sessi
 	if err != nil {
 		return nil, err
 	}
-	table, err := mirrortable.Of(ctx, c.broker.Catalog())
+	table, err := c.broker.Catalog().Mirror(ctx)
 	if err != nil {
 		return nil, err
 	}

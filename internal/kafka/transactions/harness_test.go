@@ -10,9 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/groups"
@@ -40,7 +38,8 @@ type interception struct {
 }
 
 type faultyCatalog struct {
-	*verbs.Forwarder
+	catalog.NoServer
+	catalog.Catalog
 	next       atomic.Pointer[interception]
 	older      atomic.Bool // a process of release 0.3.0 runs
 	promotions atomic.Int64
@@ -48,10 +47,7 @@ type faultyCatalog struct {
 	lanesStalled atomic.Bool // they can only be read
 }
 
-func (c *faultyCatalog) Now(ctx context.Context) (time.Time, error) {
-	unwrap.Offer(ctx, c)
-	return c.Forwarder.Now(ctx)
-}
+func (c *faultyCatalog) Server() catalog.Server { return c }
 
 func (c *faultyCatalog) Timeline(context.Context) (string, error) {
 	return fmt.Sprint("system/", c.promotions.Load()), nil
@@ -68,7 +64,7 @@ func (c *faultyCatalog) UpdateState(ctx context.Context, changes ...catalog.Stat
 		return nil, catalog.ErrAmbiguous
 	}
 	apply := func() (err error) {
-		out, err = c.Forwarder.UpdateState(context.WithoutCancel(ctx), changes...)
+		out, err = c.Catalog.UpdateState(context.WithoutCancel(ctx), changes...)
 		return err
 	}
 	if i := c.next.Load(); i != nil && strings.HasPrefix(changes[0].Key, i.prefix) && c.next.CompareAndSwap(i, nil) {
@@ -79,11 +75,11 @@ func (c *faultyCatalog) UpdateState(ctx context.Context, changes ...catalog.Stat
 	return out, err
 }
 
-func (c *faultyCatalog) ForgetStreams(ctx context.Context, b forgotten.Batch) (int, error) {
+func (c *faultyCatalog) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (int, error) {
 	if b.Exclude03 && c.older.Load() {
 		return 0, forgotten.ErrOlderProcess
 	}
-	return c.Forwarder.ForgetStreams(ctx, b)
+	return c.Catalog.ForgetStreams(ctx, b)
 }
 
 // intercept replaces the next write whose first key has a prefix.
@@ -111,7 +107,7 @@ func inShards(t *testing.T, shards uint32, mirror bool, test func(*world, *write
 		w := &world{Site: x}
 		w.db = memory.New(memory.Options{Clock: func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }})
 		w.db.Restore(x.Cat.(*memory.Catalog).Snapshot())
-		w.faults = &faultyCatalog{Forwarder: verbs.Forward(w.db)}
+		w.faults = &faultyCatalog{Catalog: w.db}
 		x.Cat = w.faults
 		if mirror {
 			x.EnableMirror()

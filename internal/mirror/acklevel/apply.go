@@ -90,7 +90,7 @@ func (d Deployment) settings(ctx context.Context) (s Settings, err error) {
 	if s.Minimum, err = ReadMinimum(ctx, d.Catalog); err != nil {
 		return s, err
 	}
-	table, err := mirrortable.Of(ctx, d.Catalog)
+	table, err := d.Catalog.Mirror(ctx)
 	if err != nil {
 		return s, err
 	}
@@ -139,7 +139,7 @@ func (d Deployment) Initialize(ctx context.Context, w Writer) error {
 		return err
 	}
 	if c.EnablesMirror() && w.Ack != Local {
-		table, err := mirrortable.Of(ctx, d.Catalog)
+		table, err := d.Catalog.Mirror(ctx)
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // Each case is a deployment as release 0.6.0 leaves it, which records a choice only as an event.
@@ -86,7 +85,7 @@ func TestAWriterDoesNotEndADrain(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 		ctx, n := t.Context(), x.Node(nil)
 		n.Layout = acklevel.Database
-		table := sitetest.Must(mirrortable.Of(ctx, x.Cat))(t)
+		table := sitetest.Must(x.Cat.Mirror(ctx))(t)
 		x.Must(table.Enable(ctx))
 		x.Must(table.Drain(ctx))
 		sitetest.Must(n.AckDefault().StartWriter(ctx, acklevel.Writer{}))(t)

@@ -19,7 +19,7 @@ type Choices struct {
 
 // ReadChoices returns the recorded choices.
 func ReadChoices(ctx context.Context, cat catalog.Catalog) (c Choices, _ error) {
-	page, err := catalog.StateOf(cat).ListState(ctx, statetable.RebuildChosen, "", catalog.MaxPage)
+	page, err := cat.ListState(ctx, statetable.RebuildChosen, "", catalog.MaxPage)
 	for _, r := range page.Records {
 		switch r.Key {
 		case statetable.ChosenMinAck:
@@ -41,7 +41,7 @@ func ChooseMirror(ctx context.Context, cat catalog.Catalog, on bool) error {
 		change.Value, change.Delete = nil, true
 	}
 	return journal.Batch(ctx, func(ctx context.Context) error {
-		_, err := catalog.StateOf(cat).UpdateState(ctx, change)
+		_, err := cat.UpdateState(ctx, change)
 		return err
 	})
 }
@@ -65,7 +65,7 @@ func (c Choices) record(ctx context.Context, cat catalog.Catalog) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	_, err := catalog.StateOf(cat).UpdateState(ctx, changes...)
+	_, err := cat.UpdateState(ctx, changes...)
 	return err
 }
 

@@ -30,7 +30,7 @@ func (l Level) Valid() bool { return l == Local || l == Mirrored || l == Shared 
 
 // ReadMinimum returns the minimum.
 func ReadMinimum(ctx context.Context, cat catalog.Catalog) (Level, error) {
-	r, err := catalog.StateOf(cat).GetState(ctx, statetable.WitnessMinAck)
+	r, err := cat.GetState(ctx, statetable.WitnessMinAck)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return Local, nil
 	}
@@ -51,7 +51,7 @@ func SetMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
 			}
 		}
 		chosen := catalog.StateChange{Key: statetable.ChosenMinAck, Value: []byte("true"), Expect: catalog.AnyVersion}
-		_, err := catalog.StateOf(cat).UpdateState(ctx, append(records(level), chosen)...)
+		_, err := cat.UpdateState(ctx, append(records(level), chosen)...)
 		if err != nil || level == before {
 			return err
 		}
@@ -74,7 +74,7 @@ func RestoreMinimum(ctx context.Context, cat catalog.Catalog, value []byte) erro
 
 // StoreMinimum changes the minimum without recording a choice. The caller has checked the format level.
 func StoreMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
-	_, err := catalog.StateOf(cat).UpdateState(ctx, records(level)...)
+	_, err := cat.UpdateState(ctx, records(level)...)
 	return err
 }
 

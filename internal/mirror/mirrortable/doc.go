@@ -5,10 +5,10 @@
 // enforces three rules:
 //
 //  1. AcquireChain closes the gate, so every later owner sees the same pieces.
-//  2. Only absorbing a slot of the chain's current term opens it (GateAfter), so no late slot or
+//  2. Only absorbing a slot of the chain's current term opens it (catalog.GateAfter), so no late slot or
 //     fence of an older term can displace mirrored rows.
-//  3. AbsorbSlot never passes mirrored rows (CheckAbsorb). It deletes the pieces that the slot
-//     replaces (Replaces) in the same transaction.
+//  3. AbsorbSlot never passes mirrored rows (catalog.CheckMirroredAbsorb). It deletes the pieces that the slot
+//     replaces (catalog.ReplacesPieces) in the same transaction.
 //
 // PostgreSQL and the in-memory catalog have a mirror. SQLite shares the writer's disk, and has none.
 package mirrortable

@@ -160,3 +160,11 @@ func (s *Status) ExtentsOf(c segment.Chain) (extents []Extent) {
 	}
 	return extents
 }
+
+// End returns the seq after a chain's last row, absorbed or mirrored. absorbed is its NextSeq.
+func End(absorbed segment.Seq, extents []Extent) segment.Seq {
+	for _, e := range extents {
+		absorbed = max(absorbed, e.Next)
+	}
+	return absorbed
+}

@@ -3,20 +3,12 @@ package mirrortable
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/segment"
 )
 
 var (
-	// ErrOff means that mirroring is not enabled. It matches catalog.ErrConflict.
-	ErrOff = fmt.Errorf("%w: mirroring is not enabled", catalog.ErrConflict)
-	// ErrKeyRetired means that a piece names a key that is retired, revoked or not registered.
-	// It matches catalog.ErrConflict.
-	ErrKeyRetired = fmt.Errorf("%w: the mirror key is retired", catalog.ErrConflict)
 	// ErrVacuumBlocked means that the database has to keep too many deleted pieces.
 	ErrVacuumBlocked = errors.New("PostgreSQL cannot vacuum the mirror table, so mirrored appends wait for the bucket")
 	// ErrUnsupported means that the catalog cannot have a mirror.
@@ -45,7 +37,7 @@ const (
 
 // Store is a catalog's mirror. It is safe for concurrent use, and honours catalog.Within. Every
 // change is durable on return and may be repeated after catalog.ErrAmbiguous. While mirroring is
-// off, it reads as empty, Append and RegisterKey return ErrOff, and other changes to pieces and keys do nothing.
+// off, it reads as empty, Append and RegisterKey return catalog.ErrMirrorOff, and other changes to pieces and keys do nothing.
 type Store interface {
 	// Known makes no request. If it returns Unused after another call of the same catalog has
 	// returned, no row was mirrored when that call began.
@@ -54,7 +46,7 @@ type Store interface {
 	// Append stores pieces of any number of chains in one commit. They are in cursor order and
 	// name one key, and those of one chain have one term. It never waits for a gate. It skips
 	// pieces that exist, and those whose Base is before the gate's NextSeq. It stores nothing if
-	// it returns ErrKeyRetired. Only an open gate refuses a key, so that writers do not keep
+	// it returns catalog.ErrMirrorKeyRetired. Only an open gate refuses a key, so that writers do not keep
 	// creating keys while the mirror drains.
 	Append(ctx context.Context, pieces []Piece) (map[segment.Chain]Outcome, error)
 	// CheckVacuum returns ErrVacuumBlocked while an old snapshot keeps more than limit bytes that this
@@ -66,12 +58,12 @@ type Store interface {
 	Extents(ctx context.Context, c segment.Chain) ([]Extent, error)
 	// Discard closes a chain's gate, and deletes its pieces whose Next is above from.
 	Discard(ctx context.Context, c segment.Chain, from segment.Seq) error
-	// AckConsumer moves a shard consumer's cursor in its chain's row, as MoveCursor decides. It stands in
+	// AckConsumer moves a shard consumer's cursor in its chain's row, as catalog.MoveMirroredCursor decides. It stands in
 	// for the pieces of a segment without rows, which no takeover publishes.
 	AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error
 	Status(ctx context.Context) (Status, error)
 
-	// RegisterKey lets pieces name a key. It returns ErrKeyRetired if the key is retired or revoked.
+	// RegisterKey lets pieces name a key. It returns catalog.ErrMirrorKeyRetired if the key is retired or revoked.
 	RegisterKey(ctx context.Context, id KeyID) error
 	// RevokeKeys makes Append refuse these keys, even while pieces name them. It registers unknown
 	// keys as revoked. Writers then create new keys.
@@ -90,42 +82,3 @@ type Store interface {
 	// and has no mirrored rows or keys left.
 	Disable(ctx context.Context) error
 }
-
-// Provider is a catalog that reports its mirror.
-type Provider interface {
-	Mirror(ctx context.Context) (Store, error)
-}
-
-// Of returns a catalog's mirror, or None. It makes a request only if a program's wrapper hides
-// the catalog's Mirror method.
-func Of[C any](ctx context.Context, c C) (Store, error) {
-	provider, ok, err := unwrap.As[Provider](ctx, c)
-	if !ok || err != nil {
-		return None{}, err
-	}
-	return provider.Mirror(ctx)
-}
-
-// None is the Store of a catalog that cannot have a mirror. It is always off.
-type None struct{}
-
-func (None) Known() Mode { return Unused }
-
-func (None) Append(context.Context, []Piece) (map[segment.Chain]Outcome, error) { return nil, ErrOff }
-
-func (None) AckConsumer(context.Context, segment.Chain, segment.Term, segment.Consumer) error {
-	return ErrOff
-}
-
-func (None) CheckVacuum(context.Context, int64) error                  { return nil }
-func (None) Read(context.Context, Query) (Page, error)                 { return Page{}, nil }
-func (None) Extents(context.Context, segment.Chain) ([]Extent, error)  { return nil, nil }
-func (None) Discard(context.Context, segment.Chain, segment.Seq) error { return nil }
-func (None) Status(context.Context) (Status, error)                    { return Status{}, nil }
-func (None) RegisterKey(context.Context, KeyID) error                  { return ErrOff }
-func (None) RevokeKeys(context.Context, []KeyID) error                 { return nil }
-func (None) RetireKeys(context.Context, time.Duration) error           { return nil }
-func (None) ForgetKey(context.Context, KeyID) error                    { return nil }
-func (None) Enable(context.Context) error                              { return ErrUnsupported }
-func (None) Drain(context.Context) error                               { return nil }
-func (None) Disable(context.Context) error                             { return nil }

@@ -22,7 +22,7 @@ func TestKeepIDKeepsLaterChangesAfterAnyInterruption(t *testing.T) {
 		s.write("a")
 		change := func(c catalog.StateChange) {
 			c.Expect = catalog.AnyVersion
-			got(catalog.StateOf(s.Catalog).UpdateState(s.Context(), c))
+			got(s.Catalog.UpdateState(s.Context(), c))
 		}
 		deleted := []string{topic.TopicKeys + "gone", topic.CommitKey("group", "gone"), "cursors/gone", catalog.PrefixRulesKey}
 		for _, key := range deleted {
@@ -44,13 +44,12 @@ func TestKeepIDKeepsLaterChangesAfterAnyInterruption(t *testing.T) {
 				h.classes = homeIn(store).classes
 				got(s.restore(h, backup.RestoreRequest{KeepID: true}))
 			}
-			state := catalog.StateOf(h.catalog)
 			for _, key := range deleted {
-				if len(got(catalog.AllState(s.Context(), state, key))) > 0 {
+				if len(got(catalog.AllState(s.Context(), h.catalog, key))) > 0 {
 					s.Errorf("write %d: %s has returned", write, key)
 				}
 			}
-			if orders := got(state.GetState(s.Context(), topic.TopicKeys+"orders")); string(orders.Value) != grown {
+			if orders := got(h.catalog.GetState(s.Context(), topic.TopicKeys+"orders")); string(orders.Value) != grown {
 				s.Errorf("write %d: the topic is %s", write, orders.Value)
 			}
 			interrupted = crashed()

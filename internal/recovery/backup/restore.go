@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objcopy"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/objstore"
@@ -163,7 +162,7 @@ func (r *restore) noteUnmatchedPrefixes(ctx context.Context) error {
 			return fmt.Errorf("%w: the new catalog has disappeared; run strandline rebuild", check.ErrNoDeployment)
 		}
 		for _, prefix := range r.Filter.Prefixes {
-			found, err := streambatch.LiveStreams(ctx, cat, prefix, "", 1)
+			found, err := cat.LiveStreams(ctx, prefix, "", 1)
 			if err != nil {
 				return err
 			}
@@ -195,7 +194,7 @@ func (r *restore) checkCatalog(ctx context.Context) error {
 		if !r.KeepID || r.stage == stageRebuilt {
 			return nil
 		}
-		generation, err := catalog.Generation(ctx, catalog.StateOf(cat))
+		generation, err := catalog.Generation(ctx, cat)
 		if err != nil {
 			return fmt.Errorf("read the surviving catalog: %w", err)
 		}

@@ -215,13 +215,13 @@ func TestRestoreIntoAnotherNumberOfReplicas(t *testing.T) {
 
 func (s *restoreSite) createTopic() {
 	got(topic.RecordPrefix(s.Context(), s.Catalog, ""))
-	got(catalog.StateOf(s.Catalog).UpdateState(s.Context(), catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"partitions":1}`)}))
+	got(s.Catalog.UpdateState(s.Context(), catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"partitions":1}`)}))
 	s.wantErr(journal.New(s.Direct, s.Classes).WriteCheckpoint(s.Context()), nil)
 }
 
 func (s *restoreSite) wantOffsetGap(h *newHome) {
 	s.Helper()
-	if gaps := got(topic.LossesOf(s.Context(), catalog.StateOf(h.catalog), "topics/orders/0")); len(gaps) == 0 {
+	if gaps := got(topic.LossesOf(s.Context(), h.catalog, "topics/orders/0")); len(gaps) == 0 {
 		s.Fatal("the original's later offsets would be reused")
 	}
 }

@@ -32,7 +32,7 @@ func TestRecreatedTopicsNeitherStarveNorMix(t *testing.T) {
 			}
 			record := fmt.Sprintf(`{"id":"%d","partitions":1}`, len(lastRows))
 			x.Must(journal.Batch(ctx, func(ctx context.Context) error {
-				return sitetest.ErrOf(catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: key, Value: []byte(record), Expect: catalog.AnyVersion}))
+				return sitetest.ErrOf(cat.UpdateState(ctx, catalog.StateChange{Key: key, Value: []byte(record), Expect: catalog.AnyVersion}))
 			}))
 			x.write(stream)
 			lastRows[record] = sitetest.Must(cat.Stream(ctx, stream))(t).Last
@@ -44,7 +44,7 @@ func TestRecreatedTopicsNeitherStarveNorMix(t *testing.T) {
 			return faultstore.Fault{}
 		}
 		restored := x.rebuilt(x.round())
-		record := string(sitetest.Must(catalog.StateOf(restored).GetState(ctx, key))(t).Value)
+		record := string(sitetest.Must(restored.GetState(ctx, key))(t).Value)
 		if last := sitetest.Must(restored.Stream(ctx, stream))(t).Last; last != lastRows[record] {
 			t.Errorf("the topic %s ends at %v instead of %v", record, last, lastRows[record])
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/recovery/check"
@@ -24,7 +25,7 @@ type finalCheck struct {
 // checkComplete fails if the new bucket lacks an object that the catalog or the journal names.
 //
 // It does not copy such an object by name. A store that omits it may also omit records that nothing names.
-func checkComplete(ctx context.Context, cat check.Catalog, from, to *objstore.Store, concurrency int) error {
+func checkComplete(ctx context.Context, cat catalog.Catalog, from, to *objstore.Store, concurrency int) error {
 	c := &finalCheck{from: from, to: to, concurrency: concurrency, copied: listing{}}
 	err := eachObject(ctx, to, func(o objstore.Info) error {
 		c.copied[o.Key] = version{}

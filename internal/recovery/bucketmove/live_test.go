@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/harness/memstore"
@@ -76,7 +75,7 @@ func TestProcessThatStartsLateDelaysTheMove(t *testing.T) {
 func TestWriterWithoutShardsDelaysTheMoveUntilItIsDead(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		f.stop()
-		_, err := catalog.StateOf(f.Catalog).UpdateState(t.Context(), assign.Member{ID: "spare", Epoch: 1}.Put())
+		_, err := f.Catalog.UpdateState(t.Context(), assign.Member{ID: "spare", Epoch: 1}.Put())
 		must(t, err)
 		f.on = map[string]func(){"Waiting for the writer": f.stop}
 		f.finish()

@@ -40,7 +40,7 @@ func Set(ctx context.Context, cat catalog.Catalog, to lostcommits.Failover) erro
 	}
 	// An unchanged record is written too, because its journal entry may have failed the last time.
 	return journal.Batch(ctx, func(ctx context.Context) error {
-		_, err := catalog.StateOf(cat).UpdateState(catalog.Within(ctx, rule.Server.Session), rule.Declare(to))
+		_, err := cat.UpdateState(catalog.Within(ctx, rule.Server.Session), rule.Declare(to))
 		if err != nil || to == before {
 			return err
 		}

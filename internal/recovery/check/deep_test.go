@@ -26,7 +26,7 @@ func deep(t *testing.T, x *tiertest.Tier) *check.Report {
 	return walk(t, x, x.Catalog, check.Config{Deep: true})
 }
 
-func walk(t *testing.T, x *tiertest.Tier, cat check.Catalog, cfg check.Config) *check.Report {
+func walk(t *testing.T, x *tiertest.Tier, cat catalog.Catalog, cfg check.Config) *check.Report {
 	t.Helper()
 	one, err := check.Fsck(t.Context(), cat, x.Classes, cfg)
 	if err != nil {

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,25 +13,6 @@ import (
 
 // ErrNothing: there is nothing to explain; the error says what to do next.
 var ErrNothing = errors.New("nothing to explain")
-
-// ExplainCatalog is what an explanation reads.
-type ExplainCatalog interface {
-	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
-	Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error)
-	Stream(ctx context.Context, name string) (catalog.Stream, error)
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]catalog.Ref, error)
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
-	Intent(ctx context.Context, key string) (catalog.Intent, error)
-	Intents(ctx context.Context, afterKey string, limit int) ([]catalog.Intent, error)
-	Marker(ctx context.Context, d catalog.Duty, id string) (catalog.Marker, error)
-	MarkersOf(ctx context.Context, d catalog.Duty, afterID string, limit int) ([]catalog.Marker, error)
-	AuditRows(ctx context.Context, after int64, limit int) ([]catalog.AuditRow, error)
-}
 
 // Situation is what an explanation comes to. The words are part of the interface.
 type Situation string

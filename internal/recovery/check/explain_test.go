@@ -29,7 +29,7 @@ type story struct {
 	name string
 	is   check.Situation
 	do   func(x *tiertest.Tier) (key string, row check.RowQuestion)
-	cat  func(c check.ExplainCatalog) check.ExplainCatalog // what the catalog says else
+	cat  func(c catalog.Catalog) catalog.Catalog // what the catalog says else
 }
 
 func key(do func(x *tiertest.Tier) string) func(x *tiertest.Tier) (string, check.RowQuestion) {
@@ -104,19 +104,19 @@ func trim(x *tiertest.Tier, seq segment.Seq) {
 }
 
 // heldBy has durable consumers in the chain's row.
-type heldBy struct{ check.ExplainCatalog }
+type heldBy struct{ catalog.Catalog }
 
 func (h heldBy) Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error) {
-	row, err := h.ExplainCatalog.Chain(ctx, c)
+	row, err := h.Catalog.Chain(ctx, c)
 	row.Consumers = []segment.Consumer{{Name: "fast", Cursor: 48}, {Name: "slow", Cursor: 30}}
 	return row, err
 }
 
 // failing has a settle of slot 1 that fails, and a void slot 2.
-type failing struct{ check.ExplainCatalog }
+type failing struct{ catalog.Catalog }
 
 func (h failing) Marker(ctx context.Context, d catalog.Duty, id string) (catalog.Marker, error) {
-	m, err := h.ExplainCatalog.Marker(ctx, d, id)
+	m, err := h.Catalog.Marker(ctx, d, id)
 	if d == catalog.DutySettle {
 		m.Due, m.Attempts, m.LastError = m.Due.Add(7*time.Minute), 4, "stream \"a\": read seg/…: unavailable"
 		m.LeaseOwner, m.LeaseEnd = "auditor-1", m.Due
@@ -127,7 +127,7 @@ func (h failing) Marker(ctx context.Context, d catalog.Duty, id string) (catalog
 type void struct{ failing }
 
 func (h void) Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error) {
-	rows, err := h.ExplainCatalog.Slots(ctx, c, from, limit)
+	rows, err := h.Catalog.Slots(ctx, c, from, limit)
 	for i := range rows {
 		rows[i].Void = true
 	}
@@ -135,7 +135,7 @@ func (h void) Slots(ctx context.Context, c segment.Chain, from segment.ID, limit
 }
 
 // forked has a later term that began at seq 40.
-type forked struct{ check.ExplainCatalog }
+type forked struct{ catalog.Catalog }
 
 func (h forked) Terms(context.Context, segment.Chain) ([]catalog.TermRow, error) {
 	return []catalog.TermRow{{Term: 1, First: 1, Last: 1, LastSeq: 39}, {Term: 2, First: 2, Last: 2, LastSeq: 48}}, nil
@@ -145,16 +145,16 @@ var stories = []story{
 	{name: "slot-owes-settle", is: check.OwesSettle, do: key(func(*tiertest.Tier) string { return slotKey(2) })},
 	{
 		name: "slot-settle-fails", is: check.OwesSettle, do: key(func(*tiertest.Tier) string { return slotKey(1) }),
-		cat: func(c check.ExplainCatalog) check.ExplainCatalog { return failing{c} },
+		cat: func(c catalog.Catalog) catalog.Catalog { return failing{c} },
 	},
 	{
 		name: "slot-void", is: check.IsParked, do: key(func(x *tiertest.Tier) string { return slotKey(1) }),
-		cat: func(c check.ExplainCatalog) check.ExplainCatalog { return void{failing{c}} },
+		cat: func(c catalog.Catalog) catalog.Catalog { return void{failing{c}} },
 	},
 	{name: "slot-rewritten", is: check.WaitsForTrim, do: key(func(x *tiertest.Tier) string { x.Settle(1); return slotKey(1) })},
 	{
 		name: "slot-held", is: check.WaitsForTrim, do: key(func(x *tiertest.Tier) string { x.Settle(1); return slotKey(2) }),
-		cat: func(c check.ExplainCatalog) check.ExplainCatalog { return heldBy{c} },
+		cat: func(c catalog.Catalog) catalog.Catalog { return heldBy{c} },
 	},
 	{name: "slot-condemned", is: check.IsCondemned, do: key(func(x *tiertest.Tier) string { x.Settle(1); x.CondemnSlots(); minutes(x, 4); return slotKey(1) })},
 	{name: "slot-trimmed", is: check.IsTrimmed, do: key(func(x *tiertest.Tier) string { settled(x); return slotKey(1) })},
@@ -281,7 +281,7 @@ var stories = []story{
 		q := at(27)
 		q.Token = &segment.Token{Epoch: 1, Term: 1, Seq: 47}
 		return q
-	}), cat: func(c check.ExplainCatalog) check.ExplainCatalog { return forked{c} }},
+	}), cat: func(c catalog.Catalog) catalog.Catalog { return forked{c} }},
 	{name: "row-lost", is: check.IsLost, do: row(func(x *tiertest.Tier) check.RowQuestion {
 		settled(x)
 		x.Delete(objectOfA)
@@ -319,7 +319,7 @@ func TestExplain(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			x := tier(t)
 			key, row := s.do(x)
-			var cat check.ExplainCatalog = x.Catalog
+			var cat catalog.Catalog = x.Catalog
 			if s.cat != nil {
 				cat = s.cat(cat)
 			}

@@ -90,7 +90,7 @@ const maxRefFacts = 100
 
 // Explainer explains keys and rows.
 type Explainer struct {
-	Catalog ExplainCatalog
+	Catalog catalog.Catalog
 	Classes objstore.Classes
 }
 

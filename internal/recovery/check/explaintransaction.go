@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -21,7 +20,7 @@ func (x *Explainer) transactionsOf(ctx context.Context, stream string) (*transac
 	if topic.PrefixOf(stream) == "" {
 		return nil, nil
 	}
-	if prefix, err := topic.LoadPrefix(ctx, statetable.Of(x.Catalog)); !prefix.Has(stream) {
+	if prefix, err := topic.LoadPrefix(ctx, x.Catalog); !prefix.Has(stream) {
 		return nil, err
 	}
 	view, err := txn.NewOutcomes(x.Catalog).Refresh(ctx)
@@ -62,8 +61,7 @@ func (x *Explainer) rowTopic(ctx context.Context, f *RowFacts, _ *RowQuestion) e
 	if !f.pos().Less(f.Own) || topic.PrefixOf(f.Stream) == "" {
 		return nil
 	}
-	state := statetable.Of(x.Catalog)
-	prefix, err := topic.LoadPrefix(ctx, state)
+	prefix, err := topic.LoadPrefix(ctx, x.Catalog)
 	if err != nil {
 		return err
 	}
@@ -71,7 +69,7 @@ func (x *Explainer) rowTopic(ctx context.Context, f *RowFacts, _ *RowQuestion) e
 	if !isPartition {
 		return nil
 	}
-	exists, err := topic.Exists(ctx, state, name)
+	exists, err := topic.Exists(ctx, x.Catalog, name)
 	f.topic = topicFact{name, exists}
 	return err
 }

@@ -9,30 +9,11 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
-
-// Catalog is what a walk reads.
-type Catalog interface {
-	catalog.Inspector
-	Now(ctx context.Context) (time.Time, error)
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
-	Intent(ctx context.Context, key string) (catalog.Intent, error)
-	Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error)
-	DeadRefs(ctx context.Context, c segment.Chain, limit int) (refs []catalog.Ref, more bool, err error)
-	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]catalog.Ref, error)
-	Marker(ctx context.Context, d catalog.Duty, id string) (catalog.Marker, error)
-}
 
 // Config of a walk.
 type Config struct {
@@ -74,7 +55,7 @@ func (c Config) withDefaults() Config {
 }
 
 // Fsck walks the whole deployment once.
-func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config) (*Report, error) {
+func Fsck(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, cfg Config) (*Report, error) {
 	cfg = cfg.withDefaults()
 	w := &walk{
 		cat: cat, classes: classes, cfg: cfg, report: &Report{Garbage: []GarbageItem{}, Damage: []DamageItem{}},
@@ -101,7 +82,7 @@ func Fsck(ctx context.Context, cat Catalog, classes objstore.Classes, cfg Config
 
 // walk is one run of Fsck.
 type walk struct {
-	cat      Catalog
+	cat      catalog.Catalog
 	classes  objstore.Classes
 	cfg      Config
 	mu       sync.Mutex // report, while objects are looked into at once
@@ -140,7 +121,7 @@ func (w *walk) begin(ctx context.Context) error {
 }
 
 func (w *walk) findings(ctx context.Context) error {
-	found, err := lostrows.Unaccepted(ctx, statetable.Of(w.cat))
+	found, err := lostrows.Unaccepted(ctx, w.cat)
 	for i := range found {
 		f := &found[i]
 		w.report.Unaccepted = append(w.report.Unaccepted, DamageItem{Epoch: f.Epoch, First: f.Missing.First, Last: f.Missing.Last, Why: f.String()})

@@ -63,7 +63,7 @@ func must(t *testing.T, x *tiertest.Tier) *check.Report {
 
 // paged watches the sizes of the pages asked for.
 type paged struct {
-	check.Catalog
+	catalog.Catalog
 	max, most int
 }
 
@@ -327,7 +327,7 @@ func read(x *tiertest.Tier, key string) []byte {
 
 // skewed changes what the catalog says.
 type skewed struct {
-	check.Catalog
+	catalog.Catalog
 	ref  func(r *catalog.Ref)
 	plan func(p *catalog.Plan)
 }

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -19,7 +18,7 @@ import (
 // heads fails if the witness or a head shows that the catalog is stale. Live objects would
 // look leaked under such a catalog, so there is no verdict.
 func (w *walk) heads(ctx context.Context) error {
-	if err := witness.New(statetable.Of(w.cat), w.classes).Poll(ctx, w.now); err != nil {
+	if err := witness.New(w.cat, w.classes).Poll(ctx, w.now); err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)

@@ -20,7 +20,7 @@ import (
 // blind sees no marker in a first look at an object, which met it between two of its
 // states, and acts after the first answer of the second look.
 type blind struct {
-	check.Catalog
+	catalog.Catalog
 	calls int
 	act   func()
 }
@@ -133,7 +133,7 @@ func TestSlotElsewhere(t *testing.T) {
 }
 
 type sameSlots struct {
-	check.Catalog
+	catalog.Catalog
 	as catalog.SlotRow
 }
 
@@ -149,7 +149,7 @@ func (s *sameSlots) Slots(ctx context.Context, c segment.Chain, from segment.ID,
 
 // trimmedAt moves the chain's cursors at its row's first reading.
 type trimmedAt struct {
-	check.Catalog
+	catalog.Catalog
 	act func()
 }
 

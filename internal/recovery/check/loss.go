@@ -14,16 +14,6 @@ import (
 // ErrNotLost: the span can be read whole, so nobody may give it up.
 var ErrNotLost = errors.New("check: not lost")
 
-// LossCatalog is what the proof of a loss reads.
-type LossCatalog interface {
-	Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error)
-	Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error)
-	Marker(ctx context.Context, d catalog.Duty, id string) (catalog.Marker, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-}
-
 // Loss is what giving up an object's rows means, and what proves that it may be done.
 type Loss struct {
 	Key    string     `json:"key"`
@@ -70,11 +60,11 @@ const lossLooks = 2
 // from any bucket of its class's set, looking twice. A span that one bucket has whole is
 // ErrNotLost; a read that could not be completed is its own error, and proves nothing; nor
 // does a catalog that was rolled back.
-func ProveLoss(ctx context.Context, cat LossCatalog, classes objstore.Classes, key, stream string) (*Loss, error) {
+func ProveLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, key, stream string) (*Loss, error) {
 	return proveLoss(ctx, cat, classes, &lossProof{key: key, loss: &Loss{Key: key, Stream: stream, Spans: []LostSpan{}}})
 }
 
-func proveLoss(ctx context.Context, cat LossCatalog, classes objstore.Classes, p *lossProof) (*Loss, error) {
+func proveLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, p *lossProof) (*Loss, error) {
 	key, stream := p.key, p.loss.Stream
 	if err := witness.Verify(ctx, cat, classes); err != nil {
 		return nil, err
@@ -103,7 +93,7 @@ func proveLoss(ctx context.Context, cat LossCatalog, classes objstore.Classes, p
 }
 
 // liveOf are the stream's live refs that name the key, in order.
-func liveOf(ctx context.Context, cat LossCatalog, key, stream string) (refs []catalog.LiveRef, err error) {
+func liveOf(ctx context.Context, cat catalog.Catalog, key, stream string) (refs []catalog.LiveRef, err error) {
 	all, err := cat.Liveness(ctx, key)
 	if err != nil {
 		return nil, err
@@ -179,7 +169,7 @@ func (p *lossProof) span(ctx context.Context, ref *catalog.LiveRef) error {
 // ProveVoid says what a void slot that waits for a word holds, as far as it tells: its
 // rows never entered the history, so there is nothing to prove. The rest is
 // catalog.ErrNotFound.
-func ProveVoid(ctx context.Context, cat LossCatalog, classes objstore.Classes, key string) (*Loss, error) {
+func ProveVoid(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, key string) (*Loss, error) {
 	k, err := segment.ParseKey(key)
 	if err != nil || k.Kind != segment.KeySlot {
 		return nil, catalog.NothingToLose(key, "")

@@ -269,7 +269,7 @@ func TestLossChanged(t *testing.T) {
 
 // movingRefs shortens every ref at the second look.
 type movingRefs struct {
-	check.Catalog
+	catalog.Catalog
 	looks int
 }
 

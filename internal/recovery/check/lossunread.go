@@ -19,7 +19,7 @@ var ErrNotSame = errors.New("check: repeated reads gave different results")
 // ProveUnreadable is ProveLoss on an operator's word that the reads of these bytes fail for
 // good: one that is cut short counts as lost bytes if it ends so at each of three looks at a
 // bucket, while a HEAD of the object and a read of the bucket's stamp succeed.
-func ProveUnreadable(ctx context.Context, cat LossCatalog, classes objstore.Classes, key, stream string) (*Loss, error) {
+func ProveUnreadable(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, key, stream string) (*Loss, error) {
 	return proveLoss(ctx, cat, classes, &lossProof{
 		key: key, loss: &Loss{Key: key, Stream: stream, Spans: []LostSpan{}}, unread: true, hows: map[string]string{},
 	})

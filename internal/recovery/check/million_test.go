@@ -27,7 +27,7 @@ import (
 // million is a deployment that is made up as it is read: streams of 1,000 objects of one row
 // each, in the order of their keys, and some packs that nothing names.
 type million struct {
-	check.Catalog
+	catalog.Catalog
 	objstore.Driver
 	streams []string
 	each    int
@@ -316,3 +316,5 @@ func (m *million) bill(t testing.TB, c objstore.Counters) {
 func (*million) MarkersOf(context.Context, catalog.Duty, string, int) ([]catalog.Marker, error) {
 	return nil, nil
 }
+
+func (*million) Close() error { return nil }

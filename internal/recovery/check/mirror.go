@@ -12,7 +12,7 @@ import (
 
 // mirrored verifies the mirrored rows and the keys that writers may still use.
 func (w *walk) mirrored(ctx context.Context) error {
-	table, err := mirrortable.Of(ctx, w.cat)
+	table, err := w.cat.Mirror(ctx)
 	if err != nil || table.Known() != mirrortable.Enabled {
 		return err
 	}

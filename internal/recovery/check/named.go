@@ -25,7 +25,7 @@ type NamedObject struct {
 
 // Named visits the keys in the first standard bucket that a catalog knows of, without listing any bucket.
 // A key can be visited twice, and those of records need not exist. For the journal's, see JournalLinks.
-func Named(ctx context.Context, cat Catalog, visit func(NamedObject)) error {
+func Named(ctx context.Context, cat catalog.Catalog, visit func(NamedObject)) error {
 	w := &walk{cat: cat, cfg: Config{}.withDefaults(), report: &Report{}}
 	if err := w.cursors(ctx); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (w *walk) recordKeys(ctx context.Context) (keys []string, _ error) {
 			keys = append(keys, segment.TrimKey(row.Chain, n))
 		}
 	}
-	table, err := mirrortable.Of(ctx, w.cat)
+	table, err := w.cat.Mirror(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objcopy"
 	"github.com/strandline/strandline/internal/bucket/objread"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
@@ -104,12 +103,11 @@ func (w *walk) journalKeys(ctx context.Context, at place, listed []string) ([]st
 
 // newestEntries returns a key that each of the newest entry numbers has, if it is that of a change or of a checkpoint.
 func (w *walk) newestEntries(ctx context.Context) (keys []string, _ error) {
-	state := statetable.Of(w.cat)
-	number, err := state.GetState(ctx, journal.NumberKey)
+	number, err := w.cat.GetState(ctx, journal.NumberKey)
 	if err != nil {
 		return nil, err
 	}
-	generation, err := catalog.Generation(ctx, state)
+	generation, err := catalog.Generation(ctx, w.cat)
 	for n := max(1, number.Version-entryNumbersTried+1); n <= number.Version; n++ {
 		keys = append(keys, segment.JournalKey(generation, uint64(n), 0), segment.JournalKey(generation, uint64(n), journal.CheckpointPart))
 	}

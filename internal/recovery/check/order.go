@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/objstore"
 )
@@ -15,7 +16,7 @@ import (
 //
 // It goes by names. A bucket under another address is not known again, and one that is
 // left out is not missed: the rest of a set may have to go on without it.
-func ordered(ctx context.Context, cat StampCatalog, classes objstore.Classes) error {
+func ordered(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) error {
 	tops, err := cat.Topologies(ctx)
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 // meanwhile runs act once, just before or just after the n-th call of the verbs of a
 // walk that it counts: everything that others may do, between any two looks.
 type meanwhile struct {
-	check.Catalog
+	catalog.Catalog
 	at, n int
 	after bool
 	act   func()

@@ -97,7 +97,7 @@ func TestK29GoneBelowAndAboveTheWatermark(t *testing.T) {
 
 // endedMeanwhile ends the reclaim right after its refs were seen.
 type endedMeanwhile struct {
-	check.Catalog
+	catalog.Catalog
 	end func()
 }
 
@@ -177,7 +177,7 @@ func TestClosedChain(t *testing.T) {
 }
 
 // half says that epoch 1 is closed, whatever its chains are.
-type half struct{ check.Catalog }
+type half struct{ catalog.Catalog }
 
 func (h half) Topologies(ctx context.Context) ([]catalog.Topology, error) {
 	all, err := h.Catalog.Topologies(ctx)

@@ -24,7 +24,7 @@ func oneRowEach(streams int) []tiertest.Write {
 }
 
 type countedPages struct {
-	check.Catalog
+	catalog.Catalog
 	pages int
 }
 

@@ -15,7 +15,7 @@ import (
 
 // slotRows changes what the catalog says it absorbed at position 1.
 type slotRows struct {
-	check.Catalog
+	catalog.Catalog
 	change func(s *catalog.SlotRow)
 }
 
@@ -173,7 +173,7 @@ func TestLostSlotWaits(t *testing.T) {
 
 // chainSays changes a chain's row.
 type chainSays struct {
-	check.Catalog
+	catalog.Catalog
 	change func(r *catalog.ChainRow)
 }
 

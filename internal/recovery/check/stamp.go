@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/advice"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
@@ -37,19 +36,11 @@ func (e *UnstampedError) Unwrap() error {
 	return advice.Errorf("%w: %s has no deployment ID object; is this the right %s?", ErrNotMine, e.Store, advice.Store)
 }
 
-// StampCatalog is what a start asks of the catalog.
-type StampCatalog interface {
-	Settings(ctx context.Context) (catalog.Settings, error)
-	Init(ctx context.Context, deployment segment.UUID) (catalog.Settings, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-}
-
 // maxRecord bounds the small records of the bucket.
 const maxRecord = 1 << 20
 
 // Verify proves that every bucket belongs to this catalog and changes nothing.
-func Verify(ctx context.Context, cat StampCatalog, classes objstore.Classes) error {
+func Verify(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) error {
 	settings, err := cat.Settings(ctx)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return advice.Errorf("%w: the catalog is empty; %s; if the catalog is lost, see docs/recovery.md", ErrNoDeployment, advice.Create("strandline up"))
@@ -66,7 +57,7 @@ func Verify(ctx context.Context, cat StampCatalog, classes objstore.Classes) err
 	return ordered(ctx, cat, classes)
 }
 
-func verifyStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, deployment segment.UUID, class string) error {
+func verifyStamp(ctx context.Context, cat catalog.Catalog, store *objstore.Store, deployment segment.UUID, class string) error {
 	stamp, found, err := readStamp(ctx, store)
 	if err != nil {
 		return err
@@ -81,14 +72,14 @@ func verifyStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, d
 }
 
 // checkGeneration refuses a bucket during a rebuild, and a catalog that a rebuild replaced.
-func checkGeneration(ctx context.Context, cat StampCatalog, stamp segment.Stamp, where string) error {
+func checkGeneration(ctx context.Context, cat catalog.Catalog, stamp segment.Stamp, where string) error {
 	if stamp.Rebuilding != "" {
 		return witness.Rebuilding(where)
 	}
 	if stamp.Generation == 0 {
 		return nil
 	}
-	generation, err := catalog.Generation(ctx, statetable.Of(cat))
+	generation, err := catalog.Generation(ctx, cat)
 	if err != nil || generation >= stamp.Generation {
 		return err
 	}
@@ -100,7 +91,7 @@ func checkGeneration(ctx context.Context, cat StampCatalog, stamp segment.Stamp,
 // catalog's row comes first, then the stamps, so a crash in between leaves a
 // catalog whose id the stamps then take. Two processes may found at once: both go
 // by the row and the stamps that stand.
-func Ensure(ctx context.Context, cat StampCatalog, classes objstore.Classes) (segment.UUID, error) {
+func Ensure(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (segment.UUID, error) {
 	settings, err := cat.Settings(ctx)
 	if errors.Is(err, catalog.ErrNotFound) {
 		settings, err = found(ctx, cat, classes)
@@ -119,7 +110,7 @@ func Ensure(ctx context.Context, cat StampCatalog, classes objstore.Classes) (se
 }
 
 // found makes the catalog's row, unless a bucket is in use already.
-func found(ctx context.Context, cat StampCatalog, classes objstore.Classes) (catalog.Settings, error) {
+func found(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (catalog.Settings, error) {
 	refused := refuseUsed(ctx, classes, "the catalog is empty, but the bucket is in use")
 	if refused == nil {
 		return cat.Init(ctx, uuid.New())
@@ -133,7 +124,7 @@ func found(ctx context.Context, cat StampCatalog, classes objstore.Classes) (cat
 	return settings, err
 }
 
-func ensureStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, want segment.Stamp) error {
+func ensureStamp(ctx context.Context, cat catalog.Catalog, store *objstore.Store, want segment.Stamp) error {
 	have, found, err := readStamp(ctx, store)
 	if err != nil {
 		return err
@@ -150,7 +141,7 @@ func ensureStamp(ctx context.Context, cat StampCatalog, store *objstore.Store, w
 }
 
 // stampBucket puts a bucket's stamp and returns the one that stands.
-func stampBucket(ctx context.Context, cat StampCatalog, store *objstore.Store, want segment.Stamp) (segment.Stamp, error) {
+func stampBucket(ctx context.Context, cat catalog.Catalog, store *objstore.Store, want segment.Stamp) (segment.Stamp, error) {
 	refused := refuseUsed(ctx, objstore.Classes{string(want.Class): {store}}, "it has no deployment ID object, but holds objects")
 	if refused == nil {
 		refused = refuseEmptied(ctx, cat, want.Class, store.Name())
@@ -182,7 +173,7 @@ func stampBucket(ctx context.Context, cat StampCatalog, store *objstore.Store, w
 
 // refuseEmptied: a bucket without a stamp cannot be the one that the catalog's rows
 // went to. It was emptied, or it is another.
-func refuseEmptied(ctx context.Context, cat StampCatalog, class segment.Class, name string) error {
+func refuseEmptied(ctx context.Context, cat catalog.Catalog, class segment.Class, name string) error {
 	topologies, err := cat.Topologies(ctx)
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 )
 
@@ -23,14 +22,14 @@ func (w *walk) transactions(ctx context.Context) error {
 
 // transactionFaults reads the outcomes before and after the other records, because producers may be running.
 func (w *walk) transactionFaults(ctx context.Context) (faults []string, _ error) {
-	state, outcomes := statetable.Of(w.cat), txn.NewOutcomes(w.cat)
+	outcomes := txn.NewOutcomes(w.cat)
 	before, err := outcomes.Refresh(ctx)
 	if err != nil || !before.Used() {
 		return nil, err
 	}
 	recorded := map[txn.Number]bool{}
 	for l := range txn.Lane(txn.Lanes) {
-		err := txn.EachProducer(ctx, state, l, func(p txn.Producer) error {
+		err := txn.EachProducer(ctx, w.cat, l, func(p txn.Producer) error {
 			if p.State == txn.Ongoing {
 				recorded[p.Number] = true
 			}
@@ -41,7 +40,7 @@ func (w *walk) transactionFaults(ctx context.Context) (faults []string, _ error)
 		}
 	}
 	var visible []txn.Number
-	err = txn.EachAbort(ctx, state, func(a txn.AbortRecord) error {
+	err = txn.EachAbort(ctx, w.cat, func(a txn.AbortRecord) error {
 		if before.Of(a.Number) == txn.Committed {
 			visible = append(visible, a.Number)
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func unlistedKeys(t *testing.T, cat check.Catalog, classes objstore.Classes) (keys []string) {
+func unlistedKeys(t *testing.T, cat catalog.Catalog, classes objstore.Classes) (keys []string) {
 	t.Helper()
 	r, err := check.Fsck(t.Context(), cat, classes, check.Config{})
 	if err != nil {
@@ -51,7 +51,7 @@ func TestUnlistedRecords(t *testing.T) {
 		ok(err)
 		put(t, x.Store, segment.JournalKey(0, number, 0), body)
 	}
-	ok(witness.New(catalog.StateOf(x.Catalog), x.Classes).Record(t.Context(), witness.Entry{Number: 9001}))
+	ok(witness.New(x.Catalog, x.Classes).Record(t.Context(), witness.Entry{Number: 9001}))
 	chain := segment.Chain{Epoch: 1}
 	put(t, x.Store, segment.ProducersKey(chain), []byte("producers"))
 	for n := uint64(1); n <= 20; n++ {

@@ -30,7 +30,7 @@ func TestWhatWatches(t *testing.T) {
 
 // stale answers the first calls with the refs that stood when it was made.
 type stale struct {
-	check.Catalog
+	catalog.Catalog
 	refs  []catalog.LiveRef
 	calls int
 }
@@ -71,7 +71,7 @@ func TestRefsThatDieMeanwhile(t *testing.T) {
 	}
 }
 
-func walk1(t *testing.T, x *tiertest.Tier, cat check.Catalog) *check.Report {
+func walk1(t *testing.T, x *tiertest.Tier, cat catalog.Catalog) *check.Report {
 	t.Helper()
 	r, err := check.Fsck(t.Context(), cat, x.Classes, check.Config{})
 	if err != nil {
@@ -82,7 +82,7 @@ func walk1(t *testing.T, x *tiertest.Tier, cat check.Catalog) *check.Report {
 
 // ending aborts an upload when its intent is asked for.
 type ending struct {
-	check.Catalog
+	catalog.Catalog
 	end func()
 }
 

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,11 +19,11 @@ const slotsPerEntry = 64
 // they are reported as due for deletion. Every row is then described by its slot or by the journal.
 // Likewise, a trim is recorded before compaction drops its rows.
 func (j *Journal) AuditorCatalog() catalog.Catalog {
-	return &recording{Forwarder: verbs.Forward(j.cat), j: j, turn: make(chan struct{}, 1), recorded: map[segment.Chain]segment.ID{}}
+	return &recording{Catalog: j.cat, j: j, turn: make(chan struct{}, 1), recorded: map[segment.Chain]segment.ID{}}
 }
 
 type recording struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	j *Journal
 
 	turn     chan struct{}                // held while recording

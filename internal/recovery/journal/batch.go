@@ -89,7 +89,7 @@ func runBatch(ctx context.Context, repeats bool, fn func(context.Context) error)
 	if err == nil {
 		b.clearPending(ctx)
 	} else if len(b.events) > 0 {
-		b.journal.markMissedEvents(ctx)
+		b.journal.MarkMissedEvents(ctx)
 	}
 	if errors.Is(err, objstore.ErrDenied) {
 		effect := "the change took effect"
@@ -185,7 +185,7 @@ func (b *batch) addSettings(ctx context.Context, e *entry) (err error) {
 func (b *batch) addTrims(ctx context.Context, e *entry) error {
 	var trimmed []catalog.Stream
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(b.trims)), pageSize) {
-		streams, err := catalog.FindStreams(ctx, e.cat, names)
+		streams, err := e.cat.FindStreams(ctx, names)
 		if err != nil {
 			return err
 		}
@@ -251,7 +251,7 @@ func (e *entry) endsOfEmptied(ctx context.Context, streams []catalog.Stream) (ma
 			keys = append(keys, topic.EndKey(s.Name))
 		}
 	}
-	return statetable.GetStates(ctx, catalog.StateOf(e.cat), keys)
+	return statetable.GetStates(ctx, e.cat, keys)
 }
 
 func (b *batch) addLosses(ctx context.Context, e *entry) error {
@@ -270,7 +270,7 @@ func (b *batch) addLosses(ctx context.Context, e *entry) error {
 
 func (b *batch) addState(ctx context.Context, e *entry) error {
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(b.state)), pageSize) {
-		stored, err := statetable.GetStates(ctx, catalog.StateOf(e.cat), keys)
+		stored, err := statetable.GetStates(ctx, e.cat, keys)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,12 +17,14 @@ import (
 // Catalog returns the journal's catalog, wrapped so that trims, deletes, accepted losses and
 // changes of settings are in the bucket before they return, or before their Batch does.
 // It also saves a partition's next offset before its last row is deleted (ends.go).
-func (j *Journal) Catalog() catalog.Catalog { return &journaled{verbs.Forward(j.cat), j} }
+func (j *Journal) Catalog() catalog.Catalog { return &journaled{j.cat, j} }
 
 type journaled struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	j *Journal
 }
+
+func (c *journaled) Journal() catalog.Journal { return c.j }
 
 func (b *batch) noteTrim(s catalog.Stream) { b.trims[s.Name] = s.LiveFrom }
 
@@ -96,7 +97,7 @@ func (c *journaled) AcceptLoss(ctx context.Context, key, stream string) (lost []
 }
 
 func (c *journaled) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	commit := func() ([]catalog.StateRecord, error) { return catalog.StateOf(c.j.cat).UpdateState(ctx, changes...) }
+	commit := func() ([]catalog.StateRecord, error) { return c.j.cat.UpdateState(ctx, changes...) }
 	if batchOf(ctx) == nil || !slices.ContainsFunc(changes, func(c catalog.StateChange) bool { return statetable.IsJournaled(c.Key) }) {
 		return commit()
 	}
@@ -180,7 +181,7 @@ func (c *journaled) seed(ctx context.Context, m catalog.SafetyMargin, commit fun
 }
 
 func (c *journaled) SetClosedConsumer(ctx context.Context, chain segment.Chain, name string, exists bool) (catalog.ChainRow, error) {
-	commit := func() (catalog.ChainRow, error) { return c.Forwarder.SetClosedConsumer(ctx, chain, name, exists) }
+	commit := func() (catalog.ChainRow, error) { return c.Catalog.SetClosedConsumer(ctx, chain, name, exists) }
 	return change(ctx, c.j, commit, (*batch).noteChain)
 }
 
@@ -194,10 +195,14 @@ func (b *batch) noteChain(row catalog.ChainRow) {
 // RecordWatermark journals how far retention has expired a chain, if cat wraps a Journal.Catalog.
 // Retention itself does not wait for that, so a rebuild can undo its latest steps.
 func RecordWatermark(ctx context.Context, cat catalog.Catalog, chain segment.Chain) error {
-	j, err := find(ctx, cat)
-	if j == nil {
-		return err
+	if j := cat.Journal(); j != nil {
+		return j.RecordWatermark(ctx, chain)
 	}
-	_, err = change(ctx, j, func() (catalog.ChainRow, error) { return j.cat.Chain(ctx, chain) }, (*batch).noteChain)
+	return nil
+}
+
+// RecordWatermark implements catalog.Journal.
+func (j *Journal) RecordWatermark(ctx context.Context, chain segment.Chain) error {
+	_, err := change(ctx, j, func() (catalog.ChainRow, error) { return j.cat.Chain(ctx, chain) }, (*batch).noteChain)
 	return err
 }

@@ -72,8 +72,7 @@ type replacement struct {
 // Replace deletes every entry that existed at the first call with this request number. If it reports
 // false, mirrored rows must be published first; call it again later.
 func (j *Journal) Replace(ctx context.Context, request int64) (done bool, _ error) {
-	state := catalog.StateOf(j.cat)
-	stored, err := state.GetState(ctx, replacingKey)
+	stored, err := j.cat.GetState(ctx, replacingKey)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return false, err
 	}
@@ -96,7 +95,7 @@ func (j *Journal) Replace(ctx context.Context, request int64) (done bool, _ erro
 		return true, nil
 	}
 	value, _ := json.Marshal(replacement{request, r.Checkpoint}) // no field can fail to encode
-	_, err = state.UpdateState(ctx, catalog.StateChange{Key: replacingKey, Value: value, Expect: catalog.AnyVersion})
+	_, err = j.cat.UpdateState(ctx, catalog.StateChange{Key: replacingKey, Value: value, Expect: catalog.AnyVersion})
 	return false, err
 }
 

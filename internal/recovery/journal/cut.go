@@ -80,11 +80,11 @@ type snapshot struct {
 // readCut leaves out the ranges that base has. An incremental cut also leaves out the dormant offsets,
 // and the partitions that base has.
 func readCut(ctx context.Context, cat catalog.Catalog, base *cutSummary, incremental bool) (*snapshot, error) {
-	s, state := &snapshot{}, catalog.StateOf(cat)
+	s := &snapshot{}
 	if err := s.readStarts(ctx, cat); err != nil {
 		return nil, err
 	}
-	heads, err := s.readOutcomes(ctx, state, incremental)
+	heads, err := s.readOutcomes(ctx, cat, incremental)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func readCut(ctx context.Context, cat catalog.Catalog, base *cutSummary, increme
 	}
 	for l, was := range base.Lanes {
 		if s.Base[l] = was.Aborts; was.Aborts != s.Heads[l].Aborts {
-			if err := s.readHidden(ctx, state, &s.Heads[l], was.frontier()); err != nil {
+			if err := s.readHidden(ctx, cat, &s.Heads[l], was.frontier()); err != nil {
 				return nil, err
 			}
 		}
@@ -102,7 +102,7 @@ func readCut(ctx context.Context, cat catalog.Catalog, base *cutSummary, increme
 	if incremental {
 		running = slices.DeleteFunc(running, base.hasPartitionsOf)
 	}
-	open, err := txn.ReadOpen(ctx, state, running)
+	open, err := txn.ReadOpen(ctx, cat, running)
 	for _, p := range open {
 		for _, t := range p.Topics {
 			s.Open = append(s.Open, OpenTransaction{p.Number, t.Name, slices.Sorted(maps.Keys(t.After))})
@@ -136,7 +136,7 @@ func (s *snapshot) readMirrored(ctx context.Context, cat catalog.Catalog) error 
 	if !slices.ContainsFunc(s.Heads[:], func(h txn.Head) bool { return h.Next != h.Jumped || h.Aborts > 1 }) {
 		return nil // no transaction has begun, so the cut depends on no row
 	}
-	table, err := mirrortable.Of(ctx, cat)
+	table, err := cat.Mirror(ctx)
 	if err != nil || table.Known() != mirrortable.Enabled {
 		return err
 	}
@@ -202,7 +202,7 @@ func (e *entry) addCut(s *snapshot) error {
 
 // addFullCut returns nil if the deployment has no transactions.
 func (e *entry) addFullCut(ctx context.Context) (*snapshot, error) {
-	heads, err := txn.ReadHeads(ctx, catalog.StateOf(e.cat))
+	heads, err := txn.ReadHeads(ctx, e.cat)
 	if err != nil || !heads.Used() {
 		return nil, err
 	}

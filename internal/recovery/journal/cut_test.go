@@ -15,7 +15,6 @@ import (
 
 func TestCutOfManyOffsetsDuringCommits(t *testing.T) {
 	x := tiertest.New(t, func(d objstore.Driver) objstore.Driver { return d })
-	state := catalog.StateOf(x.Catalog)
 	offset := func(group string, by txn.Number) catalog.StateChange {
 		c := topic.Commits{Partitions: map[int32]topic.CommittedOffset{0: {Transaction: uint64(by)}}}
 		return c.Put(txn.OffsetKey(topic.CommitKey(group, "t")))
@@ -24,7 +23,7 @@ func TestCutOfManyOffsetsDuringCommits(t *testing.T) {
 	for i := range catalog.MaxPage {
 		idle = append(idle, offset(fmt.Sprint("idle", i), 0))
 	}
-	_, err := state.UpdateState(t.Context(), idle...)
+	_, err := x.Catalog.UpdateState(t.Context(), idle...)
 	ok(t, err)
 
 	// Before every query, a transaction commits the offset that sorts last.
@@ -32,7 +31,7 @@ func TestCutOfManyOffsetsDuringCommits(t *testing.T) {
 	busy := verbs.Around(x.Catalog, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
 		last := offset("last", head.Next)
 		head.Next += txn.Lanes
-		stored, err := state.UpdateState(ctx, head.Put(), last)
+		stored, err := x.Catalog.UpdateState(ctx, head.Put(), last)
 		ok(t, err)
 		head.Version = stored[0].Version
 		return do(ctx)

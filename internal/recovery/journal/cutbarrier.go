@@ -17,7 +17,7 @@ type Barrier struct {
 
 // Barrier returns once a cut has every outcome so far. Concurrent callers share a cut.
 func (c *Cuts) Barrier(ctx context.Context) (Barrier, error) {
-	heads, err := txn.ReadHeads(ctx, catalog.StateOf(c.journal.cat))
+	heads, err := txn.ReadHeads(ctx, c.journal.cat)
 	if err != nil || !heads.Used() {
 		return Barrier{}, err
 	}

@@ -23,22 +23,22 @@ import (
 
 // countingCatalog counts the state records that it returns.
 type countingCatalog struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	records int
 }
 
 func (c *countingCatalog) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	c.records++
-	return c.Forwarder.GetState(ctx, key)
+	return c.Catalog.GetState(ctx, key)
 }
 
 func (c *countingCatalog) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
 	c.records += len(keys)
-	return c.Forwarder.GetStates(ctx, keys)
+	return c.Catalog.GetStates(ctx, keys)
 }
 
 func (c *countingCatalog) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.Forwarder.ListState(ctx, prefix, after, limit)
+	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
 	c.records += len(page.Records)
 	return page, err
 }
@@ -61,7 +61,7 @@ func onCutSite(t *testing.T, d objstore.Driver, test func(*cutSite)) {
 		ok(t, err)
 		_, err = s.db.UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter04, Value: []byte("true")})
 		ok(t, err)
-		s.counted = &countingCatalog{Forwarder: verbs.Forward(s.db)}
+		s.counted = &countingCatalog{Catalog: s.db}
 		s.cuts = NewCuts(s.counted, s.classes)
 		test(s)
 	})

@@ -46,11 +46,11 @@ func decodeSince(r catalog.StateRecord) (uint64, error) {
 // cutsIncrementally reports whether commits wait for cuts, and no release that needs whole ones can run.
 // With mirroring no commit waits, and a rebuild may have to choose a cut whose predecessors are deleted.
 func (j *Journal) cutsIncrementally(ctx context.Context) (bool, error) {
-	table, err := mirrortable.Of(ctx, j.cat)
+	table, err := j.cat.Mirror(ctx)
 	if err != nil || table.Known() == mirrortable.Enabled {
 		return false, err
 	}
-	_, err = catalog.StateOf(j.cat).GetState(ctx, statetable.RebuildAfter04) // package formatlevel imports this one
+	_, err = j.cat.GetState(ctx, statetable.RebuildAfter04) // package formatlevel imports this one
 	if errors.Is(err, catalog.ErrNotFound) {
 		return false, nil
 	}
@@ -66,7 +66,7 @@ func (j *Journal) moveIdleOffsets(ctx context.Context, now *storedOffsets) error
 	idle := slices.DeleteFunc(slices.Sorted(maps.Keys(now.versions)), func(key string) bool { return now.versions[key] != was.versions[key] })
 	for keys := range slices.Chunk(idle, movesPerWrite) {
 		err := statetable.RetryPolicy{Attempts: moveTries}.Run(ctx, func() error {
-			return was.makeDormant(ctx, catalog.StateOf(j.cat), keys)
+			return was.makeDormant(ctx, j.cat, keys)
 		})
 		if err != nil && !errors.Is(err, catalog.ErrConflict) {
 			return err

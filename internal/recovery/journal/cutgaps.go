@@ -40,7 +40,7 @@ func (c *recording) commitCutGaps(ctx context.Context, r catalog.Rewrite, spans 
 		return done, err
 	}
 	// A checkpoint in between has replaced the entry, and may have read the old refs.
-	if last, err := lastNumber(ctx, catalog.StateOf(c.j.cat)); err != nil || last != number {
+	if last, err := lastNumber(ctx, c.j.cat); err != nil || last != number {
 		_ = c.j.write(ctx, false, fill) // the commit succeeded, and the next checkpoint has its refs
 	}
 	return done, nil

@@ -96,7 +96,7 @@ type cutLog struct {
 
 func readCutLog(ctx context.Context, cat catalog.Catalog) (*cutLog, error) {
 	log := &cutLog{}
-	page, err := statetable.Of(cat).ListState(ctx, cutLogKey, "", 1)
+	page, err := cat.ListState(ctx, cutLogKey, "", 1)
 	if err != nil || len(page.Records) == 0 {
 		return log, err
 	}
@@ -139,7 +139,7 @@ func (j *Journal) logCut(ctx context.Context, sum *cutSummary) error {
 		if err != nil {
 			return err
 		}
-		_, err = catalog.StateOf(j.cat).UpdateState(ctx, catalog.StateChange{Key: cutLogKey, Value: value, Expect: log.version})
+		_, err = j.cat.UpdateState(ctx, catalog.StateChange{Key: cutLogKey, Value: value, Expect: log.version})
 		return err
 	})
 }

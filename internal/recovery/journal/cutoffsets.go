@@ -104,7 +104,7 @@ func listAfter(ctx context.Context, state catalog.StateStore, after string) (l *
 	l = &listing{offsets: map[string]topic.Commits{}, versions: map[string]int64{}}
 	var heads []catalog.StateRecord
 	for more := true; more; l.pages++ {
-		page, err := state.ListState(ctx, txn.CutKeys, after, statetable.Unpaged)
+		page, err := state.ListState(ctx, txn.CutKeys, after, catalog.Unpaged)
 		if err != nil {
 			return nil, err
 		}

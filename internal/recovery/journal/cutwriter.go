@@ -58,7 +58,7 @@ func (c *Cuts) Start(ctx context.Context) error {
 // mirroring, and otherwise when the bucket has them. Concurrent callers share a cut.
 func (c *Cuts) Await(ctx context.Context, head txn.Head) error {
 	c.used.Store(true)
-	table, err := mirrortable.Of(ctx, c.journal.cat)
+	table, err := c.journal.cat.Mirror(ctx)
 	if err != nil || table.Known() == mirrortable.Enabled {
 		return err
 	}
@@ -129,7 +129,7 @@ func (j *Journal) maintainCut(ctx context.Context, slots segment.ID) error {
 }
 
 func (j *Journal) refreshCut(ctx context.Context, skip func(log *cutLog, current bool) bool) error {
-	heads, err := txn.ReadHeads(ctx, catalog.StateOf(j.cat))
+	heads, err := txn.ReadHeads(ctx, j.cat)
 	if err != nil || !heads.Used() || j.store == nil {
 		return err
 	}

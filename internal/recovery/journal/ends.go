@@ -40,7 +40,7 @@ func (j *Journal) keepEnds(ctx context.Context, prefix topic.Prefix, emptied []s
 
 // partitionPrefix returns "" if the deployment has no topics.
 func (j *Journal) partitionPrefix(ctx context.Context) (topic.Prefix, error) {
-	return j.prefix.Load(ctx, statetable.Of(j.cat))
+	return j.prefix.Load(ctx, j.cat)
 }
 
 // findPartitions returns those of some streams that exist and are partitions, by name.
@@ -48,7 +48,7 @@ func (j *Journal) findPartitions(ctx context.Context, prefix topic.Prefix, names
 	names = slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool { return !prefix.Has(name) })
 	found := map[string]catalog.Stream{}
 	for page := range slices.Chunk(slices.Compact(names), pageSize) {
-		streams, err := catalog.FindStreams(ctx, witness.RegisteredOnly(j.cat), page)
+		streams, err := witness.RegisteredOnly(j.cat).FindStreams(ctx, page)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func (j *Journal) importKeys(ctx context.Context, prefix topic.Prefix, streams [
 			name, _, _ := prefix.Parse(stream)
 			keys[i] = topic.TopicKeys + name
 		}
-		found, err := statetable.GetStates(ctx, statetable.Of(j.cat), keys)
+		found, err := statetable.GetStates(ctx, j.cat, keys)
 		if err != nil {
 			return nil, fmt.Errorf("look up the topics of partitions before deleting their rows; try again: %w", err)
 		}
@@ -155,7 +155,7 @@ func (j *Journal) commitTrims(ctx context.Context, cuts []catalog.StreamCut) ([]
 
 // commitPrepared reports a delete that spared later rows as if those had been appended after it.
 func (j *Journal) commitPrepared(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
-	streams, err := catalog.TrimStreams(ctx, j.cat, cuts)
+	streams, err := j.cat.TrimStreams(ctx, cuts)
 	for i := range streams {
 		if cuts[i].Delete && !streams[i].Deleted {
 			streams[i].Last, streams[i].Deleted = cuts[i].Through, true
@@ -296,7 +296,7 @@ func (j *Journal) recordRecent(ctx context.Context, keys []string) error {
 	keys = append([]string{progressKey}, keys...)
 	stored := map[string]catalog.StateRecord{}
 	for page := range slices.Chunk(keys, pageSize) {
-		found, err := statetable.GetStates(ctx, statetable.Of(j.cat), page)
+		found, err := statetable.GetStates(ctx, j.cat, page)
 		if err != nil {
 			return err
 		}

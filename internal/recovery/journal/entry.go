@@ -138,7 +138,7 @@ func eachDurable(ctx context.Context, cat catalog.Catalog, visit func(*catalog.S
 	}
 	for ; len(prefixes) > 0; prefixes = prefixes[1:] {
 		for after, more := "", true; more; {
-			page, err := catalog.StateOf(cat).ListState(ctx, prefixes[0], after, pageSize)
+			page, err := cat.ListState(ctx, prefixes[0], after, pageSize)
 			if err != nil {
 				return err
 			}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
 )
@@ -107,7 +106,7 @@ type missingNames map[string]bool
 
 func (m missingNames) findStreams(ctx context.Context, cat catalog.Catalog) error {
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(m)), pageSize) {
-		streams, err := catalog.FindStreams(ctx, cat, names)
+		streams, err := cat.FindStreams(ctx, names)
 		if err != nil {
 			return err
 		}
@@ -144,7 +143,7 @@ func (m missingNames) findPrefixes(ctx context.Context, cat catalog.Catalog) err
 
 // findForced keeps the names of pending forced deletes, whose streams may exist only on a writer's disk.
 func (m missingNames) findForced(ctx context.Context, cat catalog.Catalog) error {
-	forced, err := stranded.ListForced(ctx, statetable.Of(cat))
+	forced, err := stranded.ListForced(ctx, cat)
 	if err != nil || len(forced) == 0 {
 		return err
 	}

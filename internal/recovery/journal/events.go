@@ -81,16 +81,16 @@ func (j *Journal) noteEvents(ctx context.Context, events []Event) error {
 	return err
 }
 
-// markMissedEvents asks the next entry to include the recent events. The retry of a failed request
+// MarkMissedEvents asks the next entry to include the recent events. The retry of a failed request
 // may find nothing to change, and then has no event of its own.
-func (j *Journal) markMissedEvents(ctx context.Context) {
+func (j *Journal) MarkMissedEvents(ctx context.Context) {
 	// If this fails too, the events wait for the next checkpoint.
-	_, _ = catalog.StateOf(j.cat).UpdateState(ctx, catalog.StateChange{Key: missedEventsKey, Expect: catalog.AnyVersion})
+	_, _ = j.cat.UpdateState(ctx, catalog.StateChange{Key: missedEventsKey, Expect: catalog.AnyVersion})
 }
 
 // saveMissedEvents writes an entry for the events of failed requests that nobody has retried.
 func (j *Journal) saveMissedEvents(ctx context.Context) error {
-	_, err := catalog.StateOf(j.cat).GetState(ctx, missedEventsKey)
+	_, err := j.cat.GetState(ctx, missedEventsKey)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}

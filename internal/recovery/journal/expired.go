@@ -46,7 +46,7 @@ func (c *recording) addExpired(ctx context.Context, e *entry, row *catalog.Chain
 		return err
 	}
 	for page := range slices.Chunk(names, pageSize) {
-		streams, err := catalog.FindStreams(ctx, e.cat, page)
+		streams, err := e.cat.FindStreams(ctx, page)
 		for i := 0; err == nil && i < len(streams); i++ {
 			err = e.addStream(&streams[i])
 		}

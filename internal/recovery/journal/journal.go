@@ -32,7 +32,7 @@ type Journal struct {
 	lastOffsets atomic.Pointer[storedOffsets] // of the last incremental cut
 
 	eventMu   sync.Mutex
-	lastEvent time.Time // see eventTime
+	lastEvent time.Time // see EventTime
 }
 
 // New returns the journal of a catalog.
@@ -46,15 +46,14 @@ func New(cat catalog.Catalog, classes objstore.Classes) *Journal {
 
 // write writes one entry.
 func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) error) error {
-	state := catalog.StateOf(j.cat)
-	generation, err := catalog.Generation(ctx, state)
+	generation, err := catalog.Generation(ctx, j.cat)
 	if err != nil || j.store == nil {
 		return err
 	}
 	if err := j.ensureOrder(ctx); err != nil {
 		return err
 	}
-	taken, err := state.UpdateState(ctx, catalog.StateChange{Key: NumberKey, Expect: catalog.AnyVersion})
+	taken, err := j.cat.UpdateState(ctx, catalog.StateChange{Key: NumberKey, Expect: catalog.AnyVersion})
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}
@@ -65,7 +64,7 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 		return err
 	}
 	n := uint64(taken[0].Version)
-	if last, err := lastNumber(ctx, state); err != nil {
+	if last, err := lastNumber(ctx, j.cat); err != nil {
 		return err
 	} else if last < n {
 		return ErrUndone
@@ -104,7 +103,7 @@ func (j *Journal) put(ctx context.Context, key string, r *Record) error {
 
 // HasEntries reports whether the catalog has ever begun an entry.
 func HasEntries(ctx context.Context, cat catalog.Catalog) (bool, error) {
-	last, err := lastNumber(ctx, catalog.StateOf(cat))
+	last, err := lastNumber(ctx, cat)
 	return last > 0, err
 }
 
@@ -123,11 +122,11 @@ const exportPart = 1 << 31
 // current, they rank after its last entry. Otherwise they rank first in its generation, because
 // a stale catalog may have taken entry numbers a second time.
 func Export(ctx context.Context, cat catalog.Catalog, current bool) (map[string][]byte, error) {
-	generation, err := catalog.Generation(ctx, catalog.StateOf(cat))
+	generation, err := catalog.Generation(ctx, cat)
 	if err != nil {
 		return nil, err
 	}
-	n, err := lastNumber(ctx, catalog.StateOf(cat))
+	n, err := lastNumber(ctx, cat)
 	if err != nil {
 		return nil, err
 	}

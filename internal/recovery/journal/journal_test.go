@@ -80,7 +80,7 @@ func TestRecordingDeletesCostsAFixedNumberOfQueries(t *testing.T) {
 }
 
 // forgetful reports a delete and does not keep it, like a primary that fails over.
-type forgetful struct{ *verbs.Forwarder }
+type forgetful struct{ catalog.Catalog }
 
 func (f forgetful) DeleteStream(ctx context.Context, name string) (catalog.Stream, error) {
 	s, err := f.Stream(ctx, name)
@@ -96,7 +96,7 @@ func TestUnrecordedDeleteFails(t *testing.T) {
 		return f
 	})
 	x.Slot(tiertest.Write{Stream: "a", Rows: 1})
-	if _, err := New(forgetful{verbs.Forward(x.Catalog)}, x.Classes).Catalog().DeleteStream(t.Context(), "a"); !errors.Is(err, catalog.ErrAmbiguous) {
+	if _, err := New(forgetful{x.Catalog}, x.Classes).Catalog().DeleteStream(t.Context(), "a"); !errors.Is(err, catalog.ErrAmbiguous) {
 		t.Errorf("lost commit: %v", err)
 	}
 	denied = true
@@ -134,7 +134,7 @@ func TestChangesAreJournaledDespiteAnUnreadableLane(t *testing.T) {
 	j := New(x.Catalog, x.Classes)
 	ok(t, j.Maintain(t.Context()))
 	before := len(x.Keys(segment.KeyJournal))
-	_, err := catalog.StateOf(x.Catalog).UpdateState(t.Context(),
+	_, err := x.Catalog.UpdateState(t.Context(),
 		catalog.StateChange{Key: txn.HeadKeys + "3", Value: []byte("{")}, catalog.StateChange{Key: statetable.Cursors + "c", Value: []byte("{}")})
 	ok(t, err)
 	for range 2 {

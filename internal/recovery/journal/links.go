@@ -16,13 +16,12 @@ const unlinkedPrefix = statetable.Journal + "unlinked/"
 // writeLinked writes an entry whose loss a rebuild will notice: the witness names it at first, and
 // then the next linked entry. Entry numbers have gaps, so they cannot show a loss.
 func (j *Journal) writeLinked(ctx context.Context, fill func(*entry) error) error {
-	state := catalog.StateOf(j.cat)
 	var id witness.Entry
 	var missedVersion int64
 	var changes []catalog.StateChange
 	awaitMark := func() {}
 	err := j.write(ctx, false, func(e *entry) error {
-		page, err := state.ListState(ctx, unlinkedPrefix, "", pageSize)
+		page, err := j.cat.ListState(ctx, unlinkedPrefix, "", pageSize)
 		if err != nil {
 			return err
 		}
@@ -47,12 +46,12 @@ func (j *Journal) writeLinked(ctx context.Context, fill func(*entry) error) erro
 	}
 	// A crash before both steps below leaves an entry that nothing names. Its change was not acknowledged.
 	own := catalog.StateChange{Key: unlinkedPrefix + strconv.FormatUint(id.Number, 10), Expect: catalog.AnyVersion}
-	if _, err := state.UpdateState(ctx, append([]catalog.StateChange{own}, changes...)...); err != nil {
+	if _, err := j.cat.UpdateState(ctx, append([]catalog.StateChange{own}, changes...)...); err != nil {
 		return err
 	}
 	if missedVersion != 0 {
 		// A record that remains only makes the next entry repeat the events.
-		_, _ = state.UpdateState(ctx, catalog.StateChange{Key: missedEventsKey, Expect: missedVersion, Delete: true})
+		_, _ = j.cat.UpdateState(ctx, catalog.StateChange{Key: missedEventsKey, Expect: missedVersion, Delete: true})
 	}
 	return j.witness.Record(ctx, id)
 }

@@ -72,7 +72,7 @@ func (j *Journal) Maintain(ctx context.Context) error {
 
 // RequestCheckpoint makes the next Maintain write a checkpoint.
 func RequestCheckpoint(ctx context.Context, cat catalog.Catalog) error {
-	_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: progressKey, Delete: true, Expect: catalog.AnyVersion})
+	_, err := cat.UpdateState(ctx, catalog.StateChange{Key: progressKey, Delete: true, Expect: catalog.AnyVersion})
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (j *Journal) writeChanges(ctx context.Context, p progress) error {
 }
 
 func (j *Journal) readProgress(ctx context.Context) (p progress, now time.Time, _ error) {
-	page, err := catalog.StateOf(j.cat).ListState(ctx, progressKey, "", 1)
+	page, err := j.cat.ListState(ctx, progressKey, "", 1)
 	if len(page.Records) == 1 && json.Unmarshal(page.Records[0].Value, &p) != nil {
 		p = progress{} // start again with a checkpoint
 	}
@@ -128,7 +128,7 @@ func (j *Journal) saveProgress(ctx context.Context, p progress) error {
 	if err != nil {
 		return err
 	}
-	_, err = catalog.StateOf(j.cat).UpdateState(ctx, catalog.StateChange{Key: progressKey, Value: value, Expect: catalog.AnyVersion})
+	_, err = j.cat.UpdateState(ctx, catalog.StateChange{Key: progressKey, Value: value, Expect: catalog.AnyVersion})
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (j *Journal) catchUp(ctx context.Context, p progress, now time.Time) (progr
 	if err != nil {
 		return p, err
 	}
-	last, err := lastNumber(ctx, catalog.StateOf(j.cat))
+	last, err := lastNumber(ctx, j.cat)
 	if err != nil {
 		return p, err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -17,22 +16,13 @@ import (
 // orderedKey exists once the catalog's numbers are known to be above those in the bucket.
 const orderedKey = statetable.Journal + "ordered"
 
-// sequenced is a catalog whose state versions come from a sequence. The others store their
-// counter in a row, which is copied with the rest.
-type sequenced interface {
-	RaiseStateVersion(ctx context.Context, floor int64) error
-}
-
 // ensureOrder repairs the numbering once per catalog. It also makes a checkpoint due, which
 // replaces the entries that were numbered too low.
 func (j *Journal) ensureOrder(ctx context.Context) error {
-	if j.ordered.Load() || j.store == nil {
+	if j.ordered.Load() || j.store == nil || !j.cat.Server().HasSequence() {
 		return nil
 	}
-	db, ok, err := unwrap.As[sequenced](ctx, j.cat)
-	if ok {
-		err = j.repairOrder(ctx, db)
-	}
+	err := j.repairOrder(ctx)
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}
@@ -40,13 +30,12 @@ func (j *Journal) ensureOrder(ctx context.Context) error {
 	return err
 }
 
-func (j *Journal) repairOrder(ctx context.Context, db sequenced) error {
-	state := catalog.StateOf(j.cat)
-	if _, err := state.GetState(ctx, orderedKey); !errors.Is(err, catalog.ErrNotFound) {
+func (j *Journal) repairOrder(ctx context.Context) error {
+	if _, err := j.cat.GetState(ctx, orderedKey); !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
 	changes := []catalog.StateChange{{Key: orderedKey, Expect: catalog.AnyVersion}}
-	last, err := lastNumber(ctx, state)
+	last, err := lastNumber(ctx, j.cat)
 	if err != nil {
 		return err
 	}
@@ -55,18 +44,18 @@ func (j *Journal) repairOrder(ctx context.Context, db sequenced) error {
 		if err != nil {
 			return err
 		}
-		if err := db.RaiseStateVersion(ctx, int64(highest)); err != nil {
+		if err := j.cat.Server().RaiseStateVersion(ctx, int64(highest)); err != nil {
 			return err
 		}
 		changes = append(changes, catalog.StateChange{Key: progressKey, Expect: catalog.AnyVersion, Delete: true})
 	}
-	_, err = state.UpdateState(ctx, changes...)
+	_, err = j.cat.UpdateState(ctx, changes...)
 	return err
 }
 
 // highestNumber returns the highest entry number of the catalog's generation in the bucket.
 func (j *Journal) highestNumber(ctx context.Context) (highest uint64, err error) {
-	generation, err := catalog.Generation(ctx, catalog.StateOf(j.cat))
+	generation, err := catalog.Generation(ctx, j.cat)
 	if err != nil {
 		return 0, err
 	}

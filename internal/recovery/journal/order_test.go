@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/objstore"
@@ -13,7 +12,14 @@ import (
 )
 
 // withSequence emulates the version sequence of PostgreSQL.
-type withSequence struct{ *verbs.Forwarder }
+type withSequence struct {
+	catalog.Catalog
+	catalog.NoServer
+}
+
+func (s withSequence) Server() catalog.Server { return s }
+
+func (withSequence) HasSequence() bool { return true }
 
 func (s withSequence) RaiseStateVersion(ctx context.Context, floor int64) error {
 	for {
@@ -44,7 +50,7 @@ func TestEntriesNumberedTooLowAreReplaced(t *testing.T) {
 	ok(t, err)
 	ok(t, earlier.Maintain(ctx))
 
-	upgraded := func() *Journal { return New(withSequence{verbs.Forward(x.Catalog)}, x.Classes) }
+	upgraded := func() *Journal { return New(withSequence{Catalog: x.Catalog}, x.Classes) }
 	newest := func() (segment.Key, *Record) {
 		keys := x.Keys(segment.KeyJournal)
 		k, err := segment.ParseKey(keys[len(keys)-1])

@@ -13,17 +13,17 @@ import (
 // Recorder stores the events of one request, once each, however many attempts the request makes.
 // Its methods take rows with only a kind, a subject and a detail. It is not safe for concurrent use.
 type Recorder struct {
-	log  streambatch.EventLog
+	log  catalog.Catalog
 	sent map[catalog.AuditRow]sentEvent
 }
 
 type sentEvent struct {
-	Event
+	at     time.Time
 	stored bool
 }
 
 // NewRecorder returns a Recorder that also journals events if log wraps a Journal.Catalog.
-func NewRecorder(log streambatch.EventLog) *Recorder {
+func NewRecorder(log catalog.Catalog) *Recorder {
 	return &Recorder{log: log, sent: map[catalog.AuditRow]sentEvent{}}
 }
 
@@ -36,23 +36,20 @@ func (r *Recorder) Record(ctx context.Context, rows []catalog.AuditRow) error {
 	if !slices.ContainsFunc(rows, isJournaled) {
 		return r.storeOnly(ctx, rows)
 	}
-	j, err := find(ctx, r.log)
-	if err != nil {
-		return err
-	}
+	j := r.log.Journal()
 	if j == nil {
 		return r.storeOnly(ctx, rows)
 	}
-	repeats := slices.ContainsFunc(rows, func(row catalog.AuditRow) bool { return r.sent[row].Time != 0 })
+	repeats := slices.ContainsFunc(rows, func(row catalog.AuditRow) bool { return !r.sent[row].at.IsZero() })
 	events, err := r.assignTimes(ctx, j, rows)
 	if err != nil {
 		return err
 	}
-	err = j.storeEvents(ctx, events, repeats)
+	stored, err := j.RecordEvents(ctx, events, repeats)
 	for i, row := range rows {
-		r.sent[row] = sentEvent{Event: events[i], stored: err == nil}
+		r.sent[row] = sentEvent{at: events[i].Time, stored: stored}
 	}
-	return errors.Join(err, j.noteEvents(ctx, events))
+	return err
 }
 
 // RecordFailure ends a request that failed but may have made changes. It stores more events without
@@ -68,11 +65,10 @@ func (r *Recorder) RecordFailure(ctx context.Context, rows []catalog.AuditRow) e
 	if !journaled {
 		return nil
 	}
-	j, err := find(ctx, r.log)
-	if j != nil {
-		j.markMissedEvents(ctx)
+	if j := r.log.Journal(); j != nil {
+		j.MarkMissedEvents(ctx)
 	}
-	return err
+	return nil
 }
 
 func (r *Recorder) storeOnly(ctx context.Context, rows []catalog.AuditRow) error {
@@ -87,24 +83,33 @@ func (r *Recorder) storeOnly(ctx context.Context, rows []catalog.AuditRow) error
 }
 
 // assignTimes keeps the times of earlier attempts. The others differ even if the clock is coarse.
-func (r *Recorder) assignTimes(ctx context.Context, j *Journal, rows []catalog.AuditRow) ([]Event, error) {
-	now, err := j.cat.Now(ctx)
+func (r *Recorder) assignTimes(ctx context.Context, j catalog.Journal, rows []catalog.AuditRow) ([]catalog.AuditRow, error) {
+	now, err := r.log.Now(ctx)
 	if err != nil {
 		return nil, err
 	}
-	events := make([]Event, len(rows))
+	events := slices.Clone(rows)
 	for i, row := range rows {
-		events[i] = r.sent[row].Event
-		if events[i].Time == 0 {
-			row.Time = j.eventTime(now)
-			events[i] = eventOf(row)
+		events[i].Time = r.sent[row].at
+		if events[i].Time.IsZero() {
+			events[i].Time = j.EventTime(now)
 		}
 	}
 	return events, nil
 }
 
-// eventTime follows a clock that was set back by more than a second.
-func (j *Journal) eventTime(now time.Time) time.Time {
+// RecordEvents implements catalog.Journal.
+func (j *Journal) RecordEvents(ctx context.Context, rows []catalog.AuditRow, repeats bool) (stored bool, _ error) {
+	events := make([]Event, len(rows))
+	for i, row := range rows {
+		events[i] = eventOf(row)
+	}
+	err := j.storeEvents(ctx, events, repeats)
+	return err == nil, errors.Join(err, j.noteEvents(ctx, events))
+}
+
+// EventTime follows a clock that was set back by more than a second.
+func (j *Journal) EventTime(now time.Time) time.Time {
 	j.eventMu.Lock()
 	defer j.eventMu.Unlock()
 	if ahead := j.lastEvent.Sub(now); ahead >= 0 && ahead < time.Second {

@@ -58,15 +58,12 @@ func (b *batch) resume(ctx context.Context, state catalog.StateStore, pending *c
 	b.mu.Lock()
 	keys = slices.DeleteFunc(keys, func(key string) bool { _, noted := b.state[key]; return noted })
 	b.mu.Unlock()
-	j, err := find(ctx, state)
-	if err != nil {
-		return err
-	}
+	j := state.Journal()
 	if j == nil {
 		return fmt.Errorf("%w: an earlier change is not in the recovery journal, and this process cannot write it; retry after an auditor has run", catalog.ErrUnavailable)
 	}
 	for _, key := range keys {
-		if err := j.noteState(ctx, key); err != nil {
+		if err := j.RecordState(ctx, key); err != nil {
 			return err
 		}
 	}
@@ -76,10 +73,10 @@ func (b *batch) resume(ctx context.Context, state catalog.StateStore, pending *c
 	return nil
 }
 
-// noteState adds a record, or its absence, to the context's batch as if that had written it.
-func (j *Journal) noteState(ctx context.Context, key string) error {
+// RecordState adds a record, or its absence, to the context's batch as if that had written it.
+func (j *Journal) RecordState(ctx context.Context, key string) error {
 	read := func() (catalog.StateRecord, error) {
-		r, err := catalog.StateOf(j.cat).GetState(ctx, key)
+		r, err := j.cat.GetState(ctx, key)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return catalog.StateRecord{}, nil
 		}
@@ -107,13 +104,13 @@ func pendingRecords(changes []catalog.StateChange) (records []catalog.StateChang
 
 // resumeAbandoned completes the requests that nobody has retried, so that their records do not pile up.
 func (j *Journal) resumeAbandoned(ctx context.Context) error {
-	return Resume(ctx, catalog.StateOf(j.Catalog()), func(string) bool { return true })
+	return Resume(ctx, j.Catalog(), func(string) bool { return true })
 }
 
 // clearPending follows the entry. It keeps a record that a later transaction has written again.
 func (b *batch) clearPending(ctx context.Context) {
 	for _, key := range slices.Sorted(maps.Keys(b.pending)) {
-		_, err := catalog.StateOf(b.journal.cat).UpdateState(ctx, catalog.StateChange{Key: key, Expect: b.pending[key], Delete: true})
+		_, err := b.journal.cat.UpdateState(ctx, catalog.StateChange{Key: key, Expect: b.pending[key], Delete: true})
 		if err != nil && !errors.Is(err, catalog.ErrConflict) {
 			return // a record that remains only costs another entry
 		}

@@ -21,7 +21,7 @@ const (
 func (f Failover) Valid() bool { return f == Lossy || f == Lossless }
 
 // ReadFailover returns the declaration.
-func ReadFailover(ctx context.Context, cat Catalog) (Failover, error) {
+func ReadFailover(ctx context.Context, cat catalog.Catalog) (Failover, error) {
 	version, err := load(ctx, cat, statetable.RebuildLossless, new(Server))
 	if version == 0 {
 		return Lossy, err

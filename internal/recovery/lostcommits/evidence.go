@@ -28,16 +28,9 @@ type Evidence struct {
 
 func (e Evidence) open() bool { return !e.Time.IsZero() && !e.Dismissed }
 
-// EventCatalog is what Report and Dismiss need, besides a state store.
-type EventCatalog interface {
-	Catalog
-	Audit(ctx context.Context, kind, subject, detail string) error
-	Now(ctx context.Context) (time.Time, error)
-}
-
 // Report stores evidence of a loss. The caller must have had the missing commit acknowledged: having
 // read it is not enough. It can be repeated.
-func Report(ctx context.Context, cat EventCatalog, detail string) error {
+func Report(ctx context.Context, cat catalog.Catalog, detail string) error {
 	err := storeEvidence(ctx, cat, detail)
 	if err != nil && !errors.Is(err, catalog.ErrNoState) {
 		return fmt.Errorf("record that the database lost commits: %w", err)
@@ -45,13 +38,13 @@ func Report(ctx context.Context, cat EventCatalog, detail string) error {
 	return cat.Audit(ctx, EventKind, "found", detail)
 }
 
-func storeEvidence(ctx context.Context, cat EventCatalog, detail string) error {
+func storeEvidence(ctx context.Context, cat catalog.Catalog, detail string) error {
 	session, err := cat.Session(ctx)
 	if err != nil {
 		return err
 	}
 	ctx = catalog.Within(ctx, session)
-	return statetable.Update(ctx, statetable.Writable(cat), statetable.SessionLoss, func(e *Evidence, _ bool) (bool, error) {
+	return statetable.Update(ctx, cat, statetable.SessionLoss, func(e *Evidence, _ bool) (bool, error) {
 		if e.open() && e.FoundIn == session { // many shards report at once
 			return false, nil
 		}
@@ -62,7 +55,7 @@ func storeEvidence(ctx context.Context, cat EventCatalog, detail string) error {
 }
 
 // ReadEvidence returns the evidence that no operator has dismissed, or nil.
-func ReadEvidence(ctx context.Context, cat Catalog) (*Evidence, error) {
+func ReadEvidence(ctx context.Context, cat catalog.Catalog) (*Evidence, error) {
 	var e Evidence
 	if _, err := load(ctx, cat, statetable.SessionLoss, &e); err != nil || !e.open() {
 		return nil, err
@@ -72,14 +65,14 @@ func ReadEvidence(ctx context.Context, cat Catalog) (*Evidence, error) {
 
 // Dismiss ends the alert about a loss, if there is one, and puts a Lossless declaration back into
 // effect. Records from before the loss stay in doubt.
-func Dismiss(ctx context.Context, cat EventCatalog) error {
+func Dismiss(ctx context.Context, cat catalog.Catalog) error {
 	var e Evidence
 	version, err := load(ctx, cat, statetable.SessionLoss, &e)
 	if err != nil || !e.open() {
 		return err
 	}
 	e.Dismissed = true
-	if _, err := statetable.Writable(cat).UpdateState(ctx, put(statetable.SessionLoss, e, version)); err != nil {
+	if _, err := cat.UpdateState(ctx, put(statetable.SessionLoss, e, version)); err != nil {
 		return fmt.Errorf("dismiss the report of lost commits: %w", err)
 	}
 	return cat.Audit(ctx, EventKind, "dismissed", e.Detail)

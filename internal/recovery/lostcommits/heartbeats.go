@@ -38,7 +38,7 @@ func beatOf(r catalog.StateRecord) *Beat {
 //
 // Calls of Send must not overlap. The other methods are safe for concurrent use.
 type Heartbeats struct {
-	cat    EventCatalog
+	cat    catalog.Catalog
 	writer string
 	log    *slog.Logger
 
@@ -47,7 +47,7 @@ type Heartbeats struct {
 }
 
 // NewHeartbeats returns the heartbeats of the named writer, which has sent none yet.
-func NewHeartbeats(cat EventCatalog, writer string, log *slog.Logger) *Heartbeats {
+func NewHeartbeats(cat catalog.Catalog, writer string, log *slog.Logger) *Heartbeats {
 	return &Heartbeats{cat: cat, writer: writer, log: log}
 }
 
@@ -74,7 +74,7 @@ func (h *Heartbeats) send(ctx context.Context, change catalog.StateChange) (err 
 	if change.Expect, err = h.replaceableVersion(ctx, change.Key); err != nil {
 		return err
 	}
-	stored, err := catalog.StateOf(h.cat).UpdateState(ctx, change)
+	stored, err := h.cat.UpdateState(ctx, change)
 	if err == nil && !change.Delete {
 		h.last.Store(beatOf(stored[0]))
 	}
@@ -136,7 +136,7 @@ func (h *Heartbeats) compare(ctx context.Context, last *Beat) (int64, error) {
 }
 
 func (h *Heartbeats) read(ctx context.Context, last *Beat) (_ catalog.StateRecord, older bool, _ error) {
-	stored, err := catalog.StateOf(h.cat).GetState(ctx, last.Key)
+	stored, err := h.cat.GetState(ctx, last.Key)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return catalog.StateRecord{}, false, nil
 	}

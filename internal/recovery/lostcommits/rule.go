@@ -10,11 +10,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
-// Catalog is what the rule needs, besides a state store.
-type Catalog interface {
-	Session(ctx context.Context) (catalog.Session, error)
-}
-
 // Rule is what was known about the database at one moment. Do not keep it, because evidence can
 // arrive later in the same session.
 type Rule struct {
@@ -26,12 +21,12 @@ type Rule struct {
 }
 
 // Read returns the rule for the current session. It fails with catalog.ErrSessionEnded if that ends meanwhile.
-func Read(ctx context.Context, cat Catalog) (r Rule, err error) {
+func Read(ctx context.Context, cat catalog.Catalog) (r Rule, err error) {
 	if r.Server.Session, err = cat.Session(ctx); err != nil {
 		return Rule{}, err
 	}
 	ctx = catalog.Within(ctx, r.Server.Session)
-	if r.Server.Timeline, err = readTimeline(ctx, cat); err != nil {
+	if r.Server.Timeline, err = cat.Server().Timeline(ctx); err != nil {
 		return Rule{}, fmt.Errorf("identify the database server: %w", err)
 	}
 	if _, err := load(ctx, cat, statetable.RebuildLossless, &r.declaredOn); err != nil {
@@ -45,7 +40,7 @@ func Read(ctx context.Context, cat Catalog) (r Rule, err error) {
 }
 
 // Current returns the server that responds now. The result is valid for its whole session.
-func Current(ctx context.Context, cat Catalog) (Server, error) {
+func Current(ctx context.Context, cat catalog.Catalog) (Server, error) {
 	r, err := Read(ctx, cat)
 	return r.Server, err
 }
@@ -96,8 +91,8 @@ func (r Rule) declaredSince(earlier Server) bool {
 }
 
 // load decodes a record and returns its version, or 0 if there is none.
-func load[T Server | Evidence](ctx context.Context, cat Catalog, key string, into *T) (version int64, _ error) {
-	record, err := statetable.Of(cat).GetState(ctx, key)
+func load[T Server | Evidence](ctx context.Context, cat catalog.Catalog, key string, into *T) (version int64, _ error) {
+	record, err := cat.GetState(ctx, key)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return 0, nil
 	}

@@ -6,15 +6,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 )
 
 type database struct {
 	*memory.Catalog
+	catalog.NoServer
 	timeline string
 	stored   []byte
 }
+
+func (d *database) Server() catalog.Server { return d }
 
 func (d *database) Timeline(context.Context) (string, error) { return d.timeline, nil }
 

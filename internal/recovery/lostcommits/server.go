@@ -1,11 +1,9 @@
 package lostcommits
 
 import (
-	"context"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 )
 
 // Server identifies one run of a database server. Store all of it. Two values describe the same run
@@ -66,17 +64,3 @@ func changeBetween(earlier, later Server) change {
 func knownToDiffer(a, b string) bool { return a != "" && b != "" && a != b }
 
 func knownToMatch(a, b string) bool { return a != "" && a == b }
-
-// timelines is a catalog that can tell a restart from a promotion.
-type timelines interface {
-	Timeline(ctx context.Context) (string, error)
-}
-
-// readTimeline returns an empty timeline if the catalog cannot tell. No change then counts as a restart.
-func readTimeline(ctx context.Context, cat Catalog) (string, error) {
-	db, ok, err := unwrap.As[timelines](ctx, cat)
-	if !ok {
-		return "", err
-	}
-	return db.Timeline(ctx)
-}

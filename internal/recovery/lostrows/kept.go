@@ -7,7 +7,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
@@ -30,14 +29,9 @@ const CopyDir = "kept"
 // CopyPath returns the path of such a copy within the writer's directory.
 func CopyPath(slot segment.Key) string { return path.Join(CopyDir, path.Base(slot.String())) }
 
-// Scheduler is the part of a catalog that creates markers.
-type Scheduler interface {
-	Arm(ctx context.Context, d catalog.Duty, id string, class segment.Class, in time.Duration) error
-}
-
 // Keep lets a chain's cursors pass one of its slots. It can be repeated.
-func Keep(ctx context.Context, cat Scheduler, slot segment.Key, class segment.Class) error {
-	_, err := statetable.Of(cat).GetState(ctx, statetable.RebuildAfter05)
+func Keep(ctx context.Context, cat catalog.Catalog, slot segment.Key, class segment.Class) error {
+	_, err := cat.GetState(ctx, statetable.RebuildAfter05)
 	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrNoState) {
 		return ErrNeedsUpgrade
 	}

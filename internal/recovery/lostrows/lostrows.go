@@ -7,16 +7,11 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Lister is the part of a catalog that lists a chain's refs.
-type Lister interface {
-	ChainRefs(ctx context.Context, c segment.Chain, from segment.Seq, limit int) ([]catalog.Ref, error)
-}
-
 // isAccepted reports whether an operator has accepted a lost ref. Only such a ref has a size.
 func isAccepted(lost *catalog.Ref) bool { return lost.Bytes != 0 }
 
 // All returns the lost refs of a chain.
-func All(ctx context.Context, cat Lister, chain segment.Chain) (lost []catalog.Ref, err error) {
+func All(ctx context.Context, cat catalog.Catalog, chain segment.Chain) (lost []catalog.Ref, err error) {
 	for from := segment.Seq(1); ; {
 		refs, err := cat.ChainRefs(ctx, chain, from, catalog.MaxPage)
 		if err != nil || len(refs) == 0 {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/objstore"
@@ -31,29 +30,25 @@ type Wanted struct {
 	lost []catalog.Ref
 	// ranges can also have rows of streams that the rebuild did not find, and that have no lost ref.
 	ranges  []Salvageable
-	streams catalog.StreamGetter
+	streams catalog.Catalog
 }
 
 // FindWanted reads the losses of a chain that no operator has accepted.
-func FindWanted(ctx context.Context, cat Lister, chain segment.Chain) (w Wanted, _ error) {
+func FindWanted(ctx context.Context, cat catalog.Catalog, chain segment.Chain) (w Wanted, _ error) {
 	lost, err := All(ctx, cat, chain)
 	if err != nil {
 		return w, err
 	}
 	w.lost = slices.DeleteFunc(slices.Clone(lost), func(r catalog.Ref) bool { return isAccepted(&r) })
-	streams, ok, err := unwrap.As[catalog.StreamGetter](ctx, cat)
-	if err != nil || !ok {
-		return w, err
-	}
-	ranges, err := loadSalvageable(ctx, statetable.Of(cat), chain)
+	ranges, err := loadSalvageable(ctx, cat, chain)
 	if err != nil {
 		return w, err
 	}
-	w.ranges, w.streams = withoutAccepted(ranges, lost), streams
+	w.ranges, w.streams = withoutAccepted(ranges, lost), cat
 	if len(w.lost)+len(w.ranges) == 0 {
 		return w, nil
 	}
-	accepted, err := WasAccepted(ctx, statetable.Of(cat), chain)
+	accepted, err := WasAccepted(ctx, cat, chain)
 	if accepted {
 		return Wanted{}, nil
 	}
@@ -114,7 +109,7 @@ func (w *Wanted) isLive(ctx context.Context, chunk *segment.Chunk) (bool, error)
 
 // listRestored returns the stored slots that the cursors do not cover, in the chains where a rebuild has missed rows.
 func listRestored(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (restored []segment.Key, _ error) {
-	records, err := catalog.AllState(ctx, statetable.Of(cat), lossKeys)
+	records, err := catalog.AllState(ctx, cat, lossKeys)
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil, nil
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/unwrap"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,16 +25,12 @@ func SalvageableKey(chain segment.Chain) string {
 
 // ListSalvageable returns the recorded ranges, except those whose loss an operator has accepted.
 // A range without lost refs is included, because it can have rows of streams that the rebuild did not find.
-func ListSalvageable(ctx context.Context, cat catalog.SlotPager, chain segment.Chain) ([]Salvageable, error) {
-	ranges, err := loadSalvageable(ctx, statetable.Of(cat), chain)
+func ListSalvageable(ctx context.Context, cat catalog.Catalog, chain segment.Chain) ([]Salvageable, error) {
+	ranges, err := loadSalvageable(ctx, cat, chain)
 	if err != nil || len(ranges) == 0 {
 		return nil, err
 	}
-	lister, ok, err := unwrap.As[Lister](ctx, cat)
-	if err != nil || !ok {
-		return ranges, err
-	}
-	lost, err := All(ctx, lister, chain)
+	lost, err := All(ctx, cat, chain)
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func (r *run) advanceCommits(ctx context.Context, cat catalog.Catalog) error {
 		if !changed || len(change.Value) > catalog.MaxStateValue {
 			return nil
 		}
-		_, err := catalog.StateOf(cat).UpdateState(ctx, change)
+		_, err := cat.UpdateState(ctx, change)
 		return err
 	})
 }

@@ -163,7 +163,7 @@ func markAccepted(ctx context.Context, cat catalog.Catalog, f lostrows.Finding) 
 	if err != nil {
 		return err
 	}
-	_, err = catalog.StateOf(cat).UpdateState(ctx,
+	_, err = cat.UpdateState(ctx,
 		catalog.StateChange{Key: lostrows.FindingKey(f.Chain()), Value: value, Expect: catalog.AnyVersion},
 		catalog.StateChange{Key: unverifiedKey(f.Chain()), Delete: true, Expect: catalog.AnyVersion})
 	if err != nil {

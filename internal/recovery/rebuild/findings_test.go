@@ -13,7 +13,7 @@ import (
 )
 
 func (s *site) unaccepted() []lostrows.Finding {
-	return must(lostrows.Unaccepted(s.ctx, catalog.StateOf(s.Catalog)))
+	return must(lostrows.Unaccepted(s.ctx, s.Catalog))
 }
 
 func (s *site) accept() {

@@ -187,6 +187,6 @@ func (r *run) excludeOlder(ctx context.Context, cat catalog.Catalog) error {
 	if len(r.forgotten) == 0 && r.state[topic.PrefixKey] == nil {
 		return nil
 	}
-	_, err := forgotten.Apply(ctx, cat, forgotten.Batch{Force: true})
+	_, err := forgotten.Apply(ctx, cat, catalog.ForgetBatch{Force: true})
 	return err
 }

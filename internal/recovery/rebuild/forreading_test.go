@@ -83,7 +83,7 @@ func TestReadResumesAfterAnOpenTransactionEnds(t *testing.T) {
 			if got := s.readCommitted(index, &token); !slices.Equal(got, []txn.Number{first}) {
 				s.Fatalf("%+v: the first read returned %v, want only %d", c, got, first)
 			}
-			located := must(txn.LocateOpen(s.ctx, index, must(txn.ReadHeads(s.ctx, catalog.StateOf(index)))))
+			located := must(txn.LocateOpen(s.ctx, index, must(txn.ReadHeads(s.ctx, index))))
 			isOpen := func(p txn.Producer) bool { return p.ID == "app" && p.Partitions() == 1 }
 			if slices.ContainsFunc(located, isOpen) != c.inCut {
 				s.Errorf("%+v: the open transactions are %+v", c, located)

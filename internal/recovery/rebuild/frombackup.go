@@ -84,7 +84,7 @@ func (r *run) recallCurrentCatalog(ctx context.Context) error {
 
 // previousWitness returns nil if the previous catalog has none.
 func (r *run) previousWitness(ctx context.Context) ([]byte, error) {
-	stored, err := catalog.StateOf(r.Previous).GetState(ctx, witness.StateKey)
+	stored, err := r.Previous.GetState(ctx, witness.StateKey)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, fmt.Errorf("read the previous catalog: %w", err)
 	}

@@ -97,7 +97,7 @@ func TestEveryConcurrentChangeIsLinked(t *testing.T) {
 			}
 			s.put(key, body)
 		}
-		if left := must(catalog.AllState(s.ctx, catalog.StateOf(s.Direct), "journal/unlinked/")); len(keys) != 7 || len(left) != 1 {
+		if left := must(catalog.AllState(s.ctx, s.Direct, "journal/unlinked/")); len(keys) != 7 || len(left) != 1 {
 			s.Errorf("%d entries, %d of them unlinked", len(keys), len(left))
 		}
 	})

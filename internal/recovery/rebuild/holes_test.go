@@ -17,7 +17,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -48,7 +47,7 @@ func (s *holeSite) start() {
 	if s.writer != nil {
 		return
 	}
-	s.ok(must(mirrortable.Of(s.ctx, s.Direct)).Enable(s.ctx))
+	s.ok(must(s.Direct.Mirror(s.ctx)).Enable(s.ctx))
 	o := s.WriterOptions(s.topology())
 	o.Config.WAL.FS, o.Config.MinFreeDisk, o.Steal = s.disk, -1, true
 	o.Trace = func(ctx context.Context, t localtier.Traced) (context.Context, func(error)) {
@@ -124,7 +123,7 @@ func (s *holeSite) trimAnywhere() {
 // clean makes the topic a compacted one until the auditor has cleaned it.
 func (s *holeSite) clean() {
 	configure := func(record string) {
-		must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte(record), Expect: catalog.AnyVersion}))
+		must(s.Catalog.UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte(record), Expect: catalog.AnyVersion}))
 		s.ok(journal.New(s.Direct, s.Classes).Checkpoint(s.ctx))
 	}
 	s.drain()

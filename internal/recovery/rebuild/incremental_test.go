@@ -101,9 +101,9 @@ func TestOnlyUpgradedDeploymentsOmitWhatIsUnchanged(t *testing.T) {
 			items, version := 0, 4
 			if !upgraded {
 				items, version = 1, 3
-				must(catalog.StateOf(s.Direct).UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter04, Delete: true, Expect: catalog.AnyVersion}))
-				must(catalog.StateOf(s.Direct).UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter05, Delete: true, Expect: catalog.AnyVersion}))
-				must(catalog.StateOf(s.Direct).UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter06, Delete: true, Expect: catalog.AnyVersion}))
+				must(s.Direct.UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter04, Delete: true, Expect: catalog.AnyVersion}))
+				must(s.Direct.UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter05, Delete: true, Expect: catalog.AnyVersion}))
+				must(s.Direct.UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter06, Delete: true, Expect: catalog.AnyVersion}))
 			}
 			s.committed(1)
 			open := s.begin()

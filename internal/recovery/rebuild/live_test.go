@@ -34,7 +34,7 @@ func watching(previous catalog.Catalog, act func()) func(*rebuild.Options) {
 }
 
 func (s *site) heartbeat() {
-	must(catalog.StateOf(s.Direct).UpdateState(s.ctx, catalog.StateChange{
+	must(s.Direct.UpdateState(s.ctx, catalog.StateChange{
 		Key: assign.MemberPrefix + "idle", Value: []byte(`{"address":"http://idle","epoch":1}`), Expect: catalog.AnyVersion,
 	}))
 }

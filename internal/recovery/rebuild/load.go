@@ -127,7 +127,7 @@ func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 		changes = append(changes, catalog.StateChange{Key: key, Value: r.state[key], Expect: catalog.AnyVersion})
 	}
 	for page := range slices.Chunk(changes, statePage) {
-		if _, err := catalog.StateOf(cat).UpdateState(ctx, page...); err != nil {
+		if _, err := cat.UpdateState(ctx, page...); err != nil {
 			return err
 		}
 	}
@@ -144,16 +144,12 @@ func (r *run) loadEvents(ctx context.Context, cat catalog.Catalog) error {
 }
 
 func (r *run) loadRows(ctx context.Context, cat catalog.Catalog) error {
-	loader, ok := cat.(catalog.Loader)
-	if !ok {
-		return fmt.Errorf("%w: %T is not a catalog.Loader", errors.ErrUnsupported, cat)
-	}
 	for _, t := range r.epochs {
 		if _, err := cat.EnsureTopology(ctx, t); err != nil {
 			return err
 		}
 	}
-	return loader.Load(ctx, r.pages)
+	return cat.Load(ctx, r.pages)
 }
 
 func (r *run) loadSettings(ctx context.Context, cat catalog.Catalog) error {

@@ -66,7 +66,7 @@ func (r *run) closeMirror(ctx context.Context) error {
 		return nil
 	}
 	m := &r.mirror
-	table, err := mirrortable.Of(ctx, r.Previous)
+	table, err := r.Previous.Mirror(ctx)
 	if err != nil || table.Known() != mirrortable.Enabled { // readPrevious reports an unusable catalog
 		m.current = err == nil && r.previousCurrent
 		return context.Cause(ctx)

@@ -39,7 +39,7 @@ var cleaningHistories = map[string]struct {
 		return func() { s.change(func(u *txn.Update) { u.Forget(n) }) }
 	}},
 	"once compacted": {cleaned: true, write: func(s *txnSite) func() {
-		must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte(`{"was_compacted":true}`), Expect: catalog.AnyVersion}))
+		must(s.Catalog.UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte(`{"was_compacted":true}`), Expect: catalog.AnyVersion}))
 		s.checkpoint()
 		s.committed(1)
 		return func() {}

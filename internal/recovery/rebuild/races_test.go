@@ -31,7 +31,7 @@ func TestCompactionRecordsAnUnjournaledTrim(t *testing.T) {
 
 // lateDeletion hides the deletion of the first chain's slots until its terms are read.
 type lateDeletion struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	visible atomic.Bool
 }
 
@@ -39,11 +39,11 @@ func (c *lateDeletion) Terms(ctx context.Context, chain segment.Chain) ([]catalo
 	if chain == firstChain {
 		c.visible.Store(true)
 	}
-	return c.Forwarder.Terms(ctx, chain)
+	return c.Catalog.Terms(ctx, chain)
 }
 
 func (c *lateDeletion) Chain(ctx context.Context, chain segment.Chain) (catalog.ChainRow, error) {
-	row, err := c.Forwarder.Chain(ctx, chain)
+	row, err := c.Catalog.Chain(ctx, chain)
 	if chain == firstChain && !c.visible.Load() {
 		row.Trimmed = 1
 	}
@@ -68,7 +68,7 @@ func TestSlotsDeletedDuringAQuarantineCheck(t *testing.T) {
 		s.stop()
 		s.rebuild()
 		s.drain()
-		s.use(&lateDeletion{Forwarder: verbs.Forward(s.Direct)})
+		s.use(&lateDeletion{Catalog: s.Direct})
 		s.Dir = "/data"
 		if rows := s.quarantined(); rows != 0 {
 			s.Errorf("%d published rows are offered for salvage", rows)

@@ -76,7 +76,7 @@ func TestSettingsAndDeletionsSurviveWithoutAnAuditor(t *testing.T) {
 		must(s.Catalog.SeedOrphanGrace(s.ctx, 9*time.Hour))
 		for _, c := range []catalog.StateChange{{Key: "cursors/x", Value: []byte("1")}, {Key: "cursors/y"}, {Key: "cursors/y", Delete: true, Expect: catalog.AnyVersion}} {
 			s.ok(journal.Batch(s.ctx, func(ctx context.Context) error {
-				_, err := catalog.StateOf(s.Catalog).UpdateState(ctx, c)
+				_, err := s.Catalog.UpdateState(ctx, c)
 				return err
 			}))
 		}
@@ -95,7 +95,7 @@ func TestSettingsAndDeletionsSurviveWithoutAnAuditor(t *testing.T) {
 			if got := must(s.Catalog.Settings(s.ctx)); got.ReadGrace.Value != 3*time.Hour || got.OrphanGrace.Value != 9*time.Hour {
 				s.Errorf("%+v", got)
 			}
-			if got := must(catalog.AllState(s.ctx, catalog.StateOf(s.Catalog), "cursors/")); len(got) != 1 || string(got[0].Value) != "1" {
+			if got := must(catalog.AllState(s.ctx, s.Catalog, "cursors/")); len(got) != 1 || string(got[0].Value) != "1" {
 				s.Errorf("%+v", got)
 			}
 		}

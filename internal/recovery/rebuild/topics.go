@@ -14,15 +14,15 @@ import (
 // loadTopics announces the topic prefix to writers, and leaves a gap in the offsets of the
 // partitions whose last rows may be missing.
 func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
-	prefix, state := r.state[topic.PrefixKey], catalog.StateOf(cat)
+	prefix := r.state[topic.PrefixKey]
 	if prefix == nil {
 		return nil
 	}
-	if _, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.WitnessTopics, Value: prefix}); err != nil {
+	if _, err := cat.UpdateState(ctx, catalog.StateChange{Key: statetable.WitnessTopics, Value: prefix}); err != nil {
 		return err
 	}
 	for _, gap := range r.offsetGaps() {
-		if err := topic.RecordLoss(ctx, state, gap); err != nil {
+		if err := topic.RecordLoss(ctx, cat, gap); err != nil {
 			return err
 		}
 	}
@@ -31,7 +31,7 @@ func (r *run) loadTopics(ctx context.Context, cat catalog.Catalog) error {
 		if s.forgottenTo == (segment.Pos{}) || !topic.Prefix(prefix).Has(s.name) {
 			continue
 		}
-		if err := topic.IgnoreRowsThrough(ctx, state, s.name, s.forgottenTo); err != nil {
+		if err := topic.IgnoreRowsThrough(ctx, cat, s.name, s.forgottenTo); err != nil {
 			return err
 		}
 	}

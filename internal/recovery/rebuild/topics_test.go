@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -22,7 +21,7 @@ const partition = "topics/t/0"
 
 func (s *site) createTopic() {
 	must(topic.RecordPrefix(s.ctx, s.Catalog, ""))
-	must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}")}))
+	must(s.Catalog.UpdateState(s.ctx, catalog.StateChange{Key: topic.TopicKeys + "t", Value: []byte("{}")}))
 	s.ok(journal.New(s.Direct, s.Classes).Checkpoint(s.ctx))
 }
 
@@ -155,7 +154,7 @@ type forgetCounter struct {
 	calls int
 }
 
-func (c *forgetCounter) ForgetStreams(ctx context.Context, b forgotten.Batch) (int, error) {
+func (c *forgetCounter) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (int, error) {
 	c.calls++
 	return c.Catalog.ForgetStreams(ctx, b)
 }
@@ -165,7 +164,7 @@ func TestTopicsExcludeOlderReleasesAfterARebuild(t *testing.T) {
 	onSite(t, func(s *site) {
 		// A new deployment's format level would exclude them anyway.
 		for _, key := range []string{statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06} {
-			must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}))
+			must(s.Catalog.UpdateState(s.ctx, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}))
 		}
 		s.createTopic()
 		keys := s.keys(segment.JournalPrefix)
@@ -193,7 +192,7 @@ func TestRebuildMovesCommitsPastDeletedRecords(t *testing.T) {
 		onSite(t, func(s *site) {
 			const key = topic.CommitKeys + "67/t"
 			value := must(json.Marshal(record{"id", map[int32]groups.CommittedOffset{0: {Offset: 1, Metadata: []byte("m")}}}))
-			must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: key, Value: value}))
+			must(s.Catalog.UpdateState(s.ctx, catalog.StateChange{Key: key, Value: value}))
 			s.createTopic()
 			for offset := range int64(3) {
 				s.producesAt(partition, offset)
@@ -202,7 +201,7 @@ func TestRebuildMovesCommitsPastDeletedRecords(t *testing.T) {
 			must(s.Catalog.TrimStream(s.ctx, partition, segment.Pos{Epoch: 1, Seq: segment.Seq(deleted + 1)}))
 			s.rebuild()
 			var got record
-			s.ok(json.Unmarshal(must(catalog.StateOf(s.Catalog).GetState(s.ctx, key)).Value, &got))
+			s.ok(json.Unmarshal(must(s.Catalog.GetState(s.ctx, key)).Value, &got))
 			if p := got.Partitions[0]; p.Offset != max(deleted, 1) || string(p.Metadata) != "m" || got.TopicID != "id" {
 				s.Errorf("%d deleted records: %+v", deleted, got)
 			}
@@ -228,7 +227,7 @@ func TestGroupOffsetsAreSavedAfterTheCatalogsClockWentBack(t *testing.T) {
 			time.Sleep(untilSaved)
 			s.ok(j.Maintain(s.ctx))
 			s.rebuild()
-			if got, err := catalog.StateOf(s.Catalog).GetState(s.ctx, commit.Key); !slices.Equal(got.Value, commit.Value) {
+			if got, err := s.Catalog.GetState(s.ctx, commit.Key); !slices.Equal(got.Value, commit.Value) {
 				s.Errorf("saved after %s: got %s, %v; want %s", untilSaved, got.Value, err, commit.Value)
 			}
 		})

@@ -103,7 +103,7 @@ func (s *txnSite) reset(offset int64) {
 
 func (s *txnSite) plain(ctx context.Context, offset int64) error {
 	c := s.offsets(offset, 0)
-	_, err := catalog.StateOf(s.Catalog).UpdateState(ctx, c.Put(offsetsKey), c.Put(txn.OffsetKey(offsetsKey)), topic.Commits{}.Put(txn.DormantKey(offsetsKey)))
+	_, err := s.Catalog.UpdateState(ctx, c.Put(offsetsKey), c.Put(txn.OffsetKey(offsetsKey)), topic.Commits{}.Put(txn.DormantKey(offsetsKey)))
 	return err
 }
 
@@ -124,7 +124,7 @@ func (s *txnSite) expect(want txn.Outcome, numbers ...txn.Number) {
 func (s *txnSite) restores(r *rebuild.Report, offset int64, doubts ...txn.Number) {
 	s.Helper()
 	got := int64(-1)
-	if stored, err := catalog.StateOf(s.Catalog).GetState(s.ctx, offsetsKey); err == nil {
+	if stored, err := s.Catalog.GetState(s.ctx, offsetsKey); err == nil {
 		c, _ := topic.DecodeCommits(stored.Value)
 		got = c.Partitions[0].Offset
 	}
@@ -139,7 +139,7 @@ func (s *txnSite) restores(r *rebuild.Report, offset int64, doubts ...txn.Number
 
 // commitsFail reports whether the dropped producer's commit would fail its application.
 func (s *txnSite) commitsFail() bool {
-	return !must(txn.ReadHeads(s.ctx, catalog.StateOf(s.Catalog))).Lanes[txn.LaneOf("app")].Undone.IsZero()
+	return !must(txn.ReadHeads(s.ctx, s.Catalog)).Lanes[txn.LaneOf("app")].Undone.IsZero()
 }
 
 func TestRebuildKeepsAcknowledgedCommits(t *testing.T) {
@@ -155,7 +155,7 @@ func TestRebuildKeepsAcknowledgedCommits(t *testing.T) {
 			s.expect(txn.Committed, first, last)
 			s.expect(txn.Aborted, aborted)
 			s.expect(txn.Void, last+txn.Lanes, last+1)
-			must(catalog.StateOf(s.Catalog).GetState(s.ctx, txn.AbortRecord{Number: aborted}.Put().Key))
+			must(s.Catalog.GetState(s.ctx, txn.AbortRecord{Number: aborted}.Put().Key))
 		}
 	})
 }
@@ -347,7 +347,7 @@ func TestRestoredBucketDoesNotBringBackDeletedOffsets(t *testing.T) {
 			}
 		}
 		s.rebuild(s.withPrevious)
-		if stored, err := catalog.StateOf(s.Catalog).GetState(s.ctx, offsetsKey); !errors.Is(err, catalog.ErrNotFound) {
+		if stored, err := s.Catalog.GetState(s.ctx, offsetsKey); !errors.Is(err, catalog.ErrNotFound) {
 			s.Errorf("the deleted offsets are %s (%v)", stored.Value, err)
 		}
 	})
@@ -466,7 +466,7 @@ func TestSalvageAppendsOnlyProvenCommits(t *testing.T) {
 		s.quarantined()
 		// These are the outcomes that a takeover would have left.
 		s.change(func(u *txn.Update) {
-			void := txn.Range{First: open + txn.Lanes, Last: must(txn.ReadRanges(s.ctx, catalog.StateOf(s.Catalog), open.Lane(), committed))[0].Last, Void: true}
+			void := txn.Range{First: open + txn.Lanes, Last: must(txn.ReadRanges(s.ctx, s.Catalog, open.Lane(), committed))[0].Last, Void: true}
 			u.Hide(void)
 			u.Hide(txn.Range{First: aborted, Last: aborted})
 			u.Forget(forgotten)
@@ -494,7 +494,7 @@ func TestFsckChecksTransactions(t *testing.T) {
 		aborted := s.aborted()
 		s.begin()
 		for want, key := range []string{"unrelated", txn.Range{Last: aborted}.Put().Key, txn.ProducerKey("app")} {
-			must(catalog.StateOf(s.Catalog).UpdateState(s.ctx, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}))
+			must(s.Catalog.UpdateState(s.ctx, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}))
 			if r := must(check.Fsck(s.ctx, s.Catalog, s.Classes, check.Config{})); len(r.Damage) != want {
 				s.Errorf("without %s: %+v", key, r.Damage)
 			}

@@ -40,7 +40,7 @@ func RecordDeletes(ctx context.Context, cat catalog.Catalog, deleted []catalog.S
 		}
 	}
 	if len(changes) > 0 {
-		_, err = statetable.Writable(cat).UpdateState(ctx, changes...)
+		_, err = cat.UpdateState(ctx, changes...)
 	}
 	return notRecorded(err)
 }
@@ -56,7 +56,7 @@ func RecordUnknown(ctx context.Context, cat catalog.Catalog, name string) error 
 
 // record adds a deletion to a name's record.
 func (l *ownerLookup) record(ctx context.Context, s *catalog.Stream, d Deletion) error {
-	return updateRecord(ctx, statetable.Writable(l.cat), Name(s.Name), func(r *Record, _ bool) { l.add(r, s, d) })
+	return updateRecord(ctx, l.cat, Name(s.Name), func(r *Record, _ bool) { l.add(r, s, d) })
 }
 
 func (l *ownerLookup) add(r *Record, s *catalog.Stream, d Deletion) {
@@ -144,7 +144,7 @@ func (l *ownerLookup) read(ctx context.Context, chain segment.Chain) (ownership,
 		}
 	}
 	if o.since.Seq > 0 { // a rebuild that finds slots missing cannot tell where the owner changed
-		failovers, err := catalog.AllState(ctx, statetable.Of(l.cat), statetable.Stranded+chain.String())
+		failovers, err := catalog.AllState(ctx, l.cat, statetable.Stranded+chain.String())
 		if err != nil {
 			return o, err
 		}
@@ -155,7 +155,7 @@ func (l *ownerLookup) read(ctx context.Context, chain segment.Chain) (ownership,
 	if l.now.Before(row.LeaseEnd) {
 		return o, nil
 	}
-	_, err = statetable.Of(l.cat).GetState(ctx, key(statetable.Local, chain, row.Owner))
+	_, err = l.cat.GetState(ctx, key(statetable.Local, chain, row.Owner))
 	if errors.Is(err, catalog.ErrNotFound) {
 		return o, nil
 	}

@@ -61,17 +61,10 @@ type Failover struct {
 // LastSafePos is LastSafe as a position.
 func (f Failover) LastSafePos() segment.Pos { return segment.Pos{Epoch: f.Epoch, Seq: f.LastSafe} }
 
-// Catalog is what Report needs, besides a state store.
-type Catalog interface {
-	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
-	Audit(ctx context.Context, kind, subject, detail string) error
-	Now(ctx context.Context) (time.Time, error)
-}
-
 // Report records a Failover for each earlier Holder of the chain that owner now serves or has
 // closed. It may be repeated after any error. marked reports whether owner has a mark itself.
-func Report(ctx context.Context, cat Catalog, owner Holder) (marked bool, _ error) {
-	marks, err := catalog.AllState(ctx, statetable.Of(cat), statetable.Local+owner.Chain().String())
+func Report(ctx context.Context, cat catalog.Catalog, owner Holder) (marked bool, _ error) {
+	marks, err := catalog.AllState(ctx, cat, statetable.Local+owner.Chain().String())
 	if err != nil {
 		return false, fmt.Errorf("list the writers with local rows: %w", err)
 	}
@@ -92,8 +85,8 @@ func Report(ctx context.Context, cat Catalog, owner Holder) (marked bool, _ erro
 }
 
 // ReportUnmarked records the Failover of a Holder that may have failed to store its mark, unless there is one.
-func ReportUnmarked(ctx context.Context, cat Catalog, h Holder) error {
-	_, err := statetable.Of(cat).GetState(ctx, key(statetable.Stranded, h.Chain(), h.Writer))
+func ReportUnmarked(ctx context.Context, cat catalog.Catalog, h Holder) error {
+	_, err := cat.GetState(ctx, key(statetable.Stranded, h.Chain(), h.Writer))
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = report(ctx, cat, Failover{Holder: h}, h.Unmark())
 	}
@@ -103,7 +96,7 @@ func ReportUnmarked(ctx context.Context, cat Catalog, h Holder) error {
 	return nil
 }
 
-func report(ctx context.Context, cat Catalog, f Failover, unmark catalog.StateChange) error {
+func report(ctx context.Context, cat catalog.Catalog, f Failover, unmark catalog.StateChange) error {
 	h := f.Holder
 	terms, err := cat.Terms(ctx, h.Chain())
 	if err != nil {
@@ -132,7 +125,7 @@ func report(ctx context.Context, cat Catalog, f Failover, unmark catalog.StateCh
 		return err
 	}
 	record := catalog.StateChange{Key: key(statetable.Stranded, h.Chain(), h.Writer), Value: value, Expect: catalog.AnyVersion}
-	if _, err = statetable.Writable(cat).UpdateState(ctx, unmark, record); errors.Is(err, catalog.ErrConflict) {
+	if _, err = cat.UpdateState(ctx, unmark, record); errors.Is(err, catalog.ErrConflict) {
 		return nil // the disk has returned, or another owner was first
 	}
 	return err

@@ -71,7 +71,7 @@ func AllMirrorMarks(ctx context.Context, cat SessionCatalog) ([]MirrorMark, erro
 }
 
 func listMirrorMarks(ctx context.Context, cat SessionCatalog, prefix string) (marks []MirrorMark, _ error) {
-	records, err := catalog.AllState(ctx, statetable.Of(cat), prefix)
+	records, err := catalog.AllState(ctx, cat, prefix)
 	if err != nil {
 		return nil, fmt.Errorf("list the writers with mirrored rows: %w", err)
 	}
@@ -107,7 +107,7 @@ func decideDoubt(ctx context.Context, cat SessionCatalog, marks []MirrorMark) er
 }
 
 // Retire deletes the mark of a writer that has been fenced. If it is in doubt, a Failover takes its place.
-func (m MirrorMark) Retire(ctx context.Context, cat Catalog) error {
+func (m MirrorMark) Retire(ctx context.Context, cat catalog.Catalog) error {
 	unmark := m.Delete()
 	unmark.Expect = m.version
 	if m.InDoubt {
@@ -117,7 +117,7 @@ func (m MirrorMark) Retire(ctx context.Context, cat Catalog) error {
 	if m.PresumedComplete() {
 		changes = append(changes, NoteHeld()) // deletes from before the disk's return must reach its rows too
 	}
-	_, err := statetable.Writable(cat).UpdateState(ctx, changes...)
+	_, err := cat.UpdateState(ctx, changes...)
 	if errors.Is(err, catalog.ErrConflict) {
 		return nil // it is gone, or a later owner retires its replacement
 	}

@@ -51,7 +51,7 @@ func RecordOffsetTrims(ctx context.Context, cat catalog.Catalog, cuts []OffsetCu
 		})
 	}
 	for page := range slices.Chunk(keys, catalog.MaxPage) {
-		err := statetable.UpdateAll(ctx, statetable.Writable(cat), page, func(i int, r *Record, _ bool) (bool, error) {
+		err := statetable.UpdateAll(ctx, cat, page, func(i int, r *Record, _ bool) (bool, error) {
 			for _, change := range changes[page[i]] {
 				change(r)
 			}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/recovery/lostcommits"
 )
 
 // afterRebuild is how long every shard counts as outstanding after a rebuild, which loses the marks.
@@ -56,16 +55,16 @@ func (o Outstanding) Any() bool { return o.exists }
 
 // OutstandingDisks reads marks, failovers and dismissals in the order in which they replace each other.
 func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, error) {
-	o, state := Outstanding{}, statetable.Of(cat)
+	o := Outstanding{}
 	now, err := cat.Now(ctx)
 	if err != nil {
 		return o, err
 	}
-	rebuilt, err := updatedAfter(ctx, state, statetable.Generation, now.Add(-afterRebuild))
+	rebuilt, err := updatedAfter(ctx, cat, statetable.Generation, now.Add(-afterRebuild))
 	if err != nil {
 		return o, err
 	}
-	marks, err := holders(ctx, state, statetable.Local)
+	marks, err := holders(ctx, cat, statetable.Local)
 	var rows []catalog.ChainRow
 	if len(marks) > 0 {
 		rows, err = cat.Chains(ctx)
@@ -79,15 +78,15 @@ func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, er
 			o.exists = true
 		}
 	}
-	failovers, err := List(ctx, state)
+	failovers, err := List(ctx, cat)
 	if err != nil {
 		return o, err
 	}
-	dismissed, err := updatedAfter(ctx, state, statetable.RebuildDismissed, now.Add(-afterDismissal))
+	dismissed, err := updatedAfter(ctx, cat, statetable.RebuildDismissed, now.Add(-afterDismissal))
 	if err != nil {
 		return o, err
 	}
-	held, err := updatedAfter(ctx, state, statetable.SessionHeld, now.Add(-HoldFor))
+	held, err := updatedAfter(ctx, cat, statetable.SessionHeld, now.Add(-HoldFor))
 	o.replaced = rebuilt || len(failovers) > 0
 	o.exists = o.exists || o.replaced || dismissed || held
 	return o, err
@@ -109,12 +108,12 @@ func MayResume(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) (
 }
 
 // SessionCatalog is what the readers of mirror marks need, besides a state store.
-type SessionCatalog = lostcommits.Catalog
+type SessionCatalog = catalog.Catalog
 
 // soleHolders returns the disks that may have the only copy of some rows of a chain: local rows, or
 // mirrored ones that the database may have lost.
 func soleHolders(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) ([]Holder, error) {
-	sole, err := holders(ctx, statetable.Of(cat), statetable.Local+row.Chain.String())
+	sole, err := holders(ctx, cat, statetable.Local+row.Chain.String())
 	if err != nil {
 		return nil, err
 	}

@@ -122,7 +122,7 @@ func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string, exclu
 	if err != nil {
 		return err
 	}
-	return now.addTo(ctx, statetable.Writable(cat), prefixKey(prefix))
+	return now.addTo(ctx, cat, prefixKey(prefix))
 }
 
 // addTo merges b into a stored record.
@@ -163,8 +163,7 @@ func presentTerms(ctx context.Context, cat catalog.Catalog) (byShard, error) {
 
 // MergePrefixes merges the oldest records of prefixes into one, unless a disk is outstanding.
 func MergePrefixes(ctx context.Context, cat catalog.Catalog) error {
-	state := catalog.StateOf(cat)
-	records, err := catalog.AllState(ctx, state, prefixKeys)
+	records, err := catalog.AllState(ctx, cat, prefixKeys)
 	if err != nil || len(records) <= MaxPrefixes {
 		return err
 	}
@@ -189,7 +188,7 @@ func MergePrefixes(ctx context.Context, cat catalog.Catalog) error {
 			}
 			merged, changes = merged.merge(b), append(changes, catalog.StateChange{Key: batch[i].Key, Expect: batch[i].Version, Delete: true})
 		}
-		stored, err := state.UpdateState(ctx, append(changes, merged.put(mergedKey, version))...)
+		stored, err := cat.UpdateState(ctx, append(changes, merged.put(mergedKey, version))...)
 		if err != nil {
 			return err
 		}

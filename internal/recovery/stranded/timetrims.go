@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -28,9 +27,9 @@ func RecordTimeTrim(ctx context.Context, cat catalog.Catalog, s *catalog.Stream,
 		return notRecorded(err)
 	}
 	// A row's time is within these limits, and JSON cannot encode every other.
-	epoch, state := time.Unix(0, 0).UTC(), statetable.Writable(cat)
+	epoch := time.Unix(0, 0).UTC()
 	before = epoch.Add(before.Sub(epoch))
-	return updateRecord(ctx, state, Name(s.Name), func(r *Record, _ bool) {
+	return updateRecord(ctx, cat, Name(s.Name), func(r *Record, _ bool) {
 		r.Trims = slices.DeleteFunc(r.Trims, func(t timeTrim) bool { return !t.Before.After(before) && t.Merge(o.Deletion) == o.Deletion })
 		if i := slices.IndexFunc(r.Trims, func(t timeTrim) bool { return t.Deletion == o.Deletion }); i < 0 {
 			r.Trims = append(r.Trims, timeTrim{o.Deletion, before, kept})

@@ -17,7 +17,7 @@ func TestUnverifiedSnapshotIsCopiedWithADoubt(t *testing.T) {
 	s.append("log", row)
 	f := lostrows.Finding{Epoch: 1, Shard: segment.ShardOf("log", 2), Shards: 2, PrimaryLost: true}
 	check(journal.Batch(s.ctx, func(ctx context.Context) error {
-		_, err := catalog.StateOf(s.node.Catalog).UpdateState(ctx, catalog.StateChange{Key: lostrows.FindingKey(f.Chain()), Value: must(json.Marshal(&f))})
+		_, err := s.node.Catalog.UpdateState(ctx, catalog.StateChange{Key: lostrows.FindingKey(f.Chain()), Value: must(json.Marshal(&f))})
 		return err
 	}))
 	s.snapshot()

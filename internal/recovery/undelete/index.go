@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -43,7 +42,7 @@ func (j *job) withIndex(ctx context.Context, s selection, use func(*index) error
 		return fmt.Errorf("index snapshot %s in %s: %w", s.manifest.ID, os.TempDir(), err)
 	}
 	defer func() { err = errors.Join(err, built.Close()) }()
-	found, err := statetable.GetStates(ctx, catalog.StateOf(built.Catalog), []string{topic.PrefixKey})
+	found, err := statetable.GetStates(ctx, built.Catalog, []string{topic.PrefixKey})
 	if err != nil {
 		return err
 	}

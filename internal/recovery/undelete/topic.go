@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/importer"
@@ -117,7 +116,7 @@ func (j topicJob) find(ctx context.Context, m *backup.Manifest) (saved savedTopi
 	records.Objects = slices.DeleteFunc(slices.Clone(m.Objects), holdsRows)
 	err = j.withIndex(ctx, selection{manifest: &records}, func(x *index) error {
 		var d topics.Definition
-		_, err := statetable.Load(ctx, catalog.StateOf(x.Catalog), topic.TopicKeys+j.Name, &d)
+		_, err := statetable.Load(ctx, x.Catalog, topic.TopicKeys+j.Name, &d)
 		whole := !d.Deleting && d.Import.Phase != importwire.Copying
 		if whole && d.Partitions > 0 {
 			saved = savedTopic{x.prefix.Streams(j.Name), int(d.Partitions)}

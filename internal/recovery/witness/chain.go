@@ -14,13 +14,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// ChainReader reads one chain's row.
-type ChainReader interface {
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-}
-
 // CheckHead reads a chain's head and then its row, and fails if the row is behind.
-func CheckHead(ctx context.Context, cat ChainReader, store *objstore.Store, c segment.Chain) (catalog.ChainRow, error) {
+func CheckHead(ctx context.Context, cat catalog.Catalog, store *objstore.Store, c segment.Chain) (catalog.ChainRow, error) {
 	key := segment.HeadKey(c)
 	body, _, err := store.ReadAll(ctx, key, segment.MaxHeadBytes)
 	missing := errors.Is(err, objstore.ErrNotFound) // no slot has been deleted yet
@@ -42,7 +37,7 @@ func CheckHead(ctx context.Context, cat ChainReader, store *objstore.Store, c se
 }
 
 // ConfirmChain returns once a row that was only read is as durable as an acknowledged commit.
-func ConfirmChain(ctx context.Context, cat ChainReader, row *catalog.ChainRow) error {
+func ConfirmChain(ctx context.Context, cat catalog.Catalog, row *catalog.ChainRow) error {
 	if err := statetable.Confirm(ctx, cat); err != nil {
 		return err
 	}
@@ -84,7 +79,7 @@ func (t Tail) Incomplete() error {
 // CheckChain compares a chain's row with its head and with up to limit slots after its end. It
 // fails if the catalog has lost something that replaying those slots cannot restore. Slots that
 // the store lacks are looked up in the replicas.
-func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c segment.Chain, limit int, replicas ...*objstore.Store) (Tail, error) {
+func CheckChain(ctx context.Context, cat catalog.Catalog, store *objstore.Store, c segment.Chain, limit int, replicas ...*objstore.Store) (Tail, error) {
 	row, err := CheckHead(ctx, cat, store, c)
 	t := Tail{Row: row}
 	if err != nil || row.Closed {
@@ -119,7 +114,7 @@ func CheckChain(ctx context.Context, cat ChainReader, store *objstore.Store, c s
 
 // checkForReads is CheckChain for a reader. A chain that advances during the check may be replaying
 // lost slots, so it is checked again until it rests, or reaches a position that was found empty.
-func checkForReads(ctx context.Context, cat ChainReader, set objstore.Set, c segment.Chain) (Tail, error) {
+func checkForReads(ctx context.Context, cat catalog.Catalog, set objstore.Set, c segment.Chain) (Tail, error) {
 	var empty segment.ID
 	for ahead := segment.ID(0); ; ahead = 2*ahead + 1 {
 		t, err := CheckChain(ctx, cat, set.First(), c, 2, set[1:]...)

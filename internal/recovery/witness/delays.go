@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/latency"
-	"github.com/strandline/strandline/internal/base/unwrap"
 )
 
 // trustTime is trustFor, unless the catalog is so slow that every read would wait for two scans.
@@ -13,9 +12,7 @@ func (g *Guard) trustTime() time.Duration { return g.delays().ForCatalog(trustFo
 
 // delays returns what extends the guard's time limits. It makes no request.
 func (g *Guard) delays() (d latency.Delays) {
-	if database, ok := unwrap.Find[latency.Delayed](g.raw); ok {
-		d.Catalog = database.Delay()
-	}
+	d.Catalog = g.raw.Server().Delay()
 	for _, set := range g.classes {
 		d.Bucket = max(d.Bucket, set.First().Delay())
 	}

@@ -16,9 +16,13 @@ import (
 	"github.com/strandline/strandline/internal/recovery/witness"
 )
 
-type distantCatalog struct{ *verbs.Forwarder }
+type distantCatalog struct{ catalog.Catalog }
 
-func (distantCatalog) Delay() time.Duration { return time.Second }
+func (distantCatalog) Server() catalog.Server { return distantServer{} }
+
+type distantServer struct{ catalog.NoServer }
+
+func (distantServer) Delay() time.Duration { return time.Second }
 
 func TestReadsOfASlowCatalogShareScans(t *testing.T) {
 	for perCall, want := range map[time.Duration]error{3 * time.Second: nil, 30 * time.Second: catalog.ErrUnavailable} {
@@ -35,7 +39,7 @@ func TestReadsOfASlowCatalogShareScans(t *testing.T) {
 				}
 				return do(ctx)
 			})
-			cat := witness.NewGuard(distantCatalog{verbs.Forward(slow)}, s.classes, slog.New(slog.DiscardHandler)).Catalog()
+			cat := witness.NewGuard(distantCatalog{slow}, s.classes, slog.New(slog.DiscardHandler)).Catalog()
 			var reads sync.WaitGroup
 			for range 50 {
 				time.Sleep(300 * time.Millisecond)
@@ -59,7 +63,7 @@ func TestRestoreOfASlowCatalogIsNoticed(t *testing.T) {
 			s := newSite(t)
 			s.guard(1)
 			var incarnations atomic.Int64
-			g := witness.NewGuard(distantCatalog{verbs.Forward(s.cat)}, s.classes, slog.New(slog.DiscardHandler))
+			g := witness.NewGuard(distantCatalog{s.cat}, s.classes, slog.New(slog.DiscardHandler))
 			g.WatchIncarnations(incarnations.Load)
 			_, err := g.Catalog().Streams(t.Context(), "", 1)
 			s.must(err)

@@ -13,18 +13,17 @@ const turnPatience = 100 * time.Millisecond
 
 // chainsInTurn lets concurrent checks share one database connection, unless waiting for it takes longer than opening more.
 type chainsInTurn struct {
-	catalog ChainReader
-	turn    turn
+	catalog.Catalog
+	turn turn
 }
 
-// Chain implements ChainReader.
 func (r chainsInTurn) Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error) {
 	waiting, cancel := context.WithTimeout(ctx, turnPatience)
 	defer cancel()
 	if r.turn.take(waiting) == nil {
 		defer r.turn.release()
 	}
-	return r.catalog.Chain(ctx, c)
+	return r.Catalog.Chain(ctx, c)
 }
 
 // ShareConnection suits a catalog that opens a connection for each concurrent call. Call it before the first check.

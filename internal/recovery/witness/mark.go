@@ -196,6 +196,6 @@ func DeleteUnreadable(ctx context.Context, store *objstore.Store, key string) er
 
 // Adopt records a published mark in a rebuilt catalog.
 func Adopt(ctx context.Context, cat catalog.Catalog, m Mark) error {
-	_, err := catalog.StateOf(cat).UpdateState(ctx, m.changes(catalog.AnyVersion)...)
+	_, err := cat.UpdateState(ctx, m.changes(catalog.AnyVersion)...)
 	return err
 }

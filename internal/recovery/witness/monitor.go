@@ -17,20 +17,13 @@ import (
 // chainsAtOnce bounds the concurrent chain checks.
 const chainsAtOnce = 32
 
-// Catalog is what a Monitor reads, besides the state store.
-type Catalog interface {
-	ChainReader
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-}
-
 // Monitor keeps checking a whole catalog. It compares each chain with the bucket once, and again
 // only if its row moves backwards or a probe finds a slot after it (frozen.go), so its idle
 // cost does not depend on the number of shards. It only reads, and is safe for concurrent use.
 type Monitor struct {
 	*Witness
-	cat     Catalog
-	chains  ChainReader // cat, for the checks that run together
+	cat     catalog.Catalog
+	chains  catalog.Catalog // cat, for the checks that run together
 	classes objstore.Classes
 
 	// Lag is how long the catalog gets to catch up before it is called stale, if it may be a
@@ -61,7 +54,7 @@ type Monitor struct {
 }
 
 // NewMonitor returns a monitor that has checked nothing yet.
-func NewMonitor(cat Catalog, classes objstore.Classes) *Monitor {
+func NewMonitor(cat catalog.Catalog, classes objstore.Classes) *Monitor {
 	m := &Monitor{
 		Witness: New(cat, classes), cat: cat, chains: cat, classes: classes, scanning: make(turn, 1),
 		verified: map[segment.Chain]segment.Head{}, pending: map[segment.Chain]*pendingSlot{},
@@ -71,7 +64,7 @@ func NewMonitor(cat Catalog, classes objstore.Classes) *Monitor {
 }
 
 // Verify checks a whole catalog once, and also fails if slots are waiting to be replayed.
-func Verify(ctx context.Context, cat Catalog, classes objstore.Classes) error {
+func Verify(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) error {
 	m := NewMonitor(cat, classes)
 	if err := m.Scan(ctx, time.Now()); err != nil {
 		return err

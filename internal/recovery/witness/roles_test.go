@@ -104,6 +104,15 @@ func TestIdleWriterStopsOnAStaleCatalog(t *testing.T) {
 	})
 }
 
+type withoutWitness struct{ catalog.Catalog }
+
+func (c withoutWitness) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
+	if prefix == witness.StateKey {
+		return catalog.StatePage{}, catalog.ErrNoState
+	}
+	return c.Catalog.ListState(ctx, prefix, after, limit)
+}
+
 // A writer of the first release does not advance the witness, so only its slots show its term.
 func TestTakeoverWithoutAWitnessIsNotUndone(t *testing.T) {
 	deployment(t, 1, func(t *testing.T, s *site) {
@@ -111,7 +120,7 @@ func TestTakeoverWithoutAWitnessIsNotUndone(t *testing.T) {
 		s.write(a, 1)
 		beforeAcquire := s.cat.Snapshot()
 		var beforeFence *memory.Snapshot
-		b.Catalog = struct{ catalog.Catalog }{s.cat}
+		b.Catalog = withoutWitness{s.cat}
 		b.Cut = func(step localtier.Step) error {
 			if step == localtier.StepAcquired {
 				beforeFence = s.cat.Snapshot()

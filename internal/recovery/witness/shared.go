@@ -2,22 +2,21 @@ package witness
 
 import (
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 type monitored struct {
-	*verbs.Forwarder
+	catalog.Catalog
 	monitor *Monitor
 }
 
 // Share returns cat with the monitor attached for MonitorOf, so that the parts of one process
 // do not repeat each other's bucket requests. Wrapping the result hides the monitor again.
-func (m *Monitor) Share(cat catalog.Catalog) catalog.Catalog { return monitored{verbs.Forward(cat), m} }
+func (m *Monitor) Share(cat catalog.Catalog) catalog.Catalog { return monitored{cat, m} }
 
 // MonitorOf returns the monitor that Share attached to cat, or else a new one.
-func MonitorOf(cat Catalog, classes objstore.Classes) *Monitor {
+func MonitorOf(cat catalog.Catalog, classes objstore.Classes) *Monitor {
 	if shared, ok := cat.(monitored); ok {
 		return shared.monitor
 	}
@@ -26,7 +25,7 @@ func MonitorOf(cat Catalog, classes objstore.Classes) *Monitor {
 
 // Report passes the result of a successful CheckChain to the monitor attached to cat, if any,
 // which then need not repeat it.
-func Report(cat ChainReader, t Tail) {
+func Report(cat catalog.Catalog, t Tail) {
 	shared, ok := cat.(monitored)
 	if !ok || t.Unregistered > 0 {
 		return

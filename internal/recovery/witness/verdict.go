@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"sync/atomic"
 
-	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -25,8 +25,8 @@ func (c *errorCell) get() error {
 
 // Joined returns a witness that polls on its own schedule, and shares the verdict of the monitor
 // that Share attached to cat, if any.
-func Joined(cat ChainReader, classes objstore.Classes) *Witness {
-	w := New(statetable.Of(cat), classes)
+func Joined(cat catalog.Catalog, classes objstore.Classes) *Witness {
+	w := New(cat, classes)
 	if shared, ok := cat.(monitored); ok {
 		w.process = shared.monitor
 	}

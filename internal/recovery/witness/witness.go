@@ -18,7 +18,7 @@ import (
 const checkEvery = time.Minute
 
 // Witness compares and advances the marks of one catalog and its bucket. It is safe for
-// concurrent use. It does nothing if there is no standard class or no state store; see RequireState.
+// concurrent use. It does nothing if there is no standard class.
 type Witness struct {
 	state catalog.StateStore
 	store *objstore.Store
@@ -26,7 +26,6 @@ type Witness struct {
 
 	process *Monitor // has the process's verdict; may be nil
 
-	hasState   atomic.Bool   // a state store has responded
 	rotates    atomic.Bool   // see Rotate
 	generation atomic.Uint32 // of the catalog's mark, when it was last read
 	topics     atomic.Pointer[string]
@@ -43,9 +42,9 @@ type Witness struct {
 	unsupported bool
 }
 
-// New returns the witness of a catalog, given as any of its interfaces.
-func New[C any](cat C, classes objstore.Classes) *Witness {
-	w := &Witness{state: catalog.StateOf(cat), turn: make(turn, 1)}
+// New returns the witness of a catalog.
+func New(cat catalog.StateStore, classes objstore.Classes) *Witness {
+	w := &Witness{state: cat, turn: make(turn, 1)}
 	if store, err := home(classes); err == nil {
 		w.store = store
 	}
@@ -75,9 +74,6 @@ type record struct {
 // readRecord reads the catalog's mark and compares it with one that was published earlier.
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
 	page, err := w.state.ListState(ctx, StateKey, "", 6)
-	if !page.Now.IsZero() {
-		w.hasState.Store(true)
-	}
 	var minAck *string
 	var after04 bool
 	for _, stored := range page.Records {
@@ -200,23 +196,6 @@ func (w *Witness) Superseded(ctx context.Context) (bool, error) {
 	}
 	o, err := readSince(ctx, w.store, w.lastPublished())
 	return o.Generation > w.generation.Load(), err
-}
-
-// RequireState must pass before data is deleted. It fails if the catalog's state store is out of
-// reach although the bucket shows that there is one: its mark and retention rules are then unknown.
-func (w *Witness) RequireState(ctx context.Context) error {
-	if w.hasState.Load() || w.store == nil {
-		return nil
-	}
-	page, err := w.state.ListState(ctx, StateKey, "", 1)
-	if err != nil || !page.Now.IsZero() {
-		return unlessUnsupported(err)
-	}
-	if o, err := readObject(ctx, w.store); err != nil || o.Count == 0 {
-		return err
-	}
-	return fmt.Errorf("%w: %w, but %s shows that the deployment uses one, so nothing is deleted; add the methods of catalog.StateStore to the catalog or its wrapper",
-		catalog.ErrInvalid, catalog.ErrNoState, w.store.Name())
 }
 
 // Recheck is Check against the newest mark that this process has seen. It costs no request.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memory"
@@ -190,13 +189,6 @@ func TestRevokeAndAdopt(t *testing.T) {
 	s.must(errors.Join(err, witness.Adopt(ctx, s.cat, first)))
 	s.stale(s.process().Advance(ctx))
 	s.must(errors.Join(witness.Adopt(ctx, s.cat, second), s.process().Advance(ctx)))
-}
-
-func TestHiddenStateStoreRaisesNoAlarm(t *testing.T) {
-	s, ctx := newSite(t), t.Context()
-	s.must(s.process().Advance(ctx))
-	w := witness.New(struct{ catalog.Catalog }{s.cat}, s.classes)
-	s.must(errors.Join(w.Check(ctx), w.Advance(ctx), w.Poll(ctx, time.Now())))
 }
 
 func TestMarksKeepTheNewestEntry(t *testing.T) {

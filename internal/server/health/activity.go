@@ -64,7 +64,7 @@ func storeWork(ctx context.Context, cat catalog.Catalog, work RecentWork) error 
 	if err != nil {
 		return err
 	}
-	return statetable.Update(ctx, catalog.StateOf(cat), activityKey, func(stored *RecentWork, _ bool) (bool, error) {
+	return statetable.Update(ctx, cat, activityKey, func(stored *RecentWork, _ bool) (bool, error) {
 		stored.Compactions = prependWork(work.Compactions, stored.Compactions, now)
 		stored.Deletes = prependWork(work.Deletes, stored.Deletes, now)
 		return true, nil

@@ -26,7 +26,7 @@ type Standby struct {
 
 // readStandby returns nil unless the catalog is a PostgreSQL primary.
 func readStandby(ctx context.Context, n *node.Node) (*Standby, error) {
-	s, err := standby.Probe(ctx, cmp.Or(n.Direct, n.Catalog))
+	s, err := cmp.Or(n.Direct, n.Catalog).Server().StandbyStatus(ctx)
 	if err != nil || !s.Known {
 		return nil, err
 	}

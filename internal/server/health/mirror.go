@@ -46,11 +46,11 @@ type MirroredShard struct {
 
 // readMirror returns nil if there is nothing to say. rows were read before the call.
 func readMirror(ctx context.Context, n *node.Node, rows []catalog.ChainRow) (*Mirror, error) {
-	held, _, err := mirror.HeldKeys(ctx, catalog.StateOf(n.Catalog))
+	held, _, err := mirror.HeldKeys(ctx, n.Catalog)
 	if err != nil {
 		return nil, err
 	}
-	table, err := mirrortable.Of(ctx, n.Catalog)
+	table, err := n.Catalog.Mirror(ctx)
 	var status mirrortable.Status
 	if err == nil && table.Known() == mirrortable.Enabled {
 		status, err = table.Status(ctx)

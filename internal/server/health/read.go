@@ -58,7 +58,7 @@ func (r *reading) all(ctx context.Context) (err error) {
 	if r.node.Catalog == nil {
 		return errStillOpening
 	}
-	r.state = catalog.StateOf(r.node.Catalog)
+	r.state = r.node.Catalog
 	// The probe comes first, because it also works while hanging commits block the other reads.
 	if r.Standby, err = readStandby(ctx, r.node); err != nil {
 		return err

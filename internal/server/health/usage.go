@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/internal/catalog/streambatch"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
@@ -93,7 +93,7 @@ type UsageEntry struct {
 
 // ReadUsage sums the streams with the visible prefixes, which are sorted, disjoint and within q.Prefix.
 // An entry's streams are adjacent in that order, so memory depends only on q.Limit.
-func ReadUsage(ctx context.Context, cat streambatch.Sizer, q UsageQuery, visible []string, topics topic.Prefix) (*Usage, error) {
+func ReadUsage(ctx context.Context, cat catalog.Sizer, q UsageQuery, visible []string, topics topic.Prefix) (*Usage, error) {
 	u := &Usage{Prefix: q.Prefix, Entries: []UsageEntry{}, Price: GiBMonthPrice}
 	for _, prefix := range visible {
 		for after := ""; ; {
@@ -114,7 +114,7 @@ func ReadUsage(ctx context.Context, cat streambatch.Sizer, q UsageQuery, visible
 	return u, nil
 }
 
-func (u *Usage) addStream(s streambatch.StreamSize, q UsageQuery, topics topic.Prefix) {
+func (u *Usage) addStream(s catalog.StreamSize, q UsageQuery, topics topic.Prefix) {
 	if s.Rows == 0 {
 		return
 	}

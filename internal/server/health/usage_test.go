@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
@@ -54,20 +53,20 @@ type numberedSizes struct {
 	count int
 }
 
-func (c numberedSizes) StreamSizes(_ context.Context, _, after string, limit int) (page []streambatch.StreamSize, _ error) {
+func (c numberedSizes) StreamSizes(_ context.Context, _, after string, limit int) (page []catalog.StreamSize, _ error) {
 	last, err := strconv.Atoi("0" + after)
 	for i := last + 1; i <= min(last+limit, c.count); i++ {
-		page = append(page, streambatch.StreamSize{Name: fmt.Sprintf("%07d", i), Rows: 1, Bytes: int64(i)})
+		page = append(page, catalog.StreamSize{Name: fmt.Sprintf("%07d", i), Rows: 1, Bytes: int64(i)})
 	}
 	return page, err
 }
 
 func numberedPack(i int) string { return fmt.Sprintf("%s%07d", segment.PackPrefix, i) }
 
-func (c numberedSizes) ObjectSizes(_ context.Context, prefix, after string, limit int) (page []streambatch.ObjectSize, _ error) {
+func (c numberedSizes) ObjectSizes(_ context.Context, prefix, after string, limit int) (page []catalog.ObjectSize, _ error) {
 	for i := 2; prefix == segment.PackPrefix && i <= c.count && len(page) < limit; i += 2 {
 		if key := numberedPack(i); key > after {
-			page = append(page, streambatch.ObjectSize{Key: key, Chunks: 1, Bytes: 10, LiveBytes: 10, End: 10})
+			page = append(page, catalog.ObjectSize{Key: key, Chunks: 1, Bytes: 10, LiveBytes: 10, End: 10})
 		}
 	}
 	return page, nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -62,28 +61,22 @@ func (d *DeletedUsage) add(bytes int64, deadline time.Time) {
 	}
 }
 
-// SizingCatalog is a catalog that can sum its refs.
-type SizingCatalog interface {
-	catalog.Catalog
-	streambatch.Sizer
-}
-
 // bucketScan visits the objects that the catalog knows, in key order.
 type bucketScan struct {
 	BucketUsage
-	cat      SizingCatalog
+	cat      catalog.Catalog
 	grace    time.Duration
 	measured measuredSizes
 	// unrecorded means that no auditor has run since a rebuild, so deleted rows have neither a ref nor a dead-bytes record.
 	unrecorded bool
 
 	dead, reaps, trims *keyCursor[catalog.Marker]
-	slotRefs           *keyCursor[streambatch.ObjectSize]
+	slotRefs           *keyCursor[catalog.ObjectSize]
 }
 
 // ReadBucketUsage adds all else that the buckets hold to the live data. It reads only the catalog.
 // Its pages are separate snapshots, so an object that is rewritten meanwhile can be miscounted.
-func ReadBucketUsage(ctx context.Context, cat SizingCatalog, live Stored) (*BucketUsage, error) {
+func ReadBucketUsage(ctx context.Context, cat catalog.Catalog, live Stored) (*BucketUsage, error) {
 	s := bucketScan{
 		cat: cat, slotRefs: objectCursor(cat, segment.SegPrefix, sharedObjectsPage),
 		dead: markerCursor(cat, catalog.DutyDeadBytes), reaps: markerCursor(cat, catalog.DutyReapCheck), trims: markerCursor(cat, catalog.DutyTrimCheck),
@@ -107,7 +100,7 @@ func (s *bucketScan) run(ctx context.Context) error {
 		return err
 	}
 	s.Time, s.grace = now.UTC(), settings.ReadGrace.Deleting(now, catalog.DefaultReadGrace)
-	if _, err := statetable.Load(ctx, catalog.StateOf(s.cat), measuredSizesKey, &s.measured); err != nil {
+	if _, err := statetable.Load(ctx, s.cat, measuredSizesKey, &s.measured); err != nil {
 		return err
 	}
 	if err := s.addSettled(ctx, segment.ObjPrefix, usagePage); err != nil {
@@ -116,7 +109,7 @@ func (s *bucketScan) run(ctx context.Context) error {
 	if err := s.addSettled(ctx, segment.PackPrefix, sharedObjectsPage); err != nil {
 		return err
 	}
-	generation, err := catalog.Generation(ctx, catalog.StateOf(s.cat))
+	generation, err := catalog.Generation(ctx, s.cat)
 	if err != nil {
 		return err
 	}
@@ -142,7 +135,7 @@ func (s *bucketScan) addSettled(ctx context.Context, prefix string, page int) er
 		s.Deleted.add(size, deadline)
 	}
 	objects := objectCursor(s.cat, prefix, page)
-	objects.each(ctx, prefix, func(o *streambatch.ObjectSize) {
+	objects.each(ctx, prefix, func(o *catalog.ObjectSize) {
 		s.reaps.through(ctx, prefix, o.Key, func(m *catalog.Marker) {
 			if m.ID != o.Key {
 				addUnreferenced(m)
@@ -162,7 +155,7 @@ func (s *bucketScan) deadIn(ctx context.Context, key string) catalog.DeadBytes {
 }
 
 // addReferenced adds what a settled object has besides its live rows. measured is 0 if it is unknown.
-func (s *bucketScan) addReferenced(o *streambatch.ObjectSize, dead catalog.DeadBytes, measured int64) {
+func (s *bucketScan) addReferenced(o *catalog.ObjectSize, dead catalog.DeadBytes, measured int64) {
 	footer := footerBytes + footerEntryBytes*o.Chunks
 	data := max(o.End, o.LiveBytes+dead.Bytes)
 	if measured > 0 {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // afterKeys sorts after every character of an object's key or a marker's ID.
@@ -56,12 +55,12 @@ func markerCursor(cat catalog.MarkerLister, duty catalog.Duty) *keyCursor[catalo
 	}
 }
 
-func objectCursor(cat streambatch.Sizer, prefix string, limit int) *keyCursor[streambatch.ObjectSize] {
-	return &keyCursor[streambatch.ObjectSize]{
-		list: func(ctx context.Context, after string, limit int) ([]streambatch.ObjectSize, error) {
+func objectCursor(cat catalog.Sizer, prefix string, limit int) *keyCursor[catalog.ObjectSize] {
+	return &keyCursor[catalog.ObjectSize]{
+		list: func(ctx context.Context, after string, limit int) ([]catalog.ObjectSize, error) {
 			return cat.ObjectSizes(ctx, prefix, after, limit)
 		},
-		key: func(o *streambatch.ObjectSize) string { return o.Key }, limit: limit,
+		key: func(o *catalog.ObjectSize) string { return o.Key }, limit: limit,
 	}
 }
 

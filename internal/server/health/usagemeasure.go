@@ -50,9 +50,8 @@ func (s objectSizes) average() int64 {
 
 // measureSizes updates the record. It lists the bucket's records if their size is at least maxAge old.
 func (r *WorkReporter) measureSizes(ctx context.Context, maxAge time.Duration) error {
-	state := catalog.StateOf(r.Catalog)
 	var old measuredSizes
-	if _, err := statetable.Load(ctx, state, measuredSizesKey, &old); err != nil {
+	if _, err := statetable.Load(ctx, r.Catalog, measuredSizesKey, &old); err != nil {
 		return err
 	}
 	now, err := r.Catalog.Now(ctx)
@@ -80,7 +79,7 @@ func (r *WorkReporter) measureSizes(ctx context.Context, maxAge time.Duration) e
 	if next.RecordsAt.Equal(old.RecordsAt) && maps.EqualFunc(next.Objects, old.Objects, maps.Equal) {
 		return listErr
 	}
-	return errors.Join(listErr, statetable.Update(ctx, state, measuredSizesKey, func(stored *measuredSizes, _ bool) (bool, error) {
+	return errors.Join(listErr, statetable.Update(ctx, r.Catalog, measuredSizesKey, func(stored *measuredSizes, _ bool) (bool, error) {
 		*stored = next
 		return true, nil
 	}))

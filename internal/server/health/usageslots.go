@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,7 +17,7 @@ type slotBytes struct {
 	unreferenced    int64 // rows that were either compacted or deleted
 }
 
-func (b *slotBytes) add(slot *catalog.SlotRow, refs streambatch.ObjectSize, watermark segment.Seq) {
+func (b *slotBytes) add(slot *catalog.SlotRow, refs catalog.ObjectSize, watermark segment.Seq) {
 	b.total += slot.Bytes
 	rows := int64(slot.Next - slot.First)
 	if rows > 0 && slot.Next-1 <= watermark {
@@ -48,8 +47,8 @@ func (s *bucketScan) addChains(ctx context.Context) error {
 		c := &chains[i]
 		var sum slotBytes
 		if err := s.eachSlot(ctx, c, func(slot *catalog.SlotRow) {
-			var refs streambatch.ObjectSize
-			s.slotRefs.each(ctx, segment.SlotKey(c.Chain, slot.ID), func(o *streambatch.ObjectSize) { refs = *o })
+			var refs catalog.ObjectSize
+			s.slotRefs.each(ctx, segment.SlotKey(c.Chain, slot.ID), func(o *catalog.ObjectSize) { refs = *o })
 			sum.add(slot, refs, c.WatermarkSeq)
 		}); err != nil {
 			return err

@@ -328,7 +328,7 @@ func TestSummaryKeepsToTheToken(t *testing.T) {
 				t.Errorf("token %q has the total and history %s, want %s", token, got, want)
 			}
 		}
-		if r := sitetest.Must(catalog.StateOf(x.Cat).GetState(w.ctx, streamops.LagHistoryKey))(t); strings.Contains(string(r.Value), "secret") {
+		if r := sitetest.Must(x.Cat.GetState(w.ctx, streamops.LagHistoryKey))(t); strings.Contains(string(r.Value), "secret") {
 			t.Errorf("the history names a stream: %s", r.Value)
 		}
 	})
@@ -374,7 +374,7 @@ func TestManyGroupsAndPartitions(t *testing.T) {
 		for i := range narrow {
 			changes = append(changes, offsets.Put(topic.CommitKey(fmt.Sprint("\xff", i), "t")))
 		}
-		sitetest.Must(catalog.StateOf(x.Cat).UpdateState(w.ctx, changes...))(t)
+		sitetest.Must(x.Cat.UpdateState(w.ctx, changes...))(t)
 		got := w.sampled(0)
 		if n := len(w.Metrics().Series); got.Records != written+narrow || n != maxSeries+2 || x.Queries.Load() > 80 || x.Gets.Load() > 0 {
 			t.Errorf("%+v in %d series, with %d queries and %d GETs", got, n, x.Queries.Load(), x.Gets.Load())

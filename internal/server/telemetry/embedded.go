@@ -7,9 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/stack"
 	"github.com/strandline/strandline/localtier"
@@ -24,11 +22,8 @@ func StartEmbedded(ctx context.Context, n *node.Node, registry prometheus.Regist
 	}
 	n.OnClose(func() error { return p.Close(context.WithoutCancel(ctx)) })
 	n.Catalog = p.Catalog(n.Catalog)
-	src := Sources{Stores: n.Stores, Stale: n.Stale, Latency: n.Latency}
-	if pooled, ok := n.Direct.(catalog.Pooled); ok {
-		src.Pool = pooled.Pool
-	}
-	src.Mirror, err = mirrortable.Of(ctx, n.Catalog)
+	src := Sources{Stores: n.Stores, Stale: n.Stale, Latency: n.Latency, Pool: n.Direct.Pool}
+	src.Mirror, err = n.Catalog.Mirror(ctx)
 	if err != nil {
 		return nil, err
 	}

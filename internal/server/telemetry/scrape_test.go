@@ -102,7 +102,7 @@ func value(t *testing.T, families map[string]*dto.MetricFamily, name string, lab
 
 // mirrorAt is an enabled mirror whose oldest piece is 45 seconds old.
 type mirrorAt struct {
-	mirrortable.None
+	catalog.NoMirror
 	now time.Time
 }
 

@@ -69,13 +69,13 @@ type Sources struct {
 // AddAuditor adds the sources of a process that runs an auditor.
 func (src *Sources) AddAuditor(cat catalog.Catalog, aud *auditor.Auditor) {
 	src.Auditor, src.Chains = aud.Summary, cat.Chains
-	src.Transactions = func(ctx context.Context) (*txn.Heads, error) { return txn.ReadHeads(ctx, catalog.StateOf(cat)) }
+	src.Transactions = func(ctx context.Context) (*txn.Heads, error) { return txn.ReadHeads(ctx, cat) }
 	src.LostCommits = func(ctx context.Context) (bool, error) {
 		evidence, err := lostcommits.ReadEvidence(ctx, cat)
 		return evidence != nil, err
 	}
 	src.Stranded = func(ctx context.Context) ([]stranded.Failover, error) {
-		return stranded.List(ctx, catalog.StateOf(cat))
+		return stranded.List(ctx, cat)
 	}
 }
 

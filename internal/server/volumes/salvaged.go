@@ -33,7 +33,7 @@ func Salvaged(ctx context.Context, cat catalog.Catalog, epoch segment.Epoch, dir
 	if err != nil || slices.ContainsFunc(left, func(q localtier.Quarantine) bool { return !q.Salvaged }) {
 		return err
 	}
-	records, err := List(ctx, catalog.StateOf(cat))
+	records, err := List(ctx, cat)
 	switch r := find(records, id); {
 	case r.Verdict == "" && r.Run != "":
 		return awaitRecount(ctx, cat, epoch, r.Run)
@@ -41,7 +41,7 @@ func Salvaged(ctx context.Context, cat catalog.Catalog, epoch segment.Epoch, dir
 		if r.Verdict, r.Reason = inspect(ctx, cat, dir); r.Verdict == Safe {
 			r.Verdict, r.Reason = Unknown, "Its quarantined rows were recovered or removed. To check it, start and stop a writer on it."
 		}
-		_, err = catalog.StateOf(cat).UpdateState(ctx, r.put()) // it conflicts if a writer has started since
+		_, err = cat.UpdateState(ctx, r.put()) // it conflicts if a writer has started since
 	}
 	return err
 }

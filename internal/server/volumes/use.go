@@ -64,8 +64,7 @@ func (u *Use) begin(ctx context.Context) (err error) {
 		}
 	}
 	u.writer.Logger.Info("using volume", "volume", u.id, "dir", u.node.Dir)
-	state := catalog.StateOf(u.node.Catalog)
-	records, err := List(ctx, state)
+	records, err := List(ctx, u.node.Catalog)
 	if err != nil {
 		return err
 	}
@@ -74,14 +73,14 @@ func (u *Use) begin(ctx context.Context) (err error) {
 		return nil // the record describes the process that is already running here
 	}
 	self.Version = catalog.AnyVersion
-	if _, err := state.UpdateState(ctx, self.put()); err != nil {
+	if _, err := u.node.Catalog.UpdateState(ctx, self.put()); err != nil {
 		if stored.Verdict == Safe {
 			return fmt.Errorf("record that volume %s is in use again: %w", u.id, err)
 		}
 		u.writer.Logger.Warn("cannot record that this volume is in use", "error", err)
 	}
 	if old := obsolete(records, self); len(old) > 0 {
-		_, _ = state.UpdateState(ctx, old...) // the next start tries again, and status does not rely on it
+		_, _ = u.node.Catalog.UpdateState(ctx, old...) // the next start tries again, and status does not rely on it
 	}
 	return nil
 }
@@ -98,8 +97,7 @@ func (u *Use) End(ctx context.Context) {
 }
 
 func (u *Use) end(ctx context.Context) error {
-	state := catalog.StateOf(u.node.Catalog)
-	records, err := List(ctx, state)
+	records, err := List(ctx, u.node.Catalog)
 	if err != nil {
 		return err
 	}
@@ -108,7 +106,7 @@ func (u *Use) end(ctx context.Context) error {
 	if self.Verdict, self.Reason = inspect(ctx, u.node.Catalog, filepath.Join(u.node.Dir, node.WriterDir)); u.writer.HoldsDeployment {
 		self.Verdict, self.Reason = Keep, "It holds the deployment's catalog or bucket."
 	}
-	if _, err := state.UpdateState(ctx, self.put()); err != nil {
+	if _, err := u.node.Catalog.UpdateState(ctx, self.put()); err != nil {
 		return err
 	}
 	u.writer.Logger.Info("checked whether this volume can be deleted", "volume", u.id, "verdict", self.Verdict, "reason", self.Reason)
@@ -130,7 +128,7 @@ func Withdraw(ctx context.Context, n *node.Node) error {
 	}
 	id, err := readID(n.Dir)
 	if id != "" {
-		_, err = Forget(ctx, catalog.StateOf(n.Catalog), id)
+		_, err = Forget(ctx, n.Catalog, id)
 	}
 	return err
 }

@@ -14,7 +14,7 @@ import (
 // outstanding, it moves those older than age into the horizon. The error may be ErrOlderProcess.
 func MergeDeletions(ctx context.Context, c catalog.Catalog, now time.Time, age time.Duration) error {
 	var old []stranded.Record
-	prefixes, err := stranded.EachRecord(ctx, catalog.StateOf(c), func(r stranded.Record) {
+	prefixes, err := stranded.EachRecord(ctx, c, func(r stranded.Record) {
 		if r.Shards > 0 && now.Sub(r.Updated) >= age {
 			old = append(old, r)
 		}

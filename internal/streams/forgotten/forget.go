@@ -3,7 +3,6 @@ package forgotten
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -39,64 +38,25 @@ func MarkUnerased() catalog.StateChange {
 	return catalog.StateChange{Key: UnerasedKey, Expect: catalog.AnyVersion}
 }
 
-// Batch is one transaction of a Store.
-type Batch struct {
-	// Streams are removed if they are as given, and have no ref and no teardown marker.
-	Streams []catalog.Stream
-	// Burned are keys whose intents are removed with their markers, if they are burned.
-	Burned []string
-	// Events get a new subject and detail.
-	Events []catalog.AuditRow
-	// Force skips the check for older processes.
-	Force bool
-	// Exclude03 also makes release 0.3.0 refuse the catalog. Only PostgreSQL sees its processes.
-	// Only package formatlevel sets it.
-	Exclude03 bool
-	// Exclude04 does the same for release 0.4.0.
-	Exclude04 bool
-	// Exclude05 does the same for release 0.5.0.
-	Exclude05 bool
-	// Exclude06 does the same for release 0.6.0.
-	Exclude06 bool
-}
-
-// Store is the catalog operation that forgets streams. All three catalogs implement it.
-type Store interface {
-	// ForgetStreams applies a batch of at most catalog.MaxPage streams, and returns how many it removed.
-	// Any batch makes older releases refuse the catalog from then on. The first one therefore fails
-	// with ErrOlderProcess if such a process is seen to be connected.
-	ForgetStreams(ctx context.Context, b Batch) (int, error)
-}
-
-// Apply calls c's ForgetStreams. The error is errors.ErrUnsupported if it has none.
-func Apply(ctx context.Context, c catalog.Catalog, b Batch) (int, error) {
-	if s, ok := c.(Store); ok {
-		n, err := s.ForgetStreams(ctx, b)
-		switch older := errors.Is(err, ErrOlderProcess); {
-		case older && b.Exclude06:
-			err = exclusionError{"0.6.0", err}
-		case older && b.Exclude05:
-			err = exclusionError{"0.5.0", err}
-		case older && b.Exclude04:
-			err = exclusionError{"0.4.0", err}
-		case older && b.Exclude03:
-			err = exclusionError{"0.3.0", err}
-		}
-		return n, err
+// Apply calls c's ForgetStreams. Its error names the release that is still running.
+func Apply(ctx context.Context, c catalog.Catalog, b catalog.ForgetBatch) (int, error) {
+	n, err := c.ForgetStreams(ctx, b)
+	switch older := errors.Is(err, ErrOlderProcess); {
+	case older && b.Exclude06:
+		err = exclusionError{"0.6.0", err}
+	case older && b.Exclude05:
+		err = exclusionError{"0.5.0", err}
+	case older && b.Exclude04:
+		err = exclusionError{"0.4.0", err}
+	case older && b.Exclude03:
+		err = exclusionError{"0.3.0", err}
 	}
-	return 0, fmt.Errorf("%w: this catalog cannot forget streams", errors.ErrUnsupported)
+	return n, err
 }
 
-// Prepare makes older releases refuse the catalog. It reports false for a catalog that cannot
-// forget, which keeps its streams. The error may be ErrOlderProcess.
+// Prepare makes older releases refuse the catalog. The error may be ErrOlderProcess.
 func Prepare(ctx context.Context, c catalog.Catalog) (bool, error) {
-	if _, ok := c.(catalog.StateStore); !ok {
-		return false, nil
-	}
-	_, err := Apply(ctx, c, Batch{})
-	if errors.Is(err, errors.ErrUnsupported) {
-		return false, nil
-	}
+	_, err := Apply(ctx, c, catalog.ForgetBatch{})
 	return err == nil, err
 }
 
@@ -119,7 +79,7 @@ func Forget(ctx context.Context, c catalog.Catalog, streams []catalog.Stream, wh
 	if ok, err := Prepare(ctx, c); !ok {
 		return 0, err
 	}
-	state := catalog.StateOf(c)
+	state := c
 	epochs, err := c.Topologies(ctx)
 	if err == nil {
 		err = raise(ctx, c, epochs, streams, why)
@@ -129,7 +89,7 @@ func Forget(ctx context.Context, c catalog.Catalog, streams []catalog.Stream, wh
 	}
 	// A crash here leaves a horizon that is higher than necessary.
 	for batch := range slices.Chunk(streams, batchSize) {
-		n, err := Apply(ctx, c, Batch{Streams: batch})
+		n, err := Apply(ctx, c, catalog.ForgetBatch{Streams: batch})
 		if removed += n; err != nil {
 			return removed, err
 		}

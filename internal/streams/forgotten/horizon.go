@@ -172,7 +172,7 @@ type update struct {
 }
 
 func beginUpdate(ctx context.Context, c catalog.Catalog) (u *update, err error) {
-	u = &update{state: catalog.StateOf(c), changed: map[string]bool{}}
+	u = &update{state: c, changed: map[string]bool{}}
 	if u.horizon, u.versions, err = load(ctx, u.state); err == nil {
 		u.disks, err = stranded.OutstandingDisks(ctx, c)
 	}
@@ -211,7 +211,7 @@ func raise(ctx context.Context, c catalog.Catalog, epochs []catalog.Topology, st
 	for i := range streams {
 		records[stranded.Hash(streams[i].Name)] = stranded.Record{}
 	}
-	_, err := stranded.EachRecord(ctx, catalog.StateOf(c), func(r stranded.Record) {
+	_, err := stranded.EachRecord(ctx, c, func(r stranded.Record) {
 		if _, wanted := records[r.Hash]; wanted {
 			records[r.Hash] = r
 		}

@@ -81,7 +81,7 @@ func addEntries(ctx context.Context, cat catalog.Catalog, prefix string, entries
 		byKey[key] = append(byKey[key], e)
 	}
 	keys := slices.Sorted(maps.Keys(byKey))
-	err = statetable.UpdateAll(ctx, catalog.StateOf(cat), keys, func(i int, g *logGroup, _ bool) (changed bool, _ error) {
+	err = statetable.UpdateAll(ctx, cat, keys, func(i int, g *logGroup, _ bool) (changed bool, _ error) {
 		for _, e := range byKey[keys[i]] {
 			changed = g.add(e) || changed
 		}
@@ -104,7 +104,7 @@ type NameLog struct {
 type Seen map[string]Stamp
 
 func loadLog(ctx context.Context, cat catalog.Catalog, prefix string) (NameLog, error) {
-	records, err := catalog.AllState(ctx, catalog.StateOf(cat), prefix)
+	records, err := catalog.AllState(ctx, cat, prefix)
 	if err != nil {
 		return NameLog{}, err
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -60,7 +59,7 @@ func pendingPurges(ctx context.Context, cat catalog.Catalog) (map[NameHash]segme
 				return nil, err
 			}
 		}
-		pages, err := streambatch.WalkStreams(ctx, cat, ids, 1)
+		pages, err := cat.WalkStreams(ctx, ids, 1)
 		if err != nil {
 			return nil, err
 		}

@@ -77,7 +77,7 @@ func exclude03(ctx context.Context, cat catalog.Catalog) error {
 }
 
 func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o DeleteOptions) error {
-	deleted, err := catalog.TrimStreams(ctx, m.cat, cuts)
+	deleted, err := m.cat.TrimStreams(ctx, cuts)
 	if err != nil || !o.Purge {
 		return err
 	}
@@ -124,7 +124,7 @@ func (m *Manager) tryRepeatTrims(ctx context.Context, streams []string) error {
 			cuts = append(cuts, catalog.StreamCut{Name: stream, Below: liveFrom})
 		}
 	}
-	_, err = catalog.TrimStreams(ctx, m.cat, cuts)
+	_, err = m.cat.TrimStreams(ctx, cuts)
 	return err
 }
 

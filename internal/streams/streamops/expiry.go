@@ -110,7 +110,7 @@ func (m *Manager) expire(ctx context.Context, chains []catalog.ChainRow, allow f
 		if err := m.checkRules(ctx, rules, spans); err != nil {
 			return err
 		}
-		trimmed, err := catalog.TrimStreams(ctx, m.cat, cutsOf(spans))
+		trimmed, err := m.cat.TrimStreams(ctx, cutsOf(spans))
 		trims += len(trimmed)
 		return err
 	}}

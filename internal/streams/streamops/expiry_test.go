@@ -186,7 +186,7 @@ func TestShardPolicyKeepsRowsOfAConsumerCreatedDuringTheRun(t *testing.T) {
 	_, err := w.Catalog.SetRetention(w.ctx, 1, catalog.Retention{Mode: catalog.RetentionInterest, Rows: 1, SegmentBytes: 1, MinSegments: 1})
 	w.ok(err)
 	setConsumer := func(ctx context.Context, exists bool) error {
-		_, err := w.Catalog.(catalog.ClosedConsumers).SetClosedConsumer(ctx, segment.Chain{Epoch: 1}, "billing", exists)
+		_, err := w.Catalog.SetClosedConsumer(ctx, segment.Chain{Epoch: 1}, "billing", exists)
 		return err
 	}
 	_, err = w.Expire(w.ctx, func(ctx context.Context) error { return setConsumer(ctx, true) })

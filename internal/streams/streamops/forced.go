@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
@@ -61,7 +60,7 @@ func (m *Manager) force(ctx context.Context, target stranded.Target, purge bool,
 
 // pollForced advances each chain, and returns those that must still be waited for.
 func (m *Manager) pollForced(ctx context.Context, chains []*forcedChain) (waiting []*forcedChain, _ error) {
-	stored, err := stranded.ListForced(ctx, statetable.Of(m.cat))
+	stored, err := stranded.ListForced(ctx, m.cat)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +87,6 @@ func (m *Manager) pollForced(ctx context.Context, chains []*forcedChain) (waitin
 
 // checkForced stores or refreshes c, and reports whether its owner is known to be out of contact.
 func (m *Manager) checkForced(ctx context.Context, c *forcedChain, stored []stranded.Forced) (due bool, _ error) {
-	state := statetable.Writable(m.cat)
 	now, err := m.cat.Now(ctx)
 	if err != nil {
 		return false, err
@@ -100,12 +98,12 @@ func (m *Manager) checkForced(ctx context.Context, c *forcedChain, stored []stra
 	}
 	i := slices.IndexFunc(stored, func(f stranded.Forced) bool { return f.Key == c.Key })
 	if i < 0 {
-		err := c.Request(ctx, state, &row)
+		err := c.Request(ctx, m.cat, &row)
 		c.requested = time.Now()
 		return false, err
 	}
 	if c.Forced = stored[i]; c.State == stranded.Uploaded {
-		return false, c.Remove(ctx, state)
+		return false, c.Remove(ctx, m.cat)
 	}
 	// Both clocks must agree, because a trim cannot be undone if one of them has jumped.
 	if !now.Before(row.LeaseEnd) && !ownNow.Before(row.LeaseEnd) {
@@ -125,5 +123,5 @@ func (m *Manager) commitForced(ctx context.Context, c *forcedChain) error {
 		return fmt.Errorf("register the last upload of shard %d: %w", c.Shard, err)
 	}
 	c.State = stranded.Committed
-	return c.Store(ctx, statetable.Writable(m.cat))
+	return c.Store(ctx, m.cat)
 }

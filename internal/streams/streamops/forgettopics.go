@@ -6,7 +6,6 @@ import (
 	"maps"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
@@ -26,12 +25,11 @@ func ExcludePartitions(ctx context.Context, cat catalog.Catalog, streams map[str
 	if !mayHavePartitions(streams) {
 		return nil
 	}
-	state := statetable.Of(cat)
-	prefix, err := topic.LoadPrefix(ctx, state)
+	prefix, err := topic.LoadPrefix(ctx, cat)
 	if prefix == "" {
 		return err
 	}
-	records, err := catalog.AllState(ctx, state, topic.TopicKeys)
+	records, err := catalog.AllState(ctx, cat, topic.TopicKeys)
 	exists := map[string]bool{}
 	for i := range records {
 		exists[records[i].Key] = true
@@ -48,12 +46,11 @@ func ForgetEnds(ctx context.Context, cat catalog.Catalog, streams map[string]cat
 	if !mayHavePartitions(streams) {
 		return nil
 	}
-	state := statetable.Writable(cat)
-	ends, err := catalog.AllState(ctx, state, topic.EndKey(""))
+	ends, err := catalog.AllState(ctx, cat, topic.EndKey(""))
 	for i := 0; err == nil && i < len(ends); i++ {
 		var unused bool
 		if unused, err = endIsUnused(ctx, cat, ends[i].Key[len(topic.EndKey("")):]); unused {
-			_, err = state.UpdateState(ctx, catalog.StateChange{Key: ends[i].Key, Expect: ends[i].Version, Delete: true})
+			_, err = cat.UpdateState(ctx, catalog.StateChange{Key: ends[i].Key, Expect: ends[i].Version, Delete: true})
 		}
 		if errors.Is(err, catalog.ErrConflict) { // in use again
 			err = nil
@@ -69,7 +66,7 @@ func endIsUnused(ctx context.Context, cat catalog.Catalog, stream string) (bool,
 		return false, err
 	}
 	name, _, _ := topic.PrefixOf(stream).Parse(stream)
-	if _, err := statetable.Of(cat).GetState(ctx, topic.TopicKeys+name); !errors.Is(err, catalog.ErrNotFound) {
+	if _, err := cat.GetState(ctx, topic.TopicKeys+name); !errors.Is(err, catalog.ErrNotFound) {
 		return false, err
 	}
 	return true, nil

@@ -68,7 +68,7 @@ func (x *Measurement) endBases(ctx context.Context, partitions []*Backlog) (map[
 		for _, b := range page {
 			names, keys = append(names, b.Stream), append(keys, topic.EndKey(b.Stream), x.lossKey(b.Stream))
 		}
-		streams, err := catalog.FindStreams(ctx, x.m.cat, names)
+		streams, err := x.m.cat.FindStreams(ctx, names)
 		if err != nil {
 			return nil, err
 		}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 )
 
 // StreamLister is the part of the catalog that EachStream needs.
@@ -54,9 +53,9 @@ func EachStream(ctx context.Context, cat StreamLister, prefix, after string, f f
 }
 
 // EachLiveStream is EachStream without the streams that have no live row.
-func EachLiveStream(ctx context.Context, cat streambatch.Lister, prefix, after string, f func(*catalog.Stream) (more bool, err error)) error {
+func EachLiveStream(ctx context.Context, cat catalog.Catalog, prefix, after string, f func(*catalog.Stream) (more bool, err error)) error {
 	for {
-		page, err := streambatch.LiveStreams(ctx, cat, prefix, after, batchSize)
+		page, err := cat.LiveStreams(ctx, prefix, after, batchSize)
 		if err != nil {
 			return err
 		}

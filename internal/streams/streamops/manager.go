@@ -35,7 +35,7 @@ type Manager struct {
 
 // New returns a Manager. Rules and expiry work with a nil reader.
 func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader) *Manager {
-	m := &Manager{cat: cat, state: catalog.StateOf(cat), classes: classes, reader: reader}
+	m := &Manager{cat: cat, state: cat, classes: classes, reader: reader}
 	m.SizeCaches(CacheSizes{ExpiryBytes: DefaultExpiryCacheBytes, LagBytes: DefaultLagCacheBytes})
 	return m
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -26,7 +25,7 @@ func (m *Manager) Purges(ctx context.Context, names []string) ([]PurgeRecord, er
 	if err != nil {
 		return nil, err
 	}
-	streams, err := catalog.FindStreams(ctx, m.cat, names)
+	streams, err := m.cat.FindStreams(ctx, names)
 	if err != nil {
 		return nil, err
 	}

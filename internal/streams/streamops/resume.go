@@ -119,7 +119,7 @@ func (m *Manager) hasRow(ctx context.Context, ref refPlan, from, to segment.Pos)
 
 // refPlan presents the first ref of a plan as a whole stream that was never trimmed.
 type refPlan struct {
-	coldload.Shards
+	catalog.Catalog
 	plan catalog.Plan
 }
 

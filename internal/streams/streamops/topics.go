@@ -27,7 +27,7 @@ func (m *Manager) DeleteThrough(ctx context.Context, streams []catalog.Stream) e
 		}
 	}
 	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
-		if _, err := catalog.TrimStreams(ctx, m.cat, cuts); err != nil {
+		if _, err := m.cat.TrimStreams(ctx, cuts); err != nil {
 			return err
 		}
 		return stranded.RecordDeletes(ctx, m.cat, streams)
@@ -93,7 +93,7 @@ func (m *Manager) expireCuts(ctx context.Context, cuts []catalog.StreamCut) erro
 	}
 	return journal.BatchRepeatable(ctx, func(ctx context.Context) error {
 		for page := range slices.Chunk(cuts, batchSize) {
-			if _, err := catalog.TrimStreams(ctx, m.cat, page); err != nil {
+			if _, err := m.cat.TrimStreams(ctx, page); err != nil {
 				return err
 			}
 		}
@@ -131,7 +131,7 @@ func (m *Manager) DeleteStranded(ctx context.Context, streams []catalog.Stream) 
 // Trim applies up to catalog.MaxPage cuts in one transaction.
 func (m *Manager) Trim(ctx context.Context, cuts []catalog.StreamCut) error {
 	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
-		_, err := catalog.TrimStreams(ctx, m.cat, cuts)
+		_, err := m.cat.TrimStreams(ctx, cuts)
 		return err
 	})
 }

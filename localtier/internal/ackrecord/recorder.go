@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
@@ -91,7 +90,7 @@ func (a *Recorder) newRecord(ctx context.Context) (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	generation, err := catalog.Generation(ctx, statetable.Of(a.Catalog))
+	generation, err := catalog.Generation(ctx, a.Catalog)
 	if err != nil {
 		return nil, err
 	}

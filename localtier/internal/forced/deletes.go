@@ -60,11 +60,11 @@ type Poll struct {
 }
 
 // List reads the forced deletes of all shards.
-func List(ctx context.Context, cat shardenv.Catalog, now time.Time, delays latency.Delays) (p Poll, err error) {
+func List(ctx context.Context, cat catalog.Catalog, now time.Time, delays latency.Delays) (p Poll, err error) {
 	ctx, cancel := context.WithTimeout(ctx, delays.ForCatalog(listTimeout))
 	defer cancel()
 	p.began = now
-	p.found, err = stranded.ListForced(ctx, statetable.Of(cat))
+	p.found, err = stranded.ListForced(ctx, cat)
 	return p, err
 }
 
@@ -179,7 +179,7 @@ func (d *Deletes) storeCuts(ctx context.Context, work []stranded.Forced) error {
 			return err
 		}
 		f.Cut = d.contact.cutFor(f)
-		if err := f.Store(ctx, statetable.Writable(d.Catalog)); err != nil {
+		if err := f.Store(ctx, d.Catalog); err != nil {
 			return err
 		}
 	}
@@ -256,12 +256,12 @@ func (d *Deletes) finishCommitted(ctx context.Context) error {
 
 // finish runs once every earlier row of the delete's chain is published or left to salvage.
 func (d *Deletes) finish(ctx context.Context, f *stranded.Forced) error {
-	switch state := statetable.Writable(d.Catalog); f.State {
+	switch f.State {
 	case stranded.Requested:
 		f.State = stranded.Uploaded
-		return f.Store(ctx, state)
+		return f.Store(ctx, d.Catalog)
 	case stranded.Uploaded:
-		return f.Remove(ctx, state)
+		return f.Remove(ctx, d.Catalog)
 	default:
 		return d.complete(ctx, f)
 	}

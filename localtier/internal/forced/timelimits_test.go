@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/limittest"
@@ -34,7 +33,7 @@ func TestTimeLimitOfAForcedDeletesSteps(t *testing.T) {
 				request := stranded.Forced{Key: statetable.RebuildForced + "test", State: stranded.Requested, Epoch: 1, Cut: &stranded.DeleteBound{}}
 				d := NewDeletes(&shardenv.Env{Chain: request.Chain(), Catalog: cat}, shard, nil)
 				err := d.attempt(t.Context(), []stranded.Forced{request})
-				_, missing := catalog.StateOf(cat).GetState(t.Context(), request.Key)
+				_, missing := cat.GetState(t.Context(), request.Key)
 				if (err == nil) != (missing == nil) {
 					t.Errorf("the attempt returned %v, but reading its record %v", err, missing)
 				}

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
@@ -67,7 +66,7 @@ func (d *Deletes) slotTrims(ctx context.Context, slot *segment.Footer) (trims []
 				continue
 			}
 			f.Trimmed = []byte(f.Asked(c.Stream))
-			err := journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, statetable.Writable(d.Catalog)) })
+			err := journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, d.Catalog) })
 			if err != nil {
 				return nil, err
 			}
@@ -109,9 +108,8 @@ func (d *Deletes) complete(ctx context.Context, f *stranded.Forced) error {
 
 // trimAndRemove fails with catalog.ErrConflict if a failover has changed the record. The next poll reads it again.
 func (d *Deletes) trimAndRemove(ctx context.Context, cat catalog.Catalog, f *stranded.Forced) error {
-	state := statetable.Writable(d.Catalog)
 	err := journal.Batch(ctx, func(ctx context.Context) error {
-		if err := f.Store(ctx, state); err != nil { // journals the cut
+		if err := f.Store(ctx, d.Catalog); err != nil { // journals the cut
 			return err
 		}
 		if err := d.trim(ctx, cat, f); err != nil {
@@ -121,7 +119,7 @@ func (d *Deletes) trimAndRemove(ctx context.Context, cat catalog.Catalog, f *str
 		if ownTerm {
 			return nil // the term continues, and the record would also cover its later rows
 		}
-		return f.RecordForSalvage(ctx, state)
+		return f.RecordForSalvage(ctx, d.Catalog)
 	})
 	if err != nil {
 		return err
@@ -130,7 +128,7 @@ func (d *Deletes) trimAndRemove(ctx context.Context, cat catalog.Catalog, f *str
 	if err := d.Witness.Advance(ctx); err != nil {
 		return err
 	}
-	return journal.Batch(ctx, func(ctx context.Context) error { return f.Remove(ctx, state) })
+	return journal.Batch(ctx, func(ctx context.Context) error { return f.Remove(ctx, d.Catalog) })
 }
 
 // trim trims by position, so an owner that stalls here cannot delete later rows.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 )
@@ -41,7 +40,7 @@ func (s *Store) WithLock(ctx context.Context, f func()) error {
 
 // Update applies a change, unless the catalog has no state store. Once the shard serves, call it within WithLock.
 func (s *Store) Update(ctx context.Context, change catalog.StateChange) error {
-	if err := s.own.Update(ctx, statetable.Writable(s.Catalog), change); !errors.Is(err, catalog.ErrNoState) {
+	if err := s.own.Update(ctx, s.Catalog, change); !errors.Is(err, catalog.ErrNoState) {
 		return err
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
@@ -83,7 +82,7 @@ func (m *Mark) SkipDoubtfulOffsets(ctx context.Context, fence segment.Seq) error
 			continue
 		}
 		gap := topic.OffsetGap{At: segment.Pos{Epoch: m.Chain.Epoch, Seq: fence}, Shard: m.Chain.Shard, Shards: m.Shards, Term: earlier.Term}
-		err := journal.Batch(ctx, func(ctx context.Context) error { return topic.RecordLoss(ctx, statetable.Writable(m.Catalog), gap) })
+		err := journal.Batch(ctx, func(ctx context.Context) error { return topic.RecordLoss(ctx, m.Catalog, gap) })
 		if err != nil {
 			return fmt.Errorf(failed, err)
 		}
@@ -116,7 +115,7 @@ func (m *Mark) RetireEarlier(ctx context.Context, resumed bool) (kept lostcommit
 func (m *Mark) retire(ctx context.Context, earlier stranded.MirrorMark) error {
 	if earlier.InDoubt {
 		ctx = catalog.Within(ctx, earlier.ReadIn()) // a further failover must not lose only the first write
-		if err := txn.RecordLoss(ctx, statetable.Writable(m.Catalog), m.Chain.Shard, m.Shards); err != nil {
+		if err := txn.RecordLoss(ctx, m.Catalog, m.Chain.Shard, m.Shards); err != nil {
 			return err
 		}
 	}

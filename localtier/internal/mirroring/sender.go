@@ -19,7 +19,6 @@ import (
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 )
@@ -37,7 +36,7 @@ const (
 
 // SenderOptions are a Sender's dependencies and limits.
 type SenderOptions struct {
-	Catalog    shardenv.Catalog
+	Catalog    catalog.Catalog
 	Table      mirrortable.Store
 	Classes    objstore.Classes
 	Witness    *witness.Witness
@@ -132,7 +131,7 @@ func (m *Sender) Run(ctx context.Context, all func() []*Mirror) {
 		}
 		shards := m.take()
 		busy, err := m.send(ctx, shards)
-		outdated := errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, mirrortable.ErrKeyRetired)
+		outdated := errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, catalog.ErrMirrorKeyRetired)
 		delay := time.Duration(0)
 		switch {
 		case err == nil && busy:
@@ -203,7 +202,7 @@ func (m *Sender) send(ctx context.Context, shards []*Mirror) (busy bool, err err
 	switch {
 	case errors.Is(err, catalog.ErrSessionEnded):
 		m.server = lostcommits.Server{}
-	case errors.Is(err, mirrortable.ErrKeyRetired):
+	case errors.Is(err, catalog.ErrMirrorKeyRetired):
 		m.keys.discard(key)
 	}
 	if err != nil {

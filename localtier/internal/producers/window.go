@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
@@ -102,7 +101,7 @@ func (w *Window) watchLevel(ctx context.Context) {
 }
 
 func (w *Window) readLevel(ctx context.Context) error {
-	level, err := formatlevel.ReadState(ctx, statetable.Of(w.Catalog))
+	level, err := formatlevel.ReadState(ctx, w.Catalog)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package shardenv
 
 import (
-	"context"
 	"log/slog"
 	"time"
 
@@ -16,16 +15,6 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Catalog is the writer's catalog without the operations on a lease, which only the shard calls.
-type Catalog interface {
-	absorb.Catalog
-	Terms(ctx context.Context, c segment.Chain) ([]catalog.TermRow, error)
-	Slots(ctx context.Context, c segment.Chain, from segment.ID, limit int) ([]catalog.SlotRow, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-	Session(ctx context.Context) (catalog.Session, error)
-	Now(ctx context.Context) (time.Time, error)
-}
-
 // Env is a shard's identity and dependencies. It is read-only.
 type Env struct {
 	Chain   segment.Chain
@@ -34,7 +23,7 @@ type Env struct {
 	Address string // of the writer
 
 	FS          wal.FS
-	Catalog     Catalog
+	Catalog     catalog.Catalog
 	MirrorTable mirrortable.Store
 	Bucket      absorb.Bucket
 	Classes     objstore.Classes

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/witness"
@@ -85,7 +84,7 @@ type Result struct {
 // Run checks the partitions of compacted topics, shard by shard, and cleans those that are due.
 // It then continues the removal of aborted rows.
 func (c *Cleaner) Run(ctx context.Context, host Host) (Result, error) {
-	p := &pass{Cleaner: c, host: host, state: statetable.Writable(c.Catalog), drained: map[segment.Chain]bool{}}
+	p := &pass{Cleaner: c, host: host, state: c.Catalog, drained: map[segment.Chain]bool{}}
 	err := p.run(ctx)
 	if errors.Is(err, ErrHeld) {
 		return p.result, nil // the host has reported it

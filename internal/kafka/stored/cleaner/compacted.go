@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -23,11 +22,10 @@ func IsCompacted(ctx context.Context, cat catalog.Catalog, key string) (bool, er
 	if topic.PrefixOf(k.Stream) == "" {
 		return false, nil
 	}
-	state := statetable.Of(cat)
-	prefix, err := topic.LoadPrefix(ctx, state)
+	prefix, err := topic.LoadPrefix(ctx, cat)
 	name, _, ok := prefix.Parse(k.Stream)
 	if ok && err == nil {
-		_, ok, err = prefix.LoadCompacted(ctx, state, name)
+		_, ok, err = prefix.LoadCompacted(ctx, cat, name)
 	}
 	return ok, err
 }

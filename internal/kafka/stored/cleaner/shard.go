@@ -124,7 +124,7 @@ func (s *shardPass) observe(ctx context.Context) (err error) {
 				return err
 			}
 		}
-		streams, err := catalog.FindStreams(ctx, s.Catalog, names)
+		streams, err := s.Catalog.FindStreams(ctx, names)
 		if err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ const (
 
 // Read returns the deployment's stage.
 func Read(ctx context.Context, cat catalog.Catalog) (Stage, error) {
-	r, err := catalog.StateOf(cat).GetState(ctx, statetable.RebuildPacked)
+	r, err := cat.GetState(ctx, statetable.RebuildPacked)
 	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrNoState) {
 		return Needed, nil
 	}
@@ -31,7 +31,7 @@ func Read(ctx context.Context, cat catalog.Catalog) (Stage, error) {
 
 // Allow precedes the creation of a deployment's first epoch.
 func Allow(ctx context.Context, cat catalog.Catalog) error {
-	_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte(Allowed)})
+	_, err := cat.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte(Allowed)})
 	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrNoState) {
 		return nil
 	}
@@ -41,7 +41,7 @@ func Allow(ctx context.Context, cat catalog.Catalog) error {
 // Apply upgrades a journaled catalog. It can be repeated. The error may be forgotten.ErrOlderProcess.
 func Apply(ctx context.Context, cat catalog.Catalog) error {
 	set := func(ctx context.Context, stage Stage) error {
-		_, err := catalog.StateOf(cat).UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte(stage), Expect: catalog.AnyVersion})
+		_, err := cat.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte(stage), Expect: catalog.AnyVersion})
 		return err
 	}
 	// The level must survive a rebuild before any writer finds Done.

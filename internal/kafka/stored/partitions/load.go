@@ -81,24 +81,19 @@ func (s *Shard) readEnd(ctx context.Context, stream string) (topic.End, error) {
 	if err := s.log.Publish(ctx, stream); err != nil {
 		return topic.End{}, err
 	}
-	finder, err := s.finder(ctx)
-	if err != nil {
-		return topic.End{}, err
-	}
 	pinned, err := s.log.PinAbsorbed(ctx)
 	if err != nil {
 		return topic.End{}, err
 	}
-	end, err := finder.End(pinned, stream)
+	end, err := s.finder().End(pinned, stream)
 	if err == nil && end.HasUnsavedGap() {
 		err = s.saveGap(ctx, stream, end)
 	}
 	return end, err
 }
 
-func (s *Shard) finder(ctx context.Context) (topic.Finder, error) {
-	cat, err := s.opts.Catalog(ctx)
-	return topic.Finder{Catalog: cat, Classes: s.opts.Classes, Prefix: s.opts.Topics.prefix.Get()}, err
+func (s *Shard) finder() topic.Finder {
+	return topic.Finder{Catalog: s.opts.Catalog, Classes: s.opts.Classes, Prefix: s.opts.Topics.prefix.Get()}
 }
 
 // saveGap stores an end that follows a gap, also in the journal. Once a row follows the gap, nothing
@@ -151,10 +146,6 @@ func (s *Shard) readEnds(ctx context.Context, begun map[string]*counter) error {
 	if err != nil {
 		return err
 	}
-	finder, err := s.finder(ctx)
-	if err != nil {
-		return err
-	}
 	pinned, err := s.log.PinAbsorbed(ctx)
 	if err != nil {
 		return err
@@ -172,12 +163,12 @@ func (s *Shard) readEnds(ctx context.Context, begun map[string]*counter) error {
 			unpublished = append(unpublished, stream)
 		}
 	}
-	err = finder.Ends(pinned, published, found)
+	err = s.finder().Ends(pinned, published, found)
 	for i := 0; err == nil && i < len(unpublished); i++ {
 		err = s.log.Publish(ctx, unpublished[i])
 	}
 	if err != nil {
 		return err
 	}
-	return finder.Ends(pinned, unpublished, found)
+	return s.finder().Ends(pinned, unpublished, found)
 }

@@ -46,7 +46,7 @@ func newFakeLog(t *testing.T) *fakeLog {
 func (l *fakeLog) restart() {
 	l.shard = NewShard(l, Options{
 		Chain: segment.Chain{Epoch: 1}, Topics: NewTopics(l), State: l.cat, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
-		Catalog: func(context.Context) (topic.Catalog, error) { return l.cat, nil },
+		Catalog: l.cat,
 	})
 }
 

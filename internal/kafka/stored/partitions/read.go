@@ -45,14 +45,10 @@ func (s *Shard) readRows(ctx context.Context, stream string, from segment.Pos, n
 
 // planRows locates n consecutive rows in the bucket.
 func (s *Shard) planRows(ctx context.Context, stream string, from segment.Pos, n int) (catalog.Plan, error) {
-	cat, err := s.opts.Catalog(ctx)
-	if err != nil {
-		return catalog.Plan{}, err
-	}
 	pinned, err := s.log.PinAbsorbed(ctx)
 	if err != nil {
 		return catalog.Plan{}, err
 	}
 	to := segment.Pos{Epoch: from.Epoch, Seq: from.Seq + segment.Seq(n) - 1}
-	return cat.Plan(pinned, catalog.PlanRequest{Stream: stream, From: from, To: to, Limit: catalog.MaxPage})
+	return s.opts.Catalog.Plan(pinned, catalog.PlanRequest{Stream: stream, From: from, To: to, Limit: catalog.MaxPage})
 }

@@ -1,7 +1,6 @@
 package partitions
 
 import (
-	"context"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
-	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,11 +17,10 @@ const queryTimeout = time.Second
 
 // Options are a Shard's dependencies, besides its Log. All are required.
 type Options struct {
-	Chain  segment.Chain
-	Topics *Topics
-	State  catalog.StateStore
-	// Catalog is called for each use, because a writer's catalog need not support plans until it has topics.
-	Catalog func(context.Context) (topic.Catalog, error)
+	Chain   segment.Chain
+	Topics  *Topics
+	State   catalog.StateStore
+	Catalog catalog.Catalog
 	Classes objstore.Classes
 	Now     func() time.Time
 	Logger  *slog.Logger

@@ -48,7 +48,7 @@ func TestTimeLimitOfOptionalQueries(t *testing.T) {
 			limittest.Limit{Usual: time.Second, Trips: 16}.Check(t, func(t *testing.T, c *limittest.Case) bool {
 				var last lastOutcome
 				s := NewShard(emptyFrontier{}, Options{
-					Topics: &Topics{prefix: topicPrefix{turn: make(chan struct{}, 1)}}, State: verbs.Forward(verbs.Around(c.EmptyCatalog(t), last.note)),
+					Topics: &Topics{prefix: topicPrefix{turn: make(chan struct{}, 1)}}, State: verbs.Around(c.EmptyCatalog(t), last.note),
 					Now: time.Now, Logger: slog.New(slog.DiscardHandler), Delays: func() latency.Delays { return c.Delays },
 				})
 				c.Stall()
@@ -63,7 +63,7 @@ func TestTimeLimitOfOptionalQueries(t *testing.T) {
 
 func TestTimeLimitOfAnImportsFirstOffsets(t *testing.T) {
 	limittest.Limit{Usual: 30 * time.Second}.Check(t, func(t *testing.T, c *limittest.Case) bool {
-		state := catalog.StateOf(c.EmptyCatalog(t))
+		state := c.EmptyCatalog(t)
 		start := &topic.Start{Stream: "topics/t/0", End: topic.End{Next: 7, Imported: true}}
 		c.Stall()
 		err := saveStarts(t.Context(), state, []*topic.Start{start})

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/objstore"
@@ -106,7 +105,7 @@ func (e *Expirer) mayHaveRelayed(ctx context.Context) (bool, error) {
 }
 
 func (e *Expirer) hasZone(ctx context.Context) (bool, error) {
-	announced, err := topic.ReadAnnouncements(ctx, statetable.Of(e.deps.Catalog))
+	announced, err := topic.ReadAnnouncements(ctx, e.deps.Catalog)
 	if err != nil {
 		return false, fmt.Errorf("read the writers' zones: %w", err)
 	}

@@ -14,16 +14,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Catalog is the part of a catalog that a Finder needs, besides its state store.
-type Catalog interface {
-	Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error)
-	Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error)
-	Topologies(ctx context.Context) ([]catalog.Topology, error)
-}
-
 // Finder determines where partitions end, in any process.
 type Finder struct {
-	Catalog Catalog
+	Catalog catalog.Catalog
 	Classes objstore.Classes
 	Prefix  Prefix
 }
@@ -44,23 +37,22 @@ func (f Finder) End(ctx context.Context, stream string) (End, error) {
 }
 
 func (f Finder) search(ctx context.Context, stream string) (End, error) {
-	state := statetable.Of(f.Catalog)
 	plan, err := f.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return End{}, fmt.Errorf("read the end of stream %q: %w", stream, err)
 	}
-	end, _, err := LoadEnd(ctx, state, stream)
+	end, _, err := LoadEnd(ctx, f.Catalog, stream)
 	if err != nil {
 		return End{}, err
 	}
 	var losses lossList
 	name, _, _ := f.Prefix.Parse(stream)
-	if _, err := statetable.Load(ctx, state, LossKey(name), &losses); err != nil {
+	if _, err := statetable.Load(ctx, f.Catalog, LossKey(name), &losses); err != nil {
 		return End{}, err
 	}
 	last := plan.Stream.Last
 	if !end.Last.Less(last) {
-		end, err = end.closeRefill(ctx, state, name)
+		end, err = end.closeRefill(ctx, f.Catalog, name)
 		end.RefillDeleted = end.AwaitsRefill() && len(plan.Refs) == 0
 		return end.skipLosses(stream, losses), err
 	}
@@ -72,13 +64,13 @@ func (f Finder) search(ctx context.Context, stream string) (End, error) {
 		return End{}, fmt.Errorf("find the next offset of stream %q: %w", stream, err)
 	}
 	known.Imported, known.Journaled = false, false
-	if known, err = known.Following(end).closeRefill(ctx, state, name); err != nil {
+	if known, err = known.Following(end).closeRefill(ctx, f.Catalog, name); err != nil {
 		return End{}, err
 	}
 	end = known.skipLosses(stream, losses)
 	var t importRecord
 	if end.Last = last; after.rows > after.readable {
-		if _, err := statetable.Load(ctx, state, TopicKeys+name, &t); err != nil {
+		if _, err := statetable.Load(ctx, f.Catalog, TopicKeys+name, &t); err != nil {
 			return End{}, err
 		}
 	}

@@ -42,7 +42,7 @@ func (f Finder) savedEnds(ctx context.Context, streams []string, found func(stri
 	if err != nil {
 		return nil, err
 	}
-	stored, err := statetable.GetStates(ctx, statetable.Of(f.Catalog), slices.Concat(ends, losses))
+	stored, err := statetable.GetStates(ctx, f.Catalog, slices.Concat(ends, losses))
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/bucket/slotread"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -21,7 +20,7 @@ func (f Finder) KeepEnds(ctx context.Context, streams []string) error {
 		if err != nil {
 			return err
 		}
-		if err := SaveEnds(ctx, statetable.Writable(f.Catalog), ends); err != nil {
+		if err := SaveEnds(ctx, f.Catalog, ends); err != nil {
 			return err
 		}
 	}
@@ -63,7 +62,7 @@ func (f Finder) KeepTrimmed(ctx context.Context, refs []*catalog.Ref) error {
 		if err != nil {
 			return err
 		}
-		if err := saveTrimmed(ctx, statetable.Writable(f.Catalog), ends); err != nil && !isDamage(err) {
+		if err := saveTrimmed(ctx, f.Catalog, ends); err != nil && !isDamage(err) {
 			return err
 		}
 	}

@@ -79,22 +79,16 @@ func (c *PrefixCache) Expose(ctx context.Context, state catalog.StateStore, stre
 	}
 }
 
-// StreamLister is the part of a catalog that RecordPrefix needs, besides its state store and forgotten.Store.
-type StreamLister interface {
-	Streams(ctx context.Context, after string, limit int) ([]catalog.Stream, error)
-}
-
 // RecordPrefix records want unless there is a prefix already, and returns the effective one. An
 // empty want accepts any, and records the default. The error is ErrPrefix if another prefix is
 // recorded or streams use this one. Call it inside journal.Batch.
-func RecordPrefix(ctx context.Context, cat StreamLister, want Prefix) (Prefix, error) {
-	state := statetable.Writable(cat)
-	have, err := LoadPrefix(ctx, state)
+func RecordPrefix(ctx context.Context, cat catalog.Catalog, want Prefix) (Prefix, error) {
+	have, err := LoadPrefix(ctx, cat)
 	if have == "" && err == nil {
 		have = cmp.Or(want, DefaultPrefix)
-		if err = have.create(ctx, cat, state); err != nil {
+		if err = have.create(ctx, cat, cat); err != nil {
 			// Another writer may have recorded one, and created streams under it.
-			if other, _ := LoadPrefix(ctx, state); other != "" {
+			if other, _ := LoadPrefix(ctx, cat); other != "" {
 				have, err = other, nil
 			}
 		}
@@ -108,7 +102,7 @@ func RecordPrefix(ctx context.Context, cat StreamLister, want Prefix) (Prefix, e
 	return have, nil
 }
 
-func (p Prefix) create(ctx context.Context, cat StreamLister, state catalog.StateStore) error {
+func (p Prefix) create(ctx context.Context, cat catalog.Catalog, state catalog.StateStore) error {
 	if err := p.Check(); err != nil {
 		return err
 	}
@@ -144,12 +138,8 @@ func (p Prefix) create(ctx context.Context, cat StreamLister, state catalog.Stat
 
 // refuseOlderReleases makes releases up to 0.2.0 refuse the catalog. Their writers would not number
 // rows, and their auditors would leave topics out of checkpoints.
-func refuseOlderReleases(ctx context.Context, cat StreamLister) error {
-	store, ok := cat.(forgotten.Store)
-	if !ok {
-		return fmt.Errorf("%w: a %T cannot refuse older releases", errors.ErrUnsupported, cat)
-	}
-	_, err := store.ForgetStreams(ctx, forgotten.Batch{})
+func refuseOlderReleases(ctx context.Context, cat catalog.Catalog) error {
+	_, err := cat.ForgetStreams(ctx, catalog.ForgetBatch{})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return errors.New("a process of an older release uses the catalog; upgrade or stop all writers and auditors first")
 	}

@@ -55,7 +55,7 @@ func EachAbort(ctx context.Context, state catalog.StateStore, visit func(AbortRe
 
 // Abort ends an ID's open transaction as its timeout would, and returns what it was. Unless n is zero,
 // the transaction must have that Number. The error is ErrNotOpen if there is none.
-func Abort(ctx context.Context, cat Catalog, id string, n Number) (was Producer, _ error) {
+func Abort(ctx context.Context, cat catalog.Catalog, id string, n Number) (was Producer, _ error) {
 	var refusal error
 	err := Change(ctx, cat, LaneOf(id), func(ctx context.Context, u *Update) error {
 		found, err := ReadProducers(ctx, u.state, id)

@@ -153,8 +153,8 @@ type Outcomes struct {
 }
 
 // NewOutcomes takes a catalog as any of its interfaces.
-func NewOutcomes[C any](cat C) *Outcomes {
-	return &Outcomes{state: statetable.Of(cat), turn: make(chan struct{}, 1), view: &View{}, changed: make(chan struct{})}
+func NewOutcomes(cat catalog.StateStore) *Outcomes {
+	return &Outcomes{state: cat, turn: make(chan struct{}, 1), view: &View{}, changed: make(chan struct{})}
 }
 
 // Cached returns the last view, however old. It is never nil.

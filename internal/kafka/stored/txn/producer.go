@@ -201,20 +201,20 @@ func EachProducer(ctx context.Context, state catalog.StateStore, l Lane, visit f
 
 // ConfirmRefusal returns refusal, which may be nil or rest on a read of the ID's record, or else a retriable error.
 // A fencing is fatal, so it must not rest on a change that a lossless failover can still undo.
-func ConfirmRefusal(ctx context.Context, cat Catalog, sender Identity, refusal error) error {
+func ConfirmRefusal(ctx context.Context, cat catalog.Catalog, sender Identity, refusal error) error {
 	if !errors.Is(refusal, ErrFenced) && !errors.Is(refusal, ErrProducerID) {
 		return refusal
 	}
 	return cmp.Or(confirmFenced(ctx, cat, sender), refusal)
 }
 
-func confirmFenced(ctx context.Context, cat Catalog, sender Identity) error {
+func confirmFenced(ctx context.Context, cat catalog.Catalog, sender Identity) error {
 	session, err := cat.Session(ctx)
 	if err != nil {
 		return err
 	}
 	ctx = catalog.Within(ctx, session)
-	found, err := ReadProducers(ctx, statetable.Of(cat), sender.ID)
+	found, err := ReadProducers(ctx, cat, sender.ID)
 	p := found[sender.ID]
 	if err != nil || !p.Exists() {
 		return err

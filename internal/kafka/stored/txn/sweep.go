@@ -6,7 +6,6 @@ import (
 	"log/slog"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
 // LogTimeouts reports transactions that were aborted at their deadline.
@@ -16,22 +15,16 @@ func LogTimeouts(ctx context.Context, log *slog.Logger, aborted []Producer) {
 	}
 }
 
-// SweepCatalog also shows who owns the lanes' shards.
-type SweepCatalog interface {
-	Catalog
-	Chains(ctx context.Context) ([]catalog.ChainRow, error)
-}
-
 // Sweep aborts and returns the transactions that no coordinator will end. After a database failover it also voids
 // the lost ones, at whose rows readers would wait forever. Call it only if the deployment uses transactions.
 // With nothing to do it makes two queries.
-func Sweep(ctx context.Context, cat SweepCatalog) ([]Producer, error) {
+func Sweep(ctx context.Context, cat catalog.Catalog) ([]Producer, error) {
 	session, err := cat.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// An unreadable lane appears unused, so SweepHeads tries to change it and reports that failure.
-	heads, _, err := readLanes(ctx, statetable.Of(cat))
+	heads, _, err := readLanes(ctx, cat)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +32,7 @@ func Sweep(ctx context.Context, cat SweepCatalog) ([]Producer, error) {
 }
 
 // SweepHeads is Sweep for a caller that has made those queries.
-func SweepHeads(ctx context.Context, cat SweepCatalog, session catalog.Session, heads *Heads) (aborted []Producer, failures error) {
+func SweepHeads(ctx context.Context, cat catalog.Catalog, session catalog.Session, heads *Heads) (aborted []Producer, failures error) {
 	found, failures := readUnserved(ctx, cat, heads)
 	for _, h := range heads.Lanes {
 		due, _ := h.abandoned(heads.Now, found[h.Lane])

@@ -6,26 +6,25 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 )
 
 // LocateOpen is ReadOpen for a caller that must know where all open rows can be (I14). A failover can lose
 // the request that added a partition and keep the rows, so it also sets Producer.MayLackPartitions.
 // It makes further queries only while a transaction from an earlier database session is unchecked.
-func LocateOpen(ctx context.Context, cat Catalog, heads *Heads) ([]Producer, error) {
-	state, running := statetable.Of(cat), heads.Running()
+func LocateOpen(ctx context.Context, cat catalog.Catalog, heads *Heads) ([]Producer, error) {
+	running := heads.Running()
 	if len(running) == 0 {
 		return nil, nil
 	}
 	session := heads.Lanes[running[0].Number.Lane()].Session
 	if heads.checkedIn(session) {
-		open, err := ReadOpen(catalog.Within(ctx, session), state, running)
+		open, err := ReadOpen(catalog.Within(ctx, session), cat, running)
 		if !errors.Is(err, catalog.ErrSessionEnded) {
 			return open, err
 		}
 	}
-	open, err := ReadOpen(ctx, state, running)
+	open, err := ReadOpen(ctx, cat, running)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +47,7 @@ func LocateOpen(ctx context.Context, cat Catalog, heads *Heads) ([]Producer, err
 // VoidLostBegins moves lanes to the current database session, if a failover may have lost the begin of
 // a transaction that has rows. Until then such a transaction reads as Open, but LocateOpen cannot find it.
 // It reports whether heads is now outdated.
-func VoidLostBegins(ctx context.Context, cat Catalog, heads *Heads) (outdated bool, _ error) {
+func VoidLostBegins(ctx context.Context, cat catalog.Catalog, heads *Heads) (outdated bool, _ error) {
 	if !heads.Used() {
 		return false, nil
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -35,7 +34,7 @@ func (h *Head) awaitsCoordinator(now time.Time) bool {
 }
 
 // readUnserved returns the lanes whose writer has no listener. It makes no query unless a lane awaits a coordinator.
-func readUnserved(ctx context.Context, cat SweepCatalog, heads *Heads) (found [Lanes]unserved, _ error) {
+func readUnserved(ctx context.Context, cat catalog.Catalog, heads *Heads) (found [Lanes]unserved, _ error) {
 	if !slices.ContainsFunc(heads.Lanes[:], func(h Head) bool { return h.awaitsCoordinator(heads.Now) }) {
 		return found, nil
 	}
@@ -43,7 +42,7 @@ func readUnserved(ctx context.Context, cat SweepCatalog, heads *Heads) (found [L
 	if err != nil {
 		return found, err
 	}
-	announced, err := topic.ReadAnnouncements(ctx, statetable.Of(cat))
+	announced, err := topic.ReadAnnouncements(ctx, cat)
 	if err != nil {
 		return found, err
 	}

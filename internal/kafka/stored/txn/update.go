@@ -22,11 +22,6 @@ const (
 	MaxConflicts = 64
 )
 
-// Catalog is a catalog that also has a state store.
-type Catalog interface {
-	Session(ctx context.Context) (catalog.Session, error)
-}
-
 // Update collects changes of one lane for one conditional write. The head guards the lane's other
 // records, so read them after the head.
 type Update struct {
@@ -51,17 +46,16 @@ func NewUpdate(state catalog.StateStore, h Head, now time.Time) *Update {
 }
 
 // ReadUpdate starts from the stored head. It jumps if the database session has changed since that was written.
-func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
+func ReadUpdate(ctx context.Context, cat catalog.Catalog, l Lane) (*Update, error) {
 	session, err := cat.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
-	state := statetable.Writable(cat)
-	heads, damage, err := readLanes(catalog.Within(ctx, session), state)
+	heads, damage, err := readLanes(catalog.Within(ctx, session), cat)
 	if err := cmp.Or(err, damage[l]); err != nil {
 		return nil, err
 	}
-	u := NewUpdate(state, heads.Lanes[l], heads.Now)
+	u := NewUpdate(cat, heads.Lanes[l], heads.Now)
 	if u.Head.Next == 0 || u.Head.Session != session {
 		rule, err := ReadRule(ctx, cat, session)
 		if err != nil {
@@ -73,7 +67,7 @@ func ReadUpdate(ctx context.Context, cat Catalog, l Lane) (*Update, error) {
 }
 
 // ReadRule returns the rule of a session, or catalog.ErrSessionEnded.
-func ReadRule(ctx context.Context, cat Catalog, session catalog.Session) (lostcommits.Rule, error) {
+func ReadRule(ctx context.Context, cat catalog.Catalog, session catalog.Session) (lostcommits.Rule, error) {
 	rule, err := lostcommits.Read(ctx, cat)
 	if err != nil {
 		return rule, err
@@ -82,7 +76,7 @@ func ReadRule(ctx context.Context, cat Catalog, session catalog.Session) (lostco
 }
 
 // Change reads a lane, calls edit and writes the result. It starts again after a conflict.
-func Change(ctx context.Context, cat Catalog, l Lane, edit func(context.Context, *Update) error) error {
+func Change(ctx context.Context, cat catalog.Catalog, l Lane, edit func(context.Context, *Update) error) error {
 	return statetable.RetryPolicy{Attempts: MaxConflicts, On: Outdated}.Run(ctx, func() error {
 		u, err := ReadUpdate(ctx, cat, l)
 		if err == nil {

@@ -12,9 +12,9 @@ import (
 
 func TestJournalIsFoundBehindWrappers(t *testing.T) {
 	j := New(memory.New(memory.Options{}), nil)
-	for _, cat := range []catalog.Catalog{j.Catalog(), verbs.Forward(j.Catalog()), struct{ catalog.Catalog }{j.Catalog()}} {
-		if got, err := find(t.Context(), cat); got != j || err != nil {
-			t.Errorf("behind %T: got %p, %v; want the journal", cat, got, err)
+	for _, cat := range []catalog.Catalog{j.Catalog(), verbs.Around(j.Catalog(), nil), struct{ catalog.Catalog }{j.Catalog()}} {
+		if got := cat.Journal(); got != j {
+			t.Errorf("behind %T: got %v; want the journal", cat, got)
 		}
 	}
 }
