@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/strandline/strandline/internal/bucket/atonce"
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 	"github.com/strandline/strandline/objstore/internal/s3wire"
@@ -88,7 +88,7 @@ func TestDefaultCredentials(t *testing.T) {
 			a.status.Store(400)
 			wantAccess(t, d, objstore.ErrDenied)
 			a.status.Store(0)
-			must(t, errors.Join(atonce.Run(4, func(int) error { return d.checkBucket(t.Context(), call{}) })...))
+			must(t, errors.Join(doctor.AtOnce(4, func(int) error { return d.checkBucket(t.Context(), call{}) })...))
 			if n := a.issued.Load(); n != 1 {
 				t.Fatalf("%d tokens were fetched", n)
 			}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -137,7 +136,7 @@ func (t *trial) completeRound(ctx context.Context, key string) error {
 			return err
 		}
 	}
-	errs := atonce.Run(racers, func(i int) error {
+	errs := AtOnce(racers, func(i int) error {
 		if i%2 == 0 {
 			_, err := t.racePut(ctx, key, named(i), once)
 			return err

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -64,7 +63,7 @@ func createOnce(ctx context.Context, t *trial) error {
 
 func createOnceRace(ctx context.Context, t *trial) error {
 	return raceOnKeys(t, raceRounds, func(key string) error {
-		errs := atonce.Run(racers, func(i int) error {
+		errs := AtOnce(racers, func(i int) error {
 			_, err := t.racePut(ctx, key, named(i), once)
 			return err
 		})
@@ -74,7 +73,7 @@ func createOnceRace(ctx context.Context, t *trial) error {
 
 // raceOnKeys runs its races together, because each can take half of checkTime on SeaweedFS.
 func raceOnKeys(t *trial, keys int, race func(key string) error) error {
-	errs := atonce.Run(keys, func(i int) error { return race(t.key(strconv.Itoa(i))) })
+	errs := AtOnce(keys, func(i int) error { return race(t.key(strconv.Itoa(i))) })
 	if i := slices.IndexFunc(errs, isDefect); i >= 0 {
 		return errs[i]
 	}
@@ -108,7 +107,7 @@ func replaceRace(ctx context.Context, t *trial) error {
 	if _, err := t.make(ctx, key, []byte("0")); err != nil {
 		return err
 	}
-	errs := atonce.Run(racers, func(i int) error { return t.increment(ctx, key, i) })
+	errs := AtOnce(racers, func(i int) error { return t.increment(ctx, key, i) })
 	if slices.Contains(errs, nil) {
 		errs = slices.DeleteFunc(errs, throttled)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/strandline/strandline/internal/bucket/atonce"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -21,7 +20,7 @@ const (
 // race lets PUTs compete to create a few keys, and then to replace them.
 func (q *quick) race(ctx context.Context) {
 	created := make([]objstore.Info, quickRaceKeys)
-	rounds := atonce.Run(quickRaceKeys, func(i int) error {
+	rounds := AtOnce(quickRaceKeys, func(i int) error {
 		key := fmt.Sprintf("%s%s/%d", q.dir, createRaceCheck, i)
 		winner, err := q.raceRound(ctx, key, once)
 		if err == nil {
@@ -36,7 +35,7 @@ func (q *quick) race(ctx context.Context) {
 		q.end(replaceRaceCheck, skips("not run: %s did not pass", createRaceCheck))
 		return
 	}
-	rounds = atonce.Run(len(created), func(i int) error { return q.replaceRound(ctx, created[i]) })
+	rounds = AtOnce(len(created), func(i int) error { return q.replaceRound(ctx, created[i]) })
 	q.end(replaceRaceCheck, combineRounds(rounds))
 }
 
@@ -57,7 +56,7 @@ func combineRounds(rounds []error) error {
 func (q *quick) raceRound(ctx context.Context, key string, condition objstore.PutOptions) (objstore.Info, error) {
 	return retryThrottled(ctx, func() (objstore.Info, error) {
 		written := make([]objstore.Info, quickRacers)
-		errs := atonce.Run(quickRacers, func(i int) (err error) {
+		errs := AtOnce(quickRacers, func(i int) (err error) {
 			// The body differs from the one it replaces, because equal bytes can keep their ETag.
 			written[i], err = q.racePut(ctx, key, append(named(i), condition.IfMatch...), condition)
 			return err

@@ -67,7 +67,7 @@ var layers = map[string]layer{
 		folders: "catalog internal/catalog/bare internal/catalog/column internal/catalog/rearm internal/catalog/staterules",
 		imports: "segment state storage base",
 	},
-	"objstore": {"objstore internal/bucket/doctor internal/bucket/atonce", "base"},
+	"objstore": {"objstore internal/bucket/doctor", "base"},
 	"segment":  {"segment", "base"},
 	"base":     {"internal/base internal/streams/namespace internal/kafka/stored/records internal/kafka/stored/importwire", ""},
 }

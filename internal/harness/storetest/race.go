@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/strandline/strandline/internal/bucket/atonce"
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -47,7 +47,7 @@ func raceCreate(e *env) {
 	for round := range 8 {
 		k := e.key(fmt.Sprintf("r/%d/slot", round))
 		body := func(i int) []byte { return noise(uint64(i), 4096) }
-		winner := e.oneWinner(atonce.Run(racers, func(i int) error {
+		winner := e.oneWinner(doctor.AtOnce(racers, func(i int) error {
 			_, err := e.put(k, body(i), once)
 			return err
 		}))
@@ -64,7 +64,7 @@ func raceComplete(e *env) {
 			ids[i] = e.upload(k, nil)
 			parts[i] = e.part(k, ids[i], 1, body(i))
 		}
-		winner := e.oneWinner(atonce.Run(8, func(i int) (err error) {
+		winner := e.oneWinner(doctor.AtOnce(8, func(i int) (err error) {
 			if i < len(ids) {
 				_, err = e.d.Complete(e.ctx(), k, ids[i], parts[i:i+1], once)
 			} else {
@@ -81,7 +81,7 @@ func raceCounter(e *env) {
 	const workers, each = 8, 15
 	k := e.rw("counter")
 	e.mustPut(k, []byte("0 start"))
-	errs := atonce.Run(workers, func(i int) error {
+	errs := doctor.AtOnce(workers, func(i int) error {
 		for n := 0; n < each; {
 			b, info, err := e.read(k, objstore.Whole, "")
 			if err != nil {
@@ -116,7 +116,7 @@ func raceCounter(e *env) {
 // racePrune: deletes that empty a directory do no harm to puts in it, but for a
 // 409, after which the put is made again (versitygw).
 func racePrune(e *env) {
-	errs := atonce.Run(8, func(i int) error {
+	errs := doctor.AtOnce(8, func(i int) error {
 		for n := range 25 {
 			k := e.key(fmt.Sprintf("prune/%d/x/%d-%d", n%3, i, n))
 			var err error

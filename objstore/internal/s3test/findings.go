@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/minio/minio-go/v7"
 
-	"github.com/strandline/strandline/internal/bucket/atonce"
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
@@ -118,7 +118,7 @@ const silence = "no answer: "
 // tally runs f(0) … f(n-1) at once and counts what they said: "7 412 …, 1 ok".
 func tally(n int, f func(i int) string) string {
 	counts := make(map[string]int)
-	for _, said := range atonce.Run(n, f) {
+	for _, said := range doctor.AtOnce(n, f) {
 		counts[said]++
 	}
 	return countsOf(counts)

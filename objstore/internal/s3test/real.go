@@ -11,7 +11,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/strandline/strandline/internal/bucket/atonce"
+	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
@@ -112,7 +112,7 @@ func race(t *testing.T, open Opener, to Target) {
 			}
 			return bytes.Repeat([]byte{byte(i)}, size)
 		}
-		errs := atonce.Run(writers, func(i int) error {
+		errs := doctor.AtOnce(writers, func(i int) error {
 			if i%2 == 0 {
 				_, err := store.PutOnce(ctx, key, body(i), nil)
 				return err

@@ -1,10 +1,10 @@
-package atonce
+package doctor
 
 import "sync"
 
-// Run calls f(0) … f(n-1) from a goroutine each, which all wait for the last to be there,
+// AtOnce calls f(0) … f(n-1) from a goroutine each, which all wait for the last to be there,
 // and returns what they gave, in that order, once all have ended.
-func Run[T any](n int, f func(i int) T) []T {
+func AtOnce[T any](n int, f func(i int) T) []T {
 	out := make([]T, n)
 	start := make(chan struct{})
 	var wg sync.WaitGroup
