@@ -236,7 +236,7 @@ func (w *committer) heal(t *tx) error {
 func (w *committer) close() error {
 	close(w.queue)
 	<-w.ended
-	return errors.Join(w.c.close(), w.lock.close())
+	return w.c.close()
 }
 
 // prepare brings a file that this process opened up to date, under the outer lock.

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/private"
 )
@@ -69,8 +71,8 @@ type DB struct {
 	readers chan *conn
 	writer  *committer // nil if read-only
 	newer   newer
-	file    os.FileInfo // as it was opened
-	current *os.File    // see markCurrent; may be nil
+	file    os.FileInfo  // as it was opened
+	current *flock.Flock // see markCurrent; may be nil
 
 	copiedSession *catalog.Session // see ScratchCopy
 
@@ -178,11 +180,11 @@ func (d *DB) openWriter(ctx context.Context, spare reserve) error {
 	}
 	c, err := d.connect(ctx, d.opt.CacheBytes)
 	if err != nil {
-		return errors.Join(err, lock.close())
+		return err
 	}
 	w := newCommitter(c, lock, d.clock, &d.newer)
 	if err := w.prepare(ctx, d.opt.Path); err != nil {
-		return errors.Join(err, c.close(), lock.close())
+		return errors.Join(err, c.close())
 	}
 	spare.refill()
 	d.writer, w.reserve = w, spare

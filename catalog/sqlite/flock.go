@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/gofrs/flock"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/private"
@@ -22,7 +22,7 @@ const lockWait = 10 * time.Second
 // one that just wrote finds the turnstile taken and queues, so nobody starves. The
 // kernel drops the locks of a process that dies.
 type turnstile struct {
-	gate, writer *os.File
+	gate, writer *flock.Flock
 	wait         time.Duration
 	attempt      *attempt // the last one; lock's caller only
 }
@@ -40,15 +40,13 @@ type attempt struct {
 func turnstileOf(path string) string { return path + "-turnstile" }
 
 func openTurnstile(path string) (*turnstile, error) {
-	gate, err := os.OpenFile(turnstileOf(path), os.O_RDWR|os.O_CREATE, private.FileMode)
+	// The file must exist before the database, which gets its mode.
+	model, err := os.OpenFile(turnstileOf(path), os.O_RDWR|os.O_CREATE, private.FileMode)
 	if err != nil {
-		return nil, fmt.Errorf("%w: lock file: %w", catalog.ErrUnavailable, err)
+		return nil, lockError(turnstileOf(path), err)
 	}
-	writer, err := os.OpenFile(path+"-writer", os.O_RDWR|os.O_CREATE, private.FileMode)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%w: lock file: %w", catalog.ErrUnavailable, err), gate.Close())
-	}
-	return &turnstile{gate: gate, writer: writer, wait: lockWait}, nil
+	_ = model.Close() // nothing was written
+	return &turnstile{gate: private.LockFile(turnstileOf(path)), writer: private.LockFile(path + "-writer"), wait: lockWait}, nil
 }
 
 // lock waits for its turn, but not for ever.
@@ -69,7 +67,7 @@ func (t *turnstile) lock() error {
 	case <-timer.C:
 	}
 	if a.leave() {
-		return fmt.Errorf("%w: another process holds the lock %s; see which with fuser, and try again", catalog.ErrUnavailable, t.writer.Name())
+		return fmt.Errorf("%w: another process holds the lock %s; see which with fuser, and try again", catalog.ErrUnavailable, t.writer.Path())
 	}
 	t.attempt = nil
 	return a.err
@@ -92,7 +90,7 @@ func (a *attempt) leave() bool {
 }
 
 func (a *attempt) run(t *turnstile) {
-	err := t.acquire(unix.LOCK_EX)
+	err := t.acquire()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err == nil && !a.wanted {
@@ -103,32 +101,35 @@ func (a *attempt) run(t *turnstile) {
 }
 
 // tryAcquire saves an uncontended commit the goroutine that waits.
-func (t *turnstile) tryAcquire() bool { return t.acquire(unix.LOCK_EX|unix.LOCK_NB) == nil }
-
-func (t *turnstile) acquire(how int) error {
-	if err := flock(t.gate, how); err != nil {
-		return err
+func (t *turnstile) tryAcquire() bool {
+	if atGate, _ := t.gate.TryLock(); !atGate { // acquire reports errors
+		return false
 	}
-	err := flock(t.writer, how)
-	if uerr := flock(t.gate, unix.LOCK_UN); err == nil && uerr != nil {
-		err = errors.Join(uerr, flock(t.writer, unix.LOCK_UN))
-	}
-	return err
+	locked, _ := t.writer.TryLock()
+	return t.leaveGate() == nil && locked
 }
 
-func (t *turnstile) unlock() error { return flock(t.writer, unix.LOCK_UN) }
+func (t *turnstile) acquire() error {
+	if err := t.gate.Lock(); err != nil {
+		return lockError(t.gate.Path(), err)
+	}
+	err := lockError(t.writer.Path(), t.writer.Lock())
+	return errors.Join(err, t.leaveGate())
+}
 
-func (t *turnstile) close() error { return errors.Join(t.gate.Close(), t.writer.Close()) }
+// leaveGate also releases the writer file if it fails.
+func (t *turnstile) leaveGate() error {
+	if err := t.gate.Unlock(); err != nil {
+		return errors.Join(lockError(t.gate.Path(), err), t.unlock())
+	}
+	return nil
+}
 
-func flock(f *os.File, how int) error {
-	for {
-		err := unix.Flock(int(f.Fd()), how)
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("%w: lock of %s: %w", catalog.ErrUnavailable, f.Name(), err)
-		}
+func (t *turnstile) unlock() error { return lockError(t.writer.Path(), t.writer.Unlock()) }
+
+func lockError(path string, err error) error {
+	if err == nil {
 		return nil
 	}
+	return fmt.Errorf("%w: lock of %s: %w", catalog.ErrUnavailable, path, err)
 }

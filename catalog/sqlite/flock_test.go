@@ -22,7 +22,7 @@ func TestHeldLockIsNotWaitedForForEver(t *testing.T) {
 		t.Fatal(err)
 	}
 	mine.wait = 10 * time.Millisecond
-	other, err := os.OpenFile(path+"-writer", os.O_RDWR, 0)
+	other, err := os.Create(path + "-writer")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestHeldLockIsNotWaitedForForEver(t *testing.T) {
 	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
 		t.Fatal("lock returned without the lock")
 	}
-	if err := errors.Join(mine.unlock(), mine.close()); err != nil {
+	if err := mine.unlock(); err != nil {
 		t.Fatal(err)
 	}
 }

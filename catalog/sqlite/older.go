@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gofrs/flock"
 	"golang.org/x/sys/unix"
 )
 
@@ -23,13 +24,10 @@ const module = "github.com/strandline/strandline"
 
 // markCurrent holds the flock until the result is closed. SQLite has no lock on that file, so
 // closing it releases nothing else. Without the lock, this process passes for an older one.
-func markCurrent(path string) *os.File {
-	f, err := os.Open(walOf(path))
-	if err != nil {
-		return nil
-	}
-	_ = flock(f, unix.LOCK_SH|unix.LOCK_NB)
-	return f
+func markCurrent(path string) *flock.Flock {
+	mark := flock.New(walOf(path), flock.SetFlag(os.O_RDONLY))
+	_, _ = mark.TryRLock()
+	return mark
 }
 
 func walOf(path string) string {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/mitchellh/go-wordwrap"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
@@ -112,14 +113,7 @@ func hung(line string, width int) []string {
 		at = len(line) - len(strings.TrimLeft(line, " "))
 	}
 	lines := folded(line[at:], width-at)
-	for i := range lines {
-		if i == 0 {
-			lines[i] = line[:at] + lines[i]
-		} else {
-			lines[i] = strings.Repeat(" ", at) + lines[i]
-		}
-	}
-	return lines
+	return strings.Split(line[:at]+strings.Join(lines, "\n"+strings.Repeat(" ", at)), "\n")
 }
 
 // leastFold is the narrowest column that still reads as text.
@@ -127,17 +121,5 @@ const leastFold = 20
 
 // folded is text in lines of width at most; a word that is longer has a line of its own.
 func folded(text string, width int) []string {
-	width = max(width, leastFold)
-	var lines []string
-	line := ""
-	for _, word := range strings.Fields(text) {
-		if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
-			lines, line = append(lines, line), ""
-		}
-		if line != "" {
-			line += " "
-		}
-		line += word
-	}
-	return append(lines, line)
+	return strings.Split(wordwrap.WrapString(text, uint(max(width, leastFold))), "\n")
 }

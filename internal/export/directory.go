@@ -10,9 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
-	"github.com/strandline/strandline/internal/base/flock"
+	"github.com/gofrs/flock"
+
 	"github.com/strandline/strandline/internal/base/private"
 )
 
@@ -59,23 +59,24 @@ func (d *directory) Name() string { return d.root }
 
 func (d *directory) path(name string) string { return filepath.Join(d.root, name) }
 
+func (d *directory) lockFile(name string) *flock.Flock {
+	return private.LockFile(d.path(name + ".lock"))
+}
+
 func (d *directory) lock(part string) (func(), error) {
-	f, err := os.OpenFile(d.path(stateDir+part+".lock"), os.O_CREATE|os.O_RDWR, private.FileMode)
+	lock := d.lockFile(stateDir + part)
+	locked, err := lock.TryLock()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("lock %s: %w", lock.Path(), err)
 	}
-	unlock := func() { _ = f.Close() } // nothing was written
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		unlock()
+	if !locked {
 		return nil, ErrBusy
 	}
-	if err == nil {
-		err = d.sync() // a killed process may have left a rename that a power cut would undo
-	}
-	if err != nil {
+	unlock := func() { _ = lock.Unlock() } // nothing was written
+	// A killed process may have left a rename that a power cut would undo.
+	if err := d.sync(); err != nil {
 		unlock()
-		return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
+		return nil, fmt.Errorf("lock %s: %w", lock.Path(), err)
 	}
 	return unlock, nil
 }
@@ -96,11 +97,11 @@ func (d *directory) read(_ context.Context, name string) ([]byte, string, error)
 func (d *directory) write(ctx context.Context, name string, body []byte, version string) (string, error) {
 	// A part's lock covers its own records, but all parts try to create the binding.
 	if name == bindingName {
-		unlock, err := flock.Lock(d.path(name + ".lock"))
-		if err != nil {
-			return "", err
+		lock := d.lockFile(name)
+		if err := lock.Lock(); err != nil {
+			return "", fmt.Errorf("lock %s: %w", lock.Path(), err)
 		}
-		defer unlock()
+		defer func() { _ = lock.Unlock() }() // nothing was written
 	}
 	_, current, err := d.read(ctx, name)
 	if err != nil && !errors.Is(err, errAbsent) {

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/gofrs/flock"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 // hashes. If its process is killed, the next NewTempDir deletes it.
 type TempDir struct {
 	Path string
-	lock DirLock
+	lock *flock.Flock
 }
 
 // NewTempDir must be followed by Close, unless it fails.
@@ -27,11 +29,8 @@ func NewTempDir() (TempDir, error) {
 	if err != nil {
 		return TempDir{}, fmt.Errorf("create a temporary catalog: %w; set TMPDIR to a writable directory", err)
 	}
-	lock, err := OpenDirLock(dir)
-	if err != nil {
-		return TempDir{}, errors.Join(err, os.Remove(dir))
-	}
-	_ = lock.TryExclusive() // on a file system without locks, removeAbandoned removes nothing
+	lock := DirLock(dir)
+	_, _ = lock.TryLock() // on a file system without locks, removeAbandoned removes nothing
 	return TempDir{dir, lock}, nil
 }
 
@@ -39,7 +38,7 @@ func NewTempDir() (TempDir, error) {
 func (d TempDir) CatalogPath() string { return filepath.Join(d.Path, tempCatalogFile) }
 
 // Close deletes the directory.
-func (d TempDir) Close() error { return errors.Join(os.RemoveAll(d.Path), d.lock.Release()) }
+func (d TempDir) Close() error { return errors.Join(os.RemoveAll(d.Path), d.lock.Unlock()) }
 
 // removeAbandoned deletes the catalogs of killed processes: those whose directory is not locked.
 // It ignores errors, because the directories may be another user's.
@@ -53,13 +52,10 @@ func removeAbandoned() {
 		if _, err := os.Stat(filepath.Join(dir, tempCatalogFile)); err != nil {
 			continue // its creator may be about to lock it
 		}
-		lock, err := OpenDirLock(dir)
-		if err != nil {
-			continue
-		}
-		if lock.TryExclusive() == nil {
+		lock := DirLock(dir)
+		if abandoned, _ := lock.TryLock(); abandoned {
 			_ = os.RemoveAll(dir)
+			_ = lock.Unlock()
 		}
-		_ = lock.Release()
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/gofrs/flock"
 )
 
 // A lock file that was moved away with its directory between open and flock locks
@@ -17,8 +19,8 @@ func TestLockOfAMovedDirectory(t *testing.T) {
 	if err := os.Mkdir(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	f, err := lockOnce(name)
-	if err != nil {
+	f := flock.New(name)
+	if err := f.Lock(); err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close() //nolint:errcheck // a lock
@@ -79,13 +81,10 @@ func TestHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	is(false) // nor do two of them meet
-	f, err := os.OpenFile(name, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := flock.New(name)
 	defer f.Close() //nolint:errcheck // a lock
 	pauses := 0
-	err = flock(f, func() {
+	err = take(f, func() {
 		if pauses++; pauses == 1 {
 			err := looks.Close()
 			if err != nil {
@@ -106,7 +105,7 @@ func TestCloseReleasesASharedDescriptor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shared, err := syscall.Dup(int(lock.(heldLock).file.Fd()))
+	shared, err := syscall.Dup(descriptorOf(t, name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,4 +116,20 @@ func TestCloseReleasesASharedDescriptor(t *testing.T) {
 	if held, err := Held(name); held || err != nil {
 		t.Errorf("after Close: held=%v, %v", held, err)
 	}
+}
+
+// descriptorOf returns the descriptor with which this process has a file open.
+func descriptorOf(t *testing.T, name string) int {
+	t.Helper()
+	var file, open syscall.Stat_t
+	if err := syscall.Stat(name, &file); err != nil {
+		t.Fatal(err)
+	}
+	for fd := range 1 << 16 {
+		if syscall.Fstat(fd, &open) == nil && open.Dev == file.Dev && open.Ino == file.Ino {
+			return fd
+		}
+	}
+	t.Fatalf("%s is not open", name)
+	return -1
 }

@@ -10,8 +10,9 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/gofrs/flock"
 
 	"github.com/strandline/strandline/internal/base/private"
 )
@@ -21,32 +22,25 @@ import (
 // stays, because removing it would let two processes lock two files.
 func lockFile(name string) (io.Closer, error) {
 	for {
-		f, err := lockOnce(name)
-		if err != nil {
+		lock := private.LockFile(name)
+		if err := take(lock, func() { time.Sleep(probePause) }); err != nil {
 			return nil, err
 		}
 		// The directory may have been set aside, with the file, between open and flock: a
 		// lock on a file that does not stand here any more keeps nobody out of here.
-		here, err := isAt(f, name)
+		here, err := isAt(lock, name)
 		if err == nil && here {
-			return heldLock{f}, nil
+			writePID(name)
+			return lock, nil
 		}
-		if err = errors.Join(err, f.Close()); err != nil {
+		if err = errors.Join(err, lock.Unlock()); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// heldLock unlocks before it closes. Closing alone leaves the lock held while a child that
-// another goroutine has forked still shares the descriptor.
-type heldLock struct{ file *os.File }
-
-func (l heldLock) Close() error {
-	return errors.Join(syscall.Flock(int(l.file.Fd()), syscall.LOCK_UN), l.file.Close())
-}
-
-func isAt(f *os.File, name string) (bool, error) {
-	mine, err := f.Stat()
+func isAt(lock *flock.Flock, name string) (bool, error) {
+	mine, err := lock.Stat()
 	if err != nil {
 		return false, err
 	}
@@ -64,78 +58,53 @@ const (
 	probePause = time.Millisecond
 )
 
-// flock takes the lock for itself, or says at once that another has it for itself.
-func flock(f *os.File, pause func()) (err error) {
-	fd := int(f.Fd())
+// take takes the lock for itself, or says at once that another has it for itself.
+func take(lock *flock.Flock, pause func()) error {
 	for range probeTries {
-		if err = syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+		locked, err := lock.TryLock()
+		if err != nil {
+			return fmt.Errorf("flock %s: %w", lock.Path(), err)
+		}
+		if locked {
+			return nil
+		}
+		held, err := Held(lock.Path())
+		if err != nil {
 			return err
 		}
-		if shared := syscall.Flock(fd, syscall.LOCK_SH|syscall.LOCK_NB); shared != nil {
-			return err
-		}
-		if err := syscall.Flock(fd, syscall.LOCK_UN); err != nil {
-			return err
+		if held {
+			break
 		}
 		pause()
 	}
-	return err
+	return &LockedError{Path: lock.Path(), PID: readPID(lock.Path())}
 }
 
 // Held says whether a process has the lock of a directory's log, and so serves it or is about
 // to. It dies with the process: a number in the file may be another's by now, or that of one
 // which is dead and not yet buried. A start that meets the look waits for its end.
-func Held(name string) (held bool, err error) {
-	f, err := os.Open(name)
+func Held(name string) (bool, error) {
+	probe := flock.New(name, flock.SetFlag(os.O_RDONLY))
+	shared, err := probe.TryRLock()
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }() // closing unlocks
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return true, nil
-	}
-	if err != nil {
 		return false, fmt.Errorf("flock %s: %w", name, err)
 	}
-	return false, nil
+	return !shared, probe.Unlock()
 }
 
-func lockOnce(name string) (*os.File, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, private.FileMode)
-	if err != nil {
-		return nil, err
-	}
-	if err := flock(f, func() { time.Sleep(probePause) }); err != nil {
-		defer f.Close() //nolint:errcheck // only read from
-		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, &LockedError{Path: name, PID: readPID(f)}
-		}
-		return nil, fmt.Errorf("flock %s: %w", name, err)
-	}
-	if err := writePID(f); err != nil && !errors.Is(classify(err), ErrFull) { // the PID is only for messages
-		return nil, errors.Join(fmt.Errorf("write %s: %w", name, err), f.Close())
-	}
-	return f, nil
-}
-
-func writePID(f *os.File) error {
-	if err := f.Truncate(0); err != nil {
-		return err
-	}
-	_, err := f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
-	return err
+// writePID ignores failures, such as a full disk, because the ID is only for messages.
+func writePID(name string) {
+	_ = os.WriteFile(name, []byte(strconv.Itoa(os.Getpid())+"\n"), private.FileMode)
 }
 
 // readPID is 0 if the holder has not written its id yet: the lock counts, the
 // number only helps.
-func readPID(f *os.File) int {
-	b := make([]byte, 32)
-	n, _ := f.ReadAt(b, 0) // a short or failed read leaves the number unknown
-	pid, err := strconv.Atoi(strings.TrimSpace(string(b[:n])))
+func readPID(name string) int {
+	text, _ := os.ReadFile(name) // a failed read leaves the number unknown
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
 		return 0
 	}

@@ -2,14 +2,10 @@ package fsstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
-	"os"
 	"path/filepath"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/objstore"
@@ -34,39 +30,13 @@ func (d *Driver) lock(ctx context.Context, op objstore.Op, key string) (release 
 	case <-ctx.Done():
 		return nil, fsError(string(op), key, ctx.Err())
 	}
-	f, err := os.OpenFile(filepath.Join(d.root, locksDir, fmt.Sprintf("%02x", n)), os.O_CREATE|os.O_RDWR, private.FileMode)
-	if err == nil {
-		err = flock(ctx, f)
-	}
-	if err != nil {
+	stripe := private.LockFile(filepath.Join(d.root, locksDir, fmt.Sprintf("%02x", n)))
+	if _, err := stripe.TryLockContext(ctx, lockPoll); err != nil {
 		<-d.stripes[n]
 		return nil, fsError(string(op), key, err)
 	}
 	return func() {
-		// Closing the file is what unlocks it; there is nothing to be lost in it.
-		_ = f.Close()
+		_ = stripe.Unlock() // nothing was written
 		<-d.stripes[n]
 	}, nil
-}
-
-// flock locks f, or closes it.
-func flock(ctx context.Context, f *os.File) error {
-	for {
-		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, unix.EINTR):
-			continue
-		case !errors.Is(err, unix.EWOULDBLOCK):
-			return errors.Join(err, f.Close())
-		}
-		t := time.NewTimer(lockPoll)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-			return errors.Join(ctx.Err(), f.Close())
-		}
-	}
 }

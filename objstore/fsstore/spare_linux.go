@@ -1,7 +1,6 @@
 package fsstore
 
 import (
-	"context"
 	"fmt"
 	"os"
 
@@ -15,7 +14,7 @@ func createUnnamed(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f, flock(context.Background(), f)
+	return f, lockTemp(f)
 }
 
 // nameFile returns a second handle of f, which shares its lock.

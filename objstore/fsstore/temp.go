@@ -1,13 +1,13 @@
 package fsstore
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/gofrs/flock"
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
@@ -33,7 +33,7 @@ func (d *Driver) createTemp(op objstore.Op) (*os.File, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := flock(context.Background(), f); err != nil { // a sweep holds it only for an unlink
+		if err := lockTemp(f); err != nil { // a sweep holds it only for an unlink
 			return nil, errors.Join(err, os.Remove(path))
 		}
 		_, err = os.Stat(path)
@@ -46,6 +46,14 @@ func (d *Driver) createTemp(op objstore.Op) (*os.File, error) {
 		}
 		// A sweep removed it before it was locked.
 	}
+}
+
+// lockTemp locks f, or closes it. Package flock needs a path, which a spare file does not have.
+func lockTemp(f *os.File) error {
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	return nil
 }
 
 // closeTemp unlocks a temporary file. Errors of its data were reported by the write or the sync.
@@ -69,12 +77,9 @@ func (d *Driver) removeAbandoned() {
 }
 
 func removeUnlocked(path string) {
-	f, err := os.Open(path)
-	if err != nil {
-		return
-	}
-	defer closeTemp(f)
-	if unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
+	lock := flock.New(path, flock.SetFlag(os.O_RDONLY))
+	if abandoned, _ := lock.TryLock(); abandoned {
 		_ = os.Remove(path)
+		_ = lock.Unlock()
 	}
 }

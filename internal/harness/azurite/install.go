@@ -12,7 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/strandline/strandline/internal/base/flock"
+	"github.com/gofrs/flock"
 )
 
 // userCache is looked up at start, because some tests change HOME.
@@ -32,11 +32,11 @@ func install(ctx context.Context) (string, error) {
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
-	unlock, err := flock.Lock(filepath.Join(cache, "azurite.lock"))
-	if err != nil {
+	installing := flock.New(filepath.Join(cache, "azurite.lock"))
+	if err := installing.Lock(); err != nil {
 		return "", err
 	}
-	defer unlock()
+	defer func() { _ = installing.Unlock() }() // nothing was written
 	dir := filepath.Join(cache, fmt.Sprintf("azurite-%.8x", sha256.Sum256(lock)))
 	script := filepath.Join(dir, "node_modules/azurite/dist/src/blob/main.js")
 	if _, err := os.Stat(script); err == nil {

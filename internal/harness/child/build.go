@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/strandline/strandline/internal/base/flock"
+	"github.com/gofrs/flock"
 )
 
 const command = "github.com/strandline/strandline/cmd/strandline"
@@ -52,11 +52,11 @@ func copyShared(ctx context.Context, out string) error {
 	if err := os.MkdirAll(filepath.Dir(shared), 0o755); err != nil {
 		return err
 	}
-	unlock, err := flock.Lock(shared + ".lock")
-	if err != nil {
+	building := flock.New(shared + ".lock")
+	if err := building.Lock(); err != nil {
 		return err
 	}
-	defer unlock()
+	defer func() { _ = building.Unlock() }() // nothing was written
 	// -w omits debugger information, which shortens the link. Fewer collections shorten every step.
 	if err := run(ctx, "go", "build", "-ldflags=-w", "-toolexec=env GOGC=400", "-o", shared, command); err != nil {
 		return err

@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/gofrs/flock"
 )
 
 // halt stops a process that others must be able to do without. One that is stopped in the
@@ -55,12 +54,9 @@ func stands(p *Process) bool {
 // catalogFree says whether nobody holds the catalog's locks this very moment.
 func (s *Site) catalogFree() bool {
 	for _, lock := range []string{"-turnstile", "-writer"} {
-		f, err := os.OpenFile(filepath.Join(s.dir, "catalog.db"+lock), os.O_RDWR, 0)
-		if err != nil {
-			return false
-		}
-		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if errors.Join(err, f.Close()) != nil { // closing lets the lock go
+		file := flock.New(filepath.Join(s.dir, "catalog.db"+lock), flock.SetFlag(os.O_RDWR))
+		free, _ := file.TryLock() // false after an error
+		if !free || file.Unlock() != nil {
 			return false
 		}
 	}

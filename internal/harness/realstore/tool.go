@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/flock"
+	"github.com/gofrs/flock"
 )
 
 // tools maps a program's name to its module under tools/ and its package.
@@ -63,11 +63,11 @@ func Build(ctx context.Context, name string) (string, error) {
 		return "", fmt.Errorf("making the tools' cache: %w", err)
 	}
 	binary := filepath.Join(cache, name+"-"+sum)
-	unlock, err := flock.Lock(filepath.Join(cache, name+".lock"))
-	if err != nil {
+	building := flock.New(filepath.Join(cache, name+".lock"))
+	if err := building.Lock(); err != nil {
 		return "", err
 	}
-	defer unlock()
+	defer func() { _ = building.Unlock() }() // nothing was written
 	// The modification time records the last use.
 	if err := os.Chtimes(binary, time.Time{}, time.Now()); !errors.Is(err, fs.ErrNotExist) {
 		return binary, err

@@ -4,20 +4,19 @@ package volumes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/strandline/strandline/internal/base/private"
-	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/node"
 )
 
 // dirLock is held shared by every writer on a data directory, and exclusively by the one that checks it.
 type dirLock struct {
-	dir   node.DirLock
+	dir   *flock.Flock
 	first bool // no other process had the directory
 }
 
@@ -25,25 +24,28 @@ func lockDir(ctx context.Context, path string) (*dirLock, error) {
 	if err := os.MkdirAll(path, private.DirMode); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
-	dir, err := node.OpenDirLock(path)
-	if err != nil {
-		return nil, fmt.Errorf("open the data directory: %w", err)
-	}
-	l := &dirLock{dir: dir}
-	l.first = !errors.Is(dir.TryExclusive(), syscall.EWOULDBLOCK)
-	// Any other error means that directories cannot be locked here. Then last fails too.
-	for errors.Is(dir.TryShared(), syscall.EWOULDBLOCK) {
-		if err := wakeup.Wait(ctx, 20*time.Millisecond); err != nil {
-			l.release()
-			return nil, err
-		}
+	l := &dirLock{dir: node.DirLock(path)}
+	// An error means that directories cannot be locked here. Then last fails too.
+	alone, err := l.dir.TryLock()
+	l.first = alone || err != nil
+	// This converts the exclusive lock, so that no other process can also be first.
+	if shared, _ := l.dir.TryRLockContext(ctx, 20*time.Millisecond); !shared && ctx.Err() != nil {
+		l.release()
+		return nil, context.Cause(ctx)
 	}
 	return l, nil
 }
 
 // last reports whether no other process has the directory, and then keeps them out until release.
-func (l *dirLock) last() bool { return l.dir.TryExclusive() == nil }
+func (l *dirLock) last() bool {
+	// After a conversion, TryLock would report the exclusive lock as still held.
+	if err := l.dir.Unlock(); err != nil {
+		return false
+	}
+	alone, _ := l.dir.TryLock() // false after an error
+	return alone
+}
 
 func (l *dirLock) release() {
-	_ = l.dir.Release() // nothing was written
+	_ = l.dir.Unlock() // nothing was written
 }
