@@ -3,6 +3,8 @@ package client
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // Waits between attempts double from the first to the longest.
@@ -17,15 +19,20 @@ const (
 )
 
 // backoff is how long to wait next. The zero value begins anew.
-type backoff struct{ step time.Duration }
+type backoff struct{ failures int }
 
 // next is half to all of the step: many clients that lost one server come back apart.
-func (b *backoff) next() time.Duration {
-	b.step = min(max(2*b.step, firstWait), longestWait)
-	return jitter(b.step)
-}
+func (b *backoff) next() time.Duration { return b.nextWithin(longestWait) }
 
-func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
+// nextWithin is next with a lower limit. A limited step does not count as a failure, so that later
+// waits grow from it.
+func (b *backoff) nextWithin(limit time.Duration) time.Duration {
+	step := wakeup.Backoff(b.failures, firstWait, limit)
+	if step < limit {
+		b.failures++
+	}
+	return wakeup.Jitter(step)
+}
 
 // asked is what a server asked for, and a bit, so that not all come at once.
 func asked(d time.Duration) time.Duration {

@@ -171,7 +171,7 @@ func (j *journey) elsewhere() (time.Duration, bool) {
 	j.round()
 	if j.redirected && time.Since(j.began) < failoverTime {
 		// A server responds, and will probably name a new owner in a moment.
-		j.wait.step = min(j.wait.step, failoverWait/2)
+		return j.wait.nextWithin(failoverWait), true
 	}
 	return j.wait.next(), true
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -83,7 +84,7 @@ func (a *assigner) collect() {
 			continue
 		}
 		count := a.failures[r.jobKey].count + 1
-		wait := min(assign.Heartbeat<<min(count, 8), coolDown)
+		wait := wakeup.Backoff(min(count, 8), assign.Heartbeat, coolDown)
 		a.failures[r.jobKey] = failure{err: r.err, count: count, retryAt: time.Now().Add(wait)}
 		if r.kind == jobTake && !errors.Is(r.err, ErrHeld) {
 			a.stableAt = time.Now().Add(coolDown)

@@ -57,13 +57,9 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 
 // pause waits; false if ctx ended first.
 func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		wakeup.Yield(ctx)
-		return true
-	case <-ctx.Done():
+	if wakeup.Wait(ctx, d) != nil {
 		return false
 	}
+	wakeup.Yield(ctx)
+	return true
 }

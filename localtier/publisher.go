@@ -128,7 +128,7 @@ func doubtful(err error) bool {
 // backoff is full jitter over a doubling window, and no less than a store asked for in
 // what failed.
 func backoff(c Config, tries int, failed error) time.Duration {
-	window := min(c.Backoff<<min(tries, 16), c.MaxBackoff)
+	window := wakeup.Backoff(min(tries, 16), c.Backoff, c.MaxBackoff)
 	return max(c.jitter(window), objstore.RetryAfter(failed))
 }
 

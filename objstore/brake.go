@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 const (
@@ -69,7 +71,7 @@ func (b *brake) push(t time.Time) {
 }
 
 // window is b.mu's.
-func (b *brake) window() time.Duration { return min(b.backoff<<b.level, MaxBackoff) }
+func (b *brake) window() time.Duration { return wakeup.Backoff(b.level, b.backoff, MaxBackoff) }
 
 // next is when an attempt may begin, and the window to spread attempts over.
 func (b *brake) next() (until time.Time, window time.Duration) {

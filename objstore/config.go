@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 const (
@@ -77,7 +79,7 @@ func (c Config) withDefaults() Config {
 		c.Jitter = jitter
 	}
 	if c.Sleep == nil {
-		c.Sleep = sleep
+		c.Sleep = wakeup.Wait
 	}
 	return c
 }
@@ -107,15 +109,4 @@ func (c Config) Validate() error {
 		return nil
 	}
 	return &Error{Op: "configure", Key: "store", Kind: ErrInvalid, Err: errors.Join(errs...)}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/stall"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
@@ -113,7 +114,7 @@ func (s *Store) pause(ctx context.Context, n int, asked time.Duration) error {
 	if asked > MaxRetryAfter {
 		return errAsked
 	}
-	window := min(s.cfg.Backoff<<min(n, 10), MaxBackoff)
+	window := wakeup.Backoff(min(n, 10), s.cfg.Backoff, MaxBackoff)
 	d := asked + s.cfg.Jitter(window)
 	if end, ok := ctx.Deadline(); ok && time.Until(end) < d {
 		return context.DeadlineExceeded // the pause would outlast the caller

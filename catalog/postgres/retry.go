@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 const (
@@ -118,24 +118,17 @@ type backoff struct {
 }
 
 func (b *backoff) next(first, most time.Duration) time.Duration {
-	bound := min(first<<min(b.tries, 20), most)
+	bound := wakeup.Backoff(b.tries, first, most)
 	if b.tries++; b.tries == 1 {
 		b.began = time.Now()
 	}
-	wait := bound/2 + rand.N(bound/2+1)
+	wait := wakeup.Jitter(bound)
 	b.spent = time.Since(b.began) + wait
 	return wait
 }
 
 func sleep(ctx context.Context, wait time.Duration) bool {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
+	return wakeup.Wait(ctx, wait) == nil && ctx.Err() == nil
 }
 
 // attempt runs a verb once. An error that has no kind of the catalog's yet says that

@@ -1,9 +1,10 @@
 package objcache
 
 import (
-	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // breaker leaves an instance alone for a while once it failed: longer each time, then
@@ -65,6 +66,5 @@ func (b *breaker) abandoned() {
 
 // jitter is half to all of a doubling time, so that clients do not come back together.
 func jitter(first time.Duration, n int) time.Duration {
-	d := min(first<<min(n, 10), max(first, MaxRest))
-	return d/2 + rand.N(d/2+1)
+	return wakeup.Jitter(wakeup.Backoff(min(n, 10), first, max(first, MaxRest)))
 }

@@ -4,8 +4,8 @@ import (
 	"container/list"
 	"context"
 	"sync"
-	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/objcache/wire"
 )
 
@@ -120,14 +120,10 @@ func (d *Driver) evicting() {
 			}
 			continue
 		}
-		t := time.NewTimer(jitter(d.cfg.Rest, failures))
-		failures++
-		select {
-		case <-t.C:
-		case <-d.ctx.Done():
-			t.Stop()
+		if wakeup.Wait(d.ctx, jitter(d.cfg.Rest, failures)) != nil {
 			return
 		}
+		failures++
 	}
 }
 

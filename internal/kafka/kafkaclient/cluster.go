@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 const retryInterval = 250 * time.Millisecond
@@ -80,11 +82,4 @@ func Temporary(err error) bool {
 }
 
 // Pause returns false if the context ends first.
-func Pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(retryInterval):
-		return true
-	}
-}
+func Pause(ctx context.Context) bool { return wakeup.Wait(ctx, retryInterval) == nil }
