@@ -1,8 +1,9 @@
 package schemas
 
 import (
-	"sync"
 	"time"
+
+	"github.com/maypok86/otter/v2"
 )
 
 // lookupKey names a schema. Unless topic is empty, the schema must belong to it.
@@ -21,40 +22,21 @@ type outcome struct {
 
 func (o outcome) valid() bool { return time.Now().Before(o.expires) }
 
-// cache evicts random entries to keep their total weight within its capacity.
+// cache keeps the total weight of its entries within a capacity. Outcomes carry their own expiry,
+// because the library's would need a goroutine, which a Registry has no Close to stop.
 type cache struct {
-	capacity int
-
-	mu      sync.Mutex
-	entries map[lookupKey]outcome
-	weight  int
+	entries *otter.Cache[lookupKey, outcome]
 }
 
-func (c *cache) get(key lookupKey) (outcome, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	found := c.entries[key]
+func newCache(capacity int) cache {
+	return cache{otter.Must(&otter.Options[lookupKey, outcome]{
+		MaximumWeight: uint64(capacity),
+		Weigher:       func(_ lookupKey, o outcome) uint32 { return uint32(min(o.weight, capacity)) }, // a heavier one would never be kept
+		Executor:      func(evict func()) { evict() },
+	})}
+}
+
+func (c cache) get(key lookupKey) (outcome, bool) {
+	found, _ := c.entries.GetIfPresent(key) // the zero outcome has expired
 	return found, found.valid()
-}
-
-func (c *cache) put(key lookupKey, o outcome) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.entries == nil {
-		c.entries = map[lookupKey]outcome{}
-	}
-	c.remove(key)
-	for old := range c.entries {
-		if c.weight+o.weight <= c.capacity {
-			break
-		}
-		c.remove(old)
-	}
-	c.entries[key] = o
-	c.weight += o.weight
-}
-
-func (c *cache) remove(key lookupKey) {
-	c.weight -= c.entries[key].weight
-	delete(c.entries, key)
 }

@@ -49,8 +49,8 @@ func Open(address string) (*Registry, error) {
 	}
 	return &Registry{
 		client:    c,
-		schemas:   cache{capacity: memlimit.Current().Schemas()},
-		failures:  cache{capacity: cachedFailures},
+		schemas:   newCache(memlimit.Current().Schemas()),
+		failures:  newCache(cachedFailures),
 		rate:      rate.NewLimiter(lookupsPerSecond, 2*lookupsPerSecond),
 		fetching:  make(chan struct{}, maxLookups),
 		compiling: make(chan struct{}, 1),
@@ -111,10 +111,10 @@ func (r *Registry) remember(key lookupKey, s *schema, err error) {
 	failure := outcome{err: err, weight: 1, expires: time.Now().Add(failureTTL)}
 	switch {
 	case err == nil:
-		r.schemas.put(key, outcome{schema: s, weight: s.weight, expires: time.Now().Add(schemaTTL)})
+		r.schemas.entries.Set(key, outcome{schema: s, weight: s.weight, expires: time.Now().Add(schemaTTL)})
 	case errors.Is(err, errUnreachable), errors.Is(err, errSlow), errors.Is(err, errCertificate):
 		r.outage.Store(&failure)
 	default:
-		r.failures.put(key, failure)
+		r.failures.entries.Set(key, failure)
 	}
 }

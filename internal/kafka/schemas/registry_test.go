@@ -127,8 +127,8 @@ func TestKeysThatOnlyLookFramed(t *testing.T) {
 		for id := range cachedFailures + 100 {
 			NewDecoder(r, "").Key(t.Context(), framed(100+id, ""))
 		}
-		if len(r.failures.entries) != cachedFailures || len(r.schemas.entries) != 1 {
-			t.Errorf("cached %d failures and %d schemas", len(r.failures.entries), len(r.schemas.entries))
+		if r.failures.entries.EstimatedSize() != cachedFailures || r.schemas.entries.EstimatedSize() != 1 {
+			t.Errorf("cached %d failures and %d schemas", r.failures.entries.EstimatedSize(), r.schemas.entries.EstimatedSize())
 		}
 	})
 }
