@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -43,7 +42,7 @@ func (pool *producerPool) append(ctx context.Context, s *broker.Session, a broke
 	if gap, ok := errors.AsType[*localtier.SequenceError](err); ok && !gap.Taken() {
 		// A takeover left the producer's earlier appends unpublished, so the log does not have this
 		// one either. The new name lets salvage recognise an attempt that is quarantined with them.
-		*p = pooledProducer{Producer: localtier.Producer{ID: resumed.Name(p.ID, p.Sequence), Sequence: 1}}
+		*p = pooledProducer{Producer: localtier.Producer{ID: segment.ResumedProducer(p.ID, p.Sequence), Sequence: 1}}
 		a.Producer = p.Producer
 		res, err = s.Append(ctx, a)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 // A pooled producer is refused if the shard has lost its earlier appends, and recognised if an
@@ -45,7 +45,7 @@ func TestPooledProducerAfterAGapAndAReshard(t *testing.T) {
 	}
 	db.producers.idle[0][0].Sequence = 9
 	attempt("after a gap", &afterGap)
-	if id, sequence := resumed.Original(afterGap.ID, afterGap.Sequence); id != first.ID || sequence != 9 || len(db.producers.idle[0]) != 0 {
+	if id, sequence := segment.OriginalProducer(afterGap.ID, afterGap.Sequence); id != first.ID || sequence != 9 || len(db.producers.idle[0]) != 0 {
 		t.Errorf("resumed as %+v, with %+v idle", afterGap, db.producers.idle)
 	}
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -86,7 +85,7 @@ func (a *Appender) send(ctx context.Context, rows []segment.Row) (Appended, erro
 		// less of this producer, and refuses the gap. It has none of these rows, so they are
 		// a new producer's. Its name lets salvage recognise an attempt that reached that disk.
 		a.client.reportLoss(a.last)
-		a.producer, a.sequence = resumed.Name(a.producer, a.sequence), 0
+		a.producer, a.sequence = segment.ResumedProducer(a.producer, a.sequence), 0
 		a.advance()
 		got, err = a.attempt(ctx, rows)
 	}

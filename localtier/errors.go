@@ -7,7 +7,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -233,7 +232,7 @@ func (e *SequenceError) Error() string {
 			e.Chain, e.Producer, e.Expect-1, e.Sequence, e.Expect, perShard)
 	}
 	next := "a new producer name"
-	if name := resumed.Name(e.Producer, e.Sequence); name != "" {
+	if name := segment.ResumedProducer(e.Producer, e.Sequence); name != "" {
 		next = fmt.Sprintf("the new producer name %q with sequence 1, which lets salvage recognise an earlier attempt", name)
 	}
 	// Salvage appends under its own producer, so the gap remains after it has restored the rows.

@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/namespace"
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/segment"
 )
@@ -44,7 +43,7 @@ func aliasSequence(producer string, sequence uint64) uint64 {
 
 // origin identifies a quarantined frame that has a producer.
 func (f *leftFrame) origin() stranded.SalvageOrigin {
-	producer, sequence := resumed.Original(f.Producer, f.Sequence)
+	producer, sequence := segment.OriginalProducer(f.Producer, f.Sequence)
 	return stranded.SalvageOrigin{Producer: producer, Sequence: sequence, Sum: newCandidate(f, sequence).sum}
 }
 
@@ -59,7 +58,7 @@ func (q *request) ownOrigin() stranded.SalvageOrigin {
 		rows = q.partition.Stored(rows)
 	}
 	o := stranded.SalvageOrigin{Sum: c.sumOf(&segment.Batch{Stream: q.stream, Rows: rows})}
-	o.Producer, o.Sequence = resumed.Original(q.Producer.ID, q.Producer.Sequence)
+	o.Producer, o.Sequence = segment.OriginalProducer(q.Producer.ID, q.Producer.Sequence)
 	return o
 }
 
@@ -99,13 +98,13 @@ func (a *salvageAliases) followsAlias(p Producer) bool {
 	if a.added.Load() == 0 {
 		return false
 	}
-	_, renamed, _ := a.carried.producer(resumed.Name(p.ID, p.Sequence))
+	_, renamed, _ := a.carried.producer(segment.ResumedProducer(p.ID, p.Sequence))
 	if renamed {
 		return false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	retried, salvaged := a.sequences[aliasSequence(resumed.Original(p.ID, p.Sequence-1))]
+	retried, salvaged := a.sequences[aliasSequence(segment.OriginalProducer(p.ID, p.Sequence-1))]
 	salvagedKafkaBatch := salvaged && partitions.IsKafkaProducer(p.ID)
 	return retried || salvagedKafkaBatch
 }
@@ -200,7 +199,7 @@ func (a *salvageAliases) checkOrigin(q *request) error {
 	last, known, _ := a.carried.producer(namespace.WithoutRequest(o.Producer))
 	request := namespace.RequestOf(o.Producer)
 	_, requestResent, _ := a.carried.producer(request)
-	_, renamed, _ := a.carried.producer(resumed.Name(o.Producer, o.Sequence))
+	_, renamed, _ := a.carried.producer(segment.ResumedProducer(o.Producer, o.Sequence))
 	reachedSequence := known && partitions.NotAfter(o.Producer, o.Sequence, last.Sequence)
 	if renamed || reachedSequence || request != "" && requestResent {
 		return errResent

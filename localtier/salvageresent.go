@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/namespace"
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -144,7 +143,7 @@ func (r *resentFinder) collect(_ context.Context, f *leftFrame) error {
 	if r.pending[f.Stream] == nil {
 		r.pending[f.Stream] = candidates{}
 	}
-	producer, sequence := resumed.Original(f.Producer, f.Sequence)
+	producer, sequence := segment.OriginalProducer(f.Producer, f.Sequence)
 	r.pending[f.Stream][producer] = append(r.pending[f.Stream][producer], newCandidate(f, sequence))
 	return nil
 }
@@ -215,7 +214,7 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		if err != nil || !ok || p.First < first || p.First > ref.Last {
 			return true, err
 		}
-		if p.ID, p.Sequence = resumed.Original(namespace.WithoutRequest(p.ID), p.Sequence); wanted[p.ID] == nil {
+		if p.ID, p.Sequence = segment.OriginalProducer(namespace.WithoutRequest(p.ID), p.Sequence); wanted[p.ID] == nil {
 			return true, nil
 		}
 		b, err := segment.DecodeBatch(f.Payload)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/stall"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 // known says that a driver kept to the closed set.
@@ -75,7 +74,7 @@ func (s *Store) bounded(ctx context.Context) (context.Context, context.CancelFun
 // forAttempt lets the driver abandon attempt n (from 0) on a silent connection. The last attempt
 // gets the whole timeout, so that a slow store still works.
 func (s *Store) forAttempt(ctx context.Context, n int) context.Context {
-	return retrying.With(ctx, n+1 < s.cfg.Attempts)
+	return WithRetryExpected(ctx, n+1 < s.cfg.Attempts)
 }
 
 // retry repeats an idempotent call while again(err) holds, pausing in between.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
-	"github.com/strandline/strandline/internal/catalog/rearm"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -76,7 +75,7 @@ func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) {
  ON CONFLICT (duty, id) DO UPDATE SET version = excluded.version, confirmed_at = 0,
   due = CASE WHEN marker.duty = 'trim-check' THEN marker.due ELSE excluded.due END,
   last_error = CASE WHEN $5::bool THEN '' ELSE marker.last_error END,
-  class = CASE WHEN excluded.class = '' THEN marker.class ELSE excluded.class END`, string(d), column.Nanos(t.now.Add(in)), ids, classes, rearm.ClearsError(d, in))
+  class = CASE WHEN excluded.class = '' THEN marker.class ELSE excluded.class END`, string(d), column.Nanos(t.now.Add(in)), ids, classes, catalog.RearmClearsError(d, in))
 }
 
 // Arm creates a marker, or raises the version of the one that stands.

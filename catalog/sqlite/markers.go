@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
-	"github.com/strandline/strandline/internal/catalog/rearm"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -74,7 +73,7 @@ func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) error 
  ON CONFLICT (duty, id) DO UPDATE SET version = excluded.version, confirmed_at = 0,
   due = CASE WHEN duty = 'trim-check' THEN due ELSE excluded.due END,
   last_error = CASE WHEN ?5 THEN '' ELSE last_error END,
-  class = CASE WHEN excluded.class = '' THEN class ELSE excluded.class END`, string(d), v, column.Nanos(t.now.Add(in)), set, rearm.ClearsError(d, in))
+  class = CASE WHEN excluded.class = '' THEN class ELSE excluded.class END`, string(d), v, column.Nanos(t.now.Add(in)), set, catalog.RearmClearsError(d, in))
 }
 
 // Arm creates a marker, or raises the version of the one that stands.

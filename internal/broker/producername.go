@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,7 +21,7 @@ func storedProducer(namespace, name string) string {
 		return name
 	}
 	// The suffixes stay readable, because salvage finds the original producer by them.
-	first, _, _ := strings.Cut(name, resumed.Separator)
+	first, _, _ := strings.Cut(name, segment.ResumedSeparator)
 	stored := name
 	if len(first) > plainNameBytes {
 		stored = shortName(first) + name[len(first):]

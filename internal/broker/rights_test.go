@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/streams/namespace"
-	"github.com/strandline/strandline/internal/streams/resumed"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -152,8 +151,8 @@ func FuzzStoredProducer(f *testing.F) {
 		if got, _ := namespace.Split(stored); got != a || segment.CheckProducer(stored) != nil || stored == storedProducer(b, name) || storedProducer("", name) != name {
 			t.Fatalf("%q is stored as %q", name, stored)
 		}
-		if next := resumed.Name(name, 7); next != "" && !strings.Contains(name, resumed.Separator) {
-			if original, sequence := resumed.Original(storedProducer(a, next), 1); original != stored || sequence != 7 {
+		if next := segment.ResumedProducer(name, 7); next != "" && !strings.Contains(name, segment.ResumedSeparator) {
+			if original, sequence := segment.OriginalProducer(storedProducer(a, next), 1); original != stored || sequence != 7 {
 				t.Errorf("salvage takes %q for %q, sequence %d", next, original, sequence)
 			}
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 // The pauses of a cleanup request triple, and together outlast rewriteInterval, which also applies to deletes.
@@ -36,7 +35,7 @@ func retryCleanup(ctx context.Context, attempt func(context.Context) error) erro
 	defer cancel()
 	for n, pause := 1, cleanupPause; ; n, pause = n+1, 3*pause {
 		isLast := n == cleanupAttempts
-		err := attempt(retrying.With(ctx, !isLast))
+		err := attempt(objstore.WithRetryExpected(ctx, !isLast))
 		if isLast || !isTransient(err) {
 			return err
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 func TestConformance(t *testing.T) {
@@ -149,7 +148,7 @@ func TestStalledRequestIsAbandoned(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.inject(objstore.OpPut, 1, faultproxy.NewBlackHole(false))
-	_, err := put(retrying.With(t.Context(), true), s.through, once)
+	_, err := put(objstore.WithRetryExpected(t.Context(), true), s.through, once)
 	if !errors.Is(err, objstore.ErrAmbiguous) || !strings.Contains(err.Error(), "stopped responding") {
 		t.Errorf("got %v", err)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 // rewriteInterval is Google's limit for writes to one object name.
@@ -62,7 +61,7 @@ func (l *rewriteLimit) admit(ctx context.Context, c call, opts objstore.PutOptio
 	if wait <= 0 {
 		return nil
 	}
-	if !retrying.Expected(ctx) && wakeup.Sleep(ctx, wait) == nil {
+	if !objstore.RetryExpected(ctx) && wakeup.Sleep(ctx, wait) == nil {
 		return nil
 	}
 	failure := c.fail(objstore.ErrUnavailable, errors.New("not sent, because Google Cloud Storage allows one write per second to a key: try again"))

@@ -8,7 +8,6 @@ import (
 	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 func TestRewriteWaitsASecond(t *testing.T) {
@@ -21,7 +20,7 @@ func TestRewriteWaitsASecond(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		limit.record(objstore.Info{Key: "later"})
 
-		willRetry := retrying.With(t.Context(), true)
+		willRetry := objstore.WithRetryExpected(t.Context(), true)
 		must(t, limit.admit(willRetry, c, once))
 		must(t, limit.admit(willRetry, c, objstore.PutOptions{IfMatch: "6"}))
 		must(t, limit.admit(willRetry, call{key: "other"}, objstore.PutOptions{}))

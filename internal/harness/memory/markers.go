@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/rearm"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -70,7 +69,7 @@ func (t *tx) armAt(d catalog.Duty, a catalog.Armed, in time.Duration, version in
 		if d != catalog.DutyTrimCheck {
 			m.Due = t.now.Add(in)
 		}
-		if rearm.ClearsError(d, in) {
+		if catalog.RearmClearsError(d, in) {
 			m.LastError = ""
 		}
 		if a.Class != "" {

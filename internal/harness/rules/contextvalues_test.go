@@ -28,7 +28,7 @@ var contextValues = map[string]string{
 	"internal/otlp cutKey{}":                       "gRPC passes only a context from its tap to a handler",
 
 	"objstore/gcsstore oauth2.HTTPClient":    "package oauth2 takes its HTTP client in no other way",
-	"objstore/internal/retrying key{}":       "crosses the released objstore.Driver and the S3 SDKs, to tell the transport that a retry follows",
+	"objstore retryExpectedKey{}":            "crosses the released objstore.Driver and the S3 SDKs, to tell the transport that a retry follows",
 	"objstore/internal/s3wire exchangeKey{}": "crosses the S3 SDKs, between a driver and its transport",
 	"objstore/miniostore statusKey{}":        "only observes: it returns an HTTP status that minio-go drops",
 	"objstore/s3store reasonKey{}":           "only observes: it returns an error that the AWS SDK drops",

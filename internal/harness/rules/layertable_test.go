@@ -26,7 +26,7 @@ var layers = map[string]layer{
 			internal/server/telemetry internal/server/tlsfiles internal/recovery/undelete`,
 		imports: "client service state storage base " + storageCore,
 	},
-	"client": {"client", "segment internal/streams/resumed base"},
+	"client": {"client", "segment base"},
 	"service": { // the rules of serving and of running a deployment
 		folders: `internal/broker internal/node internal/export internal/objcache internal/auditor/dryrun internal/recovery
 			internal/server/access internal/server/health internal/server/lag internal/server/memlimit
@@ -64,7 +64,7 @@ var layers = map[string]layer{
 	},
 	"absorb": {"internal/absorb", "segment objstore catalog internal/recovery/witness internal/bucket/objread base"},
 	"catalog": {
-		folders: "catalog internal/catalog/bare internal/catalog/column internal/catalog/rearm internal/catalog/staterules",
+		folders: "catalog internal/catalog/bare internal/catalog/column internal/catalog/staterules",
 		imports: "segment state storage base",
 	},
 	"objstore": {"objstore internal/bucket/doctor", "base"},

@@ -15,7 +15,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 // Real runs the conformance suite and what goes beyond it against each server.
@@ -88,11 +87,11 @@ func mustStore(t testing.TB, d objstore.Driver) *objstore.Store {
 type patientUploads struct{ objstore.Driver }
 
 func (d patientUploads) CreateUpload(ctx context.Context, key string, meta map[string]string) (string, error) {
-	return d.Driver.CreateUpload(retrying.With(ctx, false), key, meta)
+	return d.Driver.CreateUpload(objstore.WithRetryExpected(ctx, false), key, meta)
 }
 
 func (d patientUploads) UploadPart(ctx context.Context, key, id string, number int, body io.ReadSeeker, size int64) (objstore.Part, error) {
-	return d.Driver.UploadPart(retrying.With(ctx, false), key, id, number, body, size)
+	return d.Driver.UploadPart(objstore.WithRetryExpected(ctx, false), key, id, number, body, size)
 }
 
 // race: 16 writers of one key, half of them by one PUT and half by a conditional

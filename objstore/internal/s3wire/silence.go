@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 // The end of an upload leaves the kernel's buffer without visible progress, so it gets extra time.
@@ -34,7 +33,7 @@ var errSilent = errors.New("the store stopped responding, so the connection was 
 func (t *Transport) send(ex *Exchange, req *http.Request) (*http.Response, error) {
 	op := ex.Op
 	worksSilently := op == objstore.OpCopyPart || op == objstore.OpComplete
-	if worksSilently || !retrying.Expected(req.Context()) {
+	if worksSilently || !objstore.RetryExpected(req.Context()) {
 		return t.http.RoundTrip(req.WithContext(onConnection(req.Context(), ex.gotConn)))
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())

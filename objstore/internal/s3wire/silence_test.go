@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 // pace is how long a store takes for each 32 KiB of a request, for the header, and for each byte of a response.
@@ -95,7 +94,7 @@ func TestAbandonedRequests(t *testing.T) {
 				})
 				return client, nil
 			})
-			ctx := retrying.With(t.Context(), !c.lastAttempt)
+			ctx := objstore.WithRetryExpected(t.Context(), !c.lastAttempt)
 			for range pooled {
 				filling.Go(func() { _ = sendAndRead(ctx, transport, c.op, 0) })
 			}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 type countedWrites struct {
@@ -39,7 +38,7 @@ func TestSmallRequestTakesOneWrite(t *testing.T) {
 		conn, err := net.Dial(network, address)
 		return countedWrites{conn, &writes}, err
 	}
-	req, err := http.NewRequestWithContext(retrying.With(t.Context(), true), http.MethodPut, server.URL, bytes.NewReader(make([]byte, 4<<10)))
+	req, err := http.NewRequestWithContext(objstore.WithRetryExpected(t.Context(), true), http.MethodPut, server.URL, bytes.NewReader(make([]byte, 4<<10)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/limittest"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/objstore/internal/retrying"
 )
 
 func TestTimeLimitOfASilentRequest(t *testing.T) {
@@ -34,7 +33,7 @@ func TestTimeLimitOfASilentRequest(t *testing.T) {
 				})
 				return client, nil
 			})
-			ctx := retrying.With(t.Context(), true)
+			ctx := objstore.WithRetryExpected(t.Context(), true)
 			if err := sendAndRead(ctx, transport, objstore.OpPut, 0); err != nil {
 				t.Fatal(err)
 			}
