@@ -58,7 +58,7 @@ type Options struct {
 	// Trace begins a step of an append or a publish, and returns the context of what it is
 	// made of and its end; nil: nothing is traced.
 	Trace func(ctx context.Context, t Traced) (context.Context, func(error))
-	// OnRetry is called when AppendAs recognises a retry and stores nothing. It may be nil, and
+	// OnRetry is called when AppendWith recognises a retry and stores nothing. It may be nil, and
 	// must not block.
 	OnRetry func(producer string, rows int)
 	// Cut is asked at every step; an error stops the shard there as a crash would.

@@ -254,7 +254,7 @@ func TestAutoFailover(t *testing.T) {
 	})
 	withStandby(t, "a replaced owner gives no stale response", AckShared, func(f *fleet, a, b *fleetWriter) {
 		send := func(w *fleetWriter, sequence uint64) error {
-			_, err := w.AppendAs(f.Context(), Producer{ID: "p", Sequence: sequence}, "s", []segment.Row{{}}, AckShared)
+			_, err := w.AppendWith(f.Context(), "s", []segment.Row{{}}, AppendOptions{Producer: Producer{ID: "p", Sequence: sequence}, Ack: AckShared})
 			return err
 		}
 		noError(f.T, send(a, 1))

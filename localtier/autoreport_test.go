@@ -42,7 +42,11 @@ func TestAutoReportsRowsToSalvage(t *testing.T) {
 			list, err := ListQuarantine(f.Context(), a.dir)
 			noError(f.T, err)
 			for _, q := range list {
-				_, err := Salvage(f.Context(), q, 1, func(context.Context, Producer, string, []segment.Row) error { return nil })
+				_, err := SalvageWith(f.Context(), q, SalvageOptions{
+					Catalog: f.cat, Classes: a.classes, Shards: 1,
+					Flush: func(context.Context, segment.Shard) error { return nil },
+					Send:  func(context.Context, string, []segment.Row, AppendOptions) (Result, error) { return Result{}, nil },
+				})
 				noError(f.T, err)
 			}
 			time.Sleep(2 * asideEvery)

@@ -306,7 +306,7 @@ func (d *duel) opAppendAs() {
 	case pick == 4:
 		p.Sequence, want = last.Sequence+2, ErrSequence
 	}
-	got, err := d.wr.AppendAs(d.t.Context(), p, stream, slices.Clone(rows), d.ack())
+	got, err := d.wr.AppendWith(d.t.Context(), stream, slices.Clone(rows), AppendOptions{Producer: p, Ack: d.ack()})
 	if !d.sameErr(err, want) {
 		return
 	}

@@ -85,7 +85,7 @@ func (x *takeoverTier) stallAtUpload() (finish func()) {
 func appendLocally(ctx context.Context, w *Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	_, err := w.AppendAs(ctx, Producer{}, "s", []segment.Row{{Payload: []byte("new")}}, AckLocal)
+	_, err := w.Append(ctx, "s", []segment.Row{{Payload: []byte("new")}}, AckLocal)
 	return err
 }
 

@@ -23,25 +23,6 @@ const producerBytes = segment.MaxProducerName + 2*10
 // errTaken: the producer's sequence is not the next one any more, or not yet.
 var errTaken = errors.New("not the producer's next sequence")
 
-// AppendAs is Append for a producer that may ask again after a lost answer. Its last
-// sequence again, on whatever process has the chain by then, is answered with the first
-// result, under the present term; also while the first is still under way, whose
-// outcome it then waits for; and if that was not to be, the rows are appended now. A
-// retry has the same stream, payloads, transaction IDs and times. Rows that got the writer's
-// time may be retried with that time or with none.
-//
-// *SequenceError: a sequence before the last one, whose result is forgotten, one with
-// a gap before it, or the last one with different rows. A shard remembers the last append of its segment.MaxProducers most
-// recently used producers, and of others within Config.ProducerWindow; a retry is no use. One that it does not know, new or
-// forgotten, may begin anywhere: so may a retry whose producer was forgotten, and its
-// rows are there twice. Producers survive restarts, takeovers and changes of epoch.
-//
-// All rows must fit one frame (else ErrTooLarge), so that a retry after a crash finds
-// all or none. Everything else is as Append says.
-func (w *Writer) AppendAs(ctx context.Context, p Producer, stream string, rows []segment.Row, ack Ack) (Result, error) {
-	return w.AppendWith(ctx, stream, rows, AppendOptions{Producer: p, Ack: ack, ExactTimes: isSalvage(p)})
-}
-
 // appendAs appends unless the sequence was taken: then it answers for who took it.
 // Each round waits for another attempt's outcome, or is the last.
 func (s *shardLog) appendAs(ctx context.Context, q *request) (Result, error) {

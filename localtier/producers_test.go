@@ -16,7 +16,7 @@ import (
 )
 
 func appendAs(ctx context.Context, wr *Writer, id string, seq uint64, stream, payload string, ack Ack) (Result, error) {
-	return wr.AppendAs(ctx, Producer{ID: id, Sequence: seq}, stream, []segment.Row{{Payload: []byte(payload)}}, ack)
+	return wr.AppendWith(ctx, stream, []segment.Row{{Payload: []byte(payload)}}, AppendOptions{Producer: Producer{ID: id, Sequence: seq}, Ack: ack})
 }
 
 // mustAppendAs appends as a producer and remembers the row if it is the first time.
@@ -90,7 +90,7 @@ func TestOtherRowsUnderASequence(t *testing.T) {
 	a := w.open("a")
 	w.mustAppendAs(a, "p", 1, "one", false)
 	two := []segment.Row{{Payload: []byte("two")}, {Payload: []byte("three")}}
-	_, err := a.AppendAs(t.Context(), Producer{"p", 1}, "s", two, AckLocal)
+	_, err := a.AppendWith(t.Context(), "s", two, AppendOptions{Producer: Producer{"p", 1}, Ack: AckLocal})
 	var said *SequenceError
 	if !errors.As(err, &said) || !said.Others || !said.Taken() || said.Expect != 2 {
 		t.Fatalf("two rows under the number of one: %v", err)
@@ -125,7 +125,7 @@ func TestProducerRefusals(t *testing.T) {
 		"reserved":    {Producer{ID: "p"}, "~audit/1", rows, AckLocal, segment.ErrName},
 		"barely over": {Producer{ID: "p"}, mine, []segment.Row{{Payload: make([]byte, segment.MaxFrameBytes-headBytes-3*10)}}, AckLocal, ErrTooLarge},
 	} {
-		if _, err := a.AppendAs(ctx, c.p, c.stream, c.rows, c.ack); !errors.Is(err, c.want) {
+		if _, err := a.AppendWith(ctx, c.stream, c.rows, AppendOptions{Producer: c.p, Ack: c.ack}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
@@ -133,7 +133,7 @@ func TestProducerRefusals(t *testing.T) {
 		t.Errorf("refusals took seqs up to %d", next)
 	}
 	// No producer is a plain append.
-	if res, err := a.AppendAs(ctx, Producer{}, mine, rows, AckLocal); err != nil || res.First != 1 {
+	if res, err := a.Append(ctx, mine, rows, AckLocal); err != nil || res.First != 1 {
 		t.Errorf("%+v, %v", res, err)
 	}
 	if _, producers := a.shards[1].carried.lists(); len(producers) != 0 {

@@ -45,7 +45,7 @@ type Quarantine struct {
 	// Judged: it is known which rows are in the chain. The next start of a writer on
 	// this directory finds it out, once the chain has an owner again.
 	Judged bool
-	// Salvaged: all of its rows were appended again (Salvage).
+	// Salvaged: all of its rows were appended again (SalvageWith).
 	Salvaged bool
 	// Damage is why it could not be looked through; empty if it could.
 	Damage string
@@ -114,10 +114,6 @@ func ListQuarantine(ctx context.Context, dir string) ([]Quarantine, error) {
 
 // ListQuarantineOn is ListQuarantine on another file layer.
 func ListQuarantineOn(ctx context.Context, fsys wal.FS, dir string) ([]Quarantine, error) {
-	return listQuarantine(ctx, fsys, dir)
-}
-
-func listQuarantine(ctx context.Context, fsys wal.FS, dir string) ([]Quarantine, error) {
 	entries, err := aside(fsys, dir)
 	if err != nil {
 		return nil, err

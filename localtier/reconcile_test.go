@@ -117,7 +117,7 @@ func TestProofByTerm(t *testing.T) {
 	if len(left) != 1 || left[0].Judged || left[0].Rows != 5 {
 		t.Errorf("in quarantine: %+v", left)
 	}
-	if _, err := Salvage(t.Context(), left[0], 1, w.salvager(nil)); !errors.Is(err, ErrUnjudged) {
+	if _, err := w.trySalvage(left[0], nil, w.salvager(nil)); !errors.Is(err, ErrUnjudged) {
 		t.Errorf("salvaged unjudged: %v", err)
 	}
 	w.mustClose(w.open("a"))
@@ -150,15 +150,15 @@ func TestSalvageIsIdempotent(t *testing.T) {
 			b := w.open("b")
 			for round := 0; ; round++ {
 				sends := 0
-				_, err := Salvage(t.Context(), q, 2, func(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
+				_, err := w.trySalvage(q, b, func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
 					if sends++; sends > round {
-						return errPower
+						return Result{}, errPower
 					}
-					_, err := b.AppendAs(ctx, p, stream, rows, AckShared)
+					res, err := b.AppendWith(ctx, stream, rows, o)
 					if sends == round && lost && err == nil {
-						return errPower
+						return Result{}, errPower
 					}
-					return err
+					return res, err
 				})
 				if err == nil {
 					break
@@ -299,12 +299,8 @@ func TestSalvageOfACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := w.open("b")
-	send := func(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
-		_, err := b.AppendAs(ctx, p, stream, rows, AckShared)
-		return err
-	}
 	for _, c := range []Quarantine{q, second} {
-		if _, err := Salvage(t.Context(), c, 2, send); err != nil {
+		if _, err := w.trySalvage(c, b, b.AppendWith); err != nil {
 			t.Fatalf("%s: %v", c.Dir, err)
 		}
 	}

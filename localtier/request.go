@@ -17,7 +17,7 @@ const NoTime = math.MinInt64
 // AppendOptions are the options of Writer.AppendWith.
 type AppendOptions struct {
 	Ack Ack
-	// Producer makes the append idempotent, as described at AppendAs.
+	// Producer makes the append idempotent, as described at AppendWith.
 	Producer Producer
 	// Keyed declares that Producer is derived from a digest of the request, so that equal
 	// producers and sequences imply equal rows. The writer stores no digest of its own.
@@ -39,7 +39,23 @@ type AppendOptions struct {
 	ConfirmLater bool
 }
 
-// AppendWith is the general form of Append and AppendAs.
+// AppendWith is the general form of Append.
+//
+// A producer may ask again after a lost answer. Its last
+// sequence again, on whatever process has the chain by then, is answered with the first
+// result, under the present term; also while the first is still under way, whose
+// outcome it then waits for; and if that was not to be, the rows are appended now. A
+// retry has the same stream, payloads, transaction IDs and times. Rows that got the writer's
+// time may be retried with that time or with none.
+//
+// *SequenceError: a sequence before the last one, whose result is forgotten, one with
+// a gap before it, or the last one with different rows. A shard remembers the last append of its segment.MaxProducers most
+// recently used producers, and of others within Config.ProducerWindow; a retry is no use. One that it does not know, new or
+// forgotten, may begin anywhere: so may a retry whose producer was forgotten, and its
+// rows are there twice. Producers survive restarts, takeovers and changes of epoch.
+//
+// All of a producer's rows must fit one frame (else ErrTooLarge), so that a retry after a
+// crash finds all or none.
 func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (res Result, err error) {
 	o.Ack, err = w.checkOptions(&o)
 	if err != nil {

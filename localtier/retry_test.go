@@ -65,7 +65,7 @@ func TestOnlyATrueRetryGetsTheFirstResult(t *testing.T) {
 				next()
 				refused := func(name, stream string, rows []segment.Row) {
 					var seq *SequenceError
-					if _, err := a.AppendAs(ctx, p, stream, rows, AckLocal); !errors.As(err, &seq) || !seq.Others {
+					if _, err := a.AppendWith(ctx, stream, rows, AppendOptions{Producer: p, Ack: AckLocal}); !errors.As(err, &seq) || !seq.Others {
 						t.Errorf("step %d, different %s: %v", step, name, err)
 					}
 				}
@@ -77,7 +77,7 @@ func TestOnlyATrueRetryGetsTheFirstResult(t *testing.T) {
 				refused("stream", "other", originalRows())
 				refused("new stream", "new", originalRows())
 				for _, rows := range [][]segment.Row{originalRows(), stamped} {
-					if res, err := a.AppendAs(ctx, p, "s", rows, AckLocal); err != nil || res.First != first.First {
+					if res, err := a.AppendWith(ctx, "s", rows, AppendOptions{Producer: p, Ack: AckLocal}); err != nil || res.First != first.First {
 						t.Errorf("step %d, retry: %+v, %v", step, res, err)
 					}
 				}
@@ -142,7 +142,7 @@ func TestSalvageFailsIfItsSequenceHasOtherRows(t *testing.T) {
 	a = w.open("a")
 	defer w.mustClose(a)
 	w.mustAppendAs(a, producer, 1, "different", false)
-	if _, err := Salvage(t.Context(), w.quarantined("a")[0], 1, w.salvager(a)); !errors.Is(err, ErrSequence) {
+	if _, err := w.trySalvage(w.quarantined("a")[0], a, w.salvager(a)); !errors.Is(err, ErrSequence) {
 		t.Errorf("salvage returned %v", err)
 	}
 }

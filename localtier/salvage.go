@@ -38,7 +38,7 @@ type salvageProgress struct {
 
 const salvagePrefix = "salvage/"
 
-// isSalvage reports whether Salvage made the producer. Its rows all have their times.
+// isSalvage reports whether SalvageWith made the producer.
 func isSalvage(p Producer) bool {
 	id, ok := strings.CutPrefix(p.ID, salvagePrefix)
 	return ok && uuid.Validate(id) == nil
@@ -47,43 +47,6 @@ func isSalvage(p Producer) bool {
 // follows reports whether p is the append after last. Salvage skips the sequences of deleted rows.
 func (p Producer) follows(last uint64) bool {
 	return p.Sequence == last+1 || p.Sequence > last && isSalvage(p)
-}
-
-// Salvager appends one frame's rows; Writer.AppendAs is one, or a client of it. A
-// *SequenceError has to come through as such: it tells rows that stand already.
-type Salvager func(ctx context.Context, p Producer, stream string, rows []segment.Row) error
-
-// Salvage appends the rows of a quarantined directory again, in their order: new seqs,
-// the same time, transaction and payload. shards is the shard count of the epoch that
-// takes them. It returns how many rows it sent by this call.
-//
-// It may be run again after any error and any crash, also on a copy of the directory, and
-// no row comes in twice: it sends as the producer "salvage/<UUID of the segment>", a frame
-// at a time, each frame with its ordinal among those of the segment that go to the same
-// shard as its sequence; so a shard knows what it has. The directory stays:
-// RemoveQuarantine.
-//
-// BUG: three things are outside of that. A producer that the shard forgot, after 10,000
-// others, or an epoch that ended between a crash and the next run: then the up to 256 frames
-// since the last record may come in twice. And rows that were never acknowledged, and that
-// their own client appended again since, with or without a producer: what is salvaged comes
-// in beside them.
-//
-// Salvage has no catalog, so it also appends rows that were deleted or resent since, and the
-// failover stays in strandline status. It fails at a row of a compacted topic or a Kafka transaction. Use SalvageWith instead.
-//
-// ErrUnjudged: start a writer on the directory first. wal.ErrLocked: another salvage runs.
-func Salvage(ctx context.Context, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
-	return SalvageOn(ctx, wal.OSFS(false), q, shards, send)
-}
-
-// SalvageOn is Salvage on another file layer.
-func SalvageOn(ctx context.Context, fsys wal.FS, q Quarantine, shards uint32, send Salvager) (rows uint64, err error) {
-	sendAs := func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
-		return Result{}, send(ctx, o.Producer, stream, rows)
-	}
-	result, err := salvage(ctx, q, SalvageOptions{FS: fsys, Shards: shards, Send: sendAs})
-	return result.Rows, err
 }
 
 // SalvageOptions are the options of SalvageWith.
@@ -139,9 +102,22 @@ type SalvageResult struct {
 	Undeleted []string
 }
 
-// SalvageWith is Salvage, except that it skips the rows of streams that were deleted, or trimmed
-// past them, after they were written. It also skips an append that the log has with the same
-// producer, sequence and rows. Once it has finished, strandline status no longer reports the failover.
+// SalvageWith appends the rows of a quarantined directory again, in their order, with new seqs
+// and the same time, transaction and payload. It skips the rows of streams that were deleted, or
+// trimmed past them, after they were written, and an append that the log has with the same producer,
+// sequence and rows. Once it has finished, strandline status no longer reports the failover.
+// The directory stays until RemoveQuarantine.
+//
+// It may be run again after any error or crash, also on a copy of the directory, and stores no row
+// twice. It sends one frame at a time as the producer "salvage/<UUID of the segment>". A frame's
+// sequence is its ordinal among those of the segment that go to the same shard.
+//
+// BUG: up to 256 frames may be stored twice if the shard has forgotten the producer, or if the
+// epoch ended between a crash and the next run. So may rows that were never acknowledged, if
+// their client has appended them again without a producer.
+//
+// It returns ErrUnjudged until a writer has started on the directory, and wal.ErrLocked while
+// another salvage runs.
 func SalvageWith(ctx context.Context, q Quarantine, o SalvageOptions) (SalvageResult, error) {
 	if o.Catalog == nil || o.Classes == nil || o.Shards == 0 || (o.Send == nil || o.Flush == nil) && !o.DryRun {
 		return SalvageResult{}, fmt.Errorf("%w: SalvageOptions needs Catalog, Classes, Shards, Send and Flush", ErrInvalid)
@@ -190,7 +166,7 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if job.uncommitted, err = readSkipped(o.FS, filepath.Join(q.Dir, uncommittedFile)); err != nil {
 		return SalvageResult{}, err
 	}
-	if o.Catalog != nil && len(v.Left) > 0 {
+	if len(v.Left) > 0 {
 		if job.filter, err = newSalvageFilter(ctx, o.Catalog, o.Classes, q.Chain, v.Left); err != nil {
 			return SalvageResult{}, err
 		}
@@ -218,7 +194,7 @@ type salvageJob struct {
 	dir    string
 	left   []leftOver
 	erased erasedRows
-	filter *salvageFilter // nil without a catalog
+	filter *salvageFilter // nil if no rows are left
 	finder *resentFinder  // likewise
 
 	frames   uint64 // seen
@@ -380,7 +356,7 @@ func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, e
 		return len(f.Rows), nil
 	}
 	var stream catalog.Stream
-	guarded := j.filter != nil && !j.IncludeDeleted
+	guarded := !j.IncludeDeleted
 	if guarded {
 		if stream, deleted, err = j.filter.check(ctx, f); err != nil || deleted == len(f.Rows) {
 			return deleted, err
@@ -403,7 +379,7 @@ func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, e
 }
 
 func (j *salvageJob) skipIfResent(ctx context.Context, f *leftFrame) (bool, error) {
-	if j.filter != nil && j.filter.recovered.has(f) {
+	if j.filter.recovered.has(f) {
 		j.resent.add(f.Stream, f.First, len(f.Rows))
 		return true, nil
 	}

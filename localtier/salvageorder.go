@@ -95,7 +95,7 @@ func (f *leftFrame) alias() (none Producer) {
 // compactedTarget returns the state of a partition whose rows must stay in order, and reads it on the
 // first call. It returns nil for any other stream.
 func (j *salvageJob) compactedTarget(ctx context.Context, stream string) (*compactedTarget, error) {
-	if t, known := j.targets[stream]; known || j.filter == nil {
+	if t, known := j.targets[stream]; known {
 		return t, nil
 	}
 	from := segment.Token{Epoch: j.filter.fork.Epoch, Term: j.left[0].Term, Seq: j.left[0].Base}

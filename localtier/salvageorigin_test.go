@@ -147,7 +147,7 @@ func TestProducerContinuesAtAnotherOwnerAfterRetryingSalvagedRows(t *testing.T) 
 		b.kill()
 		time.Sleep(fleetLease)
 		c := f.start("c", stealing)
-		if _, err := c.AppendAs(f.Context(), Producer{"p", 4}, "s", []segment.Row{{}}, AckLocal); !errors.Is(err, ErrSequence) {
+		if _, err := c.AppendWith(f.Context(), "s", []segment.Row{{}}, AppendOptions{Producer: Producer{"p", 4}, Ack: AckLocal}); !errors.Is(err, ErrSequence) {
 			f.Errorf("an append after a gap: %v", err)
 		}
 		send(c, 2)

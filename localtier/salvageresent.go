@@ -78,7 +78,7 @@ type resentFinder struct {
 
 // has searches a stream the first time that one of its frames has a producer.
 func (r *resentFinder) has(ctx context.Context, f *leftFrame) (bool, error) {
-	if r == nil || f.Producer == "" {
+	if f.Producer == "" {
 		return false, nil
 	}
 	if r.pending == nil {
@@ -123,7 +123,7 @@ func (r *resentFinder) markEnds() {
 
 // originOf returns a frame's origin for the owner, or false if it has no producer. Call has first.
 func (r *resentFinder) originOf(f *leftFrame) (o stranded.SalvageOrigin, ok bool) {
-	if r == nil || f.Producer == "" {
+	if f.Producer == "" {
 		return o, false
 	}
 	o = f.origin()

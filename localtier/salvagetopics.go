@@ -31,9 +31,6 @@ func (t *salvageTopics) committed(ctx context.Context, f *leftFrame) (bool, erro
 	if n == 0 || topic.PrefixOf(f.Stream) == "" {
 		return true, nil
 	}
-	if t.cat == nil {
-		return false, fmt.Errorf("%w: only the catalog knows whether their transaction committed; use SalvageWith", ErrInvalid)
-	}
 	prefix, err := t.prefix.Load(ctx, t.cat)
 	if err != nil || prefix != topic.PrefixOf(f.Stream) {
 		return true, err

@@ -217,7 +217,7 @@ func TestZombieAtEachStep(t *testing.T) {
 				t.Fatalf("in quarantine: %+v", left)
 			}
 			for _, q := range left {
-				if n, err := Salvage(t.Context(), q, 1, w.salvager(again)); err != nil || n != q.Rows || !q.Judged {
+				if n, err := w.trySalvage(q, again, w.salvager(again)); err != nil || n != q.Rows || !q.Judged {
 					t.Errorf("%d rows of %+v, %v", n, q, err)
 				}
 			}
@@ -281,7 +281,7 @@ func TestRaceAtEachStep(t *testing.T) {
 				w.mustClose(last)
 				a = w.open("a", steal)
 				for _, q := range w.quarantined("a") {
-					if _, err := Salvage(t.Context(), q, 1, w.salvager(a)); err != nil {
+					if _, err := w.trySalvage(q, a, w.salvager(a)); err != nil {
 						t.Error(err)
 					}
 				}
@@ -489,15 +489,15 @@ func (m *takeoverModel) salvage(q Quarantine, to *Writer) {
 	t := m.w.t
 	for round := 0; ; round++ {
 		left := 1 + m.rng.IntN(3)
-		_, err := Salvage(t.Context(), q, 1, func(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
+		_, err := m.w.trySalvage(q, to, func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
 			if left--; left < 0 {
-				return errPower
+				return Result{}, errPower
 			}
-			_, err := to.AppendAs(ctx, p, stream, rows, AckShared)
+			res, err := to.AppendWith(ctx, stream, rows, o)
 			if left == 0 && err == nil && m.rng.IntN(2) == 0 {
-				return errPower // the answer is lost
+				return Result{}, errPower // the answer is lost
 			}
-			return err
+			return res, err
 		})
 		if err == nil {
 			break
@@ -506,7 +506,7 @@ func (m *takeoverModel) salvage(q Quarantine, to *Writer) {
 			t.Fatalf("salvage %s: %v", q.Dir, err)
 		}
 	}
-	if n, err := Salvage(t.Context(), q, 1, m.w.salvager(to)); n != 0 || err != nil {
+	if n, err := m.w.trySalvage(q, to, m.w.salvager(to)); n != 0 || err != nil {
 		t.Errorf("salvaged again: %d rows, %v", n, err)
 	}
 }

@@ -94,7 +94,7 @@ func TestLocalRetryRevealsItsRows(t *testing.T) {
 		defer b.down.Store(false)
 		appendUnacknowledged(t, b.writer, b.streams[0], AppendOptions{Ack: AckShared, Producer: p})
 		wantVisible(t, b.writer, b.streams[0], 1)
-		_, err := b.writer.AppendAs(t.Context(), p, b.streams[0], []segment.Row{{Payload: []byte("waits")}}, AckLocal)
+		_, err := b.writer.AppendWith(t.Context(), b.streams[0], []segment.Row{{Payload: []byte("waits")}}, AppendOptions{Producer: p, Ack: AckLocal})
 		noError(t, err)
 		wantVisible(t, b.writer, b.streams[0], 2)
 	})

@@ -226,24 +226,37 @@ func (w *world) quarantined(dir string) []Quarantine {
 	return out
 }
 
+// salvageSend is the type of SalvageOptions.Send.
+type salvageSend = func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error)
+
 // salvager appends what a salvage sends, and remembers it.
-func (w *world) salvager(wr *Writer) Salvager {
-	return func(ctx context.Context, p Producer, stream string, rows []segment.Row) error {
-		if _, err := wr.AppendAs(ctx, p, stream, rows, AckShared); err != nil {
-			return err
+func (w *world) salvager(wr *Writer) salvageSend {
+	return func(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Result, error) {
+		res, err := wr.AppendWith(ctx, stream, rows, o)
+		if err != nil {
+			return res, err
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, r := range rows {
 			w.acked[stream] = append(w.acked[stream], string(r.Payload))
 		}
-		return nil
+		return res, nil
 	}
+}
+
+// trySalvage returns how many rows it sent. wr owns the shards that get them.
+func (w *world) trySalvage(q Quarantine, wr *Writer, send salvageSend) (uint64, error) {
+	result, err := SalvageWith(w.t.Context(), q, SalvageOptions{
+		Catalog: w.cat, Classes: objstore.Classes{string(w.topo.Class): w.set}, Shards: w.topo.Shards, Send: send,
+		Flush: func(ctx context.Context, _ segment.Shard) error { return wr.Flush(ctx) },
+	})
+	return result.Rows, err
 }
 
 func (w *world) salvage(q Quarantine, wr *Writer) uint64 {
 	w.t.Helper()
-	n, err := Salvage(w.t.Context(), q, wr.opts.Topology.Shards, w.salvager(wr))
+	n, err := w.trySalvage(q, wr, w.salvager(wr))
 	if err != nil {
 		w.t.Fatal(err)
 	}

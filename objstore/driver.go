@@ -98,7 +98,6 @@ type Capabilities struct {
 	EqualParts          bool  // all parts but the last must have one length (R2)
 	ConditionalComplete bool  // Complete honours its condition; without it outputs must fit one Put
 	ListUploads         bool  // ListUploads sees every unfinished upload, under any prefix
-	Append              bool  // declared only, and neither used nor probed: versitygw overwrites the object
 	MaxDeleteSet        int   // keys per Delete call
 }
 

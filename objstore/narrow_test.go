@@ -14,7 +14,7 @@ import (
 // nothing.
 var (
 	friendly = objstore.Capabilities{
-		OrderedList: true, StartAfter: true, RangeCopy: true, ConditionalComplete: true, ListUploads: true, Append: true,
+		OrderedList: true, StartAfter: true, RangeCopy: true, ConditionalComplete: true, ListUploads: true,
 		MaxDeleteSet: 1000,
 	}
 	poor = objstore.Capabilities{DirectoryPrefix: true, EqualParts: true, MinCopy: 7 << 20, MinPart: 6 << 20, MaxDeleteSet: 1}

@@ -109,7 +109,6 @@ func (s *Store) Narrow(found Capabilities) {
 	c.EqualParts = c.EqualParts || found.EqualParts
 	c.ConditionalComplete = c.ConditionalComplete && found.ConditionalComplete
 	c.ListUploads = c.ListUploads && found.ListUploads
-	c.Append = c.Append && found.Append
 	c.MaxDeleteSet = min(c.MaxDeleteSet, found.MaxDeleteSet)
 	s.caps.Store(&c)
 }

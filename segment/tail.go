@@ -6,18 +6,13 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// ReadFooter reads an object's footer through read, which returns the object's
-// last n bytes (all of a shorter one) and its size. Most footers take one read,
-// larger ones a second; there is never a third.
+// ReadFooterSized reads an object's footer through read, which returns the object's
+// last n bytes (all of a shorter one) and its size. The first read is of tailBytes, and a
+// larger footer takes a second; there is never a third.
 //
 // An error of read comes back as it is. Bytes that were read whole and are no
 // footer are ErrCorrupt or ErrShortObject, as of OpenTail. A read that gave other
 // bytes than were asked for, and no error, is ErrTailRead: no verdict on the object.
-func ReadFooter(read func(n int64) (tail []byte, size int64, err error)) (*Footer, error) {
-	return ReadFooterSized(TailBytes, read)
-}
-
-// ReadFooterSized is ReadFooter with the length of the first read chosen by the caller.
 func ReadFooterSized(tailBytes int64, read func(n int64) (tail []byte, size int64, err error)) (*Footer, error) {
 	ask, before := max(tailBytes, TrailerBytes), int64(-1)
 	for {

@@ -29,7 +29,7 @@ func slotOf(t testing.TB, streams int) []byte {
 func TestReadFooter(t *testing.T) {
 	for _, c := range []struct{ streams, reads int }{{2, 1}, {10_000, 2}} {
 		obj, reads := slotOf(t, c.streams), 0
-		f, err := ReadFooter(tailOf(obj, &reads))
+		f, err := ReadFooterSized(TailBytes, tailOf(obj, &reads))
 		if err != nil || len(f.Chunks) != c.streams+1 || reads != c.reads {
 			t.Errorf("%d streams: %d reads (want %d), %v", c.streams, reads, c.reads, err)
 		}
@@ -73,7 +73,7 @@ func TestReadFooterFaults(t *testing.T) {
 		{"a tail cut off", whole(small[:len(small)-1]), ErrCorrupt, true},
 		{"a flipped bit", whole(flipped), ErrCorrupt, true},
 	} {
-		f, err := ReadFooter(c.read)
+		f, err := ReadFooterSized(TailBytes, c.read)
 		if f != nil || !errors.Is(err, c.want) || IsStructural(err) != c.verdict {
 			t.Errorf("%s: %v, %v; want %v, a verdict: %t", c.what, f, err, c.want, c.verdict)
 		}

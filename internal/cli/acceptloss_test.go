@@ -273,7 +273,7 @@ func TestAcceptLossSound(t *testing.T) {
 	if len(keys) != 1 {
 		t.Fatalf("stream objects: %v", keys)
 	}
-	f, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+	f, err := segment.ReadFooterSized(segment.TailBytes, func(n int64) ([]byte, int64, error) {
 		tail, info, err := bucket.ReadSuffix(t.Context(), keys[0], n)
 		return tail, info.Size, err
 	})

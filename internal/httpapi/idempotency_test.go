@@ -143,7 +143,7 @@ func TestIdempotencyWindow(t *testing.T) {
 		rows := []segment.Row{{Payload: []byte(key), Time: noTime}}
 		p := broker.ProducerOfKey("a", key, rows)
 		rows[0].Time = 1
-		res, err := s.writer.AppendAs(t.Context(), p, "a", rows, localtier.AckLocal)
+		res, err := s.writer.AppendWith(t.Context(), "a", rows, localtier.AppendOptions{Producer: p, Ack: localtier.AckLocal})
 		s.must(err)
 		return res
 	}

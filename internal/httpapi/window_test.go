@@ -26,12 +26,12 @@ func newSmallWindowPair(t *testing.T, entries int) (a, b *peer) {
 	for shard, p := range []*peer{a, b} {
 		stream, _ := nameOnShard("filler", segment.Shard(shard))
 		for n := range 3 {
-			_, err := p.writer.AppendAs(t.Context(), localtier.Producer{ID: fmt.Sprint(n), Sequence: 1}, stream, oneRow(), localtier.AckShared)
+			_, err := p.writer.AppendWith(t.Context(), stream, oneRow(), localtier.AppendOptions{Producer: localtier.Producer{ID: fmt.Sprint(n), Sequence: 1}, Ack: localtier.AckShared})
 			s.must(err)
 		}
 		// The writer reads the format level before it saves its first checkpoint.
 		for chain := (segment.Chain{Epoch: 1, Shard: segment.Shard(shard)}); ; time.Sleep(sitePoll) {
-			_, err := p.writer.AppendAs(t.Context(), localtier.Producer{ID: "2", Sequence: 1}, stream, oneRow(), localtier.AckShared)
+			_, err := p.writer.AppendWith(t.Context(), stream, oneRow(), localtier.AppendOptions{Producer: localtier.Producer{ID: "2", Sequence: 1}, Ack: localtier.AckShared})
 			s.must(err)
 			at, _, err := producerwindow.ReadPosition(t.Context(), s.stores[0], chain)
 			if s.must(err); at.Next != 0 {

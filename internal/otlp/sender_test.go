@@ -73,7 +73,7 @@ func onWriter(w *localtier.Writer) func(context.Context, Batch) error {
 		if b.Identity != "" {
 			p = localtier.Producer{ID: b.Identity, Sequence: 1}
 		}
-		_, err := w.AppendAs(ctx, p, b.Stream, b.Rows, localtier.AckLocal)
+		_, err := w.AppendWith(ctx, b.Stream, b.Rows, localtier.AppendOptions{Producer: p, Ack: localtier.AckLocal})
 		return err
 	}
 }

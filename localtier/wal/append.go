@@ -107,14 +107,7 @@ func (t Ticket) Err() error { return t.run.err }
 // kept of b. What does not fit a frame is segment.ErrTooLarge; a full queue is
 // ErrBackpressure; both leave the log as it was.
 func (l *Log) AppendBatch(ctx context.Context, b *segment.Batch) (Ticket, error) {
-	return l.AppendDigested(ctx, b, nil)
-}
-
-// AppendDigested is AppendBatch that also records the digest of a producer's batch, if d
-// is not nil, and sets d.First. The digest frame comes first, in the same segment and
-// write, so a batch that survives a crash has its digest.
-func (l *Log) AppendDigested(ctx context.Context, b *segment.Batch, d *segment.RowsDigest) (Ticket, error) {
-	return l.AppendWith(ctx, b, AppendOptions{Digest: d})
+	return l.AppendWith(ctx, b, AppendOptions{})
 }
 
 func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest, packed *segment.Packed) (Ticket, error) {

@@ -18,8 +18,10 @@ type deferral struct {
 
 // AppendOptions are those of AppendWith.
 type AppendOptions struct {
-	Digest *segment.RowsDigest // as for AppendDigested
-	Packed *segment.Packed     // as for segment.AppendPacked
+	// Digest, if set, is recorded for a producer's batch, and gets its First. The digest frame comes
+	// first, in the same segment and write, so a batch that survives a crash has its digest.
+	Digest *segment.RowsDigest
+	Packed *segment.Packed // as for segment.AppendPacked
 	// Delay is for a caller that expects more frames or a Seal. The write may wait that long, so that
 	// they share an fsync. Any other append, a Sync or a Seal ends the delay.
 	Delay time.Duration

@@ -56,6 +56,5 @@ func (d *Driver) checkDirectory(op objstore.Op, prefix string) error {
 // expressCapabilities takes away what directory buckets cannot do.
 func expressCapabilities(c objstore.Capabilities) objstore.Capabilities {
 	c.OrderedList, c.StartAfter, c.DirectoryPrefix = false, false, true
-	c.Append = true // by offset; declared only
 	return c
 }

@@ -105,7 +105,7 @@ func TestExpress(t *testing.T) {
 func TestExpressCapabilities(t *testing.T) {
 	d := openExpress(t, newExpress(s3express.Options{}), "tier")
 	c := d.Capabilities()
-	if c.OrderedList || c.StartAfter || !c.DirectoryPrefix || !c.Append || !c.RangeCopy || !c.ConditionalComplete || !c.ListUploads {
+	if c.OrderedList || c.StartAfter || !c.DirectoryPrefix || !c.RangeCopy || !c.ConditionalComplete || !c.ListUploads {
 		t.Errorf("%+v", c)
 	}
 	for name, change := range map[string]func(*Config){

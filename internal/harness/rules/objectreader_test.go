@@ -11,7 +11,7 @@ import (
 
 var (
 	// footerDecoders are the functions of segment that turn bytes into a footer.
-	footerDecoders = []string{"ReadFooter", "ReadFooterSized", "OpenTail", "DecodeFooter", "ParseTrailer"}
+	footerDecoders = []string{"ReadFooterSized", "OpenTail", "DecodeFooter", "ParseTrailer"}
 	// rangedReads are the methods of a store that read footers and chunks. Records are read whole.
 	rangedReads = []string{"ReadSuffix", "ReadRange", "ReadInto"}
 	// copyReaders are the exported functions that read one bucket's copy.
@@ -168,8 +168,8 @@ func TestObjectReaderRuleCatchesViolations(t *testing.T) {
 		func inner(s *objstore.Store) error { return s.ReadInto(ctx, key, 0, body) }
 	`
 	for body, want := range map[string]int{
-		`segment.ReadFooter(read)`: 1,
-		`decode := seg.OpenTail`:   1,
+		`segment.ReadFooterSized(segment.TailBytes, read)`: 1,
+		`decode := seg.OpenTail`:                           1,
 		`for _, s := range set { if _, _, err := s.ReadRange(ctx, key, 0, 1); err == nil { break } }`:           1,
 		`for i := 0; i < n; i++ { if t, err := objread.Footer(ctx, set[i], o); err == nil { return t } }`:       1,
 		`for _, s := range set { b := absorb.Bucket{Set: objstore.Set{s}}; return absorb.Read(ctx, b, c, id) }`: 1,

@@ -156,7 +156,7 @@ func (c *client) send(ctx context.Context, as localtier.Producer, stream string,
 		return c.sendAndConfirm(ctx, as, stream, rows, ack)
 	}
 	if !c.many {
-		return c.w.AppendAs(ctx, as, stream, rows, ack)
+		return c.w.AppendWith(ctx, stream, rows, localtier.AppendOptions{Producer: as, Ack: ack})
 	}
 	appends := []localtier.StreamAppend{{Stream: stream, Rows: rows, Options: localtier.AppendOptions{Ack: ack, Producer: as}}}
 	c.w.AppendMany(ctx, appends)

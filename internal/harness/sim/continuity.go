@@ -73,7 +73,7 @@ func (s *Sim) retryLastAppends(ctx context.Context, w *localtier.Writer) {
 		for i, r := range last.rows {
 			rows[i].Payload = []byte(r.payload)
 		}
-		got, err := w.AppendAs(ctx, last.producer, first.stream, rows, localtier.AckLocal)
+		got, err := w.AppendWith(ctx, first.stream, rows, localtier.AppendOptions{Producer: last.producer, Ack: localtier.AckLocal})
 		if err != nil || got.Epoch != first.chain.Epoch || got.First != first.seq {
 			s.check.violated(ruleRetry, "producer %s appended at %s seq %d, but its retry returned %+v, %v", id, first.chain, first.seq, got, err)
 			return

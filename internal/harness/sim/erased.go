@@ -32,7 +32,7 @@ func (k *checker) erased() {
 	}
 	for _, key := range k.sim.mem.Keys() {
 		body, _, _ := k.sim.mem.body(key)
-		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		footer, err := segment.ReadFooterSized(segment.TailBytes, func(n int64) ([]byte, int64, error) {
 			size := int64(len(body))
 			return body[max(0, size-n):], size, nil
 		})

@@ -138,7 +138,7 @@ func (s *script) appendTo(p *process, stream string, ack localtier.Ack) error {
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, time.Hour)
 	defer cancel()
-	res, err := p.writer.Load().AppendAs(ctx, localtier.Producer{}, stream, rows, ack)
+	res, err := p.writer.Load().Append(ctx, stream, rows, ack)
 	if err == nil {
 		s.check.acknowledged(p, recs, res, ack)
 	}

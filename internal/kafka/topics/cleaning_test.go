@@ -106,7 +106,7 @@ func (x *cleanSite) wantPairs(want string) {
 func (x *cleanSite) holding(text string) (keys []string) {
 	for key, body := range x.Bucket.Dump() {
 		found := bytes.Contains(body, []byte(text))
-		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) { return body[max(len(body)-int(n), 0):], int64(len(body)), nil })
+		footer, err := segment.ReadFooterSized(segment.TailBytes, func(n int64) ([]byte, int64, error) { return body[max(len(body)-int(n), 0):], int64(len(body)), nil })
 		for i := 0; err == nil && i < len(footer.Chunks); i++ {
 			c := &footer.Chunks[i]
 			found = found || bytes.Contains(sitetest.Must(segment.DecodeChunk(c, body[c.Offset:c.End()]))(x.T), []byte(text))

@@ -65,9 +65,7 @@ func TestSalvageReplacesNoNewerValueDuringADeletion(t *testing.T) {
 		if err != nil || result.Rows > 0 || result.Outdated[orders0Stream] != 1 {
 			t.Errorf("salvage returned %+v, %v", result, err)
 		}
-		x.Want(sitetest.ErrOf(localtier.Salvage(ctx, q, 1, func(ctx context.Context, p localtier.Producer, stream string, rows []segment.Row) error {
-			return sitetest.ErrOf(w.Log.AppendWith(ctx, stream, rows, localtier.AppendOptions{Producer: p}))
-		})), localtier.ErrInvalid)
+		wantUnorderedSalvageRefused(t, w.Log)
 	})
 }
 

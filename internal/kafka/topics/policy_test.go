@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -174,9 +175,7 @@ func TestSalvageReplacesNoNewerValue(t *testing.T) {
 				if c.before != nil {
 					c.before(w)
 				}
-				x.Want(sitetest.ErrOf(localtier.Salvage(ctx, q, 1, func(ctx context.Context, p localtier.Producer, stream string, rows []segment.Row) error {
-					return sitetest.ErrOf(w.Log.AppendWith(ctx, stream, rows, localtier.AppendOptions{Producer: p}))
-				})), localtier.ErrInvalid)
+				wantUnorderedSalvageRefused(t, w.Log)
 				sent := 0
 				o := localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, IncludeDeleted: c.before != nil}
 				o.Flush = func(ctx context.Context, _ segment.Shard) error { return w.Log.Flush(ctx) }
@@ -226,4 +225,14 @@ func (x *topicSite) strandPairsOf(w *topicWriter, pairs ...string) (*topicWriter
 	x.Must(setConfig(x.T, w.Session, topic.DeleteRetentionConfig, "0"))
 	time.Sleep(time.Minute)
 	return w, sitetest.Must(localtier.ListQuarantine(x.T.Context(), filepath.Join(w.Dir, node.WriterDir)))(x.T)[0]
+}
+
+// wantUnorderedSalvageRefused sends a salvaged row without the condition that keeps it in order.
+func wantUnorderedSalvageRefused(t *testing.T, log *localtier.Writer) {
+	t.Helper()
+	producer := localtier.Producer{ID: "salvage/" + uuid.NewString(), Sequence: 1}
+	_, err := log.AppendWith(t.Context(), orders0Stream, []segment.Row{{}}, localtier.AppendOptions{Producer: producer})
+	if !errors.Is(err, localtier.ErrInvalid) || !strings.Contains(err.Error(), "SalvageWith") {
+		t.Errorf("got %v, want a refusal that names SalvageWith", err)
+	}
 }

@@ -21,7 +21,7 @@ func (s *site) appendAt(p localtier.Producer, ack localtier.Ack, times ...int64)
 		rows = append(rows, segment.Row{Time: at, Payload: []byte("row")})
 	}
 	if len(rows) > 0 {
-		must(s.open().AppendAs(s.ctx, p, "s", rows, ack))
+		must(s.open().AppendWith(s.ctx, "s", rows, localtier.AppendOptions{Producer: p, Ack: ack}))
 	}
 }
 

@@ -38,7 +38,7 @@ func (d *deployment) chunkRanges(ctx context.Context) (ranges []chunkRange, _ er
 		return nil, err
 	}
 	for _, o := range objects {
-		footer, err := segment.ReadFooter(func(n int64) ([]byte, int64, error) {
+		footer, err := segment.ReadFooterSized(segment.TailBytes, func(n int64) ([]byte, int64, error) {
 			tail := make([]byte, min(n, o.Size))
 			return tail, o.Size, readSpan(ctx, d.bare, span{o.Key, o.Size - int64(len(tail)), o.Size - 1}, tail)
 		})
