@@ -12,8 +12,8 @@ import (
 	"github.com/strandline/strandline/objstore"
 )
 
-// UnknownSize is the size of every object in a listing of Uploaded.
-const UnknownSize = -1
+// unknownSize is the size of every object in a listing of Uploaded.
+const unknownSize = -1
 
 // Uploaded reads a directory of this package that a tool such as rclone has copied to a bucket, one
 // object per file. Only a file's footer has its object's size and ETag, so a listing has neither.
@@ -107,7 +107,7 @@ func (u uploaded) List(ctx context.Context, prefix, _, token string, limit int) 
 	page := objstore.Page{Next: files.Next}
 	for _, file := range files.Objects {
 		if key, ok := keyOfUploaded(file.Key); ok && strings.HasPrefix(key, prefix) {
-			page.Objects = append(page.Objects, objstore.Info{Key: key, Size: UnknownSize, Modified: file.Modified})
+			page.Objects = append(page.Objects, objstore.Info{Key: key, Size: unknownSize, Modified: file.Modified})
 		}
 	}
 	return page, nil

@@ -19,8 +19,8 @@ const (
 	fullCheckEvery = 1000
 )
 
-// IncidentKinds lists the events that record a takeover, a loss, or what can explain one.
-func IncidentKinds() []string {
+// incidentKinds lists the events that record a takeover, a loss, or what can explain one.
+func incidentKinds() []string {
 	return []string{
 		"takeover", "fenced", "stranded", "quarantine", "dismissed", "delete-incomplete",
 		catalog.AuditLoss, "accept-loss", "lost", "lost-commits", "rolled-back", "rebuild",
@@ -44,7 +44,7 @@ func SettingKinds() []string {
 }
 
 // KeptKinds lists the events that routine ones never displace.
-func KeptKinds() []string { return slices.Concat(IncidentKinds(), RequestKinds(), SettingKinds()) }
+func KeptKinds() []string { return slices.Concat(incidentKinds(), RequestKinds(), SettingKinds()) }
 
 // MaxEvents is the most events that a catalog holds.
 func MaxEvents() int { return catalog.AuditKept + len(KeptKinds())*IncidentsKept + fullCheckEvery }

@@ -23,7 +23,7 @@ func (s *EventSet) AddEntry(events []Event) {
 	for _, e := range events {
 		key, name := e, erasableName(e)
 		if name != "" {
-			key = eventOf(ReplaceStream(e.row(), forgottenName))
+			key = eventOf(replaceStream(e.row(), forgottenName))
 			key.Subject = forgottenName
 		}
 		i, known := s.copyOf(name, s.alike[key], taken)
@@ -65,5 +65,5 @@ func erasableName(e Event) string {
 	if e.Kind == "retention-rule" {
 		return e.Subject
 	}
-	return StreamOf(e.row())
+	return streamOf(e.row())
 }

@@ -50,10 +50,10 @@ func FuzzStreamOfALoss(f *testing.F) {
 	f.Add("a: 1 row, marked lost\n")
 	f.Fuzz(func(t *testing.T, name string) {
 		row := catalog.AuditRow{Kind: catalog.AuditLoss, Detail: catalog.DescribeLoss([]catalog.Ref{{Stream: name}})}
-		if got := StreamOf(row); got != name {
+		if got := streamOf(row); got != name {
 			t.Fatalf("found %q in %q", got, row.Detail)
 		}
-		if erased := ReplaceStream(row, PurgedName); StreamOf(erased) != PurgedName {
+		if erased := replaceStream(row, PurgedName); streamOf(erased) != PurgedName {
 			t.Errorf("erased to %q", erased.Detail)
 		}
 	})

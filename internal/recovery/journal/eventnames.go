@@ -24,8 +24,8 @@ const (
 // lossDetail matches catalog.DescribeLoss.
 var lossDetail = regexp.MustCompile(`(?s)^stream (.*): [^:]*, marked lost$`)
 
-// StreamOf returns the stream, or the deleted prefix, that a journaled event names, or "".
-func StreamOf(r catalog.AuditRow) string {
+// streamOf returns the stream, or the deleted prefix, that a journaled event names, or "".
+func streamOf(r catalog.AuditRow) string {
 	switch r.Kind {
 	case "delete", "delete-prefix", "trim", acceptLossKind:
 		return r.Subject
@@ -55,19 +55,19 @@ func EraseName(r catalog.AuditRow, purged func(name string) bool) catalog.AuditR
 		r.Subject = PurgedName
 		return r
 	}
-	if purged(StreamOf(r)) {
-		return ReplaceStream(r, PurgedName)
+	if purged(streamOf(r)) {
+		return replaceStream(r, PurgedName)
 	}
 	return r
 }
 
-// ReplaceStream returns an event with a placeholder for the name that StreamOf has found.
-func ReplaceStream(r catalog.AuditRow, placeholder string) catalog.AuditRow {
+// replaceStream returns an event with a placeholder for the name that streamOf has found.
+func replaceStream(r catalog.AuditRow, placeholder string) catalog.AuditRow {
 	if r.Kind != catalog.AuditLoss {
 		r.Subject = placeholder
 		return r
 	}
-	name := StreamOf(r)
+	name := streamOf(r)
 	r.Subject = strings.Replace(r.Subject, segment.StreamPrefix(name), segment.ObjPrefix+placeholder+"/", 1)
 	r.Detail = "stream " + placeholder + strings.TrimPrefix(r.Detail, "stream "+name)
 	return r
@@ -80,7 +80,7 @@ func isPlaceholder(name string) bool { return name == PurgedName || name == forg
 func eraseForgotten(ctx context.Context, cat catalog.Catalog, events []Event, exists map[string]bool) ([]Event, error) {
 	missing := missingNames{}
 	for _, e := range events {
-		if name := StreamOf(e.row()); name != "" && !isPlaceholder(name) && !exists[name] {
+		if name := streamOf(e.row()); name != "" && !isPlaceholder(name) && !exists[name] {
 			missing[name] = missing[name] || e.Kind == "delete-prefix"
 		}
 	}
@@ -94,8 +94,8 @@ func eraseForgotten(ctx context.Context, cat catalog.Catalog, events []Event, ex
 	}
 	events = slices.Clone(events)
 	for i, e := range events {
-		if _, erased := missing[StreamOf(e.row())]; erased {
-			events[i] = eventOf(ReplaceStream(e.row(), forgottenName))
+		if _, erased := missing[streamOf(e.row())]; erased {
+			events[i] = eventOf(replaceStream(e.row(), forgottenName))
 		}
 	}
 	return events, nil

@@ -11,11 +11,11 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// FindingKeys starts the keys of the state records that hold a Finding each.
-const FindingKeys = statetable.Rebuild + "findings/"
+// findingKeys starts the keys of the state records that hold a Finding each.
+const findingKeys = statetable.Rebuild + "findings/"
 
 // FindingKey is the state record of a chain's Finding.
-func FindingKey(chain segment.Chain) string { return FindingKeys + chain.String() }
+func FindingKey(chain segment.Chain) string { return findingKeys + chain.String() }
 
 // Finding is the loss that a rebuild found in one chain, or could not rule out. It belongs to no
 // stream, so no delete ends it. Only an operator does, or a rebuild that finds the rows.
@@ -86,7 +86,7 @@ func (f *Finding) String() string {
 
 // Unaccepted returns the findings that no operator has accepted, in the order of their chains.
 func Unaccepted(ctx context.Context, state catalog.StateStore) (found []Finding, _ error) {
-	records, err := catalog.AllState(ctx, state, FindingKeys)
+	records, err := catalog.AllState(ctx, state, findingKeys)
 	if errors.Is(err, catalog.ErrNoState) {
 		return nil, nil // a rebuild creates the table
 	}

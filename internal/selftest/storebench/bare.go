@@ -15,7 +15,7 @@ type openBare func(ctx context.Context, url string, defaults bool) (Contender, e
 
 func bareClients() map[string]openBare {
 	return map[string]openBare{
-		"gs":     fromURL(gcsstore.ParseURL, GCS),
+		"gs":     fromURL(gcsstore.ParseURL, gcsContender),
 		"azblob": azure,
 		"minio":  fromURL(miniostore.ParseURL, Minio),
 		"s3":     fromURL(s3store.ParseURL, S3),

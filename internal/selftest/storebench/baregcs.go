@@ -35,8 +35,8 @@ type bareGCS struct {
 	requests  atomic.Int64
 }
 
-// GCS is the contender for a gs:// store.
-func GCS(ctx context.Context, cfg gcsstore.Config, defaults bool) (Contender, error) {
+// gcsContender is the contender for a gs:// store.
+func gcsContender(ctx context.Context, cfg gcsstore.Config, defaults bool) (Contender, error) {
 	roots, err := textfile.StoreRoots(cfg.CAFile)
 	if err != nil {
 		return Contender{}, err

@@ -20,8 +20,8 @@ import (
 // levelTicks is the interval at which a busy shard checks whether the format level was raised.
 const levelTicks = 10
 
-// ErrRestoring means that the shard cannot tell yet whether it knows a producer.
-var ErrRestoring = errors.New("its earlier producers are still being read from the bucket")
+// errRestoring means that the shard cannot tell yet whether it knows a producer.
+var errRestoring = errors.New("its earlier producers are still being read from the bucket")
 
 // Window is a shard's producer window, with the state of its restore and its checkpoints.
 // Call LoadAncestors, Begin and Run in that order. After Begin, the other methods are safe for concurrent use.
@@ -51,11 +51,11 @@ func NewWindow(env *shardenv.Env, shard Shard, recent Recent, o Options) *Window
 	return &Window{Env: env, shard: shard, recent: recent, opts: o, budget: budget, evicted: producerwindow.New(budget)}
 }
 
-// Ready fails with ErrRestoring unless the shard can tell now whether a producer's request is a retry.
+// Ready fails with errRestoring unless the shard can tell now whether a producer's request is a retry.
 func (w *Window) Ready(id string) error {
 	w.evicted.Heard()
 	if w.restoring.Load() && !w.recent.Has(id) {
-		return ErrRestoring
+		return errRestoring
 	}
 	return nil
 }

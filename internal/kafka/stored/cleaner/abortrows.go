@@ -95,7 +95,7 @@ func (r *abortRound) rewriteBatch(ctx context.Context, s *shardPass) error {
 	report, err := r.host.Rewrite(ctx, cleaned.Batch{
 		Holder: catalog.Holder{Duty: Duty, ID: s.id, Owner: r.ID},
 		Decide: func(ctx context.Context, scan cleaned.Scanner) ([]cleaned.Rewrite, error) {
-			return FindAborted(ctx, scan, planned, r.numbers)
+			return findAborted(ctx, scan, planned, r.numbers)
 		},
 		Allow: func(context.Context) error { return r.Monitor.Stale() },
 	})

@@ -53,9 +53,9 @@ func (p *Partition) catchUp() {
 	}
 }
 
-// FindAborted reads the planned rows of partitions of any topic, and returns rewrites of the refs that
+// findAborted reads the planned rows of partitions of any topic, and returns rewrites of the refs that
 // have rows of some transactions. A partition that cannot be read gets its Err set.
-func FindAborted(ctx context.Context, scan cleaned.Scanner, partitions []*Partition, aborted map[txn.Number]bool) (rewrites []cleaned.Rewrite, _ error) {
+func findAborted(ctx context.Context, scan cleaned.Scanner, partitions []*Partition, aborted map[txn.Number]bool) (rewrites []cleaned.Rewrite, _ error) {
 	dead := func(_ segment.Epoch, row *segment.Row) bool { return aborted[transactionOf(row)] }
 	scans := make([]*cleaned.Scan, len(partitions))
 	for i, p := range partitions {
