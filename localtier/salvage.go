@@ -438,8 +438,6 @@ func (j *salvageJob) send(ctx context.Context, f *leftFrame, rows []segment.Row,
 	case errors.As(err, &seq) && seq.Taken() && p.Sequence+1 != seq.Expect:
 		// A run before this one got it in, and was cut before it could say so. The producer's
 		// last sequence is refused only if its rows differ, which is an error.
-	case seq != nil && p.Sequence > seq.Expect:
-		return fmt.Errorf("the stream's owner cannot continue after skipped rows; upgrade it, then run salvage again: %w", err)
 	case err != nil:
 		return err
 	case res.Repeated:
