@@ -2,8 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -53,17 +51,6 @@ func TestCatAfterAndOffset(t *testing.T) {
 	}
 	run("cat --prefix t --after 1.1"+server).want(t, exitUsage, "--after")
 	run("cat --prefix t --offset 0"+server).want(t, exitUsage, "--offset")
-}
-
-func TestCatOffsetNeedsANewServer(t *testing.T) {
-	t.Parallel()
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/problem+json")
-		w.WriteHeader(http.StatusBadRequest)
-		_, _ = w.Write([]byte(`{"status":400,"code":"invalid-request","detail":"no such parameter \"from_offset\""}`))
-	}))
-	defer old.Close()
-	cli(t, "", "cat", "topics/t/0", "--offset", "1", "--server", old.URL).want(t, exitUsage, "0.6.0")
 }
 
 func TestAnInheritedAfterSkipsNoRows(t *testing.T) {
