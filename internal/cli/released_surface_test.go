@@ -56,6 +56,20 @@ func removedNames(t *testing.T) []string {
 	return strings.Split(string(text), "\n")
 }
 
+// withoutRemoved drops the names that were removed on purpose from a released line. An entry
+// "NAME beside OTHER" applies only to lines that also have OTHER.
+func withoutRemoved(line string, removed []string) string {
+	names := strings.Fields(line)
+	for _, entry := range removed {
+		name, other, limited := strings.Cut(entry, " beside ")
+		if limited && !slices.Contains(names, other) {
+			continue
+		}
+		names = slices.DeleteFunc(names, func(n string) bool { return n == name })
+	}
+	return strings.Join(names, " ")
+}
+
 // surface lists the names that users' programs depend on, as lines of "subject: name name".
 type surface []string
 
@@ -116,8 +130,7 @@ func TestReleasedSurface(t *testing.T) {
 		if slices.Contains(removed, strings.TrimSpace(line)) {
 			continue
 		}
-		kept := slices.DeleteFunc(strings.Fields(line), func(name string) bool { return slices.Contains(removed, name) })
-		if gone := s.lacks(strings.Join(kept, " ")); gone != "" {
+		if gone := s.lacks(withoutRemoved(line, removed)); gone != "" {
 			t.Errorf("removed or changed since the newest release: %s\nreleased: %s", gone, line)
 		}
 	}
@@ -130,6 +143,15 @@ func TestSurfaceReportsRemovals(t *testing.T) {
 	} {
 		if got := s.lacks(released); got != want {
 			t.Errorf("lacks(%q) = %q, want %q", released, got, want)
+		}
+	}
+}
+
+func TestRemovedNamesCanBeLimited(t *testing.T) {
+	removed := []string{"a", "b beside c"}
+	for line, want := range map[string]string{"json: a b": "json: b", "json: a b c": "json: c"} {
+		if got := withoutRemoved(line, removed); got != want {
+			t.Errorf("withoutRemoved(%q) = %q, want %q", line, got, want)
 		}
 	}
 }
