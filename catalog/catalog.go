@@ -37,6 +37,9 @@ type Catalog interface {
 	// Newer is ErrNewer if the latest transaction found a schema that this build does not know.
 	// It makes no request.
 	Newer() error
+	// HasStateTable reports whether the latest GetState found the table. It makes no request. A catalog of the
+	// first release has none until it is opened for writing, so a missing record there proves nothing.
+	HasStateTable() bool
 	// Close waits for verbs under way.
 	Close() error
 }

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"errors"
 	"math"
 	"time"
 )
@@ -67,10 +66,6 @@ type StateStore interface {
 
 // Unpaged as the limit of ListState returns every record, from one snapshot.
 const Unpaged = math.MinInt
-
-// ErrNoState means that the catalog has no state store and this process cannot create one.
-// Such a catalog reads as empty. The error is also ErrInvalid, or ErrNotFound from GetState.
-var ErrNoState = errors.New("the catalog has no state table")
 
 // AllState lists every record with the prefix. Separate pages are separate snapshots.
 func AllState(ctx context.Context, s StateStore, prefix string) ([]StateRecord, error) {

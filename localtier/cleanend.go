@@ -2,9 +2,7 @@ package localtier
 
 import (
 	"context"
-	"errors"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/timeout"
@@ -22,7 +20,7 @@ func (s *shardLog) recordCleanEnd(ctx context.Context) {
 	err := timeout.Do(ctx, s.limits.latency.delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
 		return stranded.RecordCleanTerm(ctx, s.catalog, s.chain, s.term)
 	})
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil {
 		s.log.Info("cannot record that the term ended with all rows published", "chain", s.chain.String(), "error", err)
 	}
 }

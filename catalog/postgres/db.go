@@ -157,9 +157,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		return nil, errors.Join(err, d.Close())
 	}
 	if !opt.ReadOnly {
-		if err := d.ensureState(ctx); errors.Is(err, catalog.ErrNoState) {
-			opt.Logger.Warn("the catalog has no state table, so a restored catalog may go unnoticed and a rebuild may undo deletes", "error", err)
-		} else if err != nil {
+		if err := d.ensureState(ctx); err != nil {
 			return nil, errors.Join(err, d.Close())
 		}
 	}

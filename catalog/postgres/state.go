@@ -22,23 +22,19 @@ const (
 
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	page, exists, err := d.stateRange(ctx, "GetState", key, key, 1)
-	if err == nil && !exists {
-		return catalog.StateRecord{}, staterules.NoTable(key)
-	}
+	page, err := d.stateRange(ctx, "GetState", key, key, 1)
 	return staterules.One(key, page, err)
 }
 
 // ListState implements catalog.StateStore.
 func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	first, last := staterules.Range(prefix, after)
-	page, _, err := d.stateRange(ctx, "ListState", first, last, limit)
-	return page, err
+	return d.stateRange(ctx, "ListState", first, last, limit)
 }
 
 // GetStates returns the records that exist, by key, with one query.
 func (d *DB) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
-	page, _, err := d.queryState(ctx, "GetStates", len(keys), "key = ANY($1::bytea[])", bytesOf(keys))
+	page, err := d.queryState(ctx, "GetStates", len(keys), "key = ANY($1::bytea[])", bytesOf(keys))
 	found := make(map[string]catalog.StateRecord, len(page.Records))
 	for _, r := range page.Records {
 		found[r.Key] = r
@@ -53,39 +49,39 @@ func (d *DB) NamedStates(ctx context.Context, prefix string, names []string) ([]
  AND split_part(split_part(encode(substr(key, $3::int8::int4), 'escape'), '/', 2), '#', 1)
  IN (SELECT encode(name, 'escape') FROM unnest($4::bytea[]) name) ORDER BY key`
 	first, last := staterules.Range(prefix, "")
-	page, _, err := d.queryState(ctx, "NamedStates", standby.Listing, where, []byte(first), []byte(last), int64(len(prefix)+1), bytesOf(names))
+	page, err := d.queryState(ctx, "NamedStates", standby.Listing, where, []byte(first), []byte(last), int64(len(prefix)+1), bytesOf(names))
 	return page.Records, err
 }
 
-func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (_ catalog.StatePage, exists bool, err error) {
+func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (catalog.StatePage, error) {
 	keys := standby.Listing
 	if first == last {
 		keys = 1
 	}
-	page, exists, err := d.queryState(ctx, verb, keys, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(staterules.PageSize(limit)+1))
-	return staterules.Page(page.Records, limit, page.Now), exists, err
+	page, err := d.queryState(ctx, verb, keys, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(staterules.PageSize(limit)+1))
+	return staterules.Page(page.Records, limit, page.Now), err
 }
 
-// queryState also reports whether the table exists.
-func (d *DB) queryState(ctx context.Context, verb string, keys int, where string, args ...any) (_ catalog.StatePage, exists bool, err error) {
+// queryState finds no records if the table is missing.
+func (d *DB) queryState(ctx context.Context, verb string, keys int, where string, args ...any) (catalog.StatePage, error) {
 	var records []catalog.StateRecord
 	var done *tx // its clock is read in the round trip that commits
-	read := func(t *tx) (err error) {
+	read := func(t *tx) error {
 		records, done, t.clockless = nil, t, verb != "ListState"
-		if exists, err = d.stateExists(t); err != nil || !exists {
+		if exists, err := d.stateExists(t); err != nil || !exists {
 			return err
 		}
 		t.askState(&records, keys, where, args)
 		return nil
 	}
-	err = d.read(ctx, verb, read)
+	err := d.read(ctx, verb, read)
 	if d.stateVanished(err) {
 		err = d.read(ctx, verb, read)
 	}
 	if err != nil {
-		return catalog.StatePage{}, false, err
+		return catalog.StatePage{}, err
 	}
-	return catalog.StatePage{Records: records, Now: done.now}, exists, nil
+	return catalog.StatePage{Records: records, Now: done.now}, nil
 }
 
 // askState queues a query for so many keys, or for a standby.Listing.

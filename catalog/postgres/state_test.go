@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/url"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
@@ -15,7 +16,7 @@ func TestStateUpgrade(t *testing.T) {
 	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
 	owner := openWith(t, Options{DSN: dsn})
 	run(t, dsn, "DROP TABLE strandline.state")
-	as := func(name, rights string, readOnly bool) *DB {
+	as := func(name, rights string, readOnly bool) Options {
 		u, err := url.Parse(dsn)
 		if err != nil {
 			t.Fatal(err)
@@ -25,25 +26,27 @@ func TestStateUpgrade(t *testing.T) {
 		run(t, dsn, "CREATE ROLE "+role+" LOGIN PASSWORD 'test'; GRANT USAGE ON SCHEMA strandline TO "+role+
 			"; GRANT USAGE ON ALL SEQUENCES IN SCHEMA strandline TO "+role+"; GRANT "+rights+" ON ALL TABLES IN SCHEMA strandline TO "+role)
 		u.User = url.UserPassword(name, "test")
-		return openWith(t, Options{DSN: u.String(), ReadOnly: readOnly})
+		return Options{DSN: u.String(), ReadOnly: readOnly}
 	}
-	reader, writer := as("Reader-", "SELECT", true), as("writer-", "SELECT, INSERT, UPDATE, DELETE", false)
-	for _, d := range []*DB{owner, reader, writer} {
-		if _, err := d.GetState(ctx, "k"); !errors.Is(err, catalog.ErrNotFound) {
-			t.Errorf("read before the upgrade: %v", err)
+	reader, writerRole := openWith(t, as("Reader-", "SELECT", true)), as("writer-", "SELECT, INSERT, UPDATE, DELETE", false)
+	for _, d := range []*DB{owner, reader} {
+		if _, err := d.GetState(ctx, "k"); !errors.Is(err, catalog.ErrNotFound) || d.HasStateTable() {
+			t.Errorf("read before the upgrade: %v; has the table: %t", err, d.HasStateTable())
 		}
 	}
-	if _, err := writer.UpdateState(ctx, catalog.StateChange{Key: "k"}); !errors.Is(err, catalog.ErrNoState) {
-		t.Errorf("update before the upgrade: %v", err)
+	refused, err := Open(ctx, writerRole)
+	if err == nil {
+		t.Fatal("a role that cannot create the table opened the catalog for writing", refused.Close())
 	}
-	if _, err := reader.GetState(ctx, "k"); !errors.Is(err, catalog.ErrNoState) {
-		t.Errorf("the missing table is not reported: %v", err)
+	if !errors.Is(err, catalog.ErrInvalid) || !strings.Contains(err.Error(), "GRANT CREATE ON SCHEMA strandline") {
+		t.Errorf("open before the upgrade: %v", err)
 	}
 	openWith(t, Options{DSN: dsn})
+	writer := openWith(t, writerRole)
 	if _, err := writer.UpdateState(ctx, catalog.StateChange{Key: "k"}); err != nil {
 		t.Errorf("update after the upgrade: %v", err)
 	}
-	if _, err := reader.GetState(ctx, "k"); err != nil {
+	if _, err := reader.GetState(ctx, "k"); err != nil || !reader.HasStateTable() {
 		t.Errorf("read after the upgrade: %v", err)
 	}
 	if found, err := inspectServer(ctx, &connConfig{Config: owner.pool.Config(), dialer: owner.dialer, pooler: poolerAuto}, DefaultSchema, false); err != nil || found.version != 1 {

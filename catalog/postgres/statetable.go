@@ -68,8 +68,8 @@ func (d *DB) ensureState(ctx context.Context) error {
 			return err
 		}
 		if !allowed {
-			return fmt.Errorf("%w: %w, and this role may not create it; start a writer or an auditor once as the owner of schema %s, or GRANT CREATE ON SCHEMA %[3]s to this role",
-				catalog.ErrInvalid, catalog.ErrNoState, d.schema)
+			return fmt.Errorf("%w: the catalog has no state table, and this role may not create it; start a writer or an auditor once as the owner of schema %s, or GRANT CREATE ON SCHEMA %[2]s to this role",
+				catalog.ErrInvalid, d.schema)
 		}
 		t.exec(createState)
 		return t.flush()
@@ -79,3 +79,6 @@ func (d *DB) ensureState(ctx context.Context) error {
 	}
 	return err
 }
+
+// HasStateTable implements catalog.Catalog.
+func (d *DB) HasStateTable() bool { return d.hasState.Load() }

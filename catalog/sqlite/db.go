@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -78,6 +79,8 @@ type DB struct {
 
 	closing sync.RWMutex // held for reading by every verb
 	closed  bool
+
+	hasState atomic.Bool // see HasStateTable
 }
 
 var _ catalog.Catalog = (*DB)(nil)

@@ -18,10 +18,7 @@ const stateTable = "CREATE TABLE IF NOT EXISTS state (key BLOB PRIMARY KEY, valu
 
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	page, exists, err := d.stateRange(ctx, "GetState", key, key, 1)
-	if err == nil && !exists {
-		return catalog.StateRecord{}, staterules.NoTable(key)
-	}
+	page, err := d.stateRange(ctx, "GetState", key, key, 1)
 	return staterules.One(key, page, err)
 }
 
@@ -61,8 +58,7 @@ func (t *tx) readStates(keys []string, into map[string]catalog.StateRecord) erro
 // ListState implements catalog.StateStore.
 func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	first, last := staterules.Range(prefix, after)
-	page, _, err := d.stateRange(ctx, "ListState", first, last, limit)
-	return page, err
+	return d.stateRange(ctx, "ListState", first, last, limit)
 }
 
 // NamedStates returns, by key, the records whose key continues after the prefix with OWNER/NAME or
@@ -86,12 +82,19 @@ func (d *DB) NamedStates(ctx context.Context, prefix string, names []string) (fo
 	return found, err
 }
 
-// stateRange also reports whether the table exists.
-func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (page catalog.StatePage, exists bool, err error) {
-	err = d.read(ctx, verb, func(t *tx) (err error) {
+// HasStateTable implements catalog.Catalog.
+func (d *DB) HasStateTable() bool { return d.hasState.Load() }
+
+// stateRange finds no records if the table is missing.
+func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int) (page catalog.StatePage, err error) {
+	err = d.read(ctx, verb, func(t *tx) error {
 		var records []catalog.StateRecord
 		// The counter is created in the same transaction as the table.
-		exists, err = t.one("SELECT value FROM counter WHERE name = 'state'", nil, new(int64))
+		exists, err := t.one("SELECT value FROM counter WHERE name = 'state'", nil, new(int64))
+		if err != nil {
+			return err
+		}
+		d.hasState.Store(exists)
 		if exists {
 			err = t.query("SELECT "+column.States+" FROM state WHERE key BETWEEN ? AND ? ORDER BY key LIMIT ?", func(scan column.Scan) error {
 				r, err := column.State(scan)
@@ -102,7 +105,7 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 		page = staterules.Page(records, limit, t.now)
 		return err
 	})
-	return page, exists, err
+	return page, err
 }
 
 // UpdateState implements catalog.StateStore.

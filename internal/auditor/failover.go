@@ -22,20 +22,16 @@ type sessionRecord struct {
 	Changed bool `json:"changed,omitempty"`
 }
 
+// errNoSession means that the catalog has no means to show a failover. Every abandoned upload is then delayed.
 var errNoSession = errors.New("the catalog does not report its session")
 
-// cannotTrackSession reports whether the catalog has no means to show a failover. Every abandoned
-// upload is then delayed.
-func cannotTrackSession(err error) bool {
-	return errors.Is(err, errNoSession) || errors.Is(err, catalog.ErrNoState)
-}
 
 // afterSessionRecord stores the session before the process's first job. A catalog that has the
 // intent of a compaction then also has a session from before its commit.
 func (a *Auditor) afterSessionRecord(run func(context.Context) (int, error)) func(context.Context) (int, error) {
 	return func(ctx context.Context) (int, error) {
 		if !a.sessionRecorded.Load() {
-			if _, err := a.recordSession(ctx, time.Time{}); err != nil && !cannotTrackSession(err) {
+			if _, err := a.recordSession(ctx, time.Time{}); err != nil && !errors.Is(err, errNoSession) {
 				return 0, err
 			}
 			a.sessionRecorded.Store(true)
@@ -96,7 +92,7 @@ func (a *Auditor) tryRecordSession(ctx context.Context, announced time.Time) (no
 func (a *Auditor) orphanDelay(ctx context.Context, announced, condemned time.Time) (time.Duration, error) {
 	since, err := a.recordSession(ctx, announced)
 	switch {
-	case cannotTrackSession(err), since.After(condemned):
+	case errors.Is(err, errNoSession), since.After(condemned):
 		since = condemned
 	case err != nil || since.IsZero():
 		return 0, err

@@ -74,7 +74,7 @@ func (e *epoch) claimDrain(ctx context.Context, closed segment.Chain, name strin
 	switch _, err := e.catalog.UpdateState(ctx, claim); {
 	case errors.Is(err, catalog.ErrConflict):
 		return false, nil
-	case err != nil && !errors.Is(err, catalog.ErrNoState):
+	case err != nil:
 		return false, err
 	}
 	return true, nil

@@ -97,9 +97,6 @@ func (s *Session) distrustCrashed(ctx context.Context, h *holder) error {
 		return nil
 	}
 	clean, err := stranded.CleanTerms(ctx, s.State(), h.chain)
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil
-	}
 	if !slices.Contains(clean, h.term) {
 		h.state, h.distrusted = heldByStopped, true
 	}

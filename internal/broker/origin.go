@@ -137,10 +137,10 @@ func (b *Broker) mayHaveLocalRows(ctx context.Context, row *catalog.ChainRow, le
 	switch _, err := b.catalog.GetState(ctx, mark.Key); {
 	case err == nil:
 		return true, nil
-	case errors.Is(err, catalog.ErrNoState): // the catalog is older than marks
-		return leased, nil
 	case !errors.Is(err, catalog.ErrNotFound):
 		return false, fmt.Errorf("look up the local rows of shard %d: %w", row.Shard, err)
+	case !b.catalog.HasStateTable(): // the catalog is older than marks
+		return leased, nil
 	}
 	shard, err := b.withClaim(ctx, row)
 	return shard.Current() && shard.Claim.Local, err
@@ -155,7 +155,7 @@ func (b *Broker) leftNoRows(ctx context.Context, row *catalog.ChainRow) bool {
 	// A static writer has no claim. It keeps a mark while it may have such rows.
 	mark := stranded.Holder{Epoch: row.Epoch, Shard: row.Shard, Writer: row.Owner}.Mark()
 	_, err = b.catalog.GetState(ctx, mark.Key)
-	return errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrNoState)
+	return errors.Is(err, catalog.ErrNotFound) && b.catalog.HasStateTable()
 }
 
 // withClaim adds the claim of an automatic writer, if there is one, to a chain's row.

@@ -347,3 +347,5 @@ func (stateless) GetStates(context.Context, []string) (map[string]catalog.StateR
 func (stateless) ListState(context.Context, string, string, int) (catalog.StatePage, error) {
 	return catalog.StatePage{}, nil
 }
+
+func (stateless) HasStateTable() bool { return false }

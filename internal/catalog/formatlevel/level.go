@@ -3,7 +3,6 @@ package formatlevel
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -49,7 +48,7 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 		keys = append(keys, level.key)
 	}
 	found, err := statetable.GetStates(ctx, state, keys)
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil {
 		return Release03, err
 	}
 	for level := Newest; level > Release03; level-- {

@@ -35,7 +35,7 @@ func ForceUpgrade(ctx context.Context, cat catalog.Catalog) error {
 // is safe, because every feature raises or reads the level before it relies on it.
 func Initialize(ctx context.Context, cat catalog.Catalog) error {
 	err := raise(ctx, cat, Newest, RefuseIfSeen)
-	cannotStore := errors.Is(err, errors.ErrUnsupported) || errors.Is(err, catalog.ErrNoState)
+	cannotStore := errors.Is(err, errors.ErrUnsupported)
 	if cannotStore || errors.Is(err, forgotten.ErrOlderProcess) {
 		return nil
 	}

@@ -79,8 +79,3 @@ func One(key string, page catalog.StatePage, err error) (catalog.StateRecord, er
 	}
 	return page.Records[0], nil
 }
-
-// NoTable is the error of a lookup by key in a catalog without a state table.
-func NoTable(key string) error {
-	return fmt.Errorf("%w: state record %q: %w", catalog.ErrNotFound, key, catalog.ErrNoState)
-}

@@ -3,7 +3,6 @@ package statetable
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
@@ -24,7 +23,7 @@ const ConfirmKey = Session + "-confirm"
 func Confirm(ctx context.Context, state catalog.StateStore) error {
 	// Deleting a missing key is a write that leaves nothing behind. With a key of its own, no caller waits for another.
 	_, err := state.UpdateState(ctx, catalog.StateChange{Key: ConfirmKey + "@" + rand.Text(), Expect: catalog.AnyVersion, Delete: true})
-	if err == nil || errors.Is(err, catalog.ErrNoState) { // such a catalog has no witness either, and is reported at startup
+	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("confirm that the catalog's latest changes are durable: %w", err)

@@ -9,10 +9,10 @@ import (
 )
 
 // Missing reports whether a catalog has no state table.
-func Missing(ctx context.Context, s catalog.StateStore) (bool, error) {
-	_, err := s.GetState(ctx, Generation)
+func Missing(ctx context.Context, cat catalog.Catalog) (bool, error) {
+	_, err := cat.GetState(ctx, Generation)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return errors.Is(err, catalog.ErrNoState), nil
+		return !cat.HasStateTable(), nil
 	}
 	return false, err
 }

@@ -77,3 +77,5 @@ func (x *around) Server() catalog.Server   { return x.catalog.Server() }
 func (x *around) Journal() catalog.Journal { return x.catalog.Journal() }
 func (x *around) Pool() catalog.Pool       { return x.catalog.Pool() }
 func (x *around) Newer() error             { return x.catalog.Newer() }
+
+func (x *around) HasStateTable() bool { return x.catalog.HasStateTable() }

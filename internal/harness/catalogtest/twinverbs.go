@@ -389,3 +389,5 @@ func (*Twin) Server() catalog.Server   { return catalog.NoServer{} }
 func (*Twin) Journal() catalog.Journal { return nil }
 func (w *Twin) Pool() catalog.Pool     { return w.first.Pool() }
 func (w *Twin) Newer() error           { return w.first.Newer() }
+
+func (w *Twin) HasStateTable() bool { return w.first.HasStateTable() }

@@ -66,3 +66,6 @@ func (c *Catalog) UpdateState(ctx context.Context, changes ...catalog.StateChang
 
 // Journal implements catalog.StateStore. Only a wrapper has one.
 func (*Catalog) Journal() catalog.Journal { return nil }
+
+// HasStateTable implements catalog.Catalog.
+func (*Catalog) HasStateTable() bool { return true }

@@ -37,7 +37,7 @@ func rollbackPlants() []Plant {
 			}
 		}}
 	}
-	skips := func(c catalog.Catalog) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} }
+	skips := func(c catalog.Catalog) catalog.Catalog { return skipsWitness{c, witness.ErrNoWitness} }
 	// A pass that is bound to its session would stop before the second read.
 	trustsAcrossSessions := func(c catalog.Catalog) catalog.Catalog { return trusting(noSessions{c}) }
 	deletes := []Rule{"I2", ruleCondemn}

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -29,7 +30,7 @@ func mirrorPlants() []Plant {
 	noCommit := sending(func([]mirrortable.Piece) []mirrortable.Piece { return nil })
 	noReplay := inMirror(func(m mirrortable.Store) mirrortable.Store { return noExtents{m} })
 	gateAtAcquire := inCatalog(func(c catalog.Catalog) catalog.Catalog { return termBegunAtAcquire{c} })
-	unconfirmed := inCatalogOf("w2", func(c catalog.Catalog) catalog.Catalog { return skipsWitness{c, catalog.ErrNoState} })
+	unconfirmed := inCatalogOf("w2", func(c catalog.Catalog) catalog.Catalog { return skipsWitness{c, witness.ErrNoWitness} })
 	busy := plant("a busy gate acknowledged", diskLost, inMirror(func(m mirrortable.Store) mirrortable.Store { return ignoresBusy{m} }))
 	busy.tune = func(cfg *Config) {
 		mirrorScript(diskLost)(cfg)

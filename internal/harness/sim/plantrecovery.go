@@ -90,7 +90,7 @@ type hidesWitness struct{ catalog.Catalog }
 
 func (c hidesWitness) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	if prefix == witness.StateKey {
-		return catalog.StatePage{}, catalog.ErrNoState
+		return catalog.StatePage{}, witness.ErrNoWitness
 	}
 	return c.Catalog.ListState(ctx, prefix, after, limit)
 }

@@ -84,7 +84,7 @@ func (s *script) spawn(name string) *process {
 // spawnWithoutWitness creates a process that, like one of the first release, never advances the witness.
 func (s *script) spawnWithoutWitness(name string) *process {
 	p := s.spawn(name)
-	p.catalog = skipsWitness{p.catalog, catalog.ErrNoState}
+	p.catalog = skipsWitness{p.catalog, witness.ErrNoWitness}
 	return p
 }
 

@@ -78,7 +78,7 @@ func linksOf(k segment.Key, record *journal.Record) (keys []string) {
 // journalKeys returns the journal records that the catalog, the witness or a listed record may name.
 func (w *walk) journalKeys(ctx context.Context, at place, listed []string) ([]string, error) {
 	keys, err := w.newestEntries(ctx)
-	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrNoState) { // this catalog has written no entry
+	if errors.Is(err, catalog.ErrNotFound) { // this catalog has written no entry
 		return nil, nil
 	}
 	if err != nil {

@@ -54,9 +54,6 @@ func (j *Journal) write(ctx context.Context, checkpoint bool, fill func(*entry) 
 		return err
 	}
 	taken, err := j.cat.UpdateState(ctx, catalog.StateChange{Key: NumberKey, Expect: catalog.AnyVersion})
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil
-	}
 	if err != nil {
 		return err
 	}

@@ -73,9 +73,6 @@ func (j *Journal) Maintain(ctx context.Context) error {
 // RequestCheckpoint makes the next Maintain write a checkpoint.
 func RequestCheckpoint(ctx context.Context, cat catalog.Catalog) error {
 	_, err := cat.UpdateState(ctx, catalog.StateChange{Key: progressKey, Delete: true, Expect: catalog.AnyVersion})
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil
-	}
 	return err
 }
 
@@ -129,9 +126,6 @@ func (j *Journal) saveProgress(ctx context.Context, p progress) error {
 		return err
 	}
 	_, err = j.cat.UpdateState(ctx, catalog.StateChange{Key: progressKey, Value: value, Expect: catalog.AnyVersion})
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil
-	}
 	return err
 }
 

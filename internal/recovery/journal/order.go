@@ -23,9 +23,6 @@ func (j *Journal) ensureOrder(ctx context.Context) error {
 		return nil
 	}
 	err := j.repairOrder(ctx)
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil
-	}
 	j.ordered.Store(err == nil)
 	return err
 }

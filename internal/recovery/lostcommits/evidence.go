@@ -2,7 +2,6 @@ package lostcommits
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -31,8 +30,7 @@ func (e Evidence) open() bool { return !e.Time.IsZero() && !e.Dismissed }
 // Report stores evidence of a loss. The caller must have had the missing commit acknowledged: having
 // read it is not enough. It can be repeated.
 func Report(ctx context.Context, cat catalog.Catalog, detail string) error {
-	err := storeEvidence(ctx, cat, detail)
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err := storeEvidence(ctx, cat, detail); err != nil {
 		return fmt.Errorf("record that the database lost commits: %w", err)
 	}
 	return cat.Audit(ctx, EventKind, "found", detail)

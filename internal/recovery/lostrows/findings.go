@@ -2,7 +2,6 @@ package lostrows
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -87,9 +86,6 @@ func (f *Finding) String() string {
 // Unaccepted returns the findings that no operator has accepted, in the order of their chains.
 func Unaccepted(ctx context.Context, state catalog.StateStore) (found []Finding, _ error) {
 	records, err := catalog.AllState(ctx, state, findingKeys)
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil, nil // a rebuild creates the table
-	}
 	if err != nil {
 		return nil, fmt.Errorf("read the losses of earlier rebuilds: %w", err)
 	}
@@ -109,8 +105,5 @@ func Unaccepted(ctx context.Context, state catalog.StateStore) (found []Finding,
 func WasAccepted(ctx context.Context, state catalog.StateStore, chain segment.Chain) (bool, error) {
 	var f Finding
 	_, err := statetable.Load(ctx, state, FindingKey(chain), &f)
-	if errors.Is(err, catalog.ErrNoState) {
-		return false, nil
-	}
 	return f.Accepted, err
 }

@@ -32,7 +32,7 @@ func CopyPath(slot segment.Key) string { return path.Join(CopyDir, path.Base(slo
 // Keep lets a chain's cursors pass one of its slots. It can be repeated.
 func Keep(ctx context.Context, cat catalog.Catalog, slot segment.Key, class segment.Class) error {
 	_, err := cat.GetState(ctx, statetable.RebuildAfter05)
-	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrNoState) {
+	if errors.Is(err, catalog.ErrNotFound) {
 		return ErrNeedsUpgrade
 	}
 	if err != nil {

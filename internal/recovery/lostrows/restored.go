@@ -110,9 +110,6 @@ func (w *Wanted) isLive(ctx context.Context, chunk *segment.Chunk) (bool, error)
 // listRestored returns the stored slots that the cursors do not cover, in the chains where a rebuild has missed rows.
 func listRestored(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (restored []segment.Key, _ error) {
 	records, err := catalog.AllState(ctx, cat, lossKeys)
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil, nil
-	}
 	if err != nil || len(records) == 0 {
 		return nil, err
 	}

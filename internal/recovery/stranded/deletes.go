@@ -75,7 +75,7 @@ func updateRecord(ctx context.Context, state catalog.StateStore, name Target, ch
 }
 
 func notRecorded(err error) error {
-	if err == nil || errors.Is(err, catalog.ErrNoState) {
+	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("the delete is not recorded, so unpublished rows could return; repeat the delete: %w", err)

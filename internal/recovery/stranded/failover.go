@@ -90,7 +90,7 @@ func ReportUnmarked(ctx context.Context, cat catalog.Catalog, h Holder) error {
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = report(ctx, cat, Failover{Holder: h}, h.Unmark())
 	}
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil {
 		return fmt.Errorf("record the failover from writer %s: %w", h.Name(), err)
 	}
 	return nil
@@ -160,7 +160,7 @@ func Suspected(ctx context.Context, state catalog.StateStore, chain segment.Chai
 // Resolve deletes the records of a shard directory, if there are any.
 func Resolve(ctx context.Context, state catalog.StateStore, chain segment.Chain, writer segment.UUID) error {
 	_, err := state.UpdateState(ctx, remove(statetable.Local, chain, writer), remove(mirrorMarks, chain, writer), remove(statetable.Stranded, chain, writer))
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil {
 		return fmt.Errorf("resolve the failover of chain %s: %w", chain, err)
 	}
 	return nil

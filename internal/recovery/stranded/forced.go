@@ -134,13 +134,10 @@ func (f *Forced) Remove(ctx context.Context, state catalog.StateStore) error {
 	return err
 }
 
-// ListForced fails with catalog.ErrNoState if no database responded.
+// ListForced returns the records of all forced deletes.
 func ListForced(ctx context.Context, state catalog.StateStore) (all []Forced, _ error) {
 	for after, more := "", true; more; {
 		page, err := state.ListState(ctx, statetable.RebuildForced, after, 0)
-		if err == nil && page.Now.IsZero() {
-			err = catalog.ErrNoState
-		}
 		if err != nil {
 			return nil, fmt.Errorf("list the forced deletes: %w", err)
 		}
@@ -179,9 +176,6 @@ func (f *Forced) deletion() Deletion { return Deletion{Epoch: f.Epoch, Term: f.T
 
 func forcedDeletion(ctx context.Context, state catalog.StateStore, stream string) (d Deletion, _ error) {
 	all, err := ListForced(ctx, state)
-	if errors.Is(err, catalog.ErrNoState) {
-		return d, nil
-	}
 	for i := range all {
 		if f := &all[i]; f.State == Committed && f.Matches(stream) {
 			d = d.Merge(f.deletion())

@@ -108,7 +108,7 @@ type withoutWitness struct{ catalog.Catalog }
 
 func (c withoutWitness) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	if prefix == witness.StateKey {
-		return catalog.StatePage{}, catalog.ErrNoState
+		return catalog.StatePage{}, witness.ErrNoWitness
 	}
 	return c.Catalog.ListState(ctx, prefix, after, limit)
 }

@@ -17,6 +17,9 @@ import (
 // two cents per month.
 const checkEvery = time.Minute
 
+// ErrNoWitness makes a Witness skip a check. No method returns it, but the simulator injects it.
+var ErrNoWitness = errors.New("there is no standard class to hold a witness")
+
 // Witness compares and advances the marks of one catalog and its bucket. It is safe for
 // concurrent use. It does nothing if there is no standard class.
 type Witness struct {
@@ -96,9 +99,8 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 	w.minAck.Store(minAck)
 	w.after04.Store(after04)
 	switch {
-	case page.Now.IsZero() || w.store == nil:
-		// No database responded, so the empty page is no evidence.
-		return r, catalog.ErrNoState
+	case w.store == nil:
+		return r, ErrNoWitness
 	case len(page.Records) > 0 && page.Records[0].Key == StateKey:
 		r.version = page.Records[0].Version
 		if r.Mark, err = Decode(page.Records[0].Value); err != nil {
@@ -148,7 +150,7 @@ func (w *Witness) TopicPrefix() string {
 }
 
 func unlessUnsupported(err error) error {
-	if errors.Is(err, catalog.ErrNoState) {
+	if errors.Is(err, ErrNoWitness) {
 		return nil
 	}
 	return err
@@ -171,7 +173,7 @@ func (w *Witness) remember(o object) {
 // readBoth reads the bucket and then the catalog.
 func (w *Witness) readBoth(ctx context.Context) (object, record, error) {
 	if w.store == nil {
-		return object{}, record{}, catalog.ErrNoState
+		return object{}, record{}, ErrNoWitness
 	}
 	o, err := readSince(ctx, w.store, w.lastPublished())
 	if err != nil {
@@ -214,7 +216,7 @@ func (w *Witness) Poll(ctx context.Context, now time.Time) error {
 	if err != nil || movedBack {
 		w.checked = time.Time{}
 	}
-	w.polled, w.unsupported = r.Mark, errors.Is(err, catalog.ErrNoState)
+	w.polled, w.unsupported = r.Mark, errors.Is(err, ErrNoWitness)
 	w.mu.Unlock()
 	if err != nil || !due {
 		return unlessUnsupported(err)

@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -156,7 +155,7 @@ func (r *reading) settings(ctx context.Context) error {
 
 func (r *reading) backlogs(ctx context.Context) error {
 	forced, err := stranded.ListForced(ctx, r.state)
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil {
 		return err
 	}
 	for _, f := range forced {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -87,9 +86,6 @@ func addEntries(ctx context.Context, cat catalog.Catalog, prefix string, entries
 		}
 		return changed, nil
 	})
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil
-	}
 	return err
 }
 

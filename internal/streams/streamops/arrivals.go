@@ -208,7 +208,7 @@ func (m *Manager) recordArrivals(ctx context.Context, c segment.Chain, end segme
 		_, err = m.state.UpdateState(ctx, catalog.StateChange{Key: arrivalsPrefix + c.String(), Value: a.encode(), Expect: a.version})
 		return err
 	})
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil {
 		return fmt.Errorf("record the arrival times of chain %s: %w", c, err)
 	}
 	return nil

@@ -52,7 +52,7 @@ func (m *Manager) force(ctx context.Context, target stranded.Target, purge bool,
 			err = wakeup.Sleep(ctx, forcePoll)
 		}
 	}
-	if err != nil && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil {
 		return fmt.Errorf("the forced delete is incomplete; repeat it: %w", err)
 	}
 	return nil

@@ -53,7 +53,7 @@ type LagSample struct {
 // ReadLagHistory treats an unreadable record as an empty one, which the next sample replaces.
 func ReadLagHistory(ctx context.Context, state catalog.StateStore) (samples []LagSample, version int64, _ error) {
 	r, err := state.GetState(ctx, LagHistoryKey)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) && !errors.Is(err, catalog.ErrNoState) {
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, 0, err
 	}
 	if json.Unmarshal(r.Value, &samples) != nil {

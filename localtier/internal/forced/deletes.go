@@ -119,9 +119,6 @@ func (d *Deletes) notePoll(p Poll) (work []stranded.Forced) {
 
 func (d *Deletes) findWork(ctx context.Context) ([]stranded.Forced, error) {
 	p, err := List(ctx, d.Catalog, d.Now(), d.Delays())
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil, nil
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +228,7 @@ func (d *Deletes) attempt(ctx context.Context, work []stranded.Forced) error {
 func (d *Deletes) FinishClosed(ctx context.Context) error {
 	err := d.finishCommitted(ctx)
 	finishedByNextEpoch := errors.Is(err, catalog.ErrConflict)
-	if finishedByNextEpoch || errors.Is(err, catalog.ErrNoState) {
+	if finishedByNextEpoch {
 		return nil
 	}
 	return err

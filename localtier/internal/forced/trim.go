@@ -44,9 +44,6 @@ func (d *Deletes) slotTrims(ctx context.Context, slot *segment.Footer) (trims []
 		return nil, nil
 	}
 	p, err := List(ctx, d.Catalog, d.Now(), d.Delays())
-	if errors.Is(err, catalog.ErrNoState) {
-		return nil, nil
-	}
 	if err != nil {
 		return nil, err
 	}

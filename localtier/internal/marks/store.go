@@ -2,7 +2,6 @@ package marks
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -38,10 +37,7 @@ func (s *Store) WithLock(ctx context.Context, f func()) error {
 	}
 }
 
-// Update applies a change, unless the catalog has no state store. Once the shard serves, call it within WithLock.
+// Update applies a change. Once the shard serves, call it within WithLock.
 func (s *Store) Update(ctx context.Context, change catalog.StateChange) error {
-	if err := s.own.Update(ctx, s.Catalog, change); !errors.Is(err, catalog.ErrNoState) {
-		return err
-	}
-	return nil
+	return s.own.Update(ctx, s.Catalog, change)
 }

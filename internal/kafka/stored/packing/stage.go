@@ -23,7 +23,7 @@ const (
 // Read returns the deployment's stage.
 func Read(ctx context.Context, cat catalog.Catalog) (Stage, error) {
 	r, err := cat.GetState(ctx, statetable.RebuildPacked)
-	if errors.Is(err, catalog.ErrNotFound) || errors.Is(err, catalog.ErrNoState) {
+	if errors.Is(err, catalog.ErrNotFound) {
 		return Needed, nil
 	}
 	return Stage(r.Value), err
@@ -32,7 +32,7 @@ func Read(ctx context.Context, cat catalog.Catalog) (Stage, error) {
 // Allow precedes the creation of a deployment's first epoch.
 func Allow(ctx context.Context, cat catalog.Catalog) error {
 	_, err := cat.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte(Allowed)})
-	if errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrNoState) {
+	if errors.Is(err, catalog.ErrConflict) {
 		return nil
 	}
 	return err
