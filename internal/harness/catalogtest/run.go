@@ -84,6 +84,7 @@ func Run(t *testing.T, open Open) {
 		{"RefsAcross", testRefsAcross},
 		{"FindStreams", testFindStreams},
 		{"LiveStreams", testLiveStreams},
+		{"Sizes", testSizes},
 		{"TeardownBatches", testTeardownBatches},
 		{"ForgetStreams", testForgetStreams},
 		{"TrimStreams", testTrimStreams},
