@@ -29,7 +29,7 @@ type Catalog interface {
 	Loader
 	Sizer
 	// Mirror returns the store of mirrored rows, and makes no request. SQLite's is always off.
-	Mirror(ctx context.Context) (mirrortable.Store, error)
+	Mirror() mirrortable.Store
 	// Server returns what only PostgreSQL has, or NoServer. It makes no request.
 	Server() Server
 	// Pool is the state of the connections. It uses none of them.

@@ -12,7 +12,8 @@
 //	internal/catalog/bare     the same rows without verbs: what a benchmark compares with
 //
 // The verbs, a group of them a file, are catalog.go, ownership.go, absorb.go, rewrite.go,
-// judge.go, trim.go, markers.go, reader.go and inspect.go; the rows are model.go, retention.go,
+// judge.go, trim.go, markers.go, reader.go, inspect.go, state.go, batch.go, sizes.go,
+// load.go, closedconsumers.go, forgetstreams.go and server.go; the rows are model.go, retention.go,
 // id.go and errors.go. What verbs decide is pure, and stands beside them once for all
 // implementations:
 //
@@ -22,6 +23,7 @@
 //	judge              judgerules.go, forgetrules.go
 //	trim, retention    trimrules.go, retentionrules.go, teardownrules.go
 //	markers            markerrules.go
+//	the mirror         mirrorrules.go
 //	read               planrules.go, live.go, reflist.go, tokenrules.go
 //	after a rollback   head.go, session.go
 //	a pool's counters  pool.go

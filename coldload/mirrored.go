@@ -15,8 +15,8 @@ import (
 
 // walkStream runs w for a stream. It must follow the plan that w.planned comes from.
 func (r *Reader) walkStream(ctx context.Context, stream string, w *mirrorWalk) (err error) {
-	if w.table, err = r.mirror.Table(ctx); w.table == nil {
-		return err
+	if w.table = r.mirror.Table(); w.table == nil {
+		return nil
 	}
 	tops, err := r.catalog.Topologies(ctx)
 	if err != nil {
@@ -95,9 +95,9 @@ func (sc *scan) mirrored(ctx context.Context) error {
 	if sc.bounds.PublishedOnly {
 		return nil
 	}
-	table, err := sc.reader.mirror.Table(ctx)
+	table := sc.reader.mirror.Table()
 	if table == nil {
-		return err
+		return nil
 	}
 	w := &mirrorWalk{
 		reader: sc.reader, table: table, query: mirrortable.Query{After: []mirrortable.Cursor{{Chain: sc.chain}}},
@@ -113,7 +113,7 @@ func (sc *scan) mirrored(ctx context.Context) error {
 	if to := sc.bounds.To.Seq; to != 0 {
 		w.to = sc.pos(to)
 	}
-	err = w.run(ctx)
+	err := w.run(ctx)
 	sc.next, sc.bounds.To = w.next.Seq, w.to
 	return err
 }

@@ -46,9 +46,7 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 	if err != nil {
 		return catalog.ChainRow{}, err
 	}
-	if o.mirror, err = o.Catalog.Mirror(ctx); err != nil {
-		return catalog.ChainRow{}, err
-	}
+	o.mirror = o.Catalog.Mirror()
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard, newLimits(o))
 	s.owner = uuid.New() // of this act: nothing resumes it
 	row, err := s.closeChain(ctx, preempt)

@@ -55,9 +55,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	if o.unchecked = isUnchecked(err); err != nil && !o.unchecked {
 		return nil, err
 	}
-	if o.mirror, err = o.Catalog.Mirror(ctx); err != nil {
-		return nil, err
-	}
+	o.mirror = o.Catalog.Mirror()
 	o.task = wakeup.Of(ctx)
 	if o.Auto {
 		return openAuto(ctx, o, absorb.Bucket{Set: set, Class: o.Topology.Class})

@@ -12,7 +12,7 @@ import (
 )
 
 // Mirror gives Strandline's own packages the tables of ack=mirrored.
-func (d *DB) Mirror(context.Context) (mirrortable.Store, error) { return mirrorStore{d}, nil }
+func (d *DB) Mirror() mirrortable.Store { return mirrorStore{d} }
 
 type mirrorStore struct{ d *DB }
 

@@ -28,7 +28,7 @@ type mirrorWorld struct {
 
 func newMirrorWorld(t *testing.T, cat catalog.Catalog) *mirrorWorld {
 	prepareChain(t, cat)
-	return &mirrorWorld{Store: must(cat.Mirror(t.Context())), t: t, cat: cat, key: uuidOf(7)}
+	return &mirrorWorld{Store: cat.Mirror(), t: t, cat: cat, key: uuidOf(7)}
 }
 
 func chainOf(shard segment.Shard) segment.Chain { return segment.Chain{Epoch: 1, Shard: shard} }

@@ -68,7 +68,7 @@ func testMirrorLocks(t *testing.T, insert func(*DB, *pgx.Conn, []mirrortable.Pie
 	ctx, dsn := t.Context(), pgserver.NewDatabase(t)
 	d, other := openWith(t, Options{DSN: dsn}), openWith(t, Options{DSN: dsn})
 	w := newMirrorWorld(t, d)
-	slow := &mirrorWorld{Store: must(other.Mirror(ctx)), t: t, cat: other}
+	slow := &mirrorWorld{Store: other.Mirror(), t: t, cat: other}
 	appending := func(p mirrortable.Piece) (commit func() error) {
 		tx := must(d.pool.Begin(ctx))
 		insert(d, tx.Conn(), []mirrortable.Piece{p})
@@ -139,7 +139,7 @@ func TestMirrorSchemaVersion(t *testing.T) {
 	p := w.piece(testChain, 2, 0)
 	w.append(mirrortable.Stored, p)
 	for _, o := range []Options{opt, reader} {
-		fresh := &mirrorWorld{Store: must(openWith(t, o).Mirror(ctx)), t: t}
+		fresh := &mirrorWorld{Store: openWith(t, o).Mirror(), t: t}
 		wantSame(t, "mode after Open", fresh.Known(), mirrortable.Enabled)
 		fresh.holds(p)
 	}
@@ -156,7 +156,7 @@ func TestMirrorSchemaVersion(t *testing.T) {
 	_, others, err := Schemas(ctx, opt)
 	w.ok(err)
 	wantSame(t, "other initialised catalogs", others, nil)
-	previous := &mirrorWorld{Store: must(openWith(t, Options{DSN: opt.DSN, Schema: "previous", MustExist: true}).Mirror(ctx)), t: t}
+	previous := &mirrorWorld{Store: openWith(t, Options{DSN: opt.DSN, Schema: "previous", MustExist: true}).Mirror(), t: t}
 	previous.holds(p)
 }
 

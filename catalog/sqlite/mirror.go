@@ -1,14 +1,12 @@
 package sqlite
 
 import (
-	"context"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
 // Mirror tells Strandline's own packages that this catalog has no mirror: it shares the writer's disk.
-func (*DB) Mirror(context.Context) (mirrortable.Store, error) { return catalog.NoMirror{}, nil }
+func (*DB) Mirror() mirrortable.Store { return catalog.NoMirror{} }
 
 // Server implements catalog.Catalog.
 func (*DB) Server() catalog.Server { return catalog.NoServer{} }

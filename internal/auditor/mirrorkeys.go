@@ -64,9 +64,9 @@ func planKeys(s *mirrortable.Status, grace time.Duration) keyPlan {
 
 // runMirrorKeys retires the old keys that no piece names, and deletes them one read grace later.
 func (a *Auditor) runMirrorKeys(ctx context.Context) (deleted int, err error) {
-	table, err := a.Catalog.Mirror(ctx)
-	if err != nil || table.Known() != mirrortable.Enabled || !a.keys.due(a.Clock()) {
-		return 0, err
+	table := a.Catalog.Mirror()
+	if table.Known() != mirrortable.Enabled || !a.keys.due(a.Clock()) {
+		return 0, nil
 	}
 	grace, err := a.readGrace(ctx)
 	if err != nil {
@@ -126,10 +126,7 @@ func (a *Auditor) confirmKeysRetired(ctx context.Context, objects []string) erro
 	if len(objects) == 0 {
 		return nil
 	}
-	table, err := a.Catalog.Mirror(ctx)
-	if err != nil {
-		return err
-	}
+	table := a.Catalog.Mirror()
 	status, err := table.Status(ctx)
 	if err != nil {
 		return err
@@ -165,10 +162,7 @@ func (a *Auditor) judgeMirrorKey(ctx context.Context, m catalog.Marker, id mirro
 
 // removeUnregistered returns the rest of the orphan grace if the key is too young.
 func (a *Auditor) removeUnregistered(ctx context.Context, id mirrortable.KeyID) (wait time.Duration, err error) {
-	table, err := a.Catalog.Mirror(ctx)
-	if err != nil {
-		return 0, err
-	}
+	table := a.Catalog.Mirror()
 	status, err := table.Status(ctx)
 	if _, registered := status.Key(id); registered || err != nil {
 		return 0, err

@@ -47,10 +47,7 @@ func (p *purge) checkMirrorKeys(ctx context.Context, grace time.Duration) {
 
 // awaitedKeys returns the stored keys that each stream waits for, if any.
 func (p *purge) awaitedKeys(ctx context.Context) (map[string][]mirrortable.KeyID, error) {
-	table, err := p.Catalog.Mirror(ctx)
-	if err != nil {
-		return nil, err
-	}
+	table := p.Catalog.Mirror()
 	// The keys that a rebuild or disabling the mirror leaves behind have orphan markers.
 	list, used := p.markedKeys, table.Known() != mirrortable.Unused
 	if used {
@@ -109,9 +106,9 @@ func (p *purge) keysAtStart(ctx context.Context, name string, stored []mirrortab
 
 // hastenKeys starts the deletion of the keys that would otherwise miss the purge's deadline.
 func (p *purge) hastenKeys(ctx context.Context, waits map[string][]mirrortable.KeyID, held []mirrortable.KeyID, grace time.Duration) error {
-	table, err := p.Catalog.Mirror(ctx)
-	if err != nil || table.Known() == mirrortable.Unused {
-		return err
+	table := p.Catalog.Mirror()
+	if table.Known() == mirrortable.Unused {
+		return nil
 	}
 	status, err := table.Status(ctx)
 	if err != nil {

@@ -233,7 +233,7 @@ func (s *Session) ackRow(ctx context.Context, id streamops.CursorID, row Positio
 
 // ackMirrored acknowledges a row that was not published, if it is mirrored or published by now.
 func (s *Session) ackMirrored(ctx context.Context, id streamops.CursorID, last segment.Token, beyondTip error) (next segment.Pos, _ error) {
-	if !s.Mirrors(ctx) {
+	if !s.Mirrors() {
 		return next, beyondTip
 	}
 	chain, err := (&streamSource{s.epoch, id.Stream}).chain(ctx, last.Epoch)

@@ -35,7 +35,7 @@ func (b *Broker) MeasurePartitions(ctx context.Context, x *streamops.Measurement
 	for _, p := range partitions {
 		p.End = b.loadedEnd(ctx, p.Stream)
 	}
-	if b.Mirrors(ctx) {
+	if b.Mirrors() {
 		if err := b.current.Load().readTails(ctx, slices.DeleteFunc(slices.Clone(partitions), (*streamops.Backlog).CaughtUp)); err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (e *epoch) readTails(ctx context.Context, streams []*streamops.Backlog) err
 		}
 	}
 	e.markLocalRowsElsewhere(ctx, others)
-	if len(others) == 0 || !e.Mirrors(ctx) {
+	if len(others) == 0 || !e.Mirrors() {
 		return nil
 	}
 	return e.readMirroredTails(ctx, others)

@@ -18,16 +18,16 @@ import (
 // same request; see mirror.Source.Table.
 
 // Mirrors reports whether mirroring is enabled, and so whether every writer marks its local rows.
-func (b *Broker) Mirrors(ctx context.Context) bool {
-	table, _ := b.mirror.Table(ctx) // without it, callers assume that rows may be missing
+func (b *Broker) Mirrors() bool {
+	table := b.mirror.Table()
 	return table != nil && table.Known() == mirrortable.Enabled
 }
 
 // mirroredEnd returns the token of a chain's last mirrored row, or zero.
 func (b *Broker) mirroredEnd(ctx context.Context, c segment.Chain) (end segment.Token, _ error) {
-	table, err := b.mirror.Table(ctx)
+	table := b.mirror.Table()
 	if table == nil {
-		return end, err
+		return end, nil
 	}
 	extents, err := table.Extents(ctx, c)
 	if err != nil {
@@ -49,9 +49,9 @@ func (b *Broker) mayHaveMirrored(ctx context.Context, c segment.Chain) bool {
 
 // mirroredChains returns the first extent of each chain that has mirrored rows, in order.
 func (b *Broker) mirroredChains(ctx context.Context) ([]mirrortable.Extent, error) {
-	table, err := b.mirror.Table(ctx)
+	table := b.mirror.Table()
 	if table == nil {
-		return nil, err
+		return nil, nil
 	}
 	status, err := table.Status(ctx)
 	if err != nil {
@@ -76,9 +76,9 @@ func awaitsPublishing(shard segment.Shard, of string) *UnreachableError {
 
 // CheckAbsorbed fails if a stream has mirrored rows.
 func (b *Broker) CheckAbsorbed(ctx context.Context, stream string) error {
-	table, err := b.mirror.Table(ctx)
+	table := b.mirror.Table()
 	if table == nil {
-		return err
+		return nil
 	}
 	page, err := table.Read(ctx, mirrortable.Query{Stream: stream, Bytes: 1})
 	if err != nil {

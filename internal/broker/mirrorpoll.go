@@ -63,13 +63,13 @@ func (w *mirrorWatch) notify() {
 // result is zero before the first poll, and while mirroring is off.
 func (w *mirrorWatch) tail(ctx context.Context, c segment.Chain) mirrorTail {
 	m := w.all
-	table, err := m.source.Table(ctx)
+	table := m.source.Table()
 	enabled := table != nil && table.Known() == mirrortable.Enabled
 	if !enabled || c != w.chain {
 		w.close()
 	}
 	if !enabled || c.Epoch == 0 {
-		return mirrorTail{err: err}
+		return mirrorTail{}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

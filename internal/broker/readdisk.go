@@ -59,8 +59,8 @@ func (r *streamRead) readMirrored(ctx context.Context) error {
 	if r.owned {
 		return nil
 	}
-	if table, err := r.mirror.Table(ctx); table == nil {
-		return err
+	if r.mirror.Table() == nil {
+		return nil
 	}
 	return r.readBucket(ctx, r.bounds)
 }

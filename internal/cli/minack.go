@@ -62,10 +62,7 @@ func (a *configureCommands) minAckCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		table, err := t.Catalog.Mirror(ctx)
-		if err != nil {
-			return err
-		}
+		table := t.Catalog.Mirror()
 		if level == acklevel.Mirrored && table.Known() != mirrortable.Enabled {
 			fmt.Fprintln(a.err, "strandline: warning: mirroring is off, so every append waits for an upload; see strandline mirror enable")
 		}

@@ -87,10 +87,7 @@ func (f *mirrorFlags) command(a *configureCommands, name string, mode node.Mode,
 			return err
 		}
 		defer func() { err = closing(err, r.tier) }()
-		store, err := r.Catalog.Mirror(ctx)
-		if err != nil {
-			return err
-		}
+		store := r.Catalog.Mirror()
 		_, r.unsupported = store.(catalog.NoMirror)
 		if r.status, err = store.Status(ctx); err != nil {
 			return err

@@ -50,8 +50,8 @@ func (f *telemetryFlags) start(ctx context.Context, command string, t *tier, log
 	t.pool, t.newer = t.Direct.Pool, t.Direct.Newer
 	t.Catalog = p.Catalog(t.Catalog)
 	t.WatchCatalog(ctx)
-	t.mirror, err = t.Catalog.Mirror(ctx)
-	return err
+	t.mirror = t.Catalog.Mirror()
+	return nil
 }
 
 // watched is what every process has to be looked at.

@@ -24,10 +24,7 @@ func (a *configureCommands) confirmReshard(ctx context.Context, t *tier, plan no
 		if err != nil {
 			return err
 		}
-		table, err := t.Catalog.Mirror(ctx)
-		if err != nil {
-			return err
-		}
+		table := t.Catalog.Mirror()
 		owners := checkOwners(ctx, view)
 		owners.mirrored = table.Known() == mirrortable.Enabled
 		for _, warning := range owners.warnings(top.Epoch, f.drain) {

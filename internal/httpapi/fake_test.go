@@ -334,7 +334,7 @@ type stateless struct{ catalog.Catalog }
 
 func (stateless) Server() catalog.Server { return catalog.NoServer{} }
 
-func (stateless) Mirror(context.Context) (mirrortable.Store, error) { return catalog.NoMirror{}, nil }
+func (stateless) Mirror() mirrortable.Store { return catalog.NoMirror{} }
 
 func (stateless) GetState(context.Context, string) (catalog.StateRecord, error) {
 	return catalog.StateRecord{}, catalog.ErrNotFound

@@ -27,8 +27,8 @@ import (
 )
 
 func (s *site) enableMirror() mirrortable.Store {
-	table, err := s.cat.Mirror(s.t.Context())
-	s.must(errors.Join(err, table.Enable(s.t.Context())))
+	table := s.cat.Mirror()
+	s.must(table.Enable(s.t.Context()))
 	return table
 }
 
@@ -50,7 +50,7 @@ type withMirror struct {
 	table mirrortable.Store
 }
 
-func (c withMirror) Mirror(context.Context) (mirrortable.Store, error) { return c.table, nil }
+func (c withMirror) Mirror() mirrortable.Store { return c.table }
 
 // mirroredSite has a writer whose gates are open, and a server that cannot reach it.
 type mirroredSite struct {

@@ -42,10 +42,7 @@ func FindLoss(ctx context.Context, cat catalog.Catalog, classes objstore.Classes
 	if err := witness.Verify(ctx, cat, classes); err != nil {
 		return nil, err
 	}
-	table, err := cat.Mirror(ctx)
-	if err != nil {
-		return nil, err
-	}
+	table := cat.Mirror()
 	status, err := table.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -126,10 +123,7 @@ func checkAbandoned(ctx context.Context, cat catalog.Catalog, table mirrortable.
 // Accept deletes the damaged rows and releases the held keys. Each event is recorded first, so
 // that no loss goes unreported; after a crash, a second run records it again.
 func (l *Unrecoverable) Accept(ctx context.Context, cat catalog.Catalog) error {
-	table, err := cat.Mirror(ctx)
-	if err != nil {
-		return err
-	}
+	table := cat.Mirror()
 	for _, s := range l.Spans {
 		c := segment.Chain{Epoch: s.Epoch, Shard: s.Shard}
 		subject := fmt.Sprintf("mirrored rows %d.%d to %d.%d of shard %d", s.Epoch, s.First, s.Epoch, s.Last, s.Shard)

@@ -2,9 +2,7 @@ package mirror
 
 import (
 	"context"
-	"fmt"
 	"iter"
-	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
@@ -16,7 +14,6 @@ import (
 type Source struct {
 	catalog catalog.Catalog
 	keys    *Keyring
-	table   atomic.Pointer[mirrortable.Store]
 }
 
 // NewSource makes no request.
@@ -26,20 +23,12 @@ func NewSource(cat catalog.Catalog, classes objstore.Classes) *Source {
 
 // Table returns the mirror, or nil if no row was mirrored when the caller's last catalog call
 // began.
-func (s *Source) Table(ctx context.Context) (mirrortable.Store, error) {
-	table := s.table.Load()
-	if table == nil {
-		found, err := s.catalog.Mirror(ctx)
-		if err != nil {
-			return nil, fmt.Errorf("check for mirrored rows: %w", err)
-		}
-		table = &found
-		s.table.Store(table)
+func (s *Source) Table() mirrortable.Store {
+	table := s.catalog.Mirror()
+	if table.Known() == mirrortable.Unused {
+		return nil
 	}
-	if (*table).Known() == mirrortable.Unused {
-		return nil, nil
-	}
-	return *table, nil
+	return table
 }
 
 // Entry is a batch, or a hole if Hole.Rows is set. The batch then has only its Stream.

@@ -68,9 +68,7 @@ type switcher struct {
 // newSwitcher refuses a catalog that has lost commits.
 func newSwitcher(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (s *switcher, err error) {
 	s = &switcher{cat: cat, classes: classes, witness: witness.New(cat, classes)}
-	if s.table, err = cat.Mirror(ctx); err != nil {
-		return nil, err
-	}
+	s.table = cat.Mirror()
 	if err := s.witness.Check(ctx); err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ const WriterDir = "writer"
 // Node is an opened deployment. Set its fields before sharing it between goroutines.
 type Node struct {
 	Catalog catalog.Catalog
-	Direct  catalog.Catalog // without wrappers, for catalog.Pooled and catalog.Versioned
+	Direct  catalog.Catalog // without wrappers: its calls are not guarded, journaled or timed
 	Classes objstore.Classes
 	Reads   objstore.Classes // for cold reads: the same buckets, perhaps through the object cache
 	Dir     string           // empty if the process has no data directory

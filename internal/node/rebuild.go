@@ -118,11 +118,7 @@ func (c *Config) drainMirror(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	table, err := cat.Mirror(ctx)
-	if err == nil {
-		err = table.Drain(ctx)
-	}
-	return errors.Join(err, cat.Close())
+	return errors.Join(cat.Mirror().Drain(ctx), cat.Close())
 }
 
 // checkBeforeRebuild finds the obstacles that would otherwise end a rebuild after it has stopped

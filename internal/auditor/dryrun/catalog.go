@@ -73,7 +73,7 @@ type sourceServer struct {
 func (s sourceServer) Timeline(context.Context) (string, error) { return s.timeline, nil }
 
 // Mirror implements catalog.Catalog.
-func (c *scratchCatalog) Mirror(context.Context) (mirrortable.Store, error) { return c.mirror, nil }
+func (c *scratchCatalog) Mirror() mirrortable.Store { return c.mirror }
 
 // TrimStreams is how retention rules expire rows.
 func (c *scratchCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (streams []catalog.Stream, err error) {

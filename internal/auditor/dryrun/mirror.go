@@ -22,10 +22,7 @@ type scratchMirror struct {
 }
 
 func copyMirror(ctx context.Context, source catalog.Catalog, clock func() time.Time) (mirrortable.Store, error) {
-	table, err := source.Mirror(ctx)
-	if err != nil {
-		return nil, err
-	}
+	table := source.Mirror()
 	status, err := table.Status(ctx)
 	if err != nil || !status.Enabled {
 		return catalog.NoMirror{}, err

@@ -117,8 +117,8 @@ func (a *Acknowledged) keep(f fact) {
 	a.recent[f.subject] = f.result
 }
 
-// unconfirmedKey is a context value because it must reach the driver through catalog.Catalog, whose
-// released methods cannot gain a parameter. Without it, a read is confirmed.
+// unconfirmedKey is a context value because it must reach the driver from every reading
+// method of catalog.Catalog. Without it, a read is confirmed.
 type unconfirmedKey struct{}
 
 // Unconfirmed lets reads return commits that the standby may lack. It is for diagnostics, which must

@@ -12,7 +12,8 @@
 //	judging.go  of judging, deleting and reading
 //
 // An error of the function is the verb's answer, and its results are zero then, also if do
-// was called and went well: so an answer is lost that was applied. Close is not a verb.
+// was called and went well: so an answer is lost that was applied. Close is not a verb,
+// and neither are the accessors, such as Server.
 //
 // What it does not do: decide, retry, or know what a verb means.
 package verbs

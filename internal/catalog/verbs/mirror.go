@@ -10,12 +10,12 @@ import (
 )
 
 // Mirror returns the catalog's mirror, each of whose requests is a verb.
-func (x *around) Mirror(ctx context.Context) (mirrortable.Store, error) {
-	store, err := x.catalog.Mirror(ctx)
-	if _, none := store.(catalog.NoMirror); none || err != nil {
-		return store, err
+func (x *around) Mirror() mirrortable.Store {
+	store := x.catalog.Mirror()
+	if store == (catalog.NoMirror{}) {
+		return store
 	}
-	return aroundMirror{x, store}, nil
+	return aroundMirror{x, store}
 }
 
 type aroundMirror struct {

@@ -61,10 +61,7 @@ func (s *Source) AwaitUploads(ctx context.Context, flush func(owner string) (upl
 }
 
 func (s *Source) mirroredEnds(ctx context.Context) (map[segment.Chain]segment.Seq, error) {
-	mirror, err := s.catalog.Mirror(ctx)
-	if err != nil {
-		return nil, err
-	}
+	mirror := s.catalog.Mirror()
 	ends := map[segment.Chain]segment.Seq{}
 	if mirror.Known() == mirrortable.Unused {
 		return ends, nil

@@ -18,8 +18,7 @@ func (x *Tier) EnableMirror() mirrortable.Store {
 }
 
 func (x *Tier) mirrorTable() mirrortable.Store {
-	table, err := x.DB.Mirror(x.Ctx())
-	x.Must(err)
+	table := x.DB.Mirror()
 	return table
 }
 

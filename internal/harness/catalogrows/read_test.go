@@ -31,9 +31,7 @@ func openDatabase(tb testing.TB) *database {
 	tb.Cleanup(func() { d.must(d.catalog.Close()) })
 	_, err = d.catalog.Init(tb.Context(), segment.UUID{1})
 	d.must(err)
-	mirror, err := d.catalog.Mirror(tb.Context())
-	d.must(err)
-	d.must(mirror.Enable(tb.Context()))
+	d.must(d.catalog.Mirror().Enable(tb.Context()))
 	return d
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/statetable"
 )
 
-// testState checks the optional state store.
+// testState checks the state store.
 func testState(t *testing.T, open Open) {
 	w := NewWorld(t, open)
 	s := w.C

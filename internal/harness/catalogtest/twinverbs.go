@@ -383,7 +383,7 @@ func (w *Twin) ObjectSizes(ctx context.Context, prefix, after string, limit int)
 }
 
 // Mirror is always off, because SQLite has none to compare.
-func (*Twin) Mirror(context.Context) (mirrortable.Store, error) { return catalog.NoMirror{}, nil }
+func (*Twin) Mirror() mirrortable.Store { return catalog.NoMirror{} }
 
 func (*Twin) Server() catalog.Server   { return catalog.NoServer{} }
 func (*Twin) Journal() catalog.Journal { return nil }

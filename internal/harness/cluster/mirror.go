@@ -50,10 +50,7 @@ func (r *run) mirroredRowsOf(w *member) (rows int) {
 
 func (r *run) mirrorStatus() mirrortable.Status {
 	return retry(r, "read the mirror's status", func(ctx context.Context) (mirrortable.Status, error) {
-		store, err := r.catalog.Mirror(ctx)
-		if err != nil {
-			return mirrortable.Status{}, err
-		}
+		store := r.catalog.Mirror()
 		return store.Status(ctx)
 	})
 }

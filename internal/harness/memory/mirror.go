@@ -14,7 +14,7 @@ import (
 )
 
 // Mirror gives Strandline's own packages the tables of ack=mirrored.
-func (c *Catalog) Mirror(context.Context) (mirrortable.Store, error) { return mirrorStore{c}, nil }
+func (c *Catalog) Mirror() mirrortable.Store { return mirrorStore{c} }
 
 type mirrorStore struct{ c *Catalog }
 

@@ -13,15 +13,15 @@ import (
 var contextValues = map[string]string{
 	". a custom value": "adds none: untilClose passes on the values of the caller's context",
 
-	"catalog sessionKey{}": "crosses the released catalog.Catalog, to bind its operations to a database session",
+	"catalog sessionKey{}": "crosses the methods of catalog.Catalog, to bind its operations to a database session",
 
 	"internal/base/stall watchKey{}": "only observes: it records when work last made progress",
-	"internal/base/wakeup taskKey{}": "crosses the released catalog and store interfaces, to name a goroutine; only the simulator sets it",
+	"internal/base/wakeup taskKey{}": "crosses the catalog and store interfaces, to name a goroutine; only the simulator sets it",
 
-	"internal/recovery/journal batchKey{}":      "crosses the released catalog.Catalog, to collect changes for one journal record",
-	"internal/catalog/standby unconfirmedKey{}": "crosses the released catalog.Catalog, to read without the standby",
-	"internal/recovery/witness readingKey{}":    "crosses the released catalog.Catalog, to name the chain that is read",
-	"internal/recovery/witness registeredKey{}": "crosses the released catalog.Catalog, to read only registered slots",
+	"internal/recovery/journal batchKey{}":      "crosses the methods of catalog.Catalog, to collect changes for one journal record",
+	"internal/catalog/standby unconfirmedKey{}": "crosses the methods of catalog.Catalog, to read without the standby",
+	"internal/recovery/witness readingKey{}":    "crosses the methods of catalog.Catalog, to name the chain that is read",
+	"internal/recovery/witness registeredKey{}": "crosses the methods of catalog.Catalog, to read only registered slots",
 
 	"internal/httpapi socketKey{}":                 "net/http passes only a context from a connection to its handlers",
 	"internal/kafka/kafkaclient oauth2.HTTPClient": "package oauth2 takes its HTTP client in no other way",

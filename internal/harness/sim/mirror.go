@@ -102,9 +102,7 @@ func (s *Sim) watchMirror() error {
 	m := &s.check.mirror
 	m.classes = objstore.Classes{string(segment.ClassStandard): {store}}
 	m.keys, m.rows = mirror.NewKeyring(m.classes), map[pieceID][]slotRow{}
-	if m.table, err = s.cat.Mirror(context.Background()); err != nil {
-		return err
-	}
+	m.table = s.cat.Mirror()
 	status, err := m.table.Status(context.Background())
 	if err != nil {
 		return err

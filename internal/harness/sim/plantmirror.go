@@ -163,10 +163,7 @@ type withMirror struct {
 	wrap func(mirrortable.Store) mirrortable.Store
 }
 
-func (c withMirror) Mirror(ctx context.Context) (mirrortable.Store, error) {
-	store, err := c.Catalog.Mirror(ctx)
-	return c.wrap(store), err
-}
+func (c withMirror) Mirror() mirrortable.Store { return c.wrap(c.Catalog.Mirror()) }
 
 // sending stores only some pieces of each commit, and reports success for all.
 func sending(pick func([]mirrortable.Piece) []mirrortable.Piece) func(*Config) {

@@ -206,7 +206,7 @@ func (w *Writer) Kill() {
 }
 
 func (x *Site) EnableMirror() {
-	x.Must(Must(x.Cat.Mirror(x.T.Context()))(x.T).Enable(x.T.Context()))
+	x.Must(x.Cat.Mirror().Enable(x.T.Context()))
 }
 
 // Audit compacts, expires, deletes and forgets what it can within a few read graces.

@@ -24,11 +24,11 @@ type Unpublished struct {
 func (x *Tier) Unpublished(writes ...Write) *Unpublished {
 	x.T.Helper()
 	ctx := x.T.Context()
-	table, err := x.Catalog.Mirror(ctx)
-	x.must(err)
+	table := x.Catalog.Mirror()
 	x.must(table.Enable(ctx))
 	x.Slot()
 	u := &Unpublished{Table: table, x: x, seqs: []segment.Seq{x.next}}
+	var err error
 	u.Key, err = mirror.CreateKey(ctx, table, x.Classes, uuid.New())
 	x.must(err)
 	u.segment = mirrortable.Segment{Chain: x.Chain, Term: x.Term, ID: x.id, Prev: x.prev, Base: x.next}

@@ -39,7 +39,7 @@ func (s *Session) findEnds(ctx context.Context, prefix topic.Prefix, streams []s
 	var mu sync.Mutex
 	ends := map[string]topic.End{}
 	var mirrored map[string]segment.Pos
-	together := !s.broker.Mirrors(ctx)
+	together := !s.broker.Mirrors()
 	if !together && len(streams) >= scanMirrorFrom { // before the catalog, so that an upload in between hides no row
 		mirrored, together = s.broker.MirroredStreams(ctx, string(prefix))
 	}

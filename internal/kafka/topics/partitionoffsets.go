@@ -135,7 +135,7 @@ func (s *Service) PartitionEnd(ctx context.Context, prefix topic.Prefix, stream 
 		}
 	}
 	end, err := topic.Finder{Catalog: s.broker.Catalog(), Classes: s.broker.Parts().Classes, Prefix: prefix}.End(ctx, stream)
-	if err != nil || !s.broker.Mirrors(ctx) {
+	if err != nil || !s.broker.Mirrors() {
 		return end, err
 	}
 	from, rows, err := s.broker.Parts().Reader.TailStart(ctx, stream, segment.Pos{}, coldload.Bounds{}, 1)

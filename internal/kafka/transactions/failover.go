@@ -197,10 +197,7 @@ func (c *Coordinator) readShardStates(ctx context.Context, session catalog.Sessi
 	if err != nil {
 		return nil, err
 	}
-	table, err := c.broker.Catalog().Mirror(ctx)
-	if err != nil {
-		return nil, err
-	}
+	table := c.broker.Catalog().Mirror()
 	ctx, current := catalog.Within(ctx, session), c.broker.As(broker.Caller{})
 	s := &shardStates{prefix: prefix, epoch: current.Epoch(), shards: current.Shards()}
 	if table.Known() == mirrortable.Enabled { // otherwise nobody retires the mark of a dead writer

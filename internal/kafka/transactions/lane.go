@@ -265,7 +265,7 @@ func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.U
 	}
 	// SQLite's session does not show that a backup was restored while this process was stopped.
 	firstLoad, alreadyJumped, inUse := l.head.Next == 0, u.Changed(), u.Head.IDs > 0
-	if firstLoad && !alreadyJumped && inUse && !c.broker.Mirrors(ctx) {
+	if firstLoad && !alreadyJumped && inUse && !c.broker.Mirrors() {
 		u.Jump(0)
 	}
 	return u, nil

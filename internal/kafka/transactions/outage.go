@@ -114,7 +114,7 @@ func (c *Coordinator) ownReport(ctx context.Context, epoch *broker.Session, open
 			report.Stalled = append(report.Stalled, r.Number)
 		}
 	}
-	commitsStall := waiting[cutWriter] && !c.broker.Mirrors(ctx)
+	commitsStall := waiting[cutWriter] && !c.broker.Mirrors()
 	for shard := range segment.Shard(epoch.Shards()) {
 		log := c.broker.LogOf(segment.Chain{Epoch: report.Epoch, Shard: shard})
 		if !log.Exists() {

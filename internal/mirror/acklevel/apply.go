@@ -90,10 +90,7 @@ func (d Deployment) settings(ctx context.Context) (s Settings, err error) {
 	if s.Minimum, err = ReadMinimum(ctx, d.Catalog); err != nil {
 		return s, err
 	}
-	table, err := d.Catalog.Mirror(ctx)
-	if err != nil {
-		return s, err
-	}
+	table := d.Catalog.Mirror()
 	// The read above has refreshed what is known. A draining mirror counts, so that nothing here ends the drain.
 	s.Mirror = table.Known() == mirrortable.Enabled
 	return s, nil
@@ -139,10 +136,7 @@ func (d Deployment) Initialize(ctx context.Context, w Writer) error {
 		return err
 	}
 	if c.EnablesMirror() && w.Ack != Local {
-		table, err := d.Catalog.Mirror(ctx)
-		if err != nil {
-			return err
-		}
+		table := d.Catalog.Mirror()
 		if err := table.Enable(ctx); err != nil {
 			return fmt.Errorf("enable mirroring: %w", err)
 		}

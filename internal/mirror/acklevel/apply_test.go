@@ -85,7 +85,7 @@ func TestAWriterDoesNotEndADrain(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 		ctx, n := t.Context(), x.Node(nil)
 		n.Layout = acklevel.Database
-		table := sitetest.Must(x.Cat.Mirror(ctx))(t)
+		table := x.Cat.Mirror()
 		x.Must(table.Enable(ctx))
 		x.Must(table.Drain(ctx))
 		sitetest.Must(n.AckDefault().StartWriter(ctx, acklevel.Writer{}))(t)

@@ -37,9 +37,9 @@ func (x *Explainer) mirroredRow(ctx context.Context, f *RowFacts, q *RowQuestion
 // findMirrored returns the piece that has the row, or nil. A word selects among the stream's mirrored rows.
 func (x *Explainer) findMirrored(ctx context.Context, q *RowQuestion) (found *mirrortable.Piece, row segment.Row, _ error) {
 	source := mirror.NewSource(x.Catalog, x.Classes)
-	table, err := source.Table(ctx)
+	table := source.Table()
 	if table == nil {
-		return nil, row, err
+		return nil, row, nil
 	}
 	for query := (mirrortable.Query{Stream: q.Stream}); ; {
 		page, err := table.Read(ctx, query)

@@ -11,10 +11,10 @@ import (
 )
 
 // mirrored verifies the mirrored rows and the keys that writers may still use.
-func (w *walk) mirrored(ctx context.Context) error {
-	table, err := w.cat.Mirror(ctx)
-	if err != nil || table.Known() != mirrortable.Enabled {
-		return err
+func (w *walk) mirrored(ctx context.Context) (err error) {
+	table := w.cat.Mirror()
+	if table.Known() != mirrortable.Enabled {
+		return nil
 	}
 	if w.mirror, err = table.Status(ctx); err != nil {
 		return fmt.Errorf("read the mirror's status: %w", err)

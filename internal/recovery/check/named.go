@@ -79,10 +79,7 @@ func (w *walk) recordKeys(ctx context.Context) (keys []string, _ error) {
 			keys = append(keys, segment.TrimKey(row.Chain, n))
 		}
 	}
-	table, err := w.cat.Mirror(ctx)
-	if err != nil {
-		return nil, err
-	}
+	table := w.cat.Mirror()
 	if table.Known() != mirrortable.Enabled {
 		return keys, nil
 	}

@@ -38,8 +38,8 @@ type batch struct {
 	resumable atomic.Bool // see BatchResumable
 }
 
-// batchKey is a context value because a batch collects calls of catalog.Catalog and catalog.StateStore,
-// which are released and cannot gain a parameter.
+// batchKey is a context value because a batch collects the calls of every catalog.Catalog method
+// that a request makes, at any depth.
 type batchKey struct{}
 
 // Batch runs fn and then writes one entry for all changes that fn made with its context on a

@@ -136,9 +136,9 @@ func (s *snapshot) readMirrored(ctx context.Context, cat catalog.Catalog) error 
 	if !slices.ContainsFunc(s.Heads[:], func(h txn.Head) bool { return h.Next != h.Jumped || h.Aborts > 1 }) {
 		return nil // no transaction has begun, so the cut depends on no row
 	}
-	table, err := cat.Mirror(ctx)
-	if err != nil || table.Known() != mirrortable.Enabled {
-		return err
+	table := cat.Mirror()
+	if table.Known() != mirrortable.Enabled {
+		return nil
 	}
 	status, err := table.Status(ctx)
 	for _, e := range status.Extents {

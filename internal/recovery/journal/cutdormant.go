@@ -46,11 +46,11 @@ func decodeSince(r catalog.StateRecord) (uint64, error) {
 // cutsIncrementally reports whether commits wait for cuts, and no release that needs whole ones can run.
 // With mirroring no commit waits, and a rebuild may have to choose a cut whose predecessors are deleted.
 func (j *Journal) cutsIncrementally(ctx context.Context) (bool, error) {
-	table, err := j.cat.Mirror(ctx)
-	if err != nil || table.Known() == mirrortable.Enabled {
-		return false, err
+	table := j.cat.Mirror()
+	if table.Known() == mirrortable.Enabled {
+		return false, nil
 	}
-	_, err = j.cat.GetState(ctx, statetable.RebuildAfter04) // package formatlevel imports this one
+	_, err := j.cat.GetState(ctx, statetable.RebuildAfter04) // package formatlevel imports this one
 	if errors.Is(err, catalog.ErrNotFound) {
 		return false, nil
 	}

@@ -58,9 +58,9 @@ func (c *Cuts) Start(ctx context.Context) error {
 // mirroring, and otherwise when the bucket has them. Concurrent callers share a cut.
 func (c *Cuts) Await(ctx context.Context, head txn.Head) error {
 	c.used.Store(true)
-	table, err := c.journal.cat.Mirror(ctx)
-	if err != nil || table.Known() == mirrortable.Enabled {
-		return err
+	table := c.journal.cat.Mirror()
+	if table.Known() == mirrortable.Enabled {
+		return nil
 	}
 	return c.await(ctx, func(s *cutSummary) bool { return s.has(head) })
 }

@@ -47,7 +47,7 @@ func (s *holeSite) start() {
 	if s.writer != nil {
 		return
 	}
-	s.ok(must(s.Direct.Mirror(s.ctx)).Enable(s.ctx))
+	s.ok(s.Direct.Mirror().Enable(s.ctx))
 	o := s.WriterOptions(s.topology())
 	o.Config.WAL.FS, o.Config.MinFreeDisk, o.Steal = s.disk, -1, true
 	o.Trace = func(ctx context.Context, t localtier.Traced) (context.Context, func(error)) {

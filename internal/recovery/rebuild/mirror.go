@@ -66,9 +66,9 @@ func (r *run) closeMirror(ctx context.Context) error {
 		return nil
 	}
 	m := &r.mirror
-	table, err := r.Previous.Mirror(ctx)
-	if err != nil || table.Known() != mirrortable.Enabled { // readPrevious reports an unusable catalog
-		m.current = err == nil && r.previousCurrent
+	table := r.Previous.Mirror()
+	if table.Known() != mirrortable.Enabled { // readPrevious reports an unusable catalog
+		m.current = r.previousCurrent
 		return context.Cause(ctx)
 	}
 	settings, err := r.Previous.Settings(ctx)

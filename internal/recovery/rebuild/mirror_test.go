@@ -25,7 +25,7 @@ import (
 
 // enableMirror starts a writer that publishes only when it is flushed, and opens its gate.
 func (s *site) enableMirror() mirrortable.Store {
-	table := must(s.Direct.Mirror(s.ctx))
+	table := s.Direct.Mirror()
 	s.ok(table.Enable(s.ctx))
 	o := s.WriterOptions(must(s.Catalog.Topologies(s.ctx))[0])
 	o.Config.WAL.FS, o.Config.MinFreeDisk, o.Config.WAL.SegmentAge = s.disk, -1, 24*time.Hour
@@ -250,7 +250,7 @@ func TestStaleMirrorDoesNotRestoreDeletedRows(t *testing.T) {
 		s.slot("a")
 		s.remove("b")
 		s.drain()
-		s.ok(must(stale.Mirror(s.ctx)).Enable(s.ctx))
+		s.ok(stale.Mirror().Enable(s.ctx))
 		report := s.rebuild(func(o *rebuild.Options) { o.Previous = stale })
 		if s.checkRows(); report.Incomplete() || hasNote(report, "accept-loss") {
 			s.Errorf("report: %+v", report)
@@ -268,7 +268,7 @@ func TestStaleMirrorRevealsALostLastSlot(t *testing.T) {
 		lost := slices.Max(s.keys("seg/"))
 		stale := memory.New(memory.Options{})
 		stale.Restore(s.Direct.(*memory.Catalog).Snapshot())
-		s.ok(must(stale.Mirror(s.ctx)).Enable(s.ctx))
+		s.ok(stale.Mirror().Enable(s.ctx))
 		s.remove("b") // the snapshot is now stale
 		s.delete(lost)
 		report := s.rebuild(func(o *rebuild.Options) { o.Previous = stale })
@@ -294,7 +294,7 @@ func TestRebuildPublishesMirroredRowsAfterALostSlot(t *testing.T) {
 			s.mirrored("a", "a")
 			previous := memory.New(memory.Options{})
 			previous.Restore(s.Direct.(*memory.Catalog).Snapshot())
-			s.ok(must(previous.Mirror(s.ctx)).Enable(s.ctx))
+			s.ok(previous.Mirror().Enable(s.ctx))
 			if c.stale {
 				s.remove("b")
 			}

@@ -63,8 +63,8 @@ type subject struct {
 	chain  segment.Chain
 }
 
-// readingKey is a context value because a read reaches the guard through coldload.Catalog, which is
-// released. A wrapper would hide an added method, and so turn the check off.
+// readingKey is a context value because any of the catalog calls of a read can reach the guard, through
+// the wrappers in between. Without it, a lookup of streams checks all chains, and one of a chain or its terms none.
 type readingKey struct{}
 
 // Reading tells a Guard that lookups of streams, chains and terms made with the returned context

@@ -150,7 +150,7 @@ func (g *Guard) awaitSlot(ctx context.Context, p *pendingSlot) error {
 }
 
 // registeredKey is a context value because it must reach the guard through the wrappers in between,
-// whose released methods cannot gain a parameter. Without it, the guard is only stricter.
+// from any catalog call. Without it, the guard is only stricter.
 type registeredKey struct{}
 
 // RegisteredOnly returns cat for a caller that works on registered slots alone, such as an auditor.

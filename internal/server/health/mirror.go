@@ -50,9 +50,9 @@ func readMirror(ctx context.Context, n *node.Node, rows []catalog.ChainRow) (*Mi
 	if err != nil {
 		return nil, err
 	}
-	table, err := n.Catalog.Mirror(ctx)
 	var status mirrortable.Status
-	if err == nil && table.Known() == mirrortable.Enabled {
+	table := n.Catalog.Mirror()
+	if table.Known() == mirrortable.Enabled {
 		status, err = table.Status(ctx)
 	}
 	if err != nil || !status.Enabled && len(held) == 0 {

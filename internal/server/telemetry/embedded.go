@@ -23,10 +23,7 @@ func StartEmbedded(ctx context.Context, n *node.Node, registry prometheus.Regist
 	n.OnClose(func() error { return p.Close(context.WithoutCancel(ctx)) })
 	n.Catalog = p.Catalog(n.Catalog)
 	src := Sources{Stores: n.Stores, Stale: n.Stale, Latency: n.Latency, Pool: n.Direct.Pool}
-	src.Mirror, err = n.Catalog.Mirror(ctx)
-	if err != nil {
-		return nil, err
-	}
+	src.Mirror = n.Catalog.Mirror()
 	p.Watch(src)
 	collector := describedCollector{p.reg}
 	if err := registry.Register(collector); err != nil {

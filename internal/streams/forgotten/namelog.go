@@ -80,13 +80,12 @@ func addEntries(ctx context.Context, cat catalog.Catalog, prefix string, entries
 		byKey[key] = append(byKey[key], e)
 	}
 	keys := slices.Sorted(maps.Keys(byKey))
-	err = statetable.UpdateAll(ctx, cat, keys, func(i int, g *logGroup, _ bool) (changed bool, _ error) {
+	return statetable.UpdateAll(ctx, cat, keys, func(i int, g *logGroup, _ bool) (changed bool, _ error) {
 		for _, e := range byKey[keys[i]] {
 			changed = g.add(e) || changed
 		}
 		return changed, nil
 	})
-	return err
 }
 
 // NameLog is the entries of one kind. The zero value is empty.
