@@ -349,3 +349,7 @@ func (stateless) ListState(context.Context, string, string, int) (catalog.StateP
 }
 
 func (stateless) HasStateTable() bool { return false }
+
+func (stateless) UpdateState(context.Context, ...catalog.StateChange) ([]catalog.StateRecord, error) {
+	return nil, catalog.ErrUnavailable
+}

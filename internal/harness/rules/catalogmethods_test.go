@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
@@ -44,6 +45,7 @@ func TestCatalogDiscoveriesAreFound(t *testing.T) {
 		type wider interface{ planner }
 		type closer interface{ Close() error }
 	`
+	interfaces := catalogInterfaces(append(productSource(t), parseSource(t, "p/p.go", declarations)))
 	for body, want := range map[string]int{
 		"_ = x.(catalog.StateStore)": 1,
 		"_ = x.(planner)":            1,
@@ -56,8 +58,7 @@ func TestCatalogDiscoveriesAreFound(t *testing.T) {
 		"_ = x.(closer)":              0,
 		"_ = x.(catalog.PlanRequest)": 0,
 	} {
-		file := parseSource(t, "p/p.go", declarations+"func f() { "+body+" }")
-		interfaces := catalogInterfaces(append(productSource(t), file))
+		file := parseSource(t, "p/p.go", "package p; func f() { "+body+" }")
 		if got := len(catalogDiscoveries(file, interfaces)); got != want {
 			t.Errorf("%s: found %d, want %d", body, got, want)
 		}
@@ -120,7 +121,7 @@ func hasCatalogMethod(file sourceFile, typ ast.Expr, interfaces map[string]bool)
 	case *ast.InterfaceType:
 		return slices.ContainsFunc(typ.Methods.List, func(member *ast.Field) bool {
 			if signature, isMethod := member.Type.(*ast.FuncType); isMethod {
-				return isCatalogMethod(member.Names[0].Name, signature)
+				return isCatalogMethod(file, member.Names[0].Name, signature)
 			}
 			return hasCatalogMethod(file, member.Type, interfaces)
 		})
@@ -128,14 +129,16 @@ func hasCatalogMethod(file sourceFile, typ ast.Expr, interfaces map[string]bool)
 	return false
 }
 
-// isCatalogMethod compares the name and the numbers of parameters and results.
-func isCatalogMethod(name string, signature *ast.FuncType) bool {
-	if name == "Close" {
+// isCatalogMethod compares the name and the type of the first result, which tell a bucket's Settings from a catalog's.
+func isCatalogMethod(file sourceFile, name string, signature *ast.FuncType) bool {
+	if name == "Close" || signature.Results == nil {
 		return false
 	}
+	result := types.ExprString(signature.Results.List[0].Type)
 	for _, of := range []reflect.Type{reflect.TypeFor[catalog.Catalog](), reflect.TypeFor[catalog.Server]()} {
 		if m, ok := of.MethodByName(name); ok {
-			return m.Type.NumIn() == signature.Params.NumFields() && m.Type.NumOut() == signature.Results.NumFields()
+			want := m.Type.Out(0).String()
+			return result == want || result == strings.ReplaceAll(want, file.syntax.Name.Name+".", "")
 		}
 	}
 	return false
