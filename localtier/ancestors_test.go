@@ -1,7 +1,6 @@
 package localtier
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -18,7 +17,7 @@ func (w *world) deleteSlots(chain segment.Chain, keep segment.ID) {
 	noError(w.t, err)
 	row.Condemned = row.AbsorbedEnd - keep
 	w.recreatable[segment.ProducersKey(chain)] = true
-	window := slotread.WindowPolicy{Limits: w.window.WithDefaults(), Allowed: func(context.Context) (bool, error) { return true, nil }}
+	window := slotread.WindowPolicy{Limits: w.window.WithDefaults()}
 	noError(w.t, slotread.SaveProducers(ctx, w.cat, w.bucket(), row, window))
 	for id := segment.ID(1); id < row.Condemned; id++ {
 		key := segment.SlotKey(chain, id)

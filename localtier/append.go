@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -153,7 +154,7 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 			part.LinkTo(segment.Pos{Epoch: s.chain.Epoch, Seq: previous})
 			p.Sequence, digest = part.Sequence, part.Digest
 		}
-		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence, SentBytes: s.partitions.SentBytes(q.partition, i, rows)}
+		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence, SentBytes: partitions.SentBytes(q.partition, i, rows)}
 		// The end of ctx is not looked at again: between two frames it would be too late.
 		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q)})
 		if err != nil {

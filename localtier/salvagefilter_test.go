@@ -160,7 +160,7 @@ func TestSalvageIsExactUntilTheFailoverIsDismissed(t *testing.T) {
 		"unknown stream": {func(f *fleet, _ *fleetWriter) { noError(f.T, stranded.RecordUnknown(f.Context(), f.cat, sharing)) }, 1},
 		"prefixes": {func(f *fleet, _ *fleetWriter) {
 			for i := range stranded.MaxPrefixes + 10 {
-				noError(f.T, stranded.RecordPrefix(f.Context(), f.cat, sharing+strings.Repeat("/", i), func(context.Context, catalog.Catalog) error { return nil }))
+				noError(f.T, stranded.RecordPrefix(f.Context(), f.cat, sharing+strings.Repeat("/", i)))
 				time.Sleep(time.Millisecond) // virtual: the oldest are merged
 			}
 		}, 1 + stranded.MaxPrefixes},

@@ -122,7 +122,7 @@ func TestEarlierEpochsProducersSurviveAQuarantine(t *testing.T) {
 	appendsOnce(t, wr, 0, 2, AckShared)
 }
 
-func TestCheckpointWaitsForTheUpgradeAndForItsRows(t *testing.T) {
+func TestCheckpointWaitsForItsRows(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
 		w := f.start("a", smallWindow(producerwindow.Limits{}), func(o *Options) { o.Config.WAL.SegmentAge = time.Hour })
@@ -132,13 +132,10 @@ func TestCheckpointWaitsForTheUpgradeAndForItsRows(t *testing.T) {
 				f.Fatalf("%s: the checkpoint is at %+v, want seq %d", when, at, want)
 			}
 		}
-		appendsOnce(f.T, w.Writer, 0, 10, AckShared)
-		covers("before the upgrade", 0)
 		appendsOnce(f.T, w.Writer, 0, 20, AckLocal)
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		covers("before the upload", 0)
 		noError(f.T, w.Flush(f.Context()))
-		covers("after both", 21)
+		covers("after the upload", 21)
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -53,6 +54,9 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 	}
 	err = o.witness.Poll(ctx, o.Now())
 	if o.unchecked = isUnchecked(err); err != nil && !o.unchecked {
+		return nil, err
+	}
+	if err := formatlevel.Migrate(ctx, o.Catalog, o.Classes, formatlevel.RefuseIfSeen); err != nil {
 		return nil, err
 	}
 	o.mirror = o.Catalog.Mirror()

@@ -56,18 +56,15 @@ const olderSessions = `SELECT count(*), coalesce(string_agg(DISTINCT coalesce(ho
  AND pid <> ALL (ARRAY(SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND classid = 1398035020 AND objid::int8 = $1 AND pid IS NOT NULL))`
 
 func (t *tx) excludeOlder(b catalog.ForgetBatch) error {
-	version := forgetVersion
-	if b.Exclude03 {
-		version = after03Version
-	}
-	if b.Exclude04 {
-		version = after04Version
-	}
-	if b.Exclude05 {
-		version = after05Version
-	}
-	if b.Exclude06 {
-		version = after06Version
+	var version int
+	var release string
+	switch {
+	case b.Exclude06:
+		version, release = after06Version, "0.6.0"
+	case b.Exclude05:
+		version, release = after05Version, "0.5.0"
+	default:
+		return nil
 	}
 	var done bool
 	if _, err := t.one("SELECT EXISTS (SELECT FROM goose_db_version WHERE is_applied AND version_id >= $1)", []any{version}, &done); err != nil || done {
@@ -80,7 +77,7 @@ func (t *tx) excludeOlder(b catalog.ForgetBatch) error {
 			return err
 		}
 		if sessions > 0 {
-			return fmt.Errorf("%w (%d database sessions, from %s)", forgotten.ErrOlderProcess, sessions, hosts)
+			return fmt.Errorf("%w (release %s or older; %d database sessions, from %s); upgrade or stop it first", forgotten.ErrOlderProcess, release, sessions, hosts)
 		}
 	}
 	t.exec("INSERT INTO goose_db_version (version_id, is_applied) VALUES ($1, true)", version)

@@ -13,23 +13,15 @@ import (
 	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
-func TestForgettingExcludesOlderReleases(t *testing.T) {
+func TestALevelExcludesOlderReleases(t *testing.T) {
 	t.Parallel()
-	t.Run("0.2.0", func(t *testing.T) { testExcludes(t, "SELECT", catalog.ForgetBatch{}, forgetVersion) })
-	t.Run("0.3.0", func(t *testing.T) {
-		testExcludes(t, "SELECT pg_advisory_lock_shared(1398035020, 1001)", catalog.ForgetBatch{Exclude03: true}, after03Version)
-	})
-	t.Run("0.4.0", func(t *testing.T) {
-		const login = "SELECT pg_advisory_lock_shared(1398035020, 1001), pg_advisory_lock_shared(1398035020, 1002)"
-		testExcludes(t, login, catalog.ForgetBatch{Exclude03: true, Exclude04: true}, after04Version)
-	})
 	t.Run("0.5.0", func(t *testing.T) {
 		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1003) n"
-		testExcludes(t, login, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true}, after05Version)
+		testExcludes(t, login, catalog.ForgetBatch{Exclude05: true}, after05Version)
 	})
 	t.Run("0.6.0", func(t *testing.T) {
 		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1004) n"
-		testExcludes(t, login, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}, after06Version)
+		testExcludes(t, login, catalog.ForgetBatch{Exclude05: true, Exclude06: true}, after06Version)
 	})
 }
 

@@ -36,13 +36,9 @@ const (
 	// mirrorVersion is the version while mirroring is enabled, which keeps older builds out. It has
 	// no migration, and no later migration may take its number.
 	mirrorVersion = 2
-	// forgetVersion is recorded in addition once a stream has been forgotten, which keeps older builds
-	// out too. This build's checks leave it out.
+	// forgetVersion is the first of the versions that are recorded in addition, to keep older releases
+	// out. It and the next two are the format levels 0.3.0 to 0.5.0. This build's checks leave them all out.
 	forgetVersion = 1001
-	// after03Version likewise keeps release 0.3.0 out.
-	after03Version = 1002
-	// after04Version likewise keeps release 0.4.0 out.
-	after04Version = 1003
 	// after05Version likewise keeps release 0.5.0 out.
 	after05Version = 1004
 	// after06Version likewise keeps release 0.6.0 out.

@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gofrs/flock"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/private"
 )
@@ -72,8 +70,7 @@ type DB struct {
 	readers chan *conn
 	writer  *committer // nil if read-only
 	newer   newer
-	file    os.FileInfo  // as it was opened
-	current *flock.Flock // see markCurrent; may be nil
+	file    os.FileInfo // as it was opened
 
 	copiedSession *catalog.Session // see ScratchCopy
 
@@ -172,7 +169,6 @@ func (d *DB) open(ctx context.Context) error {
 	if d.file, err = os.Stat(d.opt.Path); err != nil {
 		return mapError("open "+d.opt.Path, err)
 	}
-	d.current = markCurrent(d.opt.Path)
 	return nil
 }
 
@@ -276,9 +272,6 @@ func (d *DB) release() error {
 	}
 	if d.pool != nil {
 		errs = append(errs, d.pool.Close())
-	}
-	if d.current != nil {
-		errs = append(errs, d.current.Close())
 	}
 	return errors.Join(errs...)
 }

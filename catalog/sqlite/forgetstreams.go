@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // lastStreamID includes forgotten streams, whose ids may still be in markers.
@@ -15,7 +14,7 @@ const lastStreamID = "SELECT max(coalesce((SELECT max(id) FROM stream), 0), coal
 func (d *DB) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed int, err error) {
 	err = d.write(ctx, "ForgetStreams", func(t *tx) error {
 		removed = 0
-		if err := d.excludeOlder(t, b); err != nil {
+		if err := t.excludeOlder(b); err != nil {
 			return err
 		}
 		if err := t.exec("INSERT OR REPLACE INTO counter VALUES ('stream', (" + lastStreamID + "))"); err != nil {
@@ -54,28 +53,20 @@ func (d *DB) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed 
 	return removed, nil
 }
 
-func (d *DB) excludeOlder(t *tx, b catalog.ForgetBatch) error {
-	want := forgetVersion
-	if b.Exclude03 {
-		want = after03Version
-	}
-	if b.Exclude04 {
-		want = after04Version
-	}
-	if b.Exclude05 {
-		want = after05Version
-	}
-	if b.Exclude06 {
+// excludeOlder cannot see older processes. Their next transaction fails.
+func (t *tx) excludeOlder(b catalog.ForgetBatch) error {
+	var want int
+	switch {
+	case b.Exclude06:
 		want = after06Version
+	case b.Exclude05:
+		want = after05Version
+	default:
+		return nil
 	}
 	var version int
 	if _, err := t.one("PRAGMA user_version", nil, &version); err != nil || version >= want {
 		return err
-	}
-	if !b.Force {
-		if pids := olderProcesses(d.opt.Path); len(pids) > 0 {
-			return fmt.Errorf("%w (process IDs %v)", forgotten.ErrOlderProcess, pids)
-		}
 	}
 	return t.exec(fmt.Sprint("PRAGMA user_version = ", want))
 }

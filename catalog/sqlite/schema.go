@@ -6,7 +6,7 @@ var migrations = [...]string{schema1, schema2, schema3, schema4}
 
 const schemaVersion = len(migrations)
 
-// forgetVersion is the user_version once a stream has been forgotten, which keeps older builds out.
+// forgetVersion is the user_version that keeps releases up to 0.2.0 out.
 // The tables are those of schemaVersion.
 const forgetVersion = 1000 + schemaVersion
 

@@ -109,9 +109,6 @@ func (p *purge) forgetPurged(ctx context.Context, streams []catalog.Stream) (era
 
 // erase removes the streams last, because after a crash only the catalog has their names.
 func (f *finished) erase(ctx context.Context) error {
-	if ok, err := forgotten.Prepare(ctx, f.Catalog); !ok {
-		return err
-	}
 	// A consumer that polls can create its cursor again for as long as the stream exists.
 	for _, step := range []func(context.Context) error{f.keepPartitions, f.eraseFromCatalog, f.eraseKeyLists, f.eraseCursors, f.forgetAll, f.eraseCursors} {
 		if err := step(ctx); err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -46,7 +45,7 @@ func (f *finished) eraseFromCatalog(ctx context.Context) error {
 	if len(b.Burned)+len(b.Events) == 0 {
 		return nil
 	}
-	_, err = forgotten.Apply(ctx, f.Catalog, b)
+	_, err = f.Catalog.ForgetStreams(ctx, b)
 	return err
 }
 

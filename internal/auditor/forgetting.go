@@ -3,7 +3,6 @@ package auditor
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,10 +27,6 @@ const forgetAtOnce = 100_000
 func (a *Auditor) forgetIfDue(ctx context.Context, wanted bool) error {
 	every := min((a.cfg.GCMaxAge+1)/2, DefaultSweepEvery)
 	err := a.periodically(ctx, "forget", every, wanted, a.forgetFinished)
-	if errors.Is(err, forgotten.ErrOlderProcess) { // expected during an upgrade
-		a.Logger.Warn("finished streams are kept", "reason", err)
-		err = nil
-	}
 	if err == nil {
 		_, err = a.eraseNames(ctx)
 	}

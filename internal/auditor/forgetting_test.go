@@ -161,33 +161,6 @@ func TestSweepErasesTheNameInALateTrimRecord(t *testing.T) {
 	}
 }
 
-// withOlder is a catalog to which a process of an older release is connected.
-type withOlder struct{ catalog.Catalog }
-
-func (withOlder) ForgetStreams(context.Context, catalog.ForgetBatch) (int, error) {
-	return 0, forgotten.ErrOlderProcess
-}
-
-func TestOlderProcessKeepsStreamsAndPurges(t *testing.T) {
-	t.Parallel()
-	e := newErasure(audittest.New(t, memstore.Options{}), 256)
-	e.remove()
-	e.purge("gone")
-	for range 6 {
-		_, err := e.AuditorOn("a", forgetSoon, e.Store, withOlder{e.DB}).Once(e.Ctx(), auditor.OnceOptions{})
-		e.Must(err)
-		e.Clock.Advance(audittest.ReadGrace)
-	}
-	left := e.Markers(catalog.DutyPurge)
-	if len(left) != 1 || !strings.Contains(left[0].LastError, forgotten.ErrOlderProcess.Error()) || len(e.streams()) != 2 || len(e.holders()) > 0 {
-		t.Fatalf("purges %+v, streams %v, rows in %v", left, e.streams(), e.holders())
-	}
-	e.audit(auditor.Config{})
-	if left := e.Markers(catalog.DutyPurge); len(left) > 0 || len(e.streams()) != 1 {
-		t.Errorf("after the upgrade: purges %+v, streams %v", left, e.streams())
-	}
-}
-
 // lateReclaim is a catalog in which another auditor retires the expired refs just before streams are forgotten.
 type lateReclaim struct {
 	catalog.Catalog

@@ -70,17 +70,12 @@ func (a *Auditor) keepUndeletable(ctx context.Context, m catalog.Marker, chain s
 	return nil
 }
 
-// keepSlot does nothing at an older format level. The slot's own failure is reported in either case.
 func (a *Auditor) keepSlot(ctx context.Context, key string, class segment.Class) error {
 	slot, err := segment.ParseKey(key)
 	if err != nil {
 		return err
 	}
-	err = lostrows.Keep(ctx, a.Catalog, slot, class)
-	if errors.Is(err, lostrows.ErrNeedsUpgrade) {
-		return nil
-	}
-	return err
+	return lostrows.Keep(ctx, a.Catalog, slot, class)
 }
 
 func isKeptSlot(m catalog.Marker) bool {

@@ -3,7 +3,6 @@ package auditor_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -274,21 +273,6 @@ func TestPurgeWaitsForItsRowsInAKeptSlot(t *testing.T) {
 	x.Must(x.run(6))
 	x.wantSlots()
 	x.wantMarkers(catalog.DutyPurge, 0)
-}
-
-func TestNoSlotIsPassedBeforeTheUpgrade(t *testing.T) {
-	x := newDamagedTier(newTier(t))
-	_, err := x.DB.UpdateState(x.Ctx(), catalog.StateChange{Key: statetable.RebuildAfter05, Expect: catalog.AnyVersion, Delete: true})
-	x.Must(err)
-	damaged, later := x.slot("bad"), x.slot("good")
-	x.flip(damaged)
-	if err := x.run(4); !errors.Is(err, lostrows.ErrNeedsUpgrade) {
-		t.Errorf("the auditor reports %v", err)
-	}
-	x.wantSlots(damaged, later)
-	x.Must(formatlevel.Upgrade(x.Ctx(), x.DB))
-	x.ignoreFailures(4)
-	x.wantSlots(damaged)
 }
 
 func TestRepairIsRecordedAndEndsTheBackoff(t *testing.T) {

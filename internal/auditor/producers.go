@@ -7,7 +7,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/bucket/slotread"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -44,11 +43,6 @@ func (c savingProducers) save(ctx context.Context, row catalog.ChainRow) error {
 	if err != nil {
 		return err
 	}
-	window := slotread.WindowPolicy{Limits: c.limits.WithDefaults(), Allowed: c.hasCheckpoints}
+	window := slotread.WindowPolicy{Limits: c.limits.WithDefaults()}
 	return slotread.SaveProducers(ctx, c.Catalog, absorb.Bucket{Set: set, Class: epoch.Class}, row, window)
-}
-
-func (c savingProducers) hasCheckpoints(ctx context.Context) (bool, error) {
-	level, err := formatlevel.ReadState(ctx, c.Catalog)
-	return level >= formatlevel.Release05, err
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/catalog/retries"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/probe"
 	"github.com/strandline/strandline/segment"
 )
@@ -103,11 +102,6 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 	}
 	done := 0
 	switch erased, err := p.forgetPurged(ctx, streams); {
-	case errors.Is(err, forgotten.ErrOlderProcess):
-		a.Logger.Warn("purged rows are deleted, but the purge stays pending", "reason", err)
-		for _, i := range searched {
-			a.postpone(ctx, markers[i], retries.Deferral(markers[i], err))
-		}
 	case err != nil:
 		a.settleAll(ctx, markers, searched, func(int) error { return err })
 	case !erased:

@@ -49,7 +49,7 @@ func (a *configureCommands) catalogFailoverCommand() *cobra.Command {
 		Short: "Show or declare whether database failovers keep every commit",
 		Long: "Declare lossless only if PostgreSQL never promotes a server that lacks an acknowledged commit. With lossy, the default, " +
 			"a failover at which a writer also fails can skip Kafka offsets and fail transactions. Evidence of a loss overrides lossless until it is dismissed.\n\n" +
-			"The declaration is stored in the catalog and survives a rebuild. If version 0.4.0 or older created the deployment, run strandline upgrade first.",
+			"The declaration is stored in the catalog and survives a rebuild.",
 		Args: cobra.MaximumNArgs(1),
 	}
 	backend.register(cmd.Flags())

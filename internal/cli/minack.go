@@ -35,7 +35,7 @@ func (a *configureCommands) minAckCommand() *cobra.Command {
 		Short: "Show or set the minimum acknowledgement of all appends",
 		Long: "LEVEL is local, mirrored or shared. Writers raise every append to it, whatever the protocol, the request or their --ack. " +
 			"With mirrored or shared, no client can make a failover wait for a lease. The default is mirrored with PostgreSQL, and otherwise local, which is no minimum.\n\n" +
-			"The level that you set survives upgrades and rebuilds. Once it has been above local, versions up to 0.3.0 cannot use the deployment.",
+			"The level that you set survives upgrades and rebuilds.",
 		Args: cobra.MaximumNArgs(1),
 	}
 	backend.register(cmd.Flags())

@@ -128,7 +128,6 @@ var kinds = []struct {
 	{localtier.ErrTooManyConsumers, http.StatusConflict, "too-many-consumers"},
 	{streamops.ErrInvalid, http.StatusBadRequest, "invalid-request"},
 	{streamops.ErrProtected, http.StatusConflict, "deletion-protected"},
-	{streamops.ErrUnenforceable, http.StatusBadRequest, "invalid-request"},
 	{streamops.ErrNoRule, http.StatusNotFound, "no-such-rule"},
 	{streamops.ErrNoCursor, http.StatusNotFound, "no-such-consumer"},
 	{streamops.ErrTooManyCursors, http.StatusConflict, "too-many-consumers"},

@@ -75,7 +75,7 @@ func errorCode(err error) int16 {
 		return codeTopicAlreadyExists
 	case is(topics.ErrPartitionLimit, topics.ErrRuleLimit, topics.ErrCompacted, topics.ErrImport, topic.ErrImporting, topic.ErrImportStopped):
 		return codePolicyViolation
-	case is(streamops.ErrProtected, streamops.ErrUnenforceable):
+	case is(streamops.ErrProtected):
 		return codePolicyViolation
 	case is(topics.ErrPartitions):
 		return codeInvalidPartitions

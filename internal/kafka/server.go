@@ -62,12 +62,11 @@ type Server struct {
 	memory  memory
 	buffers bufferPool
 
-	batchMemory  sync.Pool
-	compressor   records.Compressor
-	codecs       records.Decompressor
-	stats        stats
-	warnings     *rate.Limiter  // a client must not be able to fill the log
-	olderWarning rate.Sometimes // producers retry throughout an upgrade
+	batchMemory sync.Pool
+	compressor  records.Compressor
+	codecs      records.Decompressor
+	stats       stats
+	warnings    *rate.Limiter // a client must not be able to fill the log
 
 	externalWarning rate.Sometimes
 	portWarning     rate.Sometimes
@@ -82,7 +81,7 @@ func NewServer(services *stack.Stack, o Options) *Server {
 	o.StallTimeout = cmp.Or(o.StallTimeout, 10*time.Second)
 	o.MaxConnections = cmp.Or(o.MaxConnections, max(int(o.Memory.Size>>14), int(o.Heap>>16)))
 	s := &Server{stack: services, opts: o, apis: map[kmsg.Key]api{}, memory: newMemory(o.Memory), warnings: rate.NewLimiter(1, 10)}
-	s.olderWarning.Interval, s.externalWarning.Interval = time.Minute, time.Minute
+	s.externalWarning.Interval = time.Minute
 	s.portWarning.Interval = time.Minute
 	s.rehomeNotice.Interval = time.Minute
 	s.logins = login.New(services.Broker.Directory(), o.Tokens, o.Issuer)

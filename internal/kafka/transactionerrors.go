@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/transactions"
 	"github.com/strandline/strandline/internal/server/access"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // notCoordinatorDelay paces a producer while its coordinator's shard has no owner. Java repeats
@@ -80,14 +79,7 @@ func (c *call) producerCode(req kmsg.Request, id string, err error) int16 {
 	case codeNotCoordinator:
 		_ = wakeup.Wait(c.conn.reading, notCoordinatorDelay) // a closing connection needs no pacing
 	case codeCoordinatorNotAvailable, codeCoordinatorLoadInProgress, codePolicyViolation, codeInvalidRequest, codeUnknownServerError:
-		warn := func() {
-			c.conn.server.warn("a Kafka request failed", "request", key.Name(), "transactional_id", id[:min(len(id), txn.MaxID)], "error", err)
-		}
-		if errors.Is(err, forgotten.ErrOlderProcess) {
-			c.conn.server.olderWarning.Do(warn)
-		} else {
-			warn()
-		}
+		c.conn.server.warn("a Kafka request failed", "request", key.Name(), "transactional_id", id[:min(len(id), txn.MaxID)], "error", err)
 	}
 	return code
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
-	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/localtier"
@@ -115,9 +114,6 @@ func (n *Node) ensureEpoch(ctx context.Context, flags WriterFlags) (catalog.Topo
 
 func (n *Node) createFirstEpoch(ctx context.Context, classes objstore.Classes, top catalog.Topology, writer acklevel.Writer) (catalog.Topology, error) {
 	if err := formatlevel.Initialize(ctx, n.Catalog); err != nil {
-		return top, err
-	}
-	if err := packing.Allow(ctx, n.Catalog); err != nil {
 		return top, err
 	}
 	if err := n.AckDefault().Initialize(ctx, writer); err != nil {

@@ -13,8 +13,6 @@ import (
 // WindowPolicy tells SaveProducers how to keep a chain's producer window.
 type WindowPolicy struct {
 	Limits producerwindow.Limits // with defaults
-	// Allowed reports whether the deployment's format level has checkpoints.
-	Allowed func(context.Context) (bool, error)
 }
 
 // needsCheckpoint reports whether the condemned slots may hold the only record of an evicted append.
@@ -23,9 +21,6 @@ func (w WindowPolicy) needsCheckpoint(ctx context.Context, b absorb.Bucket, row 
 	completeFrom := w.Limits.CompleteFrom(recent)
 	if completeFrom == 0 {
 		return false, nil
-	}
-	if allowed, err := w.Allowed(ctx); err != nil || !allowed {
-		return false, err
 	}
 	at, _, err := producerwindow.ReadPosition(ctx, b.Set.First(), row.Chain)
 	return at.Next < completeFrom && at.Slot < row.Condemned, err

@@ -7,11 +7,8 @@
 //	a new deployment        Initialize   the newest level
 //	a writable open         Migrate      at least Oldest
 //	strandline upgrade      Upgrade      the newest level
-//	a rebuild               Restore      the level that the deployment had
-//	a feature of 0.4.0      RaiseTo04    Release04
+//	a rebuild               Restore      the level that the deployment had, and then Migrate
 //
-// No function takes a level, so that a client's request cannot end downgrades. A feature that needs
-// a level after Release04 calls Read, and refuses with the advice to run strandline upgrade.
-//
-// Releases before 0.3.0 are also kept out by forgetting a stream; see forgotten.Prepare.
+// Code that writes can therefore assume Oldest. A feature that needs a later level calls Read, because
+// the previous release may run until strandline upgrade. Read-only opens accept every level.
 package formatlevel

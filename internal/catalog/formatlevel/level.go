@@ -22,18 +22,15 @@ const (
 	Release06
 	Release07
 
-	Newest = Level(len(stored) - 1)
+	Newest = Level(len(keys) - 1)
 )
 
-// stored says how each level is stored. A deployment also has the records of all lower levels.
-var stored = [...]struct {
-	key    string              // the journaled record
-	schema catalog.ForgetBatch // forgets no stream, and only sets the schema version
-}{
-	Release04: {statetable.RebuildAfter03, catalog.ForgetBatch{Exclude03: true}},
-	Release05: {statetable.RebuildAfter04, catalog.ForgetBatch{Exclude03: true, Exclude04: true}},
-	Release06: {statetable.RebuildAfter05, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true}},
-	Release07: {statetable.RebuildAfter06, catalog.ForgetBatch{Exclude03: true, Exclude04: true, Exclude05: true, Exclude06: true}},
+// keys has the journaled record of each level. A deployment also has those of all lower levels.
+var keys = [...]string{
+	Release04: statetable.RebuildAfter03,
+	Release05: statetable.RebuildAfter04,
+	Release06: statetable.RebuildAfter05,
+	Release07: statetable.RebuildAfter06,
 }
 
 // Read returns the highest level that the catalog has a record of.
@@ -43,16 +40,12 @@ func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
 
 // ReadState is Read for a caller that has only the state records.
 func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
-	var keys []string
-	for _, level := range stored[Release04:] {
-		keys = append(keys, level.key)
-	}
-	found, err := statetable.GetStates(ctx, state, keys)
+	found, err := statetable.GetStates(ctx, state, keys[Release04:])
 	if err != nil {
 		return Release03, err
 	}
 	for level := Newest; level > Release03; level-- {
-		if _, ok := found[stored[level].key]; ok {
+		if _, ok := found[keys[level]]; ok {
 			return level, nil
 		}
 	}
@@ -72,7 +65,7 @@ func Of(state map[string][]byte) Level {
 		return Release05
 	}
 	for level := Newest; level > Release03; level-- {
-		if _, ok := state[stored[level].key]; ok {
+		if _, ok := state[keys[level]]; ok {
 			return level
 		}
 	}

@@ -62,15 +62,13 @@ func TestAnOlderProcessKeepsTheLevelDown(t *testing.T) {
 	if err := formatlevel.Initialize(t.Context(), cat); err != nil {
 		t.Errorf("the deployment cannot be created: %v", err)
 	}
-	for _, err := range []error{formatlevel.RaiseTo04(t.Context(), cat), formatlevel.Upgrade(t.Context(), cat)} {
-		if !errors.Is(err, forgotten.ErrOlderProcess) {
-			t.Errorf("raising the level: %v", err)
-		}
+	if err := formatlevel.Upgrade(t.Context(), cat); !errors.Is(err, forgotten.ErrOlderProcess) {
+		t.Errorf("raising the level: %v", err)
 	}
 	wantLevel(t, cat, formatlevel.Release03)
 }
 
-func TestRestoreInfersTheLevelFromTheRecords(t *testing.T) {
+func TestARebuildInfersTheLevelFromTheRecords(t *testing.T) {
 	commits := topic.CommitKey("group", "topic")
 	page := topic.CommitPageKey(commits, 0)
 	for key, want := range map[string]formatlevel.Level{
@@ -84,23 +82,24 @@ func TestRestoreInfersTheLevelFromTheRecords(t *testing.T) {
 		statetable.RebuildPacked:  formatlevel.Release03,
 	} {
 		cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
-		err := formatlevel.Restore(t.Context(), cat, map[string][]byte{key: []byte("value")})
-		if err != nil || cat.schema.Exclude03 != (want >= formatlevel.Release04) || cat.schema.Exclude04 != (want >= formatlevel.Release05) {
+		state := map[string][]byte{key: []byte("value")}
+		if got := formatlevel.Of(state); got != want {
+			t.Errorf("%s: level %d, want %d", key, got, want)
+		}
+		err := formatlevel.Restore(t.Context(), cat, state)
+		if err != nil || cat.schema.Exclude05 != (want >= formatlevel.Release06) || cat.schema.Exclude06 != (want >= formatlevel.Release07) {
 			t.Errorf("%s: the schema was set with %+v: %v", key, cat.schema, err)
 		}
-		wantLevel(t, cat, want)
 	}
 }
 
-func TestRestoreInfersTheLevelFromAnImport(t *testing.T) {
+func TestARebuildInfersTheLevelFromAnImport(t *testing.T) {
 	for record, want := range map[string]formatlevel.Level{
 		`{"id":"import"}`: formatlevel.Release03,
 		`{"id":"a","import":{"phase":"finished","source":"s"}}`: formatlevel.Release05,
 	} {
-		cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
-		if err := formatlevel.Restore(t.Context(), cat, map[string][]byte{topic.TopicKeys + "orders": []byte(record)}); err != nil {
-			t.Fatal(err)
+		if got := formatlevel.Of(map[string][]byte{topic.TopicKeys + "orders": []byte(record)}); got != want {
+			t.Errorf("%s: level %d, want %d", record, got, want)
 		}
-		wantLevel(t, cat, want)
 	}
 }

@@ -10,15 +10,8 @@ import (
 	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
-// RaiseTo04 is for the features that raised the level on first use in release 0.4.0, and for no others.
-// In a journal batch, the level survives a rebuild once that batch ends. It can be repeated.
-// The error may be forgotten.ErrOlderProcess or errors.ErrUnsupported, and nothing has changed then.
-func RaiseTo04(ctx context.Context, cat catalog.Catalog) error {
-	return raise(ctx, cat, Release04, RefuseIfSeen)
-}
-
 // Upgrade raises a journaled catalog to the newest level, and records that in the bucket. Only
-// strandline upgrade calls it. It can be repeated, and has the errors of RaiseTo04.
+// strandline upgrade calls it. It can be repeated. After forgotten.ErrOlderProcess, nothing has changed.
 func Upgrade(ctx context.Context, cat catalog.Catalog) error {
 	return journal.Batch(ctx, func(ctx context.Context) error { return raise(ctx, cat, Newest, RefuseIfSeen) })
 }
@@ -31,22 +24,21 @@ func ForceUpgrade(ctx context.Context, cat catalog.Catalog) error {
 // Initialize gives a catalog without epochs the newest level. The journal's first checkpoint, which
 // is written with the first epoch, records it in the bucket.
 //
-// A catalog that an older process already uses, or that cannot store a level, stays as it is. That
-// is safe, because every feature raises or reads the level before it relies on it.
+// If a process of release 0.6.0 is seen, the catalog stays at the level that Migrate gave it.
 func Initialize(ctx context.Context, cat catalog.Catalog) error {
 	err := raise(ctx, cat, Newest, RefuseIfSeen)
-	cannotStore := errors.Is(err, errors.ErrUnsupported)
-	if cannotStore || errors.Is(err, forgotten.ErrOlderProcess) {
+	if errors.Is(err, forgotten.ErrOlderProcess) {
 		return nil
 	}
 	return err
 }
 
 // Restore gives a rebuilt catalog the level of the state records that were recovered for it.
-// Older processes do not prevent that, because the data is already at that level.
+// Older processes do not prevent that, because the data is already at that level. A level below
+// Oldest is left to Migrate.
 func Restore(ctx context.Context, cat catalog.Catalog, state map[string][]byte) error {
 	level := Of(state)
-	if level == Release03 {
+	if level < Oldest {
 		return nil
 	}
 	return raise(ctx, cat, level, Fence)
@@ -62,23 +54,19 @@ func raise(ctx context.Context, cat catalog.Catalog, to Level, older OlderProces
 
 // exclude sets the schema version of a level.
 func exclude(ctx context.Context, cat catalog.Catalog, to Level, older OlderProcesses) error {
-	schema := stored[to].schema
-	schema.Force = older == Fence
-	_, err := forgotten.Apply(ctx, cat, schema)
+	_, err := cat.ForgetStreams(ctx, catalog.ForgetBatch{Exclude05: true, Exclude06: to >= Release07, Force: older == Fence})
 	return err
 }
 
 // record stores the state records of a level, in one transaction.
 func record(ctx context.Context, cat catalog.Catalog, to Level) error {
-	var records []catalog.StateChange
-	for _, level := range stored[Release04 : to+1] {
-		records = append(records, catalog.StateChange{Key: level.key, Value: []byte("true"), Expect: catalog.AnyVersion})
+	// Only release 0.6.0 reads these two. Without them, it would write the formats of older levels.
+	records := []catalog.StateChange{
+		{Key: statetable.WitnessAfter04, Value: []byte("true"), Expect: catalog.AnyVersion},
+		{Key: statetable.RebuildPacked, Value: []byte("allowed"), Expect: catalog.AnyVersion},
 	}
-	if to >= Release05 {
-		records = append(records, catalog.StateChange{Key: statetable.WitnessAfter04, Value: []byte("true"), Expect: catalog.AnyVersion})
-	}
-	if to >= Release06 {
-		records = append(records, catalog.StateChange{Key: statetable.RebuildPacked, Value: []byte("allowed"), Expect: catalog.AnyVersion})
+	for _, key := range keys[Release04 : to+1] {
+		records = append(records, catalog.StateChange{Key: key, Value: []byte("true"), Expect: catalog.AnyVersion})
 	}
 	_, err := cat.UpdateState(ctx, records...)
 	return err

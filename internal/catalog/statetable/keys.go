@@ -74,11 +74,11 @@ const (
 	RebuildAfter05 = Rebuild + "after-0.5"
 	// RebuildAfter06 does the same for release 0.6.0.
 	RebuildAfter06 = Rebuild + "after-0.6"
-	// WitnessAfter04 is a copy of RebuildAfter04, which writers receive with the record Witness.
+	// WitnessAfter04 is a copy of RebuildAfter04, which writers of release 0.6.0 receive with the record Witness.
 	WitnessAfter04 = Witness + "/upgraded-after-0.4"
 	// RebuildTransactions is stored before the first record of the family Transactions.
 	RebuildTransactions = Rebuild + "transactions"
-	// RebuildPacked has the packing.Stage.
+	// RebuildPacked lets release 0.6.0 keep the compression of Kafka batches.
 	RebuildPacked = Rebuild + "packed"
 )
 
@@ -101,7 +101,7 @@ const SessionHeld = Session + "-held"
 // SessionDiscarded starts the keys of the terms whose mirrored rows accept-loss has deleted.
 const SessionDiscarded = Session + "-discarded/"
 
-// KafkaAccess starts the keys of users and ACLs. Their values are secret, and need the format level of release 0.5.0.
+// KafkaAccess starts the keys of users and ACLs. Their values are secret.
 const KafkaAccess = Kafka + "access/"
 
 // IsKafkaAccess reports whether a key starts with KafkaAccess.

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -14,7 +13,7 @@ func testForgetStreams(t *testing.T, open Open) {
 	w.Absorb("a:2") // it gets the highest ID
 	forget := func(why string, s catalog.Stream, want int) {
 		t.Helper()
-		n, err := forgotten.Apply(w.Ctx, w.C, catalog.ForgetBatch{Streams: []catalog.Stream{s}})
+		n, err := w.C.ForgetStreams(w.Ctx, catalog.ForgetBatch{Streams: []catalog.Stream{s}})
 		w.OK(err)
 		Equal(t, why, n, want)
 	}
@@ -46,7 +45,7 @@ func testForgetStreams(t *testing.T, open Open) {
 	e.Subject, e.Detail = "x", "y"
 	key := segment.StreamKey("b", 1, 3, 0)
 	w.Announce(key, "n")
-	_, err = forgotten.Apply(w.Ctx, w.C, catalog.ForgetBatch{Events: []catalog.AuditRow{e}, Burned: []string{key}})
+	_, err = w.C.ForgetStreams(w.Ctx, catalog.ForgetBatch{Events: []catalog.AuditRow{e}, Burned: []string{key}})
 	w.OK(err)
 	events, err = w.C.AuditRows(w.Ctx, e.Seq-1, 1)
 	w.OK(err)

@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups"
-	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
@@ -87,9 +86,6 @@ func (c Config) WithTopics() Config {
 // foundTopics creates the topics before the faults begin.
 func (p *process) foundTopics() error {
 	st, err := p.commandStack()
-	if err == nil {
-		err = packing.Allow(p.ctx, p.catalog)
-	}
 	if err == nil {
 		err = st.Topics.Enable(p.ctx, topics.Options{Advertise: p.name + ":9092"})
 	}

@@ -12,17 +12,7 @@ import (
 // journal: the format level, and the permission to pack batches.
 func (x *Site) CreatedBy03() {
 	x.T.Helper()
-	x.removeState(statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06, statetable.WitnessAfter04, statetable.RebuildPacked)
-}
-
-// CreatedBy04 lowers the format level to that of release 0.4.0.
-func (x *Site) CreatedBy04() {
-	x.T.Helper()
-	x.removeState(statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06, statetable.WitnessAfter04)
-}
-
-func (x *Site) removeState(keys ...string) {
-	x.T.Helper()
+	keys := []string{statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06, statetable.WitnessAfter04, statetable.RebuildPacked}
 	var changes []catalog.StateChange
 	for _, key := range keys {
 		changes = append(changes, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion})

@@ -120,7 +120,6 @@ func (s *Session) storeCommit(ctx, batch context.Context, g *loadedGroup, commit
 	if err := s.extendRetention(ctx, g, commit.Retention); err != nil {
 		return err
 	}
-	s.startPaging(ctx, g, t, stored)
 	changed, urgent := applyCommit(stored, commit, t.results, g.head.Order)
 	if urgent {
 		return s.writeJournaled(batch, g, t, changed)

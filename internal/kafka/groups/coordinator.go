@@ -83,12 +83,11 @@ type loadedGroup struct {
 	log  broker.Log
 
 	// turn is held for catalog access, and guards the next four. Heartbeats do not wait for it.
-	turn         chan struct{}
-	head         groupHead
-	usedChanged  bool      // since a commit has stored used
-	journaled    bool      // no change of its offsets awaits journal.Resume
-	excludeTried time.Time // see startPaging
-	saving       atomic.Bool
+	turn        chan struct{}
+	head        groupHead
+	usedChanged bool // since a commit has stored used
+	journaled   bool // no change of its offsets awaits journal.Resume
+	saving      atomic.Bool
 
 	mu       sync.Mutex
 	members  *membership.Group // nil before it is loaded, and once it is unloaded

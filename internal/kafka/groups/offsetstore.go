@@ -14,13 +14,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/topics"
 )
 
-const (
-	// maxUnpaged is how many offsets a group has in one topic before pages are worth excluding release 0.3.0.
-	maxUnpaged = 1000
-	// excludeEvery is how often that is tried while a process of that release runs.
-	excludeEvery = time.Minute
-)
-
 // groupOffsets is a group's committed offsets in one topic.
 type groupOffsets struct {
 	topic.Commits // of all records together
@@ -107,16 +100,11 @@ func (c *Coordinator) liveOffsets(ctx context.Context, name string, t *offsetTar
 		for _, index := range t.indexes[own] {
 			keys = append(keys, topic.CommitPageKey(main, index))
 		}
-		if t.topics[own].Partitions > topic.CommitPage {
-			keys = append(keys, statetable.RebuildAfter03)
-		}
 	}
 	found, err := statetable.GetStates(ctx, c.broker.State(), keys)
 	if err != nil {
 		return nil, err
 	}
-	_, excluded := found[statetable.RebuildAfter03]
-	delete(found, statetable.RebuildAfter03)
 	byTopic, stored := map[string][]catalog.StateRecord{}, map[string]groupOffsets{}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
 		_, own := topic.SplitCommitKey(key)
@@ -127,22 +115,10 @@ func (c *Coordinator) liveOffsets(ctx context.Context, name string, t *offsetTar
 		if err != nil {
 			return nil, err
 		}
-		o.paged = excluded && t.topics[own].Partitions > topic.CommitPage
+		o.paged = t.topics[own].Partitions > topic.CommitPage
 		stored[own] = o
 	}
 	return stored, nil
-}
-
-// startPaging excludes release 0.3.0 for a commit in a wide topic. Until that succeeds, commits go to
-// the main record. The turn is held.
-func (c *Coordinator) startPaging(ctx context.Context, g *loadedGroup, t *offsetTargets, stored map[string]groupOffsets) {
-	for _, own := range t.names {
-		o := stored[own]
-		if !o.paged && t.topics[own].Partitions > maxUnpaged && max(len(o.Partitions), len(t.indexes[own])) > maxUnpaged && time.Since(g.excludeTried) >= excludeEvery {
-			g.excludeTried, o.paged = time.Now(), c.broker.Parts().Streams.Exclude03(ctx) == nil
-			stored[own] = o
-		}
-	}
 }
 
 // listedOffsets is all records of one group and topic.

@@ -8,20 +8,18 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
-	"github.com/strandline/strandline/internal/streams/forgotten"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 // meteredState counts the bytes of offsets and topics that are written and read.
 type meteredState struct {
 	catalog.Catalog
 	written, read atomic.Int64
-	older         atomic.Bool // a process of release 0.3.0 runs
 }
 
 func (m *meteredState) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
@@ -39,13 +37,6 @@ func (m *meteredState) GetStates(ctx context.Context, keys []string) (map[string
 		m.read.Add(int64(len(r.Value)))
 	}
 	return found, err
-}
-
-func (m *meteredState) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (int, error) {
-	if b.Exclude03 && m.older.Load() {
-		return 0, forgotten.ErrOlderProcess
-	}
-	return m.Catalog.ForgetStreams(ctx, b)
 }
 
 func startMetered(x *sitetest.Site) (realWriter, *meteredState) {
@@ -90,28 +81,32 @@ func TestCommitCostsWhatChanged(t *testing.T) {
 
 func TestPagesOverrideTheMainRecord(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
-		x.CreatedBy03()
 		ctx := t.Context()
-		w, m := startMetered(x)
+		w := startWriter(x)
 		wantRecords := func(want int) {
 			t.Helper()
 			if got := len(sitetest.Must(catalog.AllState(ctx, x.Cat, topic.CommitKeys))(t)); got != want {
 				t.Fatalf("%d records, want %d", got, want)
 			}
 		}
-		w.createCommitted(x, "t-ordinary", 100)
-		m.older.Store(true)
-		w.createCommitted(x, "t", maxUnpaged+1)
+		w.createCommitted(x, "t-ordinary", topic.CommitPage)
+		// Older releases kept all offsets of a wide topic in the main record.
+		sitetest.Must(w.topics.For(w.caller).CreateTopic(ctx, topics.NewTopic{Name: "t", Partitions: 100}))(t)
+		wide := sitetest.Must(w.topics.DefinitionsOf(ctx, []string{"t"}))(t)["t"]
+		unpaged := topic.Commits{TopicID: wide.ID, Partitions: map[int32]CommittedOffset{}}
+		for i := range int32(100) {
+			unpaged.Partitions[i] = CommittedOffset{Offset: 5}
+		}
+		sitetest.Must(x.Cat.UpdateState(ctx, unpaged.Put(topic.CommitKey("g", "t"))))(t)
+		x.Must(journal.New(x.Cat, x.Classes).WriteCheckpoint(ctx))
 		wantRecords(2)
-		m.older.Store(false)
-		time.Sleep(excludeEvery)
 		x.Must(w.commit(outsider, "t", 3))
 		wantRecords(3)
 		w.Kill()
 		x.Rebuild(false)
 		w = startWriter(x)
 		w.wantOffset("t", 3)
-		if all := sitetest.Must(w.AllOffsets(ctx, "g"))(t); len(all) != maxUnpaged+101 || all[0].Offset != 3 || all[1].Offset != 5 {
+		if all := sitetest.Must(w.AllOffsets(ctx, "g"))(t); len(all) != 100+topic.CommitPage || all[0].Offset != 3 || all[1].Offset != 5 {
 			t.Errorf("%d offsets, from %v", len(all), all[:2])
 		}
 		first, next, err := w.GroupLags(ctx, LagQuery{Limit: 1})
@@ -123,7 +118,7 @@ func TestPagesOverrideTheMainRecord(t *testing.T) {
 		sitetest.Must(w.DeleteOffsets(ctx, "g", []topics.Partition{{Topic: "t"}}))(t)
 		w.wantOffset("t", -1)
 		x.Must(errors.Join(w.commit(outsider, "t", 4), w.commit(outsider, "t-ordinary", 6)))
-		wantRecords(4)
+		wantRecords(3)
 		x.Must(w.topics.For(w.caller).DeleteTopic(ctx, "t-ordinary"))
 		wantRecords(2)
 		x.Must(w.DeleteGroup(ctx, "g"))

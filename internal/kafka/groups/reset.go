@@ -156,7 +156,6 @@ func (c *Coordinator) storeReset(ctx, batch context.Context, g *loadedGroup, com
 	if err != nil {
 		return nil, err
 	}
-	c.startPaging(ctx, g, t, stored)
 	out := commit.changes(stored)
 	changed, _ := applyCommit(stored, commit, t.results, g.head.Order)
 	for _, o := range commit.Offsets { // an unchanged offset may not be in the journal yet

@@ -143,26 +143,18 @@ func TestOpenTransactionDoesNotStopCompactionElsewhere(t *testing.T) {
 }
 
 func TestAbortsAreRemovedPastAnOpenTransaction(t *testing.T) {
-	for _, upgraded := range []bool{false, true} {
-		inCleanSite(t, "cleanup.policy=delete", func(t *testing.T, x *cleanSite) {
-			if !upgraded {
-				x.CreatedBy04()
-			}
-			open := x.begin(inLaneOf("aborted"))
-			aborted := x.begin("aborted", "a=secret").abort()
-			if x.idle(12, time.Hour); upgraded {
-				aborted.wantForgotten()
-			} else {
-				aborted.want(txn.Aborted)
-			}
-			x.w = x.start()
-			sitetest.Must(sitetest.Must(open.enqueue("b=secret"))(t).Wait(t.Context()))(t)
-			open.abort()
-			x.idle(12, time.Hour)
-			open.wantForgotten()
-			aborted.wantForgotten()
-		})
-	}
+	inCleanSite(t, "cleanup.policy=delete", func(t *testing.T, x *cleanSite) {
+		open := x.begin(inLaneOf("aborted"))
+		aborted := x.begin("aborted", "a=secret").abort()
+		x.idle(12, time.Hour)
+		aborted.wantForgotten()
+		x.w = x.start()
+		sitetest.Must(sitetest.Must(open.enqueue("b=secret"))(t).Wait(t.Context()))(t)
+		open.abort()
+		x.idle(12, time.Hour)
+		open.wantForgotten()
+		aborted.wantForgotten()
+	})
 }
 
 func TestOpenTransactionsDoNotKeepAPartitionDue(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
@@ -347,29 +346,6 @@ func TestStalledJobPublishesNoUncleanedCopy(t *testing.T) {
 		if x.wantPairs("b=1"); len(x.holding("secret")) > 0 {
 			t.Errorf("the old value is in %v", x.holding("secret"))
 		}
-	})
-}
-
-func TestCleaningExcludesOlderReleasesFirst(t *testing.T) {
-	inCleanSite(t, "max.compaction.lag.ms=1", func(t *testing.T, x *cleanSite) {
-		excluded := func() error {
-			return sitetest.ErrOf(x.Cat.GetState(t.Context(), statetable.RebuildAfter03))
-		}
-		x.CreatedBy04()
-		sitetest.Must(x.Cat.UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter03, Delete: true, Expect: catalog.AnyVersion}))(t)
-		x.w.publishPairs("a=1", "b=1")
-		x.audit()
-		x.w.publishPairs("a=2")
-		x.audit("settle")
-		x.Want(excluded(), catalog.ErrNotFound)
-		objects := len(x.Bucket.Keys())
-		x.before("Announce", func() {
-			if excluded() != nil || len(x.Bucket.Keys()) == objects {
-				t.Error("the exclusion is not in the catalog and the journal")
-			}
-		})
-		x.audit("clean")
-		x.wantPairs("b=1 a=2")
 	})
 }
 

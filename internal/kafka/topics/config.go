@@ -184,12 +184,6 @@ func (o overrides) timeLimits() (before, after int64) {
 	return o.number(timeBeforeConfig, both), o.number(timeAfterConfig, both)
 }
 
-// excludes03 reports whether release 0.3.0 would ignore a config that has an effect.
-func (o overrides) excludes03() bool {
-	before, after := o.timeLimits()
-	return min(before, after) < math.MaxInt64 || o.sizeLimit() >= 0 || o.keepsAll() || o.compacts() || o[timeTypeConfig] == logAppendTime || o[maxMessageConfig] == "0"
-}
-
 func (r Definition) maxMessageBytes() int {
 	return cmp.Or(r.MaxMessageBytes, int(r.Configs.number(maxMessageConfig, defaultMaxMessageBytes)))
 }

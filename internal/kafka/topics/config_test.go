@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
@@ -56,7 +55,6 @@ func wantConfigs(t *testing.T, s *Session, want overrides) {
 
 func TestConfigsReadBackAsSet(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.CreatedBy03()
 		x.start().Stop()
 		ctx, s := t.Context(), x.command()
 		released := catalog.StateChange{Key: topic.TopicKeys + "orders", Value: []byte(`{"id":"A","partitions":1,"max_message_bytes":99}`)}
@@ -68,7 +66,6 @@ func TestConfigsReadBackAsSet(t *testing.T) {
 		x.Rebuild(false)
 		s, want[maxMessageConfig] = x.command(), "99"
 		wantConfigs(t, s, want)
-		sitetest.Must(x.Cat.GetState(ctx, statetable.RebuildAfter03))(t)
 
 		streams := s.broker.Parts().Streams
 		x.Must(streams.ChangeRule(ctx, streamops.RuleChange{Prefix: "topics/orders/", Age: time.Second}))
@@ -106,22 +103,6 @@ func TestEventsNameOnlyChangedConfigs(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
-	})
-}
-
-func TestConfigsWithAnEffectWaitForOlderProcesses(t *testing.T) {
-	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.start().create("orders", 1)
-		x.Cat = withOlderProcess{x.Cat}
-		s := x.command()
-		for name, value := range (overrides{cleanupConfig: "compact,delete", retentionBytesConfig: "0", timeTypeConfig: logAppendTime, timeAfterConfig: "1", timeDifferenceConfig: "1", maxMessageConfig: "0"}) {
-			x.Want(setConfig(t, s, name, value), ErrTopicConfig)
-		}
-		harmless := overrides{retentionBytesConfig: "-1", retentionConfig: "1", maxMessageConfig: "99", "segment.ms": "1"}
-		for name, value := range harmless {
-			x.Must(setConfig(t, s, name, value))
-		}
-		wantConfigs(t, s, harmless)
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
@@ -19,7 +18,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
@@ -295,7 +293,6 @@ func (s *Service) tryEdits(ctx context.Context, page []*topicEdit) error {
 		return err
 	}
 	tx := editTransaction{Service: s, names: map[string]bool{}}
-	tx.checkEnforceable = sync.OnceValue(func() error { return s.broker.Parts().Streams.CheckEnforceable(ctx) })
 	if tx.rules, err = s.broker.Parts().Streams.EditRules(ctx); err != nil {
 		return err
 	}
@@ -349,11 +346,8 @@ type editTransaction struct {
 	count     partitionCount
 	changes   []catalog.StateChange
 	names     map[string]bool
-	excluded  bool
 	compacts  bool            // a topic becomes compacted or starts an import, which restricts native appends
 	inherited *topic.Defaults // set if a topic starts to inherit its policy
-
-	checkEnforceable func() error // makes at most one check for all topics
 }
 
 func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition) Result {
@@ -361,9 +355,6 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 	inherited, startsImport := rec.inheritsPolicy(), e.startsImport(rec)
 	rule, err := e.apply(&rec, tx.rules.Rules)
 	added := int(rec.Partitions - before)
-	if err == nil && rec.Own.protects() {
-		err = tx.checkEnforceable()
-	}
 	if err == nil && added > 0 {
 		err = tx.count.check(ctx, tx.Service, e.Name, added)
 	}
@@ -372,12 +363,6 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 	}
 	if err != nil {
 		return Result{Err: err}
-	}
-	if !e.DryRun && !tx.excluded && rec.Configs.excludes03() {
-		if err := tx.exclude03(ctx, e.Name); err != nil {
-			undo()
-			return Result{Err: err}
-		}
 	}
 	matched, age := tx.rules.Rules.Match(e.streams)
 	if e.DryRun {
@@ -398,13 +383,4 @@ func (tx *editTransaction) add(ctx context.Context, e *topicEdit, rec Definition
 		rules[prefix] = age
 	}
 	return Result{name: e.Name, streams: e.streams, rec: rec, rules: rules}
-}
-
-func (tx *editTransaction) exclude03(ctx context.Context, name string) error {
-	err := tx.broker.Parts().Streams.Exclude03(ctx)
-	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return fmt.Errorf("%w: a process of an older release uses the catalog and would ignore the configs of topic %q; upgrade or stop it first", ErrTopicConfig, name)
-	}
-	tx.excluded = err == nil
-	return err
 }

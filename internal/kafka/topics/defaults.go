@@ -14,7 +14,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -55,13 +54,6 @@ func (s *Session) AlterDefaults(ctx context.Context, a Alteration) error {
 	}
 	if err := s.caller.CheckChange(); err != nil {
 		return err
-	}
-	level, err := s.broker.Parts().Streams.FormatLevel(ctx)
-	if err != nil {
-		return err
-	}
-	if level < formatlevel.Release05 {
-		return fmt.Errorf("%w: release 0.4.0 can still use this deployment, and would ignore the defaults of topics; run strandline upgrade first", broker.ErrInvalid)
 	}
 	edit := defaultsEdit{Service: s.Service, Alteration: a, prefix: prefix}
 	recording := s.caller.Recording()
@@ -107,11 +99,6 @@ func (e *defaultsEdit) try(ctx context.Context) error {
 		return err
 	}
 	was, now := overrides(before.Configs), overrides(after.Configs)
-	if now.protects() {
-		if err := e.broker.Parts().Streams.CheckEnforceable(ctx); err != nil {
-			return err
-		}
-	}
 	if age := defaultAge(after); age != defaultAge(before) {
 		if _, err := tx.rules.Apply(streamops.RuleChange{Prefix: string(e.prefix), Age: age, Remove: age == 0}); err != nil {
 			return err

@@ -212,16 +212,11 @@ func TestRaisedDefaultCancelsPlannedCuts(t *testing.T) {
 	})
 }
 
-func TestDefaultsNeedRightsAndTheUpgrade(t *testing.T) {
+func TestDefaultsNeedRights(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.CreatedBy04()
 		x.tokens = ordersTokens{}
 		w := x.start()
 		x.Want(setDefaults(t, w.as(broker.Caller{Token: access.Admin}), "log.retention.ms=1"), access.ErrLimited)
-		if err := setDefaults(t, w.Session, "log.retention.ms=1"); err == nil || !strings.Contains(err.Error(), "strandline upgrade") {
-			t.Errorf("before the upgrade: %v", err)
-		}
-		// A replication factor must not wait for it.
 		w.create("orders", 1)
 		if got := sitetest.Must(w.Reconfigure(t.Context(), "orders", map[string]*string{FactorSetting: new("3")}, 2))(t); got.Factors.Of(1) != 3 {
 			t.Errorf("got the factors %v", got.Factors)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
@@ -33,7 +32,6 @@ func TestForcedDeleteCoversExactlyTheEarlierRows(t *testing.T) {
 		dead, byPrefix := variant&1 != 0, variant&2 != 0
 		t.Run(fmt.Sprintf("dead=%t prefix=%t", dead, byPrefix), func(t *testing.T) {
 			inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-				x.CreatedBy03()
 				ctx, w := t.Context(), x.start()
 				if w.appendLocal("s"); dead {
 					w.Kill()
@@ -43,8 +41,6 @@ func TestForcedDeleteCoversExactlyTheEarlierRows(t *testing.T) {
 				if term := sitetest.Must(x.Cat.Chain(ctx, segment.Chain{Epoch: 1}))(t).Term; len(skipped) != 1 || dead != covered || term != 1 {
 					t.Errorf("skipped %v, term %d, covered for salvage: %t", skipped, term, covered)
 				}
-				_, err := x.Cat.GetState(ctx, statetable.RebuildAfter03)
-				x.Want(err, catalog.ErrNotFound)
 				if dead {
 					w = x.start()
 				}

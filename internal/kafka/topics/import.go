@@ -3,7 +3,6 @@ package topics
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -47,7 +46,7 @@ func (s *Session) importInto(ctx context.Context, open *partition, span topic.Im
 	if err := s.journalTopics(ctx, open); err != nil {
 		return nil, err
 	}
-	return open.enqueueImport(ctx, s.storable(ctx, span))
+	return open.enqueueImport(ctx, span)
 }
 
 // CheckImport returns the errors of Import that depend on neither the records nor the offsets.
@@ -64,19 +63,6 @@ func (s *Session) openImported(ctx context.Context, in *Import) (*partition, err
 	return s.openAdmitted(ctx, &p, func(rec Definition, name string) error {
 		return rec.CheckImport(name, in.Source)
 	})
-}
-
-// storable drops the compressed form of the batches if the deployment cannot store it yet.
-func (s *Service) storable(ctx context.Context, span topic.Imported) topic.Imported {
-	first := slices.IndexFunc(span.Batches, func(b topic.Batch) bool { return b.Packed != nil })
-	if first < 0 || s.keepsCompression(ctx, nil, span.Batches[first].Packed.Codec) {
-		return span
-	}
-	span.Batches = slices.Clone(span.Batches)
-	for i := range span.Batches {
-		span.Batches[i].Packed = nil
-	}
-	return span
 }
 
 // enqueueImport is enqueue for a span.

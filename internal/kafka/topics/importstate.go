@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
@@ -106,17 +105,9 @@ func (s *Service) findImportObstacles(ctx context.Context, page []*topicEdit, de
 	if len(starting) == 0 {
 		return nil
 	}
-	level, err := s.broker.Parts().Streams.FormatLevel(ctx)
-	if err != nil {
-		return err
-	}
 	var partitions []Partition
 	refusals := map[string]error{}
 	for i, e := range starting {
-		if level < formatlevel.Release05 {
-			refusals[e.Name] = fmt.Errorf("%w: release 0.4.0 can still use this deployment, and cannot read imported topics; run strandline upgrade first", ErrImport)
-			continue
-		}
 		for index := range e.partitionCount(defined[e.Name]) {
 			partitions = append(partitions, Partition{e.Name, index})
 		}

@@ -3,7 +3,6 @@ package topics
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -63,16 +62,6 @@ func TestImportTransitions(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestImportNeedsAnUpgrade(t *testing.T) {
-	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.CreatedBy04()
-		_, err := x.start().CreateTopic(t.Context(), newImport("orders", 1))
-		if x.Want(err, ErrImport); !strings.Contains(err.Error(), "strandline upgrade") {
-			t.Errorf("the error has no advice: %v", err)
-		}
-	})
 }
 
 func TestImportRefusesATopicThatHadRecords(t *testing.T) {

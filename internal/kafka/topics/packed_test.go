@@ -9,9 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -178,23 +176,18 @@ func TestCompactedBatchesAreAboutAsSmallAsRows(t *testing.T) {
 	})
 }
 
-func TestAnExistingDeploymentPacksOnlyAfterItsUpgrade(t *testing.T) {
+func TestATopicDecidesWhetherBatchesArePacked(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.CreatedBy03()
 		w := x.start()
 		want := func(name, compression string, packed bool) {
 			w.create(name, 1)
 			x.Must(w.AlterTopic(t.Context(), name, map[string]*string{compressionConfig: &compression}, false))
-			time.Sleep(2 * upgradePoll)
 			w.produceEvents(Partition{name, 0}, records.Snappy, 1, 50)
 			if got := w.consumeEvents(name, 1, 0, 50, 1<<20); (got.plain == 0) != packed {
 				t.Errorf("%s: %+v", name, got)
 			}
 		}
-		want("before", "producer", false)
-		x.Want(sitetest.ErrOf(x.Cat.GetState(t.Context(), statetable.RebuildAfter03)), catalog.ErrNotFound)
-		x.Must(packing.Apply(t.Context(), x.Node(nil).Catalog))
-		want("after", "producer", true)
+		want("kept", "producer", true)
 		want("declined", "uncompressed", false)
 		w.Stop()
 		x.Rebuild(false)

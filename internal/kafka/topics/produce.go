@@ -76,7 +76,7 @@ func (s *Session) produce(ctx context.Context, grant broker.Grant, p Produce) (t
 		if err := rec.Configs.checkRecords(p.Topic, b.Records, time.Now()); err != nil {
 			return nil, err
 		}
-		if b.Packed != nil && !s.keepsCompression(ctx, rec.Configs, b.Packed.Codec) {
+		if b.Packed != nil && !rec.Configs.keepsCompression(b.Packed.Codec) {
 			b.Packed = nil
 		}
 		if !rec.Configs.kafkaWouldRecompress(p.Codec) {

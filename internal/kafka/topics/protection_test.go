@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/access"
@@ -117,17 +116,6 @@ func TestProtectedRecordsExpire(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestProtectionNeedsTheUpgrade(t *testing.T) {
-	withEachProtection(t, func(t *testing.T, w *topicWriter, set protectionSwitch) {
-		for _, key := range []string{statetable.RebuildAfter05, statetable.RebuildAfter06} {
-			lower := catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}
-			sitetest.Must(w.x.Cat.UpdateState(t.Context(), lower))(t)
-		}
-		w.x.Want(set(t, w.Session, true), streamops.ErrUnenforceable)
-		w.x.Must(w.DeleteTopic(t.Context(), "orders"))
-	})
 }
 
 func TestReplacingAllConfigsKeepsProtection(t *testing.T) {

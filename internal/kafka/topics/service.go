@@ -29,7 +29,6 @@ type Service struct {
 	readers  readerPool
 	detached detachedReads
 	lone     loneLookups
-	upgrade  upgradeState
 	recheck  recheck
 
 	traffic trafficMeter

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
@@ -28,6 +27,8 @@ type sizeModel struct {
 	rng    *rand.Rand
 	client *txnClient
 	sent   [sizedPartitions][]sentBatch
+	// unsized stores batches without their size, as releases up to 0.4.0 did.
+	unsized bool
 }
 
 type sentBatch struct{ end, bytes int64 }
@@ -96,10 +97,14 @@ func (m *sizeModel) produce(w *topicWriter, batches int) {
 func (m *sizeModel) send(w *topicWriter, p Produce) {
 	i := p.Partition
 	m.encode(&p)
+	sentBytes := int64(p.WireBytes)
+	if m.unsized {
+		p.WireBytes = 0
+	}
 	m.x.Must(w.store(p))
 	m.x.Must(w.store(p))
 	m.client.next[i] += int32(len(p.Records))
-	m.sent[i] = append(m.sent[i], sentBatch{int64(m.client.next[i]), int64(p.WireBytes)})
+	m.sent[i] = append(m.sent[i], sentBatch{int64(m.client.next[i]), sentBytes})
 }
 
 // commit also records the outcome for a rebuild, as a coordinator does.
@@ -209,11 +214,11 @@ func TestRetentionBySizeKeepsWhatKafkaKeeps(t *testing.T) {
 	})
 }
 
-func TestSizesAreEstimatedUntilTheUpgrade(t *testing.T) {
+func TestSizesOfOldBatchesAreEstimated(t *testing.T) {
 	inSizeSites(t, 2, func(t *testing.T, x *topicSite, seed uint64) {
-		x.CreatedBy04()
 		w := x.start()
 		m := newSizeModel(w, seed)
+		m.unsized = true
 		for range 2 {
 			x.Audit()
 			m.produce(w, 4)
@@ -227,8 +232,7 @@ func TestSizesAreEstimatedUntilTheUpgrade(t *testing.T) {
 				}
 			}
 		}
-		x.Must(formatlevel.Upgrade(t.Context(), x.Node(nil).Catalog))
-		time.Sleep(10 * time.Second)
+		m.unsized = false
 		before := m.describe()
 		m.produce(w, 2)
 		for i, p := range m.describe() {

@@ -33,9 +33,8 @@ type Definition struct {
 	// Factors are dropped when release 0.4.0 changes the topic, which only makes them read back as 1.
 	Factors Factors `json:"replicas,omitempty"`
 	// WasCompacted tells salvage that gaps may stand for replaced records, and not only for aborted ones.
-	WasCompacted bool `json:"was_compacted,omitempty"`
-	// Import needs formatlevel.Release05.
-	Import importwire.State `json:"import,omitzero"`
+	WasCompacted bool             `json:"was_compacted,omitempty"`
+	Import       importwire.State `json:"import,omitzero"`
 	// Unclaimed are the partitions, in order, that accept no imported record yet; see claimPartitions.
 	Unclaimed []int32 `json:"unclaimed,omitempty"`
 	// ImportChecked has the offsets of an importwire.Checkpoint. They are dropped when release 0.5.0 changes

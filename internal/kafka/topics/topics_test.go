@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
@@ -16,7 +15,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/access"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -229,24 +227,6 @@ func TestRacingDeletionsSucceed(t *testing.T) {
 				}
 			}
 		}
-	})
-}
-
-// withOlderProcess is a catalog to which a process of an older release is connected.
-type withOlderProcess struct{ catalog.Catalog }
-
-func (withOlderProcess) ForgetStreams(context.Context, catalog.ForgetBatch) (int, error) {
-	return 0, forgotten.ErrOlderProcess
-}
-
-func TestTopicsWaitForOlderProcesses(t *testing.T) {
-	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		x.Cat = withOlderProcess{x.Cat}
-		s := x.command()
-		if err := s.Enable(t.Context(), Options{Advertise: "a.invalid:1"}); err == nil {
-			t.Fatal("topics were enabled, although an older auditor would omit them from its checkpoints")
-		}
-		x.Want(sitetest.ErrOf(s.CreateTopic(t.Context(), NewTopic{Name: "orders", Partitions: 1})), ErrNoTopic)
 	})
 }
 

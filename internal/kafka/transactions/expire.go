@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 )
 
@@ -34,11 +33,8 @@ func (c *Coordinator) expire(ctx context.Context) (failures error) {
 	c.mu.Lock()
 	c.dropSenders(keepIdle)
 	c.mu.Unlock()
-	level, failures := c.broker.Parts().Streams.FormatLevel(ctx)
-	// A coordinator of release 0.4.0 would fail the repeated commit of a pruned ID.
-	prunes := failures == nil && level >= formatlevel.Release05
 	for i := range c.lanes {
-		failures = errors.Join(failures, c.expireLane(ctx, &c.lanes[i], prunes))
+		failures = errors.Join(failures, c.expireLane(ctx, &c.lanes[i]))
 	}
 	return failures
 }
@@ -50,7 +46,7 @@ type idleID struct {
 	updated time.Time
 }
 
-func (c *Coordinator) expireLane(ctx context.Context, l *lane, prunes bool) error {
+func (c *Coordinator) expireLane(ctx context.Context, l *lane) error {
 	err := l.turn.with(ctx, func() error {
 		l.dropIdle()
 		return nil
@@ -68,7 +64,7 @@ func (c *Coordinator) expireLane(ctx context.Context, l *lane, prunes bool) erro
 		idle := idleID{p.ID, p.Serial, p.Updated}
 		if p.State != txn.Ongoing && now.Sub(p.Updated) > IDRetention {
 			expired = append(expired, idle)
-		} else if prunes && p.Prunable() && !p.Updated.After(now) { // the clock may have gone back
+		} else if p.Prunable() && !p.Updated.After(now) { // the clock may have gone back
 			return series.add(ctx, idle)
 		}
 		if len(expired) < maxBatch {

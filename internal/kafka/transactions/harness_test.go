@@ -19,7 +19,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/access"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -41,7 +40,6 @@ type faultyCatalog struct {
 	catalog.NoServer
 	catalog.Catalog
 	next       atomic.Pointer[interception]
-	older      atomic.Bool // a process of release 0.3.0 runs
 	promotions atomic.Int64
 
 	lanesStalled atomic.Bool // they can only be read
@@ -73,13 +71,6 @@ func (c *faultyCatalog) UpdateState(ctx context.Context, changes ...catalog.Stat
 		err = apply()
 	}
 	return out, err
-}
-
-func (c *faultyCatalog) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (int, error) {
-	if b.Exclude03 && c.older.Load() {
-		return 0, forgotten.ErrOlderProcess
-	}
-	return c.Catalog.ForgetStreams(ctx, b)
 }
 
 // intercept replaces the next write whose first key has a prefix.

@@ -96,7 +96,7 @@ func (c *Coordinator) newIdentity(id string) txn.Identity {
 	return txn.Identity{ID: id, ProducerID: int64(xxhash.Sum64String(c.broker.Options().NewID()) >> 1)}
 }
 
-// enable excludes release 0.3.0, which would return aborted rows, and records that in the bucket.
+// enable records in the bucket that the deployment has transactions.
 func (c *Coordinator) enable(ctx context.Context, l txn.Lane) error {
 	if _, err := c.coordinates(ctx, l); err != nil || c.enabled.Load() {
 		return err
@@ -116,13 +116,8 @@ func (c *Coordinator) enable(ctx context.Context, l txn.Lane) error {
 func (c *Coordinator) markUsed(ctx context.Context) error {
 	state := c.broker.State()
 	if _, err := state.GetState(ctx, statetable.RebuildTransactions); err == nil {
-		return journal.Resume(ctx, state, func(key string) bool {
-			return key == statetable.RebuildTransactions || key == statetable.RebuildAfter03
-		})
+		return journal.Resume(ctx, state, func(key string) bool { return key == statetable.RebuildTransactions })
 	} else if !errors.Is(err, catalog.ErrNotFound) {
-		return err
-	}
-	if err := c.broker.Parts().Streams.Exclude03(ctx); err != nil {
 		return err
 	}
 	_, err := state.UpdateState(ctx, catalog.StateChange{Key: statetable.RebuildTransactions, Value: []byte("true"), Expect: catalog.AnyVersion})

@@ -110,16 +110,6 @@ func TestNextCoordinatorVoidsTheProofOfACleanStop(t *testing.T) {
 	})
 }
 
-func TestNoProofWhileAnOlderReleaseMayCoordinate(t *testing.T) {
-	inWorld(t, func(w *world, c *writer) {
-		w.CreatedBy03()
-		p := c.init("a")
-		c.stopCleanly()
-		w.promote(w.db.Snapshot())
-		w.Want(w.start().addFirst(p, "t", 1), txn.ErrLost)
-	})
-}
-
 func TestSurvivorRefutesAFalseDeclaration(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
 		w.declareLossless()

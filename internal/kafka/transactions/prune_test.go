@@ -84,15 +84,6 @@ func TestPruningKeepsOpenAbortedAndReusedIDs(t *testing.T) {
 	})
 }
 
-func TestNoPruningWhileAnOlderReleaseMayCoordinate(t *testing.T) {
-	inWorld(t, func(w *world, c *writer) {
-		w.CreatedBy04()
-		c.checkpoints("job-0", 70)
-		w.Must(c.expire(w.T.Context()))
-		equal(w, w.records(txn.ProducerKeys), 70)
-	})
-}
-
 func TestCachesAndListsDoNotGrowWithFinishedIDs(t *testing.T) {
 	for _, n := range []int{maxKnown + 1, 10 * maxKnown} {
 		inWorld(t, func(w *world, c *writer) {

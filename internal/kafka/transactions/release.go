@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 )
 
@@ -32,10 +31,6 @@ func (c *Coordinator) releaseAll(ctx context.Context) error {
 		return err
 	}
 	if err := c.fenceAllLost(ctx, session); err != nil {
-		return err
-	}
-	level, err := c.broker.Parts().Streams.FormatLevel(ctx)
-	if err != nil || level < formatlevel.Release05 {
 		return err
 	}
 	heads, err := txn.ReadHeads(ctx, c.broker.State())

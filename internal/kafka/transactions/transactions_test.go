@@ -15,7 +15,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/server/access"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -81,7 +80,6 @@ func (c *writer) runFor(d time.Duration) {
 
 func TestNothingChangesBeforeFirstUse(t *testing.T) {
 	inWorld(t, func(w *world, c *writer) {
-		w.CreatedBy03()
 		c.runFor(time.Minute)
 		equal(w, w.Queries.Load(), 1)
 		w.Want(c.commit(txn.Identity{ID: "a"}), txn.ErrProducerID)
@@ -91,14 +89,9 @@ func TestNothingChangesBeforeFirstUse(t *testing.T) {
 		for _, timeout := range []time.Duration{0, txn.MaxTimeout + 1} {
 			w.Want(sitetest.ErrOf(c.InitProducer(w.T.Context(), newProducer("a"), timeout)), ErrTimeout)
 		}
-		w.faults.older.Store(true)
-		refusal := sitetest.ErrOf(c.tryInit(newProducer("a")))
-		w.Want(refusal, forgotten.ErrOlderProcess)
-		equal(w, strings.Contains(refusal.Error(), "0.3.0") && !strings.Contains(refusal.Error(), "streams"), true)
-		equal(w, w.records(statetable.Transactions)+w.records(statetable.RebuildAfter03), 0)
-		w.faults.older.Store(false)
+		equal(w, w.records(statetable.Transactions)+w.records(statetable.RebuildTransactions), 0)
 		c.init("a")
-		equal(w, w.records(statetable.RebuildAfter03), 1)
+		equal(w, w.records(statetable.RebuildTransactions), 1)
 	})
 }
 

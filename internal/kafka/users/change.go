@@ -6,7 +6,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -19,7 +18,7 @@ type editFunc func(*acl.Edit) ([]broker.Outcome, error)
 // change returns once an edit is in the catalog and the journal, and in effect in this process.
 // An edit that changes nothing writes nothing, unless an earlier attempt has left its change in the catalog only.
 func (s *Session) change(ctx context.Context, apply editFunc) error {
-	if err := s.checkWritable(ctx); err != nil {
+	if err := s.caller.CheckChange(); err != nil {
 		return err
 	}
 	// The journal compares only versions. If a failover lost this commit, it would take another
@@ -52,20 +51,6 @@ func (s *Session) change(ctx context.Context, apply editFunc) error {
 	}
 	recording.Finish(ctx, outcomes(events, err)...)
 	return err
-}
-
-func (s *Session) checkWritable(ctx context.Context) error {
-	if err := s.caller.CheckChange(); err != nil {
-		return err
-	}
-	level, err := formatlevel.ReadState(ctx, s.caller.State())
-	if err != nil {
-		return err
-	}
-	if level < formatlevel.Release05 {
-		return fmt.Errorf("%w: release 0.4.0 can still use this deployment, and would ignore users and ACLs; run strandline upgrade first", broker.ErrInvalid)
-	}
-	return nil
 }
 
 func (s *Session) commit(ctx context.Context, apply editFunc) ([]broker.Outcome, error) {

@@ -82,16 +82,6 @@ func TestRevokedAdministratorCannotUseALaggingWriter(t *testing.T) {
 	})
 }
 
-func TestChangesWaitForUpgrade(t *testing.T) {
-	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
-		x.CreatedBy04()
-		err := start(x).CreateACLs(t.Context(), []acl.Binding{reads("t")})[0]
-		if x.Want(err, broker.ErrInvalid); !strings.Contains(err.Error(), "strandline upgrade") {
-			t.Error(err)
-		}
-	})
-}
-
 func TestSecretsAreNotShown(t *testing.T) {
 	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 		c := password("alice", "secret-salt")

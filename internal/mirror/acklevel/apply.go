@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -114,13 +113,6 @@ func (d Deployment) store(ctx context.Context, c Change) error {
 	}
 	if c.To.Minimum == c.From.Minimum {
 		return nil
-	}
-	level, err := formatlevel.Read(ctx, d.Catalog)
-	if err != nil {
-		return err
-	}
-	if level < formatlevel.Release04 {
-		return nil // older processes would ignore a minimum, and only strandline upgrade excludes them
 	}
 	return StoreMinimum(ctx, d.Catalog, c.To.Minimum)
 }

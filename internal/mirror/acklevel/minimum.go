@@ -6,10 +6,8 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 )
 
 // Level is an acknowledgement level.
@@ -38,18 +36,12 @@ func ReadMinimum(ctx context.Context, cat catalog.Catalog) (Level, error) {
 }
 
 // SetMinimum changes the minimum in a journaled catalog, as the operator's choice. After an error it can be called again.
-// Any level above Local makes releases up to 0.3.0 refuse the catalog, because they would ignore it.
 func SetMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
 	before, err := ReadMinimum(ctx, cat)
 	if err != nil {
 		return err
 	}
-	err = journal.Batch(ctx, func(ctx context.Context) error {
-		if level != Local {
-			if err := formatlevel.RaiseTo04(ctx, cat); err != nil {
-				return err
-			}
-		}
+	return journal.Batch(ctx, func(ctx context.Context) error {
 		chosen := catalog.StateChange{Key: statetable.ChosenMinAck, Value: []byte("true"), Expect: catalog.AnyVersion}
 		_, err := cat.UpdateState(ctx, append(records(level), chosen)...)
 		if err != nil || level == before {
@@ -57,14 +49,9 @@ func SetMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
 		}
 		return cat.Audit(ctx, minimumEvent, string(level), fmt.Sprint("the minimum acknowledgement was ", before))
 	})
-	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return errors.New("a process of an older release uses the catalog and would ignore the minimum; upgrade or stop it first")
-	}
-	return err
 }
 
 // RestoreMinimum puts the value of statetable.RebuildMinAck, if any, into effect in a rebuilt catalog.
-// The caller has restored the format level.
 func RestoreMinimum(ctx context.Context, cat catalog.Catalog, value []byte) error {
 	if len(value) == 0 {
 		return nil
@@ -72,7 +59,7 @@ func RestoreMinimum(ctx context.Context, cat catalog.Catalog, value []byte) erro
 	return StoreMinimum(ctx, cat, Level(value))
 }
 
-// StoreMinimum changes the minimum without recording a choice. The caller has checked the format level.
+// StoreMinimum changes the minimum without recording a choice.
 func StoreMinimum(ctx context.Context, cat catalog.Catalog, level Level) error {
 	_, err := cat.UpdateState(ctx, records(level)...)
 	return err

@@ -2,11 +2,9 @@ package catalogfailover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 )
@@ -14,21 +12,11 @@ import (
 // EventKind is the kind of the event that records a changed declaration.
 const EventKind = "catalog-failover"
 
-// ErrNeedsUpgrade means that the deployment's format level still admits release 0.4.0.
-var ErrNeedsUpgrade = errors.New("failovers cannot be declared lossless while release 0.4.0 can use the catalog, because it may acknowledge commits that the standby lacks; upgrade every process, then run strandline upgrade")
-
 // Set stores the declaration in a journaled catalog. After an error it can be called again.
 // It does not call lostcommits.Dismiss, because deployment tools repeat it unattended.
 func Set(ctx context.Context, cat catalog.Catalog, to lostcommits.Failover) error {
 	if !to.Valid() {
 		return fmt.Errorf("%w: unknown declaration %q; use %s or %s", catalog.ErrInvalid, to, lostcommits.Lossless, lostcommits.Lossy)
-	}
-	level, err := formatlevel.Read(ctx, cat)
-	if err != nil {
-		return err
-	}
-	if to == lostcommits.Lossless && level < formatlevel.Release05 {
-		return ErrNeedsUpgrade
 	}
 	before, err := lostcommits.ReadFailover(ctx, cat)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
@@ -58,8 +57,6 @@ func onCutSite(t *testing.T, d objstore.Driver, test func(*cutSite)) {
 		ok(t, err)
 		s := &cutSite{T: t, db: memory.New(memory.Options{}), classes: objstore.Classes{"standard": {store}}}
 		_, err = s.db.Init(t.Context(), segment.UUID{1})
-		ok(t, err)
-		_, err = s.db.UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter04, Value: []byte("true")})
 		ok(t, err)
 		s.counted = &countingCatalog{Catalog: s.db}
 		s.cuts = NewCuts(s.counted, s.classes)

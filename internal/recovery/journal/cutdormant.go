@@ -43,19 +43,9 @@ func decodeSince(r catalog.StateRecord) (uint64, error) {
 	return serial, nil
 }
 
-// cutsIncrementally reports whether commits wait for cuts, and no release that needs whole ones can run.
+// cutsIncrementally reports whether commits wait for cuts.
 // With mirroring no commit waits, and a rebuild may have to choose a cut whose predecessors are deleted.
-func (j *Journal) cutsIncrementally(ctx context.Context) (bool, error) {
-	table := j.cat.Mirror()
-	if table.Known() == mirrortable.Enabled {
-		return false, nil
-	}
-	_, err := j.cat.GetState(ctx, statetable.RebuildAfter04) // package formatlevel imports this one
-	if errors.Is(err, catalog.ErrNotFound) {
-		return false, nil
-	}
-	return err == nil, err
-}
+func (j *Journal) cutsIncrementally() bool { return j.cat.Mirror().Known() != mirrortable.Enabled }
 
 // moveIdleOffsets follows a stored cut. It makes the copies dormant that this process's previous cut had too.
 func (j *Journal) moveIdleOffsets(ctx context.Context, now *storedOffsets) error {

@@ -152,10 +152,7 @@ func (j *Journal) writeCut(ctx context.Context, skip func(*cutLog) bool) (*cutSu
 	if skip(log) {
 		return &log.Last, nil
 	}
-	incremental, err := j.cutsIncrementally(ctx)
-	if err != nil {
-		return nil, err
-	}
+	incremental := j.cutsIncrementally()
 	if incremental && j.store.Counters().Throttled > 0 { // commits wait, and the store may limit the writes per key
 		j.witness.Rotate()
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/memory"
 )
 
@@ -38,10 +39,14 @@ func TestRepeatedAttemptStoresItsEventOnlyIfAFailoverLostIt(t *testing.T) {
 	}
 }
 
-func TestEventsNeedNoNewerRelease(t *testing.T) {
-	r := &Record{Events: []Event{{Kind: "delete"}}}
-	if _, err := Encode(r); err != nil || r.Version != formatVersion {
-		t.Errorf("version %d, %v", r.Version, err)
+func TestOnlyTheNewestLevelExcludesThePreviousRelease(t *testing.T) {
+	for version, r := range map[int]*Record{
+		5: {Events: []Event{{Kind: "delete"}}},
+		6: {State: []State{{Key: []byte(statetable.RebuildAfter06)}}},
+	} {
+		if _, err := Encode(r); err != nil || r.Version != version {
+			t.Errorf("version %d, want %d: %v", r.Version, version, err)
+		}
 	}
 }
 

@@ -14,20 +14,13 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
 
 const (
-	formatVersion = 1
-	// horizonVersion marks a record with the horizon of forgotten streams or with Kafka state, which a
-	// rebuild by an older release would not honour. The format is the same.
-	horizonVersion = 2
-	// after03Version likewise marks a record that release 0.3.0 would not honour.
-	after03Version = 3
-	// after04Version marks a record with the format level that excludes release 0.4.0, or with a cut that omits offsets.
-	after04Version = 4
-	// after05Version marks a record with the format level that excludes release 0.5.0, or with kept slots.
+	// The versions have one format. Each makes the rebuild of older releases fail.
+	firstVersion = 1
+	// after05Version is that of every new record, because release 0.5.0 cannot use the deployment.
 	after05Version = 5
 	// after06Version marks a record with the format level that excludes release 0.6.0.
 	after06Version = 6
@@ -134,28 +127,7 @@ func (r *Record) Redact() {
 
 // Encode returns the stored form of a record.
 func Encode(r *Record) ([]byte, error) {
-	r.Version = formatVersion
-	if slices.ContainsFunc(r.State, func(s State) bool {
-		return bytes.HasPrefix(s.Key, []byte(statetable.Forgotten)) || bytes.HasPrefix(s.Key, []byte(statetable.Kafka))
-	}) {
-		r.Version = horizonVersion
-	}
-	if r.Cut != nil || slices.ContainsFunc(r.State, func(s State) bool {
-		return string(s.Key) == statetable.RebuildMinAck && !s.Deleted || string(s.Key) == statetable.RebuildAfter03 || topic.IsCommitPage(string(s.Key))
-	}) {
-		r.Version = after03Version
-	}
-	if slices.ContainsFunc(r.State, func(s State) bool {
-		return string(s.Key) == statetable.RebuildAfter04 || string(s.Key) == topic.DefaultsKey || statetable.IsKafkaAccess(string(s.Key))
-	}) {
-		r.Version = after04Version
-	}
-	if r.Cut != nil && r.Cut.OffsetsSince != 0 {
-		r.Version = after04Version
-	}
-	if len(r.Kept) > 0 || slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter05 }) {
-		r.Version = after05Version
-	}
+	r.Version = after05Version
 	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter06 }) {
 		r.Version = after06Version
 	}
@@ -192,7 +164,7 @@ func Decode(b []byte) (*Record, error) {
 }
 
 func (r *Record) validate() error {
-	if r.Version < formatVersion {
+	if r.Version < firstVersion {
 		return fmt.Errorf("version %d", r.Version)
 	}
 	for i := range r.Spans {

@@ -9,16 +9,11 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
-var (
-	// ErrKept marks the failure of a slot that no longer holds up its chain.
-	ErrKept = errors.New("only this slot is kept")
-	// ErrNeedsUpgrade means that release 0.5.0 may still run. It would delete a kept slot as a late upload.
-	ErrNeedsUpgrade = errors.New("later slots cannot be deleted until you repair this one or run strandline upgrade")
-)
+// ErrKept marks the failure of a slot that no longer holds up its chain.
+var ErrKept = errors.New("only this slot is kept")
 
 // RepairedEvent records that a corrupt or missing object was verified to be valid again. Its subject is the key.
 const RepairedEvent = "repaired"
@@ -31,13 +26,6 @@ func CopyPath(slot segment.Key) string { return path.Join(CopyDir, path.Base(slo
 
 // Keep lets a chain's cursors pass one of its slots. It can be repeated.
 func Keep(ctx context.Context, cat catalog.Catalog, slot segment.Key, class segment.Class) error {
-	_, err := cat.GetState(ctx, statetable.RebuildAfter05)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return ErrNeedsUpgrade
-	}
-	if err != nil {
-		return err
-	}
 	return cat.Arm(ctx, catalog.DutyTrimCheck, slot.String(), class, 0)
 }
 

@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
@@ -180,13 +178,4 @@ func (r *run) forgottenBefore(c *chain) segment.Seq {
 		}
 	}
 	return r.forgotten[c.Chain] + 1
-}
-
-// excludeOlder makes older releases refuse the new catalog, if it gets a horizon or topics.
-func (r *run) excludeOlder(ctx context.Context, cat catalog.Catalog) error {
-	if len(r.forgotten) == 0 && r.state[topic.PrefixKey] == nil {
-		return nil
-	}
-	_, err := forgotten.Apply(ctx, cat, catalog.ForgetBatch{Force: true})
-	return err
 }

@@ -29,7 +29,7 @@ func (r *run) loadForReading(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	steps := []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadRows, r.loadSettings, r.loadTopics}
+	steps := []func(context.Context, catalog.Catalog) error{r.loadState, r.loadFormatLevel, r.loadRows, r.loadSettings, r.loadTopics}
 	for _, step := range steps {
 		if err := step(ctx, cat); err != nil {
 			return fmt.Errorf("fill the temporary catalog: %w", err)

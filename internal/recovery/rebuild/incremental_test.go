@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
@@ -94,29 +92,20 @@ func TestLostIncrementalCuts(t *testing.T) {
 	}
 }
 
-func TestOnlyUpgradedDeploymentsOmitWhatIsUnchanged(t *testing.T) {
+func TestACutOmitsWhatIsUnchanged(t *testing.T) {
 	t.Parallel()
-	for _, upgraded := range []bool{false, true} {
-		onTxnSite(t, false, func(s *txnSite) {
-			items, version := 0, 4
-			if !upgraded {
-				items, version = 1, 3
-				must(s.Direct.UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter04, Delete: true, Expect: catalog.AnyVersion}))
-				must(s.Direct.UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter05, Delete: true, Expect: catalog.AnyVersion}))
-				must(s.Direct.UpdateState(s.ctx, catalog.StateChange{Key: statetable.RebuildAfter06, Delete: true, Expect: catalog.AnyVersion}))
-			}
-			s.committed(1)
-			open := s.begin()
-			s.stop()
-			s.idle()
-			if c := s.lastCut(); len(c.Offsets) != items || len(c.Open) != items || c.Version != version {
-				s.Errorf("upgraded: %v, and the cut has version %d with %+v", upgraded, c.Version, c.CutItems)
-			}
-			r := s.rebuild()
-			if got, want := fmt.Sprint(r.InDoubt), fmt.Sprintf("[{%d app [%s]}]", open, partition); got != want {
-				s.Errorf("got %s, want %s", got, want)
-			}
-			s.restores(r, 1, open)
-		})
-	}
+	onTxnSite(t, false, func(s *txnSite) {
+		s.committed(1)
+		open := s.begin()
+		s.stop()
+		s.idle()
+		if c := s.lastCut(); len(c.Offsets) != 0 || len(c.Open) != 0 || c.Version != 5 {
+			s.Errorf("the cut has version %d with %+v", c.Version, c.CutItems)
+		}
+		r := s.rebuild()
+		if got, want := fmt.Sprint(r.InDoubt), fmt.Sprintf("[{%d app [%s]}]", open, partition); got != want {
+			s.Errorf("got %s, want %s", got, want)
+		}
+		s.restores(r, 1, open)
+	})
 }

@@ -46,7 +46,7 @@ func (r *run) load(ctx context.Context) error {
 		return err
 	}
 	r.created = cat
-	for _, step := range []func(context.Context, catalog.Catalog) error{r.excludeOlder, r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadEvents, r.loadRows, r.loadSettings, r.migrate, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
+	for _, step := range []func(context.Context, catalog.Catalog) error{r.loadState, r.loadFormatLevel, r.loadMinAck, r.loadEvents, r.loadRows, r.loadSettings, r.migrate, r.copySlots, r.advanceCommits, r.loadTopics, r.openEpoch} {
 		if err := step(ctx, cat); err != nil {
 			if errors.Is(r.checkCurrent(ctx), ErrSuperseded) {
 				return ErrSuperseded

@@ -262,5 +262,5 @@ func (r *run) restoreLanes(o *outcomes, doubts []InDoubt) {
 			r.state[change.Key] = change.Value
 		}
 	}
-	r.state[statetable.RebuildTransactions], r.state[statetable.RebuildAfter03] = []byte("true"), []byte("true")
+	r.state[statetable.RebuildTransactions] = []byte("true")
 }

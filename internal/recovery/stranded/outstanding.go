@@ -46,8 +46,6 @@ func updatedAfter(ctx context.Context, state catalog.StateStore, key string, t t
 // to publish. While there is one, deletes must stay recorded by name.
 type Outstanding struct {
 	exists bool
-	// replaced means that a failover is unresolved, or that a rebuild may have hidden one.
-	replaced bool
 }
 
 // Any reports whether there is such a disk.
@@ -87,8 +85,7 @@ func OutstandingDisks(ctx context.Context, cat catalog.Catalog) (Outstanding, er
 		return o, err
 	}
 	held, err := updatedAfter(ctx, cat, statetable.SessionHeld, now.Add(-HoldFor))
-	o.replaced = rebuilt || len(failovers) > 0
-	o.exists = o.exists || o.replaced || dismissed || held
+	o.exists = o.exists || rebuilt || len(failovers) > 0 || dismissed || held
 	return o, err
 }
 

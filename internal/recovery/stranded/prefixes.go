@@ -106,21 +106,13 @@ func (d *Deleted) addMatching(prefixes []catalog.StateRecord, stream string) err
 
 // RecordPrefix records the delete of all streams with a prefix, including those that the catalog
 // does not have. Its queries do not depend on the number of streams or shards.
-// Release 0.3.0 ignores the record, so it first calls exclude03 if there may be rows to salvage.
-func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string, exclude03 func(context.Context, catalog.Catalog) error) error {
+func RecordPrefix(ctx context.Context, cat catalog.Catalog, prefix string) error {
 	now, err := presentTerms(ctx, cat)
 	if err != nil {
 		return notRecorded(err)
 	}
 	if !slices.ContainsFunc(now, func(d Deletion) bool { return d.Epoch > 1 || d.Term > 1 }) {
 		return nil // there is no earlier term
-	}
-	disks, err := OutstandingDisks(ctx, cat)
-	if err == nil && disks.replaced {
-		err = exclude03(ctx, cat)
-	}
-	if err != nil {
-		return err
 	}
 	return now.addTo(ctx, cat, prefixKey(prefix))
 }

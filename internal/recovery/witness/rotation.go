@@ -28,8 +28,8 @@ const (
 // KeyAt returns one of the keys. The first is Key.
 func KeyAt(i uint64) string { return segment.Key{Kind: segment.KeyWitness, N: i}.String() }
 
-// Rotate makes this process start rounds over all keys. It needs formatlevel.Release05, because older
-// releases read only Key. A check then costs a second GET, and one for each mark of the round that it has not seen.
+// Rotate makes this process start rounds over all keys. A check then costs a second GET,
+// and one for each mark of the round that it has not seen.
 func (w *Witness) Rotate() { w.rotates.Store(true) }
 
 // successorAt returns the index of the next mark's key. Unless it is 0, the nonce starts with it.

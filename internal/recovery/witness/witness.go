@@ -35,7 +35,6 @@ type Witness struct {
 	minAck     atomic.Pointer[string]
 	compacted  atomic.Pointer[string]
 	aborts     atomic.Pointer[[]byte]
-	after04    atomic.Bool
 
 	mu          sync.Mutex
 	published   object    // the newest version seen in the bucket
@@ -78,15 +77,12 @@ type record struct {
 func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err error) {
 	page, err := w.state.ListState(ctx, StateKey, "", 6)
 	var minAck *string
-	var after04 bool
 	for _, stored := range page.Records {
 		switch stored.Key {
 		case statetable.WitnessTopics:
 			w.topics.Store(new(string(stored.Value)))
 		case statetable.WitnessAborts:
 			w.aborts.Store(new(stored.Value))
-		case statetable.WitnessAfter04:
-			after04 = true
 		case CompactedKey:
 			w.compacted.Store(new(string(stored.Value)))
 		case statetable.WitnessMinAck:
@@ -97,7 +93,6 @@ func (w *Witness) readRecord(ctx context.Context, published Mark) (r record, err
 		return r, fmt.Errorf("read the catalog's witness: %w", err)
 	}
 	w.minAck.Store(minAck)
-	w.after04.Store(after04)
 	switch {
 	case w.store == nil:
 		return r, ErrNoWitness
@@ -129,9 +124,6 @@ func (w *Witness) AbortFence() []byte {
 	}
 	return nil
 }
-
-// After04 reports whether the format level kept release 0.4.0 out, as of the last read of the catalog's mark.
-func (w *Witness) After04() bool { return w.after04.Load() }
 
 // MinAck returns the minimum acknowledgement level as of the last read of the catalog's mark, or "".
 func (w *Witness) MinAck() string {

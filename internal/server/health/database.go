@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/standby"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
@@ -43,9 +42,6 @@ func (s *Standby) explain(err error) error {
 
 // readDatabase reads what decides whether the database's failovers count as lossless.
 func (st *Status) readDatabase(ctx context.Context, n *node.Node) (err error) {
-	if st.level, err = formatlevel.Read(ctx, n.Catalog); err != nil {
-		return err
-	}
 	if st.CatalogFailover, err = lostcommits.ReadFailover(ctx, n.Catalog); err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -29,7 +28,6 @@ const (
 	conditionAutomatic  Condition = "automatic-writers"
 	conditionMinAck     Condition = "min-ack"
 	conditionDefaultAck Condition = "default-ack"
-	conditionLevel      Condition = "format-level"
 )
 
 // UnmetCondition is a condition with its remedy.
@@ -55,9 +53,6 @@ func (st *Status) promise() *Promise {
 		p.Note = oneDirectoryNote
 	} else if local := st.localByDefault(); len(local) > 0 {
 		add(conditionDefaultAck, fmt.Sprintf("The writer of %s acknowledges rows that are only on its own disk.", ShardList(local)), st.defaultAckRemedy())
-	}
-	if st.level < formatlevel.Release05 {
-		add(conditionLevel, "Release 0.4.0 can still use this deployment.", "Upgrade every process, then run: strandline upgrade")
 	}
 	p.Met = len(p.Unmet) == 0
 	return p

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/localtier"
@@ -16,7 +15,7 @@ import (
 func recommended() *Status {
 	return &Status{
 		Auditors: 1, Epochs: []Epoch{{Epoch: 1, State: catalog.TopologyOpen, Shards: 1}}, Members: []Member{{State: memberServing}},
-		MinAck: acklevel.Mirrored, CatalogFailover: lostcommits.Lossy, layout: acklevel.Database, level: formatlevel.Newest,
+		MinAck: acklevel.Mirrored, CatalogFailover: lostcommits.Lossy, layout: acklevel.Database,
 	}
 }
 
@@ -40,7 +39,6 @@ func TestPromiseNamesEachUnmetCondition(t *testing.T) {
 		"only mirror": {
 			func(s *Status) { s.MinAck, s.chosen.Minimum, s.Mirror = acklevel.Local, true, &Mirror{Enabled: true} }, conditionMinAck, "strandline min-ack mirrored", 0,
 		},
-		"old level":     {func(s *Status) { s.level = formatlevel.Release04 }, conditionLevel, "strandline upgrade", 0},
 		"forced delete": {change: func(s *Status) { s.ForcedDeletes = []segment.Shard{0} }, problems: 1},
 		"lost commits":  {change: func(s *Status) { s.LostCommits = &lostcommits.Evidence{} }, problems: 1},
 	} {

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/node"
@@ -110,7 +109,6 @@ type Status struct {
 	staticShards []segment.Shard // leased to writers that are not automatic
 	layout       acklevel.Layout
 	chosen       acklevel.Choices
-	level        formatlevel.Level
 }
 
 // Chain is a chain's row in the catalog.

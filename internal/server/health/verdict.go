@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/retries"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -269,15 +268,8 @@ func (st *Status) auditorProblems() (out []Problem) {
 	if st.Auditors == 0 && st.Incomplete == nil && !st.databaseImpaired() {
 		out = append(out, Problem{"No auditor is running, so nothing is compacted or removed from the bucket.", "Run: strandline auditor (strandline up includes one)"})
 	}
-	olderProcess := forgotten.ErrOlderProcess.Error() // a marker keeps only the text of its error
 	for _, duty := range sorted(st.Markers) {
 		switch m := st.Markers[duty]; {
-		case strings.Contains(m.LastError, olderProcess):
-			_, which, _ := strings.Cut(m.LastError, olderProcess)
-			out = append(out, Problem{
-				"Purged rows are deleted, but their streams' names are kept while a process of an older release uses the catalog" + which + ".",
-				"Upgrade or stop that process. The auditor checks again within 10 minutes.",
-			})
 		case strings.HasPrefix(m.LastError, retries.OverduePrefix):
 			out = append(out, Problem{
 				fmt.Sprintf("The %s job is overdue: %s", duty, strings.TrimPrefix(m.LastError, retries.OverduePrefix)),

@@ -9,7 +9,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/retries"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -53,9 +52,6 @@ func TestStatusVerdict(t *testing.T) {
 		"job overdue":     {func(s *Status) { s.Markers["gc"] = Markers{Due: 1, Oldest: &old} }, false, "48h"},
 		"job deferred":    {func(s *Status) { s.Markers["gc"] = deferred(1) }, true, "1 shard"},
 		"long deferral":   {func(s *Status) { s.Markers["gc"] = deferred(10) }, false, "overdue: teardown"},
-		"older process": {func(s *Status) {
-			s.Markers["purge"] = Markers{LastError: "deferred: catalog: " + forgotten.ErrOlderProcess.Error() + " (process IDs [7])"}
-		}, false, "catalog (process IDs [7])"},
 		"failover waits": {func(s *Status) {
 			s.Members = []Member{{State: memberSilent, Shards: []segment.Shard{0}, Local: []segment.Shard{0}, LeaseEnd: now.Add(90 * time.Second)}}
 		}, false, "2026-03-01T12:01:30Z, in 1m30s"},

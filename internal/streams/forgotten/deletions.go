@@ -36,9 +36,6 @@ func mergeRecords(ctx context.Context, c catalog.Catalog, records []stranded.Rec
 	if err != nil || u.disks.Any() {
 		return err
 	}
-	if ok, err := Prepare(ctx, c); !ok {
-		return err
-	}
 	for i := range records {
 		u.merge(&records[i])
 	}

@@ -13,13 +13,11 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -61,19 +59,6 @@ func CheckDeletePrefix(prefix string) error {
 		return fmt.Errorf("%w: the prefix is empty, which would delete every stream; give at least one character", ErrInvalid)
 	}
 	return segment.CheckStream(prefix)
-}
-
-// exclude03 keeps release 0.3.0 from salvaging rows under a deleted prefix.
-func exclude03(ctx context.Context, cat catalog.Catalog) error {
-	err := formatlevel.RaiseTo04(ctx, cat)
-	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		return nil
-	case errors.Is(err, forgotten.ErrOlderProcess):
-		return fmt.Errorf("%w: a replaced writer may have rows with this prefix, and a running process of an older release could salvage them; "+
-			"upgrade or stop that process, or delete the streams by name", ErrInvalid)
-	}
-	return err
 }
 
 func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o DeleteOptions) error {

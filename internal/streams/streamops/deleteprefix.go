@@ -94,7 +94,7 @@ func (d *prefixDelete) deleteListed(ctx context.Context, batch []catalog.Stream)
 	}
 	err := journal.Batch(ctx, func(ctx context.Context) error {
 		if !p.recorded {
-			if err := stranded.RecordPrefix(ctx, d.m.cat, d.prefix, exclude03); err != nil {
+			if err := stranded.RecordPrefix(ctx, d.m.cat, d.prefix); err != nil {
 				return err
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
@@ -21,22 +20,6 @@ const (
 	maxProtected = 1000
 )
 
-// ErrUnenforceable refuses to turn on a protection that some processes might not apply.
-var ErrUnenforceable = errors.New("older releases, up to 0.5.0, can still use this deployment and would ignore deletion protection; " +
-	"upgrade all processes and run strandline upgrade first")
-
-// CheckEnforceable returns ErrUnenforceable unless the format level excludes all releases without protection.
-func (m *Manager) CheckEnforceable(ctx context.Context) error {
-	level, err := m.FormatLevel(ctx)
-	if err != nil {
-		return err
-	}
-	if level < formatlevel.Release06 {
-		return ErrUnenforceable
-	}
-	return nil
-}
-
 // ProtectedPrefixes returns the protected prefixes in order.
 func (m *Manager) ProtectedPrefixes(ctx context.Context) ([]string, error) {
 	prefixes := []string{}
@@ -48,9 +31,6 @@ func (m *Manager) ProtectedPrefixes(ctx context.Context) ([]string, error) {
 func (m *Manager) Protect(ctx context.Context, prefix string) error {
 	if err := segment.CheckStream(prefix); err != nil && prefix != "" {
 		return fmt.Errorf("prefix: %w", err)
-	}
-	if err := m.CheckEnforceable(ctx); err != nil {
-		return err
 	}
 	return m.updateProtected(ctx, func(prefixes []string) ([]string, error) {
 		i, exists := slices.BinarySearch(prefixes, prefix)

@@ -47,7 +47,7 @@ func (m *Manager) replaceEvents(ctx context.Context, events []catalog.AuditRow) 
 	if _, err := m.state.UpdateState(ctx, forgotten.MarkUnerased()); err != nil {
 		return err
 	}
-	if _, err := forgotten.Apply(ctx, m.cat, catalog.ForgetBatch{Events: events}); err != nil {
+	if _, err := m.cat.ForgetStreams(ctx, catalog.ForgetBatch{Events: events}); err != nil {
 		return err
 	}
 	_, err := m.state.UpdateState(ctx, forgotten.MarkUnerased())

@@ -8,8 +8,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
-	"github.com/strandline/strandline/internal/kafka/stored/packing"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
@@ -99,20 +97,6 @@ func (m *Manager) expireCuts(ctx context.Context, cuts []catalog.StreamCut) erro
 		}
 		return nil
 	})
-}
-
-// Exclude03 calls formatlevel.RaiseTo04 for the services, which do not hold the catalog.
-func (m *Manager) Exclude03(ctx context.Context) error {
-	return formatlevel.RaiseTo04(ctx, m.cat)
-}
-
-// UpgradeIfAllowed returns packing.Done or packing.Needed.
-func (m *Manager) UpgradeIfAllowed(ctx context.Context) (packing.Stage, error) {
-	stage, err := packing.Read(ctx, m.cat)
-	if err == nil && stage == packing.Allowed {
-		return packing.Done, packing.Apply(ctx, m.cat)
-	}
-	return stage, err
 }
 
 // DeleteStranded keeps salvage from restoring the rows of streams. Each has the position of its last

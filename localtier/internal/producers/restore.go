@@ -71,11 +71,6 @@ func (w *Window) restore(ctx context.Context) {
 }
 
 func (w *Window) read(ctx context.Context) (r producerwindow.Restored, _ error) {
-	if allowed, err := w.hasCheckpoints(ctx); err != nil || !allowed {
-		r.Table, r.Incomplete = &producerwindow.Table{}, true
-		r.Table.CutBefore(w.inherited.end)
-		return r, err
-	}
 	// After a restart, the last appends are read from their slots too.
 	for w.shard.ChainRow().NextSeq < w.inherited.end {
 		if err := w.shard.StoppedBy(); err != nil {

@@ -16,7 +16,7 @@ const (
 	checkpointTicks = 60
 	// checkpointRate is the most bytes per tick that a shard spends on checkpoints.
 	checkpointRate = 2 << 20
-	// checkpointRetryTicks is the pause after a failure, and between checks of the format level.
+	// checkpointRetryTicks is the pause after a failure.
 	checkpointRetryTicks = 10
 )
 
@@ -76,10 +76,6 @@ func (w *Window) nextCheckpoint(ctx context.Context) *pendingCheckpoint {
 	aged := v.ticks >= checkpointTicks && bytes > v.bytes
 	grown := row.AbsorbedEnd >= v.slot+checkpointSlots || bytes-v.bytes >= checkpointBytes
 	if due := v.slot == 0 || outdated || aged || grown; !due {
-		return nil
-	}
-	if allowed, err := w.hasCheckpoints(ctx); err != nil || !allowed {
-		v.rest = checkpointRetryTicks
 		return nil
 	}
 	recent, next := w.recent.Durable()

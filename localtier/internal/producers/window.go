@@ -40,7 +40,6 @@ type Window struct {
 	// The fields below belong to Run.
 	inherited *inheritedWindow // nil unless it is restoring
 	held      []*closedProducers
-	level     formatlevel.Level // as last read
 	ticks     int
 	saves     windowSaves
 }
@@ -105,7 +104,6 @@ func (w *Window) readLevel(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.level = level
 	if level >= formatlevel.Release07 {
 		w.opts.Shared.sharesEntries.Store(true)
 	}
@@ -163,15 +161,6 @@ func (w *Window) expire(ctx context.Context) {
 	}
 }
 
-// hasCheckpoints reports whether the format level allows them. Older auditors would not advance them.
-func (w *Window) hasCheckpoints(ctx context.Context) (bool, error) {
-	if w.level >= formatlevel.Release05 {
-		return true, nil
-	}
-	err := w.readLevel(ctx)
-	return w.level >= formatlevel.Release05, err
-}
-
 // failed records the result of a restore or a checkpoint, and logs the first of a series of failures.
 func (w *Window) failed(ctx context.Context, err error) bool {
 	if err != nil && ctx.Err() == nil && w.lastFailure() == nil {
@@ -199,7 +188,7 @@ func (w *Window) Status() (length time.Duration, warning string) {
 	case limits.KafkaFull(), limits.NativeFull():
 		warning = w.limitText()
 	case length < limits.Time:
-		warning = fmt.Sprintf("shard %d recognises retries for %v instead of %v, because it could not restore its earlier producers; run strandline fsck, and strandline upgrade if you have not",
+		warning = fmt.Sprintf("shard %d recognises retries for %v instead of %v, because it could not restore its earlier producers; run strandline fsck",
 			w.Chain.Shard, length, limits.Time)
 	}
 	return length, warning

@@ -21,7 +21,7 @@ const ConfirmationKeys = statetable.Cleaned + "confirmed/"
 type Fence struct {
 	// Ended has a Number for each lane up to which all transactions have ended. Owners refuse their rows.
 	Ended [txn.Lanes]txn.Number `json:"ended"`
-	// Except lists, in order, the lower Numbers that may still be open, or whose abort is unreadable. It needs formatlevel.Release05.
+	// Except lists, in order, the lower Numbers that may still be open, or whose abort is unreadable.
 	Except []txn.Number `json:"except,omitempty"`
 	// Request, unless it is 0, asks each owner to publish its rows, to stop reading its copies of
 	// deleted slots, and then to confirm.

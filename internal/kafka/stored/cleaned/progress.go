@@ -16,8 +16,8 @@ import (
 const (
 	// Keys starts the keys of Progress records. They hold no name that a purge would have to erase.
 	Keys = statetable.Cleaned + "p/"
-	// ExcludedKey exists once the journal records that older releases are excluded.
-	ExcludedKey = statetable.Cleaned + "excluded"
+	// BegunKey exists once a row may have been cleaned. Writers check for any record of its family.
+	BegunKey = statetable.Cleaned + "excluded"
 )
 
 // Progress is the record of one partition. The zero value means that nothing is cleaned.

@@ -8,11 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -167,7 +165,6 @@ func (r *abortRound) chooseAborts(ctx context.Context) (found bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	level := sync.OnceValues(func() (formatlevel.Level, error) { return formatlevel.Read(ctx, r.Catalog) })
 	var ended [txn.Lanes]txn.Number
 	var unreadable []txn.Number
 	var damage error
@@ -181,12 +178,6 @@ func (r *abortRound) chooseAborts(ctx context.Context) (found bool, _ error) {
 			return nil
 		}
 		l := a.Number.Lane()
-		if open := proven[l].Open; len(open) > 0 && open[0] < a.Number {
-			// Release 0.4.0 ignores the fence's exceptions, and would refuse the open transaction's rows.
-			if at, err := level(); err != nil || at < formatlevel.Release05 {
-				return err
-			}
-		}
 		ended[l], found = max(ended[l], a.Number), true
 		return nil
 	}, skip)
@@ -199,11 +190,7 @@ func (r *abortRound) chooseAborts(ctx context.Context) (found bool, _ error) {
 	if len(unreadable) == 0 {
 		return found, nil
 	}
-	at, err := level()
-	if err != nil {
-		return false, err
-	}
-	if at < formatlevel.Release05 || len(unreadable) > maxUnreadableAborts {
+	if len(unreadable) > maxUnreadableAborts {
 		return false, damage
 	}
 	r.Exclude(unreadable)

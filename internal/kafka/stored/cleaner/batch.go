@@ -9,11 +9,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -68,7 +65,7 @@ func (s *shardPass) decide(ctx context.Context, scan cleaned.Scanner, due []*can
 		}
 	}
 	if slices.ContainsFunc(rewrites, func(w cleaned.Rewrite) bool { return w.Dead != nil }) {
-		err = s.excludeOlder(ctx)
+		err = s.markBegun(ctx)
 	}
 	return rewrites, err
 }
@@ -90,20 +87,12 @@ func (s *shardPass) checkTopics(ctx context.Context, due []*candidate) error {
 	return s.Monitor.Stale()
 }
 
-// excludeOlder makes releases that cannot read gaps refuse the catalog, also after a rebuild.
-func (c *pass) excludeOlder(ctx context.Context) error {
-	if _, err := c.state.GetState(ctx, cleaned.ExcludedKey); !errors.Is(err, catalog.ErrNotFound) {
+// markBegun precedes the removal of any row, so that writers stop serving their local copies of it.
+func (c *pass) markBegun(ctx context.Context) error {
+	if _, err := c.state.GetState(ctx, cleaned.BegunKey); !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
-	journaled := journal.New(c.Catalog, c.Classes).Catalog()
-	err := journal.Batch(ctx, func(ctx context.Context) error { return formatlevel.RaiseTo04(ctx, journaled) })
-	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return errors.New("a process of release 0.3.0 or older uses the catalog and could not read cleaned rows; upgrade or stop it")
-	}
-	if err != nil {
-		return fmt.Errorf("exclude older releases: %w", err)
-	}
-	_, err = c.state.UpdateState(ctx, catalog.StateChange{Key: cleaned.ExcludedKey, Value: []byte("true"), Expect: catalog.AnyVersion})
+	_, err := c.state.UpdateState(ctx, catalog.StateChange{Key: cleaned.BegunKey, Value: []byte("true"), Expect: catalog.AnyVersion})
 	return err
 }
 

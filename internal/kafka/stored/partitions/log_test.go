@@ -56,8 +56,6 @@ func (l *fakeLog) Compacted() string { return "" }
 
 func (l *fakeLog) AbortFence() []byte { return l.fence }
 
-func (l *fakeLog) After04() bool { return true }
-
 func (l *fakeLog) Frontier() (segment.Pos, segment.Seq) {
 	return segment.Pos{Epoch: 1, Seq: l.absorbed + 1}, max(l.absorbed, l.mirrored) + 1
 }

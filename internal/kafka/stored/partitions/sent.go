@@ -10,11 +10,9 @@ const leastRecordBytes = 7
 
 // SentBytes returns the segment.Batch.SentBytes of an append's nth frame, which has the given rows.
 // It is 0 for a stream that is no partition, whose Append is nil.
-func (s *Shard) SentBytes(a *Append, nth int, rows []segment.Row) int64 {
+func SentBytes(a *Append, nth int, rows []segment.Row) int64 {
 	switch {
 	case a == nil:
-		return 0
-	case !s.opts.Topics.witness.After04(): // older releases cannot read such a frame
 		return 0
 	case a.salvaged: // the rows may have been compressed when they were first sent
 		return 0

@@ -27,8 +27,6 @@ type Witness interface {
 	Compacted() string
 	// AbortFence is an encoded cleaned.Fence.
 	AbortFence() []byte
-	// After04 reports whether the format level keeps release 0.4.0 out.
-	After04() bool
 }
 
 // NewTopics starts with what the witness knows.

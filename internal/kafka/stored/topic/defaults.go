@@ -10,7 +10,6 @@ import (
 )
 
 // DefaultsKey holds the Defaults. It is written together with ChangedKey, and is never deleted.
-// It needs formatlevel.Release05, because older processes would ignore it.
 const DefaultsKey = statetable.Kafka + "defaults"
 
 // RetentionConfig is applied through retention rules: a topic's own, or else that of the topic prefix.

@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/catalog/statetable"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -122,9 +121,6 @@ func (p Prefix) create(ctx context.Context, cat catalog.Catalog, state catalog.S
 			}
 		}
 	}
-	if err := refuseOlderReleases(ctx, cat); err != nil {
-		return err
-	}
 	for _, s := range deleted { // their offsets start at 0 too
 		if _, err := state.UpdateState(ctx, End{Last: s.Last}.Put(s.Name, catalog.AnyVersion)); err != nil {
 			return err
@@ -133,15 +129,5 @@ func (p Prefix) create(ctx context.Context, cat catalog.Catalog, state catalog.S
 	_, err := state.UpdateState(ctx, catalog.StateChange{Key: PrefixKey, Value: []byte(p)},
 		catalog.StateChange{Key: statetable.WitnessTopics, Value: []byte(p), Expect: catalog.AnyVersion},
 		catalog.StateChange{Key: statetable.RebuildTopics, Expect: catalog.AnyVersion})
-	return err
-}
-
-// refuseOlderReleases makes releases up to 0.2.0 refuse the catalog. Their writers would not number
-// rows, and their auditors would leave topics out of checkpoints.
-func refuseOlderReleases(ctx context.Context, cat catalog.Catalog) error {
-	_, err := cat.ForgetStreams(ctx, catalog.ForgetBatch{})
-	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return errors.New("a process of an older release uses the catalog; upgrade or stop all writers and auditors first")
-	}
 	return err
 }

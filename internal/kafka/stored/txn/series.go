@@ -68,7 +68,7 @@ func readPruned(ctx context.Context, state catalog.StateStore, key string) (_ pr
 	return pruned, r.Version, err
 }
 
-// NotePruned must precede the pruning of some IDs of one lane and series. That needs formatlevel.Release05.
+// NotePruned must precede the pruning of some IDs of one lane and series.
 func NotePruned(ctx context.Context, state catalog.StateStore, ids []string) error {
 	series, first, _ := SeriesOf(ids[0])
 	key := seriesKey(LaneOf(ids[0]), series)

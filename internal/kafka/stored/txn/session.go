@@ -75,7 +75,7 @@ func (u *Update) MarkChecked() {
 	u.Head.Unchecked, u.Head.LossPossible, u.Head.Intact = false, false, nil
 }
 
-// Release sets Head.Released. It needs formatlevel.Release05, because older coordinators ignore Head.Resumed.
+// Release sets Head.Released.
 func (u *Update) Release() {
 	if u.Head.IDs > 0 && !u.Head.Released {
 		u.Head.Released, u.headChanged = true, true
