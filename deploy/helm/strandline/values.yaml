@@ -14,7 +14,6 @@ store: []
 catalog: ""
 # Optional: lossless declares that a database failover keeps every commit; see docs/guides/production.md before you choose it.
 # A hook stores lossless or lossy after every install and upgrade, and "" leaves the declaration as it is.
-# If release 0.4.0 or older created the deployment, run strandline upgrade first, or the hook fails.
 catalogFailover: ""
 
 # Further keys of the settings file (docs/reference/settings.md). A change restarts the pods.
