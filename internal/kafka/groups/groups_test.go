@@ -461,8 +461,10 @@ func TestOffsetsEndWithTheirTopic(t *testing.T) {
 
 func TestGroupLimits(t *testing.T) {
 	inGroupWorld(t, func(w *groupWorld, c *testCoordinator) {
+		const partitions = maxCommitBytes / maxOffsetMetadata
+		w.put(topic.TopicKeys+"t", fmt.Sprintf(`{"id":"wide","partitions":%d}`, partitions))
 		big := outsider
-		for i := range int32(300) {
+		for i := range int32(partitions) {
 			big.Offsets = append(big.Offsets, PartitionOffset{topics.Partition{Topic: "t", Index: i}, CommittedOffset{Metadata: make([]byte, maxOffsetMetadata)}})
 		}
 		w.want(sitetest.ErrOf(c.CommitOffsets(w.ctx, "g", big)), ErrCommitSize)
