@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/internal/catalog/standby"
-	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
 // The row with the empty key is no record, and no listing includes it. On a server with a synchronous
@@ -23,12 +22,12 @@ const (
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	page, err := d.stateRange(ctx, "GetState", key, key, 1)
-	return staterules.One(key, page, err)
+	return catalog.OneState(key, page, err)
 }
 
 // ListState implements catalog.StateStore.
 func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	first, last := staterules.Range(prefix, after)
+	first, last := catalog.StateRange(prefix, after)
 	return d.stateRange(ctx, "ListState", first, last, limit)
 }
 
@@ -48,7 +47,7 @@ func (d *DB) NamedStates(ctx context.Context, prefix string, names []string) ([]
 	const where = `key BETWEEN $1::bytea AND $2::bytea
  AND split_part(split_part(encode(substr(key, $3::int8::int4), 'escape'), '/', 2), '#', 1)
  IN (SELECT encode(name, 'escape') FROM unnest($4::bytea[]) name) ORDER BY key`
-	first, last := staterules.Range(prefix, "")
+	first, last := catalog.StateRange(prefix, "")
 	page, err := d.queryState(ctx, "NamedStates", standby.Listing, where, []byte(first), []byte(last), int64(len(prefix)+1), bytesOf(names))
 	return page.Records, err
 }
@@ -58,8 +57,8 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 	if first == last {
 		keys = 1
 	}
-	page, err := d.queryState(ctx, verb, keys, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(staterules.PageSize(limit)+1))
-	return staterules.Page(page.Records, limit, page.Now), err
+	page, err := d.queryState(ctx, verb, keys, "key BETWEEN $1::bytea AND $2::bytea ORDER BY key LIMIT $3::int8", []byte(first), []byte(last), int64(catalog.StatePageSize(limit)+1))
+	return catalog.NewStatePage(page.Records, limit, page.Now), err
 }
 
 // queryState finds no records if the table is missing.
@@ -113,7 +112,7 @@ func (t *tx) askState(records *[]catalog.StateRecord, keys int, where string, ar
 
 // UpdateState implements catalog.StateStore.
 func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	if err := staterules.Validate(changes); err != nil {
+	if err := catalog.ValidateStateChanges(changes); err != nil {
 		return nil, err
 	}
 	// One order for all transactions avoids deadlocks.
@@ -134,7 +133,7 @@ func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([
 			version, err := t.updateState(sorted)
 			commit = catalog.StateRecord{Version: version, Updated: t.now}
 			for i, c := range changes {
-				out[i] = staterules.Result(c, version, t.now)
+				out[i] = catalog.StateResult(c, version, t.now)
 			}
 			return err
 		})
@@ -165,7 +164,7 @@ func (d *DB) swapState(ctx context.Context, c catalog.StateChange, out *catalog.
  WHERE key = $1::bytea AND version = $3::int8 RETURNING version, updated`, []any{[]byte(c.Key), c.Value, c.Expect, now}, &swapped, &version, &updated)
 		return nil
 	})
-	*out = staterules.Result(c, version, column.At(updated))
+	*out = catalog.StateResult(c, version, column.At(updated))
 	return swapped, err
 }
 
@@ -202,7 +201,7 @@ func (t *tx) updateState(changes []catalog.StateChange) (version int64, err erro
 func (t *tx) writeState(changes []catalog.StateChange, stored map[string]int64, version int64) error {
 	var inserted, insertedValues, updated, updatedValues, deleted [][]byte
 	for _, c := range changes {
-		if err := staterules.Compare(c, stored[c.Key]); err != nil {
+		if err := catalog.CompareStateVersion(c, stored[c.Key]); err != nil {
 			return err
 		}
 		if stored[c.Key] == 0 { // also before a delete, to lock the missing key

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
-	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
 // The first update creates the state table. The schema version does not change, because builds
@@ -19,7 +18,7 @@ const stateTable = "CREATE TABLE IF NOT EXISTS state (key BLOB PRIMARY KEY, valu
 // GetState implements catalog.StateStore.
 func (d *DB) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	page, err := d.stateRange(ctx, "GetState", key, key, 1)
-	return staterules.One(key, page, err)
+	return catalog.OneState(key, page, err)
 }
 
 // keysPerQuery is far below SQLite's limit on parameters.
@@ -57,7 +56,7 @@ func (t *tx) readStates(keys []string, into map[string]catalog.StateRecord) erro
 
 // ListState implements catalog.StateStore.
 func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	first, last := staterules.Range(prefix, after)
+	first, last := catalog.StateRange(prefix, after)
 	return d.stateRange(ctx, "ListState", first, last, limit)
 }
 
@@ -66,7 +65,7 @@ func (d *DB) ListState(ctx context.Context, prefix, after string, limit int) (ca
 func (d *DB) NamedStates(ctx context.Context, prefix string, names []string) (found []catalog.StateRecord, err error) {
 	const query = "SELECT " + column.States + ` FROM (SELECT *, CAST(substr(key, ?) AS TEXT) || '#' AS rest FROM state WHERE key BETWEEN ? AND ?)
  WHERE substr(rest, instr(rest, '/') + 1, instr(rest, '#') - instr(rest, '/') - 1) IN (SELECT atom FROM json_each(?)) ORDER BY key`
-	first, last := staterules.Range(prefix, "")
+	first, last := catalog.StateRange(prefix, "")
 	list, _ := json.Marshal(names) // strings cannot fail to encode
 	err = d.read(ctx, "NamedStates", func(t *tx) error {
 		found = nil
@@ -100,9 +99,9 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 				r, err := column.State(scan)
 				records = append(records, r)
 				return err
-			}, []byte(first), []byte(last), staterules.PageSize(limit)+1)
+			}, []byte(first), []byte(last), catalog.StatePageSize(limit)+1)
 		}
-		page = staterules.Page(records, limit, t.now)
+		page = catalog.NewStatePage(records, limit, t.now)
 		return err
 	})
 	return page, err
@@ -110,7 +109,7 @@ func (d *DB) stateRange(ctx context.Context, verb, first, last string, limit int
 
 // UpdateState implements catalog.StateStore.
 func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	if err := staterules.Validate(changes); err != nil {
+	if err := catalog.ValidateStateChanges(changes); err != nil {
 		return nil, err
 	}
 	out := make([]catalog.StateRecord, len(changes))
@@ -120,7 +119,7 @@ func (d *DB) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([
 			return err
 		}
 		for i, c := range changes {
-			if out[i] = staterules.Result(c, version, t.now); c.Delete {
+			if out[i] = catalog.StateResult(c, version, t.now); c.Delete {
 				err = t.exec("DELETE FROM state WHERE key = ?", []byte(c.Key))
 			} else {
 				err = t.exec("INSERT OR REPLACE INTO state VALUES (?, ?, ?, ?)", []byte(c.Key), c.Value, version, column.Nanos(t.now))
@@ -152,7 +151,7 @@ func (t *tx) nextStateVersion(changes []catalog.StateChange) (int64, error) {
 		if _, err := t.one("SELECT version FROM state WHERE key = ?", []any{[]byte(c.Key)}, &stored); err != nil {
 			return 0, err
 		}
-		if err := staterules.Compare(c, stored); err != nil {
+		if err := catalog.CompareStateVersion(c, stored); err != nil {
 			return 0, err
 		}
 	}

@@ -5,18 +5,17 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/staterules"
 )
 
 // GetState implements catalog.StateStore.
 func (c *Catalog) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
 	page, err := c.stateRange(ctx, "GetState", key, key, 1)
-	return staterules.One(key, page, err)
+	return catalog.OneState(key, page, err)
 }
 
 // ListState implements catalog.StateStore.
 func (c *Catalog) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	first, last := staterules.Range(prefix, after)
+	first, last := catalog.StateRange(prefix, after)
 	return c.stateRange(ctx, "ListState", first, last, limit)
 }
 
@@ -24,13 +23,13 @@ func (c *Catalog) stateRange(ctx context.Context, verb, first, last string, limi
 	err = c.read(ctx, verb, func(t *tx) error {
 		var records []catalog.StateRecord
 		for key, r := range t.state.from(first) {
-			if key > last || len(records) > staterules.PageSize(limit) {
+			if key > last || len(records) > catalog.StatePageSize(limit) {
 				break
 			}
 			r.Value = bytes.Clone(r.Value)
 			records = append(records, r)
 		}
-		page = staterules.Page(records, limit, t.now)
+		page = catalog.NewStatePage(records, limit, t.now)
 		return nil
 	})
 	return page, err
@@ -38,7 +37,7 @@ func (c *Catalog) stateRange(ctx context.Context, verb, first, last string, limi
 
 // UpdateState implements catalog.StateStore.
 func (c *Catalog) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	if err := staterules.Validate(changes); err != nil {
+	if err := catalog.ValidateStateChanges(changes); err != nil {
 		return nil, err
 	}
 	out := make([]catalog.StateRecord, len(changes))
@@ -46,12 +45,12 @@ func (c *Catalog) UpdateState(ctx context.Context, changes ...catalog.StateChang
 		t.lastState++
 		for i, change := range changes {
 			stored, exists := t.state.get(change.Key)
-			if err := staterules.Compare(change, stored.Version); err != nil {
+			if err := catalog.CompareStateVersion(change, stored.Version); err != nil {
 				return err
 			}
-			out[i] = staterules.Result(change, t.lastState, t.now)
+			out[i] = catalog.StateResult(change, t.lastState, t.now)
 			if !change.Delete {
-				t.state.set(change.Key, staterules.Result(change, t.lastState, t.now))
+				t.state.set(change.Key, catalog.StateResult(change, t.lastState, t.now))
 			} else if exists {
 				t.state.del(change.Key)
 			}
