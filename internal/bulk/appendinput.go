@@ -71,13 +71,13 @@ func readBlocks(r io.Reader, out chan<- block, done <-chan struct{}) {
 // own. Complete lines are offered at once and accumulate only while the receiver is busy. If most
 // exceeds batchBytes the input is a single append, and is not offered early. The last chunk has
 // an error, which is the cause of ctx after a signal.
-func readChunks(ctx context.Context, r io.Reader, format rowformat.Format, most int, out chan<- chunk) {
+func readChunks(ctx context.Context, r io.Reader, split rowformat.Splitter, most int, out chan<- chunk) {
 	defer close(out)
 	sending, stop := graced(ctx, finishTime)
 	defer stop()
 	blocks := make(chan block, batchBytes/blockBytes)
 	go readBlocks(r, blocks, sending.Done())
-	s := lineSplitter{most: most, input: rowformat.Splitter{Format: format}, drainLeft: drainBytes, pauseLeft: drainPause}
+	s := lineSplitter{most: most, input: split, drainLeft: drainBytes, pauseLeft: drainPause}
 	for {
 		full := s.fill()
 		if !full && ctx.Err() != nil {

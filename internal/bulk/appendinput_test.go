@@ -26,7 +26,7 @@ func TestInputPausedMidLine(t *testing.T) {
 		}
 		ctx, signal := context.WithCancel(t.Context())
 		out := make(chan chunk)
-		go readChunks(ctx, r, rowformat.Lines, batchBytes, out)
+		go readChunks(ctx, r, rowformat.Splitter{Format: rowformat.Lines}, batchBytes, out)
 		write("one\ntwo\nth")
 		synctest.Wait()
 		select {
@@ -61,7 +61,7 @@ func TestReadChunks(t *testing.T) {
 	want = append(want, large, "", "last")
 	in.WriteString(large + "\n\nlast") // without an end
 	out := make(chan chunk)
-	go readChunks(t.Context(), &in, rowformat.Lines, batchBytes, out)
+	go readChunks(t.Context(), &in, rowformat.Splitter{Format: rowformat.Lines}, batchBytes, out)
 	next := 0
 	for c := range out {
 		if c.bytes > batchBytes && len(c.records) > 1 {
@@ -88,7 +88,7 @@ func TestReadChunks(t *testing.T) {
 	defer w.Close()
 	out = make(chan chunk)
 	ctx, stop := context.WithCancel(t.Context())
-	go readChunks(ctx, r, rowformat.Lines, batchBytes, out)
+	go readChunks(ctx, r, rowformat.Splitter{Format: rowformat.Lines}, batchBytes, out)
 	for _, text := range []string{"one", "two"} {
 		if _, err := w.WriteString(text + "\n"); err != nil {
 			t.Fatal(err)
@@ -108,7 +108,7 @@ func FuzzReadChunks(f *testing.F) {
 	f.Add("a\n\nbcd\r\nlast", uint8(3))
 	f.Fuzz(func(t *testing.T, in string, most uint8) {
 		out := make(chan chunk)
-		go readChunks(t.Context(), iotest.OneByteReader(strings.NewReader(in)), rowformat.Lines, int(most), out)
+		go readChunks(t.Context(), iotest.OneByteReader(strings.NewReader(in)), rowformat.Splitter{Format: rowformat.Lines}, int(most), out)
 		var got []byte
 		for c := range out {
 			for _, line := range c.records {

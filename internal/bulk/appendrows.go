@@ -92,7 +92,7 @@ func (ap *Appender) Run(ctx context.Context, in Source) error {
 	sending, cancel := graced(ctx, finishTime)
 	defer cancel()
 	chunks := make(chan chunk)
-	go readChunks(reading, in.Text(), ap.Decoder.Format, most, chunks)
+	go readChunks(reading, in.Text(), ap.Decoder.Splitter(), most, chunks)
 	defer func() {
 		stop()
 		for range chunks { //nolint:revive // wait for readChunks

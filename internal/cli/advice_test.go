@@ -49,7 +49,7 @@ func TestAppendAdvice(t *testing.T) {
 func TestProgressRateCountsFromTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &app{streams: streams{in: strings.NewReader(strings.Repeat("x", 2<<10)), err: io.Discard}}
-		in, err := (&rowCommands{a}).openAppendSource("", rowformat.Lines)
+		in, err := (&rowCommands{a}).openAppendSource("", &appendFlags{format: "lines"})
 		stopOnError(t, err)
 		defer in.close()
 		_, err = io.Copy(io.Discard, in.text)

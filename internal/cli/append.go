@@ -50,8 +50,9 @@ func (a *rowCommands) appendCommand() *cobra.Command {
 			"With --key-field or --time-field, each row must be a JSON object, and is stored whole. a.b names a nested field, " +
 			"unless the object has a key of that name. With --key-field, a row without a usable stream name goes to --default-stream, " +
 			"and one without a usable time gets the time of its append.\n\n" +
-			"Except with --format raw, UTF-16 and UTF-32 with a byte order mark become UTF-8, and --file decodes gzip and zstd (with a window of up to 128 MiB). " +
-			"It refuses xz, bzip2, zip, tar and doubly compressed files. " +
+			"A leading byte order mark is dropped, and UTF-16 with a mark becomes UTF-8. To keep all bytes, give --format raw, or --format lines without --file. " +
+			"Except with --format raw, --file decodes gzip and zstd (with a window of up to 128 MiB). " +
+			"It refuses xz, bzip2, zip, tar, doubly compressed files, UTF-32 and UTF-16 without a mark. " +
 			"A file can have any size, but each decoded row must be under 16 MiB.\n\n" +
 			"With --producer and --sequence, the whole input is one idempotent append: running the same command again returns the " +
 			"original result and reports that nothing new was stored. Increase the sequence by one for each append to the same shard, or use one producer name per stream.\n\n" +

@@ -8,8 +8,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/internal/bulk"
-	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // fileList is the repeatable --file. Its type is still the released one, and it does not split at commas.
@@ -26,7 +26,7 @@ func (l *fileList) Replace(paths []string) error {
 	return nil
 }
 
-// inputPaths checks every file before any row is sent. The empty path is standard input without decoding.
+// inputPaths checks every file before any row is sent. The empty path is standard input without decompression.
 func (a *rowCommands) inputPaths(files fileList) (paths []string, _ error) {
 	seen := map[string]bool{}
 	for _, path := range files {
@@ -126,15 +126,15 @@ func (a *rowCommands) appendFiles(ctx context.Context, ap *bulk.Appender, o *app
 }
 
 func (a *rowCommands) appendFile(ctx context.Context, ap *bulk.Appender, o *appendFlags, path string) error {
-	in, err := a.openAppendSource(path, ap.Decoder.Format)
+	in, err := a.openAppendSource(path, o)
 	if err != nil {
 		return err
 	}
 	defer in.close()
-	in.checkIndent = !o.formatGiven && ap.Decoder.Format == rowformat.Lines && o.keyField == "" && o.timeField == ""
-	if o.formatGiven && ap.Decoder.Format == rowformat.Lines {
-		in.sniff = false
-	}
 	in.notedUTC = ap.Decoder.AssumedUTC
-	return ap.Run(ctx, in)
+	err = ap.Run(ctx, in)
+	if errors.Is(err, textfile.ErrEncoding) {
+		return fmt.Errorf("%w; for binary data, use --format raw, or --format lines without --file", err)
+	}
+	return err
 }

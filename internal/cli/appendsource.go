@@ -9,6 +9,7 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
@@ -51,10 +52,11 @@ type appendSource struct {
 	stderr   io.Writer
 	bar      *progressbar.ProgressBar
 	sniff    bool // an encoding is probably a mistake
+	verbatim bool // the lines of standard input are stored as they are
 	notedUTC bool
 
-	checkIndent bool   // indented JSON would be split into lines by mistake
-	firstLines  []byte // for that check
+	checkLines bool   // the input may be split into lines by mistake
+	firstLines []byte // for that check
 }
 
 // countedInput is read by one goroutine while another draws the progress.
@@ -69,8 +71,12 @@ func (c *countedInput) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (a *rowCommands) openAppendSource(path string, format rowformat.Format) (*appendSource, error) {
-	in := &appendSource{counted: countedInput{Reader: a.in}, stderr: a.err, sniff: path == "" && format != rowformat.Raw}
+func (a *rowCommands) openAppendSource(path string, o *appendFlags) (*appendSource, error) {
+	raw := o.format == string(rowformat.Raw)
+	plainLines := o.format == string(rowformat.Lines) && o.keyField == "" && o.timeField == ""
+	in := &appendSource{counted: countedInput{Reader: a.in}, stderr: a.err, checkLines: plainLines && !o.formatGiven}
+	in.verbatim = path == "" && plainLines && o.formatGiven
+	in.sniff = path == "" && !raw && !in.verbatim
 	size := int64(-1)
 	if path != "" && path != "-" {
 		file, err := os.Open(path)
@@ -84,10 +90,12 @@ func (a *rowCommands) openAppendSource(path string, format rowformat.Format) (*a
 	}
 	in.text, in.bar = &in.counted, a.progress(size, "appending")
 	in.bar.StartWithoutRender() // or the first rate is measured from the first update
-	if path != "" && format != rowformat.Raw {
+	switch {
+	case raw, in.verbatim:
+	case path != "":
 		in.text = rowformat.DecodeFile(in.text)
-	} else if format != rowformat.Raw {
-		in.text = rowformat.DecodeText(in.text)
+	default:
+		in.text = textfile.NewReader(in.text)
 	}
 	return in, nil
 }
@@ -111,7 +119,10 @@ func (in *appendSource) Inspect(head []byte, records []rowformat.Record) error {
 	if err := in.refuseEncoded(head); err != nil {
 		return err
 	}
-	in.warnIfIndented(records)
+	if in.verbatim && textfile.HasUTF16Mark(head) {
+		in.warn("standard input starts with a byte order mark of UTF-16, but --format lines stores its bytes as they are; add --file - to convert it")
+	}
+	in.warnOfLines(records)
 	return nil
 }
 
@@ -127,23 +138,32 @@ func (in *appendSource) refuseEncoded(head []byte) error {
 	return fmt.Errorf("standard input looks like %s; %s, or use --format raw to store it as one row, or --format lines to split it as it is", encoding, advice)
 }
 
-// warnIfIndented collects lines across chunks, because a pipe may deliver them one by one.
-func (in *appendSource) warnIfIndented(lines []rowformat.Record) {
-	if !in.checkIndent {
+// warnOfLines collects lines across chunks, because a pipe may deliver them one by one.
+func (in *appendSource) warnOfLines(lines []rowformat.Record) {
+	if !in.checkLines {
 		return
 	}
 	for _, line := range lines {
 		in.firstLines = append(append(in.firstLines, line.Data[:min(len(line.Data), rowformat.IndentedBytes)]...), '\n')
-		if in.checkIndent = len(in.firstLines) < rowformat.IndentedBytes; !in.checkIndent {
+		if in.checkLines = len(in.firstLines) < rowformat.IndentedBytes; !in.checkLines {
 			break
 		}
 	}
-	if rowformat.IsIndentedJSON(in.firstLines) {
-		in.checkIndent = false
-		_ = in.bar.Clear() // as in close
-		fmt.Fprintln(in.stderr, "strandline: warning: the input looks like indented JSON, but each line becomes a row; "+
+	switch {
+	case rowformat.IsIndentedJSON(in.firstLines):
+		in.warn("the input looks like indented JSON, but each line becomes a row; " +
 			"use --format json to store each value or array element whole, or --format lines to silence this warning")
+	case rowformat.HasCRLineEnds(in.firstLines):
+		in.warn(`line 1 contains a CR, but only LF ends a row; convert CR line ends with tr '\r' '\n', or use --format lines to silence this warning`)
+	default:
+		return
 	}
+	in.checkLines = false
+}
+
+func (in *appendSource) warn(text string) {
+	_ = in.bar.Clear() // as in close
+	fmt.Fprintln(in.stderr, "strandline: warning:", text)
 }
 
 func (in *appendSource) noteAssumedUTC(d *rowformat.Decoder) {

@@ -105,6 +105,18 @@ func TestInputMistakes(t *testing.T) {
 		served(indented, args+" --format lines").wantNot(t, "warning")
 		served("{}\n{}\n", args).wantNot(t, "warning")
 	}
+	for _, args := range []string{"append s", "append s --file -", "append s --format json"} {
+		for _, input := range []string{"\xff\xfe\x00\x001\x00\x00\x00", "1\x002\x003\x00\n\x00", "\xfe\xff\xd8\x3d\x00\n"} {
+			served(input, strings.Replace(args, " s", " refused", 1)).want(t, exitFailed, "iconv")
+		}
+	}
+	served("", "cat refused").want(t, exitFailed, "no such stream")
+	served("a\rb\r", "append s").want(t, exitOK, "1 row", "only LF")
+	served(`{"k":"s"}`+"\r"+`{"k":"s"}`+"\r", "append --key-field k").want(t, exitOK, "2 rows")
+	served("\ufeffa", "append marked").want(t, exitOK)
+	served("\ufeffb", "append marked --format lines").wantNot(t, "warning")
+	served("\xff\xfecd", "append marked --format lines").want(t, exitOK, "--file -")
+	served("", "cat marked --format raw").wantOut(t, "a\ufeffb\xff\xfecd")
 	served(wide[:5], "append binary --format raw").want(t, exitOK) // with its line feed, the request is valid UTF-16
 	served("", "cat binary --format raw").wantOut(t, wide[:5])
 }

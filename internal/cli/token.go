@@ -139,7 +139,11 @@ func (a *configureCommands) typedToken(context.Context) (string, error) {
 		return "", fmt.Errorf("read the token: %w", err)
 	}
 	buffered, _ := in.Peek(in.Buffered()) // reading more would block on a terminal
-	line, rest, _ := strings.Cut(textfile.Normalize(line+string(buffered)), "\n")
+	text, err := textfile.Decode(append([]byte(line), buffered...))
+	if err != nil {
+		return "", usage("the token on standard input: %w", err)
+	}
+	line, rest, _ := strings.Cut(text, "\n")
 	if strings.TrimSpace(rest) != "" {
 		a.warnf("input after the first line is ignored; run the command once for each token")
 	}

@@ -6,30 +6,46 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"regexp"
 	"strings"
 
+	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
 )
 
-// asUTF8 converts a decompressed body that is marked as UTF-16 or UTF-32, unless it is binary.
-// Lines may hold any bytes, so they are changed only if the sender declared them to be text.
+var wideCharset = regexp.MustCompile(`^(?i)utf-?(16|32)-?(le|be)?$`)
+
+// asUTF8 applies the byte order mark of a decompressed body, unless the body is binary.
+// Lines may hold any bytes, so they are converted only if the sender declared them to be text.
 func asUTF8(r *http.Request, body []byte, held *room) ([]byte, error) {
 	kind, charset := headerValue(r.Header, "Content-Type"), ""
 	if strings.Contains(kind, ";") {
 		_, params, _ := mime.ParseMediaType(kind) // a format parameter overrides an invalid type
 		charset = params["charset"]
 	}
-	encoding := rowformat.TextEncoding(body, charset)
-	if encoding == "" || queryOf(r).Get("format") == string(rowformat.Raw) || strings.EqualFold(kind, bytesType) || fromGoClient(r.Header, body) {
+	declaredWide := charset != "" && wideCharset.MatchString(charset)
+	if !declaredWide && !textfile.MayHaveMark(body) {
 		return body, nil
 	}
-	if format := cmp.Or(queryOf(r).Get("format"), strings.ToLower(kind)); charset == "" && !strings.Contains(format, "json") && format != string(rowformat.Envelope) {
-		return nil, fmt.Errorf("%w: the body starts with a byte order mark of %[2]s; send Content-Type: text/plain; charset=%[2]s "+
-			"to store its lines as UTF-8, or set format=raw to store it as one row", broker.ErrInvalid, encoding)
+	format := queryOf(r).Get("format")
+	if format == string(rowformat.Raw) || strings.EqualFold(kind, bytesType) || fromGoClient(r.Header, body) {
+		return body, nil
+	}
+	isJSON := strings.Contains(cmp.Or(format, strings.ToLower(kind)), "json") || format == string(rowformat.Envelope)
+	declaredText := charset != "" || isJSON
+	switch marked := textfile.HasUTF16Mark(body); {
+	case declaredWide && !marked:
+		return nil, fmt.Errorf("%w: the body is declared as %q, but does not start with a byte order mark of UTF-16; "+
+			"convert it with iconv -t UTF-8, and send charset=utf-8", broker.ErrInvalid, charset)
+	case marked && !declaredText:
+		return nil, fmt.Errorf("%w: the body starts with a byte order mark of UTF-16; send Content-Type: text/plain; charset=utf-16 "+
+			"to store its lines as UTF-8, or %s with format=lines or format=raw to keep its bytes", broker.ErrInvalid, bytesType)
+	case format == string(rowformat.Lines) && !declaredText:
+		return body, nil
 	}
 	before := held.held
-	text, err := readAll(encoding.ToUTF8(bytes.NewReader(body)), nil, 0, func(n int) error { return held.grow(before + int64(n)) })
+	text, err := readAll(textfile.NewReader(bytes.NewReader(body)), nil, 0, func(n int) error { return held.grow(before + int64(n)) })
 	held.shrink(before + int64(cap(text)))
 	return text, err
 }
@@ -52,16 +68,21 @@ func refuseEncoded(h http.Header, d *rowformat.Decoder, body []byte) error {
 	if encoding == "" || fromGoClient(h, body) {
 		return nil
 	}
-	return fmt.Errorf("%w: the body looks like %s, so no rows were stored; declare a charset in Content-Type, or gzip or zstd in Content-Encoding, "+
+	return fmt.Errorf("%w: the body looks like %s, so no rows were stored; convert text to UTF-8, or declare gzip or zstd in Content-Encoding, "+
 		"or set format=raw to store it as one row, or format=lines to split it as it is", broker.ErrInvalid, encoding)
 }
 
 // splitWarning describes a body that was probably split into lines by mistake, or returns "". That is
 // no error, because a shipper's batch of log lines can begin with indented JSON.
 func splitWarning(d *rowformat.Decoder, body []byte) string {
-	if !splitsByDefault(d) || !rowformat.IsIndentedJSON(body) {
+	switch {
+	case !splitsByDefault(d):
 		return ""
+	case rowformat.IsIndentedJSON(body):
+		return "the body looks like indented JSON, but each line was stored as a row; " +
+			"send Content-Type: application/json or set format=json to store each value or array element whole"
+	case d.TimeField == "" && rowformat.HasCRLineEnds(body):
+		return "line 1 contains a CR, but only LF ends a row; convert CR line ends to LF, or set format=lines to silence this warning"
 	}
-	return "the body looks like indented JSON, but each line was stored as a row; " +
-		"send Content-Type: application/json or set format=json to store each value or array element whole"
+	return ""
 }

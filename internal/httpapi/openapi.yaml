@@ -72,7 +72,7 @@ paths:
           schema: {type: string}
       requestBody:
         required: true
-        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. UTF-16 and UTF-32 with a byte order mark or a charset become UTF-8, except with format=raw or a bare application/octet-stream. Marked lines need the charset. An ambiguous body returns 400, and any other type 415.
+        description: Without format, JSON is one row per value or array element, NDJSON is either envelopes or events without a payload field, and text is one row per line. A leading byte order mark is dropped and marked UTF-16 becomes UTF-8, except with format=raw or a bare application/octet-stream. Lines need a charset if they are UTF-16, or to drop the mark with format=lines. An ambiguous body returns 400, and any other type 415.
         content:
           application/json: {schema: {}}
           application/x-ndjson: {schema: {type: string}}

@@ -24,7 +24,7 @@ const rowBytes = int64(unsafe.Sizeof(segment.Row{}))
 // more the body, for the frames that the log makes of it, and of NDJSON once again, for
 // payloads that are written otherwise there. each, if set, gets every row and may keep a copy.
 func rowsOf(d *rowformat.Decoder, body []byte, held *room, each func(*segment.Row) error) ([]segment.Row, error) {
-	most, err := countRecords(d.Format, body)
+	most, err := countRecords(d, body)
 	if err != nil {
 		return nil, err
 	}
@@ -60,11 +60,13 @@ func countRows(body []byte) (int, error) {
 }
 
 // countRecords returns an upper bound of a body's rows.
-func countRecords(format rowformat.Format, body []byte) (int, error) {
-	if format == rowformat.Lines || format == rowformat.Envelope {
+func countRecords(d *rowformat.Decoder, body []byte) (int, error) {
+	split := splitterOf(d, body)
+	byLine := d.Format == rowformat.Lines || d.Format == rowformat.Envelope
+	mayEndInCR := split.Objects && bytes.Contains(body, []byte("\r{"))
+	if byLine && !mayEndInCR {
 		return countRows(body)
 	}
-	split := splitterOf(format, body)
 	for n := range MaxRows + 1 {
 		if _, ok, _ := split.Next(); !ok { // decoding reports the first error
 			return n, nil
@@ -73,8 +75,8 @@ func countRecords(format rowformat.Format, body []byte) (int, error) {
 	return 0, fmt.Errorf("%w: the limit is %d rows per request, so split them across several", errTooManyRows, MaxRows)
 }
 
-func splitterOf(format rowformat.Format, body []byte) rowformat.Splitter {
-	split := rowformat.Splitter{Format: format}
+func splitterOf(d *rowformat.Decoder, body []byte) rowformat.Splitter {
+	split := d.Splitter()
 	split.Add(body)
 	split.Close()
 	return split
@@ -82,7 +84,7 @@ func splitterOf(format rowformat.Format, body []byte) rowformat.Splitter {
 
 func decodeRows(d *rowformat.Decoder, body []byte, most int, each func(*segment.Row) error) ([]segment.Row, error) {
 	rows, n := make([]segment.Row, most), 0
-	for split := splitterOf(d.Format, body); ; {
+	for split := splitterOf(d, body); ; {
 		record, ok, err := split.Next()
 		switch {
 		case err != nil:

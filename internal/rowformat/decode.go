@@ -51,6 +51,11 @@ type Decoder struct {
 	events, envelopes bool  // what Detect has seen
 }
 
+// Splitter returns a splitter for the decoder's input.
+func (d *Decoder) Splitter() Splitter {
+	return Splitter{Format: d.Format, Objects: d.Format == Envelope || d.KeyField != "" || d.TimeField != ""}
+}
+
 // DecodeRecord is Decode for a record whose place FallbackWarning can then name.
 func (d *Decoder) DecodeRecord(record Record, row *segment.Row) (ok bool, err error) {
 	d.place = record.Place()

@@ -3,44 +3,46 @@ package rowformat
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // Encoding is a compression or character encoding of a file.
 type Encoding string
 
 const (
-	gzipped Encoding = "gzip"
-	zstded  Encoding = "zstd"
-	utf16LE Encoding = "UTF-16LE"
-	utf16BE Encoding = "UTF-16BE"
-	utf32LE Encoding = "UTF-32LE"
-	utf32BE Encoding = "UTF-32BE"
+	gzipped     Encoding = "gzip"
+	zstded      Encoding = "zstd"
+	markedUTF16 Encoding = "UTF-16"
 
 	// These are recognised but not decoded.
 	xz     Encoding = "xz"
 	bzip2  Encoding = "bzip2"
 	zipped Encoding = "zip"
 	tarred Encoding = "tar"
+	wide   Encoding = "UTF-32, or UTF-16 without a byte order mark"
 
 	// SniffBytes is how much of the input Sniff uses. The signature of tar ends there.
 	SniffBytes     = tarMagicOffset + 8
 	tarMagicOffset = 257
-	// asciiBytes must be ASCII characters to recognise UTF-16 or UTF-32 without a byte order mark.
-	asciiBytes = 8
+	// shortSignatureBytes covers the signatures that can contain a line end.
+	shortSignatureBytes = 8
 	// maxZstdWindow is also the default limit of the zstd command.
 	maxZstdWindow = 128 << 20
 )
 
-// Sniff recognises an encoding by the start of the input, or returns "". UTF-16 without a byte
-// order mark must start with four ASCII characters, and UTF-32 with two. Every signature includes
-// a control character or invalid UTF-8, so ordinary text matches none.
+// wideStart matches eight bytes of ASCII text in UTF-16 or UTF-32.
+var wideStart = regexp.MustCompile(`^(([\s!-~]\x00){4}|(\x00[\s!-~]){4}|([\s!-~]\x00{3}){2}|(\x00{3}[\s!-~]){2})`)
+
+// Sniff recognises input whose lines would be useless as rows by its start, or returns "". Every
+// signature includes a control character or invalid UTF-8, so ordinary text matches none.
 func Sniff(head []byte) Encoding {
 	has := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
 	switch {
@@ -54,14 +56,10 @@ func Sniff(head []byte) Encoding {
 		return bzip2
 	case has("PK\x03\x04"), has("PK\x05\x06"), has("PK\x07\x08"):
 		return zipped
-	case has("\xff\xfe\x00\x00"), isASCII32(head, binary.LittleEndian):
-		return utf32LE
-	case has("\x00\x00\xfe\xff"), isASCII32(head, binary.BigEndian):
-		return utf32BE
-	case has("\xff\xfe"), isASCII16(head, binary.LittleEndian):
-		return utf16LE
-	case has("\xfe\xff"), isASCII16(head, binary.BigEndian):
-		return utf16BE
+	case has("\xff\xfe\x00\x00"), has("\x00\x00\xfe\xff"), isWide(head):
+		return wide
+	case textfile.HasUTF16Mark(head):
+		return markedUTF16
 	case isTar(head):
 		return tarred
 	}
@@ -77,6 +75,8 @@ func (e Encoding) Converter() string {
 		return "unzip -p FILE"
 	case tarred:
 		return "tar -xOf FILE"
+	case wide:
+		return "iconv -f ENCODING -t UTF-8 FILE"
 	default:
 		return ""
 	}
@@ -101,28 +101,15 @@ func isTar(head []byte) bool {
 	return magic == "ustar\x0000" || magic == "ustar  \x00"
 }
 
-func isASCIIText(c uint32) bool { return c <= '~' && (c >= ' ' || isSpace(byte(c))) }
-
-func isASCII32(head []byte, order binary.ByteOrder) bool {
-	return len(head) >= asciiBytes && isASCIIText(order.Uint32(head)) && isASCIIText(order.Uint32(head[4:]))
+// isWide spares ordinary text the regular expression, because every request is checked.
+func isWide(head []byte) bool {
+	return bytes.IndexByte(head[:min(len(head), 2)], 0) >= 0 && wideStart.Match(head)
 }
 
-func isASCII16(head []byte, order binary.ByteOrder) bool {
-	if len(head) < asciiBytes {
-		return false
-	}
-	for i := 0; i < asciiBytes; i += 2 {
-		if !isASCIIText(uint32(order.Uint16(head[i:]))) {
-			return false
-		}
-	}
-	return true
-}
-
-// DecodeFile removes one layer of compression, converts UTF-16 and UTF-32 to UTF-8 and drops a leading byte
-// order mark. It streams, in bounded memory, and reads nothing before the first Read, which fails
-// if the file has any other encoding that Sniff recognises.
-func DecodeFile(r io.Reader) io.Reader { return &fileReader{Reader: r} }
+// DecodeFile removes one layer of compression, and applies a byte order mark. It streams, in bounded
+// memory, and reads nothing before the first Read, which fails if the file has any other encoding
+// that Sniff recognises.
+func DecodeFile(r io.Reader) io.Reader { return textfile.NewReader(&fileReader{Reader: r}) }
 
 type fileReader struct {
 	io.Reader
@@ -141,7 +128,7 @@ func (f *fileReader) Read(p []byte) (n int, err error) {
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		err = fmt.Errorf("the zstd window is larger than %d MiB; pipe the file through zstd -dc --long=31", maxZstdWindow>>20)
 	case err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, errUndecodable) && f.compression != "":
-		err = fmt.Errorf("read %s data: %w", f.compression, err)
+		err = fmt.Errorf("read %s data: %w; check the file with %[1]s -t, or pipe it through %[1]s -dc", f.compression, err)
 	}
 	return n, err
 }
@@ -150,8 +137,7 @@ func (f *fileReader) open() (err error) {
 	switch encoding := Sniff(f.peek()); encoding {
 	case gzipped:
 		f.compression = encoding
-		members := &gzipReader{in: bufio.NewReader(f.Reader)}
-		f.Reader, err = members, members.nextMember()
+		f.Reader, err = gzip.NewReader(f.Reader)
 	case zstded: // with a concurrency of 1 it has no goroutines to close
 		f.compression = encoding
 		f.Reader, err = zstd.NewReader(f.Reader, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
@@ -161,18 +147,9 @@ func (f *fileReader) open() (err error) {
 		f.Reader = failedReader{err}
 		return err
 	}
-	switch encoding := Sniff(f.peek()); encoding {
-	case "":
-	case utf16LE, utf16BE, utf32LE, utf32BE:
-		f.Reader = encoding.ToUTF8(f.Reader)
-		return nil
-	default:
+	if encoding := Sniff(f.peek()); encoding != "" && encoding != markedUTF16 {
 		err = undecodable(encoding, f.compression)
 		f.Reader = failedReader{err}
-		return err
-	}
-	if bytes.HasPrefix(f.peek(), []byte(utf8BOM)) {
-		_, err = io.CopyN(io.Discard, f.Reader, int64(len(utf8BOM)))
 	}
 	return err
 }
@@ -195,7 +172,7 @@ func undecodable(encoding, compression Encoding) error {
 // not wait for SniffBytes after a line end or a signature, which would delay a slow pipe.
 func (f *fileReader) peek() []byte {
 	in := bufio.NewReader(f.Reader)
-	head, err := in.Peek(asciiBytes)
+	head, err := in.Peek(shortSignatureBytes)
 	for err == nil && len(head) < SniffBytes && (in.Buffered() > len(head) || bytes.IndexByte(head, '\n') < 0 && Sniff(head) == "") {
 		head, err = in.Peek(len(head) + 1)
 	}
@@ -203,58 +180,6 @@ func (f *fileReader) peek() []byte {
 		f.Reader = io.MultiReader(bytes.NewReader(head), failedReader{err})
 	}
 	return head
-}
-
-// gzipReader reads concatenated members. Like gzip(1), it ignores zero padding after the last one.
-type gzipReader struct {
-	in     *bufio.Reader
-	member gzip.Reader
-	ended  bool // the current member is read and verified
-}
-
-func (g *gzipReader) nextMember() error {
-	err := g.member.Reset(g.in)
-	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
-	}
-	g.member.Multistream(false)
-	g.ended = false
-	return err
-}
-
-func (g *gzipReader) Read(p []byte) (int, error) {
-	for {
-		if g.ended {
-			if err := g.afterMember(); err != nil {
-				return 0, err
-			}
-		}
-		n, err := g.member.Read(p)
-		if g.ended = errors.Is(err, io.EOF); !g.ended {
-			return n, err
-		}
-		if n > 0 {
-			return n, nil
-		}
-	}
-}
-
-// afterMember starts the next member, or returns io.EOF if nothing but padding is left.
-func (g *gzipReader) afterMember() error {
-	next, err := g.in.Peek(1)
-	if err != nil {
-		return err
-	}
-	if next[0] != 0 {
-		return g.nextMember()
-	}
-	for {
-		if c, err := g.in.ReadByte(); err != nil {
-			return err
-		} else if c != 0 {
-			return errors.New("unexpected data after the zero padding; check the file with gzip -t")
-		}
-	}
 }
 
 type failedReader struct{ err error }

@@ -26,3 +26,10 @@ func IsIndentedJSON(head []byte) bool {
 	err := json.NewDecoder(bytes.NewReader(head)).Decode(&value)
 	return errors.Is(err, io.ErrUnexpectedEOF) || len(value) > len(first)
 }
+
+// HasCRLineEnds reports whether the first line of input continues after a CR. The Lines format
+// would store such lines as one row.
+func HasCRLineEnds(head []byte) bool {
+	first, _, _ := bytes.Cut(head[:min(len(head), IndentedBytes)], []byte{'\n'})
+	return bytes.IndexByte(trimLineEnd(first), '\r') >= 0
+}

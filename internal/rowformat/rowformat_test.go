@@ -22,7 +22,7 @@ import (
 
 // decodeAll feeds input in steps. It describes each row as key=payload@time#txn, and a failure as !line.
 func decodeAll(d Decoder, input string, step int) (rows []string) {
-	s := Splitter{Format: d.Format}
+	s := d.Splitter()
 	for closed := false; ; {
 		record, ok, err := s.Next()
 		switch {
@@ -79,6 +79,9 @@ func TestDecode(t *testing.T) {
 		{Decoder{Format: JSON, Detect: true}, export, "!1"},
 		{ndjson, utf8BOM + "{\"txn\": 1}\r\n \r\n{\"end\":true}", `{"txn": 1}|{"end":true}`},
 		{ndjson, export + "\r\n\n{\"Payload\":\"q\"}\n{\"end\":true}\n", "p@0#t|q"},
+		{ndjson, "{\"a\":\r{}}\n{}\r\r{\"b\":1}\r{}\rx", "{\"a\":\r{}}|{}|{\"b\":1}|{}|!6"},
+		{keyed, `{"a.b":1}` + "\r" + `{"a.b":2}` + "\r", `1={"a.b":1}|2={"a.b":2}`},
+		{Decoder{Format: Lines}, "{}\r{}", "{}\r{}"},
 		{ndjson, export + "\n{\"error\":{}}", "p@0#t|!2"},
 		{ndjson, "{}\n{\"payload\":\"p\"}", "{}|!2"},
 		{ndjson, `{"stream":"stdout","payload":"p"}`, "!1"},
@@ -146,15 +149,14 @@ func TestDecodeFile(t *testing.T) {
 	const little = "\xff\xfe\xe9\x00\x3d\xd8\x00\xde\n\x00"
 	gz, zs := compressed(t, gzipped, "a\n"), compressed(t, zstded, little)
 	for input, want := range map[string]string{
-		"": "", "\xff": "\xff", utf8BOM + "a": "a", little: "é😀\n", "\xfe\xff\x00a": "a", "a\x00b\x00c\x00\n\x00": "abc\n", gz + gz: "a\na\n", zs: "é😀\n",
-		"\xff\xfe\x00\x00a\x00\x00\x00": "a", "\x00\x00\xfe\xff\x00\x00\x00a": "a", "a\x00\x00\x00\n\x00\x00\x00": "a\n",
+		"": "", "\xff": "\xff", utf8BOM + "a": "a", little: "é😀\n", "\xfe\xff\x00a": "a", gz + gz: "a\na\n", zs: "é😀\n",
 	} {
 		if got, err := io.ReadAll(DecodeFile(strings.NewReader(input))); err != nil || string(got) != want {
 			t.Errorf("%q: got %q, %v; want %q", input, got, err, want)
 		}
 	}
 	const hugeWindow = "\x28\xb5\x2f\xfd\x00\xa0\x01\x00\x00"
-	for _, input := range []string{gz[:3], gz[:len(gz)-1], zs[:len(zs)-1], hugeWindow, little[:5], little[:6], little[:6] + "a\x00"} {
+	for _, input := range []string{gz[:3], gz[:len(gz)-1], zs[:len(zs)-1], hugeWindow, little[:5], little[:6], little[:6] + "a\x00", gz + "x", gz + strings.Repeat("\x00", 20)} {
 		if got, err := io.ReadAll(DecodeFile(strings.NewReader(input))); err == nil {
 			t.Errorf("%q was accepted as %q", input, got)
 		}
@@ -180,6 +182,11 @@ func TestDecodeFileRefusesOtherEncodings(t *testing.T) {
 		{"BZh9\x17rE8P\x90\x00\x00\x00\x00", "bzip2"},
 		{"PK\x03\x04\n\x00\x00\x00", "zip"},
 		{archive, "tar"},
+		{"a\x00b\x00c\x00\n\x00", string(wide)},
+		{"\x00a\x00\n\x00b\x00\n", string(wide)},
+		{"\xff\xfe\x00\x00a\x00\x00\x00", string(wide)},
+		{"\x00\x00\xfe\xff\x00\x00\x00a", string(wide)},
+		{"a\x00\x00\x00\n\x00\x00\x00", string(wide)},
 		{tarOf(t, tar.FormatUSTAR), "tar"},
 		{compressed(t, gzipped, archive), "tar inside gzip"},
 		{compressed(t, gzipped, gz), "gzip inside gzip"},
@@ -197,21 +204,6 @@ func TestDecodeFileRefusesOtherEncodings(t *testing.T) {
 	}
 }
 
-func TestDecodeFileIgnoresGzipPadding(t *testing.T) {
-	gz := compressed(t, gzipped, "a\n")
-	for _, n := range []int{1, 10_000} {
-		padded := gz + compressed(t, gzipped, "") + gz + strings.Repeat("\x00", n)
-		if got, err := io.ReadAll(DecodeFile(strings.NewReader(padded))); err != nil || string(got) != "a\na\n" {
-			t.Errorf("%d zeros: got %q, %v", n, got, err)
-		}
-	}
-	for _, rest := range []string{"x", "some more text", "\x00" + gz} {
-		if _, err := io.ReadAll(DecodeFile(strings.NewReader(gz + rest))); err == nil {
-			t.Errorf("%q after the gzip data was ignored", rest)
-		}
-	}
-}
-
 func TestDecodeFileDoesNotDelayAShortLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const line = "the first line\n"
@@ -223,48 +215,11 @@ func TestDecodeFileDoesNotDelayAShortLine(t *testing.T) {
 	})
 }
 
-func FuzzUTF16(f *testing.F) {
-	f.Add("\x00a\xd8\x3d\xde\x00")
+func FuzzIsIndentedJSON(f *testing.F) {
+	f.Add("[\n1")
 	f.Fuzz(func(t *testing.T, input string) {
-		got, err := io.ReadAll(DecodeFile(iotest.OneByteReader(strings.NewReader("\xfe\xff" + input))))
-		units := 0
-		for _, r := range string(got) {
-			units += 1 + min(int(r>>16), 1)
-		}
-		if !utf8.Valid(got) || (err == nil) != (2*units == len(input)) {
-			t.Fatalf("%q became %q, %v", input, got, err)
-		}
-	})
-}
-
-func TestDecodeText(t *testing.T) {
-	for input, want := range map[string]string{
-		"\xff\xfe\x0a\x4e\n\x00":                     "上\n",
-		"\xfe\xff\xd8\x3d\xde\x00\x00\n":             "😀\n",
-		"\xff\xfe\x00\x00a\x00\x00\x00":              "a",
-		"\x00\x00\xfe\xff\x00\x00\x00a":              "a",
-		"\xff\xfe" + strings.Repeat("\x0a\x4e", 200): strings.Repeat("上", 200),
-		"\xff\xfe\nbinary\n":                         "\xff\xfe\nbinary\n",
-		"\xff\xfe\x01\x00a\x00":                      "\xff\xfe\x01\x00a\x00",
-	} {
-		if got, err := io.ReadAll(DecodeText(iotest.OneByteReader(strings.NewReader(input)))); err != nil || string(got) != want {
-			t.Errorf("%q: got %q, %v; want %q", input, got, err, want)
-		}
-	}
-}
-
-// A pipe and a whole body get the same treatment.
-func FuzzDecodeText(f *testing.F) {
-	for _, input := range []string{"", "a\n", "\x00\x00\xfe", "\xff\xfea\x00b", "\xff\xfe\x00\x00a\x00\x00\x00\xff\xff\xff\xff", "[\n1"} {
-		f.Add(input)
-	}
-	f.Fuzz(func(t *testing.T, input string) {
-		got, err := io.ReadAll(DecodeText(iotest.OneByteReader(strings.NewReader(input))))
-		if marked := TextEncoding([]byte(input), "") != ""; marked && !utf8.Valid(got) || !marked && (err != nil || string(got) != input) {
-			t.Fatalf("%q became %q, %v", input, got, err)
-		}
-		if IsIndentedJSON(got) && !strings.Contains(string(got), "\n") {
-			t.Fatalf("%q is one line", got)
+		if IsIndentedJSON([]byte(input)) && !strings.Contains(input, "\n") {
+			t.Fatalf("%q is one line", input)
 		}
 	})
 }

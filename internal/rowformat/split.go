@@ -11,12 +11,15 @@ import (
 // validate JSON values.
 type Splitter struct {
 	Format Format
+	// Objects means that each line is a JSON object, so that a CR between two of them ends a line.
+	Objects bool
 
-	rest    []byte // input that is in no record yet
-	scanned int    // bytes of rest known to be part of the next record
-	lines   int    // line ends before rest
-	closed  bool
-	done    bool // Raw: the record was returned
+	rest     []byte // input that is in no record yet
+	scanned  int    // bytes of rest known to be part of the next record
+	lines    int    // line ends before rest
+	closed   bool
+	endsInCR bool // a line has ended with a CR alone
+	done     bool // Raw: the record was returned
 
 	array    arrayState
 	elements int // of the array, that are in a record already
@@ -104,15 +107,50 @@ func (s *Splitter) cut(n int) Record {
 }
 
 func (s *Splitter) nextLine() (Record, bool) {
-	if i := bytes.IndexByte(s.rest[s.scanned:], '\n'); i >= 0 {
-		r := s.cut(s.scanned + i)
+	if end := s.lineEnd(); end >= 0 {
+		r := s.cut(end)
 		s.rest, s.lines = s.rest[1:], s.lines+1
 		return r, true
 	}
-	if s.scanned = len(s.rest); s.closed && s.scanned > 0 {
-		return s.cut(s.scanned), true
+	if s.scanned = len(s.rest); !s.closed || s.scanned == 0 {
+		return Record{}, false
 	}
-	return Record{}, false
+	return s.cut(s.scanned), true
+}
+
+// lineEnd returns the index of the byte that ends the next line, or -1.
+func (s *Splitter) lineEnd() int {
+	if s.endsInCR { // searching for an LF first would read all of the input for each line
+		return indexFrom(s.scanned, bytes.IndexAny(s.rest[s.scanned:], "\r\n"))
+	}
+	lf := indexFrom(s.scanned, bytes.IndexByte(s.rest[s.scanned:], '\n'))
+	if !s.Objects {
+		return lf
+	}
+	line := s.rest
+	if lf >= 0 {
+		line = s.rest[:lf]
+	}
+	for from := max(s.scanned-1, 0); ; {
+		cr := indexFrom(from, bytes.Index(line[from:], []byte("\r{")))
+		if cr < 0 {
+			return lf
+		}
+		// Within one JSON value, no object can follow another without a comma.
+		if bytes.HasSuffix(trimLineEnd(line[:cr]), []byte{'}'}) {
+			s.endsInCR = true
+			return len(bytes.TrimRight(line[:cr], "\r"))
+		}
+		from = cr + 1
+	}
+}
+
+// indexFrom turns the result of a search that began at from into an index of the whole.
+func indexFrom(from, found int) int {
+	if found < 0 {
+		return -1
+	}
+	return from + found
 }
 
 func (s *Splitter) nextValue() (Record, bool, error) {

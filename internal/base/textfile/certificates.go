@@ -5,18 +5,17 @@ import (
 	"errors"
 )
 
-// AddCertificates adds the certificates of a PEM file to pool. It fails if there are none.
-func AddCertificates(pool *x509.CertPool, text []byte) error {
-	if pool.AppendCertsFromPEM([]byte(Normalize(string(text)))) {
-		return nil
-	}
-	return NoCertificate(text)
-}
+// ErrNoCertificate means that a file has no certificate.
+var ErrNoCertificate = errors.New("no certificate found; use the PEM format")
 
-// NoCertificate explains why no certificate was found in text.
-func NoCertificate(text []byte) error {
-	if IsUTF16(string(text)) {
-		return ErrUTF16
+// AddCertificates adds the certificates of a PEM file to pool. It fails if there are none.
+func AddCertificates(pool *x509.CertPool, data []byte) error {
+	text, err := Decode(data)
+	if err != nil {
+		return err
 	}
-	return errors.New("no certificate found; use the PEM format")
+	if !pool.AppendCertsFromPEM([]byte(text)) {
+		return ErrNoCertificate
+	}
+	return nil
 }

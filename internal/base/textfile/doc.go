@@ -1,3 +1,4 @@
-// Package textfile opens line-based configuration files, and removes the differences between editors from them.
-// Token files, PEM files and list-valued settings pass through it. The rows that users append do not.
+// Package textfile is the one place that turns bytes into text. NewReader applies a byte order mark,
+// for configuration and rows alike; it guesses no encoding. Decode also removes the other differences
+// between editors from configuration, such as settings, token files and PEM files.
 package textfile

@@ -1,7 +1,9 @@
 package textfile
 
 import (
-	"errors"
+	"bytes"
+	"fmt"
+	"io"
 	"strings"
 )
 
@@ -12,10 +14,17 @@ func Normalize(text string) string {
 	return strings.ReplaceAll("\n"+text, "\n\ufeff", "\n")[1:]
 }
 
-// ErrUTF16 explains why text for which IsUTF16 is true could not be parsed.
-var ErrUTF16 = errors.New("the text is UTF-16; save it as UTF-8, or convert it with iconv -f UTF-16 -t UTF-8")
-
-// IsUTF16 recognises a byte order mark, or the zero bytes of two leading ASCII characters.
-func IsUTF16(text string) bool {
-	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || strings.Count(text[:min(len(text), 4)], "\x00") == 2
+// Decode returns the text of a configuration file, after NewReader and Normalize. With an error,
+// which names the line, it returns as much as it could read.
+func Decode(data []byte) (string, error) {
+	decoded, err := io.ReadAll(NewReader(bytes.NewReader(data)))
+	text := Normalize(string(decoded))
+	if err != nil {
+		return text, fmt.Errorf("line %d: %w", strings.Count(text, "\n")+1, err)
+	}
+	// No configuration starts like this, and the parsers' own errors would not name the cause.
+	if strings.Count(text[:min(len(text), 4)], "\x00") >= 2 {
+		return text, fmt.Errorf("line 1: %w (it starts with NUL bytes); %s", ErrEncoding, convertAdvice)
+	}
+	return text, nil
 }

@@ -28,7 +28,7 @@ func Load(path string) (Connection, error) {
 }
 
 func parseClientFile(text []byte) (Connection, error) {
-	s, err := parseText(decodeClientFile(text))
+	s, err := parseClientText(text)
 	if err != nil {
 		return Connection{}, err
 	}

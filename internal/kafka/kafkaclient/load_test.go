@@ -28,18 +28,18 @@ func TestLoadReadsThePassword(t *testing.T) {
 	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(javaFile("é"))
 	must(t, err)
 	for name, k := range map[string]struct{ text, want string }{
-		"ISO 8859-1":       {javaFile("\xe9"), "é"},
-		"UTF-8 as in Java": {javaFile("é"), "Ã©"},
-		"UTF-8 with BOM":   {"\ufeff" + javaFile("é"), "é"},
-		"UTF-16":           {wide, "é"},
-		"escapes":          {javaFile(`\u00e9\ud83d\ude00\\'\\\\\\t\\101`), "é😀'\\\tA"},
-		"CRLF":             {strings.ReplaceAll(javaFile("a#=;"), "\n", "\r\n"), "a#=;"},
-		"CR":               {strings.ReplaceAll(javaFile("a"), "\n", "\r"), "a"},
-		"other lines":      {"[default]\n=====\n# a comment \\\n" + javaFile("a") + "schema.registry.ssl.x=${a:b}\nsasl.kerberos.service.name: kafka\nacks all\\", "a"},
-		"librdkafka":       {"metadata.broker.list=a.invalid:1\nsasl.password=é\\user\\\nsecurity.protocol=sasl_ssl\nsasl.mechanisms=PLAIN\nsasl.username=me", `é\user\`},
-		"environment":      {providers + javaFile("${env:KAFKA_PASSWORD}"), "from env"},
-		"file":             {providers + javaFile("${file:"+secrets+":password}"), "é"},
-		"directory":        {providers + javaFile("${dir:"+filepath.Dir(secrets)+":client.properties}"), "password=é"},
+		"Latin-1 comment": {"# caf\xe9\n" + javaFile("a"), "a"},
+		"UTF-8":           {javaFile("é"), "é"},
+		"UTF-8 with BOM":  {"\ufeff" + javaFile("é"), "é"},
+		"UTF-16":          {wide, "é"},
+		"escapes":         {javaFile(`\u00e9\ud83d\ude00\\'\\\\\\t\\101`), "é😀'\\\tA"},
+		"CRLF":            {strings.ReplaceAll(javaFile("a#=;"), "\n", "\r\n"), "a#=;"},
+		"CR":              {strings.ReplaceAll(javaFile("a"), "\n", "\r"), "a"},
+		"other lines":     {"[default]\n=====\n# a comment \\\n" + javaFile("a") + "schema.registry.ssl.x=${a:b}\nsasl.kerberos.service.name: kafka\nacks all\\", "a"},
+		"librdkafka":      {"metadata.broker.list=a.invalid:1\nsasl.password=é\\user\\\nsecurity.protocol=sasl_ssl\nsasl.mechanisms=PLAIN\nsasl.username=me", `é\user\`},
+		"environment":     {providers + javaFile("${env:KAFKA_PASSWORD}"), "from env"},
+		"file":            {providers + javaFile("${file:"+secrets+":password}"), "é"},
+		"directory":       {providers + javaFile("${dir:"+filepath.Dir(secrets)+":client.properties}"), "password=é"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, err := Load(writeFile(t, k.text))
@@ -57,6 +57,8 @@ func TestLoadRefuses(t *testing.T) {
 	for _, k := range []struct{ text, want string }{
 		{"", "bootstrap.servers"},
 		{withPlain, "sasl.jaas.config"},
+		{javaFile("SECRET\xe9"), "line 6 is not UTF-8"},
+		{"a\x00=\x00b\x00", "iconv"},
 		{javaFile("SECRET' SECRET"), "sasl.jaas.config"},
 		{valid + "security.protocol=", "without security.protocol"},
 		{valid + "sasl.mechanism=", "Kerberos"},
@@ -81,7 +83,7 @@ func FuzzClientFile(f *testing.F) {
 	f.Add([]byte(javaFile(`\ud83d\ude00`)))
 	f.Add([]byte("\ufeffsasl.password=a\\\r\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s, _ := parseText(decodeClientFile(data))
+		s, _ := parseClientText(data)
 		for key, value := range s {
 			if !utf8.ValidString(key + value) {
 				t.Errorf("%q=%q is not UTF-8", key, value)

@@ -9,15 +9,24 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/magiconair/properties"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // Properties are Java properties. Errors name their keys and not their values, which can be secret.
 type Properties map[string]string
 
-// ParseProperties reads a file as Kafka's Java tools do, in ISO 8859-1.
-func ParseProperties(text []byte) (Properties, error) { return parseText(fromLatin1(text)) }
+// ParseProperties reads a file in Java's syntax. Unlike Java, it does not take it for ISO 8859-1.
+func ParseProperties(data []byte) (Properties, error) {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return nil, err
+	}
+	return parseText(text)
+}
 
 // surrogatePair also matches an escaped backslash, so that it is not taken for the start of a pair.
 var surrogatePair = regexp.MustCompile(`\\\\|\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}`)
@@ -33,7 +42,7 @@ func joinSurrogates(escape string) string {
 // joinLines puts each setting on one line, and keeps the line numbers. Unlike Java, the library fails
 // on an empty key, and on a line that continues in its key, across CRLF or at the end of the file.
 func joinLines(text string) string {
-	lines := strings.Split(lineEndings.Replace(text)+"\n\n", "\n")
+	lines := strings.Split(text+"\n\n", "\n")
 	var setting []byte
 	for i, line := range lines {
 		line, lines[i] = strings.TrimLeft(line, " \t\f"), ""
@@ -55,6 +64,12 @@ func joinLines(text string) string {
 
 func parseText(text string) (Properties, error) {
 	text = surrogatePair.ReplaceAllStringFunc(joinLines(text), joinSurrogates)
+	for i, line := range strings.Split(text, "\n") { // comments are gone, so they may have any encoding
+		if !utf8.ValidString(line) {
+			return nil, fmt.Errorf(`line %d is not UTF-8; write its non-ASCII characters as \uXXXX, which Java also reads, `+
+				"or convert a copy with iconv -f ISO-8859-1 -t UTF-8", i+1)
+		}
+	}
 	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
 	loaded, err := loader.LoadBytes([]byte(text))
 	if err != nil {

@@ -68,7 +68,7 @@ func propertyInFile(path, name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w; check the path", err)
 	}
-	s, err := parseText(string(withoutBOM(text))) // this provider reads UTF-8
+	s, err := ParseProperties(text)
 	if value, set := s[name]; set || err != nil {
 		return value, err
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"unicode/utf8"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // store is the content of a key store or trust store, in any format.
@@ -123,8 +125,8 @@ func parseStore(data []byte, password string) (_ store, err error) {
 	if found := appendCertificate(nil, data); found != nil {
 		return store{chains: found, trusted: found}, nil
 	}
-	if text := withoutBOM(data); utf8.Valid(text) || pemBoundary.Match(text) {
-		return parsePEM(string(text)), nil
+	if text, err := textfile.Decode(data); utf8.ValidString(text) || pemBoundary.MatchString(text) {
+		return parsePEM(text), err
 	}
 	return parsePKCS12(data, password)
 }

@@ -11,11 +11,11 @@ import (
 
 func TestFilesWithByteOrderMark(t *testing.T) {
 	token, entry := entryOf(t, "app", "read")
-	if entries, err := parse([]byte(byteOrderMark + entry.Line() + "\r\n")); err != nil || entries[0].Line() != entry.Line() {
+	if entries, err := parse([]byte("\ufeff" + entry.Line() + "\r\n")); err != nil || entries[0].Line() != entry.Line() {
 		t.Errorf("the server's file: %v, %v", entries, err)
 	}
 	path := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(path, []byte(byteOrderMark+token+"\r\n"), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte("\ufeff"+token+"\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := readToken(path); err != nil || got != token {
@@ -23,9 +23,9 @@ func TestFilesWithByteOrderMark(t *testing.T) {
 	}
 }
 
-func TestUTF16FilesAreNamedAsSuch(t *testing.T) {
+func TestUTF16FilesNeedAMark(t *testing.T) {
 	token, entry := entryOf(t, "app", "read")
-	for _, mark := range []string{"\xff\xfe", ""} {
+	for mark, want := range map[string]error{"\xff\xfe": nil, "": textfile.ErrEncoding} {
 		encode := func(text string) []byte {
 			out := []byte(mark)
 			for _, c := range []byte(text + "\r\n") {
@@ -33,14 +33,14 @@ func TestUTF16FilesAreNamedAsSuch(t *testing.T) {
 			}
 			return out
 		}
-		if _, err := parse(encode(entry.Line())); !errors.Is(err, textfile.ErrUTF16) {
+		if entries, err := parse(encode(entry.Line())); !errors.Is(err, want) || want == nil && entries[0].Line() != entry.Line() {
 			t.Errorf("the server's file: %v", err)
 		}
 		path := filepath.Join(t.TempDir(), "token")
 		if err := os.WriteFile(path, encode(token), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := readToken(path); !errors.Is(err, textfile.ErrUTF16) {
+		if got, err := readToken(path); !errors.Is(err, want) || want == nil && got != token {
 			t.Errorf("the client's file: %v", err)
 		}
 	}

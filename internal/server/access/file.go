@@ -114,12 +114,13 @@ func CheckFile(path string) error {
 //	#!v3 the same, with read-streams=PREFIX,… after streams=
 //
 // A file without a token is a fault. With an error, parse still returns the first valid line of each token.
-func parse(text []byte) ([]Entry, error) {
+func parse(data []byte) ([]Entry, error) {
+	text, decodeErr := textfile.Decode(data)
 	var entries []Entry
 	var errs []error
 	names, hashes := map[string]int{}, map[Hash]int{}
 	n := 0
-	for line := range strings.Lines(textfile.Normalize(string(text))) {
+	for line := range strings.Lines(text) {
 		n++
 		e, empty, err := parseLine(line)
 		if empty {
@@ -141,8 +142,8 @@ func parse(text []byte) ([]Entry, error) {
 		entries = append(entries, e)
 	}
 	switch {
-	case len(errs) > 0 && textfile.IsUTF16(string(text)):
-		return nil, textfile.ErrUTF16
+	case decodeErr != nil:
+		return entries, decodeErr
 	case len(errs) > 0:
 	case len(entries) == 0:
 		errs = append(errs, errors.New("the file has no tokens: create one with strandline token new"))
@@ -153,7 +154,6 @@ func parse(text []byte) ([]Entry, error) {
 }
 
 func parseLine(line string) (e Entry, empty bool, err error) {
-	line = strings.TrimPrefix(line, byteOrderMark)
 	if words := strings.Fields(line); len(words) > 1 && (words[0] == newFormat || words[0] == readStreamsFormat) {
 		_, line, _ = strings.Cut(line, words[0])
 	}

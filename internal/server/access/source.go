@@ -33,7 +33,7 @@ func FromFile(path string) (*Source, error) {
 
 // Fixed is a token that came otherwise: from the environment.
 func Fixed(token string) (*Source, error) {
-	token = strings.TrimSpace(strings.TrimPrefix(token, byteOrderMark))
+	token = strings.TrimSpace(textfile.Normalize(token))
 	return &Source{token: token}, checkToken(token)
 }
 
@@ -60,21 +60,22 @@ func (s *Source) Token(context.Context) (string, error) {
 	return token, nil
 }
 
-// byteOrderMark starts files that some Windows editors save as UTF-8.
-const byteOrderMark = "\ufeff"
-
 func readToken(path string) (string, error) {
 	f, err := textfile.Open(path)
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = f.Close() }() // only read from
-	text, err := io.ReadAll(io.LimitReader(f, 2*mostToken))
+	defer func() { _ = f.Close() }()                        // only read from
+	data, err := io.ReadAll(io.LimitReader(f, 4*mostToken)) // UTF-16 has two bytes per character
 	if err != nil {
 		return "", err
 	}
-	token := strings.TrimSpace(strings.TrimPrefix(string(text), byteOrderMark))
-	if !textfile.IsUTF16(token) && strings.ContainsAny(token, " \t\r\n") {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return "", err
+	}
+	token := strings.TrimSpace(text)
+	if strings.ContainsAny(token, " \t\r\n") {
 		return "", errors.New("the file must contain only the token (the first line from strandline token new), not a server's token file")
 	}
 	return token, checkToken(token)

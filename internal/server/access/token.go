@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // The scopes, as routes ask for them.
@@ -65,8 +63,6 @@ func HashOf(token string) (Hash, error) {
 // checkToken holds a token against the characters of RFC 6750.
 func checkToken(token string) error {
 	switch {
-	case textfile.IsUTF16(token):
-		return fmt.Errorf("%w: %w", ErrToken, textfile.ErrUTF16)
 	case len(token) < leastToken:
 		return fmt.Errorf("%w: %d characters: use %d or more, from a random source (strandline token new)", ErrToken, len(token), leastToken)
 	case len(token) > mostToken:

@@ -31,7 +31,6 @@
 //	review.go  values that are valid, but dropped or easily misread
 //	stakes.go  the flags for which such a value is an error
 //	size.go    sizes in bytes
-//	whitespace.go tabs and unusual spaces as the cause of a YAML error
 //	shown.go   values without what is secret in them
 //
 // It opens nothing but the file, and knows no command: cmd hands in what there is.

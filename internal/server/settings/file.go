@@ -1,13 +1,16 @@
 package settings
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // maxFile bounds a settings file: it is a few kilobytes.
@@ -53,10 +56,17 @@ func read(path string) ([]entry, error) {
 	return parse(path, text)
 }
 
-func parse(path string, text []byte) ([]entry, error) {
+// spaceAdvice names the causes that YAML's own errors omit, and that an editor does not show.
+const spaceAdvice = "check for tabs and no-break spaces, which YAML does not take for ordinary spaces"
+
+func parse(path string, data []byte) ([]entry, error) {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	var doc yaml.Node
-	if err := yaml.Unmarshal(text, &doc); err != nil {
-		return nil, fmt.Errorf("%s: %w%s", path, err, whitespaceHint(text))
+	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+		return nil, fmt.Errorf("%s: %w; %s", path, err, spaceAdvice)
 	}
 	if len(doc.Content) == 0 { // empty, or comments only
 		return nil, nil
@@ -69,14 +79,14 @@ func parse(path string, text []byte) ([]entry, error) {
 		return nil, nil
 	}
 	if root.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s:%d: the file has to be a mapping of flag names to values%s", path, root.Line, whitespaceHint(text))
+		return nil, fmt.Errorf("%s:%d: the file has to be a mapping of flag names to values; %s", path, root.Line, spaceAdvice)
 	}
 	return entries(path, root)
 }
 
 // documents counts them, two at most.
-func documents(text []byte) int {
-	d := yaml.NewDecoder(bytes.NewReader(text))
+func documents(text string) int {
+	d := yaml.NewDecoder(strings.NewReader(text))
 	for n := 0; ; n++ {
 		var doc yaml.Node
 		if err := d.Decode(&doc); err != nil || n == 2 {
@@ -97,8 +107,8 @@ func entries(path string, m *yaml.Node) ([]entry, error) {
 			errs = append(errs, fmt.Errorf("%v: a key must be a flag or command name", e.at))
 			continue
 		}
-		if name := unusualSpaceIn(e.key); name != "" {
-			errs = append(errs, fmt.Errorf("%v: the key or its indentation contains %s; use ordinary spaces", e.at, name))
+		if strings.ContainsFunc(e.key, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			errs = append(errs, fmt.Errorf("%v: the key %+q contains an invisible character; use ordinary spaces", e.at, e.key))
 			continue
 		}
 		if before, twice := seen[e.key]; twice {

@@ -48,7 +48,11 @@ func readFile(name string) (text []byte, err error) {
 	if len(text) > maxFile {
 		err = fmt.Errorf("%s is larger than 4 MiB", name)
 	}
-	return []byte(textfile.Normalize(string(text))), err
+	decoded, decodeErr := textfile.Decode(text)
+	if err == nil && decodeErr != nil {
+		err = fmt.Errorf("%s: %w", name, decodeErr)
+	}
+	return []byte(decoded), err
 }
 
 // pair is a certificate with its key. Its error names files only: crypto/tls quotes nothing
@@ -56,12 +60,6 @@ func readFile(name string) (text []byte, err error) {
 func pair(certName, keyName string, cert, key []byte) (*tls.Certificate, error) {
 	p, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		if textfile.IsUTF16(string(cert)) {
-			return nil, fmt.Errorf("certificate %s: %w", certName, textfile.ErrUTF16)
-		}
-		if textfile.IsUTF16(string(key)) {
-			return nil, fmt.Errorf("key %s: %w", keyName, textfile.ErrUTF16)
-		}
 		return nil, fmt.Errorf("certificate %s with key %s: %w", certName, keyName, err)
 	}
 	// It leaves out what it cannot read: a chain whose end is not written yet would be served
@@ -110,7 +108,7 @@ func authorities(name string, text []byte) (*x509.CertPool, error) {
 	if bytes.Contains(rest, []byte(pemBegin)) {
 		errs = append(errs, fmt.Errorf("%s: certificate %d is truncated or corrupt", name, n+1))
 	} else if n == 0 {
-		errs = append(errs, fmt.Errorf("%s: %w", name, textfile.NoCertificate(text)))
+		errs = append(errs, fmt.Errorf("%s: %w", name, textfile.ErrNoCertificate))
 	}
 	return pool, errors.Join(errs...)
 }

@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/strandline/strandline/internal/base/textfile"
 )
 
 // errNoKeySet is the fault of a key file that is readable but invalid. Such a file lists no key.
@@ -64,7 +66,7 @@ func readKeys(path string) (keySet, error) {
 		return nil, fmt.Errorf("--kafka-oidc-keys: %w", err)
 	}
 	defer func() { _ = file.Close() }()
-	text, err := io.ReadAll(io.LimitReader(file, maxResponseBytes))
+	text, err := io.ReadAll(textfile.NewReader(io.LimitReader(file, maxResponseBytes)))
 	if err != nil {
 		return nil, fmt.Errorf("--kafka-oidc-keys: %w", err)
 	}
@@ -81,16 +83,20 @@ func readAuthorities(path string) (*x509.CertPool, error) {
 		return nil, fmt.Errorf("--kafka-oidc-ca: %w", err)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("--kafka-oidc-ca: %s has no certificate; use a PEM file", path)
+	if err := textfile.AddCertificates(roots, text); err != nil {
+		return nil, fmt.Errorf("--kafka-oidc-ca: %s: %w", path, err)
 	}
 	return roots, nil
 }
 
 func readToken(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return "", fmt.Errorf("--kafka-oidc-keys-token-from: %w", err)
 	}
-	return strings.TrimSpace(string(text)), nil
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return "", fmt.Errorf("--kafka-oidc-keys-token-from: %s: %w", path, err)
+	}
+	return strings.TrimSpace(text), nil
 }
