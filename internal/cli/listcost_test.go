@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/faultproxy"
+	memcatalog "github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/httpapi"
 )
@@ -50,7 +51,7 @@ func (c *namesCatalog) Streams(_ context.Context, after string, limit int) (page
 func (c *namesCatalog) Now(context.Context) (time.Time, error) { return time.Now(), nil }
 
 func TestStreamsCostWhatTheyShow(t *testing.T) {
-	cat := &namesCatalog{}
+	cat := &namesCatalog{Catalog: memcatalog.New(memcatalog.Options{})}
 	for i := range 4500 {
 		cat.names = append(cat.names, fmt.Sprintf("s%04d", i))
 	}

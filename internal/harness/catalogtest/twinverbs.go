@@ -3,6 +3,8 @@ package catalogtest
 import (
 	"context"
 	"iter"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -301,7 +303,11 @@ func (w *Twin) RefsByKey(ctx context.Context, after *catalog.Ref, limit int) ([]
 }
 
 func (w *Twin) FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error) {
-	return call(w, "FindStreams", func(cat catalog.Catalog) ([]catalog.Stream, error) { return cat.FindStreams(ctx, names) })
+	return call(w, "FindStreams", func(cat catalog.Catalog) ([]catalog.Stream, error) {
+		streams, err := cat.FindStreams(ctx, names)
+		slices.SortFunc(streams, func(a, b catalog.Stream) int { return strings.Compare(a.Name, b.Name) }) // any order is valid
+		return streams, err
+	})
 }
 
 func (w *Twin) LiveStreams(ctx context.Context, prefix, after string, limit int) ([]catalog.Stream, error) {
@@ -320,12 +326,14 @@ func (w *Twin) ResolveTeardowns(ctx context.Context, markers []catalog.MarkerRef
 	return do(w, "ResolveTeardowns", func(cat catalog.Catalog) error { return cat.ResolveTeardowns(ctx, markers) })
 }
 
+// GetStates, like the other state methods, uses only the first catalog. Versions cannot be compared,
+// because PostgreSQL's sequence skips some.
 func (w *Twin) GetStates(ctx context.Context, keys []string) (map[string]catalog.StateRecord, error) {
-	return call(w, "GetStates", func(cat catalog.Catalog) (map[string]catalog.StateRecord, error) { return cat.GetStates(ctx, keys) })
+	return w.first.GetStates(ctx, keys)
 }
 
 func (w *Twin) NamedStates(ctx context.Context, prefix string, names []string) ([]catalog.StateRecord, error) {
-	return call(w, "NamedStates", func(cat catalog.Catalog) ([]catalog.StateRecord, error) { return cat.NamedStates(ctx, prefix, names) })
+	return w.first.NamedStates(ctx, prefix, names)
 }
 
 func (w *Twin) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
@@ -337,15 +345,15 @@ func (w *Twin) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
 }
 
 func (w *Twin) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	return call(w, "GetState", func(cat catalog.Catalog) (catalog.StateRecord, error) { return cat.GetState(ctx, key) })
+	return w.first.GetState(ctx, key)
 }
 
 func (w *Twin) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	return call(w, "ListState", func(cat catalog.Catalog) (catalog.StatePage, error) { return cat.ListState(ctx, prefix, after, limit) })
+	return w.first.ListState(ctx, prefix, after, limit)
 }
 
 func (w *Twin) UpdateState(ctx context.Context, changes ...catalog.StateChange) ([]catalog.StateRecord, error) {
-	return call(w, "UpdateState", func(cat catalog.Catalog) ([]catalog.StateRecord, error) { return cat.UpdateState(ctx, changes...) })
+	return w.first.UpdateState(ctx, changes...)
 }
 
 func (w *Twin) SetClosedConsumer(ctx context.Context, c segment.Chain, name string, exists bool) (catalog.ChainRow, error) {
