@@ -25,7 +25,6 @@ type sessionRecord struct {
 // errNoSession means that the catalog has no means to show a failover. Every abandoned upload is then delayed.
 var errNoSession = errors.New("the catalog does not report its session")
 
-
 // afterSessionRecord stores the session before the process's first job. A catalog that has the
 // intent of a compaction then also has a session from before its commit.
 func (a *Auditor) afterSessionRecord(run func(context.Context) (int, error)) func(context.Context) (int, error) {

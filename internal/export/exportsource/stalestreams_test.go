@@ -32,7 +32,7 @@ func (s *site) markUndelete(stream string) {
 func (s *site) wantStaleStreams(j *job, want ...string) {
 	s.T.Helper()
 	if len(j.stale) != 1 || !slices.Equal(j.stale[0].Streams, want) {
-		s.T.Errorf("the findings are %q, want one about %q", j.stale, want)
+		s.T.Errorf("the findings are %+v, want one about %q", j.stale, want)
 	}
 }
 

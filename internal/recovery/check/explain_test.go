@@ -319,7 +319,7 @@ func TestExplain(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			x := tier(t)
 			key, row := s.do(x)
-			var cat catalog.Catalog = x.Catalog
+			cat := x.Catalog
 			if s.cat != nil {
 				cat = s.cat(cat)
 			}
