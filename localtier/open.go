@@ -211,6 +211,7 @@ func (s *shardLog) own(ctx context.Context) error {
 		return errors.Join(failed, s.giveBack(ctx))
 	}
 	s.evictCleaned(ctx)
+	s.visible.awaitInheritedRows(ctx)
 	return nil
 }
 

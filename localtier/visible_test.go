@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -97,6 +98,26 @@ func TestLocalRetryRevealsItsRows(t *testing.T) {
 		_, err := b.writer.AppendWith(t.Context(), b.streams[0], []segment.Row{{Payload: []byte("waits")}}, AppendOptions{Producer: p, Ack: AckLocal})
 		noError(t, err)
 		wantVisible(t, b.writer, b.streams[0], 2)
+	})
+}
+
+// Releases before 0.3.0 acknowledged local rows without a mark.
+func TestRestartServesLocalRowsWithoutAMark(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, x, disk := t.Context(), newTakeoverTier(t), powercut.New()
+		w, err := x.open(ctx, disk, nil)
+		noError(t, err)
+		noError(t, appendLocally(ctx, w))
+		holder := stranded.Holder{Epoch: 1, Writer: x.chainRow().Owner}
+		abandon(t, w)
+		_, err = x.cat.UpdateState(ctx, holder.Unmark())
+		noError(t, err)
+
+		w, err = x.open(ctx, disk, func() { time.Sleep(50 * time.Millisecond) })
+		noError(t, err)
+		defer abandon(t, w)
+		wantVisible(t, w, "s", 1)
 	})
 }
 

@@ -85,7 +85,7 @@ func TestReadChunks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = w.Close() }() // the test may have closed it
+	defer func() { _ = w.Close() }() // nothing is buffered
 	out = make(chan chunk)
 	ctx, stop := context.WithCancel(t.Context())
 	go readChunks(ctx, r, rowformat.Splitter{Format: rowformat.Lines}, batchBytes, out)

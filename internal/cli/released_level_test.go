@@ -80,8 +80,6 @@ func crashAndRecover(t *testing.T, release, engine string, writes int) (crashed 
 		}
 
 		w := d.startWriter(t, filepath.Join(d.dir, "writer"))
-		// Releases before 0.3.0 did not mark their local rows, which are therefore hidden until they are published.
-		recordedCall{Method: "POST", Path: "/v1/flush"}.send(t, w.url)
 		replayCalls(t, w.url, d.Local.Reads, d.Local.Retries, d.Consumers)
 		w.end(t)
 		d.checkConsistent(t)
