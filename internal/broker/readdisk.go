@@ -25,7 +25,7 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 			if r.cleanedFrom(ctx, ref) {
 				return r.readBucket(ctx, r.bounds)
 			}
-			r.next, r.exists, r.skipped = later(start, disk), true, true
+			r.next, r.presence, r.publishedRows = later(start, disk), seenLive, leftToDisk
 			return nil
 		case r.shared && !atDisk && ref.Raw <= maxSharedRef && ref.Chunks == 1:
 			return r.readShared(ctx, ref, start)
@@ -36,7 +36,7 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 		if before := (segment.Pos{Epoch: disk.Epoch, Seq: disk.Seq - 1}); b.To == (segment.Pos{}) || before.Less(b.To) {
 			b.To = before
 		}
-		if err := r.readBucket(ctx, b); err != nil || r.done {
+		if err := r.readBucket(ctx, b); err != nil || r.done() {
 			return err
 		}
 	}
@@ -56,7 +56,7 @@ func (r *streamRead) cleanedFrom(ctx context.Context, ref *catalog.Ref) bool {
 
 // readMirrored delivers the rows after the published ones, unless the writer's disk has them.
 func (r *streamRead) readMirrored(ctx context.Context) error {
-	if r.owned {
+	if r.mirroredRows == fromDisk {
 		return nil
 	}
 	if r.mirror.Table() == nil {
@@ -69,7 +69,7 @@ func (r *streamRead) readMirrored(ctx context.Context) error {
 // published rows. With a time bound it should not, because only the bucket has a time index.
 func (r *streamRead) diskStart(ctx context.Context) (segment.Pos, bool) {
 	log := r.LogOf(r.ChainOf(r.stream))
-	if log.epoch != r.epoch || r.bucketOnly || !r.bounds.Since.IsZero() || !r.bounds.Until.IsZero() {
+	if log.epoch != r.epoch || r.publishedRows == bucketOnly || !r.bounds.Since.IsZero() || !r.bounds.Until.IsZero() {
 		return segment.Pos{}, false
 	}
 	first, next, err := log.Span(ctx)
@@ -78,7 +78,7 @@ func (r *streamRead) diskStart(ctx context.Context) (segment.Pos, bool) {
 
 // missesNothing reports whether no forgotten stream can have had a row that a resumed read wants.
 func (r *streamRead) missesNothing(ctx context.Context, p *catalog.Plan) bool {
-	if !r.resumed {
+	if r.progress == atStart {
 		return true
 	}
 	next, err := forgotten.SkipGap(ctx, r.catalog, r.stream, r.next, p)
@@ -100,7 +100,9 @@ func (r *streamRead) nextRef(ctx context.Context) (ref *catalog.Ref, start segme
 		return nil, start, false
 	case len(p.Refs) == 0:
 		ok = !fromStart && !p.Stream.Deleted && p.Stream.Last.Less(r.next)
-		r.exists = r.exists || ok
+		if ok {
+			r.presence = seenLive
+		}
 		return nil, start, ok
 	}
 	ref = &p.Refs[0]

@@ -53,7 +53,7 @@ func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start seg
 	if err := r.deliver(func(yield func(coldload.Row, error) bool) {
 		for i := 0; i < len(entry.rows) && yield(entry.rows[i], nil); i++ {
 		}
-	}); err != nil || r.done {
+	}); err != nil || r.done() {
 		return err
 	}
 	r.shared = false

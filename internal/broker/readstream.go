@@ -41,14 +41,17 @@ func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range, o stre
 func (e *epoch) streamRows(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, o streamOptions) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		r := &streamRead{
-			epoch: e, streamOptions: o, stream: stream, next: from, resumed: from != segment.Pos{},
+			epoch: e, streamOptions: o, stream: stream, next: from,
 			bounds: b, minTime: b.MinTime(), maxTime: b.MaxTime(), yield: yield, gaps: b.Watcher.IfGaps(),
 		}
-		if err := r.run(ctx); err != nil && !r.done {
+		if from != (segment.Pos{}) {
+			r.progress = atPosition
+		}
+		if err := r.run(ctx); err != nil && !r.done() {
 			if errors.Is(err, ErrNoStream) && from != (segment.Pos{}) {
 				err = r.explainAbsence(ctx, from, err)
 			}
-			if o.probe && r.owned && errors.Is(err, ErrNoStream) && cmp.Or(from, b.To) != (segment.Pos{}) {
+			if o.probe && r.mirroredRows == fromDisk && errors.Is(err, ErrNoStream) && cmp.Or(from, b.To) != (segment.Pos{}) {
 				err = e.checkExists(ctx, stream)
 			}
 			if err != nil {
@@ -66,35 +69,73 @@ type streamRead struct {
 	delivered        int
 	gaps             *records.Watcher // nil unless a row can stand for a gap
 
-	stream  string
-	next    segment.Pos // the first position that has not been delivered
-	bounds  coldload.Bounds
-	yield   func(Row, error) bool
-	done    bool // the caller wants no more rows
-	exists  bool // the catalog has the stream, or a row was delivered
-	resumed bool // the caller gave a position, or a row was delivered
+	stream string
+	next   segment.Pos // the first position that has not been delivered
+	bounds coldload.Bounds
+	yield  func(Row, error) bool
+
+	progress readProgress
+	presence streamPresence
 	// deleted is the bucket's error for a read from the start of a deleted stream. It is held back,
 	// because rows appended since may be on the disk.
 	deleted error
 
-	owned      bool // the writer's disk has the mirrored rows too
-	skipped    bool // published rows were left to the disk
-	bucketOnly bool // that failed, so they are read from the bucket
+	publishedRows publishedSource
+	mirroredRows  mirroredSource
 }
+
+// readProgress only advances.
+type readProgress int
+
+const (
+	atStart    readProgress = iota // the read wants the first live row, wherever that is
+	atPosition                     // the caller gave a position, or a row was delivered
+	finished                       // the caller wants no more rows
+)
+
+// streamPresence is what a read has learned about its stream. It only advances.
+type streamPresence int
+
+const (
+	notSeen     streamPresence = iota
+	seenDeleted                // see streamRead.deleted
+	seenLive                   // the catalog has the stream, or a row was delivered
+)
+
+// publishedSource is where a read gets the published rows that the writer's disk still has.
+type publishedSource int
+
+const (
+	undecided  publishedSource = iota
+	leftToDisk                 // the read of the bucket has skipped them
+	bucketOnly                 // the disk has failed, or the read must not use it
+)
+
+// mirroredSource is where a read gets mirrored rows.
+type mirroredSource int
+
+const (
+	fromMirror mirroredSource = iota
+	fromDisk                  // this writer owns the shard
+)
+
+func (r *streamRead) done() bool { return r.progress == finished }
 
 func (r *streamRead) run(ctx context.Context) error {
 	if r.published {
-		r.bucketOnly = true
-		if err := r.readPublished(ctx); err != nil || r.done {
+		r.publishedRows = bucketOnly
+		if err := r.readPublished(ctx); err != nil || r.done() {
 			return err
 		}
 		return r.ifAbsent(nil)
 	}
 	end := r.localEnd(ctx)
-	r.owned = r.Owns(r.ChainOf(r.stream))
+	if r.Owns(r.ChainOf(r.stream)) {
+		r.mirroredRows = fromDisk
+	}
 	for range MaxTurns {
 		trims := trimFilter{catalog: r.catalog, liveAt: time.Now(), strict: true} // readPublished checks for trims
-		if err := r.readPublished(ctx); err != nil || r.done {
+		if err := r.readPublished(ctx); err != nil || r.done() {
 			return err
 		}
 		if r.writer == nil {
@@ -103,38 +144,38 @@ func (r *streamRead) run(ctx context.Context) error {
 		if err := r.checkDisk(ctx, &trims); err != nil {
 			return err
 		}
-		if err := r.enterEpoch(ctx); err != nil || r.done {
+		if err := r.enterEpoch(ctx); err != nil || r.done() {
 			return err
 		}
 		err := r.readDisk(ctx, &trims)
 		var notLocal *localtier.NotLocalError
 		switch {
-		case r.done:
+		case r.done():
 			return nil
-		case err != nil && r.skipped && !errors.As(err, &notLocal):
-			r.skipped, r.bucketOnly = false, true
+		case err != nil && r.publishedRows == leftToDisk && !errors.As(err, &notLocal):
+			r.publishedRows = bucketOnly
 		case errors.As(err, &notLocal):
 			// Rows leave the disk only after they are absorbed, so the bucket now has all before First.
-			if err := r.readPublished(ctx); err != nil || r.done {
+			if err := r.readPublished(ctx); err != nil || r.done() {
 				return err
 			}
 			r.next = later(r.next, segment.Pos{Epoch: r.number, Seq: notLocal.First})
 		case err == nil:
 			return r.ifAbsent(nil)
 		case r.peers != nil && Moved(err):
-			r.owned = false
+			r.mirroredRows = fromMirror
 			// The shard may have been handed over during this read, which publishes its rows.
 			published := r.publishedUpTo(ctx, r.ChainOf(r.stream), r.origin.termIn(r.number), end)
-			if err := r.readBucket(ctx, r.bounds); err != nil || r.done {
+			if err := r.readBucket(ctx, r.bounds); err != nil || r.done() {
 				return err
 			}
 			if !published {
 				return err
 			}
 			return r.ifAbsent(err)
-		case errors.Is(err, localtier.ErrNotOwner) && r.owned:
-			r.owned = false
-			if err := r.readMirrored(ctx); err != nil || r.done {
+		case errors.Is(err, localtier.ErrNotOwner) && r.mirroredRows == fromDisk:
+			r.mirroredRows = fromMirror
+			if err := r.readMirrored(ctx); err != nil || r.done() {
 				return err
 			}
 			return r.ifAbsent(err)
@@ -179,7 +220,8 @@ func (b *Broker) publishedUpTo(ctx context.Context, chain segment.Chain, term se
 // checkDisk makes the filter examine the disk's first rows if they may belong to a forgotten
 // stream of this name. A read that has reached a row of the present stream is past those.
 func (r *streamRead) checkDisk(ctx context.Context, trims *trimFilter) error {
-	if r.skipped || r.resumed && forgotten.IsResumed(r.next) {
+	pastForgotten := r.progress != atStart && forgotten.IsResumed(r.next)
+	if r.publishedRows == leftToDisk || pastForgotten {
 		return nil
 	}
 	h, err := forgotten.Of(ctx, r.catalog, r.stream)
@@ -201,7 +243,7 @@ func (r *streamRead) explainAbsence(ctx context.Context, from segment.Pos, absen
 
 // ifAbsent returns an error if neither the bucket nor the writer has the stream.
 func (r *streamRead) ifAbsent(cause error) error {
-	if r.exists {
+	if r.presence == seenLive {
 		return nil
 	}
 	return cmp.Or(r.deleted, cause, noStream(r.stream))
@@ -236,22 +278,24 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 	if b.To != (segment.Pos{}) && b.To.Less(r.next) {
 		return nil
 	}
-	if r.owned {
+	if r.mirroredRows == fromDisk {
 		b.PublishedOnly = true
 	}
 	err := r.deliver(r.reader.RowsWithin(ctx, r.stream, r.next, b))
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
 	}
-	if gap, ok := errors.AsType[*coldload.ReadError](err); ok && !r.resumed && errors.Is(err, forgotten.ErrGap) {
+	if gap, ok := errors.AsType[*coldload.ReadError](err); ok && r.progress == atStart && errors.Is(err, forgotten.ErrGap) {
 		r.next = gap.First
 		return r.readBucket(ctx, b)
 	}
 	if gone := (*coldload.ReadError)(nil); r.writer != nil && r.next == (segment.Pos{}) && errors.Is(err, coldload.ErrDeleted) && errors.As(err, &gone) {
-		r.deleted, r.next = err, gone.First
+		r.deleted, r.next, r.presence = err, gone.First, max(r.presence, seenDeleted)
 		return nil
 	}
-	r.exists = r.exists || err == nil && r.deleted == nil
+	if err == nil && r.presence == notSeen {
+		r.presence = seenLive
+	}
 	return err
 }
 
@@ -273,11 +317,13 @@ func (r *streamRead) deliver(rows iter.Seq2[coldload.Row, error]) error {
 func (r *streamRead) emit(row *Row) bool {
 	if r.minTime <= row.Time && row.Time <= r.maxTime {
 		r.delivered++
-		if r.done = !r.yield(*row, nil) || r.delivered == r.bounds.Limit; r.done {
+		if !r.yield(*row, nil) || r.delivered == r.bounds.Limit {
+			r.progress = finished
 			return false
 		}
 	}
-	r.next, r.exists, r.resumed = segment.Pos{Epoch: row.Epoch, Seq: holes.LastSeq(r.gaps, row.Seq) + 1}, true, true
+	r.next = segment.Pos{Epoch: row.Epoch, Seq: holes.LastSeq(r.gaps, row.Seq) + 1}
+	r.progress, r.presence = atPosition, seenLive
 	return true
 }
 
