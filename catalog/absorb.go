@@ -23,8 +23,6 @@ type Absorb struct {
 	// Allowed to the present owner, or to anyone after the lease's end.
 	Void   bool
 	Reason string
-	// Trims are applied to the slot's streams in the same transaction, so no reader sees those rows.
-	Trims []StreamCut
 }
 
 // Absorbed is the outcome of an AbsorbSlot.

@@ -18,9 +18,9 @@ type DeleteOptions struct {
 	DryRun bool
 	// Purge applies Client.Purge to each stream, including those that are already deleted.
 	Purge bool
-	// Force proceeds without a writer that cannot be reached, instead of failing with ErrUnpublished.
-	// That takes up to 8 seconds, and the result lists its shards. The writer deletes its unpublished
-	// rows when it returns, except those that it accepted while cut off from the catalog.
+	// Force takes over the shard of a writer that cannot be reached, instead of waiting for another
+	// writer or failing with ErrUnpublished. The result lists those shards. As in any takeover, the old
+	// writer's unpublished AckLocal rows are quarantined, including those of other streams.
 	Force bool
 }
 
@@ -34,7 +34,7 @@ func (o DeleteOptions) query() url.Values {
 	return q
 }
 
-// DeleteWith is Delete with options. It returns the stream's shard if it needed o.Force.
+// DeleteWith is Delete with options. It returns the stream's shard if o.Force took it over.
 func (c *Client) DeleteWith(ctx context.Context, stream string, o DeleteOptions) (_ Trimmed, skipped []segment.Shard, _ error) {
 	got, err := document[struct {
 		Trimmed
@@ -53,7 +53,7 @@ type PrefixDeleted struct {
 	Sample  []string `json:"sample"` // the first ten names
 	DryRun  bool     `json:"dry_run,omitempty"`
 	Purging bool     `json:"purging,omitempty"`
-	// SkippedShards had no reachable writer. Rows that were only on its disk are not deleted.
+	// SkippedShards had no reachable writer. A dry run omits their unpublished rows, and Force has taken them over.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 }
 

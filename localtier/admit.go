@@ -114,15 +114,7 @@ func (s *shardLog) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, i
 	if limit := 2 * s.segmentBytes(); size > limit {
 		return nil, 0, fmt.Errorf("%w: one append of %d bytes, at most %d: append fewer rows at once", ErrTooLarge, size, limit)
 	}
-	return frames, size, s.admitBytes(now, size)
-}
-
-// admitBytes is the last step of an admission.
-func (s *shardLog) admitBytes(now time.Time, size int64) error {
-	if err := s.pressure(now, size); err != nil {
-		return err
-	}
-	return s.checkContact(now)
+	return frames, size, s.pressure(now, size)
 }
 
 // openMost bounds what unpublished counts beside the sealed segments, in segments: the

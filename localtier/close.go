@@ -88,7 +88,6 @@ func (s *shardLog) leave(ctx context.Context, cause error) error {
 	s.end()
 	s.hydrator.wait()
 	s.running.Wait()
-	s.contact.Close()
 	s.catchUpCheckpoint(context.WithoutCancel(ctx))
 	left, bytes := s.unpublished()
 	var err error

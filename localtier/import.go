@@ -93,9 +93,6 @@ func (s *shardLog) enqueueImport(ctx context.Context, a *partitions.Append, size
 	if err = s.refusal(); err == nil && size > 0 {
 		err = s.pressure(s.now(), size)
 	}
-	if err == nil {
-		err = s.checkContact(s.now())
-	}
 	if err != nil {
 		return 0, queued, err
 	}

@@ -24,7 +24,6 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		if err == nil {
 			if !s.lease.Good() {
 				s.rollback.noteLapse()
-				s.contact.Lapse(s.now())
 			}
 			s.lease.Extend(asked)
 			s.chainMoved(row)

@@ -21,10 +21,10 @@ import (
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
-	"github.com/strandline/strandline/localtier/internal/forced"
 	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
+	"github.com/strandline/strandline/localtier/internal/olddeletes"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
@@ -75,8 +75,7 @@ type shardLog struct {
 
 	// The parts that own the rest of its state; see assemble.
 	partitions *partitions.Shard
-	contact    *forced.Contact
-	deletes    *forced.Deletes
+	deletes    *olddeletes.Deletes
 	sealer     *sealing.Sealer
 	producers  *producers.Window
 	localMark  *marks.Local
@@ -200,13 +199,12 @@ func (s *shardLog) own(ctx context.Context) error {
 	if err := s.take(ctx); err != nil {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
-	adopted, err := s.deletes.Adopt(ctx)
+	adopted, err := s.deletes.Adopt(ctx, olddeletes.Start{Previous: s.seen, AckAfterLease: s.cfg.AckAfterLease})
 	if err != nil {
 		return errors.Join(s.opening("check for forced deletes", err), s.closeLog())
 	}
-	bucketDown := s.unchecked || s.rollback.awaitsConfirmation()
 	s.serve()
-	if err := s.deletes.ServeAdopted(ctx, adopted, bucketDown); err != nil {
+	if err := s.deletes.ServeAdopted(ctx, adopted); err != nil {
 		failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
 		return errors.Join(failed, s.giveBack(ctx))
 	}

@@ -1,11 +1,10 @@
 package localtier
 
 import (
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
-	"github.com/strandline/strandline/localtier/internal/forced"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
+	"github.com/strandline/strandline/localtier/internal/olddeletes"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
@@ -30,10 +29,7 @@ func (s *shardLog) assemble(o Options) {
 	env, view, shared := s.newEnv(), shardView{s}, s.limits
 	s.partitions = s.newPartitions()
 	s.index.budget, s.index.shard = s.limits.indexes, s.chain.Shard
-	s.contact = forced.NewContact(env, forced.ContactOptions{
-		Lease: &s.lease, AckAfterLease: s.cfg.AckAfterLease, Previous: func() catalog.ChainRow { return s.seen },
-	})
-	s.deletes = forced.NewDeletes(env, view, s.contact)
+	s.deletes = olddeletes.New(env, view)
 	s.sealer = sealing.New(env, view, sealing.Options{
 		Window: s.cfg.SharedWindow, DefaultWindow: DefaultSharedWindow, RetryPause: stallPause, Pacing: s.cfg.pacing,
 		RefLimits: s.cfg.RefLimits, Budget: shared.seals, MirrorLimited: shared.mirror.Limited,

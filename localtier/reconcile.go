@@ -131,7 +131,7 @@ func (s *shardLog) freeName(root string) (string, error) {
 // leaveClosed is what a writer does with a chain that has ended: set aside what it has.
 func (s *shardLog) leaveClosed(ctx context.Context, row catalog.ChainRow) error {
 	closed := s.refuse(ErrChainClosed, nil, "its epoch has ended: write to the open one (`strandline topology show`)")
-	if s.wal.State().Segment == 0 {
+	if s.wal == nil || s.wal.State().Segment == 0 {
 		return closed
 	}
 	to, _, err := s.moveAside(ctx)

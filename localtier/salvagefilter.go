@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/forgotten"
-	"github.com/strandline/strandline/localtier/internal/forced"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,7 +59,7 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore
 		return nil, err
 	}
 	term := left[len(left)-1].Term
-	f.fork.Seq = max(firstLeft, forced.SeqAfterTerm(terms, term))
+	f.fork.Seq = max(firstLeft, stranded.SeqAfterTerm(terms, term))
 	// The fork is certain if the term has a later slot, or the next term's fence exists.
 	i := slices.IndexFunc(terms, func(t catalog.TermRow) bool { return t.Term == term+1 && t.First != 0 })
 	certain := slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term == term && t.Last > lost[hole].ID })

@@ -34,10 +34,6 @@ func (v shardView) StreamEnds(ctx context.Context, from segment.Seq) (map[string
 	return v.s.streamEnds(ctx, from)
 }
 
-func (v shardView) TrimCatalog(ctx context.Context) (catalog.Catalog, error) {
-	return v.s.catalog, nil
-}
-
 func (v shardView) Ending() bool { return v.s.progress.refusal() != nil }
 
 func (v shardView) Stop(ctx context.Context, why error) { v.s.stopAndTell(ctx, why) }

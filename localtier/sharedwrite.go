@@ -122,7 +122,7 @@ func (w *sharedWrite) trace(ctx context.Context) (context.Context, func(error)) 
 func (w *sharedWrite) commit(ctx context.Context) (refused []*StreamAppend) {
 	for again := true; again; {
 		w.answerRetries(ctx)
-		admitted := len(w.members) > 0 && w.s.refusal() == nil && w.s.admitBytes(w.s.now(), w.bytes) == nil
+		admitted := len(w.members) > 0 && w.s.refusal() == nil && w.s.pressure(w.s.now(), w.bytes) == nil
 		again = admitted && !w.enqueue(ctx)
 	}
 	for i := range w.members {

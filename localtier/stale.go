@@ -33,9 +33,6 @@ type rollbackGuard struct {
 // confirmLater makes the next upload advance the witness first.
 func (g *rollbackGuard) confirmLater() { g.unconfirmed.Store(true) }
 
-// awaitsConfirmation reports whether the witness has yet to advance.
-func (g *rollbackGuard) awaitsConfirmation() bool { return g.unconfirmed.Load() }
-
 // noteLapse records that the lease had expired before it was renewed.
 func (g *rollbackGuard) noteLapse() { g.lapsed.Store(true) }
 

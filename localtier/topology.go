@@ -31,24 +31,10 @@ import (
 // automatic writer is also taken if that writer has acknowledged no local rows.
 func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.ChainRow, error) {
 	preempt := o.Auto && !o.Steal
-	o.Shards, o.Auto = []segment.Shard{shard}, false
-	if o.Dir == "" {
-		o.Dir = "no directory" // named in errors only
-	}
-	state := o.Topology.State
-	o.Topology.State = catalog.TopologyOpen
-	o, err := o.complete()
-	o.Topology.State = state
+	s, err := newShardWithoutDir(ctx, o, shard)
 	if err != nil {
 		return catalog.ChainRow{}, err
 	}
-	set, err := o.Classes.Set(string(o.Topology.Class))
-	if err != nil {
-		return catalog.ChainRow{}, err
-	}
-	o.mirror = o.Catalog.Mirror()
-	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard, newLimits(o))
-	s.owner = uuid.New() // of this act: nothing resumes it
 	row, err := s.closeChain(ctx, preempt)
 	if err == nil {
 		s.term = row.Term + 1 // the chain may have been closed by an earlier run
@@ -64,6 +50,29 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}
 	}
 	return row, nil
+}
+
+// newShardWithoutDir returns a shard that can take its chain over, but cannot serve it.
+func newShardWithoutDir(ctx context.Context, o Options, shard segment.Shard) (*shardLog, error) {
+	o.Shards, o.Auto = []segment.Shard{shard}, false
+	if o.Dir == "" {
+		o.Dir = "no directory" // named in errors only
+	}
+	state := o.Topology.State
+	o.Topology.State = catalog.TopologyOpen
+	o, err := o.complete()
+	o.Topology.State = state
+	if err != nil {
+		return nil, err
+	}
+	set, err := o.Classes.Set(string(o.Topology.Class))
+	if err != nil {
+		return nil, err
+	}
+	o.mirror = o.Catalog.Mirror()
+	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard, newLimits(o))
+	s.owner = uuid.New() // of this act: nothing resumes it
+	return s, nil
 }
 
 func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainRow, error) {

@@ -69,11 +69,7 @@ func (s *shardLog) void(ctx context.Context, f *absorb.Finding) error {
 
 // absorbMine is step 3 for a slot of ours that stands at absorbed_end.
 func (s *shardLog) absorbMine(ctx context.Context, standing absorb.Standing) error {
-	cat, err := s.deletes.CatalogFor(ctx, standing.Footer)
-	if err != nil {
-		return fmt.Errorf("check for forced deletes: %w", err)
-	}
-	done, err := absorb.Commit(ctx, cat, s.bucket, standing, s.caller())
+	done, err := absorb.Commit(ctx, s.catalog, s.bucket, standing, s.caller())
 	if err != nil {
 		return s.absorbError(err)
 	}

@@ -63,11 +63,6 @@ func (t *tx) absorb(a *catalog.Absorb) (out catalog.Absorbed, err error) {
 	if out.Inserted, out.Dead, err = t.absorbRefs(a, &row, in); err != nil {
 		return out, err
 	}
-	if len(a.Trims) > 0 {
-		if _, err := t.applyCuts(a.Trims); err != nil {
-			return out, err
-		}
-	}
 	t.insertSlot(&a.Slot, a.Key, *in.settles)
 	if *in.settles {
 		row.AddTransit(&a.Slot)

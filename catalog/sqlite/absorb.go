@@ -44,11 +44,6 @@ func (t *tx) absorb(a *catalog.Absorb) (catalog.Absorbed, error) {
 	if out.Inserted, out.Dead, err = t.absorbRefs(a, &row); err != nil {
 		return out, err
 	}
-	if len(a.Trims) > 0 {
-		if _, err := t.applyCuts(a.Trims); err != nil {
-			return out, err
-		}
-	}
 	if err := t.absorbSlotRow(a, &row); err != nil {
 		return out, err
 	}

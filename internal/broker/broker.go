@@ -134,7 +134,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 		parts.Streams.SizeCaches(o.heap().StreamCaches())
 	}
 	if role == RoleWriter || role == RoleCommand {
-		parts.Trimmer = n.Catalog
+		parts.Trimmer, parts.WriterOptions = n.Catalog, n.WriterOptions
 	}
 	if role == RoleWriter {
 		parts.Cuts = n.NewCuts()

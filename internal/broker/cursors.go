@@ -267,15 +267,10 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	}
 	resume()
 	if to.Pos == streamops.End {
-		h, unreachable, err := s.reachHolder(ctx, id.Stream, paused, true)
-		if unreachable {
-			err = fmt.Errorf("%w: the end of stream %q in shard %d is unknown, so the cursor was not moved: %s, or reset the cursor to a position",
-				ErrUnpublished, id.Stream, h.chain.Shard, h.obstacle())
+		if err := s.checkEndKnown(ctx, id.Stream, paused); err != nil {
+			return next, err
 		}
-		if err == nil {
-			to.Pos, err = s.publishedStableEnd(ctx, id.Stream)
-		}
-		if err != nil {
+		if to.Pos, err = s.publishedStableEnd(ctx, id.Stream); err != nil {
 			return next, err
 		}
 	}
@@ -285,12 +280,36 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	next, err = s.streams.ResetCursor(ctx, id, to.Pos)
 	err = s.record(ctx, event{eventCursorReset, id.Stream, fmt.Sprintf("cursor %q reset to %s", id.Name, next)}, err)
 	if paused == nil && IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
-		err = cmp.Or(s.CheckAbsorbed(ctx, id.Stream), err)
+		err = cmp.Or(s.checkAbsorbed(ctx, id.Stream), err)
 	}
 	if errors.Is(err, catalog.ErrNotFound) {
 		err = fmt.Errorf("%w; check the name with strandline streams, or append a row first", noStream(id.Stream))
 	}
 	return next, err
+}
+
+// checkEndKnown fails unless the catalog has every acknowledged row of a stream. A command has
+// already tried the owner.
+func (s *Session) checkEndKnown(ctx context.Context, stream string, paused pausedShards) error {
+	h, err := s.streamHolder(ctx, stream, paused, s.recordedNoRows)
+	switch {
+	case err != nil:
+		return err
+	case h.state == heldHere:
+		return nil
+	case s.mayAsk(h) && s.role != RoleCommand:
+		return h.referral(stream)
+	case s.leavingEpoch(h):
+		return errLeavingEpoch(h.chain.Shard)
+	}
+	if err := s.checkAbsorbed(ctx, stream); err != nil {
+		return err
+	}
+	if h.state == heldByNobody {
+		return nil
+	}
+	return fmt.Errorf("%w: the end of stream %q in shard %d is unknown, so the cursor was not moved: %s, or reset the cursor to a position",
+		ErrUnpublished, stream, h.chain.Shard, h.obstacle())
 }
 
 // publishedStableEnd returns streamops.End, unless that could pass a row of an open transaction.

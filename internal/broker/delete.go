@@ -24,8 +24,8 @@ type DeleteOptions struct {
 	IfLast string
 	// Purge schedules the early removal of a deleted stream's rows from the bucket.
 	Purge bool
-	// Force proceeds without an owner that cannot be reached. A delete then leaves the unpublished
-	// rows for that owner to delete, and a trim skips them. It never skips mirrored rows.
+	// Force takes over the shard of an owner that cannot be reached, instead of waiting for another
+	// writer to do so. The unpublished local rows of all its streams are then quarantined.
 	Force bool
 }
 
@@ -34,8 +34,8 @@ type Deleted struct {
 	catalog.Stream
 	// Unchanged means that a trim found no row to delete.
 	Unchanged bool
-	// Skipped is the stream's shard if Force was needed.
-	Skipped []segment.Shard
+	// Taken is the stream's shard if Force took it over.
+	Taken []segment.Shard
 }
 
 // checkTrimmer returns nil if this process can delete a stream's rows.
@@ -70,7 +70,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	}
 	change := s.attempting(event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"})
 	mayHaveTrimmed := false
-	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
+	out.Taken, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
 		out.Unchanged = !mayHaveTrimmed && hasNoRowBefore(ctx, s.catalog, stream, below.Pos)
 		// Even then the trim runs, because an earlier request may have failed before its journal entry.
 		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
@@ -116,7 +116,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	}
 	change := s.attempting(event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"})
 	mayHaveTrimmed := false
-	out.Skipped, err = s.trim(ctx, stream, o, func(ctx context.Context, hasAllRows bool) (err error) {
+	out.Taken, err = s.trim(ctx, stream, o, func(ctx context.Context, hasAllRows bool) (err error) {
 		trim := s.streams.TrimWithin
 		if hasAllRows {
 			trim = s.streams.TrimBefore
@@ -149,14 +149,14 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		return out, err
 	}
 	d := &streamDeletion{session: s, name: stream, opts: o, change: s.attempting(event{eventDelete, stream, deletedVerb(o.Purge)})}
-	out.Skipped, err = s.withAllRows(ctx, stream, o, d.deleteAll, d.deleteForced)
+	out.Taken, err = s.WithAllRows(ctx, stream, o, d.deletePublished)
 	out.Stream = d.result
-	if o.Force && errors.Is(err, catalog.ErrNotFound) && (out.Skipped != nil || s.deleteRecorded(ctx, stream)) {
+	if o.Force && errors.Is(err, catalog.ErrNotFound) && s.deleteRecorded(ctx, stream) {
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, d.change.note(nil)
 	}
 	d.change.finish(ctx)
 	if o.IfLast == "" && !o.Force { // a condition cannot be forced
-		err = OfferForce(err)
+		err = offerForce(err)
 	}
 	return out, s.mentionStranded(ctx, stream, err)
 }
@@ -167,43 +167,15 @@ type streamDeletion struct {
 	name    string
 	opts    DeleteOptions
 
-	forced bool // the owner's part is in the journal; a second request would cover later rows
 	result catalog.Stream
 	change *attemptedChange
-}
-
-func (d *streamDeletion) deleteAll(ctx context.Context) error {
-	s := d.session
-	if !d.opts.Force && d.opts.IfLast == "" && !s.StreamLog(d.name).Exists() {
-		h, err := s.streamHolder(ctx, d.name, nil, true)
-		if err != nil {
-			return err
-		}
-		if err := s.bindCrashed(ctx, stranded.Name(d.name), d.opts.Purge, h); err != nil {
-			return err
-		}
-	}
-	return d.deletePublished(ctx)
-}
-
-func (d *streamDeletion) deleteForced(ctx context.Context, c segment.Chain) error {
-	if d.session.streams == nil {
-		return ErrCannotDelete
-	}
-	if !d.forced {
-		if err := d.session.streams.Force(ctx, stranded.Name(d.name), d.opts.Purge, c); err != nil {
-			return d.change.note(err)
-		}
-		d.forced = true
-	}
-	return d.deletePublished(ctx)
 }
 
 func (d *streamDeletion) deletePublished(ctx context.Context) error {
 	trimmer := d.session.trimmer
 	err := journal.Batch(ctx, func(ctx context.Context) (err error) {
 		d.result, err = trimmer.DeleteStream(ctx, d.name)
-		onlyUnpublished := d.opts.Force && errors.Is(err, catalog.ErrNotFound) && (d.forced || d.session.deleteRecorded(ctx, d.name))
+		onlyUnpublished := d.opts.Force && errors.Is(err, catalog.ErrNotFound) && d.session.deleteRecorded(ctx, d.name)
 		if err == nil || onlyUnpublished {
 			d.change.committed(ctx)
 		}

@@ -11,36 +11,27 @@ import (
 
 // WithAllRowsOf is WithAllRows for many streams with some prefixes, at the cost of one. change gets
 // those that this process can cover, and the obstacle says why it cannot cover the others.
-//
-// It also waits for rows that were never acknowledged. A writer that did not stop cleanly would
-// publish them when it returns, with the offsets of a topic that has been deleted.
+// It leaves waiting for a takeover to the caller.
 func (s *Session) WithAllRowsOf(ctx context.Context, prefixes, streams []string, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
 	err := s.whilePaused(ctx, prefixes, true, func(ctx context.Context, paused pausedShards) (err error) {
-		obstacle, err = s.changeCovered(ctx, prefixes, streams, paused, change)
+		obstacle, err = s.changeCovered(ctx, streams, paused, change)
 		return err
 	})
 	return obstacle, err
 }
 
-func (s *Session) changeCovered(ctx context.Context, prefixes, streams []string, paused pausedShards, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
-	d := &prefixDeletion{Session: s, q: PrefixDelete{Prefix: prefixes[0]}, morePrefixes: prefixes[1:], unacknowledged: true}
-	before, err := d.holders(ctx, paused)
+func (s *Session) changeCovered(ctx context.Context, streams []string, paused pausedShards, change func(ctx context.Context, covered []string) error) (obstacle, _ error) {
+	before, err := s.holders(ctx, paused)
 	if err != nil {
 		return nil, err
 	}
-	var own, others []segment.Chain
+	var others []segment.Chain
 	for _, h := range before {
-		if h.state == heldHere {
-			own = append(own, h.chain)
-		} else {
+		if h.state != heldHere {
 			others = append(others, h.chain)
 		}
 	}
-	chains, inside := others, false
-	if obstacle = d.checkPrefixAbsorbed(ctx, slices.Concat(own, others)); obstacle != nil {
-		chains, inside = own, true
-	}
-	covers, err := d.selector(ctx, chains, inside)
+	covers, err := s.selector(ctx, others, false)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +50,7 @@ func (s *Session) changeCovered(ctx context.Context, prefixes, streams []string,
 		return nil, err
 	}
 	// A writer that took a shard meanwhile may have acknowledged rows before the commit.
-	after, err := d.holdersExcept(ctx, paused, others)
+	after, err := s.holdersExcept(ctx, paused, others)
 	if !slices.Equal(after, slices.DeleteFunc(before, func(h holder) bool { return h.state != heldHere })) {
 		err = cmp.Or[error](err, &UnreachableError{Cause: errShardMoved})
 	}
@@ -68,12 +59,12 @@ func (s *Session) changeCovered(ctx context.Context, prefixes, streams []string,
 
 // obstacleOf returns the error for a stream that another process may have rows of.
 func (s *Session) obstacleOf(ctx context.Context, stream string) error {
-	switch h, err := s.streamHolder(ctx, stream, nil, false); {
+	switch h, err := s.streamHolder(ctx, stream, nil, s.recordedNoRows); {
 	case err != nil:
 		return err
-	case h.state == heldByPeer || h.state == heldByNobody:
+	case h.owner != "" || h.state == heldByNobody:
 		return &localtier.NotOwnerError{Stream: stream, Shard: s.ChainOf(stream).Shard, Owner: h.owner}
 	default:
-		return h.refusal()
+		return RefuseDelete(h.chain.Shard, h.obstacle())
 	}
 }

@@ -26,6 +26,8 @@ type Parts struct {
 	Inspector Inspector
 	Events    catalog.Catalog // nil records no change
 	Cuts      *journal.Cuts   // nil: made from Catalog and Classes
+	// WriterOptions are those with which a forced delete takes a shard. It is nil if the process takes none.
+	WriterOptions func(catalog.Topology) localtier.Options
 }
 
 // Writer is the part of a *localtier.Writer that the broker uses.

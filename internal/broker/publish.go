@@ -29,11 +29,14 @@ func (s *Session) PublishShards(ctx context.Context, shards map[segment.Shard]bo
 		if row.Epoch == s.number && !shards[row.Shard] {
 			continue
 		}
-		switch h := all.holderOf(ctx, row, now, all.Owns(row.Chain)); {
+		h, err := all.lastOwner(row, now, all.Owns(row.Chain)).after(ctx, row, all.recordedNoRows)
+		switch {
+		case err != nil:
+			return err
 		case h.state == heldByNobody:
-		case h.state == heldHere, h.state == heldByPeer && all.writer != nil && all.Forwards() && !all.Owns(row.Chain):
+		case h.state == heldHere, h.owner != "" && all.writer != nil && all.Forwards() && !all.Owns(row.Chain):
 			running[row.Shard] = true
-		case h.state == heldByPeer:
+		case h.owner != "":
 			return fmt.Errorf("%w: shard %d: this process cannot ask its writer; send the request to %s", ErrUnpublished, row.Shard, h.owner)
 		default:
 			return fmt.Errorf("%w: shard %d: %s", ErrUnpublished, row.Shard, h.obstacle())

@@ -17,7 +17,7 @@ type Remote interface {
 	AppendMany(ctx context.Context, owner string, c Caller, appends []Append) ([]AppendResult, error)
 	// Flush returns the shards that the owner published.
 	Flush(ctx context.Context, owner string, c Caller) ([]segment.Shard, error)
-	// DeletePrefix returns errors.ErrUnsupported if the owner cannot limit a delete to its own shards.
+	// DeletePrefix deletes in the owner's own shards.
 	DeletePrefix(ctx context.Context, owner string, c Caller, q PrefixDelete) (PrefixDeleted, error)
 	// Read starts a read or a follow. The caller must close the result.
 	Read(ctx context.Context, owner string, c Caller, read RemoteRead) (Upstream, error)

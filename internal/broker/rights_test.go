@@ -110,7 +110,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"AwaitFinal", "CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
-		"CheckChainLosses", "CheckPrefixAbsorbed", "Deliver", "Forwards", "Incomplete", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",
+		"CheckChainLosses", "Deliver", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",
 	}
 	for _, name := range sitetest.OwnMethods[*Session, *epoch]() {
 		if _, declared := operations[name]; !declared && !slices.Contains(helpers, name) {

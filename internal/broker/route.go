@@ -107,6 +107,9 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 		return owner, localtier.ErrNotOwner
 	}
 	s.fallback = true
+	if failed != nil {
+		s.NoteUnreachable(owner, failed.Cause)
+	}
 	if localErr := d.Local(s); !Moved(localErr) {
 		return owner, localErr
 	}

@@ -39,6 +39,8 @@ type Session struct {
 	caller Caller
 	// fallback means that the request runs here because its owner could not be reached.
 	fallback bool
+	// unreachable has the causes by address; see NoteUnreachable.
+	unreachable map[string]error
 	// tokenName is set by the first check, so that an event has it even if the token is revoked meanwhile.
 	tokenName     atomic.Pointer[string]
 	stoppedAtOpen atomic.Bool

@@ -35,9 +35,9 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 			mode = node.ModeRead
 		}
 		err = a.runDeletion(ctx, tg, mode, deletion{
-			forcible: true, force: f.Force || f.DryRun, prefix: f.prefix,
-			here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
-				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Force: force})
+			dryRun: f.DryRun, prefix: f.prefix,
+			here: func(s *broker.Session, _ []catalog.Topology) error {
+				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Force: f.Force || f.DryRun})
 				got = client.PrefixDeleted{
 					Prefix: f.prefix, Streams: done.Streams, Sample: done.Sample,
 					DryRun: o.DryRun, Purging: o.Purge && !o.DryRun, SkippedShards: done.Skipped,
@@ -79,11 +79,8 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 	if err != nil {
 		return err
 	}
-	a.warnSkipped(done.SkippedShards)
+	a.reportTaken(done.SkippedShards)
 	text := fmt.Sprintf("Deleted %s with prefix %q.", countOf(done.Streams, "stream"), f.prefix)
-	if len(done.SkippedShards) > 0 && done.Streams == 0 {
-		text = fmt.Sprintf("Recorded the delete of prefix %q. It matches no uploaded rows, and applies to those that are not uploaded yet.", f.prefix)
-	}
 	if done.Purging && done.Streams > 0 {
 		text += " The purge is scheduled; see strandline status."
 	}
@@ -136,7 +133,7 @@ func (a *deleteCommands) trimBefore(ctx context.Context, tg target, stream, text
 	}
 	var got client.Trimmed
 	err = a.runDeletion(ctx, tg, node.ModeWrite, deletion{
-		here: func(s *broker.Session, _ []catalog.Topology, _ bool) error {
+		here: func(s *broker.Session, _ []catalog.Topology) error {
 			done, err := s.TrimBefore(ctx, stream, before, broker.DeleteOptions{})
 			got = client.Trimmed{Stream: stream, LiveFrom: client.Position(done.LiveFrom), Unchanged: done.Unchanged}
 			return err

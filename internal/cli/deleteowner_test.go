@@ -8,9 +8,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline"
-	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/recovery/stranded"
 )
 
 func TestDeletesReachTheOwner(t *testing.T) {
@@ -50,6 +48,7 @@ func TestDeletesNeedOnlyTheAdminScope(t *testing.T) {
 	}
 	as("w", "append s --server "+up.url).want(t, exitOK)
 	as("r", "rm s --dir "+dir).want(t, exitFailed, "nothing was deleted", "admin")
+	as("r", "rm s --force --dir "+dir).want(t, exitFailed, "nothing was deleted", "admin")
 	as("a", "rm --prefix s --dry-run --dir "+dir).want(t, exitOK, "matches 1 stream")
 	as("a", "cursors reset s c --to end --dir "+dir).want(t, exitOK, "1.2")
 	as("a", "rm s --dir "+dir).want(t, exitOK, "deleted")
@@ -82,28 +81,8 @@ func wantDeletesRefused(t *testing.T, dir, cause string) {
 	direct("cursors reset s c --to end").want(t, exitFailed, "not moved", cause)
 	direct("cursors reset s c").want(t, exitOK)
 	direct("rm unpublished").want(t, exitFailed, "--force")
-	direct("rm unpublished --force").want(t, exitOK, "no uploaded rows", "may return")
-	direct("events").want(t, exitOK, "unpublished")
-	direct("rm s --force").want(t, exitOK, "may return")
-	awaitForcedDeletes(t, dir)
-	direct("rm --prefix s --yes --force").want(t, exitOK, "may return", "Recorded the delete", "strandline status")
-}
-
-// awaitForcedDeletes waits for an owner that was too slow for rm --force, and so uploads and deletes its rows later.
-func awaitForcedDeletes(t *testing.T, dir string) {
-	t.Helper()
-	db, err := sqlite.Open(t.Context(), sqlite.Options{Path: filepath.Join(dir, "catalog.db")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = db.Close() }() // it only reads
-	eventually(t, "the owner completes the forced deletes", func() bool {
-		pending, err := stranded.ListForced(t.Context(), db)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return len(pending) == 0
-	})
+	direct("rm unpublished --force").want(t, exitOK, "no uploaded rows", "including those of other streams", "were taken from their writers")
+	direct("events").want(t, exitOK, "unpublished", "takeover")
 }
 
 func TestDeletesFailWithoutTheOwner(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -17,12 +18,12 @@ import (
 
 // deletion is a trim or a delete, in both forms that a command may need.
 type deletion struct {
-	// forcible means that the command has --force.
-	forcible, force bool
+	// dryRun means that nothing is deleted, so a writer that refuses the token is only left out.
+	dryRun bool
 	// prefix is set for a delete of many streams.
 	prefix string
 	// here runs on the catalog. It fails with the owner's address if the owner must run it.
-	here func(s *broker.Session, tops []catalog.Topology, force bool) error
+	here func(s *broker.Session, tops []catalog.Topology) error
 	// atServer runs at the server that --server names, or at that owner.
 	atServer func(*client.Client) error
 }
@@ -32,26 +33,25 @@ func (a *deleteCommands) runDeletion(ctx context.Context, tg target, mode node.M
 	return a.withRoute(ctx, tg, mode, d.atServer, func(via *route) error { return d.run(ctx, via) })
 }
 
-// run runs d on an opened deployment, or at the owner if there is one.
+// run runs d on an opened deployment, or at the first of its owners that can be reached.
 func (d deletion) run(ctx context.Context, via *route) error {
-	err := d.here(via.Session, via.tops, false)
-	if elsewhere, ok := errors.AsType[*localtier.NotOwnerError](err); ok {
+	for {
+		err := d.here(via.Session, via.tops)
+		elsewhere, ok := errors.AsType[*localtier.NotOwnerError](err)
+		if !ok || elsewhere.Owner == "" {
+			return err
+		}
 		served, cause := via.Admin(ctx, elsewhere.Owner, func(owner *client.Client) error { return d.atOwner(ctx, owner) })
 		if served {
 			return cause
 		}
-		if err := d.checkForcible(ctx, via.Session, elsewhere.Stream); err != nil {
-			return err
+		// Such a writer is healthy, so not even --force takes its shards.
+		refusesToken := broker.IsAny(cause, direct.ErrNeedsToken, client.ErrForbidden)
+		if refusesToken && !d.dryRun {
+			return broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s refused the request: %v", elsewhere.Owner, cause))
 		}
-		err = broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s cannot be asked to delete them (%v); retry when it can", elsewhere.Owner, cause))
-		if d.forcible {
-			err = broker.OfferForce(err)
-		}
+		via.Session.NoteUnreachable(elsewhere.Owner, cause)
 	}
-	if d.force && (errors.Is(err, broker.ErrUnpublished) || errors.Is(err, catalog.ErrNotFound)) {
-		return d.here(via.Session, via.tops, true)
-	}
-	return err
 }
 
 // atOwner runs a direct delete at a writer. A writer would narrow a prefix to the token's streams
@@ -72,26 +72,13 @@ func (d deletion) atOwner(ctx context.Context, owner *client.Client) error {
 	return d.atServer(owner)
 }
 
-// checkForcible fails if mirrored rows would also stop a forced delete, so that no error advises one.
-func (d deletion) checkForcible(ctx context.Context, s *broker.Session, stream string) error {
-	switch {
-	case d.force:
-		return nil // the forced attempt checks this itself
-	case d.prefix != "":
-		return s.CheckPrefixAbsorbed(ctx, d.prefix)
-	case stream != "":
-		return s.CheckAbsorbed(ctx, stream)
-	}
-	return nil
-}
-
 // deleteStreamDirectly is runDeletion for one stream without --server, and returns that stream afterwards.
 func (a *deleteCommands) deleteStreamDirectly(ctx context.Context, tg target, stream string, d deletion) (s catalog.Stream, err error) {
 	err = a.withRoute(ctx, tg, node.ModeWrite, d.atServer, func(via *route) (err error) {
 		if err = d.run(ctx, via); err != nil {
 			return explainMissing(stream, err)
 		}
-		if s, err = via.tier.Catalog.Stream(ctx, stream); d.force && errors.Is(err, catalog.ErrNotFound) {
+		if s, err = via.tier.Catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrNotFound) { // all its rows were unpublished
 			s, err = catalog.Stream{Name: stream, Deleted: true}, nil
 		}
 		return err
@@ -109,11 +96,14 @@ func explainMissing(stream string, err error) error {
 	return err
 }
 
-// warnSkipped reports the shards in which a delete was forced.
-func (a *deleteCommands) warnSkipped(shards []segment.Shard) {
+// forceWarning precedes a forced delete, and its confirmation.
+const forceWarning = "strandline: warning: if a shard's writer cannot be reached, --force takes the shard from it. " +
+	"The rows that it acknowledged with ack=local and has not uploaded are then quarantined on its disk, including those of other streams."
+
+// reportTaken reports the shards that a forced delete took over.
+func (a *deleteCommands) reportTaken(shards []segment.Shard) {
 	if len(shards) > 0 {
-		fmt.Fprintf(a.err, "strandline: warning: no writer could be reached for shards %v. The delete also covers unpublished rows there, "+
-			"but those may return if their writer accepted them while cut off from the catalog, or runs release 0.3.0 or older. "+
-			"Once those shards have a writer, run strandline status, which reports any rows that remain\n", shards)
+		fmt.Fprintf(a.err, "strandline: warning: shards %v were taken from their writers. Restart a static or embedded writer to serve them again. "+
+			"strandline status reports any rows to salvage\n", shards)
 	}
 }

@@ -80,6 +80,7 @@ var byKind = []struct {
 	{localtier.ErrUnpublished, exitUnavailable},
 	{broker.ErrOpenTransaction, exitUnavailable},
 	{broker.ErrMirroredRows, exitUnavailable},
+	{broker.ErrAwaitsTakeover, exitUnavailable},
 	{objstore.ErrUnavailable, exitUnavailable},
 	{objstore.ErrAmbiguous, exitUnavailable},
 	{objstore.ErrConflict, exitUnavailable}, // another operation was in the way

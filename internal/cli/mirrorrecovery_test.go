@@ -134,7 +134,7 @@ func TestCommandsSeeADeadWritersMirroredRows(t *testing.T) {
 	d.run("streams").wantOut(t, "STREAM LIVE FROM LAST STATE new start 1.5 live s start 1.4 live")
 	d.run("streams", "--long").want(t, exitOK, "new", "1.5")
 
-	// Forcing cannot skip mirrored rows, so only a prefix without them is offered --force.
-	d.run("rm", "--prefix", "ne", "--yes").want(t, exitUnavailable, "mirrored rows")
-	d.run("rm", "--prefix", "other", "--yes").want(t, exitFailed, "--force")
+	d.run("rm", "--prefix", "ne", "--yes").want(t, exitFailed, "nothing was deleted", "--force")
+	d.run("rm", "--prefix", "ne", "--yes", "--force").want(t, exitOK, "Deleted 1 stream")
+	d.wantRows("published one two three")
 }

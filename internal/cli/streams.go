@@ -118,7 +118,7 @@ func (a *deleteCommands) trimCommand() *cobra.Command {
 func (a *deleteCommands) trim(ctx context.Context, tg target, stream, below string) error {
 	unchanged := false
 	s, err := a.deleteStreamDirectly(ctx, tg, stream, deletion{
-		here: func(session *broker.Session, tops []catalog.Topology, _ bool) error {
+		here: func(session *broker.Session, tops []catalog.Topology) error {
 			pos, err := position(tops, session.Epoch(), "POS", below)
 			if err != nil {
 				return err
@@ -196,12 +196,16 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 		Short: "Permanently delete a stream, or all streams with a prefix",
 		Long: "On a terminal, it shows the rows and bytes and asks first. With --prefix, it also asks without a terminal.\n\n" +
 			"Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
-			"Every acknowledged row is deleted, including those that are not uploaded yet. If the writer that may have such rows " +
-			"cannot be reached, rm fails. With --force it waits up to 8 seconds and proceeds, and the writer deletes those rows when it returns. " +
-			"It keeps any that it accepted while cut off from the catalog, because they may be newer than the delete.",
+			"Every acknowledged row is permanently deleted, including those that are not uploaded yet. If the shard's writer cannot be reached, " +
+			"or did not stop cleanly, rm waits up to 8 seconds for another automatic writer to take over, and otherwise fails.\n\n" +
+			"With --force, rm takes the shard over itself. As in any takeover, the old writer's unpublished ack=local rows are quarantined, " +
+			"including those of other streams, and a static or embedded writer must be restarted.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			bulk.Force = bulk.Force && a.typed(cmd, "force")
+			if bulk.Force && !bulk.DryRun {
+				fmt.Fprintln(a.err, forceWarning)
+			}
 			switch byPrefix := a.typed(cmd, "prefix"); {
 			case byPrefix == (len(args) == 1):
 				return usage("give either STREAM or --prefix; usage: %s", cmd.UseLine())
@@ -220,7 +224,7 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 	cmd.Flags().StringVar(&bulk.prefix, "prefix", "", "delete every stream whose name starts with this text, after asking for confirmation")
 	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&bulk.DryRun, "dry-run", false, "with --prefix, count the streams and delete nothing")
-	cmd.Flags().BoolVar(&bulk.Force, "force", false, "delete even if a shard's writer cannot be reached; it deletes its unpublished rows when it returns")
+	cmd.Flags().BoolVar(&bulk.Force, "force", false, "take over the shard of a writer that cannot be reached; its unpublished local rows of all streams are quarantined")
 	cmd.Flags().BoolVar(&bulk.Purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
@@ -229,19 +233,18 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 
 func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o client.DeleteOptions) (err error) {
 	var got client.Trimmed
-	var skipped []segment.Shard
-	defer func() { a.warnSkipped(skipped) }()
+	var taken []segment.Shard
+	defer func() { a.reportTaken(taken) }()
 	d := deletion{
-		forcible: true, force: o.Force,
-		here: func(s *broker.Session, _ []catalog.Topology, force bool) error {
-			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Force: force})
-			if skipped = done.Skipped; err != nil {
+		here: func(s *broker.Session, _ []catalog.Topology) error {
+			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Force: o.Force})
+			if taken = done.Taken; err != nil {
 				return fmt.Errorf("rm %s: %w", printable.Name(stream), err)
 			}
 			return nil
 		},
 		atServer: func(c *client.Client) (err error) {
-			got, skipped, err = c.DeleteWith(ctx, stream, o)
+			got, taken, err = c.DeleteWith(ctx, stream, o)
 			return err
 		},
 	}

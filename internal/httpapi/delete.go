@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -24,12 +23,12 @@ type Trimmed struct {
 	Purging  bool     `json:"purging,omitempty"`
 	// Unchanged means that a trim found no row to delete.
 	Unchanged bool `json:"unchanged,omitempty"`
-	// SkippedShards is the stream's shard if force=true was needed.
+	// SkippedShards is the stream's shard if force=true took it over.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 }
 
 func trimmedOf(d *broker.Deleted) Trimmed {
-	return Trimmed{Stream: d.Name, LiveFrom: Position(d.LiveFrom), Unchanged: d.Unchanged, SkippedShards: d.Skipped}
+	return Trimmed{Stream: d.Name, LiveFrom: Position(d.LiveFrom), Unchanged: d.Unchanged, SkippedShards: d.Taken}
 }
 
 func deleteOptionsOf(r *http.Request) (o broker.DeleteOptions, err error) {
@@ -90,7 +89,7 @@ type prefixDeleted struct {
 	streamops.Deletion
 	DryRun  bool `json:"dry_run,omitempty"`
 	Purging bool `json:"purging,omitempty"`
-	// SkippedShards had no reachable writer. Rows that were only on its disk are not deleted.
+	// SkippedShards had no reachable writer. A dry run omits their unpublished rows, and force=true has taken them over.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 	// Epoch and Shards tell a forwarding writer what owned=true covered.
 	Epoch  segment.Epoch   `json:"epoch,omitempty"`
@@ -117,9 +116,6 @@ func (p *Remote) DeletePrefix(ctx context.Context, owner string, c broker.Caller
 	query := url.Values{"prefix": {q.Prefix}, "purge": {strconv.FormatBool(q.Purge)}, "owned": {strconv.FormatBool(q.OwnedOnly)}}
 	query.Set("dry_run", strconv.FormatBool(q.DryRun))
 	got, err := callPeer[prefixDeleted](ctx, p, owner, callFor(c, http.MethodDelete, "/v1/streams?"+query.Encode()))
-	if refused, ok := errors.AsType[*ownerRefusal](err); ok && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusMethodNotAllowed) {
-		err = errors.ErrUnsupported
-	}
 	out := broker.PrefixDeleted{Deletion: got.Deletion}
 	for _, shard := range got.Shards {
 		out.Owned = append(out.Owned, segment.Chain{Epoch: got.Epoch, Shard: shard})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -58,12 +59,33 @@ func TestDeleteRefusesToMissUnpublishedRows(t *testing.T) {
 			a.expect("POST "+stream+"/trim", `{"before":"2000-01-01"}`, http.StatusOK, `"unchanged":true`)
 			a.expect("POST "+stream+"/trim", `{"below":2}`, http.StatusOK, `"seq":2`)
 			a.expect("DELETE "+stream+"?force=true", "", http.StatusOK, `"skipped_shards":[1]`)
-			_, unknown := nameOnShard("never-published", 1)
-			a.expect("DELETE "+unknown+"?force=true", "", http.StatusOK, `"skipped_shards":[1]`)
-			a.expect("DELETE /v1/streams?prefix=s&force=true", "", http.StatusOK, `"skipped_shards":[1]`)
+			a.expect("DELETE /v1/streams?prefix=s", "", http.StatusOK, `"streams":1`)
 			a.expect("GET "+other+"/rows", "", http.StatusGone, "deleted")
+			b.wantFenced()
 		})
 	}
+}
+
+func (p *peer) wantFenced() {
+	p.site.t.Helper()
+	if err := p.writer.Close(p.site.t.Context()); !errors.Is(err, localtier.ErrFenced) {
+		p.site.t.Errorf("the replaced writer closed with %v, want ErrFenced", err)
+	}
+	p.fenced = true
+}
+
+func TestForcedPrefixDeleteTakesOnlyTheDeadPeersShard(t *testing.T) {
+	t.Parallel()
+	a, b := newPeerPair(t)
+	_, stream := nameOnShard("s", 1)
+	a.expect("POST "+stream+"/rows?ack=shared", "published", http.StatusOK, "")
+	a.expect("DELETE /v1/streams?prefix=s&force=true", "", http.StatusOK, `"streams":1`)
+	a.expect("POST "+stream+"/rows", "unpublished", http.StatusOK, "")
+	b.Close()
+	a.closeIdleConnections()
+	a.expect("DELETE /v1/streams?prefix=s&force=true", "", http.StatusOK, `"skipped_shards":[1]`)
+	b.wantFenced()
+	a.expect("GET "+stream+"/rows", "", http.StatusGone, "deleted")
 }
 
 func TestCursorResetRefusesToMissUnpublishedRows(t *testing.T) {

@@ -28,6 +28,7 @@ import (
 
 // peer is one of several writers of a site.
 type peer struct {
+	fenced bool // its writer has been closed with that error
 	*httptest.Server
 	site   *site
 	writer *localtier.Writer
@@ -58,7 +59,9 @@ func (s *site) newPeer(shard segment.Shard) *peer {
 	s.t.Cleanup(func() {
 		transport.CloseIdleConnections()
 		p.Close()
-		s.must(p.writer.Close(context.Background()))
+		if !p.fenced {
+			s.must(p.writer.Close(context.Background()))
+		}
 	})
 	return p
 }

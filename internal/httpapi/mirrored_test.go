@@ -329,29 +329,23 @@ func TestDeletesWaitForMirroredRows(t *testing.T) {
 		s.mirror("unlisted")
 		s.loseOwner()
 		for request, body := range map[string]string{
-			"DELETE /v1/streams/s":                    "",
-			"DELETE /v1/streams/s?force=true":         "",
-			"DELETE /v1/streams/s?if_last=1.2":        "",
-			"DELETE /v1/streams/unlisted?force=true":  "",
-			"DELETE /v1/streams?prefix=s":             "",
-			"DELETE /v1/streams?prefix=un&force=true": "",
-			"POST /v1/streams/s/trim":                 `{"below":5}`,
-			"POST /v1/streams/unlisted/trim":          `{"before":"2999-01-01"}`,
-			"PUT /v1/streams/s/cursors/c?to=end":      "",
-			"PUT /v1/streams/s/cursors/c?to=1.5":      "",
+			"DELETE /v1/streams/s":             "",
+			"DELETE /v1/streams/s?if_last=1.2": "",
+			"DELETE /v1/streams?prefix=s":      "",
+			"POST /v1/streams/s/trim":          `{"below":5}`,
+			"POST /v1/streams/unlisted/trim":   `{"before":"2999-01-01"}`,
 		} {
-			s.expect(request, body, http.StatusServiceUnavailable, "shard 0")
+			s.expect(request, body, http.StatusConflict, "shard 0")
 		}
+		s.expect("PUT /v1/streams/s/cursors/c?to=end", "", http.StatusServiceUnavailable, "shard 0")
+		s.expect("PUT /v1/streams/s/cursors/c?to=1.5", "", http.StatusServiceUnavailable, "shard 0")
 		s.expect("DELETE /v1/streams?prefix=un&dry_run=true", "", http.StatusOK, `"skipped_shards":[0]`)
 		s.expect("GET /v1/streams/s/rows", "", http.StatusOK, "published")
-		s.expect("DELETE /v1/streams/first", "", http.StatusOK, "")
-		s.expect("DELETE /v1/streams?prefix=oth", "", http.StatusOK, `"streams":1`)
 
-		s.takeover(false)
-		s.loseOwner()
-		s.expect("DELETE /v1/streams/s", "", http.StatusOK, "")
-		s.expect("DELETE /v1/streams?prefix=un", "", http.StatusOK, `"streams":1`)
+		s.expect("DELETE /v1/streams/s?force=true", "", http.StatusOK, `"seq":5`) // after the mirrored row
 		s.expect("GET /v1/streams/s/rows", "", http.StatusGone, "deleted")
+		s.expect("GET /v1/streams/unlisted/rows", "", http.StatusOK, "mirrored")
+		s.expect("DELETE /v1/streams?prefix=un", "", http.StatusOK, `"streams":1`)
 	})
 }
 
@@ -373,9 +367,7 @@ func TestWriterServesMirroredRowsOfADeadPeer(t *testing.T) {
 	a.expect("GET "+stream+"/rows?tail=1", "", http.StatusOK, `"payload":"mirrored"`)
 	a.expect("POST "+stream+"/cursors/c/pull", "", http.StatusOK, `"payload":"mirrored"`)
 
-	// Force cannot skip mirrored rows, so the delete is to be retried after the failover.
-	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusServiceUnavailable, "mirrored rows")
-	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusServiceUnavailable, `"not_applied":true`)
+	a.expect("DELETE /v1/streams?prefix=s", "", http.StatusConflict, "unpublished-rows")
 
 	// An automatic writer's claim says only that it has no local rows.
 	st := b.writer.Status()[0]
@@ -408,18 +400,20 @@ func TestPrefixDeleteIsRetriedOnlyIfNothingWasDeleted(t *testing.T) {
 	}
 	dead.Close()
 	deleteThrough := func(remote *Remote) error {
+		_, err := s.cat.UpdateState(t.Context(), assign.Member{ID: "spare", Address: "http://spare.invalid", Epoch: 1}.Put())
+		s.must(err)
 		third := serverOf(setup{
 			Writer: withoutShards{live.writer}, Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Streams: streamops.New(s.cat, s.classes, s.reader),
-			Classes: s.classes, Epoch: 1, Shards: 2, Remote: remote,
+			Classes: s.classes, Epoch: 1, Shards: 2, Remote: remote, Hold: time.Millisecond,
 		})
-		_, err := third.Broker.As(broker.Caller{}).DeletePrefix(t.Context(), broker.PrefixDelete{Prefix: "s"})
+		_, err = third.Broker.As(broker.Caller{}).DeletePrefix(t.Context(), broker.PrefixDelete{Prefix: "s"})
 		return err
 	}
-	if err := deleteThrough(live.remote); !errors.Is(err, broker.ErrMirroredRows) || !broker.Rejected(err) {
+	if err := deleteThrough(live.remote); !errors.Is(err, broker.ErrAwaitsTakeover) || !broker.Rejected(err) {
 		t.Fatalf("got %v, want a refusal that can be retried", err)
 	}
 	live.expect("GET "+kept+"/rows", "", http.StatusOK, "kept")
-	if err := deleteThrough(&Remote{Transport: diesAfterProbe{live.remote.Transport}}); !errors.Is(err, broker.ErrMirroredRows) || broker.Rejected(err) {
+	if err := deleteThrough(&Remote{Transport: diesAfterProbe{live.remote.Transport}}); !errors.Is(err, broker.ErrAwaitsTakeover) || broker.Rejected(err) {
 		t.Fatalf("got %v, want a partial delete", err)
 	}
 	live.expect("GET "+kept+"/rows", "", http.StatusGone, "deleted")

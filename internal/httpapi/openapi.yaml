@@ -1273,7 +1273,7 @@ components:
     force:
       name: force
       in: query
-      description: Proceed without a writer that cannot be reached, instead of failing with unpublished-rows. A delete then takes up to 8 seconds, and also covers the rows on its disk, except those that it accepted while cut off from the catalog.
+      description: Take over the shard of a writer that cannot be reached, instead of waiting for another writer or failing with unpublished-rows. Its unpublished local rows are then quarantined, including those of other streams.
       schema: {type: boolean, default: false}
     published:
       name: published
@@ -1846,7 +1846,7 @@ components:
         prefix: {type: string}
         streams: {type: integer}
         sample: {type: array, items: {type: string}, description: The first ten names.}
-        skipped_shards: {type: array, items: {type: integer}, description: Shards whose writer could not be reached. Rows on its disk are not included.}
+        skipped_shards: {type: array, items: {type: integer}, description: Shards whose writer could not be reached. A dry run omits the rows on its disk. A forced delete has taken them over.}
         epoch: {type: integer, description: The epoch of shards.}
         shards: {type: array, items: {type: integer}, description: The shards that a request with owned covered.}
         dry_run: {type: boolean}
@@ -1871,7 +1871,7 @@ components:
         live_from: {$ref: "#/components/schemas/Position"}
         deleted: {type: boolean}
         purging: {type: boolean, description: The purge is scheduled; an auditor carries it out.}
-        skipped_shards: {type: array, items: {type: integer}, description: The shard of the stream if force was needed.}
+        skipped_shards: {type: array, items: {type: integer}, description: The shard of the stream if force took it over.}
         unchanged: {type: boolean, description: The trim found no row to delete.}
     Consumer:
       type: object

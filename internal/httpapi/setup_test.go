@@ -68,6 +68,11 @@ func (s setup) deps() Deps {
 		s.Catalog = stateless{}
 	}
 	parts := broker.Parts{Events: s.Events, Catalog: s.Catalog, Reader: s.Reader, Classes: s.Classes, Trimmer: s.Trimmer, Streams: s.Streams}
+	if s.Trimmer != nil {
+		parts.WriterOptions = func(top catalog.Topology) localtier.Options {
+			return localtier.Options{Catalog: s.Catalog, Classes: s.Classes, Topology: top}
+		}
+	}
 	if s.Status != nil || s.Explain != nil {
 		parts.Inspector = inspector{&s}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
@@ -15,7 +16,7 @@ func TestStreamJobRoutes(t *testing.T) {
 	x := tiertest.New(t, nil)
 	x.Slot(tiertest.Write{Stream: "s", Rows: 3, Size: 8}, tiertest.Write{Stream: "/", Rows: 1, Size: 8})
 	reader, err := coldload.New(x.Catalog, x.Classes, coldload.Config{})
-	if err = errors.Join(err, x.Catalog.ReleaseChain(t.Context(), x.Chain, x.Owner, x.Term)); err != nil {
+	if err = errors.Join(err, stranded.RecordCleanTerm(t.Context(), x.Catalog, x.Chain, x.Term), x.Catalog.ReleaseChain(t.Context(), x.Chain, x.Owner, x.Term)); err != nil {
 		t.Fatal(err)
 	}
 	d := setup{Reader: reader, Catalog: x.Catalog, Epoch: 1, Shards: 1, Streams: streamops.New(x.Catalog, x.Classes, reader)}

@@ -62,7 +62,7 @@ const (
 )
 
 const (
-	// RebuildForced starts the keys of pending forced deletes. Release 0.3.0 also journals this family.
+	// RebuildForced starts the keys of the pending forced deletes of older releases.
 	RebuildForced = Rebuild + "forced/"
 	// RebuildDismissed is updated whenever a failover is dismissed.
 	RebuildDismissed = Rebuild + "dismissed"

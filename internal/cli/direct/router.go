@@ -68,6 +68,9 @@ func (r *Router) Admin(ctx context.Context, owner string, f func(*client.Client)
 	return !errors.Is(err, client.ErrForbidden) && !errors.Is(err, client.ErrUnreachable), err
 }
 
+// ErrNeedsToken means that a writer responds, but refuses the command's token.
+var ErrNeedsToken = errors.New("it requires a token")
+
 // probe checks that a writer responds in time and accepts the token. After a crash, a server of
 // another deployment may be listening at its address. With the read scope, it also reports a limited token.
 func (r *Router) probe(ctx context.Context, cfg client.Config, address, scope string) (limited bool, _ error) {
@@ -96,9 +99,9 @@ func (r *Router) probe(ctx context.Context, cfg client.Config, address, scope st
 	case resp.StatusCode == http.StatusForbidden && theirs != "" && !strings.Contains(resp.Header.Get("WWW-Authenticate"), "insufficient_scope"):
 		return true, nil
 	case resp.StatusCode == http.StatusForbidden && scope != access.Read:
-		return false, fmt.Errorf("it requires a token with the read and %s scopes; %s", scope, r.TokenHint)
+		return false, fmt.Errorf("%w with the read and %s scopes; %s", ErrNeedsToken, scope, r.TokenHint)
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
-		return false, fmt.Errorf("it requires a token with the %s scope; %s", scope, r.TokenHint)
+		return false, fmt.Errorf("%w with the %s scope; %s", ErrNeedsToken, scope, r.TokenHint)
 	case resp.StatusCode != http.StatusOK:
 		return false, fmt.Errorf("it responded with %s; see strandline status", resp.Status)
 	}

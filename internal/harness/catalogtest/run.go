@@ -32,7 +32,6 @@ func Run(t *testing.T, open Open) {
 		{"AbsorbNewConsumer", testAbsorbNewConsumer},
 		{"AckClosed", testAckClosed},
 		{"AbsorbDead", testAbsorbDead},
-		{"AbsorbTrims", testAbsorbTrims},
 		{"AbsorbRace", testAbsorbRace},
 		{"AbsorbPlain", testAbsorbPlain},
 		{"Markers", testMarkers},

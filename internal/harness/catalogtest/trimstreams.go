@@ -54,19 +54,3 @@ func testTrimStreamsWaitsForConsumers(t *testing.T, open Open) {
 	w.OK(err)
 	Equal(t, "live_from", got[1].LiveFrom.Seq, 4)
 }
-
-func testAbsorbTrims(t *testing.T, open Open) {
-	w := NewWorld(t, open)
-	w.Absorb("known:2")
-	a := w.Build("known:2 new:2 other:1")
-	a.Trims = []catalog.StreamCut{{Name: "known", Below: segment.Pos{Epoch: 1, Seq: 4}}, {Name: "new", Below: segment.Pos{Epoch: 1, Seq: 7}}}
-	_, err := w.C.AbsorbSlot(w.Ctx, a)
-	w.OK(err)
-	for name, want := range map[string]segment.Seq{"known": 4, "new": 7, "other": 0} {
-		s, err := w.C.Stream(w.Ctx, name)
-		w.OK(err)
-		_, armed := w.Marker(catalog.DutyTeardown, catalog.StreamID(s.ID))
-		Equal(t, "live_from of "+name, s.LiveFrom.Seq, want)
-		Equal(t, "teardown of "+name, armed, want > 0)
-	}
-}

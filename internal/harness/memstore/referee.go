@@ -23,20 +23,17 @@ func (d *Driver) violate(format string, args ...any) {
 
 // judgeWrite looks at a write that is about to happen. d.mu is held.
 func (d *Driver) judgeWrite(key string, b []byte, old object, stands bool) {
-	if d.opts.Mutable(key) {
-		return
-	}
-	if stands && !bytes.Equal(old.body, b) {
+	if stands && !bytes.Equal(old.body, b) && !d.opts.Mutable(key) {
 		d.violate("overwrite of immutable %s with other bytes", key)
 	}
-	if grave, dead := d.graves[key]; dead && !stands && grave != sha256.Sum256(b) {
+	if grave, dead := d.graves[key]; dead && !stands && grave != sha256.Sum256(b) && !d.opts.Mutable(key) {
 		d.violate("re-creation of deleted %s with other bytes", key)
 	}
 }
 
 // judgeRead looks at a read that found nothing. d.mu is held.
 func (d *Driver) judgeRead(op objstore.Op, key string) {
-	if _, dead := d.graves[key]; dead && !d.opts.Mutable(key) && !d.opts.MayReadDeleted(key) {
+	if _, dead := d.graves[key]; dead && !d.opts.MayReadDeleted(key) && !d.opts.Mutable(key) {
 		d.violate("%s of deleted %s", op, key)
 	}
 }

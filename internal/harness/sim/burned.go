@@ -19,7 +19,7 @@ func (s *Sim) isBurned(key string) bool {
 // knows any more that it had some, or a writer who was overtaken sends its own so late that
 // the bucket lost the slot meanwhile, or is having it deleted (K1).
 func (s *Sim) mayComeAgain(key string) bool {
-	return s.isAbandoned(key) || s.back.condemned(key) || s.lostAnyCopy(key) || s.isDeletedTrimRecord(key)
+	return s.isAbandoned(key) || s.back.condemned(key) || s.lostAnyCopy(key) || s.check.excused(exemptTrimKeyReused, s.isDeletedTrimRecord(key))
 }
 
 // isDeletedTrimRecord reports whether a trim record is gone and its number is used up. A stalled auditor's

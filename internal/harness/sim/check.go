@@ -50,8 +50,7 @@ type checker struct {
 	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
 
 	consumers  map[segment.Chain]consumerPromise
-	expiring   bool // a script applies shard retention through trims
-	forced     []*forcedDelete
+	expiring   bool             // a script applies shard retention through trims
 	cuts       map[string][]cut // by stream
 	unsalvaged map[string]bool  // streams that salvage listed as skipped
 
@@ -106,9 +105,6 @@ func (k *checker) after(c *call) {
 		return
 	}
 	k.changes = changes
-	if strings.HasPrefix(c.key, statetable.RebuildForced) || len(k.forced) > 0 && c.what == "cat UpdateState" {
-		k.readForced(c.p)
-	}
 	if strings.HasPrefix(c.key, topic.TopicKeys) {
 		k.readTopics()
 	} else if k.sim.cfg.topics && strings.HasPrefix(c.key, statetable.Deleted) {
@@ -126,10 +122,6 @@ func (k *checker) after(c *call) {
 		case "cat AbsorbSlot", "cat CommitRewrite", "cat RetireRefs", "cat TrimStream", "cat TrimStreams", "cat DeleteStream", "cat RaiseWatermark", "cat AcceptLoss", "cat ForgetStreams":
 			k.refs(v)
 			k.stayDeleted(v)
-		case "cat UpdateState":
-			if strings.HasPrefix(c.key, statetable.RebuildForced) {
-				k.stayDeleted(v)
-			}
 		}
 	})
 	k.mirrored()

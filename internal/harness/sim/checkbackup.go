@@ -73,8 +73,7 @@ func (r *snapshotView) wasRemoved(record *record) bool {
 	if !r.start.removed[record] || !r.end.removed[record] { // a request in flight can store it in the next topic
 		return false
 	}
-	forced := record.removedEarly && slices.ContainsFunc(k.forced, func(f *forcedDelete) bool { return f.concerns(record) })
-	return !k.excused(exemptInherited, record.inherited()) && !k.excused(exemptForcedKeeps, forced)
+	return !k.excused(exemptInherited, record.inherited())
 }
 
 // checkComplete requires the rows that were uploaded before the round, and all before the last restored one.

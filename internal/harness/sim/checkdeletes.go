@@ -41,10 +41,6 @@ func (k *checker) during(d *deletion, request func() error) error {
 	covered := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool {
 		return !d.names(r.stream) || r.acked == "" || d.before != topics.Latest && (!r.inHistory || r.entry.offset >= d.before)
 	})
-	unpublished := map[*record]bool{}
-	for _, r := range covered {
-		unpublished[r] = !r.inHistory
-	}
 	k.sim.applying.Unlock()
 
 	err := request()
@@ -55,7 +51,7 @@ func (k *checker) during(d *deletion, request func() error) error {
 		return err
 	}
 	for _, r := range covered {
-		r.removed, r.removedEarly = true, unpublished[r]
+		r.removed = true
 	}
 	k.sim.cat.View(k.stayDeleted)
 	return nil
@@ -77,7 +73,7 @@ func (k *checker) stayDeleted(v memory.View) {
 		return
 	}
 	for _, r := range k.model.records {
-		if r.removed && r.inHistory && k.isReadable(v, r.entry) && !k.excused(exemptInherited, r.inherited()) && !k.excused(exemptForcedKeeps, k.outlivesForced(r)) {
+		if r.removed && r.inHistory && k.isReadable(v, r.entry) && !k.excused(exemptInherited, r.inherited()) {
 			k.violated(ruleFinal, "%q of %q was deleted, and is live at %s", short(r.payload), r.stream, r.entry.pos)
 		}
 	}
@@ -129,11 +125,6 @@ func (k *checker) readDeletes() {
 
 // deletionsFinished is checked once a writer has run without faults.
 func (k *checker) deletionsFinished() {
-	for _, f := range k.forced {
-		if f.pending {
-			k.violated(ruleFinal, "the forced delete %s is not completed", f.Key)
-		}
-	}
 	for _, name := range topicNames {
 		if k.topicNow(name).deleting {
 			k.violated(ruleFinal, "the deletion of topic %q does not finish", name)

@@ -142,7 +142,7 @@ func WantedWithTopics() []string {
 		"packed batch fetched", "packed batch fetched as rows",
 		"group commit", "group rebalance", "group member fenced", "group reset", "group resumed at its commit", "gap crossed", "gap crossed to the end",
 		"group revocation", "partition moved between protocols", "topic deleted", "operator delete records fine", "record expired", "deleted row not salvaged",
-		"forced delete of a name", "forced delete of a prefix", "forced delete of a topic", "forced delete stopped waiting",
+		"forced delete of a name", "forced delete of a prefix", "forced delete of a topic", "forced delete took a shard",
 		"cleaned a last tombstone", "cleaned a packed batch", "cleaned a plain batch", "cleaned a mirrored record", "cleaned a salvaged record",
 		"cleaned after a rollback", "cleaned after a rebuild", "cleaned after a reshard", "cleaned after a trim", "cleaned in a recreated topic",
 		"cleaned after a change of policy", "slow uploads before a rebuild", "outdated record not salvaged",

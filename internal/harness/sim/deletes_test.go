@@ -35,7 +35,7 @@ func TestDeletes(t *testing.T) {
 		return
 	}
 	for _, what := range coverage.Missing([]string{
-		"broker delete fine", "broker forwarded delete fine", "broker delete unpublished-rows",
+		"broker delete fine", "broker forwarded delete fine", "broker delete lease-lost", // it waited in vain for a takeover
 		"broker conditional append fine", "broker forwarded conditional append condition-failed", "slow failover",
 	}) {
 		t.Errorf("no seed had: %s", what)

@@ -8,6 +8,7 @@ const (
 	causeLostCommits Cause = "Lost commits"
 	causeLostObjects Cause = "Lost objects"
 	causeClock       Cause = "Clock jumps"
+	causeStall       Cause = "Stalled auditors"
 )
 
 // Exemption is a case in which the checker accepts what a rule forbids, or skips the rule.
@@ -25,8 +26,6 @@ const (
 	exemptSalvageOutdated
 	exemptSalvageTwice
 	exemptDroppedRead
-	exemptForcedKeeps
-	exemptForcedSkips
 	exemptBatchLost
 
 	exemptStale
@@ -58,6 +57,8 @@ const (
 	exemptRebuildIncomplete
 
 	exemptClock
+
+	exemptTrimKeyReused
 )
 
 var exemptions = [...]Exemption{
@@ -67,8 +68,6 @@ var exemptions = [...]Exemption{
 	exemptSalvageOutdated: {causeOneDisk, "salvage-outdated", "Salvage skips a compacted partition that has newer records"},
 	exemptSalvageTwice:    {causeOneDisk, "salvage-twice", "Salvage repeats a row whose first copy is expired or lost"},
 	exemptDroppedRead:     {causeOneDisk, "dropped-read", "A client has read a `local` row, or one before it, that a takeover then dropped"},
-	exemptForcedKeeps:     {causeOneDisk, "forced-keeps", "A forced delete keeps a row, and reports it"},
-	exemptForcedSkips:     {causeOneDisk, "forced-skips", "Salvage skips a row from before the end of a forced delete"},
 	exemptBatchLost:       {causeOneDisk, "batch-lost", "A producer gets a sequence error after a batch that only one disk had"},
 
 	exemptStale:           {causeLostCommits, "stale", "A catalog that the witness shows to be stale is not checked"},
@@ -100,6 +99,8 @@ var exemptions = [...]Exemption{
 	exemptRebuildIncomplete: {causeLostObjects, "rebuild-incomplete", "A rebuild reports missing rows, holds expiry, or cannot publish the mirrored rows after a lost slot"},
 
 	exemptClock: {causeClock, "clock", "Timeouts and compaction lags are not checked once the catalog's clock has jumped"},
+
+	exemptTrimKeyReused: {causeStall, "trim-key-reused", "A late upload fills the key of a deleted trim record, whose number is used up"},
 }
 
 // Exemptions returns the whole table. Result.Exemptions counts their uses by name.

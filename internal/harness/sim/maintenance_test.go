@@ -1,9 +1,6 @@
 package sim
 
 import (
-	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,18 +52,5 @@ func TestFalseLosslessDeclarationWithADeadOwner(t *testing.T) {
 	}
 	if noticed == 0 {
 		t.Error("no run lost a heartbeat")
-	}
-}
-
-func TestExemptionsAreDocumented(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../docs/internals/simulator-exemptions.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range Exemptions() {
-		if row := fmt.Sprintf("| %s | `%s` | %s |", e.Cause, e.Name, e.Allows); !strings.Contains(string(page), row) {
-			t.Errorf("the table lacks the row %s", row)
-		}
 	}
 }

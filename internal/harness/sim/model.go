@@ -39,9 +39,7 @@ type record struct {
 	imported  *sourceItem // nil unless it is a record or hole of a source
 	entry     *entry      // its latest, in a run with topics
 	removed   bool        // an acknowledged delete covers it
-	// removedEarly means that it was unpublished when the last such delete began.
-	removedEarly bool
-	pulled       bool // by the cursor of a run with transactions
+	pulled    bool        // by the cursor of a run with transactions
 
 	askedLocal bool // its append asked for ack=local
 

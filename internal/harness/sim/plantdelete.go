@@ -94,6 +94,14 @@ func (c hidesHolder) Chain(ctx context.Context, chain segment.Chain) (catalog.Ch
 	return row, err
 }
 
+func (c hidesHolder) Chains(ctx context.Context) ([]catalog.ChainRow, error) {
+	rows, err := c.Catalog.Chains(ctx)
+	for i := 0; calledFrom(".holders") && i < len(rows); i++ {
+		rows[i].Term = 0
+	}
+	return rows, err
+}
+
 type dropsCondition struct{ broker.Writer }
 
 func (w dropsCondition) AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {

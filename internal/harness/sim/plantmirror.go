@@ -65,7 +65,7 @@ func mirrorPlants() []Plant {
 		plant("chain closed without replay", reshardWithDeadOwner, noReplay, skip(mirrortable.GuardMirroredRows)),
 		plant("pieces from a later snapshot", absorbDuringRead, inMirror(func(m mirrortable.Store) mirrortable.Store { return noSnapshot{m} })),
 		plant("follower not given mirrored rows", followerCrossesAbsorb, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".poll"} })),
-		plant("delete without waiting", deleteWithDeadOwner, inMirror(func(m mirrortable.Store) mirrortable.Store { return noPieces{m, ".CheckAbsorbed"} })),
+		plant("delete without waiting", deleteWithDeadOwner, inCatalog(func(c catalog.Catalog) catalog.Catalog { return allTermsClean{c} })),
 		plant("confirmed offset kept after a failover", rollbackLosesPieces, inCatalog(func(c catalog.Catalog) catalog.Catalog { return noSessions{c} })),
 		plant("replay uploaded before confirming", rollbackLosesReplay, unconfirmed),
 		plant("fence uploaded before confirming", rollbackLosesFence, unconfirmed),

@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -31,11 +30,6 @@ func strandedPlants() []Plant {
 		above("salvage: the same, before a rebuild", ruleSalvage, rebuildAfterDelete, dropping(statetable.Deleted)),
 		above("salvage: a prefix that is not recorded", ruleSalvage, lateRows{byPrefix: true, unknown: true, after: replace}.play, dropping(statetable.Deleted)),
 		above("salvage: a forced delete that is not recorded", ruleSalvage, lateRows{after: replace}.play, dropping(statetable.Deleted)),
-		above("delete: a restart ignores a forced one", ruleDelete, lateRows{after: restart}.play, func(c catalog.Catalog) catalog.Catalog { return hidesState{c, "forced.List"} }),
-		{Name: "delete: a writer omits its note for a forced one", Rules: []Rule{"I1"}, tune: scripted(silentOwner{after: (*silence).writeAndRestart, liveFrom: 4}.play), plant: func(cfg *Config) {
-			cfg.Hooks.Disk = func(_ string, d wal.FS) wal.FS { return omitsNote{d} }
-		}},
-		above("delete: rows that a forced one keeps are not reported", ruleFinal, silentOwner{after: (*silence).writeAndRestart, liveFrom: 4}.play, func(c catalog.Catalog) catalog.Catalog { return dropsEvents{c} }),
 		above("salvage: trims ignored", ruleSalvage, trimAfterFailover, func(c catalog.Catalog) catalog.Catalog { return hidesTrims{c} }),
 		above("salvage: local rows not recorded", ruleUnreported, deleteAfterFailover, dropping(statetable.Local)),
 	}
@@ -53,10 +47,6 @@ func (c dropsState) UpdateState(ctx context.Context, changes ...catalog.StateCha
 	}
 	return c.Catalog.UpdateState(ctx, changes...)
 }
-
-type dropsEvents struct{ catalog.Catalog }
-
-func (dropsEvents) Audit(context.Context, string, string, string) error { return nil }
 
 type dropsConsumers struct{ catalog.Catalog }
 

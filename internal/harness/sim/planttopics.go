@@ -66,9 +66,9 @@ func topicPlants() []Plant {
 	savesNoEnds := hiding(".partitionPrefix") // as release 0.4.0, whose gaps consumers must still cross
 	removals := topicLoad{ownerCrashes: 1, removals: 6}
 	return []Plant{
-		plant("a deletion overlooks acks=1", ruleFinal, above(func(c catalog.Catalog) catalog.Catalog { return trustsClaims{hidesState{c, ".MayResume"}} }), topicLoad{ownerCrashes: 1, topicDeletes: 10}, loneAutoWriter),
+		plant("a deletion overlooks acks=1", ruleFinal, above(func(c catalog.Catalog) catalog.Catalog { return allTermsClean{c} }), topicLoad{ownerCrashes: 1, topicDeletes: 10}, loneAutoWriter),
 		plant("a deletion is not recorded", ruleFinal, dropping(statetable.Deleted), topicLoad{ownerCrashes: 1, topicDeletes: 3}),
-		plant("a forced delete skips the writer", ruleFinal, above(func(c catalog.Catalog) catalog.Catalog { return confirmsUploads{c} }), removals, manyJobs),
+		plant("a forced delete skips the writer", ruleFinal, above(func(c catalog.Catalog) catalog.Catalog { return hidesHolder{c} }), removals, manyJobs),
 		plant("a deleted prefix is not recorded", ruleFinal, hiding(".addPrefixes"), removals, manyJobs),
 		plant("salvage has only the horizon", "I1", hiding(".OutstandingDisks"), topicLoad{ownerCrashes: 1, purgedJobs: 5}, manyJobs, forgets),
 		plant("DeleteRecords overlooks acks=1", ruleFinal, writer(func(w broker.Writer) broker.Writer { return pausesNothing{w} }), topicLoad{hastyDeletes: 50}),
@@ -145,26 +145,14 @@ func hidesEnds(c catalog.Catalog) catalog.Catalog {
 	return hidesState{hidesState{c, ".readEnds"}, ".readEnd"}
 }
 
-// trustsClaims lets a deletion rely on a stopped writer's claim alone.
-type trustsClaims struct{ hidesState }
+// allTermsClean tells a delete that a crashed writer has published its rows.
+type allTermsClean struct{ catalog.Catalog }
 
-func (c trustsClaims) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	if strings.HasPrefix(key, statetable.Clean) {
+func (c allTermsClean) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
+	if strings.HasPrefix(key, statetable.Clean) && calledFrom(".endedCleanly") {
 		return catalog.StateRecord{Value: []byte("[1,2,3,4,5,6,7,8]")}, nil
 	}
-	return c.hidesState.GetState(ctx, key)
-}
-
-// confirmsUploads tells a forced delete that the writer has published its rows.
-type confirmsUploads struct{ catalog.Catalog }
-
-func (c confirmsUploads) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
-	page, err := c.Catalog.ListState(ctx, prefix, after, limit)
-	for i := 0; prefix == statetable.RebuildForced && i < len(page.Records); i++ {
-		r := &page.Records[i]
-		r.Value = []byte(strings.Replace(string(r.Value), string(stranded.Requested), string(stranded.Uploaded), 1))
-	}
-	return page, err
+	return c.Catalog.GetState(ctx, key)
 }
 
 // oneTopicID shows groups the same ID for every topic of a name.

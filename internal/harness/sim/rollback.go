@@ -139,7 +139,6 @@ func (s *Sim) switchCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	s.check.noteLostClaims(claimed)
 	s.compareMarks()
 	s.check.readTopics()
-	s.check.readForced(nil)
 	s.check.readTransactions(true)
 	s.check.rebase(missing)
 	s.cat.View(s.check.noteRevived)

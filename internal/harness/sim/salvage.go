@@ -127,9 +127,6 @@ func (k *checker) noteCut(v memory.View, c *call) {
 // the row or after the end of its term.
 func (k *checker) maySkip(i int) bool {
 	r := k.model.records[i]
-	if k.unsalvaged[r.stream] && k.excused(exemptForcedSkips, k.precedesForced(i)) {
-		return true
-	}
 	covered := slices.ContainsFunc(k.cuts[r.stream], func(c cut) bool { return i < c.attempted || r.term <= c.ended[r.chain] })
 	return k.unsalvaged[r.stream] && k.excused(exemptSalvageDeleted, covered)
 }

@@ -1,17 +1,14 @@
 package sim
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/segment"
 )
 
 // lateRows deletes a stream while some of its rows are only on the disk of w1. That disk also has
@@ -19,7 +16,7 @@ import (
 type lateRows struct {
 	byPrefix bool
 	unknown  bool // the catalog has no row of the stream
-	running  bool // w1 accepts more rows after the delete
+	running  bool // w1 accepts more rows after the delete, because it has not noticed the takeover
 	// before and after surround the delete. It is forced unless before has replaced w1.
 	before, after func(*script)
 }
@@ -56,11 +53,6 @@ func (c lateRows) play(s *script) {
 	if s.check.broken() {
 		return
 	}
-	last := covered[len(covered)-1]
-	end := segment.Pos{Epoch: last.chain.Epoch, Seq: last.seq + 1}
-	s.applying.Lock()
-	s.check.trims[scriptStream] = end
-	s.applying.Unlock()
 	c.after(s)
 
 	s.applying.Lock()
@@ -68,26 +60,24 @@ func (c lateRows) play(s *script) {
 	for _, r := range covered {
 		r.deleted = !r.inHistory
 	}
-	live := later(s.check.live[scriptStream], s.check.forgottenEnd(scriptStream))
-	s.expect(!last.inHistory || !live.Less(end), ruleDelete, "the rows before %s were deleted, but the stream is live from %s", end, live)
+	s.expect(!covered[len(covered)-1].inHistory, ruleDelete, "an unpublished row entered the log after its delete")
 }
 
 // removeAsCommand is rm --force --purge.
-func (s *script) removeAsCommand(byPrefix bool) { s.purgeAsCommand(byPrefix, true) }
+func (s *script) removeAsCommand(byPrefix bool) {
+	err := s.purgeAsCommand(byPrefix, true)
+	s.expect(err == nil, ruleScript, "%v", err)
+}
 
-func (s *script) purgeAsCommand(byPrefix, force bool) {
+func (s *script) purgeAsCommand(byPrefix, force bool) error {
 	p := s.spawn("op1")
 	b, err := broker.New(p.node(), broker.RoleCommand, broker.Options{})
-	if s.must(err); s.check.broken() {
-		return
+	if err != nil {
+		return err
 	}
 	b.Serve(nil, node.Newest(s.epochs()))
-	if session := b.As(broker.Caller{}); byPrefix {
-		_, err = session.DeletePrefix(p.ctx, broker.PrefixDelete{Prefix: scriptStream, Force: force, Purge: true})
-	} else {
-		_, err = session.Delete(p.ctx, scriptStream, broker.DeleteOptions{Force: force, Purge: true})
-	}
-	s.expect(err == nil || errors.Is(err, catalog.ErrNotFound), ruleScript, "%v", err)
+	_, err = removeAlone(p.ctx, b.As(broker.Caller{}), scriptStream, byPrefix, broker.DeleteOptions{Force: force, Purge: true})
+	return err
 }
 
 // runOnce starts a writer and stops it cleanly.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 )
@@ -24,26 +24,9 @@ func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
 		p := s.spawn("op2")
 		s.must(p.reshard(p.ctx, 2, true))
 	}
-	// dieBefore ends a restart of w1 at a call, and lets w2 take over.
-	dieBefore := func(call string) func(*script) {
-		return func(s *script) {
-			p := s.spawn("w1")
-			s.dieBefore(p, call, func() error { return s.open(p) })
-			replace(s)
-		}
-	}
 	for name, c := range map[string]lateRows{
-		"restart after the lease":      {before: expire, after: restart},
-		"restart after the purge":      {before: expire, after: func(s *script) { finishPurges(s); restart(s) }},
-		"restart dies after uploading": {before: expire, after: dieBefore("cat AbsorbSlot")},
-		"restart dies before its trim": {after: dieBefore("cat TrimStream")},
-		"trimmed, retired and rebuilt": {after: func(s *script) {
-			p := s.spawn("w1")
-			s.dieBefore(p, "cat ChainRefs", func() error { return s.open(p) })
-			s.must(s.audit(s.spawn("a1"), catalog.DutyTeardown))
-			replace(s)
-			rebuild(s)
-		}},
+		"restart after the lease":  {before: expire, after: restart},
+		"restart after the purge":  {before: expire, after: func(s *script) { finishPurges(s); restart(s) }},
 		"restart during the lease": {after: restart},
 		"restart with newer rows":  {running: true, after: restart},
 		"takeover":                 {after: replace},
@@ -68,22 +51,27 @@ func TestDeleteCoversLateRowsAndNoOthers(t *testing.T) {
 	}
 }
 
-// A row's timestamp comes from its client, so it cannot show that the row preceded a delete.
-func TestRestartKeepsRowsAcceptedAfterAForcedDelete(t *testing.T) {
+// A forced delete that dies at any step of its takeover has deleted nothing, and can be repeated.
+func TestForcedDeleteSurvivesACrash(t *testing.T) {
 	t.Parallel()
-	playScript(t, func(s *script) {
-		owner := s.publish(s.spawn("w1"))
-		s.must(s.append(owner, localtier.AckLocal))
-		s.mu.Lock()
-		s.stepped += time.Second // the delete's time is now later than the next row's
-		s.mu.Unlock()
-		s.removeAsCommand(false)
-		live := s.check.live[scriptStream]
-		s.must(s.append(owner, localtier.AckLocal))
-		s.crash(owner)
-		restart(s)
-		s.expect(s.check.live[scriptStream] == live, ruleDelete, "the restart deleted the rows from %s to %s", live, s.check.live[scriptStream])
-	})
+	for _, call := range []string{"cat AcquireChain", "store put seg/", "cat AbsorbSlot", "store put meta/witness", "cat UpdateState " + statetable.Clean, "cat DeleteStream"} {
+		t.Run(call, func(t *testing.T) {
+			t.Parallel()
+			crash := func(s *script) {
+				p := s.spawn("op2")
+				b, err := broker.New(p.node(), broker.RoleCommand, broker.Options{})
+				if s.must(err); err != nil {
+					return
+				}
+				b.Serve(nil, node.Newest(s.epochs()))
+				s.dieBefore(p, call, func() error {
+					_, err := removeAlone(p.ctx, b.As(broker.Caller{}), scriptStream, false, broker.DeleteOptions{Force: true})
+					return err
+				})
+			}
+			playScript(t, lateRows{before: crash, after: restart}.play)
+		})
+	}
 }
 
 func TestDeleteWaitsForRowsThatARestartWouldPublish(t *testing.T) {
@@ -107,12 +95,7 @@ func TestDeleteWaitsForRowsThatARestartWouldPublish(t *testing.T) {
 				s.crash(owner)
 				prepare(t, s)
 				time.Sleep(2 * s.cfg.Lease)
-				p := s.spawn("op1")
-				b, err := broker.New(p.node(), broker.RoleCommand, broker.Options{})
-				if err == nil {
-					b.Serve(nil, node.Newest(s.epochs()))
-					_, err = b.As(broker.Caller{}).Delete(p.ctx, scriptStream, broker.DeleteOptions{})
-				}
+				err := s.purgeAsCommand(false, false)
 				s.expect(errors.Is(err, broker.ErrUnpublished), ruleDelete, "the delete returned %v", err)
 			})
 		})

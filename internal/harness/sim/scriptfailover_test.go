@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -20,7 +19,7 @@ func (s *script) hideRows(ack localtier.Ack) {
 	expire(s)
 }
 
-func TestForcedDeleteCoversRowsThatAFailoverHid(t *testing.T) {
+func TestDeleteCoversRowsThatAFailoverHid(t *testing.T) {
 	t.Parallel()
 	for _, ack := range []localtier.Ack{localtier.AckLocal, localtier.AckMirrored} {
 		for _, byPrefix := range []bool{false, true} {
@@ -28,42 +27,20 @@ func TestForcedDeleteCoversRowsThatAFailoverHid(t *testing.T) {
 				cfg := Default(1)
 				mirrorScript(func(s *script) {
 					s.hideRows(ack)
+					err := s.purgeAsCommand(byPrefix, false)
+					s.expect(errors.Is(err, broker.ErrUnpublished), ruleDelete, "the unforced delete returned %v", err)
 					s.removeAsCommand(byPrefix)
-					s.expectTrim(7, func() { restart(s) })
+					restart(s)
+					s.expect(s.chainRow().NextSeq == 4, ruleDelete, "the restart published deleted rows")
+					s.applying.Lock()
+					defer s.applying.Unlock()
+					for _, r := range s.model.records {
+						r.deleted = !r.inHistory // salvage must skip it
+					}
 				})(&cfg)
 				cfg.mirror = ack == localtier.AckMirrored
 				runClean(t, cfg)
 			})
 		}
-	}
-}
-
-func TestDeleteWaitsForRowsThatTheMirrorLost(t *testing.T) {
-	t.Parallel()
-	cfg := Default(1)
-	mirrorScript(func(s *script) {
-		s.hideRows(localtier.AckMirrored)
-		p := s.spawn("op1")
-		b, err := broker.New(p.node(), broker.RoleCommand, broker.Options{})
-		if err == nil {
-			b.Serve(nil, node.Newest(s.epochs()))
-			_, err = b.As(broker.Caller{}).Delete(p.ctx, scriptStream, broker.DeleteOptions{})
-		}
-		s.expect(errors.Is(err, broker.ErrUnpublished), ruleDelete, "the delete returned %v", err)
-	})(&cfg)
-	runClean(t, cfg)
-}
-
-func TestPlainDeleteCoversLocalRowsWhoseRecordWasLost(t *testing.T) {
-	t.Parallel()
-	for _, byPrefix := range []bool{false, true} {
-		cfg := Default(1)
-		mirrorScript(func(s *script) {
-			s.hideRows(localtier.AckLocal)
-			s.purgeAsCommand(byPrefix, false)
-			s.expectTrim(7, func() { restart(s) })
-		})(&cfg)
-		cfg.mirror = false
-		runClean(t, cfg)
 	}
 }

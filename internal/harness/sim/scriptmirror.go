@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -333,27 +332,16 @@ func reshardWithDeadOwner(s *script) {
 	s.must(operator.reshard(operator.ctx, 2, true))
 }
 
-// deleteWithDeadOwner forces a delete before the failover and again after it.
+// deleteWithDeadOwner needs a takeover, which publishes the mirrored rows before they are deleted.
 func deleteWithDeadOwner(s *script) {
 	s.loseDisk(s.mirroringOwner())
-	operator := s.spawn("op1")
-	b, err := broker.New(operator.node(), broker.RoleCommand, broker.Options{})
-	if s.must(err); err != nil {
-		return
-	}
-	b.Serve(nil, node.Newest(s.epochs()))
-	remove := func() error {
-		deleted, err := b.As(broker.Caller{}).Delete(operator.ctx, scriptStream, broker.DeleteOptions{Force: true})
-		s.expect(err != nil || deleted.LiveFrom.Seq > 6, ruleDelete, "a delete succeeded, and the stream is live from %s", deleted.LiveFrom)
-		return err
-	}
 	time.Sleep(s.cfg.Lease)
-	err = remove()
-	s.expect(errors.Is(err, broker.ErrMirroredRows), ruleScript, "the first delete returned %v", err)
-	if taker := s.publish(s.spawn("w2")); !s.check.broken() {
-		s.must(taker.writer.Load().Close(taker.ctx))
-		s.must(remove())
-	}
+	err := s.purgeAsCommand(false, false)
+	s.expect(errors.Is(err, broker.ErrUnpublished), ruleDelete, "the unforced delete returned %v", err)
+	s.removeAsCommand(false)
+	live := s.check.live[scriptStream]
+	s.expect(live.Seq > 6, ruleDelete, "a delete succeeded, and the stream is live from %s", live)
+	s.publish(s.spawn("w2"))
 }
 
 // rollbackLosesPieces requires the owner to send the lost pieces again before it acknowledges more.

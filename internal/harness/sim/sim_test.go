@@ -198,6 +198,9 @@ func seed(t *testing.T, n uint64) sim.Result {
 	if err := r.Err(); err != nil {
 		t.Errorf("%v\nagain: go test ./internal/harness/sim -run 'TestSim$' -seed=%d -show", err, n)
 	}
+	if isRecommended(n) && len(r.Exemptions) > 0 {
+		t.Errorf("exemptions applied to a recommended configuration: %v", r.Exemptions)
+	}
 	return r
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 const jobPrefix = "jobs/"
@@ -174,7 +176,7 @@ func (t *topicServer) offsetToKeep(ctx context.Context, part topics.Partition, k
 
 // removeStreams deletes a name, a prefix or a topic's prefix.
 func (s *Sim) removeStreams() {
-	o := broker.DeleteOptions{Force: s.rng.IntN(3) > 0 && !s.cfg.strict, Purge: s.rng.IntN(3) > 0}
+	o := broker.DeleteOptions{Force: s.rng.IntN(3) > 0, Purge: s.rng.IntN(3) > 0}
 	switch part := s.drawPartition(); s.rng.IntN(6) {
 	case 0:
 		s.rm("name", streamOf(part), o)
@@ -195,19 +197,41 @@ func (s *Sim) purgeJob() {
 // rm runs a forced delete as a command, which cannot reach any writer.
 func (s *Sim) rm(kind, target string, o broker.DeleteOptions) {
 	s.administer("rm "+kind, target, o.Force, func(ctx context.Context, t *topicServer) error {
-		err := s.check.during(&deletion{target: target, before: topics.Latest}, func() error {
-			if kind == "name" {
-				_, err := t.session().Delete(ctx, target, o)
-				return err
-			}
-			_, err := t.session().DeletePrefix(ctx, broker.PrefixDelete{Prefix: target, Force: o.Force, Purge: o.Purge})
+		var taken []segment.Shard
+		err := s.check.during(&deletion{target: target, before: topics.Latest}, func() (err error) {
+			taken, err = removeAlone(ctx, t.session(), target, kind != "name", o)
 			return err
 		})
 		if err == nil && o.Force {
 			t.p.hit("forced delete of a " + kind)
 		}
+		if len(taken) > 0 {
+			t.p.hit("forced delete took a shard")
+		}
 		return err
 	})
+}
+
+var errNoNetwork = errors.New("a simulated command reaches no writer")
+
+// removeAlone deletes a name or a prefix. With o.Force, every owner that it is referred to is unreachable.
+func removeAlone(ctx context.Context, session *broker.Session, target string, byPrefix bool, o broker.DeleteOptions) ([]segment.Shard, error) {
+	remove := func() ([]segment.Shard, error) {
+		if byPrefix {
+			done, err := session.DeletePrefix(ctx, broker.PrefixDelete{Prefix: target, Force: o.Force, Purge: o.Purge})
+			return done.Skipped, err
+		}
+		done, err := session.Delete(ctx, target, o)
+		return done.Taken, err
+	}
+	for {
+		taken, err := remove()
+		elsewhere, referred := errors.AsType[*localtier.NotOwnerError](err)
+		if !referred || !o.Force {
+			return taken, err
+		}
+		session.NoteUnreachable(elsewhere.Owner, errNoNetwork)
+	}
 }
 
 func (s *Sim) expireTopic() {

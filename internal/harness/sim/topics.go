@@ -124,6 +124,7 @@ func (p *process) newStack(role broker.Role, stopping <-chan struct{}) (*stack.S
 		o.AutoAddress = p.name
 	}
 	parts := broker.Parts{Catalog: p.catalog, Reader: reader, Classes: p.classes, Trimmer: p.catalog, Streams: streamops.New(p.catalog, p.classes, reader)}
+	parts.WriterOptions = p.node().WriterOptions
 	st := stack.New(parts.New(role, o))
 	st.Users = nil // simulated clients have tokens
 	return st, nil

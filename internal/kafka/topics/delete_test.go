@@ -26,7 +26,7 @@ func TestLargeDeletionKeepsItsProgress(t *testing.T) {
 		})
 		s := x.command()
 		sitetest.Must(s.CreateTopic(t.Context(), NewTopic{Name: "orders", Partitions: partitions}))(t)
-		budget = 500
+		budget = 300
 		x.Want(s.DeleteTopic(t.Context(), "orders"), ErrTopicDeleting)
 		budget = 2 * partitions
 		if left := len(sitetest.Must(s.Definition(t.Context(), "orders"))(t).Pending); left > partitions-deletePage {

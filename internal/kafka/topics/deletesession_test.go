@@ -101,7 +101,7 @@ func TestRestartedDeleteKeepsLaterRows(t *testing.T) {
 	const stream = "jobs/1"
 	for name, request := range map[string]func(context.Context, *Session) error{
 		"stream": func(ctx context.Context, s *Session) error {
-			return sitetest.ErrOf(s.caller.Delete(ctx, stream, broker.DeleteOptions{Force: true}))
+			return sitetest.ErrOf(s.caller.Delete(ctx, stream, broker.DeleteOptions{}))
 		},
 		"prefix": func(ctx context.Context, s *Session) error {
 			return sitetest.ErrOf(s.broker.Parts().Streams.DeletePrefix(ctx, "jobs/", streamops.DeleteOptions{}))
@@ -112,11 +112,14 @@ func TestRestartedDeleteKeepsLaterRows(t *testing.T) {
 			sweepFailovers(t, func(ctx context.Context, x *topicSite, f *failovertest.Failover) {
 				w := x.start()
 				w.Write(stream, localtier.AckShared, 5, 10)
+				w.Stop()
 				stored := func() catalog.Stream { return sitetest.Must(x.Cat.Stream(x.T.Context(), stream))(x.T) }
 				var later segment.Pos
 				f.Then = func() {
 					if stored().Deleted && !x.needsRebuild() {
+						w := x.start()
 						w.Write(stream, localtier.AckShared, 1, 10)
+						w.Stop()
 						later = stored().Last
 						appends++
 					}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -24,6 +25,10 @@ var emptyings = map[string]func(context.Context, *topicSite) error{
 	},
 	"prefix": func(ctx context.Context, x *topicSite) error {
 		return sitetest.ErrOf(x.command().caller.DeletePrefix(ctx, broker.PrefixDelete{Prefix: "topics/", Force: true}))
+	},
+	"rm of release 0.6.0": func(ctx context.Context, x *topicSite) error { // when forced, it leaves the owner in place
+		defer time.Sleep(broker.ReadLeaseTime)
+		return sitetest.ErrOf(x.Node(nil).Catalog.DeleteStream(ctx, orders0Stream))
 	},
 	"trim": func(ctx context.Context, x *topicSite) error {
 		last := sitetest.Must(x.Cat.Stream(ctx, orders0Stream))(x.T).Last
@@ -70,7 +75,7 @@ func TestEmptiedPartitionKeepsItsOffsets(t *testing.T) {
 	}
 }
 
-func TestForcedDeleteOfUnpublishedRecordsKeepsTheOffsets(t *testing.T) {
+func TestOldForcedDeleteOfUnpublishedRecordsKeepsTheOffsets(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.create("orders", 1)
@@ -79,7 +84,7 @@ func TestForcedDeleteOfUnpublishedRecordsKeepsTheOffsets(t *testing.T) {
 		w.Write(orders0Stream, localtier.AckLocal, 2, 10)
 		w.Kill()
 		time.Sleep(2 * localtier.DefaultLeaseTime)
-		x.Must(emptyings["rm"](t.Context(), x))
+		x.storeOldDelete(stranded.Name(orders0Stream), "committed")
 		x.NextDir = w.Dir
 		w = x.start()
 		time.Sleep(time.Minute)

@@ -127,7 +127,7 @@ func TestFetchAfterADeleteReturnsNoDeletedRecord(t *testing.T) {
 					w.poll(&req)
 					by := w.Session
 					if elsewhere {
-						by = x.command()
+						by = x.loneCommand()
 					}
 					x.Must(del(x, by))
 					if got := fetchAll(t.Context(), w.Session, req)[0]; !isOffsetRange(got.Err) {

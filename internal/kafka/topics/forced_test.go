@@ -2,11 +2,16 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/recovery/stranded"
@@ -14,77 +19,155 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
+var firstChain = segment.Chain{Epoch: 1}
+
 func (w *topicWriter) appendLocal(stream string) {
 	sitetest.Must(w.Log.Append(w.x.T.Context(), stream, []segment.Row{{Time: 1}}, localtier.AckLocal))(w.x.T)
 }
 
-func (x *topicSite) forceDelete(ctx context.Context, name string, byPrefix bool) ([]segment.Shard, error) {
-	if byPrefix {
-		done, err := x.command().caller.DeletePrefix(ctx, broker.PrefixDelete{Prefix: name, Force: true})
-		return done.Skipped, err
+// loneCommand is a command that can reach no owner.
+func (x *topicSite) loneCommand() *Session {
+	command := x.command()
+	for _, row := range sitetest.Must(x.Cat.Chains(x.T.Context()))(x.T) {
+		if row.Address != "" {
+			command.caller.NoteUnreachable(row.Address, errors.New("no route"))
+		}
 	}
-	done, err := x.command().caller.Delete(ctx, name, broker.DeleteOptions{Force: true})
-	return done.Skipped, err
+	return command
 }
 
-func TestForcedDeleteCoversExactlyTheEarlierRows(t *testing.T) {
+// deleteAlone deletes through a loneCommand, and returns the shards that it took.
+func (x *topicSite) deleteAlone(ctx context.Context, name string, byPrefix, force bool) ([]segment.Shard, error) {
+	command := x.loneCommand().caller
+	if byPrefix {
+		done, err := command.DeletePrefix(ctx, broker.PrefixDelete{Prefix: name, Force: force})
+		return done.Skipped, err
+	}
+	done, err := command.Delete(ctx, name, broker.DeleteOptions{Force: force})
+	return done.Taken, err
+}
+
+func (x *topicSite) forceDelete(ctx context.Context, name string, byPrefix bool) ([]segment.Shard, error) {
+	return x.deleteAlone(ctx, name, byPrefix, true)
+}
+
+func (x *topicSite) wantTerm(want segment.Term) {
+	x.T.Helper()
+	if got := sitetest.Must(x.Cat.Chain(x.T.Context(), firstChain))(x.T).Term; got != want {
+		x.T.Errorf("the chain is in term %d, want %d", got, want)
+	}
+}
+
+// wantLive compares the seqs of the published rows of stream s that are not deleted.
+func (x *topicSite) wantLive(want ...segment.Seq) {
+	x.T.Helper()
+	var got []segment.Seq
+	for row, err := range x.command().caller.Parts().Reader.RowsWithin(x.T.Context(), "s", segment.Pos{}, coldload.Bounds{}) {
+		if broker.IsAny(err, catalog.ErrNotFound, coldload.ErrDeleted) {
+			break
+		}
+		x.Must(err)
+		got = append(got, row.Seq)
+	}
+	if !slices.Equal(got, want) {
+		x.T.Errorf("the live rows are %v, want %v", got, want)
+	}
+}
+
+func TestForcedDeleteFencesTheOwner(t *testing.T) {
 	for variant := range 4 {
 		dead, byPrefix := variant&1 != 0, variant&2 != 0
 		t.Run(fmt.Sprintf("dead=%t prefix=%t", dead, byPrefix), func(t *testing.T) {
 			inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+				x.SegmentAge = time.Hour
 				ctx, w := t.Context(), x.start()
-				if w.appendLocal("s"); dead {
+				w.appendLocal("s")
+				w.appendLocal("other")
+				if dead {
 					w.Kill()
 				}
-				skipped := sitetest.Must(x.forceDelete(ctx, "s", byPrefix))(t)
-				covered := sitetest.Must(stranded.DeletionOf(ctx, x.Cat, "s"))(t).Covers(segment.Pos{Epoch: 1, Seq: 1}, 1)
-				if term := sitetest.Must(x.Cat.Chain(ctx, segment.Chain{Epoch: 1}))(t).Term; len(skipped) != 1 || dead != covered || term != 1 {
-					t.Errorf("skipped %v, term %d, covered for salvage: %t", skipped, term, covered)
+				x.Want(sitetest.ErrOf(x.deleteAlone(ctx, "s", byPrefix, false)), broker.ErrUnpublished)
+				x.wantTerm(1)
+
+				if taken := sitetest.Must(x.forceDelete(ctx, "s", byPrefix))(t); len(taken) != 1 {
+					t.Errorf("took the shards %v, want one", taken)
 				}
-				if dead {
-					w = x.start()
+				for stream, want := range map[string]bool{"s": true, "other": false} {
+					if got := sitetest.Must(stranded.DeletionOf(ctx, x.Cat, stream))(t).Covers(segment.Pos{Epoch: 1, Seq: 1}, 1); got != want {
+						t.Errorf("salvage would skip the rows of %q: %t, want %t", stream, got, want)
+					}
 				}
+				if failovers := sitetest.Must(stranded.List(ctx, x.Cat))(t); len(failovers) != 1 {
+					t.Errorf("reported failovers: %v, want one", failovers)
+				}
+				sitetest.Must(x.deleteAlone(ctx, "s", true, false))(t) // the shard needs no second takeover
+				x.wantTerm(2)
+
+				if !dead {
+					x.Want(w.Log.Flush(ctx), localtier.ErrFenced)
+					w.Stop()
+				}
+				x.NextDir = w.Dir
+				w = x.start()
 				w.appendLocal("s")
 				w.Stop()
-				if left := sitetest.Must(stranded.ListForced(ctx, x.Cat))(t); len(left) > 0 {
-					t.Errorf("records remain: %v", left)
-				}
-				if s := sitetest.Must(x.Cat.Stream(ctx, "s"))(t); max(s.LiveFrom.Seq, 1) != s.Last.Seq {
-					t.Errorf("%+v, want one live row", s)
-				}
+				x.wantLive(1)
 			})
 		})
 	}
 }
 
-func TestForcedDeleteWaitsOnlyForAWriterThatMayBeInContact(t *testing.T) {
-	for lease, waits := range map[time.Duration][]time.Duration{time.Hour: {stranded.ForcedWait, 0}, time.Second: {0, 0}} {
+func TestForcedDeleteTakesOnlyUnreachableOwners(t *testing.T) {
+	inTopicSite(t, 2, func(t *testing.T, x *topicSite) {
+		x.start(0).Kill()
+		x.start(1)
+		command := x.command().caller
+		command.NoteUnreachable("http://writer-1.invalid", errors.New("no route"))
+		_, err := command.DeletePrefix(t.Context(), broker.PrefixDelete{Prefix: "s", Force: true})
+		if referred, ok := errors.AsType[*localtier.NotOwnerError](err); !ok || referred.Owner != "http://writer-2.invalid" {
+			t.Errorf("got %v, want a referral to the second writer", err)
+		}
+		x.wantTerm(1)
+	})
+}
+
+func TestForcedDeleteLeavesAClosingEpochToItsReshard(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		ctx, w := t.Context(), x.start()
+		w.Write("s", localtier.AckShared, 1, 10)
+		w.Kill()
+		sitetest.Must(x.Cat.SetTopologyState(ctx, 1, catalog.TopologyOpen, catalog.TopologyClosing))(t)
+		x.Want(sitetest.ErrOf(x.forceDelete(ctx, "s", false)), broker.ErrAwaitsTakeover)
+		x.wantTerm(1)
+		x.ReshardWithin(2, time.Second)
+		sitetest.Must(x.deleteAlone(ctx, "s", false, false))(t)
+		x.wantLive()
+	})
+}
+
+func TestDeleteWaitsForAnAutomaticWriterToTakeOver(t *testing.T) {
+	for _, byPrefix := range []bool{false, true} {
 		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-			sitetest.Must(x.Cat.AcquireChain(t.Context(), catalog.Acquire{Chain: segment.Chain{Epoch: 1}, Owner: segment.UUID{1}, Lease: lease}))(t)
-			sitetest.Must(x.Cat.UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: segment.UUID{1}, Term: 1}.Mark()))(t)
-			time.Sleep(time.Minute) // virtual, like the waits
-			for i, want := range waits {
-				began := time.Now()
-				if skipped := sitetest.Must(x.forceDelete(t.Context(), "s", i > 0))(t); len(skipped) != 1 || time.Since(began) != want {
-					t.Errorf("lease %v: delete %d skipped %v and took %v, want %v", lease, i, skipped, time.Since(began), want)
-				}
+			ctx, w := t.Context(), x.start()
+			w.Write("s", localtier.AckShared, 1, 10)
+			w.Kill()
+			heartbeat := assign.Member{ID: "spare", Address: "http://spare.invalid", Epoch: 1}.Put()
+			sitetest.Must(x.Cat.UpdateState(ctx, heartbeat))(t)
+			_, err := x.deleteAlone(ctx, "s", byPrefix, false)
+			if !errors.Is(err, broker.ErrAwaitsTakeover) || !broker.Rejected(err) {
+				t.Errorf("without a takeover: got %v, want a refusal that can be retried", err)
+			}
+			x.wantLive(2)
+
+			sitetest.Must(x.Cat.UpdateState(ctx, heartbeat))(t)
+			var deleting sync.WaitGroup
+			deleting.Go(func() { _, err = x.deleteAlone(ctx, "s", byPrefix, false) })
+			time.Sleep(time.Second)
+			x.start()
+			deleting.Wait()
+			if referred, ok := errors.AsType[*localtier.NotOwnerError](err); !ok || referred.Owner != "http://writer-2.invalid" {
+				t.Errorf("got %v, want a referral to the new owner", err)
 			}
 		})
 	}
-}
-
-func TestCancelledForcedDeleteDeletesNothing(t *testing.T) {
-	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
-		w := x.start()
-		w.appendLocal("s")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := x.forceDelete(ctx, "s", false)
-		x.Want(err, context.DeadlineExceeded)
-		time.Sleep(2 * time.Minute)
-		left := sitetest.Must(stranded.ListForced(t.Context(), x.Cat))(t)
-		if s := sitetest.Must(x.Cat.Stream(t.Context(), "s"))(t); s.Last.Less(s.LiveFrom) || len(left) > 0 {
-			t.Errorf("%+v, with the records %v", s, left)
-		}
-	})
 }

@@ -70,7 +70,7 @@ func TestImportStopsIfADamagedPartitionIsEmptied(t *testing.T) {
 
 func TestImportStopsIfAPartitionIsEmptiedBeforeItsRefill(t *testing.T) {
 	for name, interrupt := range interruptions {
-		for _, by := range []string{"rm", "prefix", "trim"} {
+		for _, by := range []string{"rm of release 0.6.0", "trim"} {
 			t.Run(by+" and "+name, func(t *testing.T) {
 				inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 					w := x.refillUpTo(5)

@@ -268,7 +268,7 @@ func TestLoneLookupsLoadTheirNeighbours(t *testing.T) {
 				wantStart(i, 0)
 			}
 			queries = append(queries, x.Queries.Load())
-			sitetest.Must(x.command().caller.Delete(t.Context(), orders0Stream, broker.DeleteOptions{Force: true}))(t)
+			sitetest.Must(x.loneCommand().caller.Delete(t.Context(), orders0Stream, broker.DeleteOptions{Force: true}))(t)
 			wantStart(0, 2)
 		})
 	}

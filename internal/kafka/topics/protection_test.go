@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -90,9 +89,7 @@ func TestProtectionRefusesEveryDeleteAndSurvivesARebuild(t *testing.T) {
 		for _, byPrefix := range []bool{false, true} {
 			x.Want(sitetest.ErrOf(x.forceDelete(ctx, orders0Stream, byPrefix)), streamops.ErrProtected)
 		}
-		if pending := sitetest.Must(stranded.ListForced(ctx, x.Cat))(t); len(pending) > 0 {
-			t.Errorf("refused deletes are pending: %v", pending)
-		}
+		x.wantTerm(1)
 
 		x.Rebuild(false)
 		w = x.start()

@@ -182,36 +182,6 @@ func (j *Journal) commitTrim(ctx context.Context, cut catalog.StreamCut) (catalo
 	return streams[0], nil
 }
 
-// AbsorbSlot first saves the ends of the partitions that its trims leave empty.
-func (c *journaled) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Absorbed, error) {
-	if !slices.ContainsFunc(a.Trims, mayBePartition) {
-		return c.j.cat.AbsorbSlot(ctx, a)
-	}
-	prefix, err := c.j.partitionPrefix(ctx)
-	if err != nil {
-		return catalog.Absorbed{}, err
-	}
-	finder := topic.Finder{Catalog: witness.RegisteredOnly(c.j.cat), Classes: c.j.classes, Prefix: prefix}
-	if err := finder.KeepTrimmed(ctx, trimmedLastRefs(prefix, &a)); err != nil {
-		return catalog.Absorbed{}, fmt.Errorf("save the next offsets of partitions before deleting their rows: %w", err)
-	}
-	return c.j.cat.AbsorbSlot(ctx, a)
-}
-
-// trimmedLastRefs returns the last ref of each partition that loses all its rows in a slot.
-func trimmedLastRefs(prefix topic.Prefix, a *catalog.Absorb) (refs []*catalog.Ref) {
-	last := map[string]*catalog.Ref{}
-	for i := range a.Refs {
-		last[a.Refs[i].Stream] = &a.Refs[i]
-	}
-	for _, cut := range a.Trims {
-		if ref := last[cut.Name]; ref != nil && prefix.Has(cut.Name) && ref.LastPos().Less(cut.Below) {
-			refs = append(refs, ref)
-		}
-	}
-	return refs
-}
-
 // RaiseWatermark also journals the ends first. Unlike a trim, a watermark has no entry of its own
 // that could carry them, and it reaches the bucket with the chain's head.
 func (c *journaled) RaiseWatermark(ctx context.Context, w catalog.Watermark) (catalog.ChainRow, error) {

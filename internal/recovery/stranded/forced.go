@@ -14,17 +14,6 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// These order a forced delete against a writer's appends by clock rates alone. They are part of the
-// protocol between processes: no release may lengthen ContactTime or shorten ForcedWait.
-const (
-	// ForcedPoll is how often a writer lists the forced deletes. It can miss one poll and stay in contact.
-	ForcedPoll = 3 * time.Second
-	// ContactTime is how long after the start of a poll that found none a writer knows that none has returned.
-	ContactTime = 7 * time.Second
-	// ForcedWait is how long a forced delete waits after it has stored its request.
-	ForcedWait = ContactTime + time.Second
-)
-
 // The kinds of the events about rows that a forced delete kept, because they may be newer.
 const (
 	KeptEvent = "delete-kept"       // for each stream
@@ -61,7 +50,7 @@ type DeleteBound struct {
 	Before segment.Seq  `json:"before"`
 }
 
-// Forced is a delete in one chain whose owner could not be reached.
+// Forced is a delete that release 0.4.0 to 0.6.0 left to the owner of one chain, which it could not reach.
 type Forced struct {
 	State  ForcedState   `json:"state"`
 	Target Target        `json:"target"`
@@ -96,25 +85,6 @@ func (f *Forced) Matches(stream string) bool {
 		return true
 	}
 	return f.Target.IsPrefix() && matchesKey(stream, string(f.Target))
-}
-
-// Asked returns the name or prefix, given a stream that matches.
-func (f *Forced) Asked(stream string) string {
-	if !f.Target.IsPrefix() {
-		return stream
-	}
-	return prefixFor(stream, string(f.Target))
-}
-
-// Request stores f under a new key, for the chain's present term.
-func (f *Forced) Request(ctx context.Context, state catalog.StateStore, row *catalog.ChainRow) error {
-	f.State, f.Term, f.From, f.Cut, f.LeaseEnd, f.version = Requested, row.Term, max(row.NextSeq, 1), nil, time.Time{}, 0
-	id := time.Now().UnixNano()
-	return statetable.Retry(ctx, func() error {
-		f.Key = fmt.Sprintf("%s%s/%d/%s", statetable.RebuildForced, f.Chain(), id, f.Target)
-		id++
-		return f.Store(ctx, state)
-	})
 }
 
 // Store fails with catalog.ErrConflict if the record has changed since it was read.
@@ -200,10 +170,12 @@ func (f *Forced) RecordForSalvage(ctx context.Context, state catalog.StateStore)
 	})
 }
 
-// PreviousMayResume reports whether an earlier owner with local rows can still take its chain back.
-func PreviousMayResume(ctx context.Context, cat SessionCatalog, row *catalog.ChainRow) (bool, error) {
-	marks, err := soleHolders(ctx, cat, row)
-	fenced := row.LastTerm >= row.Term
-	otherHasRows := slices.ContainsFunc(marks, func(h Holder) bool { return h.Writer != row.Owner })
-	return !fenced && otherHasRows, err
+// SeqAfterTerm returns the seq after the published rows of all terms up to one.
+func SeqAfterTerm(terms []catalog.TermRow, term segment.Term) (next segment.Seq) {
+	for _, t := range terms {
+		if t.Term <= term && t.First != 0 {
+			next = max(next, t.LastSeq+1)
+		}
+	}
+	return next
 }

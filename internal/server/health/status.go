@@ -73,7 +73,7 @@ type Status struct {
 	Volumes []Volume `json:"volumes,omitempty"`
 	// Stranded are the failovers that may have left acknowledged rows on the old disk.
 	Stranded []stranded.Failover `json:"stranded,omitempty"`
-	// ForcedDeletes are the shards in which a writer has yet to complete a forced delete.
+	// ForcedDeletes are the shards in which a writer has yet to complete a forced delete of an older release.
 	ForcedDeletes []segment.Shard `json:"forced_deletes,omitempty"`
 	// Stalls are the shards and background jobs that are making no progress.
 	Stalls []Stall `json:"stalls,omitempty"`

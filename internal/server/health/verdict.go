@@ -128,7 +128,7 @@ func (st *Status) forcedProblems() []Problem {
 	}
 	return []Problem{{
 		fmt.Sprintf("A delete is pending in shards %v. Rows that were not uploaded before it may be readable until a writer completes it.", st.ForcedDeletes),
-		st.unlessDependency("Start or replace the writers of those shards, and upgrade any that run release 0.3.0 or older. Then run strandline status again."),
+		st.unlessDependency("Start or replace the writers of those shards. Then run strandline status again."),
 	}}
 }
 

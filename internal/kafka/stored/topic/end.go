@@ -40,7 +40,7 @@ type End struct {
 	RefillDeleted bool `json:"-"`
 	// Journaled means that a rebuild restores Skipped and Imported. It is set only while no row follows the gap.
 	Journaled bool `json:"journaled,omitempty"`
-	// Trimmed describes a later row that is deleted as its slot is absorbed. It is saved before that,
+	// Trimmed describes a later row that an older release deleted as it absorbed its slot. It was saved before that,
 	// so it counts only once the catalog has the row.
 	Trimmed TrimmedRow `json:"trimmed,omitzero"`
 }
@@ -126,14 +126,6 @@ func saveOver(ctx context.Context, state catalog.StateStore, ends map[string]End
 			e.Trimmed = saved.Trimmed
 		}
 		return e, replaces(saved, e)
-	})
-}
-
-// saveTrimmed stores each end as the Trimmed row of the saved one.
-func saveTrimmed(ctx context.Context, state catalog.StateStore, ends map[string]End) error {
-	return updateEnds(ctx, state, ends, func(saved, e End) (End, bool) {
-		saved.Trimmed = TrimmedRow{At: e.Last, Next: e.Next}
-		return saved, saved.Last.Less(e.Last)
 	})
 }
 

@@ -1,4 +1,4 @@
-package forced
+package olddeletes
 
 import (
 	"context"
@@ -31,8 +31,8 @@ func TestTimeLimitOfAForcedDeletesSteps(t *testing.T) {
 					c.Stall()
 				}
 				request := stranded.Forced{Key: statetable.RebuildForced + "test", State: stranded.Requested, Epoch: 1, Cut: &stranded.DeleteBound{}}
-				d := NewDeletes(&shardenv.Env{Chain: request.Chain(), Catalog: cat}, shard, nil)
-				err := d.attempt(t.Context(), []stranded.Forced{request})
+				d := New(&shardenv.Env{Chain: request.Chain(), Catalog: cat}, shard)
+				err := d.serve(t.Context(), []stranded.Forced{request})
 				_, missing := cat.GetState(t.Context(), request.Key)
 				if (err == nil) != (missing == nil) {
 					t.Errorf("the attempt returned %v, but reading its record %v", err, missing)

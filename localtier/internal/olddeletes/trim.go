@@ -1,4 +1,4 @@
-package forced
+package olddeletes
 
 import (
 	"context"
@@ -9,107 +9,32 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
-// trimming registers a slot together with trims.
-type trimming struct {
-	absorb.Catalog
-	trims []catalog.StreamCut
-}
-
-func (c trimming) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Absorbed, error) {
-	a.Trims = c.trims
-	return c.Catalog.AbsorbSlot(ctx, a)
-}
-
-// CatalogFor returns the catalog with which to register a slot that was just uploaded. It trims the
-// slot's deleted rows in the same transaction.
-func (d *Deletes) CatalogFor(ctx context.Context, slot *segment.Footer) (absorb.Catalog, error) {
-	trims, err := d.slotTrims(ctx, slot)
-	if err != nil {
-		return nil, err
-	}
-	return trimming{d.Catalog, trims}, nil
-}
-
-// slotTrims returns what is deleted of a slot that was just uploaded. If the shard is in contact,
-// no forced delete has stopped waiting, and one that does will find the slot itself.
-func (d *Deletes) slotTrims(ctx context.Context, slot *segment.Footer) (trims []catalog.StreamCut, _ error) {
-	if d.contact.inContact() {
-		return nil, nil
-	}
-	p, err := List(ctx, d.Catalog, d.Now(), d.Delays())
-	if err != nil {
-		return nil, err
-	}
-	work := slices.DeleteFunc(p.found, func(f stranded.Forced) bool { return f.Chain() != d.Chain || f.Term > d.Term() })
-	if err := d.storeCuts(ctx, work); err != nil {
-		return nil, err
-	}
-	below := map[string]segment.Seq{}
-	for i := range work {
-		for j := range slot.Chunks {
-			f, c := &work[i], &slot.Chunks[j]
-			if !deletesFrom(f, slot.Slot.Term, c) {
-				continue
-			}
-			below[c.Stream] = max(below[c.Stream], min(f.Cut.Before, c.Last+1))
-			if f.Trimmed != nil {
-				continue
-			}
-			f.Trimmed = []byte(f.Asked(c.Stream))
-			err := journal.Batch(ctx, func(ctx context.Context) error { return f.Store(ctx, d.Catalog) })
-			if err != nil {
-				return nil, err
-			}
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(below)) {
-		trims = append(trims, catalog.StreamCut{Name: name, Below: segment.Pos{Epoch: d.Chain.Epoch, Seq: below[name]}})
-	}
-	return trims, nil
-}
-
-// deletesFrom reports whether a forced delete covers the first row of a chunk that was written in term.
-// Rows that may be newer than the delete are kept.
-func deletesFrom(f *stranded.Forced, term segment.Term, c *segment.Chunk) bool {
-	if f.State != stranded.Committed {
-		return false
-	}
-	precedesDelete := term <= f.Cut.Term && c.First < f.Cut.Before
-	userRows := c.Stream != "" && !isReserved(c.Stream)
-	return precedesDelete && userRows && f.Matches(c.Stream)
-}
-
 // complete applies a committed delete. After a crash, the next owner repeats it.
 func (d *Deletes) complete(ctx context.Context, f *stranded.Forced) error {
-	cat, err := d.shard.TrimCatalog(ctx)
-	if err != nil {
-		return err
-	}
 	removed := false
-	return dbsession.Run(ctx, cat, func(ctx context.Context) error {
+	return dbsession.Run(ctx, d.Catalog, func(ctx context.Context) error {
 		if removed {
 			return nil
 		}
-		err := d.trimAndRemove(ctx, cat, f)
+		err := d.trimAndRemove(ctx, f)
 		removed = err == nil
 		return err
 	})
 }
 
 // trimAndRemove fails with catalog.ErrConflict if a failover has changed the record. The next poll reads it again.
-func (d *Deletes) trimAndRemove(ctx context.Context, cat catalog.Catalog, f *stranded.Forced) error {
+func (d *Deletes) trimAndRemove(ctx context.Context, f *stranded.Forced) error {
 	err := journal.Batch(ctx, func(ctx context.Context) error {
 		if err := f.Store(ctx, d.Catalog); err != nil { // journals the cut
 			return err
 		}
-		if err := d.trim(ctx, cat, f); err != nil {
+		if err := d.trim(ctx, f); err != nil {
 			return err
 		}
 		ownTerm := f.Chain() == d.Chain && f.Term == d.Term()
@@ -121,7 +46,7 @@ func (d *Deletes) trimAndRemove(ctx context.Context, cat catalog.Catalog, f *str
 	if err != nil {
 		return err
 	}
-	// The removal clears the note on disk, so the catalog must not lose the cut unnoticed.
+	// If the record came back without its cut, the next cut would cover newer rows.
 	if err := d.Witness.Advance(ctx); err != nil {
 		return err
 	}
@@ -129,7 +54,8 @@ func (d *Deletes) trimAndRemove(ctx context.Context, cat catalog.Catalog, f *str
 }
 
 // trim trims by position, so an owner that stalls here cannot delete later rows.
-func (d *Deletes) trim(ctx context.Context, cat catalog.Catalog, f *stranded.Forced) error {
+func (d *Deletes) trim(ctx context.Context, f *stranded.Forced) error {
+	cat := d.Catalog
 	terms, err := cat.Terms(ctx, f.Chain())
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
@@ -139,9 +65,9 @@ func (d *Deletes) trim(ctx context.Context, cat catalog.Catalog, f *stranded.For
 	if f.Chain() != d.Chain {
 		last = ^segment.Term(0)
 	}
-	end, cut, kept := SeqAfterTerm(terms, last), f.From, 0
+	end, cut, kept := stranded.SeqAfterTerm(terms, last), f.From, 0
 	if f.Cut != nil {
-		cut = min(f.Cut.Before, SeqAfterTerm(terms, f.Cut.Term))
+		cut = min(f.Cut.Before, stranded.SeqAfterTerm(terms, f.Cut.Term))
 	}
 	spans, err := forcedSpans(ctx, cat, f, end)
 	if err != nil {
@@ -186,7 +112,8 @@ func trimAndPurge(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, 
 	return stream, cat.Arm(ctx, catalog.DutyPurge, catalog.StreamID(stream.ID), "", 0)
 }
 
-// addTrimmed adds the streams of slotTrims whose refs are gone. They still need a journal entry and their purge.
+// addTrimmed adds the streams that an older owner trimmed as it registered their rows, and whose refs
+// are gone. They still need a journal entry and their purge.
 func addTrimmed(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, spans map[string]seqSpan) error {
 	add := func(s catalog.Stream) {
 		if _, known := spans[s.Name]; !known && f.Matches(s.Name) && (segment.Pos{Epoch: f.Epoch, Seq: f.From}).Less(s.LiveFrom) {
@@ -210,16 +137,6 @@ func addTrimmed(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, sp
 		}
 	}
 	return nil
-}
-
-// SeqAfterTerm returns the seq after the published rows of all terms up to one.
-func SeqAfterTerm(terms []catalog.TermRow, term segment.Term) (next segment.Seq) {
-	for _, t := range terms {
-		if t.Term <= term && t.First != 0 {
-			next = max(next, t.LastSeq+1)
-		}
-	}
-	return next
 }
 
 type seqSpan struct{ first, next segment.Seq }

@@ -1,4 +1,4 @@
-package forced
+package olddeletes
 
 import (
 	"bytes"

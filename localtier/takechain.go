@@ -1,0 +1,156 @@
+package localtier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/localtier/internal/timeout"
+	"github.com/strandline/strandline/segment"
+)
+
+// TakeChain replaces the owner of a term, in spite of its lease, with one that accepts no rows. It
+// needs no directory. As in any takeover, the old owner's uploaded and mirrored rows are published,
+// and the fence leaves its other rows to its quarantine.
+//
+// The new term is recorded as clean, because the catalog now has every row of the chain. Other
+// writers wait until release is called, or until the new lease ends.
+//
+// The error is ErrHeld or ErrChainClosed if another process has ended the term first.
+func TakeChain(ctx context.Context, o Options, shard segment.Shard, term segment.Term) (release func(), _ error) {
+	o.Dir, o.Steal = "", true
+	log, err := newShardWithoutDir(ctx, o, shard)
+	if err != nil {
+		return nil, err
+	}
+	s := chainTaker{log}
+	row, err := s.displaceOwner(ctx, term)
+	if err != nil {
+		return nil, fmt.Errorf("take over shard %d: %w", shard, err)
+	}
+	// From here on, a crash leaves a lease that ends by itself, as that of any writer does.
+	if err := s.fenceWithoutRows(ctx, row); err != nil {
+		s.releaseTaken(ctx, s.releaseLease)
+		return nil, fmt.Errorf("take over shard %d: %w", shard, err)
+	}
+	return func() { s.releaseTaken(ctx, s.releaseLeaseAndClaim) }, nil
+}
+
+// chainTaker is the shard of one TakeChain. It has no directory, and never serves.
+type chainTaker struct{ *shardLog }
+
+// displaceOwner acquires the next term, and returns once an automatic owner has stopped serving
+// reads. No claim describes the new term, so automatic writers respect its lease.
+func (s chainTaker) displaceOwner(ctx context.Context, term segment.Term) (row catalog.ChainRow, _ error) {
+	if err := s.witness.Check(ctx); err != nil {
+		return row, err
+	}
+	incumbent, slack, err := s.findIncumbent(ctx)
+	if err != nil {
+		return row, err
+	}
+	s.cfg.LeaseTime += slack // the wait below must not outlast the lease
+	if row, err = s.acquireAfter(ctx, term); err != nil {
+		return row, err
+	}
+	return row, assign.Outwait(ctx, s.catalog, incumbent)
+}
+
+// findIncumbent returns the automatic writer that may be serving the chain, and the largest slack of any.
+func (s chainTaker) findIncumbent(ctx context.Context) (_ assign.Incumbent, slack time.Duration, _ error) {
+	view, err := assign.Read(ctx, s.catalog, s.chain.Epoch)
+	if err != nil {
+		return assign.Incumbent{}, 0, err
+	}
+	i := slices.IndexFunc(view.Shards, func(x assign.Shard) bool { return x.Row.Chain == s.chain })
+	if i < 0 {
+		return assign.Incumbent{}, 0, ErrChainClosed
+	}
+	for _, m := range view.Members {
+		slack = max(slack, m.Slack)
+	}
+	var planner assign.Planner
+	planner.Observe(view, time.Now())
+	return planner.Incumbent(view, &view.Shards[i], ""), slack, nil
+}
+
+// acquireAfter acquires a term only from the given one, so that it never displaces a successor.
+func (s chainTaker) acquireAfter(ctx context.Context, term segment.Term) (row catalog.ChainRow, err error) {
+	for range takeAttempts {
+		if row, err = s.look(ctx); err != nil {
+			return row, err
+		}
+		if row.Closed {
+			return row, ErrChainClosed
+		}
+		acquiredEarlier := row.Owner == s.owner // by an attempt whose response was lost
+		if row.Term != term && !acquiredEarlier {
+			return row, fmt.Errorf("%w: term %d has replaced term %d", ErrHeld, row.Term, term)
+		}
+		if row, err = s.acquireTerm(ctx, row, false); !movedOn(err) {
+			break
+		}
+	}
+	return row, err
+}
+
+// fenceWithoutRows is the rest of acquire and take, for a term that ends with its fence.
+func (s chainTaker) fenceWithoutRows(ctx context.Context, row catalog.ChainRow) error {
+	row, err := s.takeOver(ctx, row, false)
+	if err != nil {
+		return err
+	}
+	if _, err := s.mirrorMark.RetireEarlier(ctx, false); err != nil {
+		return err
+	}
+	if err := s.rollback.confirm(ctx, s.rollback.withOwnTerm(row)); err != nil {
+		return err
+	}
+	if err := s.localMark.ReportStranded(ctx); err != nil {
+		return err
+	}
+	// The old owner may have failed to mark its local rows. Deletes must be recorded for those too.
+	if _, err := s.catalog.UpdateState(ctx, stranded.NoteHeld()); err != nil {
+		return fmt.Errorf("record that the previous owner may have unpublished rows: %w", err)
+	}
+	return stranded.RecordCleanTerm(ctx, s.catalog, s.chain, s.term)
+}
+
+// releaseTaken runs a release even if ctx has ended. A failure only delays the next owner.
+func (s chainTaker) releaseTaken(ctx context.Context, release func(context.Context) error) {
+	err := timeout.Do(context.WithoutCancel(ctx), s.limits.latency.delays().ForCatalog(catalogTimeout), release)
+	if err != nil && !errors.Is(err, catalog.ErrFenced) {
+		s.log.Warn("cannot release the shard; another writer can take it when the lease ends", "chain", s.chain.String(), "error", err)
+	}
+}
+
+func (s chainTaker) releaseLease(ctx context.Context) error {
+	return s.catalog.ReleaseChain(ctx, s.chain, s.owner, s.term)
+}
+
+// releaseLeaseAndClaim also tells automatic writers that they can take the shard at once.
+func (s chainTaker) releaseLeaseAndClaim(ctx context.Context) error {
+	if err := s.releaseLease(ctx); err != nil {
+		return err
+	}
+	record, err := s.catalog.GetState(ctx, assign.ClaimKey(s.chain))
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil // static writers have no claims
+	}
+	if err != nil {
+		return err
+	}
+	if successor := assign.ClaimOf(record).Term > s.term; successor {
+		return nil
+	}
+	claim := assign.Claim{Version: record.Version, Owner: s.owner, Term: s.term, Released: true}
+	if _, err := s.catalog.UpdateState(ctx, claim.Put(s.chain)); !errors.Is(err, catalog.ErrConflict) {
+		return err
+	}
+	return nil
+}
