@@ -32,7 +32,7 @@ func TestStatusVerdict(t *testing.T) {
 		"long settle age": {func(s *Status) { s.Markers["settle"] = Markers{Due: 1, Oldest: &recent} }, true, "1 shard"},
 		"salvaged":        {func(s *Status) { s.Quarantine = []Quarantine{{State: "salvaged"}} }, true, "1 shard"},
 		"alarm":           {func(s *Status) { s.Alarms = []Alarm{{Time: now, Kind: "lost"}} }, false, "strandline fsck"},
-		"forced delete":   {func(s *Status) { s.ForcedDeletes = []segment.Shard{0} }, false, "0.3.0"},
+		"forced delete":   {func(s *Status) { s.ForcedDeletes = []segment.Shard{0} }, false, "Start or replace"},
 		"rows kept":       {func(s *Status) { s.Alarms = []Alarm{{Time: now, Kind: "delete-incomplete"}} }, false, "strandline events"},
 		"resharding":      {func(s *Status) { s.Epochs[0].State = catalog.TopologyClosing }, false, "strandline topology set"},
 		"no writer":       {func(s *Status) { s.Untaken = &Untaken{1, []segment.Shard{0}} }, false, "strandline writer"},
