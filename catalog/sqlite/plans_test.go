@@ -38,7 +38,7 @@ func checkPlans(t testing.TB, d *DB) {
 
 func explain(t testing.TB, c *conn, q string) (steps []string) {
 	t.Helper()
-	rows, err := c.raw.QueryContext(context.Background(), "EXPLAIN QUERY PLAN "+hideLimits(q), make([]any, strings.Count(q, "?"))...)
+	rows, err := c.raw.QueryContext(context.Background(), "EXPLAIN QUERY PLAN "+hideLimits(q), make([]any, strings.Count(q, "?")+strings.Count(q, "$"))...)
 	if err != nil {
 		t.Fatalf("explain %s: %v", q, err)
 	}
