@@ -143,5 +143,3 @@ func (n *namingCatalog) DueSlots(ctx context.Context, c segment.Chain, limit int
 	p.Named = append(p.Named, catalog.Ref{Key: segment.SlotKey(c, p.Chain.Trimmed), Stream: "s"})
 	return p, err
 }
-
-func deleter(x *audittest.Tier) *orphan.Deleter { return orphan.NewDeleter(x.Classes) }

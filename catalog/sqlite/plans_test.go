@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/catalog/column"
 )
 
 // checkPlans fails if any statement that was prepared would scan a table that grows
@@ -71,6 +73,9 @@ func scans(step string) bool {
 
 // mayScan: status counts, and pages of all rows by their key.
 func mayScan(q string) bool {
+	if q == column.AllLiveBytes { // the total of du
+		return true
+	}
 	for _, part := range []string{"COUNT(*)", "GROUP BY", "FROM object o CROSS JOIN ref r"} {
 		if strings.Contains(q, part) && !strings.Contains(q, "WHERE o.key =") && !strings.Contains(q, "lease_end > ?4") {
 			return true

@@ -75,11 +75,6 @@ func (a *Auditor) runTrim(ctx context.Context) (int, error) {
 	return done + a.checkKeptSlots(ctx, kept), nil
 }
 
-func (a *Auditor) trimOne(ctx context.Context, m catalog.Marker) error {
-	r, err := a.trimmer.RunOnce(ctx, m)
-	return a.afterTrim(ctx, m, r, err)
-}
-
 // afterTrim accounts for the result of one trim-check.
 func (a *Auditor) afterTrim(ctx context.Context, m catalog.Marker, r reap.TrimReport, err error) error {
 	const name = string(catalog.DutyTrimCheck)
