@@ -15,7 +15,6 @@ import (
 const minAckEffects = `A minimum acknowledgement has these effects:
   - Appends that ask for less get the minimum, so all appends wait during a catalog outage.
   - With shared, or while mirroring is off, every append waits for an upload.
-  - Versions up to 0.3.0 can never use this deployment again. Upgrade all processes first.
 `
 
 // minAckReport is what min-ack prints with --json.

@@ -13,8 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 )
 
-// compressFrom is the size from which the members of the consumer protocol are stored in gzip. Every
-// step of a rebalance rewrites them.
+// compressFrom is the size from which the members are stored in gzip. Every step of a rebalance rewrites them.
 const compressFrom = 32 << 10
 
 // storedMembers is the record of a group's members, with their topics.
@@ -31,9 +30,6 @@ func encodeMembers(s storedMembers) []byte {
 	}
 	value, _ := json.Marshal(&s) // no field can fail to encode
 	if len(value) < compressFrom {
-		return value
-	}
-	if s.Plan == nil && len(value) <= catalog.MaxStateValue { // release 0.3.0 cannot read gzip
 		return value
 	}
 	var out bytes.Buffer
