@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier/wal"
@@ -156,6 +157,9 @@ func (s *shardLog) held(ctx context.Context, row catalog.ChainRow, d decision) e
 	}
 	if !now.Before(row.LeaseEnd) {
 		return nil
+	}
+	if assign.IsTaker(row.Owner) {
+		return s.refuse(ErrHeld, fmt.Errorf("a forced delete until %s", row.LeaseEnd.Format(time.RFC3339)), "retry in a few seconds")
 	}
 	cause := fmt.Errorf("writer %s (%s) until %s", row.Owner, cmp.Or(row.Address, "no address; probably embedded in a program"), row.LeaseEnd.Format(time.RFC3339))
 	if row.Owner == s.owner {

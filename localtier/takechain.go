@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
@@ -19,7 +21,8 @@ import (
 // and the fence leaves its other rows to its quarantine.
 //
 // The new term is recorded as clean, because the catalog now has every row of the chain. Other
-// writers wait until release is called, or until the new lease ends.
+// writers wait until release is called. The lease is short and is renewed until then, so they also
+// take the chain soon after this process crashes or stalls, or ctx ends.
 //
 // The error is ErrHeld or ErrChainClosed if another process has ended the term first.
 func TakeChain(ctx context.Context, o Options, shard segment.Shard, term segment.Term) (release func(), _ error) {
@@ -29,36 +32,64 @@ func TakeChain(ctx context.Context, o Options, shard segment.Shard, term segment
 		return nil, err
 	}
 	s := chainTaker{log}
-	row, err := s.displaceOwner(ctx, term)
+	s.owner = assign.NewTaker()
+	row, incumbent, err := s.displaceOwner(ctx, term)
 	if err != nil {
 		return nil, fmt.Errorf("take over shard %d: %w", shard, err)
 	}
-	// From here on, a crash leaves a lease that ends by itself, as that of any writer does.
+	stopRenewing := s.keepLease(ctx)
+	if err := assign.Outwait(ctx, s.catalog, incumbent); err != nil {
+		stopRenewing() // without a release, because the rest of the lease makes the next owner wait instead
+		return nil, fmt.Errorf("take over shard %d: %w", shard, err)
+	}
 	if err := s.fenceWithoutRows(ctx, row); err != nil {
+		stopRenewing()
 		s.releaseTaken(ctx, s.releaseLease)
 		return nil, fmt.Errorf("take over shard %d: %w", shard, err)
 	}
-	return func() { s.releaseTaken(ctx, s.releaseLeaseAndClaim) }, nil
+	return func() {
+		stopRenewing()
+		s.releaseTaken(ctx, s.releaseLeaseAndClaim)
+	}, nil
 }
 
 // chainTaker is the shard of one TakeChain. It has no directory, and never serves.
 type chainTaker struct{ *shardLog }
 
-// displaceOwner acquires the next term, and returns once an automatic owner has stopped serving
+// displaceOwner acquires the next term, and returns the automatic owner that may still be serving
 // reads. No claim describes the new term, so automatic writers respect its lease.
-func (s chainTaker) displaceOwner(ctx context.Context, term segment.Term) (row catalog.ChainRow, _ error) {
+func (s chainTaker) displaceOwner(ctx context.Context, term segment.Term) (row catalog.ChainRow, incumbent assign.Incumbent, _ error) {
 	if err := s.witness.Check(ctx); err != nil {
-		return row, err
+		return row, incumbent, err
 	}
 	incumbent, slack, err := s.findIncumbent(ctx)
 	if err != nil {
-		return row, err
+		return row, incumbent, err
 	}
-	s.cfg.LeaseTime += slack // the wait below must not outlast the lease
-	if row, err = s.acquireAfter(ctx, term); err != nil {
-		return row, err
+	s.cfg.LeaseTime = assign.TakerLease + slack
+	row, err = s.acquireAfter(ctx, term)
+	return row, incumbent, err
+}
+
+// keepLease renews the lease until ctx ends or stop is called. A failure needs no handling, because
+// the term, not the lease, keeps the taker from overwriting the work of a successor.
+func (s chainTaker) keepLease(ctx context.Context) (stop func()) {
+	renewals, cancel := context.WithCancel(wakeup.Of(ctx).Start(ctx, "renew"))
+	var running sync.WaitGroup
+	running.Go(func() {
+		wakeup.Poll{Every: assign.TakerLease / 3}.Run(renewals, func(ctx context.Context) error {
+			_, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
+			if errors.Is(err, catalog.ErrFenced) {
+				return wakeup.ErrStop
+			}
+			return err
+		})
+	})
+	return func() {
+		cancel()
+		running.Wait()
+		wakeup.Yield(ctx)
 	}
-	return row, assign.Outwait(ctx, s.catalog, incumbent)
 }
 
 // findIncumbent returns the automatic writer that may be serving the chain, and the largest slack of any.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -25,7 +26,12 @@ type holder struct {
 	// leased means that its lease has not ended. owner is then its address, if it has one.
 	leased bool
 	owner  string
+	// taker means that it is a forced delete, not a writer.
+	taker bool
 }
+
+// takingOver reports whether the holder is a forced delete that may yet finish its takeover.
+func (h holder) takingOver() bool { return h.taker && h.leased }
 
 type holderState int
 
@@ -41,7 +47,7 @@ func (s *Session) lastOwner(row *catalog.ChainRow, now time.Time, paused bool) h
 	if row.Closed || row.Term == 0 {
 		return holder{chain: row.Chain}
 	}
-	h := holder{chain: row.Chain, term: row.Term, state: heldElsewhere}
+	h := holder{chain: row.Chain, term: row.Term, state: heldElsewhere, taker: assign.IsTaker(row.Owner)}
 	if paused && row.Epoch == s.number && s.writer.Term(row.Shard) == row.Term {
 		h.state = heldHere
 	} else if now.Before(row.LeaseEnd) {
@@ -153,7 +159,10 @@ func (h holder) referral(stream string) error {
 }
 
 // leavingEpoch reports whether the holder is this embedded writer, which has stopped serving the chain.
-func (s *Session) leavingEpoch(h holder) bool { return h.leased && h.owner == "" && s.Owns(h.chain) }
+func (s *Session) leavingEpoch(h holder) bool { return h.embedded() && s.Owns(h.chain) }
+
+// embedded reports whether the holder is a running writer without an address.
+func (h holder) embedded() bool { return h.leased && h.owner == "" && !h.taker }
 
 func errLeavingEpoch(shard segment.Shard) error {
 	return fmt.Errorf("%w: shard %d is moving to a new epoch; retry", ErrBusy, shard)
@@ -164,7 +173,11 @@ func (h holder) obstacle() string {
 	switch {
 	case h.owner != "":
 		return "its writer at " + h.owner + " cannot be reached; retry when it can"
-	case h.leased:
+	case h.takingOver():
+		return "a forced delete is taking it over; retry in a few seconds"
+	case h.taker:
+		return "a forced delete was interrupted while it took the shard over; start a writer if none is running"
+	case h.embedded():
 		return "its writer has no address, so it is probably a program that embeds Strandline; do this through that program or stop it"
 	default:
 		return "its writer did not stop cleanly; restart that writer"

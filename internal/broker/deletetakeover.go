@@ -78,13 +78,15 @@ func (t *takeovers) run(ctx context.Context, attempt func() error) error {
 		top := catalog.EpochIn(epochs, holders[0].chain.Epoch)
 		// A reshard takes every shard itself, and would fail if it lost one.
 		resharding := top == nil || top.State != catalog.TopologyOpen
-		if t.force && !resharding && !slices.ContainsFunc(holders, t.tried) {
+		// Another forced delete may still be waiting for the reads of the owner that it has displaced.
+		rival := slices.IndexFunc(holders, holder.takingOver)
+		if t.force && !resharding && rival < 0 && !slices.ContainsFunc(holders, t.tried) {
 			err = t.take(ctx, *top, holders)
 		} else {
 			if deadline.IsZero() {
 				deadline = time.Now().Add(t.session.HoldLimit())
 			}
-			err = t.session.awaitTakeover(ctx, holders[0], resharding, deadline)
+			err = t.session.awaitTakeover(ctx, holders[max(rival, 0)], resharding, deadline)
 		}
 		if err != nil {
 			return err
@@ -104,7 +106,7 @@ func (t *takeovers) take(ctx context.Context, top catalog.Topology, holders []ho
 		return ErrCannotDelete
 	}
 	releases := make([]func(), len(holders))
-	var g errgroup.Group // an error lets the others finish, because an interrupted takeover keeps its lease
+	var g errgroup.Group // an error lets the others finish, because an interrupted takeover delays the next owner
 	g.SetLimit(takesAtOnce)
 	for i, h := range holders {
 		ctx := wakeup.Of(ctx).Start(ctx, "take "+h.chain.String())
@@ -146,7 +148,7 @@ func (t *takeovers) release() {
 	}
 }
 
-// awaitTakeover returns nil once the holder's term is over. It fails at once if no process would end it.
+// awaitTakeover returns nil once the holder no longer has to be waited for. It fails at once if no process would end it.
 func (s *Session) awaitTakeover(ctx context.Context, h holder, resharding bool, deadline time.Time) error {
 	why := h.obstacle()
 	if cause := s.unreachable[h.owner]; cause != nil {
@@ -163,15 +165,11 @@ func (s *Session) awaitTakeover(ctx context.Context, h holder, resharding bool, 
 		if err := wakeup.Sleep(ctx, max(latePoll, s.opts.MinPoll)); err != nil {
 			return err
 		}
-		row, err := s.catalog.Chain(ctx, h.chain)
+		gone, err := s.holderGone(ctx, h)
 		if err != nil {
 			return err
 		}
-		clean, err := s.endedCleanly(ctx, &row, h)
-		if err != nil {
-			return err
-		}
-		if clean || row.Closed || row.Term != h.term {
+		if gone {
 			delete(s.unreachable, h.owner) // the next owner may have the same address
 			return nil
 		}
@@ -179,9 +177,29 @@ func (s *Session) awaitTakeover(ctx context.Context, h holder, resharding bool, 
 	return &UnreachableError{Cause: fmt.Errorf("%w: nothing was deleted from shard %d: %s", ErrAwaitsTakeover, h.chain.Shard, why), Undelivered: true}
 }
 
-// hasSuccessor reports whether an automatic writer is running that would replace a failed holder.
+// holderGone reports whether the holder's term is over or clean, or its forced takeover was abandoned.
+func (s *Session) holderGone(ctx context.Context, h holder) (bool, error) {
+	row, err := s.catalog.Chain(ctx, h.chain)
+	if err != nil {
+		return false, err
+	}
+	if row.Closed || row.Term != h.term {
+		return true, nil
+	}
+	if clean, err := s.endedCleanly(ctx, &row, h); err != nil || clean || !h.takingOver() {
+		return clean, err
+	}
+	now, err := s.catalog.Now(ctx)
+	return !now.Before(row.LeaseEnd), err
+}
+
+// hasSuccessor reports whether a takeover is under way, or an automatic writer is running that would
+// replace a failed holder.
 func (s *Session) hasSuccessor(ctx context.Context, h holder) (bool, error) {
-	if embedded := h.leased && h.owner == ""; embedded {
+	if h.takingOver() {
+		return true, nil
+	}
+	if h.embedded() {
 		return false, nil
 	}
 	view, err := assign.Read(ctx, s.catalog, h.chain.Epoch)

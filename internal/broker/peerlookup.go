@@ -141,7 +141,8 @@ func (p *peers) refreshOwners(ctx context.Context) error {
 		next.silences = heartbeatAges(page)
 		next.members = slices.Sorted(maps.Keys(next.silences))
 		for i := range rows {
-			next.embedded[rows[i].Chain] = !rows[i].Closed && rows[i].Address == "" && page.Now.Before(rows[i].LeaseEnd)
+			leased := !rows[i].Closed && page.Now.Before(rows[i].LeaseEnd)
+			next.embedded[rows[i].Chain] = leased && rows[i].Address == "" && !assign.IsTaker(rows[i].Owner)
 		}
 	}
 	if last := p.owners.Load(); last != nil {

@@ -72,7 +72,7 @@ func checkOwners(ctx context.Context, v *assign.View) epochOwners {
 		if _, tried := listening[address]; up && !tried {
 			listening[address] = accepts(ctx, address)
 		}
-		if up && static && len(beating) > 0 {
+		if up && static && len(beating) > 0 && !assign.IsTaker(s.Row.Owner) {
 			o.displaced[address] = append(o.displaced[address], s.Row.Shard)
 		}
 		if up = up && listening[address]; leased && up {

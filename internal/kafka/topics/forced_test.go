@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -167,6 +168,28 @@ func TestDeleteWaitsForAnAutomaticWriterToTakeOver(t *testing.T) {
 			deleting.Wait()
 			if referred, ok := errors.AsType[*localtier.NotOwnerError](err); !ok || referred.Owner != "http://writer-2.invalid" {
 				t.Errorf("got %v, want a referral to the new owner", err)
+			}
+		})
+	}
+}
+
+func TestDeletesWaitForAnInterruptedForcedDelete(t *testing.T) {
+	for _, force := range []bool{false, true} {
+		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+			ctx, w := t.Context(), x.start()
+			w.Write("s", localtier.AckShared, 1, 10)
+			w.Kill()
+			sitetest.Must(x.Cat.AcquireChain(ctx, catalog.Acquire{Chain: firstChain, Owner: assign.NewTaker(), Lease: assign.TakerLease, Expect: 1, Steal: true}))(t)
+			deleted := make(chan error, 1)
+			go func() { deleted <- sitetest.ErrOf(x.deleteAlone(ctx, "s", false, force)) }()
+			time.Sleep(assign.Trust)
+			x.wantTerm(2) // the first owner may still be serving reads
+			err := <-deleted
+			if force {
+				x.Must(err)
+				x.wantLive()
+			} else if !errors.Is(err, broker.ErrUnpublished) || !strings.Contains(err.Error(), "a forced delete was interrupted") {
+				t.Errorf("got %v, want a refusal that names the forced delete", err)
 			}
 		})
 	}

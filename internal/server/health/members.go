@@ -63,14 +63,23 @@ func (st *Status) readWriters(ctx context.Context, cat catalog.Catalog, tops []c
 		return err
 	}
 	st.Members = membersOf(view)
+	st.noteUnclaimedShards(view)
+	return nil
+}
+
+// noteUnclaimedShards finds the shards that are leased, but not to an automatic writer.
+func (st *Status) noteUnclaimedShards(view *assign.View) {
 	for i := range view.Shards {
 		s := &view.Shards[i]
-		leased := view.Now.Before(s.Row.LeaseEnd)
-		if leased && s.Member() == "" {
+		if leased := view.Now.Before(s.Row.LeaseEnd); !leased || s.Member() != "" {
+			continue
+		}
+		if assign.IsTaker(s.Row.Owner) {
+			st.takenShards = append(st.takenShards, s.Row.Shard)
+		} else {
 			st.staticShards = append(st.staticShards, s.Row.Shard)
 		}
 	}
-	return nil
 }
 
 func membersOf(view *assign.View) (out []Member) {
@@ -113,6 +122,12 @@ func membersOf(view *assign.View) (out []Member) {
 }
 
 func (st *Status) memberProblems() (out []Problem) {
+	if len(st.takenShards) > 0 {
+		out = append(out, Problem{
+			fmt.Sprintf("A forced delete holds %s, so appends there wait or are rejected.", ShardList(st.takenShards)),
+			"An automatic writer, if there is one, takes over within 15 s after the delete ends or is interrupted. Restart a static or embedded writer then.",
+		})
+	}
 	for _, m := range st.Members {
 		if m.Quarantined > 0 {
 			out = append(out, Problem{

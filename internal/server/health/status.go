@@ -107,6 +107,7 @@ type Status struct {
 	reached      bool            // a read of the catalog has succeeded
 	needToken    []string        // addresses in Silent
 	staticShards []segment.Shard // leased to writers that are not automatic
+	takenShards  []segment.Shard // leased to forced deletes
 	layout       acklevel.Layout
 	chosen       acklevel.Choices
 }
