@@ -99,6 +99,7 @@ func (b *backendFlags) openWith(ctx context.Context, a *app, m node.Mode, open f
 	if cfg.Logger == nil {
 		cfg.Logger, _ = a.loggerFrom(slog.LevelWarn) // commands that log reject an invalid level
 	}
+	cfg.KeepLevel = cfg.KeepLevel || a.dryRun
 	cfg.Opening = &node.Opening{}
 	a.opening.Store(cfg.Opening)
 	n, err := open(ctx, cfg, m)

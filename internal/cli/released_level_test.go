@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -225,5 +226,25 @@ func TestRollingUpgradeOfAnOldDeployment(t *testing.T) {
 			d.checkLevel(t, firstWithBackups)
 			cli(t, "", d.args("cat", "rolled")...).wantOut(t, "before after")
 		})
+	}
+}
+
+func TestOnlyARealRunMigrates(t *testing.T) {
+	t.Parallel()
+	d := openRelease(t, firstWithTopics, "sqlite")
+	for _, args := range [][]string{
+		{"salvage", "--all"},
+		{"groups", "reset", "g", "--to-earliest"},
+		{"retention", "set", "logs/", "--age", "7d"},
+		{"rm", "--prefix", "logs/"},
+	} {
+		cli(t, "", with(args, "--dry-run", "--dir", d.dir)...)
+		if d.formatLevel(t) >= formatlevel.Oldest {
+			t.Fatalf("%q with --dry-run migrated the deployment", args)
+		}
+	}
+	r := cli(t, "", "salvage", "--all", "--dir", d.dir)
+	if d.formatLevel(t) != formatlevel.Oldest || !strings.Contains(r.err, "migrated") {
+		t.Errorf("the level is %d after a run that printed %q", d.formatLevel(t), r.err)
 	}
 }

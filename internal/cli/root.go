@@ -31,6 +31,7 @@ type app struct {
 	config   string
 	set      *settings.Set // once the flags have their values
 	checks   checks
+	dryRun   bool // the command has --dry-run, and it is set
 	// settingsFault is what is wrong with environment and file; only config goes on with it.
 	settingsFault error
 
@@ -75,6 +76,7 @@ func (a *app) root() *cobra.Command {
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			err := a.prepare(cmd, args)
 			a.hint = a.newTopicHint(cmd, args)
+			a.dryRun, _ = cmd.Flags().GetBool("dry-run") // most commands have no such flag
 			return err
 		},
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},

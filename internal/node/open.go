@@ -11,7 +11,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/base/private"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -149,7 +148,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		return n, err
 	}
 	if !m.readsOnly() && !c.KeepLevel {
-		if err := formatlevel.Migrate(ctx, n.monitored(n.Catalog), n.Classes, formatlevel.RefuseIfSeen); err != nil {
+		if err := n.migrate(ctx); err != nil {
 			return n, err
 		}
 	}
