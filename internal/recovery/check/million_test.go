@@ -18,6 +18,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
@@ -42,7 +43,7 @@ func (millionBucket) Settings(context.Context) (objstore.Settings, error) {
 }
 
 func newMillion(objects int) *million {
-	m := &million{each: 1000, leaked: 100}
+	m := &million{Catalog: memory.New(memory.Options{}), each: 1000, leaked: 100}
 	for i := range objects / m.each {
 		m.streams = append(m.streams, fmt.Sprintf("stream-%d", i))
 	}
@@ -218,7 +219,7 @@ func millionRecords() []string {
 
 func (m *million) Get(_ context.Context, key string, r objstore.Range, _ string) (io.ReadCloser, objstore.Info, error) {
 	k, err := segment.ParseKey(key)
-	if err != nil || k.Kind == segment.KeyHead {
+	if err != nil || k.Kind != segment.KeyStream && k.Kind != segment.KeyPack {
 		return nil, objstore.Info{}, &objstore.Error{Op: "get", Key: key, Kind: objstore.ErrNotFound}
 	}
 	body := []byte("a leaked pack")
@@ -304,9 +305,9 @@ func (m *million) bill(t testing.TB, c objstore.Counters) {
 	if lists := (n + 999) / 1000; c.Requests[objstore.OpList] > lists {
 		t.Errorf("%d LISTs, %d are enough", c.Requests[objstore.OpList], lists)
 	}
-	// One for the chain's head, one for each object: its footer, or does it still stand?
-	if c.Requests[objstore.OpGet] > n+1 {
-		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+1)
+	// One for the witness, one for the chain's head, one for each object: its footer, or does it still stand?
+	if c.Requests[objstore.OpGet] > n+2 {
+		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+2)
 	}
 	if c.Total() != c.Requests[objstore.OpList]+c.Requests[objstore.OpGet]+c.Requests[objstore.OpListUploads] {
 		t.Errorf("other requests: %v", c.Requests)
