@@ -84,12 +84,16 @@ func (d *prefixDeletion) deleteAt(ctx context.Context, owned []holder) ([]segmen
 	}
 	asking, stop := d.peers.whileOwner(ctx, owned[0].chain, owner)
 	defer stop()
-	got, err := d.peers.remote.DeletePrefix(asking, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, DryRun: d.q.DryRun, Purge: d.q.Purge, OwnedOnly: true})
+	var got PrefixDeleted
+	err := d.peers.sendDelete(asking, owner, func(ctx context.Context, owner string) (err error) {
+		got, err = d.peers.remote.DeletePrefix(ctx, owner, d.caller, PrefixDelete{Prefix: d.q.Prefix, DryRun: d.q.DryRun, Purge: d.q.Purge, OwnedOnly: true})
+		return err
+	})
 	failed, unreachable := errors.AsType[*UnreachableError](err)
 	if !unreachable || failed.Sent {
 		d.started = true
 	}
-	if unreachable && (!failed.Sent || d.q.Force || d.q.DryRun) {
+	if unreachable && (!failed.Sent || d.q.DryRun) {
 		d.NoteUnreachable(owner, failed.Cause)
 		return nil, nil
 	}

@@ -53,14 +53,19 @@ type UnreachableError struct {
 	Undelivered bool
 	// Redirect means that the client has a better chance of reaching the owner than this process.
 	Redirect bool
+
+	deletes bool // the request deletes streams
 }
 
 func (e *UnreachableError) Error() string {
 	switch {
 	case e.Sent && e.Owner == "":
 		return fmt.Sprintf("%v; see strandline status", e.Cause)
+	case e.Sent && e.deletes:
+		return fmt.Sprintf("no response from the owner %s: %v; the delete may have been applied, or may be when that writer resumes; "+
+			"make sure that it has resumed or stopped, and repeat the delete before you append again, because it also deletes newer rows", e.Owner, e.Cause)
 	case e.Sent:
-		return fmt.Sprintf("no response from the owner %s: %v; the request may have been applied, so a repeated append needs the same key or producer, and a repeated delete also deletes newer rows", e.Owner, e.Cause)
+		return fmt.Sprintf("no response from the owner %s: %v; the request may have been applied, so a repeated append needs the same key or producer", e.Owner, e.Cause)
 	case e.Redirect:
 		return fmt.Sprintf("cannot forward to the owner %s: %v; send the request there, or check the writers' --advertise, --ca and --client-cert", e.Owner, e.Cause)
 	case e.Owner == "":

@@ -24,6 +24,8 @@ type Delivery struct {
 	Repeatable bool
 	// Fallback tries Local when there is no reachable owner; the catalog and bucket may be enough.
 	Fallback bool
+	// Deletes means that it deletes a stream, and so must not be left waiting at a frozen owner.
+	Deletes bool
 }
 
 // Deliver runs a request here or at its shard's owner, and retries while the shard moves. Append
@@ -97,7 +99,11 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 	default:
 		watched, stop := p.whileOwner(ctx, c, owner)
 		defer stop()
-		err = d.Remote(watched, owner)
+		if d.Deletes {
+			err = p.sendDelete(watched, owner, d.Remote)
+		} else {
+			err = d.Remote(watched, owner)
+		}
 	}
 	var failed *UnreachableError
 	if !d.Fallback || owner != "" && (!errors.As(err, &failed) || failed.Sent && !d.Repeatable) {

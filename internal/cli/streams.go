@@ -197,7 +197,8 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 		Long: "On a terminal, it shows the rows and bytes and asks first. With --prefix, it also asks without a terminal.\n\n" +
 			"Positions are not reused: later appends to the same name continue at higher sequence numbers.\n\n" +
 			"Every acknowledged row is permanently deleted, including those that are not uploaded yet. If the shard's writer cannot be reached, " +
-			"or did not stop cleanly, rm waits up to 8 seconds for another automatic writer to take over, and otherwise fails.\n\n" +
+			"or did not stop cleanly, rm waits up to 8 seconds for another automatic writer to take over, and otherwise fails. " +
+			"If the writer stops responding after it was sent the delete, the outcome is unknown, even with --force.\n\n" +
 			"With --force, rm takes the shard over itself. As in any takeover, the old writer's unpublished ack=local rows are quarantined, " +
 			"including those of other streams, and a static or embedded writer must be restarted.",
 		Args: cobra.MaximumNArgs(1),
