@@ -59,7 +59,7 @@ type UnreachableError struct {
 
 func (e *UnreachableError) Error() string {
 	switch {
-	case e.Sent && e.Owner == "":
+	case e.Sent && e.Owner == "", errors.Is(e.Cause, ErrAwaitsTakeover): // the latter names its own remedy
 		return fmt.Sprintf("%v; see strandline status", e.Cause)
 	case e.Sent && e.deletes:
 		return fmt.Sprintf("no response from the owner %s: %v; the delete may have been applied, or may be when that writer resumes; "+
