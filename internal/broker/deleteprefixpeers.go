@@ -90,10 +90,12 @@ func (d *prefixDeletion) deleteAt(ctx context.Context, owned []holder) ([]segmen
 		return err
 	})
 	failed, unreachable := errors.AsType[*UnreachableError](err)
-	if !unreachable || failed.Sent {
+	neverSent := unreachable && !failed.Sent
+	if !neverSent {
 		d.started = true
 	}
-	if unreachable && (!failed.Sent || d.q.DryRun) {
+	unansweredDryRun := unreachable && d.q.DryRun
+	if neverSent || unansweredDryRun {
 		d.NoteUnreachable(owner, failed.Cause)
 		return nil, nil
 	}
