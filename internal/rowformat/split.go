@@ -132,12 +132,13 @@ func (s *Splitter) lineEnd() int {
 		line = s.rest[:lf]
 	}
 	for from := max(s.scanned-1, 0); ; {
-		cr := indexFrom(from, bytes.Index(line[from:], []byte("\r{")))
+		cr := indexFrom(from, bytes.IndexByte(line[from:], '\r'))
 		if cr < 0 {
 			return lf
 		}
 		// Within one JSON value, no object can follow another without a comma.
-		if bytes.HasSuffix(trimLineEnd(line[:cr]), []byte{'}'}) {
+		beforeObject := bytes.HasPrefix(line[cr+1:], []byte{'{'})
+		if beforeObject && bytes.HasSuffix(trimLineEnd(line[:cr]), []byte{'}'}) {
 			s.endsInCR = true
 			return len(bytes.TrimRight(line[:cr], "\r"))
 		}
