@@ -52,7 +52,7 @@ func (s *Session) lists(q ListQuery, l txn.Lane) bool {
 	if q.Shards == nil {
 		return s.broker.Owns(s.chainOf(l))
 	}
-	return q.Shards(laneShard(l, s.caller.Shards()))
+	return q.Shards(l.Shard(s.caller.Shards()))
 }
 
 // inOwnLanes filters transactions in place.

@@ -133,14 +133,12 @@ func (s *Session) checkID(id string, need broker.Need) (broker.Grant, error) {
 // chainOf spreads the lanes evenly over the shards.
 func (c *Coordinator) chainOf(l txn.Lane) segment.Chain {
 	e := c.broker.As(broker.Caller{})
-	return segment.Chain{Epoch: e.Epoch(), Shard: laneShard(l, e.Shards())}
+	return segment.Chain{Epoch: e.Epoch(), Shard: l.Shard(e.Shards())}
 }
-
-func laneShard(l txn.Lane, shards uint32) segment.Shard { return segment.Shard(uint32(l) % shards) }
 
 // ShardOf returns the shard whose owner coordinates a transactional ID.
 func ShardOf(id string, shards uint32) segment.Shard {
-	return laneShard(txn.LaneOf(id), shards)
+	return txn.LaneOf(id).Shard(shards)
 }
 
 // coordinates returns the log of the lane's shard, if this process serves it.

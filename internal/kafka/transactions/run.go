@@ -81,9 +81,11 @@ func (c *Coordinator) writeCuts(ctx context.Context) {
 	})
 }
 
-// resume loads the lanes that this process has taken, if they are in use.
+// resume loads the lanes that this process has taken, if they are in use. That completes
+// their takeover, so a lane that fails does not hold up the others.
 func (c *Coordinator) resume(ctx context.Context, resumed *[txn.Lanes]broker.Log) (err error) {
 	var heads *txn.Heads
+	var failures error
 	for i := range c.lanes {
 		l := &c.lanes[i]
 		log := c.broker.LogOf(c.chainOf(l.id))
@@ -98,12 +100,13 @@ func (c *Coordinator) resume(ctx context.Context, resumed *[txn.Lanes]broker.Log
 		}
 		if heads.Lanes[i].IDs > 0 {
 			if err := c.writeOwn(ctx, l, nil); err != nil {
-				return err
+				failures = errors.Join(failures, err)
+				continue
 			}
 		}
 		resumed[i] = log
 	}
-	return nil
+	return failures
 }
 
 // writeOwn leaves the work to the next coordinator if the lane has moved.

@@ -17,11 +17,9 @@ func (d *Damage) Err() error { return cmp.Or(d[:]...) }
 
 // addHead blames all lanes for a key that belongs to none, because it may have displaced a head from the page.
 func (d *Damage) addHead(key string) {
-	for l := range Lane(Lanes) {
-		if l.key(HeadKeys) == key {
-			d[l] = unreadable(key)
-			return
-		}
+	if l, ok := LaneOfHead(key); ok {
+		d[l] = unreadable(key)
+		return
 	}
 	for l := range d {
 		d[l] = unreadable(key)

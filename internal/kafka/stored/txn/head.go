@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
+	"github.com/strandline/strandline/segment"
 )
 
 // Lanes is part of the stored format.
@@ -38,6 +40,22 @@ type Number uint64
 
 // Lane returns the lane that issued n.
 func (n Number) Lane() Lane { return Lane(n % Lanes) }
+
+// Shard returns the shard whose owner coordinates the lane.
+func (l Lane) Shard(shards uint32) segment.Shard { return segment.Shard(uint32(l) % shards) }
+
+// LaneOfHead returns the lane whose head has a key.
+func LaneOfHead(key string) (Lane, bool) {
+	if !strings.HasPrefix(key, HeadKeys) {
+		return 0, false
+	}
+	for l := range Lane(Lanes) {
+		if l.key(HeadKeys) == key {
+			return l, true
+		}
+	}
+	return 0, false
+}
 
 func (l Lane) key(prefix string) string { return fmt.Sprintf("%s%x", prefix, uint8(l)) }
 func (n Number) key(prefix string) string {
