@@ -32,6 +32,8 @@ type Catalog interface {
 	Mirror() mirrortable.Store
 	// Server returns what only PostgreSQL has, or NoServer. It makes no request.
 	Server() Server
+	// Monitor returns the process's check for a stale catalog, or nil if this value has none. It makes no request.
+	Monitor() Monitor
 	// Pool is the state of the connections. It uses none of them.
 	Pool() Pool
 	// Newer is ErrNewer if the latest transaction found a schema that this build does not know.
@@ -42,6 +44,12 @@ type Catalog interface {
 	HasStateTable() bool
 	// Close waits for verbs under way.
 	Close() error
+}
+
+// Monitor compares the catalog with the bucket, for all parts of a process. Only package witness implements it.
+type Monitor interface {
+	// Stale returns an error while the catalog must be rebuilt. It makes no request.
+	Stale() error
 }
 
 // Deployment: settings, topology, the auditors' number.

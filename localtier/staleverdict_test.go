@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/witness"
 )
 
@@ -38,7 +39,7 @@ func TestProcessSharesOneVerdictOnAStaleCatalog(t *testing.T) {
 				var m *witness.Monitor
 				w := f.start("a", static, func(o *Options) {
 					m = witness.NewMonitor(f.cat, o.Classes)
-					o.Catalog = m.Share(o.Catalog)
+					o.Catalog = struct{ catalog.Catalog }{m.Share(o.Catalog)} // a wrapper must not hide it
 				})
 				noError(f.T, w.put(AckLocal))
 				for i, err := range []error{find(f, w, m), w.put(AckLocal), w.Ready(), m.Err(), m.Scan(f.Context(), time.Now())} {

@@ -232,3 +232,6 @@ func (t *tx) writeState(changes []catalog.StateChange, stored map[string]int64, 
 
 // Journal implements catalog.StateStore. Only a wrapper has one.
 func (*DB) Journal() catalog.Journal { return nil }
+
+// Monitor implements catalog.Catalog.
+func (*DB) Monitor() catalog.Monitor { return nil }

@@ -160,3 +160,6 @@ func (t *tx) nextStateVersion(changes []catalog.StateChange) (int64, error) {
 
 // Journal implements catalog.StateStore. Only a wrapper has one.
 func (*DB) Journal() catalog.Journal { return nil }
+
+// Monitor implements catalog.Catalog.
+func (*DB) Monitor() catalog.Monitor { return nil }

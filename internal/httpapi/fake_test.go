@@ -334,6 +334,8 @@ type stateless struct{ catalog.Catalog }
 
 func (stateless) Server() catalog.Server { return catalog.NoServer{} }
 
+func (stateless) Monitor() catalog.Monitor { return nil }
+
 func (stateless) Mirror() mirrortable.Store { return catalog.NoMirror{} }
 
 func (stateless) GetState(context.Context, string) (catalog.StateRecord, error) {

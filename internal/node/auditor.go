@@ -40,7 +40,7 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	if err != nil {
 		return nil, err
 	}
-	recording := journal.New(n.monitored(base), n.Classes).AuditorCatalog()
+	recording := journal.New(base, n.Classes).AuditorCatalog()
 	settler, err := settle.New(settle.Deps{
 		Catalog: recording, Classes: n.Classes, Clock: n.now, Logger: n.log(),
 		NewNonce: n.newID, NewUUID: func() uuid.UUID { return uuid.Must(uuid.NewV7()) }, Budget: budget, Trace: cfg.Trace,
@@ -54,7 +54,7 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 	cfg.Duties.CleanKeyBytes = cmp.Or(cfg.Duties.CleanKeyBytes, n.heap.Share(6, auditor.DefaultCleanKeyBytes))
 	cfg.Around = n.maintainingJournal(cfg.Around, cfg.Once)
 	return auditor.New(auditor.Deps{
-		ID: id, Catalog: n.monitored(recording), Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
+		ID: id, Catalog: recording, Classes: n.Classes, Settler: settler, Budget: budget, Logger: n.log(), Clock: n.now, Around: cfg.Around,
 		Expirer: n.newExpirer(base),
 	}, cfg.Duties)
 }

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
@@ -30,16 +29,8 @@ func (n *Node) guard(ctx context.Context, mayBeStandby bool) error {
 	if isDeferred(n.Classes[string(segment.ClassStandard)]) {
 		n.Witness.Expect(n.lastUsed.mark())
 	}
-	n.Catalog = n.Witness.Catalog()
+	n.Catalog = n.Witness.Share(n.Witness.Catalog())
 	return n.Witness.Start(ctx)
-}
-
-// monitored lets the journal, the writer and the auditor share the node's monitor.
-func (n *Node) monitored(cat catalog.Catalog) catalog.Catalog {
-	if n.Witness == nil {
-		return cat
-	}
-	return n.Witness.Share(cat)
 }
 
 // WatchCatalog keeps Stale current until the node is closed, even if nothing is read.

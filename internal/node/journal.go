@@ -21,7 +21,7 @@ const cutAtClose = 5 * time.Second
 
 // NewCuts returns a writer of transactions' outcomes, which Close flushes.
 func (n *Node) NewCuts() *journal.Cuts {
-	cuts := journal.NewCuts(n.monitored(n.Catalog), n.Classes)
+	cuts := journal.NewCuts(n.Catalog, n.Classes)
 	n.OnClose(func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), cutAtClose)
 		defer cancel()
@@ -35,7 +35,7 @@ func (n *Node) NewCuts() *journal.Cuts {
 
 // MaintainJournal brings the bucket's recovery journal up to date.
 func (n *Node) MaintainJournal(ctx context.Context) error {
-	if err := dbsession.Run(ctx, n.Catalog, journal.New(n.monitored(n.Catalog), n.Classes).Maintain); err != nil {
+	if err := dbsession.Run(ctx, n.Catalog, journal.New(n.Catalog, n.Classes).Maintain); err != nil {
 		return fmt.Errorf("update the recovery journal: %w", err)
 	}
 	return nil

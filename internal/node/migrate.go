@@ -12,7 +12,7 @@ func (n *Node) migrate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := formatlevel.Migrate(ctx, n.monitored(n.Catalog), n.Classes, formatlevel.RefuseIfSeen); err != nil {
+	if err := formatlevel.Migrate(ctx, n.Catalog, n.Classes, formatlevel.RefuseIfSeen); err != nil {
 		return err
 	}
 	if before >= formatlevel.Oldest || n.Logger == nil {

@@ -98,7 +98,7 @@ func (n *Node) Stores() (all []*objstore.Store) {
 // WriterOptions returns the options of a default writer that owns all shards of an epoch.
 func (n *Node) WriterOptions(top catalog.Topology) localtier.Options {
 	return localtier.Options{
-		Dir: filepath.Join(n.Dir, WriterDir), Catalog: n.monitored(n.Catalog), Classes: n.Classes, Topology: top, Logger: n.Logger, Now: n.Now,
+		Dir: filepath.Join(n.Dir, WriterDir), Catalog: n.Catalog, Classes: n.Classes, Topology: top, Logger: n.Logger, Now: n.Now,
 		Config: n.heap.Writer(localtier.Config{WAL: wal.Config{FullFsync: true}, MirrorRate: MirrorRate}, top.Shards), ProducerCache: n.producerCache,
 		UnmirroredAck: localtier.Ack(cmp.Or(n.unmirroredAck, n.Layout.Ack())),
 	}

@@ -152,7 +152,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 			return n, err
 		}
 	}
-	n.Catalog = journal.New(n.monitored(n.Catalog), n.Classes).Catalog()
+	n.Catalog = journal.New(n.Catalog, n.Classes).Catalog()
 	n.Reads = n.Classes
 	if !m.readsOnly() {
 		n.markBucketsInUse()

@@ -18,6 +18,6 @@ func (n *Node) StandIn(ctx context.Context, cat catalog.Catalog, classes objstor
 	if err := s.guard(ctx, false); err != nil {
 		return nil, err
 	}
-	s.Catalog = journal.New(s.monitored(s.Catalog), classes).Catalog()
+	s.Catalog = journal.New(s.Catalog, classes).Catalog()
 	return s, nil
 }

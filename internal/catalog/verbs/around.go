@@ -75,6 +75,7 @@ func two[A, B any](ctx context.Context, x *around, v Verb, do func(context.Conte
 
 func (x *around) Server() catalog.Server   { return x.catalog.Server() }
 func (x *around) Journal() catalog.Journal { return x.catalog.Journal() }
+func (x *around) Monitor() catalog.Monitor { return x.catalog.Monitor() }
 func (x *around) Pool() catalog.Pool       { return x.catalog.Pool() }
 func (x *around) Newer() error             { return x.catalog.Newer() }
 

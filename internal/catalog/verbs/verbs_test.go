@@ -18,7 +18,7 @@ func TestEveryVerb(t *testing.T) {
 	all := reflect.TypeFor[catalog.Catalog]()
 	for i := range all.NumMethod() {
 		name := all.Method(i).Name
-		if makesNoRequest := []string{"Close", "HasStateTable", "Journal", "Mirror", "Newer", "Pool", "Server"}; slices.Contains(makesNoRequest, name) {
+		if makesNoRequest := []string{"Close", "HasStateTable", "Journal", "Mirror", "Monitor", "Newer", "Pool", "Server"}; slices.Contains(makesNoRequest, name) {
 			continue
 		}
 		var met []string

@@ -395,6 +395,7 @@ func (*Twin) Mirror() mirrortable.Store { return catalog.NoMirror{} }
 
 func (*Twin) Server() catalog.Server   { return catalog.NoServer{} }
 func (*Twin) Journal() catalog.Journal { return nil }
+func (*Twin) Monitor() catalog.Monitor { return nil }
 func (w *Twin) Pool() catalog.Pool     { return w.first.Pool() }
 func (w *Twin) Newer() error           { return w.first.Newer() }
 

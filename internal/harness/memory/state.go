@@ -66,5 +66,8 @@ func (c *Catalog) UpdateState(ctx context.Context, changes ...catalog.StateChang
 // Journal implements catalog.StateStore. Only a wrapper has one.
 func (*Catalog) Journal() catalog.Journal { return nil }
 
+// Monitor implements catalog.Catalog.
+func (*Catalog) Monitor() catalog.Monitor { return nil }
+
 // HasStateTable implements catalog.Catalog.
 func (*Catalog) HasStateTable() bool { return true }

@@ -27,9 +27,7 @@ func (c *errorCell) get() error {
 // that Share attached to cat, if any.
 func Joined(cat catalog.Catalog, classes objstore.Classes) *Witness {
 	w := New(cat, classes)
-	if shared, ok := cat.(monitored); ok {
-		w.process = shared.monitor
-	}
+	w.process = sharedMonitor(cat)
 	return w
 }
 
