@@ -106,6 +106,7 @@ type Broker struct {
 	mirrorTails mirrorTails
 	feeds       feeds
 	watchers    watchers
+	pace        followPace
 	sharedRefs  sharedRefs
 	reads       chan struct{} // see AdmitRead
 	deliveries  deliveries
@@ -162,6 +163,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	}
 	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
 	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog
+	b.watchers.pace, b.feeds.pace = &b.pace, &b.pace
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}

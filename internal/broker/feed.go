@@ -31,6 +31,7 @@ const (
 type feeds struct {
 	mu       sync.Mutex // also guards the mutable fields of each feed, page and load
 	catalog  catalog.Catalog
+	pace     *followPace
 	byKey    map[string]*feed
 	order    list.List // of loaded pages, oldest first
 	bytes    int

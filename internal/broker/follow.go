@@ -25,7 +25,8 @@ import (
 const (
 	// HeartbeatEvery is the longest time for which a follower's sink receives nothing.
 	HeartbeatEvery = 15 * time.Second
-	// followPause separates two rounds on a busy log, so that one round covers many commits.
+	// followPause is the longest time for which new rows are held, so that one delivery covers many
+	// commits; see followPace. It also separates the rounds of a follower that has fallen behind.
 	followPause = 20 * time.Millisecond
 	// followPatience is how long a follower retries while the catalog or bucket is unreachable.
 	followPatience = 30 * time.Second

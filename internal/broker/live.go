@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sort"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -46,7 +47,7 @@ type live struct {
 	changed    chan struct{} // closed when a page is added, or it ends
 	ended      bool
 
-	// Only the goroutine that fills it uses these.
+	// Only the goroutine that fills it uses these, or else a pacedLive under its lock.
 	filling *page
 	row     Row
 }
@@ -134,6 +135,11 @@ func (l *live) publish(next segment.Seq) {
 	for l.bytes > liveBytes && len(l.pages) > 1 {
 		c.remove(l.pages[0])
 	}
+	deliveries := l.feed.users
+	if l.log.Exists() {
+		deliveries-- // the log's watcher has counted one
+	}
+	c.pace.charge(max(deliveries, 0))
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
@@ -217,14 +223,62 @@ func (s *Session) fillFromOwner(ctx context.Context, l *live, src source) {
 	if start := up.Start(); start.Term != 0 && start.Chain == l.chain {
 		l.start(start.Term, t.next)
 	}
+	out := &pacedLive{live: l, task: wakeup.Of(ctx)}
+	defer out.endPause()
 	for l.term != 0 {
 		row, err := up.Next()
 		// An older server continues from the bucket after it has lost the shard.
 		if err != nil || row.Epoch != l.chain.Epoch || row.Term > l.term {
 			return
 		}
-		if l.add(&row.ShardRow, time.Now(), s.Outcomes().Cached()); !up.Buffered() {
-			l.publish(0)
-		}
+		out.add(&row.ShardRow, s.Outcomes().Cached(), up.Buffered())
 	}
+}
+
+// pacedLive publishes an owner's rows at this process's pace. The owner counts all followers here as
+// one, so it may send each row on its own. A timer ends the pause, because the read of the next row blocks.
+type pacedLive struct {
+	live *live
+	task wakeup.Task
+
+	mu        sync.Mutex
+	published time.Time
+	timer     *time.Timer // nil unless rows are waiting for it
+}
+
+// add takes a row. more means that the next one has arrived already.
+func (p *pacedLive) add(row *coldload.ShardRow, before *txn.View, more bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.live.add(row, time.Now(), before)
+	if more || p.timer != nil {
+		return
+	}
+	pause := p.live.feed.cache.pace.pause(p.published)
+	if pause == 0 {
+		p.publish()
+		return
+	}
+	p.timer = time.AfterFunc(pause, func() {
+		wakeup.Yield(p.task.Start(context.Background(), "pace"))
+		p.endPause()
+	})
+}
+
+// endPause publishes the rows that are waiting for the timer, if there are any.
+func (p *pacedLive) endPause() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.timer == nil {
+		return
+	}
+	p.timer.Stop()
+	p.timer = nil
+	p.publish()
+}
+
+// publish requires mu.
+func (p *pacedLive) publish() {
+	p.live.publish(0)
+	p.published = time.Now()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/segment"
@@ -14,6 +15,7 @@ import (
 type watchers struct {
 	mu    sync.Mutex // also guards the mutable fields of each watcher and subscription
 	byLog map[watched]*watcher
+	pace  *followPace
 }
 
 // watched is the rows of a log that a watcher announces.
@@ -85,35 +87,41 @@ func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, su
 // run ends at the first error. Subscribers then read the log themselves, and meet that error.
 func (ws *watchers) run(ctx context.Context, w *watcher, next segment.Seq) {
 	defer ws.forget(w)
-	for {
-		ends, end, err := w.await(ctx, next)
+	var announced time.Time
+	for ctx.Err() == nil {
+		ends, end, err := ws.await(ctx, w, next, announced)
 		if err != nil {
 			return
 		}
-		ws.announce(w, ends, end)
-		// Uploads and mirror writes already cover many commits each.
-		if next = end; ctx.Err() != nil || !w.visible && wakeup.Sleep(ctx, followPause) != nil {
-			return
+		woken := ws.announce(w, ends, end)
+		if !w.visible {
+			ws.pace.charge(max(woken, 1)) // a round that wakes nobody takes time too
 		}
+		next, announced = end, time.Now()
 	}
 }
 
 // await returns the streams that may have rows from a seq on, and the seq after those rows.
-func (w *watcher) await(ctx context.Context, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error) {
+func (ws *watchers) await(ctx context.Context, w *watcher, from segment.Seq, announced time.Time) (ends map[string]segment.Seq, next segment.Seq, err error) {
 	writer, shard := w.log.epoch.writer, w.log.chain.Shard
-	if !w.visible {
-		if err := writer.Await(ctx, shard, from); err != nil {
+	if w.visible { // uploads and mirror writes already cover many commits each
+		if next, err = w.log.Topics().AwaitVisible(ctx, shard, from); err != nil {
 			return nil, 0, err
 		}
-		return writer.StreamEnds(ctx, shard, from)
-	}
-	if next, err = w.log.Topics().AwaitVisible(ctx, shard, from); err == nil {
 		ends, _, err = writer.StreamEnds(ctx, shard, from)
+		return ends, next, err
 	}
-	return ends, next, err
+	if err := writer.Await(ctx, shard, from); err != nil {
+		return nil, 0, err
+	}
+	if err := wakeup.Sleep(ctx, ws.pace.pause(announced)); err != nil {
+		return nil, 0, err
+	}
+	return writer.StreamEnds(ctx, shard, from)
 }
 
-func (ws *watchers) announce(w *watcher, ends map[string]segment.Seq, next segment.Seq) {
+// announce returns how many subscriptions of durable rows it woke.
+func (ws *watchers) announce(w *watcher, ends map[string]segment.Seq, next segment.Seq) (woken int) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ends[""] = next - 1
@@ -124,10 +132,12 @@ func (ws *watchers) announce(w *watcher, ends map[string]segment.Seq, next segme
 			} else if sub.from == 0 {
 				sub.from = w.next
 				sub.wake <- struct{}{}
+				woken++
 			}
 		}
 	}
 	w.next = max(w.next, next)
+	return woken
 }
 
 func (ws *watchers) forget(w *watcher) {
