@@ -31,10 +31,15 @@ type Append struct {
 	ConfirmLater bool
 
 	namespace string // of the caller's producers and keys
+	account   *access.Account
+	charged   int64 // the bytes that were taken from the account's append rate
 }
 
-// Limited reports whether the caller is limited to some streams, so that the owner needs its token.
-func (a *Append) Limited() bool { return a.namespace != "" }
+// Limited reports whether the caller is limited to some streams or to a rate, so that the owner needs its token.
+func (a *Append) Limited() bool { return a.namespace != "" || a.account.Quota().AppendRate > 0 }
+
+// CallerName returns the name of the caller's token, or "".
+func (a *Append) CallerName() string { return a.account.Name() }
 
 func (a *Append) repeatable() bool { return a.Key != "" || a.Producer.ID != "" }
 
@@ -63,6 +68,10 @@ func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error
 		err = s.checkAttributes(ctx, &a)
 	}
 	if err != nil {
+		return localtier.Result{}, err
+	}
+	account := s.Account()
+	if err := admitBytes(account, s.assign(account, &a)); err != nil {
 		return localtier.Result{}, err
 	}
 	a.namespace = namespace.ForPrefixes(r.Streams)
@@ -114,6 +123,7 @@ func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Re
 
 func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, error) {
 	res, err := e.writer.AppendWith(ctx, a.Stream, a.Rows, a.options())
+	a.settleCharge(&res, err)
 	return res, a.explain(err)
 }
 
@@ -148,7 +158,7 @@ func (a *Append) explain(err error) error {
 		err = fmt.Errorf("%w, or the stream's rows were deleted since its first use: nothing was appended; to store these rows, use a new key", ErrKeyReused)
 	case a.Key != "" && errors.Is(err, localtier.ErrSequence):
 		err = fmt.Errorf("%w: nothing was appended: retry with the original rows, or use a new key for these rows", ErrKeyReused)
-	case a.Limited() && errors.Is(err, localtier.ErrSequence):
+	case a.namespace != "" && errors.Is(err, localtier.ErrSequence):
 		err = withCallersName(err, a.Producer.ID)
 	case !a.repeatable() && errors.Is(err, localtier.ErrCondition):
 		// Equal rows do not identify a retry: two callers may send the same bytes to take a lock.

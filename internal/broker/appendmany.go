@@ -71,6 +71,9 @@ func (s *Session) appendAllowed(ctx context.Context, appends []Append) ([]Append
 	if err := s.CheckWriter(ctx, appends[0].Stream); err != nil {
 		return nil, err
 	}
+	if err := s.admitAppends(appends); err != nil {
+		return nil, err
+	}
 	if s.Forwards() {
 		return s.appendAtOwners(ctx, appends), nil
 	}
@@ -84,6 +87,8 @@ func (s *Session) appendAllowed(ctx context.Context, appends []Append) ([]Append
 		}
 		if results[i].Err = refusals[c]; results[i].Err == nil {
 			owned = append(owned, i)
+		} else {
+			appends[i].refund()
 		}
 	}
 	s.appendManyHere(ctx, appends, owned, results)
@@ -115,6 +120,7 @@ func (s *Session) appendToShard(ctx context.Context, appends []Append, indexes [
 	var moved sync.WaitGroup
 	for n, i := range indexes {
 		a := &appends[i]
+		a.settleCharge(&local[n].Result, local[n].Err)
 		err := a.explain(local[n].Err)
 		if s.followsShard(err) {
 			moved.Go(func() { results[i].Result, results[i].Err = s.deliverAppend(ctx, *a) })

@@ -18,6 +18,12 @@ func (s *Session) AppendWide(ctx context.Context, appends []Append) ([]AppendRes
 	if len(appends) <= MaxAppends {
 		return s.AppendMany(ctx, appends)
 	}
+	if err := s.admitAppends(appends); err != nil {
+		return nil, err
+	}
+	caller := s.caller
+	caller.Charged = true // a later part must not be refused for the bytes of the first
+	s = &Session{epoch: s.epoch, caller: caller}
 	results := make([]AppendResult, len(appends))
 	var running errgroup.Group
 	running.SetLimit(WideAppendsInFlight / MaxAppends)

@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/server/isolation"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -108,7 +109,8 @@ type Broker struct {
 	watchers    watchers
 	pace        followPace
 	sharedRefs  sharedRefs
-	reads       chan struct{} // see AdmitRead
+	reads       *memlimit.Pool // see AdmitRead
+	accounts    access.Accounts
 	deliveries  deliveries
 	readiness   cachedCheck
 	outcomes    *txn.Outcomes
@@ -161,7 +163,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	if p.Catalog != nil && p.Cuts == nil {
 		p.Cuts = journal.NewCuts(p.Catalog, p.Classes)
 	}
-	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: make(chan struct{}, maxReads)}
+	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: memlimit.NewSlots(maxReads, access.Reads)}
 	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog
 	b.watchers.pace, b.feeds.pace = &b.pace, &b.pace
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
@@ -169,7 +171,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
 	b.tips.delays, b.mirrorTails.delays = b.Delays, b.Delays
 	b.measure = func() latency.Report { return latency.Report(b.Delays()) }
-	b.feeds.catchUps.slots, b.feeds.tipLoads.slots = make(chan struct{}, MaxCatchUps), make(chan struct{}, maxTipLoads)
+	b.feeds.catchUps, b.feeds.tipLoads = memlimit.NewSlots(MaxCatchUps, access.Reads), memlimit.NewSlots(maxTipLoads, access.Reads)
 	heap := o.heap()
 	b.feeds.maxBytes, b.sharedRefs.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap.SharedRefs(), heap
 	b.outcomes = txn.NewOutcomes(p.Catalog)
@@ -235,7 +237,7 @@ type Stats struct {
 // Stats returns a snapshot.
 func (b *Broker) Stats() Stats {
 	b.feeds.mu.Lock()
-	st := Stats{CachedBytes: b.feeds.bytes, Polls: b.tips.polls.Load(), CatchUps: len(b.feeds.catchUps.slots)}
+	st := Stats{CachedBytes: b.feeds.bytes, Polls: b.tips.polls.Load(), CatchUps: int(b.feeds.catchUps.Used())}
 	b.feeds.mu.Unlock()
 	if p := b.peers; p != nil {
 		p.mu.Lock()

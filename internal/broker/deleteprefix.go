@@ -136,7 +136,7 @@ func (d *prefixDeletion) untilStable(ctx context.Context) error {
 	for began := time.Now(); ; {
 		if d.Outdated() {
 			renewed := d.Renew()
-			renewed.tokenName.Store(d.tokenName.Load())
+			renewed.token.Store(d.token.Load())
 			renewed.unreachable = d.unreachable
 			d.Session, d.takeovers.session = renewed, renewed
 		}

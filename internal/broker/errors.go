@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -95,7 +96,7 @@ func Rejected(err error) bool {
 	if failed, ok := errors.AsType[*UnreachableError](err); ok {
 		return failed.Undelivered
 	}
-	return Moved(err) || IsAny(err, ErrBusy, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
+	return Moved(err) || IsAny(err, ErrBusy, access.ErrOverQuota, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
 }
 
 // LogStopped reports whether a local log no longer serves rows, so that the bucket has all there is.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -38,7 +39,7 @@ type feeds struct {
 	maxBytes int
 
 	// Reads of new rows have their own lane, so that they never queue behind a backlog.
-	catchUps, tipLoads lane
+	catchUps, tipLoads *memlimit.Pool
 }
 
 // MaxCatchUps and maxTipLoads are the widths of the lanes.

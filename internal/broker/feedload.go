@@ -10,6 +10,8 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,17 +29,12 @@ const (
 // errLoadStopped makes the followers of a page look for it again.
 var errLoadStopped = errors.New("the shared read stopped")
 
-// lane limits concurrent loads.
-type lane struct {
-	slots  chan struct{}
-	queued atomic.Int64
-}
-
 // load is one read of the bucket into a feed's pages.
 type load struct {
 	feed   *feed
 	src    source
-	lane   *lane
+	lane   *memlimit.Pool  // limits concurrent loads
+	by     *access.Account // of the follower that began it
 	before segment.Pos
 	since  time.Time
 	stop   context.CancelFunc
@@ -91,15 +88,10 @@ func (l *load) run(ctx context.Context) {
 }
 
 func (l *load) read(ctx context.Context) error {
-	l.lane.queued.Add(1)
-	select {
-	case l.lane.slots <- struct{}{}:
-		l.lane.queued.Add(-1)
-		defer func() { <-l.lane.slots }()
-	case <-ctx.Done():
-		l.lane.queued.Add(-1)
+	if l.lane.Acquire(ctx, l.by, 1) != nil {
 		return errLoadStopped
 	}
+	defer l.lane.Release(l.by, 1)
 	l.began = time.Now()
 	for row, err := range l.src.published(ctx, l.page.from, l.before, l.since) {
 		if p := l.page; len(p.rows) > 0 && (err != nil || len(p.data) >= PageBytes || row.Epoch != p.chain.Epoch) {
@@ -180,7 +172,7 @@ func (l *load) publish(ctx context.Context, next segment.Pos) {
 // awaitDemand waits until a follower is near the next page, and reports whether to continue.
 func (l *load) awaitDemand(ctx context.Context) bool {
 	for began, idle := time.Now(), l.idle; ; l.idle = idle + time.Since(began) {
-		if l.lane.queued.Load() > 0 && (l.idle >= LoadPatience || time.Since(l.began) >= loadTime) || time.Since(began) >= loadAbandoned {
+		if l.lane.HasWaiters() && (l.idle >= LoadPatience || time.Since(l.began) >= loadTime) || time.Since(began) >= loadAbandoned {
 			return false
 		}
 		if int64(l.page.offset)-l.wanted.Load() <= loadAhead {

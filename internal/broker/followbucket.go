@@ -92,10 +92,10 @@ func (f *follower) nextPage(ctx context.Context, before segment.Pos) (*page, err
 func (f *follower) newLoad(before segment.Pos) *load {
 	l := &load{
 		feed: f.feed, src: f.src, before: before, since: f.since, wake: make(chan struct{}, 1),
-		lane: &f.feeds.catchUps, outcomes: f.Outcomes().Cached(),
+		lane: f.feeds.catchUps, by: f.Account(), outcomes: f.Outcomes().Cached(),
 	}
 	if f.current {
-		l.lane = &f.feeds.tipLoads
+		l.lane = f.feeds.tipLoads
 	}
 	return l
 }

@@ -84,9 +84,9 @@ func (r *Recording) store(ctx context.Context, rows []catalog.AuditRow, write fu
 
 func (s *Session) eventRow(o Outcome) catalog.AuditRow {
 	row := catalog.AuditRow{Kind: o.Kind, Subject: o.Subject, Detail: o.Detail}
-	switch token := s.tokenName.Load(); {
+	switch token := s.token.Load(); {
 	case token != nil:
-		row.Detail += " by token " + *token
+		row.Detail += " by token " + token.Name()
 	case s.IsPrincipal():
 		row.Detail += " by " + loggedName(s.caller.Principal.Name)
 	case s.opts.LocalUser != "":

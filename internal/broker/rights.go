@@ -40,8 +40,8 @@ func (s *Session) Rights(scope string) (access.Rights, error) {
 		return access.Rights{}, nil
 	}
 	r, err := s.opts.Tokens.Authorize(s.caller.Token, scope)
-	if err == nil && s.tokenName.Load() == nil {
-		s.tokenName.Store(new(r.Name))
+	if err == nil && s.token.Load() == nil {
+		s.token.Store(s.accounts.OfToken(r))
 	}
 	return r, err
 }

@@ -108,7 +108,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
 		"AwaitFinal", "CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
-		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights",
+		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights", "Account", "AdmitRead",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
 		"CheckChainLosses", "Deliver", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",
 	}

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // Forwarding is whether a caller's requests may be sent on to a shard's owner.
@@ -28,6 +29,10 @@ type Caller struct {
 	// Principal is set instead of Token for a Kafka client whose rights come from ACLs.
 	Principal  acl.Principal
 	Forwarding Forwarding
+	// OnBehalfOf names the original caller of an append that a writer forwards with its own token.
+	OnBehalfOf string
+	// Charged means that the request's rows were already admitted against the token's append rate.
+	Charged bool
 	// These identify the request in an owner's logs and traces. All are optional.
 	RequestID, TraceParent, TraceState string
 }
@@ -41,8 +46,8 @@ type Session struct {
 	fallback bool
 	// unreachable has the causes by address; see NoteUnreachable.
 	unreachable map[string]error
-	// tokenName is set by the first check, so that an event has it even if the token is revoked meanwhile.
-	tokenName     atomic.Pointer[string]
+	// token is set by the first check, so that an event has its name even if it is revoked meanwhile.
+	token         atomic.Pointer[access.Account]
 	stoppedAtOpen atomic.Bool
 }
 

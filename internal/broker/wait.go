@@ -125,13 +125,3 @@ func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, relea
 		}
 	}, func() { mirrored.close(); releaseTip() }
 }
-
-// AdmitRead waits for one of the reads that followers and waiting pulls may run at once.
-func (b *Broker) AdmitRead(ctx context.Context) (release func(), _ error) {
-	select {
-	case b.reads <- struct{}{}:
-		return func() { <-b.reads }, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}

@@ -78,7 +78,7 @@ func (s *service) openLogs() (_ *logs, err error) {
 	l := &logs{service: s}
 	l.Receiver, err = otlp.New(otlp.Deps{
 		Append: otlp.AppendTo(s.broker, localtier.Ack(o.ack)), Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
-		BodyBytes: int64(o.maxBody), MemoryBytes: memlimit.Current().Share(4, otlp.MaxMemory),
+		Account: otlp.AccountIn(s.broker), BodyBytes: int64(o.maxBody), MemoryBytes: memlimit.Current().Share(4, otlp.MaxMemory),
 	})
 	return l, err
 }

@@ -13,10 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/strandline/strandline/internal/server/health"
-	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -233,8 +230,8 @@ func TestCodes(t *testing.T) {
 	want := map[string]int{
 		"busy": 503, "request-timeout": 408, "unsupported-encoding": 415, "unsupported-media-type": 415, "not-acceptable": 406, "read-only": 501,
 		"idempotency-key-reused": 409, "chain-ended": 410, "unauthenticated": 401, "forbidden": 403, "unpublished-rows": 409, "condition-failed": 412, "no-such-rule": 404,
-		"deletion-protected": 409,
-		"epoch-over":         503, "sequence": 409, "no-such-consumer": 404, "too-many-consumers": 409, "forked": 409,
+		"deletion-protected": 409, "rate-limited": 429,
+		"epoch-over": 503, "sequence": 409, "no-such-consumer": 404, "too-many-consumers": 409, "forked": 409,
 		"invalid-name": 400, "invalid-request": 400, "too-large": 413, "not-owner": 421, "backpressure": 503, "fenced": 503,
 		"lease-lost": 503, "closing": 503, "poisoned": 503, "halted": 503, "chain-closed": 503, "rolled-back": 503, "disk-full": 507,
 		"trimmed": 410, "deleted": 410, "lost": 500, "corrupt": 500, "no-such-stream": 404, "nothing-to-explain": 404, "beyond-tip": 409,
@@ -386,7 +383,7 @@ func TestAdmission(t *testing.T) {
 	finish(MaxRequests)
 	// Bodies count by what came of them, with their rows; what is announced and does not come
 	// takes no room.
-	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(8 << 20), Size: MaxBodiesBytes}
+	srv.Bodies.free = poolWithFree(8 << 20)
 	big := strings.Repeat(strings.Repeat("a", 1023)+"\n", 1500)
 	run(2, big)
 	if _, p := do(t, h, "POST", "/v1/streams/s/rows", "", strings.NewReader(big)); p.Code != "busy" {

@@ -80,7 +80,7 @@ func FuzzGroupEvents(f *testing.F) {
 	f.Add([]byte(`[{"k":"a"},{"k":1},{"k":"a"}]`))
 	f.Add([]byte(`{"k":"~"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		held := NewBodies().newRoom("")
+		held := NewBodies().newRoom(nil, "")
 		defer held.release()
 		parsed, _ := groupEvents(&rowformat.Decoder{Format: rowformat.JSON, KeyField: "k", TimeField: "t", DefaultKey: "d"}, body, held)
 		seen := map[string]bool{}

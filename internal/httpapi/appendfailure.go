@@ -58,7 +58,7 @@ func worstOf(appends []broker.Append, problems []*problem) (worst problem) {
 }
 
 func writeAppendsProblem(w http.ResponseWriter, p problem) {
-	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusInsufficientStorage {
+	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusInsufficientStorage || p.Status == http.StatusTooManyRequests {
 		w.Header().Set("Retry-After", "1")
 	}
 	writeProblem(w, p)

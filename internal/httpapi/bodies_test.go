@@ -17,9 +17,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
-	"golang.org/x/sync/semaphore"
 
-	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -105,7 +103,7 @@ func TestPackedBodies(t *testing.T) {
 			if (c.code == "unsupported-encoding") != (w.Header().Get("Accept-Encoding") != "") {
 				t.Errorf("Accept-Encoding %q", w.Header().Get("Accept-Encoding"))
 			}
-			if !srv.Bodies.free.TryAcquire(MaxBodiesBytes) {
+			if !srv.Bodies.free.TryAcquire(nil, MaxBodiesBytes) {
 				t.Error("room is held after the answer")
 			}
 		})
@@ -123,14 +121,14 @@ func TestPackedRoom(t *testing.T) {
 	srv := serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1})
 	h := srv.handler()
 	body := bytes.Repeat([]byte("0123456789abcdef"), 1<<16) // one row of 1 MiB
-	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 20), Size: MaxBodiesBytes}
+	srv.Bodies.free = poolWithFree(1 << 20)
 	if _, p := sent(t, h, zstded(t, body), map[string]string{"Content-Encoding": "zstd"}); p.Code != "busy" {
 		t.Errorf("a window beyond the room: %+v", p)
 	}
 	if _, p := sent(t, h, gzipped(t, body), map[string]string{"Content-Encoding": "gzip"}); p.Code != "busy" {
 		t.Errorf("a body that grows beyond the room: %+v", p)
 	}
-	srv.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(4 << 20), Size: MaxBodiesBytes}
+	srv.Bodies.free = poolWithFree(4 << 20)
 	if _, p := sent(t, h, gzipped(t, body), map[string]string{"Content-Encoding": "gzip"}); p.Code != "" {
 		t.Errorf("%+v", p)
 	}

@@ -287,7 +287,7 @@ func do(t *testing.T, h http.Handler, method, target, contentType string, body i
 		if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || p.Code == "" || p.Status != w.Code || w.Header().Get("Content-Type") != "application/problem+json" {
 			t.Fatalf("%s %s: %d is no problem: %q, %v", method, target, w.Code, w.Body, err)
 		}
-		later := w.Code == http.StatusServiceUnavailable || w.Code == http.StatusInsufficientStorage
+		later := w.Code == http.StatusServiceUnavailable || w.Code == http.StatusInsufficientStorage || w.Code == http.StatusTooManyRequests
 		if retry := w.Header().Get("Retry-After"); later != (retry != "") {
 			t.Fatalf("%s %s: %d with Retry-After %q", method, target, w.Code, retry)
 		}

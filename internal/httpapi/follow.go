@@ -27,7 +27,7 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, b *bounds, run f
 		out.startID = "since=" + b.Since.UTC().Format(time.RFC3339Nano)
 	}
 	out.expose = func(stream string, row *segment.Row) { s.Broker.Expose(context.Background(), stream, row) }
-	if !take(s.places.follows, func() { err = run(out) }) {
+	if !take(s.places.follows, accountOf(w), func() { err = run(out) }) {
 		busy(w)
 		return
 	}

@@ -377,9 +377,9 @@ func TestFollowPlaces(t *testing.T) {
 	s := newSite(t, 1)
 	s.append("a", "a1")
 	s.flush()
-	s.plain.places.follows = make(chan struct{}, 2)
-	s.plain.places.unary = make(chan struct{}, 1)
-	s.plain.places.reads = make(chan struct{}, 1)
+	s.plain.places.follows = requestSlots(2)
+	s.plain.places.unary = requestSlots(1)
+	s.plain.places.reads = requestSlots(1)
 	for range 2 {
 		mustNext(t, mustFollow(t, s.other.URL, "/v1/streams/a/rows", nil), "a1")
 	}

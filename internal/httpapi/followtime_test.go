@@ -52,7 +52,7 @@ func TestFollowBeats(t *testing.T) {
 			}
 			_ = conn.Close()
 			synctest.Wait()
-			if len(s.places.follows) != 0 {
+			if s.places.follows.Used() != 0 {
 				t.Errorf("%s: a client that went away is followed", accept)
 			}
 		}
@@ -71,12 +71,12 @@ func TestFollowSlowClient(t *testing.T) {
 		_, _ = fmt.Fprint(conn, "GET /v1/streams/s/rows?follow=true HTTP/1.1\r\nHost: x\r\n\r\n")
 		time.Sleep(writeTime - time.Second)
 		synctest.Wait()
-		if len(s.places.follows) != 1 {
+		if s.places.follows.Used() != 1 {
 			t.Error("it has no place already")
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if len(s.places.follows) != 0 {
+		if s.places.follows.Used() != 0 {
 			t.Error("it has its place still")
 		}
 		_ = conn.Close()

@@ -82,7 +82,7 @@ func (s *server) atOwner(route route, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		case here:
 			err = f.run(session)
-		case !take(places, func() { err = f.run(session) }):
+		case !take(places, accountOf(w), func() { err = f.run(session) }):
 			err = broker.ErrBusy
 		}
 		if err != nil {
@@ -158,7 +158,7 @@ func (f *forwarding) run(session *broker.Session) (err error) {
 		if f.appends {
 			ack = s.ackOf(r)
 		}
-		held := s.Bodies.newRoom(ack)
+		held := s.Bodies.newRoom(accountOf(f.w), ack)
 		defer held.release()
 		if f.body, err = readAll(r.Body, nil, int(r.ContentLength)+1, func(n int) error { return held.grow(int64(n)) }); err != nil {
 			return err

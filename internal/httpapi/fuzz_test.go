@@ -11,8 +11,6 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -61,7 +59,7 @@ func FuzzBody(f *testing.F) {
 			d.Format, d.Detect = rowformat.Envelope, true
 		}
 		given := bytes.Clone(body) // rows may change it
-		rows, err := rowsOf(d, given, &room{of: &memlimit.Pool{Weighted: semaphore.NewWeighted(1 << 40), Size: MaxBodiesBytes}}, nil)
+		rows, err := rowsOf(d, given, &room{of: memlimit.NewPool(1 << 40)}, nil)
 		if err != nil {
 			if len(rows) > 0 {
 				t.Fatal("rows beside an error")
@@ -192,10 +190,10 @@ func FuzzRequest(f *testing.F) {
 		if rec.Code == http.StatusInternalServerError || rec.Header().Get(requestHeader) == "" {
 			t.Fatalf("%s %s: %d %s", method, target, rec.Code, rec.Body)
 		}
-		if !s.Bodies.free.TryAcquire(MaxBodiesBytes) {
+		if !s.Bodies.free.TryAcquire(nil, MaxBodiesBytes) {
 			t.Fatal("room is held")
 		}
-		s.Bodies.free.Release(MaxBodiesBytes)
+		s.Bodies.free.Release(nil, MaxBodiesBytes)
 	})
 }
 

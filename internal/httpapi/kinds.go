@@ -21,24 +21,26 @@ func ofKind(kind broker.Kind, r route) route {
 // response reveals nothing about a stream. The broker checks names in the body or the query.
 func (s *server) withinLimits(r route, next http.Handler) http.Handler {
 	hasTokens := s.Broker.Options().Tokens != nil
-	if !hasTokens || r.Scope == ScopeOpen || r.kind == broker.TakesPrefix {
+	if !hasTokens || r.Scope == ScopeOpen {
 		return next
 	}
-	scope := access.LeastScope(r.Method, r.Scope)
+	scope, sendsRows := access.LeastScope(r.Method, r.Scope), r.sendsRows()
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		var err error
+		session := s.session(w, req)
 		switch id := cursorOf(req); {
+		case r.kind == broker.TakesPrefix:
 		case r.kind != broker.NamesStreams:
-			err = s.session(w, req).Authorize(scope)
+			err = session.Authorize(scope)
 		case id.Name != "":
-			err = s.session(w, req).AuthorizeCursor(scope, id)
+			err = session.AuthorizeCursor(scope, id)
 		case id.Stream != "":
-			err = s.session(w, req).AuthorizeStream(scope, id.Stream)
+			err = session.AuthorizeStream(scope, id.Stream)
 		}
 		if err != nil {
 			s.fail(w, req, err)
 			return
 		}
-		next.ServeHTTP(w, req)
+		s.serveMetered(session, sendsRows, next, w, req)
 	})
 }

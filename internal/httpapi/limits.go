@@ -7,6 +7,9 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // Limits of a request. Each bounds memory or time that a client can take.
@@ -46,29 +49,29 @@ const (
 
 // places are the requests that may be under way, by what they do to a process.
 type places struct {
-	unary, reads, follows, lingers chan struct{}
-	forwards, sharedForwards       chan struct{} // the latter for ack=shared appends; see sharedLimit
-	mirroredForwards               chan struct{}
+	unary, reads, follows, lingers *memlimit.Pool
+	forwards, sharedForwards       *memlimit.Pool // the latter for ack=shared appends; see sharedLimit
+	mirroredForwards               *memlimit.Pool
 }
 
 func newPlaces() places {
 	return places{
-		unary: make(chan struct{}, MaxRequests), reads: make(chan struct{}, MaxReads), follows: make(chan struct{}, MaxFollowers),
-		lingers: make(chan struct{}, MaxRequests), forwards: make(chan struct{}, maxForwards), sharedForwards: make(chan struct{}, maxForwards),
-		mirroredForwards: make(chan struct{}, maxForwards),
+		unary: requestSlots(MaxRequests), reads: memlimit.NewSlots(MaxReads, access.Reads), follows: memlimit.NewSlots(MaxFollowers, access.Follows),
+		lingers: requestSlots(MaxRequests), forwards: requestSlots(maxForwards), sharedForwards: requestSlots(maxForwards),
+		mirroredForwards: requestSlots(maxForwards),
 	}
 }
 
-// take takes a place for as long as f runs; false: there is none.
-func take(places chan struct{}, f func()) bool {
-	select {
-	case places <- struct{}{}:
-		defer func() { <-places }()
-		f()
-		return true
-	default:
+func requestSlots(n int64) *memlimit.Pool { return memlimit.NewSlots(n, access.Requests) }
+
+// take holds one of a caller's slots for as long as f runs. It reports false if the caller gets none.
+func take(places *memlimit.Pool, by *access.Account, f func()) bool {
+	if !places.Admit(by) {
 		return false
 	}
+	defer places.Release(by, 1)
+	f()
+	return true
 }
 
 // unary bounds those under way, and their time.
@@ -76,8 +79,8 @@ func (s *server) unary(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { serveUnary(s.places.unary, next, w, r) })
 }
 
-func serveUnary(places chan struct{}, next http.HandlerFunc, w http.ResponseWriter, r *http.Request) {
-	if !take(places, func() {
+func serveUnary(places *memlimit.Pool, next http.HandlerFunc, w http.ResponseWriter, r *http.Request) {
+	if !take(places, accountOf(w), func() {
 		ctx, cancel := context.WithTimeout(r.Context(), unaryTime)
 		defer cancel()
 		writeWithin(w, unaryTime+writeTime)
@@ -90,7 +93,7 @@ func serveUnary(places chan struct{}, next http.HandlerFunc, w http.ResponseWrit
 // reading bounds those under way; their time is the client's, as long as it takes rows.
 func (s *server) reading(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !take(s.places.reads, func() { next(w, r) }) {
+		if !take(s.places.reads, accountOf(w), func() { next(w, r) }) {
 			busy(w)
 		}
 	})

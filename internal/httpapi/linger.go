@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // Bounds of what is read of a body behind an answer that did not wait for its end.
@@ -19,12 +21,12 @@ const (
 // linger sends the answer on its way and throws the rest of the body away, within bounds. A
 // connection that is closed on bytes nobody read is reset, and a sender that is still
 // writing finds the reset where its 503 should be.
-func (b *pacedBody) linger(places chan struct{}) {
+func (b *pacedBody) linger(places *memlimit.Pool) {
 	if b.over || b.left() == 0 || b.unasked {
 		return // nothing comes: of what was never asked for (Expect), neither
 	}
 	cut := false
-	take(places, func() { // without a place it is cut by net/http: whoever floods had many answers
+	take(places, nil, func() { // without a place it is cut by net/http: whoever floods had many answers
 		// Else net/http reads 256 KiB itself before it writes a header, then closes.
 		if b.control.EnableFullDuplex() != nil || b.control.Flush() != nil {
 			return // a test's recorder; or nobody listens any more

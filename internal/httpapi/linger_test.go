@@ -14,10 +14,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"golang.org/x/sync/semaphore"
-
-	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // tight serves appends with room for one body of a MiB or so, over TCP.
@@ -25,7 +21,7 @@ func tight(t *testing.T) string {
 	t.Helper()
 	var got taken
 	s := serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1})
-	s.Bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(2 << 20), Size: MaxBodiesBytes}
+	s.Bodies.free = poolWithFree(2 << 20)
 	var lc net.ListenConfig
 	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -188,7 +184,7 @@ func TestBodiesOfAProcess(t *testing.T) {
 	var got taken
 	bodies := NewBodies()
 	const all = 3<<20 + 64<<10
-	bodies.free = &memlimit.Pool{Weighted: semaphore.NewWeighted(all), Size: MaxBodiesBytes}
+	bodies.free = poolWithFree(all)
 	old := serverOf(setup{Writer: taking(&got), Epoch: 1, Shards: 1, Bodies: bodies})
 	next := serverOf(setup{Writer: taking(&got), Epoch: 2, Shards: 1, Bodies: bodies})
 	row := func(n int) []byte { return bytes.Repeat([]byte("a"), n) }
@@ -198,7 +194,7 @@ func TestBodiesOfAProcess(t *testing.T) {
 	if _, p := sent(t, old.handler(), row(3<<19), nil); p.Code != "busy" {
 		t.Errorf("2 MiB and a frame of 1.5: %+v", p)
 	}
-	if !bodies.free.TryAcquire(all) {
+	if !bodies.free.TryAcquire(nil, all) {
 		t.Fatal("room is held after the answers")
 	}
 	if _, p := sent(t, next.handler(), row(1), nil); p.Code != "busy" {

@@ -8,6 +8,8 @@ info:
     header `Strandline-Forward: false`. Readers serve only reads. Every error is a
     problem+json document with a stable code; docs/reference/http.md describes each route with an example.
 
+    A token over its append rate or its number of reads gets 429 `rate-limited` with `Retry-After`, in seconds.
+
     Under a minimum acknowledgement, automatic writers add the response header `Strandline-Failover: true`.
     It means that a failed writer's shards move within seconds, with all acknowledged rows.
 servers:
@@ -1941,6 +1943,7 @@ components:
             - open-transaction
             - path-changed
             - poisoned
+            - rate-limited
             - read-only
             - request-timeout
             - rolled-back
@@ -1974,7 +1977,7 @@ components:
         shards: {type: integer, description: "If every append of a request failed, the number of shards."}
         results: {type: array, items: {type: object}, description: "If every append of a request without key_field failed, an object with the error of each."}
         not_applied:
-          description: The request never reached the shard's owner, so it had no effect (lease-lost).
+          description: The request had no effect, because it never reached the shard's owner (lease-lost) or exceeded its token's limits (rate-limited).
           type: boolean
         durable:
           description: The leading rows of a rejected append that were stored anyway (disk-full or backpressure, without a producer or key). Resend only the rest.

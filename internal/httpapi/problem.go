@@ -46,7 +46,7 @@ type problem struct {
 	// Durable are the rows of a refused append that are there all the same (codes disk-full and
 	// backpressure, of an append without a producer and a key).
 	Durable *durable `json:"durable,omitempty"`
-	// NotApplied means that the request never reached the shard's owner (code lease-lost).
+	// NotApplied means that the request had no effect (codes lease-lost and rate-limited).
 	NotApplied bool `json:"not_applied,omitempty"`
 	// Stream is the stream whose append failed, if a request to several streams fails.
 	Stream string `json:"stream,omitempty"`
@@ -76,6 +76,7 @@ var kinds = []struct {
 	{access.ErrUnauthenticated, http.StatusUnauthorized, "unauthenticated"},
 	{isolation.ErrIsolated, http.StatusServiceUnavailable, "lease-lost"},
 	{access.ErrForbidden, http.StatusForbidden, "forbidden"},
+	{access.ErrOverQuota, http.StatusTooManyRequests, broker.CodeOverQuota},
 	{broker.ErrBusy, http.StatusServiceUnavailable, "busy"},
 	{broker.ErrStopping, http.StatusServiceUnavailable, "closing"},
 	{errBodyTime, http.StatusRequestTimeout, "request-timeout"},
@@ -189,6 +190,7 @@ func problemOf(err error) problem {
 			break
 		}
 	}
+	p.NotApplied = p.Code == broker.CodeOverQuota // released clients then retry any append
 	var notOwner *localtier.NotOwnerError
 	if errors.As(err, &notOwner) {
 		p.Owner = notOwner.Owner
@@ -260,7 +262,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	s.offerForwarding(w, &p)
 	s.log(w, r, p, err)
 	switch p.Status {
-	case http.StatusServiceUnavailable, http.StatusInsufficientStorage:
+	case http.StatusServiceUnavailable, http.StatusInsufficientStorage, http.StatusTooManyRequests:
 		w.Header().Set("Retry-After", strconv.Itoa(int(retryAfter(err)/time.Second)))
 	case http.StatusRequestTimeout:
 		w.Header().Set("Connection", "close") // the rest of the body may still come
@@ -288,6 +290,12 @@ func retryAfter(err error) time.Duration {
 	var over *localtier.EpochError
 	if errors.As(err, &over) {
 		after = max(after, over.RetryAfter)
+	}
+	if quota, ok := errors.AsType[*access.QuotaError](err); ok {
+		after = max(after, quota.RetryAfter)
+	}
+	if refused, ok := errors.AsType[*broker.OwnerError](err); ok {
+		after = max(after, refused.RetryAfter)
 	}
 	return (after + time.Second - 1).Truncate(time.Second)
 }

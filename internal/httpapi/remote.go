@@ -31,6 +31,9 @@ const (
 	forwardDone   = "done"  // the request was forwarded once, which is the limit
 )
 
+// onBehalfHeader carries broker.Caller.OnBehalfOf.
+const onBehalfHeader = "Strandline-On-Behalf-Of"
+
 // runHeader carries Deps.Run in the response to /healthz.
 const runHeader = "Strandline-Run"
 
@@ -112,6 +115,8 @@ type peerCall struct {
 	asWriter       bool
 	// keepsToken sends the caller's token even with asWriter, so that the owner applies its limits.
 	keepsToken bool
+	// callerName tells the owner whose request it is, if the writer's token replaces the caller's.
+	callerName string
 }
 
 // callFor returns a request on behalf of a caller.
@@ -211,6 +216,9 @@ func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Resp
 		transport = p.Own.Transport
 	}
 	if c.asWriter && !c.keepsToken {
+		if c.callerName != "" {
+			req.Header.Set(onBehalfHeader, c.callerName)
+		}
 		if err := p.Own.authorize(req); err != nil {
 			return nil, &broker.UnreachableError{Owner: owner, Cause: err, Redirect: true}
 		}

@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,8 +28,24 @@ const (
 	maxLineBytes = 6*segment.MaxFrameBytes + 4096
 )
 
-// Read implements broker.Remote.
+// Read implements broker.Remote. It waits if the caller has too many reads at the owner, because its own
+// response may have begun. A follow is shared with other callers, who must not get that refusal.
 func (p *Remote) Read(ctx context.Context, owner string, c broker.Caller, read broker.RemoteRead) (broker.Upstream, error) {
+	for attempt := 0; ; attempt++ {
+		up, err := p.readOnce(ctx, owner, c, read)
+		if !broker.OverQuotaAtOwner(err) {
+			return up, err
+		}
+		if read.Follow {
+			return nil, fmt.Errorf("it refused the follow with status %d", http.StatusTooManyRequests)
+		}
+		if err := wakeup.Wait(ctx, wakeup.Backoff(attempt, 10*time.Millisecond, time.Second)); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (p *Remote) readOnce(ctx context.Context, owner string, c broker.Caller, read broker.RemoteRead) (broker.Upstream, error) {
 	call := callFor(c, http.MethodGet, readTarget(&read))
 	call.header.Set("Accept", ndjsonType)
 	call.header.Set(endMarkerHeader, "true")

@@ -71,7 +71,7 @@ func appendCall(c broker.Caller, a *broker.Append, path string, query url.Values
 		query.Set("confirm", "later")
 	}
 	call := callFor(c, http.MethodPost, path+"?"+query.Encode())
-	call.keepsToken = a.Limited()
+	call.keepsToken, call.callerName = a.Limited(), a.CallerName()
 	call.header.Set("Content-Type", ndjsonType)
 	if lines {
 		call.header.Set("Content-Type", "application/octet-stream")

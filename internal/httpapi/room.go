@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/localtier"
 )
@@ -28,12 +29,13 @@ func (b *Bodies) Pool() *memlimit.Pool { return b.free }
 // room is what one request holds of it.
 type room struct {
 	of     *memlimit.Pool
+	by     *access.Account
 	held   int64
 	shared *sharedLimit // nil unless the request waits for the bucket
 }
 
-func (b *Bodies) newRoom(ack localtier.Ack) *room {
-	return &room{of: b.free, shared: b.limitOf(ack)}
+func (b *Bodies) newRoom(by *access.Account, ack localtier.Ack) *room {
+	return &room{of: b.free, by: by, shared: b.limitOf(ack)}
 }
 
 func (r *room) set(n int64) {
@@ -49,11 +51,11 @@ func (r *room) grow(n int64) error {
 		return nil
 	}
 	if r.shared != nil {
-		if err := r.shared.check(r.held); err != nil {
+		if err := r.shared.check(r, n); err != nil {
 			return err
 		}
 	}
-	if !r.of.Grow(r.held, n) {
+	if !r.of.Grow(r.by, r.held, n) {
 		return fmt.Errorf("%w: cannot buffer %d more bytes of request bodies (the limit is %d bytes); retry, or send smaller requests",
 			broker.ErrBusy, n-r.held, r.of.Size)
 	}
@@ -64,7 +66,7 @@ func (r *room) grow(n int64) error {
 // shrink gives back what is held beyond n bytes.
 func (r *room) shrink(n int64) {
 	if n < r.held {
-		r.of.Shrink(r.held, n)
+		r.of.Shrink(r.by, r.held, n)
 		r.set(n)
 	}
 }

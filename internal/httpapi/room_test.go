@@ -35,3 +35,10 @@ func TestBodyLargerThanThePoolIsNotStarved(t *testing.T) {
 		}
 	})
 }
+
+// poolWithFree returns a pool of the usual size in which other requests hold all but some bytes.
+func poolWithFree(bytes int64) *memlimit.Pool {
+	p := memlimit.NewPool(MaxBodiesBytes)
+	p.TryAcquire(nil, MaxBodiesBytes-bytes)
+	return p
+}

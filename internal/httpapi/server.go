@@ -183,7 +183,7 @@ const unannouncedLogsBytes = 16 << 20
 
 // logs hands OTLP on; its memory is bounded as an append's is.
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
-	held := s.Bodies.newRoom(s.ackOf(r))
+	held := s.Bodies.newRoom(accountOf(w), s.ackOf(r))
 	defer held.release()
 	n, limit := r.ContentLength, int64(MaxBodyBytes)
 	if logs, ok := s.Logs.(interface{ BodyLimit() int64 }); ok {

@@ -24,7 +24,7 @@ func callerOf(w http.ResponseWriter, r *http.Request) broker.Caller {
 	case forwardOff:
 		c.Forwarding = broker.ForwardDeclined
 	case forwardDone:
-		c.Forwarding = broker.ForwardDone
+		c.Forwarding, c.OnBehalfOf = broker.ForwardDone, headerValue(r.Header, onBehalfHeader)
 	}
 	return c
 }

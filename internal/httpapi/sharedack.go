@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -15,7 +17,7 @@ const sharedRequestBytes = 64 << 10
 // sharedLimit admits appends that wait for the bucket. They take seconds on many shards and pile up
 // during an outage, so they must leave requests and memory for those that do not wait.
 type sharedLimit struct {
-	requests chan struct{}
+	requests *memlimit.Pool
 	maxBytes int64
 	bytes    *atomic.Int64 // of the bodies at both levels
 }
@@ -24,15 +26,18 @@ type sharedLimit struct {
 // bucket when it falls back. It has a higher limit, because it can continue through a bucket outage.
 func newSharedLimits(bodyBytes int64) (shared, mirrored *sharedLimit) {
 	requests, bytes := max(MaxRequests, bodyBytes/sharedRequestBytes), new(atomic.Int64)
-	return &sharedLimit{make(chan struct{}, requests), bodyBytes / 4 * 3, bytes}, &sharedLimit{make(chan struct{}, requests), bodyBytes / 8 * 7, bytes}
+	return &sharedLimit{requestSlots(requests), bodyBytes / 4 * 3, bytes}, &sharedLimit{requestSlots(requests), bodyBytes / 8 * 7, bytes}
 }
 
-// check ignores the caller's own bytes, so that the limit never rules out a large body.
-func (l *sharedLimit) check(own int64) error {
-	if others := l.bytes.Load() - own; others > l.maxBytes {
-		return fmt.Errorf("%w: %d bytes of shared and mirrored appends are waiting for the bucket or the catalog (the limit is %d bytes); retry later", broker.ErrBusy, others, l.maxBytes)
+// check decides whether a request may grow to total bytes. It ignores the request's own bytes, so that
+// the limit never rules out a large body, and admits a caller that has little part in the backlog.
+func (l *sharedLimit) check(r *room, total int64) error {
+	others := l.bytes.Load() - r.held
+	if others <= l.maxBytes || r.of.Light(r.by, r.held, total-r.held) {
+		return nil
 	}
-	return nil
+	r.by.CountRefusal(access.Memory)
+	return fmt.Errorf("%w: %d bytes of shared and mirrored appends are waiting for the bucket or the catalog (the limit is %d bytes); retry later", broker.ErrBusy, others, l.maxBytes)
 }
 
 // ackOf returns the level at which this writer would acknowledge an append.
@@ -60,7 +65,7 @@ func (b *Bodies) limitOf(ack localtier.Ack) *sharedLimit {
 }
 
 // appendForwards returns the limit of forwarded appends at a level.
-func (p *places) appendForwards(ack localtier.Ack) chan struct{} {
+func (p *places) appendForwards(ack localtier.Ack) *memlimit.Pool {
 	switch ack {
 	case localtier.AckShared:
 		return p.sharedForwards
@@ -73,6 +78,10 @@ func (p *places) appendForwards(ack localtier.Ack) chan struct{} {
 // appends is unary for the routes that append.
 func (s *server) appends(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := checkAppendRate(w, r); err != nil {
+			s.fail(w, r, err)
+			return
+		}
 		places := s.places.unary
 		if limit := s.Bodies.limitOf(s.ackOf(r)); limit != nil {
 			places = limit.requests

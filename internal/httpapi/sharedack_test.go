@@ -90,12 +90,10 @@ func TestWaitingSharedAppendsLeaveCapacity(t *testing.T) {
 func TestForwardedSharedAppendsHaveTheirOwnLimit(t *testing.T) {
 	a, _ := newPeerPair(t)
 	_, stream := nameOnShard("s", 1)
-	for range maxForwards {
-		a.served.places.sharedForwards <- struct{}{}
-	}
+	a.served.places.sharedForwards.TryAcquire(nil, maxForwards)
 	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusServiceUnavailable, "")
 	a.expect("POST "+stream+"/rows?ack=local", "x", http.StatusOK, `"last":1`)
 	a.expect("POST "+stream+"/rows?ack=mirrored", "x", http.StatusOK, `"last":2`)
-	<-a.served.places.sharedForwards
+	a.served.places.sharedForwards.Release(nil, 1)
 	a.expect("POST "+stream+"/rows?ack=shared", "x", http.StatusOK, `"last":3`)
 }

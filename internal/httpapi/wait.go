@@ -33,7 +33,7 @@ func (s *server) pulling(next http.HandlerFunc) http.HandlerFunc {
 		if waits(r) {
 			places = s.places.follows
 		}
-		if !take(places, func() { next(w, r) }) {
+		if !take(places, accountOf(w), func() { next(w, r) }) {
 			busy(w)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/transactions"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/isolation"
 )
 
@@ -49,8 +50,9 @@ type conn struct {
 	open  context.Context
 	abort context.CancelFunc
 
-	tail        chan step // takes the next step; only the reader uses it
-	lastProduce int       // the size of that request; likewise
+	tail        chan step       // takes the next step; only the reader uses it
+	lastProduce int             // the size of that request; likewise
+	account     *access.Account // of the request that is being read; likewise
 	backlog     backlog
 	burst       burst
 	pipeline    pipeline

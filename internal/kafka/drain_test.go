@@ -104,7 +104,7 @@ func TestDrainOutlastsBackpressureButAdmitsNothingLate(t *testing.T) {
 	eachDrainRoute(t, func(t *testing.T, s drainSite) {
 		const records = 40
 		req := produceOf("t", 0, valueBatch(strings.Repeat("v", 50_000)))
-		all := must(s.memory.produce.reserve(t.Context(), s.memory.produce.size))
+		all := must(s.memory.produce.reserve(t.Context(), nil, s.memory.produce.size))
 		var sending sync.WaitGroup
 		sending.Go(func() { must(s.user.Write(bytes.Repeat(frameOf(req, 0), records))) })
 		s.root.storePassword("user", "new")

@@ -42,7 +42,11 @@ func (c *call) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchRes
 	q.MaxBytes = max(min(q.MaxBytes, int(req.MaxBytes), int(server.memory.responses.size/16)), 1)
 	ctx, cancel := context.WithTimeout(ctx, max(q.MaxWait, 0)+defaultTimeout)
 	defer cancel()
-	got := c.fetchOrWait(ctx, q)
+	got, admitted := c.fetchOrWait(ctx, q)
+	if !admitted {
+		return c.throttleFetch(req, resp)
+	}
+	c.account.CountRead(int64(got.size()))
 	c.conn.lastFetch, c.conn.lagging = got.size(), got.hasMore()
 	size := framingBytes
 	var noRecords fetchedBatch
@@ -116,23 +120,29 @@ func describeLog(part *kmsg.FetchResponseTopicPartition, f topics.Fetched, commi
 }
 
 // fetchOrWait first reads without waiting. If it must wait, it lowers the byte limit to little more
-// than the minimum, so that idle consumers reserve no memory.
-func (c *call) fetchOrWait(ctx context.Context, q topics.FetchRequest) fetched {
+// than the minimum, so that idle consumers reserve no memory. Only the first read needs one of the token's reads.
+func (c *call) fetchOrWait(ctx context.Context, q topics.FetchRequest) (_ fetched, admitted bool) {
 	now, began := q, time.Now()
 	now.MaxWait = 0
 	relayed := c.conn.link.UsesBucket()
 	if relayed {
 		c.beginRelayedFetch(ctx, q.MaxWait)
 	}
-	got := c.fetchReserved(ctx, now)
+	got, admitted := c.fetchInSlot(ctx, now, q.MaxWait-time.Since(began))
+	if !admitted {
+		if relayed {
+			c.conn.link.LeaveWindow()
+		}
+		return got, false
+	}
 	if q.MaxWait -= time.Since(began); q.MaxWait <= 0 || got.size() >= q.MinBytes || slices.ContainsFunc(got.results, topics.Fetched.EndsWait) {
-		return got
+		return got, true
 	}
 	q.MaxBytes = min(q.MaxBytes, max(2*q.MinBytes, smallResponseBytes))
 	if relayed {
-		return c.waitRelayed(ctx, q, now)
+		return c.waitRelayed(ctx, q, now), true
 	}
-	return c.fetchReserved(ctx, q)
+	return c.fetchReserved(ctx, q), true
 }
 
 // fetchReserved leaves the results' memory in c.held. When memory is short it returns less, so that
@@ -164,7 +174,7 @@ func (c *call) fetchReserved(ctx context.Context, q topics.FetchRequest) fetched
 	}
 	clear(got.batches)
 	var err error
-	if c.held, err = budget.reserve(ctx, need); err != nil {
+	if c.held, err = budget.reserve(ctx, c.account, need); err != nil {
 		return got
 	}
 	q.MaxWait = 0

@@ -114,7 +114,7 @@ func startServer(t testing.TB, o testOptions) *testServer {
 				t.Errorf("budget %d leaked %d bytes", i, used)
 			}
 		}
-		if !o.Memory.TryAcquire(o.Memory.Size) {
+		if !o.Memory.TryAcquire(nil, o.Memory.Size) {
 			t.Error("the pool leaked memory")
 		}
 		if err := errors.Join(w.Close(ctx), n.Close()); err != nil {

@@ -28,7 +28,7 @@ func (s *Server) enqueueSpan(ctx context.Context, session *topics.Session, req *
 	if err := session.CheckImport(ctx, in); err != nil {
 		return err
 	}
-	pending, decoder := &pendingSpan{from: span.From}, spanDecoder{server: s, span: span, data: p.data}
+	pending, decoder := &pendingSpan{from: span.From}, spanDecoder{server: s, by: req.account, span: span, data: p.data}
 	pending.stopped = decoder.each(ctx, func(part topic.Imported) error {
 		in.Imported = part
 		queued, err := session.Import(ctx, in)

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // spanPartBytes of decoded batches end a part of a span. The memory that is reserved for one
@@ -18,6 +19,7 @@ const spanPartBytes = 1 << 20
 // spanDecoder decodes a span in consecutive parts, because all of it can be far larger than the
 // listener's memory, and one append for each small batch would be slow.
 type spanDecoder struct {
+	by     *access.Account
 	server *Server
 	span   importwire.Span // what is left
 	data   []byte          // likewise
@@ -37,7 +39,7 @@ func (d *spanDecoder) each(ctx context.Context, use func(topic.Imported) error) 
 }
 
 func (d *spanDecoder) usePart(ctx context.Context, use func(topic.Imported) error) error {
-	work := d.server.newBatch()
+	work := d.server.newBatch(d.by)
 	defer d.server.releaseBatch(&work)
 	batches, err := d.expandPart(ctx, &work)
 	if err != nil {

@@ -78,7 +78,7 @@ func TestAnonymousClientsAreConfined(t *testing.T) {
 	large := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: strings.Repeat("n", 30_000)}
 
 	s := startServer(t, testOptions{tokens: tokens, Options: Options{AuthTimeout: patience}})
-	held := must(s.memory.decoded.reserve(t.Context(), s.memory.decoded.size))
+	held := must(s.memory.decoded.reserve(t.Context(), nil, s.memory.decoded.size))
 	defer held.release()
 	roundTrip[*kmsg.ApiVersionsResponse](s.dial(t), large)
 
@@ -174,7 +174,7 @@ func TestLargeResponsesNeedMemory(t *testing.T) {
 		return roundTrip[*kmsg.DescribeGroupsResponse](c, &kmsg.DescribeGroupsRequest{Version: 5, Groups: names}).Groups
 	}
 
-	held := must(budget.reserve(t.Context(), budget.size))
+	held := must(budget.reserve(t.Context(), nil, budget.size))
 	defer held.release()
 	wantGroupCode(t, "fetching all offsets", offsets().ErrorCode, codeCoordinatorNotAvailable)
 	wantGroupCode(t, "describing a group", describe("a")[0].ErrorCode, codeCoordinatorNotAvailable)
@@ -186,7 +186,7 @@ func TestLargeResponsesNeedMemory(t *testing.T) {
 	}
 	all := &kmsg.MetadataRequest{Version: 9}
 	c.send(all)
-	eventually(t, "Metadata to wait for memory", func() bool { return !budget.free.TryAcquire(0) })
+	eventually(t, "Metadata to wait for memory", func() bool { return budget.free.HasWaiters() })
 	held.release()
 	if got := receive[*kmsg.MetadataResponse](c, all); len(got.Topics[1].Partitions) != partitions {
 		t.Errorf("%d partitions", len(got.Topics[1].Partitions))

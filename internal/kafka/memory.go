@@ -7,9 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
@@ -57,45 +56,46 @@ func newMemory(pool *memlimit.Pool) memory {
 	}
 }
 
-// budget is a number of bytes that are granted in the order of request.
+// budget is a number of bytes that are divided among callers.
 type budget struct {
 	size int64
-	free *semaphore.Weighted
+	free *memlimit.Pool
 	pool *memlimit.Pool // nil unless the bytes also count there
 	used atomic.Int64
 }
 
 func newBudget(size int64, pool *memlimit.Pool) *budget {
-	return &budget{size: size, free: semaphore.NewWeighted(size), pool: pool}
+	return &budget{size: size, free: memlimit.NewPool(size), pool: pool}
 }
 
 // reservation is part of a budget. The zero value holds nothing.
 type reservation struct {
 	of    *budget
+	by    *access.Account // may change only while it holds nothing
 	bytes int64
 }
 
 // reserve waits for n bytes, or for the whole budget if that is less.
-func (b *budget) reserve(ctx context.Context, n int64) (reservation, error) {
+func (b *budget) reserve(ctx context.Context, by *access.Account, n int64) (reservation, error) {
 	n = min(n, b.size)
-	if b.free.Acquire(ctx, n) != nil {
-		return reservation{}, context.Cause(ctx)
+	if b.free.Acquire(ctx, by, n) != nil {
+		return reservation{by: by}, context.Cause(ctx)
 	}
-	if b.pool != nil && b.pool.Acquire(ctx, n) != nil {
-		b.free.Release(n)
-		return reservation{}, context.Cause(ctx)
+	if b.pool != nil && b.pool.Acquire(ctx, by, n) != nil {
+		b.free.Release(by, n)
+		return reservation{by: by}, context.Cause(ctx)
 	}
 	b.used.Add(n)
-	return reservation{b, n}, nil
+	return reservation{b, by, n}, nil
 }
 
 // tryGrow raises r to n bytes of a budget outside the pool, if they are free.
 func (r *reservation) tryGrow(b *budget, n int64) bool {
-	if !b.free.TryAcquire(n - r.bytes) {
+	if !b.free.TryAcquire(r.by, n-r.bytes) {
 		return false
 	}
 	b.used.Add(n - r.bytes)
-	*r = reservation{b, n}
+	r.of, r.bytes = b, n
 	return true
 }
 
@@ -108,9 +108,9 @@ func (r *reservation) shrink(n int64) {
 	r.bytes = n
 	r.of.used.Add(-extra)
 	if r.of.pool != nil {
-		r.of.pool.Release(extra)
+		r.of.pool.Release(r.by, extra)
 	}
-	r.of.free.Release(extra)
+	r.of.free.Release(r.by, extra)
 }
 
 func (r *reservation) release() { r.shrink(0) }

@@ -72,7 +72,7 @@ func (c *call) reserveListing(ctx context.Context, listed []topics.TopicLeaders)
 		size += (1+len(t.Leaders))*listedBytes + (len(t.Name)+followerBytes(t))*listedCopies
 	}
 	if size > smallResponseBytes {
-		c.held, err = c.conn.server.memory.responses.reserve(ctx, int64(size))
+		c.held, err = c.conn.server.memory.responses.reserve(ctx, c.account, int64(size))
 	}
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 const (
@@ -50,6 +51,9 @@ type produceRequest struct {
 	arrived         time.Time // topics.Produce.Arrived
 
 	largest, total int // the uncompressed size of the largest batch, and of all
+
+	account  *access.Account
+	throttle time.Duration
 }
 
 type producedTopic struct {
@@ -59,18 +63,19 @@ type producedTopic struct {
 }
 
 type producedPartition struct {
-	index    int32
-	data     []byte
-	span     []byte // the value of importwire.Tag, or nil
-	records  int
-	bytes    int    // the length of data, which is not kept
-	checksum uint32 // covers the producer, its sequence and the records
-	framed   bool   // the data is one batch
-	first    bool   // the first batch of an idempotent producer's epoch
-	inTxn    bool   // the batch is transactional
-	sequence sequenceRange
-	pending  topic.Pending
-	err      error
+	index      int32
+	data       []byte
+	span       []byte // the value of importwire.Tag, or nil
+	records    int
+	bytes      int    // the length of data, which is not kept
+	plainBytes int    // the length of its records after decompression
+	checksum   uint32 // covers the producer, its sequence and the records
+	framed     bool   // the data is one batch
+	first      bool   // the first batch of an idempotent producer's epoch
+	inTxn      bool   // the batch is transactional
+	sequence   sequenceRange
+	pending    topic.Pending
+	err        error
 }
 
 func (p *producedPartition) closeError(topicName string) error {
@@ -160,7 +165,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 		return nil
 	}
 	now := time.Now()
-	req.arrived = now
+	req.arrived, req.account = now, c.account
 	deadline := now.Add(req.timeout)
 	prompt, more := c.backlog.arrive(now)
 	req.blocked, req.more, req.burst = c.backlog.client, more, c.burst.join(&c.backlog, now)
@@ -201,6 +206,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 			}
 		}
 	}
+	req.throttle = chargeProduce(req.account, max(req.total, len(body)))
 	c.backlog.judge(prompt && req.acks != 0, req.largest, h.clientID, c.host)
 	c.burst.leave(&c.backlog, req.total, time.Now())
 	respond = func() {
@@ -266,7 +272,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 			return errTransactions
 		}
 	}
-	b := s.newBatch()
+	b := s.newBatch(req.account)
 	defer s.releaseBatch(&b)
 	if err == nil {
 		batch.WireBytes, p.checksum = len(p.data), binary.BigEndian.Uint32(p.data[batchChecksumAt:])
@@ -281,7 +287,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 		return cmp.Or(session.CheckProduce(ctx, batch), err)
 	}
 	batch.Producer, batch.Records, batch.Packed, p.records = b.producer, b.decode(b.memory), b.packed, b.count
-	batch.Codec = b.codec
+	batch.Codec, p.plainBytes = b.codec, len(b.records)
 	req.largest, req.total = max(req.largest, len(b.records)), req.total+len(b.records)
 	p.pending, err = session.Produce(ctx, batch)
 	return err
@@ -292,7 +298,7 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 	ctx, cancel := context.WithDeadline(c.open, deadline)
 	defer cancel()
 	resp := kmsg.NewPtrProduceResponse()
-	resp.Version = h.version
+	resp.Version, resp.ThrottleMillis = h.version, throttleMillis(req.throttle)
 	for _, t := range req.topics {
 		out := kmsg.ProduceResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, p := range t.partitions {
@@ -309,6 +315,9 @@ func (c *conn) finishProduce(h header, req *produceRequest, deadline time.Time) 
 			}
 			if p.err != nil && req.acks == 0 {
 				c.closeAfterResponses(p.closeError(t.name))
+			}
+			if p.err == nil {
+				req.account.CountAppended(int64(max(p.plainBytes, p.bytes)))
 			}
 			out.Partitions = append(out.Partitions, part)
 		}

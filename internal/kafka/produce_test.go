@@ -124,7 +124,7 @@ func TestProduceTimeouts(t *testing.T) {
 		return p.ErrorCode == codeRequestTimedOut && p.BaseOffset == -1
 	})
 	eventually(t, "its row", func() bool { return enqueued() == 1 })
-	held := must(s.memory.records.reserve(t.Context(), s.memory.records.size))
+	held := must(s.memory.records.reserve(t.Context(), nil, s.memory.records.size))
 	c.send(req)
 	c.send(produceOf("t", 1, valueBatch("later")))
 	if p := receive[*kmsg.ProduceResponse](c, req).Topics[0].Partitions[0]; p.ErrorCode != codeNotEnoughReplicas {

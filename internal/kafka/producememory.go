@@ -5,21 +5,23 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // decodedBatch is a batch with the memory to decode it.
 type decodedBatch struct {
 	batch
+	by            *access.Account
 	scratch, held reservation
 	memory        *batchMemory
 	large         bool // it exceeds usualBatchBytes
 }
 
-func (s *Server) newBatch() decodedBatch {
+func (s *Server) newBatch(by *access.Account) decodedBatch {
 	if m, ok := s.batchMemory.Get().(*batchMemory); ok {
-		return decodedBatch{memory: m}
+		return decodedBatch{by: by, memory: m}
 	}
-	return decodedBatch{memory: new(batchMemory)}
+	return decodedBatch{by: by, memory: new(batchMemory)}
 }
 
 func (s *Server) releaseBatch(b *decodedBatch) {
@@ -57,7 +59,7 @@ func (s *Server) unpack(ctx context.Context, b *decodedBatch) (int64, error) {
 
 // hold follows unpack. A large batch can exceed the budget for records, so it also keeps that for decompression.
 func (s *Server) hold(ctx context.Context, b *decodedBatch, size int64) (err error) {
-	if b.held, err = s.memory.records.reserve(ctx, size); !b.large {
+	if b.held, err = s.memory.records.reserve(ctx, b.by, size); !b.large {
 		b.scratch.release()
 	}
 	return err
@@ -72,7 +74,7 @@ func (s *Server) decompress(ctx context.Context, b *decodedBatch, d *records.Dec
 	}
 	if need := min(decompressCopies*int64(d.Limit), s.memory.decompressing.size); b.scratch.bytes < need {
 		b.scratch.release()
-		b.scratch, err = s.memory.decompressing.reserve(ctx, need)
+		b.scratch, err = s.memory.decompressing.reserve(ctx, b.by, need)
 	}
 	if err != nil || b.codec == records.Uncompressed {
 		return err

@@ -64,6 +64,13 @@ func (c *conn) readRequest() (done <-chan struct{}, _ error) {
 		c.server.logRehoming()
 		return nil, errRehome
 	}
+	if c.sasl.authenticated {
+		c.account = c.session().Account()
+		c.account.CountRequest()
+	}
+	if key == kmsg.Produce {
+		c.awaitAppendQuota()
+	}
 	body, held, err := c.readBody(size, key)
 	switch {
 	case err != nil:
@@ -124,7 +131,7 @@ func (c *conn) readPrefix() (size int, key kmsg.Key, err error) {
 // for such buffers. The caller releases held, also after an error.
 func (c *conn) readBody(size int, key kmsg.Key) (body []byte, held reservation, err error) {
 	m := &c.server.memory
-	var arriving reservation
+	arriving := reservation{by: c.account}
 	defer arriving.release()
 	for len(body) < size {
 		n := min(size, 4*(len(body)+c.in.Buffered())+2*c.lastProduce)
@@ -137,13 +144,13 @@ func (c *conn) readBody(size int, key kmsg.Key) (body []byte, held reservation, 
 	}
 	switch decoded := int64(size) * decodeFactor; {
 	case c.sasl.authenticated && key == kmsg.Produce:
-		held, err = m.produce.reserve(c.reading, int64(size)+elementBytes)
+		held, err = m.produce.reserve(c.reading, c.account, int64(size)+elementBytes)
 	case size <= smallRequestBytes:
 	case c.sasl.authenticated:
 		// With half of the budget, a large request need not wait for every long Fetch to end.
-		held, err = m.decoded.reserve(c.reading, min(decoded, m.decoded.size/2))
+		held, err = m.decoded.reserve(c.reading, c.account, min(decoded, m.decoded.size/2))
 	default:
-		held, err = m.anonymous.reserve(c.reading, decoded)
+		held, err = m.anonymous.reserve(c.reading, c.account, decoded)
 	}
 	if err == nil && len(body) < size {
 		body, err = c.fill(body, size)
@@ -221,9 +228,10 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 		return nil, h.malformed(err)
 	}
 	held.shrink(decodedBytes(len(body), elements))
+	account := c.account
 	return c.queue(func() {
 		defer held.release()
-		call := &call{session: c.session(), clientID: h.clientID, conn: c}
+		call := &call{session: c.session(), clientID: h.clientID, conn: c, account: account, held: reservation{by: account}}
 		defer call.release()
 		ctx, cancel := c.contextOf(req)
 		defer cancel()

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/server/access"
 )
 
 // call is one request in flight. Handlers are its methods.
@@ -18,6 +19,7 @@ type call struct {
 	session  *broker.Session
 	clientID string
 	conn     *conn
+	account  *access.Account
 	held     reservation // released after the response is written
 	charged  int64       // see charge
 	// batches and frame are the pooled buffers of a large fetch, or nil.

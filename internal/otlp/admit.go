@@ -9,6 +9,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
+
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // Limits of gRPC calls.
@@ -29,14 +32,12 @@ func (l limits) messageTime() time.Duration { return time.Duration(10+l.body/(25
 
 // admit takes a place for as long as call runs. Who finds none is told UNAVAILABLE, which
 // may be tried again without a RetryInfo.
-func admit(places chan struct{}, call func() error) error {
-	select {
-	case places <- struct{}{}:
-		defer func() { <-places }()
-		return call()
-	default:
+func admit(places *memlimit.Pool, by *access.Account, call func() error) error {
+	if !places.Admit(by) {
 		return status.Error(codes.Unavailable, errBusy.Error())
 	}
+	defer places.Release(by, 1)
+	return call()
 }
 
 // cuttable makes calls' contexts such that receive can end them: grpc gives a handler no
@@ -73,15 +74,14 @@ func receive(stream grpc.ServerStream, message any, within time.Duration) error 
 // control keeps the message at its sender.
 type queued struct {
 	grpc.ServerStream
-	places chan struct{}
+	places *memlimit.Pool
+	by     *access.Account
 }
 
 func (q queued) RecvMsg(message any) error {
-	select {
-	case q.places <- struct{}{}:
-		defer func() { <-q.places }()
-		return q.ServerStream.RecvMsg(message)
-	case <-q.Context().Done():
+	if q.places.Acquire(q.Context(), q.by, 1) != nil {
 		return status.FromContextError(q.Context().Err()).Err()
 	}
+	defer q.places.Release(q.by, 1)
+	return q.ServerStream.RecvMsg(message)
 }

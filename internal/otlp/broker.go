@@ -5,8 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -17,25 +21,63 @@ const onlyAppend = 1
 // becomes a producer, so a retry is recognised through any writer and after a takeover.
 func AppendTo(b *broker.Broker, ack localtier.Ack) func(context.Context, []Batch) []error {
 	return func(ctx context.Context, batches []Batch) []error {
-		session := b.As(broker.Caller{Token: batches[0].Token, Forwarding: broker.ForwardAsWriter})
-		if len(batches) == 1 {
-			_, err := session.Append(ctx, appendOf(batches[0], ack))
-			return []error{ownerVerdict(b.ExplainTimeout(err))}
-		}
-		appends, errs := make([]broker.Append, len(batches)), make([]error, len(batches))
+		// The Receiver has charged the whole request.
+		session := b.As(broker.Caller{Token: batches[0].Token, Forwarding: broker.ForwardAsWriter, Charged: true})
+		appends := make([]broker.Append, len(batches))
 		for i, batch := range batches {
 			appends[i] = appendOf(batch, ack)
 		}
-		results, refused := session.AppendMany(ctx, appends)
-		for i := range errs {
-			err := refused
-			if err == nil {
-				err = results[i].Err
-			}
+		errs := appendWithinQuota(ctx, session, appends)
+		for i, err := range errs {
 			errs[i] = ownerVerdict(b.ExplainTimeout(err))
 		}
 		return errs
 	}
+}
+
+// AccountIn returns a Deps.Account.
+func AccountIn(b *broker.Broker) func(token string) *access.Account {
+	return func(token string) *access.Account { return b.As(broker.Caller{Token: token}).Account() }
+}
+
+// ownerQuotaPoll is the pause before appends are sent again to an owner at which the token is over its rate.
+const ownerQuotaPoll = 250 * time.Millisecond
+
+// appendWithinQuota waits for owners that limit the token. The sender's retry would repeat the rows
+// that other owners have stored.
+func appendWithinQuota(ctx context.Context, session *broker.Session, appends []broker.Append) []error {
+	errs := appendOnce(ctx, session, appends)
+	for {
+		var refused []broker.Append
+		var indexes []int
+		for i, err := range errs {
+			if broker.OverQuotaAtOwner(err) {
+				refused, indexes = append(refused, appends[i]), append(indexes, i)
+			}
+		}
+		if len(refused) == 0 || wakeup.Wait(ctx, ownerQuotaPoll) != nil {
+			return errs
+		}
+		for n, err := range appendOnce(ctx, session.Renew(), refused) {
+			errs[indexes[n]] = err
+		}
+	}
+}
+
+func appendOnce(ctx context.Context, session *broker.Session, appends []broker.Append) []error {
+	if len(appends) == 1 {
+		_, err := session.Append(ctx, appends[0])
+		return []error{err}
+	}
+	results, err := session.AppendMany(ctx, appends)
+	if err != nil {
+		return slices.Repeat([]error{err}, len(appends))
+	}
+	errs := make([]error, len(appends))
+	for i := range results {
+		errs[i] = results[i].Err
+	}
+	return errs
 }
 
 func appendOf(batch Batch, ack localtier.Ack) broker.Append {
@@ -62,6 +104,6 @@ func ownerVerdict(err error) error {
 	case "unauthenticated", "forbidden":
 		err = fmt.Errorf("%w; set this writer's --token-from to a token with scope append; a sender's limited token must be in every writer's token file", err)
 	}
-	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" // as this writer's own 429
+	slow := p.Code == "backpressure" || p.Code == "busy" || p.Code == "disk-full" || p.Code == broker.CodeOverQuota // as this writer's own 429
 	return &LaterError{After: p.RetryAfter, Slow: slow, Err: fmt.Errorf("forwarded: %w", err)}
 }

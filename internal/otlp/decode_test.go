@@ -113,7 +113,7 @@ func TestBadIDsCostNoRecord(t *testing.T) {
 func exportRaw(t *testing.T, r *Receiver, body []byte) []byte {
 	t.Helper()
 	conn, _ := server(t, r, Guarding{}, 0)
-	out := &raw{mine: r.share()}
+	out := &raw{mine: r.share(nil)}
 	defer out.mine.release()
 	if err := conn.Invoke(t.Context(), exportMethod, &raw{body: body}, out, grpc.ForceCodecV2(rawCodec{encoding.GetCodecV2(proto.Name)})); err != nil {
 		t.Fatal(err)

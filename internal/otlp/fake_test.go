@@ -69,7 +69,7 @@ func receiver(t testing.TB, l *log, change func(*Deps)) *Receiver {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if !r.memory.TryAcquire(MaxMemory) {
+		if !r.memory.TryAcquire(nil, MaxMemory) {
 			t.Error("a request kept some of the memory")
 		}
 	})

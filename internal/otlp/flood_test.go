@@ -12,6 +12,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 const checkMethod = healthPrefix + "Check"
@@ -53,11 +55,11 @@ func ends(t *testing.T, calls []grpc.ClientStream, code codes.Code, text string)
 }
 
 // filled waits until all places are taken.
-func filled(t *testing.T, places chan struct{}) {
+func filled(t *testing.T, places *memlimit.Pool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); len(places) < cap(places); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); places.Used() < places.Size; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%d of %d places are taken", len(places), cap(places))
+			t.Fatalf("%d of %d places are taken", places.Used(), places.Size)
 		}
 	}
 }
@@ -132,14 +134,14 @@ func TestGRPCMemory(t *testing.T) {
 	l := newLog()
 	r := receiver(t, l, nil)
 	conn, _ := server(t, r, Guarding{}, time.Second)
-	if !r.memory.TryAcquire(MaxMemory) {
+	if !r.memory.TryAcquire(nil, MaxMemory) {
 		t.Fatal("some of the memory is taken")
 	}
 	_, err := export1(conn, batch(1, "a"))
 	if status.Code(err) != codes.ResourceExhausted || retryOf(status.Convert(err).Proto()) == 0 || r.Counts().Later != 1 || len(l.calls) != 0 {
 		t.Errorf("%v, %+v, %d appends", err, r.Counts(), len(l.calls))
 	}
-	r.memory.Release(MaxMemory)
+	r.memory.Release(nil, MaxMemory)
 	if _, err := export1(conn, batch(1, "a")); err != nil {
 		t.Error(err)
 	}

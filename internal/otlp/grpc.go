@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // Limits of the gRPC server; those of calls are in admit.go.
@@ -131,19 +132,26 @@ var logsService = grpc.ServiceDesc{
 // exports is the logs service of the servers of one Receiver.
 type exports struct {
 	r      *Receiver
-	places chan struct{}
+	places *memlimit.Pool
 }
 
 func export(srv any, stream grpc.ServerStream) error {
 	e := srv.(*exports)
-	return admit(e.places, func() error {
-		mine := e.r.share()
+	token := access.Presented(metadata.ValueFromIncomingContext(stream.Context(), "authorization"))
+	account := e.r.Account(token)
+	account.CountRequest()
+	if err := account.AdmitAppend(0); err != nil { // before its message takes memory
+		e.r.end(stream.Context(), 0, rejected{}, err)
+		return verdictOf(err).status().Err()
+	}
+	return admit(e.places, account, func() error {
+		mine := e.r.share(account)
 		defer mine.release()
 		in := &raw{mine: mine}
-		if err := receive(queued{stream, e.r.arrivals}, in, e.r.message); err != nil {
+		if err := receive(queued{stream, e.r.arrivals, account}, in, e.r.message); err != nil {
 			return err
 		}
-		out, err := e.r.export(stream.Context(), in)
+		out, err := e.r.export(stream.Context(), token, in)
 		if err != nil {
 			return err
 		}
@@ -151,12 +159,11 @@ func export(srv any, stream grpc.ServerStream) error {
 	})
 }
 
-func (r *Receiver) export(ctx context.Context, in *raw) (*raw, error) {
+func (r *Receiver) export(ctx context.Context, token string, in *raw) (*raw, error) {
 	if in.refused != nil {
 		r.end(ctx, 0, rejected{}, in.refused)
 		return nil, verdictOf(in.refused).status().Err()
 	}
-	token := access.Presented(metadata.ValueFromIncomingContext(ctx, "authorization"))
 	no, err := r.take(ctx, token, request{protobufSyntax{}, in.body}, in.mine)
 	if err != nil {
 		return nil, verdictOf(err).status().Err()

@@ -23,12 +23,12 @@ var healthService = grpc.ServiceDesc{
 type health struct {
 	ready  func() error
 	within time.Duration
-	places chan struct{} // of their own: a busy process is not a dead one
+	places *memlimit.Pool // of their own: a busy process is not a dead one
 }
 
 func check(srv any, stream grpc.ServerStream) error {
 	h := srv.(*health)
-	return admit(h.places, func() error {
+	return admit(h.places, nil, func() error {
 		mine := &share{limits: limits{body: maxCheckBytes, decoded: maxCheckBytes, pool: maxCheckBytes}, all: memlimit.NewPool(maxCheckBytes)}
 		in, req := &raw{mine: mine}, &healthpb.HealthCheckRequest{}
 		if err := receive(stream, in, h.within); err != nil {

@@ -33,7 +33,7 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			req.Header.Get("Content-Type"), asProtobuf, asJSON)})
 		return
 	}
-	mine := r.share()
+	mine := r.share(r.Account(access.Presented(req.Header.Values("Authorization"))))
 	defer mine.release()
 	no, err := r.serve(w, req, form, mine)
 	if err != nil {

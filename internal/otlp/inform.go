@@ -85,8 +85,9 @@ func (t *translator) refusal() error {
 	if p.Code != "" {
 		p.Detail += " (" + p.Code + ", request " + p.RequestID + ")" // the form has no place of their own for them
 	}
-	if s, err := strconv.Atoi(t.Header().Get("Retry-After")); err == nil && t.code == http.StatusServiceUnavailable {
-		return &LaterError{After: time.Duration(s) * time.Second, Err: errors.New(p.Detail)}
+	slow := t.code == http.StatusTooManyRequests
+	if s, err := strconv.Atoi(t.Header().Get("Retry-After")); err == nil && (slow || t.code == http.StatusServiceUnavailable) {
+		return &LaterError{After: time.Duration(s) * time.Second, Slow: slow, Err: errors.New(p.Detail)}
 	}
 	return &refusal{t.code, p.Detail}
 }

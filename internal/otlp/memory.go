@@ -3,6 +3,7 @@ package otlp
 import (
 	"errors"
 
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
@@ -52,6 +53,7 @@ func (l limits) messages(size int64) int64 { return min(max(2*l.pool/size, 2), m
 type share struct {
 	limits
 	all      *memlimit.Pool
+	by       *access.Account
 	held     int64
 	received int64 // the size of the body
 	reserved int64 // the part of held that is not for the body
@@ -79,7 +81,7 @@ func (s *share) grow(n int64) error {
 	if n > s.decoded-s.held {
 		return tooLarge("the request would take more than %d bytes decoded; send fewer records at once", s.decoded)
 	}
-	if !s.all.Grow(s.held, s.held+n) {
+	if !s.all.Grow(s.by, s.held, s.held+n) {
 		return errBusy
 	}
 	s.held += n
@@ -87,6 +89,6 @@ func (s *share) grow(n int64) error {
 }
 
 func (s *share) release() {
-	s.all.Shrink(s.held, 0)
+	s.all.Shrink(s.by, s.held, 0)
 	s.held, s.reserved = 0, 0
 }

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,6 +38,8 @@ type Deps struct {
 	// are rows' own fault match ErrNever or the kinds of localtier and segment for it; any
 	// other means that the same batch may be appended again.
 	Append func(ctx context.Context, batches []Batch) []error
+	// Account returns the account of a token. If it is nil, all senders are one caller without a quota.
+	Account func(token string) *access.Account
 	// Ready says whether appends are taken, for the health service; nil: they are.
 	Ready func() error
 	// Attribute names the stream, DefaultAttribute: of the resource, else the scope, else
@@ -56,12 +59,12 @@ type Deps struct {
 type Receiver struct {
 	Deps
 	limits    limits
-	largest   int           // record, as a row: MaxRecordBytes, less in tests
-	message   time.Duration // messageTime, less in tests
-	check     time.Duration // checkTime, likewise
-	calls     chan struct{} // places of gRPC calls: maxCalls
-	arrivals  chan struct{} // of those whose message is arriving
-	checks    chan struct{} // and of health checks, which a busy process answers, too: maxChecks
+	largest   int            // record, as a row: MaxRecordBytes, less in tests
+	message   time.Duration  // messageTime, less in tests
+	check     time.Duration  // checkTime, likewise
+	calls     *memlimit.Pool // places of gRPC calls: maxCalls
+	arrivals  *memlimit.Pool // of those whose message is arriving
+	checks    *memlimit.Pool // and of health checks, which a busy process answers, too: maxChecks
 	memory    *memlimit.Pool
 	complains *rate.Limiter
 	counters  counters
@@ -84,17 +87,23 @@ func New(d Deps) (*Receiver, error) {
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
 	}
+	if d.Account == nil {
+		d.Account = func(string) *access.Account { return nil }
+	}
 	if d.Now == nil {
 		d.Now = time.Now
 	}
 	l := limitsOf(cmp.Or(d.BodyBytes, MaxBodyBytes), cmp.Or(d.MemoryBytes, MaxMemory))
 	return &Receiver{
 		Deps: d, limits: l, largest: MaxRecordBytes, message: l.messageTime(), check: checkTime, memory: memlimit.NewPool(l.pool),
-		calls: make(chan struct{}, l.calls()), arrivals: make(chan struct{}, l.arrivals()), checks: make(chan struct{}, maxChecks), complains: rate.NewLimiter(rate.Every(complainEvery), 1),
+		calls: memlimit.NewSlots(l.calls(), access.Requests), arrivals: memlimit.NewPool(l.arrivals()),
+		checks: memlimit.NewSlots(maxChecks, access.Requests), complains: rate.NewLimiter(rate.Every(complainEvery), 1),
 	}, nil
 }
 
-func (r *Receiver) share() *share { return &share{limits: r.limits, all: r.memory} }
+func (r *Receiver) share(by *access.Account) *share {
+	return &share{limits: r.limits, all: r.memory, by: by}
+}
 
 // BodyLimit is the largest request body, in bytes.
 func (r *Receiver) BodyLimit() int64 { return r.limits.body }
@@ -143,7 +152,12 @@ func (r *Receiver) store(ctx context.Context, token string, in request, mine *sh
 	// A crash from here on: what is durable stays, the sender was told nothing and sends
 	// the request again.
 	last := d.sorter.take()
-	if w.announce(last); windowed {
+	w.announce(last)
+	// A request is admitted whole, because its sender would repeat the rows that were stored before a refusal.
+	if err := mine.by.AdmitAppend(w.bytes); err != nil {
+		return 0, rejected{}, err
+	}
+	if windowed {
 		if d, err = pass(func(groups []*group) error { return w.write(ctx, groups) }); err != nil {
 			return 0, rejected{}, err
 		}
@@ -166,7 +180,7 @@ func (r *Receiver) store(ctx context.Context, token string, in request, mine *sh
 // wrong it is told itself, and one that went away is no fault.
 func (r *Receiver) complain(ctx context.Context, err error) {
 	var no *refusal
-	if errors.As(err, &no) || ctx.Err() != nil || !r.complains.Allow() {
+	if errors.As(err, &no) || errors.Is(err, access.ErrOverQuota) || ctx.Err() != nil || !r.complains.Allow() {
 		return
 	}
 	r.Logger.Warn("logs were rejected with a retryable error", "error", err)

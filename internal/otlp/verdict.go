@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -98,6 +99,9 @@ func verdictOf(err error) verdict {
 	}
 	if errors.As(err, &later) {
 		slow, v.after = slow || later.Slow, max(v.after, later.After)
+	}
+	if quota, ok := errors.AsType[*access.QuotaError](err); ok {
+		slow, v.after = true, max(v.after, quota.RetryAfter)
 	}
 	if slow {
 		v.http, v.code = http.StatusTooManyRequests, codes.ResourceExhausted

@@ -49,7 +49,8 @@ type writing struct {
 	// digest covers every record of the request, so that requests which share only one stream's
 	// records are not mistaken for retries of each other.
 	digest  hash.Hash
-	windows int // written
+	windows int   // written
+	bytes   int64 // of the announced rows
 
 	refused           rejected
 	groups, forbidden int // all, and those outside the limits of the sender's token
@@ -61,12 +62,14 @@ func (r *Receiver) newWriting(token string) *writing {
 
 // announce must be called with every window before the first is written.
 func (w *writing) announce(groups []*group) {
-	if w.KeepRepeats {
-		return
-	}
 	for _, g := range groups {
 		for i, p := range g.parts {
-			w.digest.Write([]byte(identity(g.stream, i, p)))
+			for j := range p.rows {
+				w.bytes += int64(len(p.rows[j].Payload))
+			}
+			if !w.KeepRepeats {
+				w.digest.Write([]byte(identity(g.stream, i, p)))
+			}
 		}
 	}
 }

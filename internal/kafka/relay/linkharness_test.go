@@ -63,9 +63,9 @@ func linksHoldNoMemory(t *testing.T, all ...*Links) {
 	t.Helper()
 	for _, ls := range all {
 		pool := ls.opts.Memory
-		if used := ls.Stats().MemoryBytes; used != 0 || !pool.TryAcquire(pool.Size) {
+		if used := ls.Stats().MemoryBytes; used != 0 || !pool.TryAcquire(nil, pool.Size) {
 			t.Fatalf("the pool is not free, and the links count %d bytes", used)
 		}
-		pool.Release(pool.Size)
+		pool.Release(nil, pool.Size)
 	}
 }

@@ -30,7 +30,7 @@ func (m *linkMemory) reserveWithin(limit int64, bytes int) bool {
 	n := int64(bytes)
 	m.reserving.Lock()
 	defer m.reserving.Unlock()
-	if m.used.Load()+n > limit || !m.pool.TryAcquire(n) {
+	if m.used.Load()+n > limit || !m.pool.TryAcquire(nil, n) {
 		return false
 	}
 	m.used.Add(n)
@@ -38,7 +38,7 @@ func (m *linkMemory) reserveWithin(limit int64, bytes int) bool {
 }
 
 func (m *linkMemory) release(bytes int) {
-	m.pool.Release(int64(bytes))
+	m.pool.Release(nil, int64(bytes))
 	m.used.Add(-int64(bytes))
 }
 

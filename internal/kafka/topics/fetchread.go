@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -75,8 +76,9 @@ func (p *progress) advance(rec *topic.Record, size int) {
 type partitionRead struct {
 	*Service
 	progress
-	open *partition
-	emit func(_ topic.Record, _ segment.Pos, size int) (taken bool)
+	account *access.Account // of the caller, or nil
+	open    *partition
+	emit    func(_ topic.Record, _ segment.Pos, size int) (taken bool)
 	// crowded means that no more reads can be detached. One that needs the bucket is then postponed.
 	crowded, postponed bool
 	endOnly            bool       // it only loads the partition's end
@@ -178,7 +180,7 @@ func (r *partitionRead) readVisible(ctx context.Context) error {
 	if r.More = !r.exempt && r.limit <= r.bytes+batchAllowance; r.More {
 		return nil
 	}
-	release, err := r.broker.AdmitRead(ctx)
+	release, err := r.broker.AdmitReadFor(ctx, r.account)
 	if err != nil {
 		return err
 	}

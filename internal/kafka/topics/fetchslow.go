@@ -55,7 +55,7 @@ type bufferedRecord struct {
 // startRead reads on from where a part of a fetch is.
 func (f *fetch) startRead(ctx context.Context, p *fetchPart, crowded, endOnly bool) *backgroundRead {
 	b := &backgroundRead{done: make(chan struct{}), part: p}
-	b.partitionRead = partitionRead{Service: f.Service, open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded, endOnly: endOnly, mark: f.forgetMark()}
+	b.partitionRead = partitionRead{Service: f.Service, account: f.caller.Account(), open: p.open, progress: p.progress, emit: b.deliver, crowded: crowded, endOnly: endOnly, mark: f.forgetMark()}
 	ctx, b.cancel = context.WithTimeout(wakeup.Of(ctx).Start(context.WithoutCancel(ctx), p.open.stream), f.broker.Delays().ForBoth(readTime))
 	go func() {
 		defer b.detached.finish(b)

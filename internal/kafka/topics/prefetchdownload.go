@@ -89,7 +89,7 @@ func (d *sharedDownload) run(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.broker.Delays().ForBoth(readTime))
 	defer cancel()
 	defer context.AfterFunc(d.running, cancel)()
-	release, err := d.broker.AdmitRead(ctx)
+	release, err := d.broker.AdmitReadFor(ctx, nil)
 	if wakeup.Yield(ctx); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (t *Tokens) Authorize(token, scope string) (Rights, error) {
 	if v != granted {
 		return Rights{}, refusalError(v, scope)
 	}
-	return Rights{e.Name, e.forScope(scope)}, nil
+	return Rights{e.Name, e.forScope(scope), e.Quota}, nil
 }
 
 func refusalError(v verdict, scope string) error {

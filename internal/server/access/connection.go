@@ -9,10 +9,7 @@ import (
 // still be authorised. Until stop is called, revoked is called once if the token expires, is removed,
 // or loses a scope, a stream or a cursor. It must not block or call the Tokens.
 func (t *Tokens) Connect(token, from string, revoked func()) (stop func(), expires time.Time, err error) {
-	v, e := t.decideToken("", token)
-	if v == lacking {
-		v = granted
-	}
+	v, e := t.decideToken(AnyScope, token)
 	t.count(v, e, attempt{what: "SASL", from: from})
 	if v != granted {
 		p, _ := problemOf(v, "")

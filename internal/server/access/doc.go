@@ -7,6 +7,8 @@
 //	token.go   what a token looks like, and its hash
 //	file.go    the file of hashes, read whole or refused with line numbers
 //	limits.go  stream and cursor prefixes, and expiry
+//	quota.go   a token's append rate and reads in flight, on one server
+//	account.go what one caller uses of a server; accounts.go has all of them
 //	tokens.go  the set in force, its reload; which token a request bears
 //	guard.go   HTTP: 401, 403, and the end of long answers when their token is revoked
 //	hosts.go   the Host headers that a server without authentication accepts

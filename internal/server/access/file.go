@@ -22,6 +22,8 @@ const (
 	newFormat = "#!v2"
 	// readStreamsFormat does the same for a token with ReadStreams.
 	readStreamsFormat = "#!v3"
+	// quotaFormat does the same for a token with a Quota.
+	quotaFormat = "#!v4"
 )
 
 // Entry is one line of the file.
@@ -31,12 +33,16 @@ type Entry struct {
 	Hash   Hash
 	Limits
 	Expires time.Time // zero if it never does
+	Quota   Quota
 }
 
 // Line is the entry as it stands in a file.
 func (e Entry) Line() string {
 	// The hash comes last, so that a truncated line is invalid instead of unlimited.
 	line := strings.Join(slices.Concat([]string{e.Name, strings.Join(e.Scopes, ",")}, e.restrictions(), []string{e.Hash.String()}), " ")
+	if e.Quota != (Quota{}) {
+		return quotaFormat + " " + line
+	}
 	if e.ReadStreams != nil {
 		return readStreamsFormat + " " + line
 	}
@@ -112,6 +118,7 @@ func CheckFile(path string) error {
 //	NAME SCOPE[,SCOPE…] sha256:HEX   # and comments
 //	#!v2 NAME SCOPE[,SCOPE…] [streams=PREFIX,…] [cursors=PREFIX,…] [expires=TIME] sha256:HEX
 //	#!v3 the same, with read-streams=PREFIX,… after streams=
+//	#!v4 the same, with [append-rate=SIZE] [max-reads=N]
 //
 // A file without a token is a fault. With an error, parse still returns the first valid line of each token.
 func parse(data []byte) ([]Entry, error) {
@@ -154,7 +161,7 @@ func parse(data []byte) ([]Entry, error) {
 }
 
 func parseLine(line string) (e Entry, empty bool, err error) {
-	if words := strings.Fields(line); len(words) > 1 && (words[0] == newFormat || words[0] == readStreamsFormat) {
+	if words := strings.Fields(line); len(words) > 1 && slices.Contains([]string{newFormat, readStreamsFormat, quotaFormat}, words[0]) {
 		_, line, _ = strings.Cut(line, words[0])
 	}
 	if at := strings.IndexByte(line, '#'); at >= 0 {

@@ -108,6 +108,7 @@ func (l Limits) Limited() bool { return l.Streams != nil || l.Cursors != nil }
 type Rights struct {
 	Name string
 	Limits
+	Quota Quota
 }
 
 // restrictions returns the fields that an entry has between its scopes and its hash.
@@ -124,7 +125,7 @@ func (e Entry) restrictions() (fields []string) {
 	if !e.Expires.IsZero() {
 		fields = append(fields, "expires="+e.Expires.UTC().Format(time.RFC3339))
 	}
-	return fields
+	return append(fields, e.Quota.fields()...)
 }
 
 // parseRestriction reads one such field. Its error quotes nothing; see LineError.
@@ -142,15 +143,23 @@ func (e *Entry) parseRestriction(field string) (err error) {
 		if e.Expires, err = time.Parse(time.RFC3339, value); err != nil || e.Expires.Unix() <= 0 || e.Expires.UTC().Year() > 9999 {
 			err = errors.New("expires= must be a time such as 2030-01-31T00:00:00Z")
 		}
+	case key == "append-rate" && e.Quota.AppendRate == 0:
+		if e.Quota.AppendRate, err = ParseAppendRate(value); err != nil {
+			err = fmt.Errorf("append-rate= %w", err)
+		}
+	case key == "max-reads" && e.Quota.MaxReads == 0:
+		if e.Quota.MaxReads, err = ParseMaxReads(value); err != nil {
+			err = fmt.Errorf("max-reads= %w", err)
+		}
 	default:
-		err = errors.New("the only fields between the scopes and the hash are streams=, read-streams=, cursors= and expires=, each at most once")
+		err = errors.New("the only fields between the scopes and the hash are streams=, read-streams=, cursors=, expires=, append-rate= and max-reads=, each at most once")
 	}
 	return err
 }
 
 // has reports whether the entry has a scope. Read includes View.
 func (e *Entry) has(scope string) bool {
-	return slices.Contains(e.Scopes, scope) || scope == View && slices.Contains(e.Scopes, Read)
+	return scope == AnyScope || slices.Contains(e.Scopes, scope) || scope == View && slices.Contains(e.Scopes, Read)
 }
 
 func (e *Entry) expired() bool { return !e.Expires.IsZero() && !time.Now().Before(e.Expires) }

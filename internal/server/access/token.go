@@ -17,6 +17,8 @@ const (
 	Admin  = "admin"
 	// View is the part of Read that changes nothing.
 	View = "view"
+	// AnyScope is not a scope of the token file. Every valid token has it.
+	AnyScope = "*"
 )
 
 // scopes are all there are, in the order of documents.

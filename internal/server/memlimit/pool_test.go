@@ -11,7 +11,7 @@ func TestPoolStarvesNoRequest(t *testing.T) {
 		p := NewPool(80)
 		grow := func(what string, held, total int64, want bool) {
 			t.Helper()
-			if got := p.Grow(held, total); got != want {
+			if got := p.Grow(nil, held, total); got != want {
 				t.Errorf("%s: admitted %v, want %v", what, got, want)
 			}
 		}
@@ -26,14 +26,14 @@ func TestPoolStarvesNoRequest(t *testing.T) {
 		synctest.Wait()
 		grow("small request during the wait", 0, 5, false)
 		grow("second waiter", 20, 200, false)
-		p.Shrink(20, 0)
+		p.Shrink(nil, 20, 0)
 		synctest.Wait()
 		grow("small request alongside the large one", 5, 10, true)
 		grow("small request in a full pool", 0, 1, false)
 		grow("further growth of the large one", 200, 300, true)
-		p.Shrink(300, 0)
-		p.Shrink(10, 0)
-		if !p.TryAcquire(p.Size) {
+		p.Shrink(nil, 300, 0)
+		p.Shrink(nil, 10, 0)
+		if !p.TryAcquire(nil, p.Size) {
 			t.Error("memory was not released")
 		}
 	})
