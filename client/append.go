@@ -26,8 +26,7 @@ const (
 )
 
 // AppendOptions of one append. The zero value is for rows that must not come in twice and must
-// not be lost: the client makes an Idempotency-Key and repeats the append until it has an answer.
-// After its first 1,000 appends, it reuses a few producers instead.
+// not be lost: the client gives the append a key or a producer, and repeats it until it has an answer.
 type AppendOptions struct {
 	Ack Ack
 	// Key is the Idempotency-Key, 1 to 200 printable ASCII bytes: for a caller that itself
@@ -76,12 +75,26 @@ type Appended struct {
 // Config.Patience while no server has the shard, and while one asks to come back until ctx ends. ErrUnknown, with
 // any other kind: the rows may be there; the same call with the same Key or Sequence answers what
 // became of them. ErrKeyReused and ErrSequence: other rows stand under this number, or a gap would.
+//
+// Concurrent calls share requests, unless they have a Key or 32 KiB of rows. Each keeps its own
+// result, condition, context and error. A call is sent at once if its shard has no request in
+// flight, and otherwise when that ends, or after 5 ms.
 func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
-	if o.Key == "" && o.Producer == "" && o.Sequence == 0 && !o.AtMostOnce {
-		return c.appendPooled(ctx, stream, rows, o)
+	if o.Key != "" { // a key belongs to a whole request
+		return c.appendOnce(ctx, stream, rows, o)
 	}
-	return c.appendOnce(ctx, stream, rows, o)
+	if dataBytes(rows)+lineCost*len(rows) >= gatherBytes {
+		return c.combiner.appendAlone(ctx, stream, rows, o)
+	}
+	return c.combiner.append(ctx, stream, rows, o)
 }
+
+// needsProducer reports whether the caller leaves it to the client to make retries safe.
+func (o *AppendOptions) needsProducer() bool {
+	return o.Key == "" && o.Producer == "" && o.Sequence == 0 && !o.AtMostOnce
+}
+
+func appendOp(stream string) string { return "append to " + strconv.Quote(stream) }
 
 // appendOnce appends under the key or producer of the options, or else under a new key.
 func (c *Client) appendOnce(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
@@ -135,9 +148,9 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 		return nil, err
 	}
 	q := &call{
-		op: "append to " + strconv.Quote(stream), method: http.MethodPost,
+		op: appendOp(stream), method: http.MethodPost,
 		path: "/v1/streams/" + segmentOf(stream) + "/rows", query: url.Values{},
-		place: appendsOf(stream), repeat: !o.AtMostOnce,
+		place: c.ownerPlace(stream), repeat: !o.AtMostOnce,
 	}
 	q.setRows(b, o.Ack)
 	if o.IfLast != "" {

@@ -20,16 +20,16 @@ type Appender struct {
 	options  AppendOptions
 	producer string // empty: the next call begins a new one
 	sequence uint64 // of the last call
-	last     *lastAppend
+	last     previousAppend
 	bulk     *MultiAppender // of Send; may be nil
-	borrows  bool           // the next call uses one of the client's producers, because no other may follow
+	combines bool           // its appends may share requests with other calls
 }
 
 // NewAppender makes one; it asks nobody. Key, Producer and Sequence of the options are the
 // Appender's to choose.
 func (c *Client) NewAppender(stream string, o AppendOptions) *Appender {
 	o.Key, o.Producer, o.Sequence, o.ReportRepeat = "", "", 0, false
-	return &Appender{client: c, stream: stream, options: o}
+	return &Appender{client: c, stream: stream, options: o, combines: true}
 }
 
 // Append is Client.Append. After an error the next call begins with a new number.
@@ -40,8 +40,7 @@ func (a *Appender) Append(ctx context.Context, rows []segment.Row) (got Appended
 	if err := a.client.takeLoss(); err != nil {
 		return got, err
 	}
-	if a.options.AtMostOnce || a.borrows {
-		a.borrows = false
+	if a.options.AtMostOnce {
 		got, err = a.client.Append(ctx, a.stream, rows, a.options)
 	} else {
 		a.advance()
@@ -84,7 +83,7 @@ func (a *Appender) send(ctx context.Context, rows []segment.Row) (Appended, erro
 		// The owner's disk went with numbers that were acknowledged locally: its heir knows
 		// less of this producer, and refuses the gap. It has none of these rows, so they are
 		// a new producer's. Its name lets salvage recognise an attempt that reached that disk.
-		a.client.reportLoss(a.last)
+		a.client.reportLoss(a.last.ofStream)
 		a.producer, a.sequence = segment.ResumedProducer(a.producer, a.sequence), 0
 		a.advance()
 		got, err = a.attempt(ctx, rows)
@@ -106,7 +105,10 @@ func (a *Appender) advance() {
 func (a *Appender) attempt(ctx context.Context, rows []segment.Row) (Appended, error) {
 	o := a.options
 	o.Producer, o.Sequence = a.producer, a.sequence
-	return a.client.Append(ctx, a.stream, rows, o)
+	if a.combines {
+		return a.client.Append(ctx, a.stream, rows, o)
+	}
+	return a.client.appendOnce(ctx, a.stream, rows, o)
 }
 
 // behind says whether the shard expects a lower number.

@@ -30,16 +30,33 @@ func (t shardTerm) before(other shardTerm) bool {
 	return t.epoch < other.epoch || t.epoch == other.epoch && t.shard == other.shard && t.term < other.term
 }
 
-// lastAppend is an Appender's newest acknowledged append.
+// maxAtRisk bounds the streams that are remembered for each term.
+const maxAtRisk = 10_000
+
+// lastAppend is a stream's newest acknowledged append in a term.
 type lastAppend struct {
 	shardTerm
 	stream   string
-	last     segment.Seq
+	seq      atomic.Uint64 // of its last row
 	reported atomic.Bool
 }
 
+func (l *lastAppend) last() segment.Seq { return segment.Seq(l.seq.Load()) }
+
 func (l *lastAppend) token() segment.Token {
-	return segment.Token{Epoch: l.epoch, Term: l.term, Seq: l.last}
+	return segment.Token{Epoch: l.epoch, Term: l.term, Seq: l.last()}
+}
+
+// previousAppend is a producer's newest acknowledged append. The zero value is none.
+type previousAppend struct {
+	ofStream *lastAppend // this append, or a later one that is lost whenever this one is
+	last     segment.Seq
+}
+
+// reassignedBy reports whether another term has given the append's position to the producer's next one.
+func (p previousAppend) reassignedBy(next *Appended) bool {
+	l := p.ofStream
+	return l != nil && l.epoch == next.Epoch && l.shard == next.Shard && l.term != next.Term && next.First <= p.last
 }
 
 // reportLoss tells the caller about a lost append once, however often the loss is detected.
@@ -73,18 +90,28 @@ func (c *Client) takeLoss() error {
 // acknowledged records a successful append, and detects the loss of earlier ones. A new owner that
 // received none of a producer's rows accepts any sequence, so a refusal alone would miss that.
 func (a *Appender) acknowledged(ctx context.Context, got Appended) {
-	if a.last != nil && a.last.epoch == got.Epoch && a.last.term != got.Term && got.First <= a.last.last {
-		a.client.reportLoss(a.last) // its positions were assigned again
+	c := a.client
+	if a.last.reassignedBy(&got) {
+		c.reportLoss(a.last.ofStream)
 	}
-	a.last = &lastAppend{shardTerm: shardTerm{got.Epoch, got.Shard, got.Term}, stream: a.stream, last: got.Last}
+	if a.options.Ack == AckShared {
+		a.last = previousAppend{newLastAppend(a.stream, &got), got.Last}
+		return
+	}
 	// Mirrored rows are watched too: they are lost if the catalog loses them and the writer fails.
-	if c := a.client; a.options.Ack != AckShared {
-		for _, ended := range c.atRisk.add(a.last) {
-			if err := c.checkForLoss(ctx, ended); err != nil {
-				c.log.Warn("cannot check whether acknowledged rows were lost", "err", err)
-			}
+	ofStream, endedTerms := c.atRisk.add(a.stream, &got)
+	a.last = previousAppend{ofStream, got.Last}
+	for _, ended := range endedTerms {
+		if err := c.checkForLoss(ctx, ended); err != nil {
+			c.log.Warn("cannot check whether acknowledged rows were lost", "err", err)
 		}
 	}
+}
+
+func newLastAppend(stream string, got *Appended) *lastAppend {
+	l := &lastAppend{shardTerm: termOf(got), stream: stream}
+	l.seq.Store(uint64(got.Last))
+	return l
 }
 
 // checkForLoss reports those of one term's appends that are not in the log. A term loses only its
@@ -92,7 +119,7 @@ func (a *Appender) acknowledged(ctx context.Context, got Appended) {
 func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) error {
 	newest := appends[0]
 	for _, l := range appends {
-		if l.last > newest.last {
+		if l.last() > newest.last() {
 			newest = l
 		}
 	}
@@ -104,7 +131,7 @@ func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) error 
 	switch {
 	case errors.As(err, &p) && p.Forked != nil:
 		for _, l := range appends {
-			if l.last >= *p.Forked {
+			if l.last() >= *p.Forked {
 				c.reportLoss(l)
 			}
 		}
@@ -118,7 +145,7 @@ func (c *Client) checkForLoss(ctx context.Context, appends []*lastAppend) error 
 func (c *Client) readAfter(ctx context.Context, stream string, position segment.Token) error {
 	_, err := c.do(ctx, &call{
 		op: "check for lost rows", method: http.MethodGet, path: "/v1/streams/" + segmentOf(stream) + "/rows",
-		query: url.Values{"after": {position.String()}, "limit": {"1"}}, place: appendsOf(stream), repeat: true,
+		query: url.Values{"after": {position.String()}, "limit": {"1"}}, place: c.ownerPlace(stream), repeat: true,
 	})
 	return err
 }
@@ -162,20 +189,27 @@ type appendsAtRisk struct {
 	terms map[shardTerm]map[string]*lastAppend
 }
 
-// add records an append. It removes and returns the appends of each term that has thereby ended.
-func (r *appendsAtRisk) add(l *lastAppend) (ended [][]*lastAppend) {
+// add records an append, and returns its stream's entry. It removes and returns the appends of each
+// term that has thereby ended.
+func (r *appendsAtRisk) add(stream string, got *Appended) (l *lastAppend, ended [][]*lastAppend) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if streams := r.terms[l.shardTerm]; streams != nil {
-		if len(streams) >= maxIdle { // the newest append still reveals any loss
-			maps.DeleteFunc(streams, func(_ string, old *lastAppend) bool { return old.last < l.last })
+	streams := r.terms[termOf(got)]
+	if l = streams[stream]; l != nil {
+		l.seq.Store(uint64(max(l.last(), got.Last)))
+		return l, nil
+	}
+	l = newLastAppend(stream, got)
+	if streams != nil {
+		if len(streams) >= maxAtRisk { // the newest append still reveals any loss
+			maps.DeleteFunc(streams, func(_ string, old *lastAppend) bool { return old.last() < l.last() })
 		}
-		streams[l.stream] = l
-		return nil
+		streams[stream] = l
+		return l, nil
 	}
 	for term, streams := range r.terms {
 		if l.before(term) { // a replaced owner's late response
-			return append(ended, []*lastAppend{l})
+			return l, append(ended, []*lastAppend{l})
 		}
 		if term.before(l.shardTerm) {
 			ended = append(ended, slices.Collect(maps.Values(streams)))
@@ -186,7 +220,7 @@ func (r *appendsAtRisk) add(l *lastAppend) (ended [][]*lastAppend) {
 		r.terms = map[shardTerm]map[string]*lastAppend{}
 	}
 	r.terms[l.shardTerm] = map[string]*lastAppend{l.stream: l}
-	return ended
+	return l, ended
 }
 
 // snapshot returns the recorded appends by term.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -20,55 +21,19 @@ const (
 type BatcherConfig struct {
 	Rows  int // of one request. Default 5,000
 	Bytes int // of payloads and transaction ids of one request, one row apart. Default 1 MiB
-	Posts int // requests at once, each of another stream. Default 16
+	Posts int // requests at once for each shard. Default 16
 	// Append is what each request is sent with; its Key, Producer and Sequence are not for many.
 	Append AppendOptions
 }
 
-// Batcher appends single rows of many goroutines in few requests. While a stream's request is
-// under way, what comes for it gathers and is the next: a lone row waits for nothing, and many
-// share a request and an fsync. Rows of one goroutine keep their order. What waits is what its
-// callers hold, one row each; what is under way is Posts requests.
+// Batcher appends single rows of many goroutines. It combines them as Client.Append does, but also
+// limits its requests, and reports lost rows to Config.OnLoss. Rows of one goroutine keep their order.
 type Batcher struct {
-	client *Client
-	cfg    BatcherConfig
-	posts  chan struct{} // room for requests
+	combiner combiner
 
-	mu      sync.Mutex
-	closed  bool
-	waiting map[string]*stack // of streams with a sender
-	// idle are those of streams without one: a stream stays one producer.
-	idle    map[string]*Appender
-	senders sync.WaitGroup
-	// overflowed means that there are more streams than idle keeps, so most would use a new producer only once.
-	overflowed bool
-}
-
-// maxIdle bounds what is kept; without it a stream gets a new producer.
-const maxIdle = 10_000
-
-// stack is what waits for a stream's sender.
-type stack struct {
-	rows []*waiting
-	to   *Appender
-}
-
-// waiting is a row with its caller.
-type waiting struct {
-	row  segment.Row
-	done chan struct{}
-	at   segment.Token
-	err  error
-	// left: its caller gave up before it was sent; guarded by Batcher.mu.
-	left bool
-	// batch is the request it is in, guarded by Batcher.mu.
-	batch *batchState
-}
-
-// batchState is a request: once no caller waits for it, it is ended.
-type batchState struct {
-	callers int
-	cancel  context.CancelFunc
+	mu     sync.RWMutex
+	closed bool
+	calls  sync.WaitGroup
 }
 
 // NewBatcher makes one; Close it to wait for what is under way.
@@ -76,124 +41,37 @@ func (c *Client) NewBatcher(cfg BatcherConfig) (*Batcher, error) {
 	if cfg.Append.Key != "" || cfg.Append.Producer != "" || cfg.Rows < 0 || cfg.Bytes < 0 || cfg.Posts < 0 {
 		return nil, fmt.Errorf("%w: a Batcher cannot have a Key, a Producer or negative limits", ErrConfig)
 	}
-	if cfg.Rows == 0 {
-		cfg.Rows = DefaultBatchRows
-	}
-	if cfg.Bytes == 0 {
-		cfg.Bytes = DefaultBatchBytes
-	}
-	if cfg.Posts == 0 {
-		cfg.Posts = DefaultBatchPosts
-	}
 	if cfg.Append.IfLast != "" {
 		return nil, fmt.Errorf("%w: a Batcher does not support IfLast: use Client.Append or an Appender", ErrConfig)
 	}
-	return &Batcher{client: c, cfg: cfg, posts: make(chan struct{}, cfg.Posts), waiting: map[string]*stack{}, idle: map[string]*Appender{}}, nil
+	cfg.Rows = cmp.Or(cfg.Rows, DefaultBatchRows)
+	cfg.Bytes = cmp.Or(cfg.Bytes, DefaultBatchBytes)
+	cfg.Posts = cmp.Or(cfg.Posts, DefaultBatchPosts)
+	cfg.Append.Sequence = 0
+	return &Batcher{combiner: combiner{client: c, limits: cfg, watchesForLoss: true, lanes: map[laneKey]*lane{}}}, nil
 }
 
 // Append returns the row's position once it is acknowledged, as Client.Append does with its
 // errors. The end of ctx: a row that was not sent is not appended, of another it is unknown.
 func (b *Batcher) Append(ctx context.Context, stream string, row segment.Row) (segment.Token, error) {
-	w := &waiting{row: row, done: make(chan struct{})}
-	b.mu.Lock()
-	if b.closed {
-		b.mu.Unlock()
+	if !b.admit() {
 		return segment.Token{}, ErrClosed
 	}
-	s := b.waiting[stream]
-	if s == nil {
-		if s = (&stack{to: b.idle[stream]}); s.to == nil {
-			s.to = b.client.NewAppender(stream, b.cfg.Append)
-			s.to.borrows = b.overflowed
-		}
-		b.waiting[stream] = s
-		b.senders.Go(func() { b.send(stream, s) })
+	defer b.calls.Done()
+	if err := b.combiner.client.takeLoss(); err != nil {
+		return segment.Token{}, err
 	}
-	s.rows = append(s.rows, w)
-	b.mu.Unlock()
-	select {
-	case <-w.done:
-		return w.at, w.err
-	case <-ctx.Done():
-		return segment.Token{}, b.leave(ctx, w)
-	}
+	got, err := b.combiner.append(ctx, stream, []segment.Row{row}, b.combiner.limits.Append)
+	return segment.Token{Epoch: got.Epoch, Term: got.Term, Seq: got.First}, err
 }
 
-// leave takes a row's caller away.
-func (b *Batcher) leave(ctx context.Context, w *waiting) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	w.left = true
-	if w.batch == nil {
-		return fmt.Errorf("append: not sent: %w", context.Cause(ctx))
+func (b *Batcher) admit() bool {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	if !b.closed {
+		b.calls.Add(1)
 	}
-	if w.batch.callers--; w.batch.callers == 0 {
-		w.batch.cancel()
-	}
-	return fmt.Errorf("append: %w: %w", ErrUnknown, context.Cause(ctx))
-}
-
-// send posts a stream's rows, batch after batch, until none wait.
-func (b *Batcher) send(stream string, s *stack) {
-	for {
-		b.posts <- struct{}{}
-		ctx, cancel := context.WithCancel(context.Background())
-		batch := b.next(stream, s, cancel)
-		if batch != nil {
-			post(ctx, s.to, batch)
-		}
-		cancel()
-		<-b.posts
-		if batch == nil {
-			return
-		}
-	}
-}
-
-// next takes the next request's rows; nil: none wait, and the stream has no sender any more.
-func (b *Batcher) next(stream string, s *stack, cancel context.CancelFunc) []*waiting {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	state := &batchState{cancel: cancel}
-	var batch []*waiting
-	size, taken := 0, 0
-	for _, w := range s.rows {
-		n := len(w.row.Payload) + len(w.row.Txn)
-		if len(batch) > 0 && (len(batch) == b.cfg.Rows || size+n > b.cfg.Bytes || size+n+rowOverhead*len(batch) > maxBatchCost) {
-			break
-		}
-		taken++
-		if w.left {
-			continue
-		}
-		w.batch = state
-		size += n
-		batch = append(batch, w)
-	}
-	state.callers = len(batch)
-	s.rows = s.rows[taken:]
-	if len(batch) == 0 {
-		delete(b.waiting, stream)
-		if len(b.idle) >= maxIdle {
-			clear(b.idle)
-			b.overflowed = true
-		}
-		b.idle[stream] = s.to
-	}
-	return batch
-}
-
-// post sends one request and tells each caller.
-func post(ctx context.Context, to *Appender, batch []*waiting) {
-	rows := make([]segment.Row, len(batch))
-	for i, w := range batch {
-		rows[i] = w.row
-	}
-	got, err := to.Append(ctx, rows)
-	for i, w := range batch {
-		w.at, w.err = segment.Token{Epoch: got.Epoch, Term: got.Term, Seq: got.First + segment.Seq(i)}, err
-		close(w.done)
-	}
+	return !b.closed
 }
 
 // Close refuses new rows and waits for those under way: their callers have their answers when it
@@ -202,5 +80,6 @@ func (b *Batcher) Close() {
 	b.mu.Lock()
 	b.closed = true
 	b.mu.Unlock()
-	b.senders.Wait()
+	b.calls.Wait()
+	b.combiner.running.Wait()
 }

@@ -104,7 +104,7 @@ func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, er
 	}
 	defer cut()
 	defer func() { _ = resp.Body.Close() }() // read to its end, or given up
-	if a.body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1)); err != nil {
+	if a.body, err = readDocument(resp); err != nil {
 		return nil, attemptError(ctx, err)
 	}
 	if len(a.body) > maxAnswer {
@@ -117,6 +117,14 @@ func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, er
 		}
 	}
 	return a, nil
+}
+
+// readDocument returns at most one byte more than maxAnswer.
+func readDocument(resp *http.Response) ([]byte, error) {
+	const trustedLength = 256 << 10 // a response to 1,000 appends
+	body := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), trustedLength)+bytes.MinRead))
+	_, err := body.ReadFrom(io.LimitReader(resp.Body, maxAnswer+1))
+	return body.Bytes(), err
 }
 
 // answerTime is how long an attempt may take.
@@ -155,17 +163,25 @@ func (c *Client) request(ctx context.Context, q *call, base string) (*http.Reque
 	if q.direct && !c.forwarding.wanted() {
 		req.Header.Set(forwardHeader, "false")
 	}
-	if c.cfg.Token == nil {
-		return req, nil
-	}
-	token, err := c.cfg.Token(ctx)
+	token, err := c.token(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errToken, err)
+		return nil, err
 	}
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	return req, nil
+}
+
+func (c *Client) token(ctx context.Context) (string, error) {
+	if c.cfg.Token == nil {
+		return "", nil
+	}
+	token, err := c.cfg.Token(ctx)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", errToken, err)
+	}
+	return token, nil
 }
 
 // lostError is an attempt without a whole answer. sent: it may have been carried out.

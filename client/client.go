@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/url"
 	"strings"
@@ -46,6 +47,7 @@ type Config struct {
 	// the standard transport with more idle connections. Its redirects are not followed.
 	HTTP *http.Client
 	// Token gives the bearer token of each attempt; an empty one sends none. Default: none.
+	// Concurrent appends share a request only if it returns the same token for their contexts.
 	Token func(ctx context.Context) (string, error)
 	// Patience is how long a call goes on while no server answers, none says who the owner is, or
 	// the owner will not have the shard much longer (poisoned, fenced …): a takeover takes a while. Default 1m; negative: each URL is asked once. A Client that no
@@ -78,7 +80,7 @@ type Config struct {
 	// ErrDamage instead, and appends nothing.
 	//
 	// The check costs one read per shard after a change of owner. Without the read scope, a loss
-	// is found only if the same stream's next append reveals it.
+	// is found only if a later append of the same appender or Batcher reveals it.
 	OnLoss func(stream string, last segment.Token)
 	// OnOpenTransaction is called when a read stopped at an open Kafka transaction, so that later
 	// acknowledged rows may be missing. op names the call, as in its errors. It runs before that call
@@ -93,8 +95,8 @@ type Config struct {
 	PartitionTxn func(line []byte) ([]byte, error)
 }
 
-// Client talks to the servers of one deployment. It is safe for concurrent use, has no
-// goroutines of its own and needs no Close.
+// Client talks to the servers of one deployment. It is safe for concurrent use, has
+// goroutines only while calls are in flight, and needs no Close.
 type Client struct {
 	cfg   Config
 	urls  []string
@@ -111,6 +113,9 @@ type Client struct {
 	atRisk     appendsAtRisk
 	unreported atomic.Pointer[lastAppend] // a loss; see takeLoss
 	producers  producerPool
+	combiner   combiner
+	// routeRefused is when a proxy last refused a multi-stream request.
+	routeRefused atomic.Pointer[time.Time]
 
 	mu     sync.Mutex
 	owners map[place]string   // where a place was served last
@@ -141,6 +146,8 @@ func New(cfg Config) (*Client, error) {
 	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	c.http = &h
 	c.body.encoding = c.cfg.Encoding
+	unlimited := BatcherConfig{Rows: math.MaxInt, Bytes: math.MaxInt, Posts: math.MaxInt}
+	c.combiner = combiner{client: c, limits: unlimited, lanes: map[laneKey]*lane{}}
 	return c, nil
 }
 
@@ -148,6 +155,7 @@ func (c Config) withDefaults() Config {
 	if c.HTTP == nil {
 		t := http.DefaultTransport.(*http.Transport).Clone()
 		t.MaxIdleConnsPerHost = idleConns
+		t.WriteBufferSize, t.ReadBufferSize = 2*gatherBytes, gatherBytes/2 // a combined request takes one system call each way
 		c.HTTP = &http.Client{Transport: t}
 	}
 	if c.Patience == 0 {

@@ -112,7 +112,7 @@ func (c *Client) confirm(ctx context.Context, last *Appended, ack Ack) (segment.
 	q := &call{
 		op: "confirm the appends to shard " + strconv.Itoa(int(last.Shard)), method: http.MethodPost,
 		path: "/v1/streams/" + segmentOf(last.Stream) + "/confirm", query: url.Values{"token": {token.String()}},
-		place: appendsOf(last.Stream), direct: true, repeat: true,
+		place: c.ownerPlace(last.Stream), direct: true, repeat: true,
 	}
 	if ack != AckDefault {
 		q.query.Set("ack", string(ack))
@@ -137,7 +137,7 @@ func (c *Client) confirm(ctx context.Context, last *Appended, ack Ack) (segment.
 // confirmByFlush is for a shard that has moved to a writer of release 0.6.0 during an upgrade. It needs
 // the admin and read scopes.
 func (c *Client) confirmByFlush(ctx context.Context, stream string, last segment.Token) (segment.Seq, error) {
-	flush := flushCall(appendsOf(stream))
+	flush := flushCall(c.ownerPlace(stream))
 	flush.header = http.Header{"Strandline-Flush": {"all"}}
 	if _, err := c.do(ctx, flush); err != nil {
 		return 0, fmt.Errorf("confirm appends at an older writer: %w", err)

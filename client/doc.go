@@ -12,6 +12,7 @@
 //   - Lost answers. An append carries a key or producer of the client's making, so that it may be
 //     sent again without coming in twice, also to another server. See AppendOptions for producers
 //     with numbers of their own, and for appends that are sent once at most.
+//   - Batching. Concurrent appends share requests, and each keeps its own result.
 //   - Refusals that pass. A server that is busy or has to wait for its bucket says when to come
 //     back (503, Retry-After): the client does, until the context ends.
 //   - Reads that are cut. A read goes on behind the row that it delivered last, never delivers a
@@ -27,7 +28,8 @@
 //
 // Files: client.go (Config), problem.go and errors.go (what goes wrong), call.go (one request, many
 // attempts), handshake.go (a TLS handshake that a server ended), journey.go (where to go next, and when), owners.go (who serves what), frozen.go (probes), backoff.go,
-// append.go, appender.go, body.go (rows as a body), batcher.go (rows of many goroutines in few requests),
+// append.go, appender.go, body.go (rows as a body), combiner.go and batcher.go (appends of many goroutines in few requests),
+// multiappender.go (many streams in one call), delivery.go (the multi-stream requests of both),
 // rows.go, reading.go and lines.go (reads that go on), consumers.go, streams.go, admin.go.
 //
 // What it does not do: read the bucket (package coldload does), or split an append that is too

@@ -38,24 +38,25 @@ func withTwoWriters(t *testing.T, test func(context.Context, *testing.T, *hosts,
 }
 
 func TestAppendLeavesOnlyAFrozenWriter(t *testing.T) {
+	stores := http.HandlerFunc(newFakeDeployment(t, 1).serve)
 	forwards := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(forwardHeader, "true")
 		if r.Header.Get(forwardHeader) == "false" {
 			notOwner("http://a").ServeHTTP(w, r)
 			return
 		}
-		ok().ServeHTTP(w, r)
+		stores.ServeHTTP(w, r)
 	})
 	for name, tc := range map[string]struct {
 		a, b    http.Handler
 		options AppendOptions
 		want    error
 	}{
-		"moved":         {a: frozen, b: underMinimum(ok())},
+		"moved":         {a: frozen, b: underMinimum(stores)},
 		"about to move": {a: frozen, b: underMinimum(forwards)},
-		"slow":          {a: underMinimum(frozen), b: underMinimum(ok()), want: ErrUnknown},
-		"no minimum":    {a: frozen, b: ok(), want: ErrUnknown},
-		"at most once":  {a: frozen, b: underMinimum(ok()), options: AppendOptions{AtMostOnce: true}},
+		"slow":          {a: underMinimum(frozen), b: underMinimum(stores), want: ErrUnknown},
+		"no minimum":    {a: frozen, b: stores, want: ErrUnknown},
+		"at most once":  {a: frozen, b: underMinimum(stores), options: AppendOptions{AtMostOnce: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTwoWriters(t, func(ctx context.Context, t *testing.T, n *hosts, c *Client) {

@@ -42,35 +42,65 @@ type journey struct {
 // do makes a call: its answer is no refusal.
 func (c *Client) do(ctx context.Context, q *call) (*answer, error) {
 	defer q.loan.end()
-	j := &journey{Client: c, q: q}
-	j.round()
-	for {
-		a, err := c.attempt(ctx, q, j.at)
-		if err == nil && (a.status == http.StatusOK || a.status == http.StatusMultiStatus && q.path == multiPath) {
-			a.uncertain = j.lost != nil
+	for j := c.newJourney(q); ; {
+		a, failure := j.try(ctx)
+		if failure == nil {
 			c.remember(q.place, j.at)
 			return a, nil
 		}
-		var p *Problem
-		if err == nil {
-			p = problemOf(j.at, a.status, a.header, a.body)
-			err = p
+		pause, err := j.planRetry(ctx, failure)
+		if err != nil {
+			return nil, j.named(err)
 		}
-		c.log.Debug("attempt failed", "op", q.op, "server", j.at, "err", err)
-		if ctx.Err() != nil {
-			return nil, j.ended(ctx, err)
-		}
-		pause, on := j.judge(p, err)
-		if !on {
-			return nil, j.failed(err)
-		}
-		if pause > 0 {
-			c.tell(q, err)
-		}
-		if wakeup.Sleep(ctx, pause) != nil || ctx.Err() != nil {
-			return nil, j.ended(ctx, err)
+		if err := j.pause(ctx, pause, failure); err != nil {
+			return nil, j.named(err)
 		}
 	}
+}
+
+func (c *Client) newJourney(q *call) *journey {
+	j := &journey{Client: c, q: q}
+	j.round()
+	return j
+}
+
+// try makes one attempt. A refusal is a *Problem.
+func (j *journey) try(ctx context.Context) (*answer, error) {
+	a, err := j.attempt(ctx, j.q, j.at)
+	if err != nil {
+		return nil, err
+	}
+	hasResults := a.status == http.StatusMultiStatus && j.q.path == multiPath
+	if a.status != http.StatusOK && !hasResults {
+		return nil, problemOf(j.at, a.status, a.header, a.body)
+	}
+	a.uncertain = j.lost != nil
+	return a, nil
+}
+
+// planRetry chooses the next server and returns the pause before it, or the error that ends the call.
+func (j *journey) planRetry(ctx context.Context, failure error) (time.Duration, error) {
+	j.log.Debug("attempt failed", "op", j.q.op, "server", j.at, "err", failure)
+	if ctx.Err() != nil {
+		return 0, j.ended(ctx, failure)
+	}
+	p, _ := errors.AsType[*Problem](failure)
+	pause, on := j.judge(p, failure)
+	if !on {
+		return 0, j.failed(failure)
+	}
+	return pause, nil
+}
+
+// pause returns the error that ends the call if ctx ends first.
+func (j *journey) pause(ctx context.Context, d time.Duration, failure error) error {
+	if d > 0 {
+		j.tell(j.q, failure)
+	}
+	if wakeup.Sleep(ctx, d) != nil || ctx.Err() != nil {
+		return j.ended(ctx, failure)
+	}
+	return nil
 }
 
 // tell says, once a call, why it waits.
@@ -270,7 +300,7 @@ func (j *journey) failed(err error) error {
 			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
 	}
-	return j.named(err)
+	return err
 }
 
 // ended is a call that its context ended.
@@ -281,15 +311,28 @@ func (j *journey) ended(ctx context.Context, last error) error {
 	}
 	cause := context.Cause(ctx)
 	if errors.Is(last, cause) {
-		return j.named(last)
+		return last
 	}
-	return j.named(fmt.Errorf("%w: %w", cause, last))
+	return fmt.Errorf("%w: %w", cause, last)
 }
 
 // named adds what was being done, and that it may have been.
 func (j *journey) named(err error) error {
-	if j.lost != nil && j.q.method != http.MethodGet {
-		return fmt.Errorf("%s: %w: it may have been applied: %w", j.q.op, ErrUnknown, err)
+	return callError(j.q.op, j.lost != nil && j.q.method != http.MethodGet, err)
+}
+
+// callError names the call that failed. uncertain means that it may have been carried out.
+func callError(op string, uncertain bool, err error) error {
+	if uncertain {
+		return fmt.Errorf("%s: %w: it may have been applied: %w", op, ErrUnknown, err)
 	}
-	return fmt.Errorf("%s: %w", j.q.op, err)
+	return fmt.Errorf("%s: %w", op, err)
+}
+
+// withUnknown makes an error match ErrUnknown if an earlier request may have been carried out.
+func withUnknown(err error, uncertain bool) error {
+	if uncertain && !errors.Is(err, ErrUnknown) {
+		return fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return err
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,8 +23,6 @@ const (
 	// maxMultiProducers bounds the streams whose producers are kept between calls, at about 300
 	// bytes each.
 	maxMultiProducers = 100_000
-	// multiHops is how often an append is sent in a multi-stream request: once, then to its owner.
-	multiHops = 2
 	// singlePosts limits concurrent single-stream requests.
 	singlePosts = 8
 )
@@ -46,28 +43,6 @@ type MultiAppender struct {
 	producers      uint64 // named so far
 	own            int    // streams that got their own producer since ownSince
 	ownSince       time.Time
-
-	mu     sync.Mutex // guards the fields below while requests are in flight
-	shards uint32     // as last reported by a server
-	owners map[segment.Shard]string
-}
-
-// pendingAppend is one stream's rows in a call of MultiAppender.Append.
-type pendingAppend struct {
-	to        *Appender
-	rows      []segment.Row
-	index     int           // in order of stream name
-	shard     segment.Shard // as expected
-	result    Appended
-	uncertain bool // an attempt may have stored the rows
-
-	firstOfStream bool
-	oneTime       bool // see chooseProducers
-
-	producer    string // and sequence, of the last attempt
-	sequence    uint64
-	later       bool // the attempt asks to be confirmed later
-	unconfirmed bool // the result is not acknowledged yet
 }
 
 func (p *pendingAppend) acknowledged() bool { return p.result.Last != 0 && !p.unconfirmed }
@@ -80,7 +55,6 @@ func (c *Client) NewMultiAppender(o AppendOptions) *MultiAppender {
 	return &MultiAppender{
 		producerPrefix: "m" + base64.RawURLEncoding.EncodeToString(id[:]),
 		client:         c, options: AppendOptions{Ack: o.Ack, ExactTimes: o.ExactTimes, IfLast: o.IfLast}, streams: map[string]*Appender{},
-		shards: 1, owners: map[segment.Shard]string{},
 	}
 }
 
@@ -134,7 +108,7 @@ func (m *MultiAppender) pending(rows map[string][]segment.Row) ([]*pendingAppend
 			return nil, fmt.Errorf("append to %q: %w", stream, err)
 		}
 		if p.to == nil {
-			p.to, p.firstOfStream = m.client.NewAppender(stream, m.options), true
+			p.to, p.firstOfStream = &Appender{client: m.client, stream: stream, options: m.options}, true
 			m.streams[stream] = p.to
 		}
 		todo[i] = p
@@ -155,18 +129,14 @@ func watchForLoss(ctx context.Context, batch []*pendingAppend) {
 
 // send tries multi-stream requests first. What they leave is sent stream by stream, with the same
 // producers and sequences, and so gets all the retries and errors of a single append.
-func (m *MultiAppender) send(ctx context.Context, batch []*pendingAppend, later bool) (err error) {
+func (m *MultiAppender) send(ctx context.Context, batch []*pendingAppend, later bool) error {
 	for _, p := range batch {
 		if p.later = later; !p.unnamed() {
 			m.takeSequence(p)
 		}
 	}
-	todo := batch
-	for range multiHops {
-		todo, err = m.sendTogether(ctx, todo)
-		if err != nil {
-			return err
-		}
+	if err := m.sendTogether(ctx, batch); err != nil {
+		return err
 	}
 	for _, p := range batch {
 		if p.unnamed() { // by itself it takes an entry anyway
@@ -176,34 +146,30 @@ func (m *MultiAppender) send(ctx context.Context, batch []*pendingAppend, later 
 	return sendSingly(ctx, batch)
 }
 
-// sendTogether sends multi-stream requests, and starts no more after one fails. It returns the
-// appends that belong to another owner.
-func (m *MultiAppender) sendTogether(ctx context.Context, todo []*pendingAppend) (moved []*pendingAppend, _ error) {
+// sendTogether sends multi-stream requests, and starts no more after one fails. It leaves out an
+// append that would have a request to itself.
+func (m *MultiAppender) sendTogether(ctx context.Context, todo []*pendingAppend) error {
 	var failed atomic.Bool
 	var g errgroup.Group
 	g.SetLimit(multiPosts)
-	for owner, appends := range m.byOwner(todo) {
+	for _, appends := range m.byOwner(todo) {
 		for len(appends) > 1 {
-			r := nextRequest(owner, appends)
-			appends = appends[len(r.appends):]
-			m.nameRequest(r.appends)
+			request := nextRequest(appends)
+			appends = appends[len(request):]
+			m.nameRequest(request)
 			g.Go(func() error {
-				if failed.Load() {
+				if failed.Load() || len(request) == 1 {
 					return nil
 				}
-				elsewhere, err := m.post(ctx, r)
+				err := delivery{m.client, unobserved{}}.run(ctx, request)
 				if err != nil {
 					failed.Store(true)
 				}
-				m.mu.Lock()
-				defer m.mu.Unlock()
-				moved = append(moved, elsewhere...)
 				return err
 			})
 		}
 	}
-	err := g.Wait()
-	return moved, err
+	return g.Wait()
 }
 
 // sendAlone makes a single-stream request. Only one that waits for its acknowledgement may change

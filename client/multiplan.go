@@ -18,29 +18,29 @@ const (
 	envelopeCost = 128
 )
 
-// multiRequest is the appends of one multi-stream request.
-type multiRequest struct {
-	owner   string
-	appends []*pendingAppend
-	size    bodySize
-}
-
 // bodySize bounds a body in both encodings, because one row that needs an envelope decides for all.
 type bodySize struct {
 	asLines, asEnvelopes int
 	needsEnvelopes       bool
 }
 
-func sizeOf(p *pendingAppend) bodySize {
-	header, data := headerCost+2*len(p.to.stream), 0
-	for i := range p.rows {
-		data += len(p.rows[i].Payload) + len(p.rows[i].Txn)
-	}
+func sizeOf(stream string, rows []segment.Row, o *AppendOptions) bodySize {
+	header, data := headerCost+2*(len(stream)+len(o.Producer)+len(o.IfLast)), dataBytes(rows)
 	return bodySize{
-		asLines:        header + data + lineCost*len(p.rows),
-		asEnvelopes:    header + data*4/3 + envelopeCost*len(p.rows),
-		needsEnvelopes: p.to.options.ExactTimes || !allRaw(p.rows),
+		asLines:        header + data + lineCost*len(rows),
+		asEnvelopes:    header + data*4/3 + envelopeCost*len(rows),
+		needsEnvelopes: o.ExactTimes || !allRaw(rows),
 	}
+}
+
+func (p *pendingAppend) size() bodySize { return sizeOf(p.to.stream, p.rows, &p.to.options) }
+
+// dataBytes counts payloads and transaction IDs.
+func dataBytes(rows []segment.Row) (n int) {
+	for i := range rows {
+		n += len(rows[i].Payload) + len(rows[i].Txn)
+	}
+	return n
 }
 
 func (s bodySize) plus(t bodySize) bodySize {
@@ -57,9 +57,9 @@ func (s bodySize) bytes() int {
 // nextBatch takes enough appends for the concurrent requests, with at most multiStreams for any shard.
 func (m *MultiAppender) nextBatch(todo []*pendingAppend) []*pendingAppend {
 	todo = todo[:min(len(todo), multiPosts*multiStreams)]
-	perShard := map[segment.Shard]int{}
+	perShard, shards := map[segment.Shard]int{}, m.client.producers.shardCount()
 	for i, p := range todo {
-		shard := segment.ShardOf(p.to.stream, m.shards)
+		shard := segment.ShardOf(p.to.stream, shards)
 		if perShard[shard] == multiStreams {
 			return todo[:i]
 		}
@@ -71,10 +71,14 @@ func (m *MultiAppender) nextBatch(todo []*pendingAppend) []*pendingAppend {
 // byOwner groups appends by their shards' owners, in order of shard. Each shard in a request
 // costs the server an fsync.
 func (m *MultiAppender) byOwner(appends []*pendingAppend) map[string][]*pendingAppend {
-	groups := map[string][]*pendingAppend{}
+	groups, owners, shards := map[string][]*pendingAppend{}, map[segment.Shard]string{}, m.client.producers.shardCount()
 	for _, p := range appends {
-		p.shard = segment.ShardOf(p.to.stream, m.shards)
-		owner := m.owners[p.shard]
+		p.shard = segment.ShardOf(p.to.stream, shards)
+		owner, known := owners[p.shard]
+		if !known {
+			owner = m.client.ownerOf(shardPlace(p.shard, shards))
+			owners[p.shard] = owner
+		}
 		groups[owner] = append(groups[owner], p)
 	}
 	for _, group := range groups {
@@ -84,14 +88,13 @@ func (m *MultiAppender) byOwner(appends []*pendingAppend) map[string][]*pendingA
 }
 
 // nextRequest takes as many of the appends as fit one request, and at least one.
-func nextRequest(owner string, appends []*pendingAppend) multiRequest {
-	r := multiRequest{owner: owner}
-	for i, p := range appends[:min(len(appends), multiStreams)] {
-		size := r.size.plus(sizeOf(p))
-		if i > 0 && size.bytes() > proxyBodyBytes {
-			break
+func nextRequest(appends []*pendingAppend) []*pendingAppend {
+	appends = appends[:min(len(appends), multiStreams)]
+	var size bodySize
+	for i, p := range appends {
+		if size = size.plus(p.size()); i > 0 && size.bytes() > proxyBodyBytes {
+			return appends[:i]
 		}
-		r.appends, r.size = appends[:i+1], size
 	}
-	return r
+	return appends
 }

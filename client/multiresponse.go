@@ -19,7 +19,7 @@ type multiResult struct {
 	Error   *Problem `json:"error"`
 }
 
-func (a *answer) multiResponse(appends int) (multiResponse, error) {
+func (a *answer) multiResponse(appends []*pendingAppend) (multiResponse, error) {
 	if resp, ok := scanSuccesses(a.body, appends); ok {
 		return resp, nil
 	}
@@ -30,26 +30,26 @@ func (a *answer) multiResponse(appends int) (multiResponse, error) {
 
 // scanSuccesses reads a response in the exact form that a server writes when every append is new
 // and its name is plain ASCII. That takes a fraction of the time of encoding/json.
-func scanSuccesses(body []byte, appends int) (multiResponse, bool) {
+func scanSuccesses(body []byte, appends []*pendingAppend) (multiResponse, bool) {
 	s := formScanner{rest: body}
-	resp := multiResponse{Shards: uint32(s.number(`{"shards":`, math.MaxUint32)), Results: make([]multiResult, appends)}
+	resp := multiResponse{Shards: uint32(s.number(`{"shards":`, math.MaxUint32)), Results: make([]multiResult, len(appends))}
 	start := `,"results":[{"stream":"`
 	for i := range resp.Results {
 		resp.Results[i].Appended = Appended{
-			Stream:     s.text(start),
+			Stream:     s.text(start, appends[i].to.stream),
 			Epoch:      segment.Epoch(s.number(`,"epoch":`, math.MaxInt32)),
 			Shard:      segment.Shard(s.number(`,"shard":`, math.MaxInt32)),
 			Term:       segment.Term(s.number(`,"term":`, math.MaxInt32)),
 			First:      segment.Seq(s.number(`,"first":`, math.MaxInt64)),
 			Last:       segment.Seq(s.number(`,"last":`, math.MaxInt64)),
 			Rows:       int(s.number(`,"rows":`, math.MaxInt32)),
-			FirstToken: s.text(`,"first_token":"`),
-			LastToken:  s.text(`,"last_token":"`),
+			FirstToken: s.text(`,"first_token":"`, ""),
 		}
+		resp.Results[i].LastToken = s.text(`,"last_token":"`, resp.Results[i].FirstToken)
 		s.rest, resp.Results[i].Pending = bytes.CutPrefix(s.rest, []byte(`,"pending":true`))
 		start = `},{"stream":"`
 	}
-	return resp, appends > 0 && string(s.rest) == "}]}\n"
+	return resp, len(appends) > 0 && string(s.rest) == "}]}\n"
 }
 
 // formScanner reads JSON of a known form. After any difference from that form, rest is empty.
@@ -78,12 +78,15 @@ func (s *formScanner) number(prefix string, most uint64) (n uint64) {
 	return n
 }
 
-// text reads a string whose opening quote ends prefix.
-func (s *formScanner) text(prefix string) string {
+// text reads a string whose opening quote ends prefix. It does not allocate one that equals likely.
+func (s *formScanner) text(prefix, likely string) string {
 	b := s.after(prefix)
 	for i, c := range b {
 		if c == '"' {
 			s.rest = b[i+1:]
+			if string(b[:i]) == likely {
+				return likely
+			}
 			return string(b[:i])
 		}
 		if c < ' ' || c > '~' || c == '\\' {

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -97,10 +96,7 @@ func (m *MultiAppender) addToGroup(batch []*pendingAppend) {
 
 func memoryOf(appends []*pendingAppend) (n int) {
 	for _, p := range appends {
-		n += appendMemory + rowMemory*len(p.rows)
-		for i := range p.rows {
-			n += len(p.rows[i].Payload) + len(p.rows[i].Txn)
-		}
+		n += appendMemory + rowMemory*len(p.rows) + dataBytes(p.rows)
 	}
 	return n
 }
@@ -226,8 +222,5 @@ func (m *MultiAppender) abandon(ctx context.Context, failure error) (done []*pen
 		}
 	}
 	m.groups = nil
-	if unknown && !errors.Is(failure, ErrUnknown) {
-		return done, fmt.Errorf("%w: %w", ErrUnknown, failure)
-	}
-	return done, failure
+	return done, withUnknown(failure, unknown)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/strandline/strandline/segment"
@@ -16,6 +17,19 @@ type place string
 const anywhere place = "any"
 
 func appendsOf(stream string) place { return place("append/" + stream) }
+
+// ownerPlace is appendsOf for all streams of a shard, once the number of shards is known.
+func (c *Client) ownerPlace(stream string) place {
+	shards := c.producers.reported.Load()
+	if shards == 0 {
+		return appendsOf(stream)
+	}
+	return shardPlace(segment.ShardOf(stream, shards), shards)
+}
+
+func shardPlace(shard segment.Shard, shards uint32) place {
+	return place("shard/" + strconv.Itoa(int(shard)) + "/" + strconv.Itoa(int(shards)))
+}
 
 func readsOf(stream string) place { return place("read/" + stream) }
 

@@ -105,6 +105,10 @@ func (s *Session) appendManyHere(ctx context.Context, appends []Append, indexes 
 	}
 	var running sync.WaitGroup
 	for _, group := range byShard {
+		if len(byShard) == 1 { // as in the Go client's combined requests
+			s.appendToShard(ctx, appends, group, results)
+			return
+		}
 		running.Go(func() { s.appendToShard(ctx, appends, group, results) })
 	}
 	running.Wait()

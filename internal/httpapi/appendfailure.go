@@ -26,7 +26,7 @@ func failAll(w http.ResponseWriter, shards uint32, appends []broker.Append, prob
 	for _, failure := range problems {
 		p.Results = append(p.Results, appendResult{Error: failure})
 	}
-	writeAppendsProblem(w, p)
+	writeProblem(w, p)
 }
 
 // failEvents responds with one stream's error, because shippers take every 2xx status for an
@@ -40,7 +40,7 @@ func failEvents(w http.ResponseWriter, appends []broker.Append, problems []*prob
 			failed, printable.Count(len(appends), "stream"), idempotencyHeader)
 	}
 	p.Detail = fmt.Sprintf("%s. Stream %q: %s", outcome, p.Stream, p.Detail)
-	writeAppendsProblem(w, p)
+	writeProblem(w, p)
 }
 
 // worstOf returns the problem that represents a request. It prefers one that makes senders retry.
@@ -55,11 +55,4 @@ func worstOf(appends []broker.Append, problems []*problem) (worst problem) {
 	}
 	worst.NotApplied = notApplied
 	return worst
-}
-
-func writeAppendsProblem(w http.ResponseWriter, p problem) {
-	if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusInsufficientStorage || p.Status == http.StatusTooManyRequests {
-		w.Header().Set("Retry-After", "1")
-	}
-	writeProblem(w, p)
 }

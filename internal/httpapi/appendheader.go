@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
@@ -40,10 +41,15 @@ func clientAppendHeader(line []byte) (h appendHeader, _ bool) {
 	s := headerScanner{rest: line, ok: len(line) <= maxAppendHeader}
 	h.Stream = s.text(`{"stream":"`)
 	h.Rows = int(s.number(`","rows":`, 31))
-	if string(s.rest) != "}" {
+	if bytes.HasPrefix(s.rest, []byte(`,"producer"`)) {
 		h.Producer = s.text(`,"producer":"`)
 		h.Sequence = new(s.number(`","sequence":`, 64))
 		s.ok = s.ok && segment.CheckProducer(h.Producer) == nil
+	}
+	if string(s.rest) != "}" {
+		h.IfLast = new(s.text(`,"if_last":"`))
+		s.skip(`"`)
+		s.ok = s.ok && *h.IfLast != "" && utf8.ValidString(*h.IfLast)
 	}
 	return h, s.ok && string(s.rest) == "}" && h.Rows > 0 && segment.CheckStream(h.Stream) == nil
 }

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
@@ -69,9 +71,11 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 	sendJSON(w, status, body)
 }
 
-// problemsOf returns nil if all appends succeeded, and otherwise one element for each.
+// problemsOf returns nil if all appends succeeded, and otherwise one element for each. It sets
+// Retry-After for those that are worth a retry.
 func (s *server) problemsOf(w http.ResponseWriter, r *http.Request, results []broker.AppendResult) (problems []*problem) {
 	logged := map[string]bool{}
+	var wait time.Duration
 	for i := range results {
 		if results[i].Err == nil {
 			continue
@@ -82,12 +86,22 @@ func (s *server) problemsOf(w http.ResponseWriter, r *http.Request, results []br
 		p := new(s.problemFor(results[i].Err))
 		problems[i], p.RequestID = p, requestID(w)
 		s.offerForwarding(w, p)
+		if isTemporary(p.Status) {
+			wait = max(wait, retryAfter(results[i].Err))
+		}
 		if !logged[p.Code] {
 			logged[p.Code] = true
 			s.log(w, r, *p, errors.New(p.Detail))
 		}
 	}
+	if wait > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(int(wait/time.Second)))
+	}
 	return problems
+}
+
+func isTemporary(status int) bool {
+	return status == http.StatusServiceUnavailable || status == http.StatusInsufficientStorage || status == http.StatusTooManyRequests
 }
 
 // encodeResults returns the JSON line of an appendResults. Only errors need reflection.

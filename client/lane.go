@@ -1,0 +1,233 @@
+package client
+
+import (
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// gatherTime is the longest that a call waits for the request before it. It is more than a request
+	// takes on a local network, and little compared with one that waits for the bucket or is retried.
+	gatherTime = 5 * time.Millisecond
+	// gatherBytes of rows are sent at once. They make up for a request's fixed cost, and a second
+	// request in flight keeps client, network and disk busy at the same time.
+	gatherBytes = 32 << 10
+	// singleStreamsFor is how long appends avoid the multi-stream route after a proxy has refused it.
+	singleStreamsFor = time.Minute
+)
+
+// routing is what the client knows about combining.
+type routing struct {
+	shards uint32 // 0 until a server has reported it
+	// singleStreams means that only the appends to one stream can share a request.
+	singleStreams bool
+}
+
+func (c *Client) routing() routing {
+	refused := c.routeRefused.Load()
+	if refused != nil && time.Since(*refused) < singleStreamsFor {
+		return routing{singleStreams: true}
+	}
+	return routing{shards: c.producers.reported.Load()}
+}
+
+// noteRefusedRoute recognises a proxy that passes only the routes that name a stream.
+func (c *Client) noteRefusedRoute(p *Problem) {
+	fromProxy := p.Code == "" || p.Code == "no-such-route"
+	if fromProxy && slices.Contains([]int{http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}, p.Status) {
+		c.routeRefused.Store(new(time.Now()))
+	}
+}
+
+// laneKey has what the appends of a request must have in common. A response waits for its slowest
+// append, so shards are separate, and so are conditions, which may need the catalog.
+type laneKey struct {
+	routing
+	shard  segment.Shard
+	stream string // only with singleStreams
+	token  string
+
+	ack                                 Ack
+	exactTimes, atMostOnce, conditional bool
+}
+
+func (r routing) laneOf(call *queuedCall) laneKey {
+	o := &call.options
+	key := laneKey{
+		routing: r, shard: segment.ShardOf(call.stream, r.shards), token: call.token,
+		ack: o.Ack, exactTimes: o.ExactTimes, atMostOnce: o.AtMostOnce, conditional: o.IfLast != "",
+	}
+	if r.singleStreams {
+		key.stream = call.stream
+	}
+	return key
+}
+
+// lane has the calls that wait for the end of its newest request. It exists while it has calls or
+// requests, and is guarded by combiner.mu.
+type lane struct {
+	key   laneKey
+	queue []*queuedCall
+	bytes int // of the queue's rows
+
+	inFlight  int
+	started   uint64      // requests so far
+	gathering bool        // the queue waits for the newest request
+	timer     *time.Timer // runs while it does
+}
+
+// turn is one request of a lane.
+type turn struct {
+	lane   *lane
+	number uint64
+}
+
+func (l *lane) beginTurn() turn {
+	l.inFlight++
+	l.started++
+	l.gathering = true
+	return turn{l, l.started}
+}
+
+// knowsShards reports whether the queue's calls are known to belong together.
+func (l *lane) knowsShards() bool { return l.key.routing != routing{} }
+
+// enter queues a call, unless its lane is idle. The caller must then send it, and end the turn.
+func (b *combiner) enter(call *queuedCall) (_ turn, idle bool) {
+	key := b.client.routing().laneOf(call)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	l := b.laneAt(key)
+	if l.inFlight == 0 {
+		return l.beginTurn(), true
+	}
+	b.enqueue(l, call)
+	b.dispatch(l)
+	return turn{}, false
+}
+
+func (b *combiner) laneAt(key laneKey) *lane {
+	l := b.lanes[key]
+	if l == nil {
+		l = &lane{key: key}
+		b.lanes[key] = l
+	}
+	return l
+}
+
+func (b *combiner) enqueue(l *lane, call *queuedCall) {
+	if len(l.queue) == 0 {
+		b.startTimer(l)
+	}
+	l.queue, l.bytes = append(l.queue, call), l.bytes+call.bytes
+}
+
+func (b *combiner) startTimer(l *lane) {
+	if l.timer != nil {
+		l.timer.Reset(gatherTime)
+		return
+	}
+	l.timer = time.AfterFunc(gatherTime, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		l.gathering = false
+		b.dispatch(l)
+	})
+}
+
+func (b *combiner) endTurn(t turn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t.lane.inFlight--
+	if t.number == t.lane.started {
+		t.lane.gathering = false
+	}
+	b.dispatch(t.lane)
+}
+
+// dispatch starts the requests that are due, and removes a lane that has become idle.
+func (b *combiner) dispatch(l *lane) {
+	if b.isDue(l) {
+		b.reroute(l)
+	}
+	waited := len(l.queue)
+	for b.isDue(l) {
+		if calls := l.take(&b.limits); len(calls) > 0 {
+			b.startRequest(l.beginTurn(), calls)
+		}
+	}
+	switch {
+	case len(l.queue) == 0 && l.timer != nil:
+		l.timer.Stop()
+	case len(l.queue) < waited && len(l.queue) > 0:
+		b.startTimer(l)
+	}
+	if l.inFlight == 0 && b.lanes[l.key] == l {
+		delete(b.lanes, l.key)
+	}
+}
+
+func (b *combiner) isDue(l *lane) bool {
+	if len(l.queue) == 0 || l.inFlight >= b.limits.Posts {
+		return false
+	}
+	full := l.bytes >= min(gatherBytes, b.limits.Bytes) || len(l.queue) >= min(multiStreams, b.limits.Rows)
+	return !l.gathering || full && l.knowsShards()
+}
+
+// reroute moves a queue to other lanes if the client has learnt more since its calls entered.
+func (b *combiner) reroute(l *lane) {
+	now := b.client.routing()
+	if now == l.key.routing {
+		return
+	}
+	moved := map[*lane]bool{}
+	for _, call := range l.queue {
+		next := b.laneAt(now.laneOf(call))
+		b.enqueue(next, call)
+		moved[next] = true
+	}
+	l.queue, l.bytes = nil, 0
+	for next := range moved {
+		b.dispatch(next)
+	}
+}
+
+// take removes the calls of one request from the queue, and omits those whose callers have left.
+func (l *lane) take(limits *BatcherConfig) (calls []*queuedCall) {
+	candidates := l.queue
+	if !l.knowsShards() {
+		candidates = l.chooseStream()
+	}
+	candidates = candidates[:min(len(candidates), multiStreams, limits.Rows)]
+	var size bodySize
+	n, bytes := 0, 0
+	for ; n < len(candidates); n++ {
+		call := candidates[n]
+		if size = size.plus(call.size); n > 0 && (size.bytes() > proxyBodyBytes || bytes+call.bytes > limits.Bytes) {
+			break
+		}
+		bytes += call.bytes
+	}
+	calls = slices.Clone(l.queue[:n])
+	l.queue, l.bytes = slices.Delete(l.queue, 0, n), l.bytes-bytes
+	return slices.DeleteFunc(calls, func(call *queuedCall) bool { return call.left })
+}
+
+// chooseStream moves one stream's calls to the front of the queue and returns them. The response
+// to their request reports the number of shards. The choice is random, so that a slow shard's
+// backlog does not delay that response.
+func (l *lane) chooseStream() []*queuedCall {
+	stream, n := l.queue[rand.N(len(l.queue))].stream, 0
+	for i, call := range l.queue {
+		if call.stream == stream {
+			l.queue[i], l.queue[n] = l.queue[n], call
+			n++
+		}
+	}
+	return l.queue[:n]
+}
