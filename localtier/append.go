@@ -145,7 +145,7 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 		return s.queueImported(q.partition)
 	}
 	if q.Ack == AckMirrored {
-		s.limits.mirror.CountAppend(size)
+		s.mirror.CountAppend(size)
 	}
 	var previous segment.Seq
 	for i, rows := range frames {

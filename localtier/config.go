@@ -70,7 +70,8 @@ type Config struct {
 	// age, stream count and Flush are not counted. The default for a directory bucket is 500.
 	PublishRate int
 	// MirrorRate limits the compressed bytes per second that the writer copies to the catalog, and MirrorMax
-	// the bytes it keeps there. Beyond either, AckMirrored waits as AckShared does.
+	// the bytes it keeps there. Beyond either, AckMirrored waits as AckShared does. A slow database lowers the rate,
+	// and the rate holds back only the busiest shards.
 	MirrorRate, MirrorMax int64
 	// LeaseTime is the life of the lease (1 s to 1 h), renewed three times in it.
 	LeaseTime time.Duration

@@ -34,40 +34,41 @@ type slowBucket struct {
 
 func withSlowBucket(t *testing.T, shards uint32, cfg Config, test func(*testing.T, *slowBucket)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		ctx, b := t.Context(), &slowBucket{t: t}
-		store, err := objstore.New(faultstore.Wrap(memstore.New(memstore.Options{}), func(c faultstore.Call) faultstore.Fault {
-			switch {
-			case b.unchecked.Load():
-				return uncheckedFault()
-			case b.down.Load():
-				return faultstore.Fault{Kind: faultstore.NotApplied}
-			case c.Op == objstore.OpPut:
-				b.puts.Add(1)
-				return faultstore.Fault{Before: func() { time.Sleep(putTime) }}
-			}
-			return faultstore.Fault{}
-		}), objstore.Config{})
-		noError(t, err)
-		cat := memory.New(memory.Options{})
-		_, err = cat.Init(ctx, uuid.New())
-		noError(t, err)
-		topo, err := cat.EnsureTopology(ctx, catalog.Topology{
-			Epoch: 1, Shards: shards, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: true, State: catalog.TopologyOpen,
-		})
-		noError(t, err)
-		cfg.WAL.FS, cfg.MinFreeDisk = powercut.New(), -1
-		b.writer, err = Open(ctx, Options{
-			Dir: "/w", Catalog: cat, Topology: topo, Config: cfg, Classes: objstore.Classes{string(topo.Class): {store}},
-		})
-		noError(t, err)
-		defer func() { noError(t, b.writer.Close(ctx)) }()
-		for n := range segment.Shard(shards) {
-			b.streams = append(b.streams, streamOf(t, n, shards))
+	synctest.Test(t, func(t *testing.T) { runSlowBucket(t, memory.New(memory.Options{}), shards, cfg, test) })
+}
+
+func runSlowBucket(t *testing.T, cat catalog.Catalog, shards uint32, cfg Config, test func(*testing.T, *slowBucket)) {
+	ctx, b := t.Context(), &slowBucket{t: t}
+	store, err := objstore.New(faultstore.Wrap(memstore.New(memstore.Options{}), func(c faultstore.Call) faultstore.Fault {
+		switch {
+		case b.unchecked.Load():
+			return uncheckedFault()
+		case b.down.Load():
+			return faultstore.Fault{Kind: faultstore.NotApplied}
+		case c.Op == objstore.OpPut:
+			b.puts.Add(1)
+			return faultstore.Fault{Before: func() { time.Sleep(putTime) }}
 		}
-		b.puts.Add(-1) // opening advances the witness once for all shards
-		test(t, b)
+		return faultstore.Fault{}
+	}), objstore.Config{})
+	noError(t, err)
+	_, err = cat.Init(ctx, uuid.New())
+	noError(t, err)
+	topo, err := cat.EnsureTopology(ctx, catalog.Topology{
+		Epoch: 1, Shards: shards, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: true, State: catalog.TopologyOpen,
 	})
+	noError(t, err)
+	cfg.WAL.FS, cfg.MinFreeDisk = powercut.New(), -1
+	b.writer, err = Open(ctx, Options{
+		Dir: "/w", Catalog: cat, Topology: topo, Config: cfg, Classes: objstore.Classes{string(topo.Class): {store}},
+	})
+	noError(t, err)
+	defer func() { noError(t, b.writer.Close(ctx)) }()
+	for n := range segment.Shard(shards) {
+		b.streams = append(b.streams, streamOf(t, n, shards))
+	}
+	b.puts.Add(-1) // opening advances the witness once for all shards
+	test(t, b)
 }
 
 // load starts n shared appends at a fixed interval, over all shards. It returns their

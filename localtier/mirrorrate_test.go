@@ -17,9 +17,9 @@ func (b *slowBucket) appendMirrored(stream string, payload []byte) {
 	}
 }
 
-func TestAboveTheMirrorRateAWriterStaysOnTheBucket(t *testing.T) {
+func TestAboveTheMirrorRateAShardStaysOnTheBucket(t *testing.T) {
 	t.Parallel()
-	withSlowBucket(t, 2, Config{MirrorRate: testMirrorRate}, func(t *testing.T, b *slowBucket) {
+	withSlowBucket(t, 1, Config{MirrorRate: testMirrorRate}, func(t *testing.T, b *slowBucket) {
 		const perSecond, atLimit = 20, testMirrorRate / 20
 		b.enableMirror()
 		var wg sync.WaitGroup
@@ -36,8 +36,8 @@ func TestAboveTheMirrorRateAWriterStaysOnTheBucket(t *testing.T) {
 			{"compressible again", func() []byte { return make([]byte, 2*atLimit) }, true},
 		} {
 			run := func(seconds int) (acks, fallbacks, _ int64) {
-				for i := range seconds * perSecond {
-					wg.Go(func() { b.appendMirrored(b.streams[i%2], c.payload()) })
+				for range seconds * perSecond {
+					wg.Go(func() { b.appendMirrored(b.streams[0], c.payload()) })
 					time.Sleep(time.Second / perSecond)
 				}
 				return b.mirrorCounts()

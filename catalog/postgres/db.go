@@ -75,6 +75,7 @@ type DB struct {
 	reads       readCheck
 	reached     incarnations
 	vacuum      vacuumDebt
+	reclaim     reclaimer
 	mode        mirrorMode
 	dialer      *dialer
 	watchdog    *watchdog
@@ -194,6 +195,7 @@ func (d *DB) Close() error {
 	defer d.closing.Unlock()
 	if !d.closed {
 		d.closed = true
+		d.reclaim.stop()
 		d.pool.Close()
 		if d.appendPool != nil {
 			d.appendPool.Close()

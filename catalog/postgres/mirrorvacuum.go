@@ -94,6 +94,7 @@ func (m mirrorStore) CheckVacuum(ctx context.Context, limit int64) error {
 		v.blocked = err
 	default:
 		v.blocked = nil
+		m.d.reclaimEvery(max(limit/2, minReclaimBytes), now.appended)
 		return nil
 	}
 	v.retryAt = time.Now().Add(vacuumRetry)

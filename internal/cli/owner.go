@@ -52,7 +52,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	f.DurationVar(&o.writer.SharedWindow, "shared-window", localtier.DefaultSharedWindow, "minimum interval between a shard's uploads for ack=shared; if unset, 1ms for a directory bucket, and clients that wait for each upload may shorten it")
 	f.IntVar(&o.writer.PublishRate, "publish-rate", localtier.DefaultPublishRate, "maximum uploads per second for ack=shared, over all shards of this writer; if unset, 500 for a directory bucket")
 	o.writer.MirrorRate, o.writer.MirrorMax = node.MirrorRate, localtier.DefaultMirrorMax
-	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "maximum compressed bytes per second that this writer copies to the catalog; beyond it, ack=mirrored is delayed, then waits for the bucket")
+	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "ceiling on the compressed bytes per second that this writer copies to the catalog; at it, or at what the database sustains, the busiest shards are delayed, then wait for the bucket")
 	f.Var((*sizeFlag)(&o.writer.MirrorMax), "mirror-max", "maximum bytes that this writer keeps in the catalog; beyond it, ack=mirrored waits for the bucket")
 	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, which is how long appends continue while the catalog is unreachable, 1s to 1h")
 	f.Var((*sizeFlag)(&o.writer.MinFreeDisk), "min-free-disk", "reject appends when free disk space is below this size")

@@ -8,10 +8,9 @@ import (
 	"github.com/strandline/strandline/internal/mirror/acklevel"
 )
 
-// MirrorRate is the default of servers and the embedded library. It is a ceiling that takes about a
-// quarter of one of the database's cores. A slower database limits the rate itself: one commit is in
-// flight, and a shard whose backlog grows uses the bucket.
-const MirrorRate = 64 << 20
+// MirrorRate is the default of servers and the embedded library. It is a ceiling that takes about half
+// of one of the database's cores. Below it, a writer keeps to what it measures that the database sustains.
+const MirrorRate = 128 << 20
 
 // AckDefault returns the deployment for package acklevel.
 func (n *Node) AckDefault() acklevel.Deployment {

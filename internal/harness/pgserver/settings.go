@@ -47,8 +47,7 @@ func (s *Server) writeSettings() error {
 	}
 	maps.Copy(all, s.options.Settings)
 	if s.primary != nil {
-		all["primary_conninfo"] = fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s application_name=%s sslmode=disable connect_timeout=5",
-			s.primary.port, superuser, s.password, s.name)
+		all["primary_conninfo"] = s.conninfo(s.primary.port)
 	}
 	if len(s.awaits) > 0 {
 		all["synchronous_standby_names"] = "FIRST 1 (" + strings.Join(s.awaits, ", ") + ")"
@@ -67,4 +66,9 @@ func (s *Server) writeFile(name, text string) error {
 		return err
 	}
 	return s.owned(path)
+}
+
+// conninfo tells a standby to stream from a port.
+func (s *Server) conninfo(port int) string {
+	return fmt.Sprintf("host=127.0.0.1 port=%d user=%s password=%s application_name=%s sslmode=disable connect_timeout=5", port, superuser, s.password, s.name)
 }

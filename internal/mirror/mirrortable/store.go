@@ -50,7 +50,8 @@ type Store interface {
 	// creating keys while the mirror drains.
 	Append(ctx context.Context, pieces []Piece) (map[segment.Chain]Outcome, error)
 	// CheckVacuum returns ErrVacuumBlocked while an old snapshot keeps more than limit bytes that this
-	// process has appended. It rarely makes a request, so it can precede every Append.
+	// process has appended. It rarely makes a request, so it can precede every Append. After each
+	// half of limit it also frees the space of deleted pieces, in the background.
 	CheckVacuum(ctx context.Context, limit int64) error
 	// Read returns at least one piece if any matches.
 	Read(ctx context.Context, q Query) (Page, error)

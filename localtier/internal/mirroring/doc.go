@@ -1,7 +1,7 @@
 // Package mirroring copies a writer's unpublished rows to the catalog, so that they survive its disk
 // before they reach the bucket.
 //
-//	Sender    one per writer: commits the pieces of all shards, and has the key and the rate limit
+//	Sender    one per writer: commits the pieces of all shards, and has the key, and divides the database's capacity
 //	Mirror    one per shard: how far it is mirrored, and the appends that wait for that
 //	Mark      one per shard: the record that warns a successor of rows that the database may have lost
 //	Receipts  one per shard: what the catalog has acknowledged, so that a loss is noticed

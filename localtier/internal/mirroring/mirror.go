@@ -61,6 +61,7 @@ type Mirror struct {
 	sealer     *sealing.Sealer
 	segmentAge time.Duration
 
+	load             shardLoad
 	acked, fallbacks atomic.Int64
 	uploadErr        lastError       // set while the publisher cannot reach the bucket
 	session          catalog.Session // the sender's own: the session of sent

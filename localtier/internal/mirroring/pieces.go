@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
@@ -70,7 +69,7 @@ func (m *Mirror) spansOf(st *wal.State) (spans []mirrorSpan, size int64) {
 func (m *Sender) cutPieces(s *Mirror, spans []mirrorSpan, key *mirror.Key) ([]mirrortable.Piece, error) {
 	pieces := make([]mirrortable.Piece, len(spans))
 	var raw, stored int64
-	m.sealer.Smaller = m.budget.tight(time.Now())
+	m.sealer.Smaller = m.budget.tight(&s.load)
 	for i, span := range spans {
 		n := span.to - span.from
 		m.raw = slices.Grow(m.raw[:0], int(n))[:n]
@@ -83,8 +82,8 @@ func (m *Sender) cutPieces(s *Mirror, spans []mirrorSpan, key *mirror.Key) ([]mi
 		}
 		raw, stored = raw+n, stored+int64(len(pieces[i].Data))
 	}
-	m.budget.compressed(raw, stored)
-	return pieces, m.budget.reserve(time.Now(), stored)
+	s.load.compressed(raw, stored)
+	return pieces, m.budget.reserve(&s.load, stored)
 }
 
 func (m *Mirror) readSpan(span mirrorSpan, raw []byte) error {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -19,15 +18,12 @@ import (
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 )
 
 const (
 	// mirrorBusyPause is about the time for which an absorb locks a gate.
 	mirrorBusyPause = time.Millisecond
-	// mirrorCommitBytes bounds the memory of one commit. Further shards join the next one.
-	mirrorCommitBytes = 16 << 20
 	// mirrorWarnEvery keeps a lasting fault from flooding the log.
 	mirrorWarnEvery = time.Minute
 	// VacuumRecheck is how soon an idle writer stops reporting a transaction that has ended.
@@ -46,9 +42,9 @@ type SenderOptions struct {
 	NewKeyID   func() mirrortable.KeyID
 	Backoff    func(tries int, failed error) time.Duration
 
-	Rate        int64         // bytes per second
+	Rate        int64         // the most bytes per second
 	MaxBytes    int64         // of unpublished pieces
-	MaxDelay    time.Duration // of a commit at the rate limit
+	MaxDelay    time.Duration // of a shard's commit at the limit
 	BatchWindow time.Duration // of the shards' logs
 }
 
@@ -129,7 +125,7 @@ func (m *Sender) Run(ctx context.Context, all func() []*Mirror) {
 		if window := m.BatchWindow; window > 0 && wakeup.Sleep(ctx, min(window, time.Millisecond)) != nil {
 			return
 		}
-		shards := m.take()
+		shards := m.due(m.take())
 		busy, err := m.send(ctx, shards)
 		outdated := errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, catalog.ErrMirrorKeyRetired)
 		delay := time.Duration(0)
@@ -191,14 +187,8 @@ func (m *Sender) send(ctx context.Context, shards []*Mirror) (busy bool, err err
 	if len(pieces) == 0 {
 		return true, nil // rows that are still wanted are in a segment that is being sealed
 	}
-	if delay := time.Until(m.budget.sendAt); delay > 0 {
-		m.delayed.Do(func() { m.Logger.Warn("delaying mirrored appends", "reason", m.budget.errLimit) })
-		if wakeup.Sleep(ctx, delay) != nil {
-			return false, context.Cause(ctx)
-		}
-	}
 	m.keys.uses.sending(key.ID, pieces, senders)
-	outcomes, err := m.Table.Append(catalog.Within(ctx, m.server.Session), pieces)
+	outcomes, err := m.commit(catalog.Within(ctx, m.server.Session), pieces, senders[0].Delays())
 	switch {
 	case errors.Is(err, catalog.ErrSessionEnded):
 		m.server = lostcommits.Server{}
@@ -215,6 +205,7 @@ func (m *Sender) send(ctx context.Context, shards []*Mirror) (busy bool, err err
 		case mirrortable.Stored:
 			if s.receipts.save(ctx, Receipt{pieces[i].Next, m.server.Session}) {
 				s.mirrored(&pieces[i])
+				m.makeSpace(s, pieces[i].ID)
 			} else {
 				s.Suspend(pieces[i].ID)
 			}
@@ -226,54 +217,6 @@ func (m *Sender) send(ctx context.Context, shards []*Mirror) (busy bool, err err
 		}
 	}
 	return busy, nil
-}
-
-// collect returns the shards' unsent pieces, and the shard of each.
-func (m *Sender) collect(shards []*Mirror, key *mirror.Key) (pieces []mirrortable.Piece, senders []*Mirror) {
-	var total int64
-	for _, s := range shards {
-		if total >= mirrorCommitBytes {
-			break
-		}
-		spans, size := s.unmirrored()
-		if len(spans) == 0 && s.WAL().Err() != nil {
-			s.Suspend(wal.NoFloor)
-		}
-		collected := len(senders) > 0 && senders[len(senders)-1].Chain == s.Chain
-		if len(spans) == 0 || collected {
-			continue
-		}
-		if size > mirror.MaxPieceBytes { // a bulk load, which the bucket takes faster; the other shards continue
-			s.Suspend(spans[len(spans)-1].ID)
-			continue
-		}
-		err := m.admit(total, size)
-		var cut []mirrortable.Piece
-		if err == nil {
-			cut, err = m.cutPieces(s, spans, key)
-		}
-		if err != nil {
-			m.warn("a shard cannot mirror its rows; appends wait for the bucket", "reason", fmt.Errorf("chain %s: %w", s.Chain, err))
-			s.Suspend(spans[len(spans)-1].ID)
-			continue
-		}
-		total += size
-		pieces, senders = append(pieces, cut...), append(senders, slices.Repeat([]*Mirror{s}, len(cut))...)
-	}
-	return pieces, senders
-}
-
-// admit protects the database from more than it can take. collected bytes precede these in the commit.
-func (m *Sender) admit(collected, size int64) error {
-	switch {
-	case m.vacuumErr.get() != nil:
-		return m.vacuumErr.get()
-	case m.budget.overloaded(time.Now()):
-		return m.budget.errLimit
-	case m.held.Load()+collected+size > m.MaxBytes:
-		return fmt.Errorf("the writer's unpublished rows would exceed --mirror-max (%d bytes)", m.MaxBytes)
-	}
-	return nil
 }
 
 func (m *Sender) checkVacuum(ctx context.Context) {

@@ -60,7 +60,7 @@ func (b *blockedReport) report(now time.Time) string {
 func blockedBy(mirrored bool) string {
 	const batches = "raise the client's batch.size and linger.ms; docs/reference/kafka.md lists the settings of each client"
 	if mirrored {
-		return "--mirror-rate; raise that if the database can take more, or " + batches
+		return "the mirror's capacity; use a faster database, raise --mirror-rate if it can take more, or " + batches
 	}
 	return "upload latency; turn mirroring on (strandline mirror enable), or " + batches
 }
