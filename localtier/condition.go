@@ -111,7 +111,11 @@ func (s *shardLog) enqueueConditional(ctx context.Context, q *request, frames []
 	}
 	for {
 		q.tip = &streamTip{pausesEnded: s.pauses.endedCount()}
-		if err = s.readTip(ctx, q.stream, want, q.tip); err == nil {
+		err = nil
+		if q.partition != nil || !s.endsLocallyAt(ctx, q.stream, want, q.tip) {
+			err = s.readTip(ctx, q.stream, want, q.tip)
+		}
+		if err == nil {
 			first, queued, err = s.enqueue(ctx, q, frames, size)
 		}
 		switch {
@@ -128,6 +132,32 @@ func (s *shardLog) enqueueConditional(ctx context.Context, q *request, frames []
 			}
 		}
 	}
+}
+
+// endsLocallyAt reports whether the index alone shows that a stream ends at want, and then completes tip.
+// Trims and expiry cannot change that, because the last position matches after them. Every other
+// outcome is left to readTip, whose errors also describe the stream's live rows.
+func (s *shardLog) endsLocallyAt(ctx context.Context, stream string, want segment.Token, tip *streamTip) bool {
+	inThisEpoch := want.Epoch == s.chain.Epoch || want.Epoch == 0 && s.chain.Epoch == 1
+	inThisTerm := want.Term == s.term || want.Term == 0
+	if want.Seq == 0 || !inThisEpoch || !inThisTerm || want.Seq < s.pauses.undeletedFrom() {
+		return false
+	}
+	s.index.settle()
+	first, through := s.index.span()
+	if want.Seq < first {
+		return false
+	}
+	last, id, err := s.lastLocal(ctx, stream, want.Seq)
+	if err != nil {
+		return false // readTip needs fewer segments, or reports it
+	}
+	mayBeForgotten := id < s.chainRow().Trimmed
+	if last != want.Seq || mayBeForgotten {
+		return false
+	}
+	tip.matches, tip.through = true, through
+	return true
 }
 
 // readTip combines the catalog, which has absorbed rows and trims, with the local index.

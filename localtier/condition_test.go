@@ -93,11 +93,78 @@ func TestConditionalAppend(t *testing.T) {
 	loses(first, "none")
 	last = wins(last)
 
-	noError(t, wr.Flush(ctx))
-	_, err = w.cat.DeleteStream(ctx, "s")
-	noError(t, err)
+	w.deleteStream(wr, "s")
 	loses(last, "none")
 	loses("none", wins("none"))
+}
+
+// deleteStream deletes as a broker does.
+func (w *world) deleteStream(wr *Writer, stream string) {
+	w.t.Helper()
+	_, resume, err := wr.PauseStreams(w.t.Context(), stream, false)
+	noError(w.t, err)
+	defer resume()
+	_, err = w.cat.DeleteStream(w.t.Context(), stream)
+	noError(w.t, err)
+}
+
+// planCounter counts the queries for a stream's end.
+type planCounter struct {
+	catalog.Catalog
+	plans *atomic.Int64
+}
+
+func (c planCounter) Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Plan, error) {
+	c.plans.Add(1)
+	return c.Catalog.Plan(ctx, r)
+}
+
+func TestConditionNeedsNoQueryWhileTheOwnerKnowsTheEnd(t *testing.T) {
+	w, ctx := newWorld(t, 1), t.Context()
+	var plans atomic.Int64
+	counted := func(o *Options) { o.Catalog = planCounter{o.Catalog, &plans} }
+	wr := w.open("a", counted)
+	defer func() { abandon(t, wr) }()
+	var last segment.Token
+	try := func(when, ifLast string, queries int64, want error) {
+		t.Helper()
+		before := plans.Load()
+		res, err := wr.AppendWith(ctx, "s", []segment.Row{{Payload: []byte("x")}}, AppendOptions{IfLast: ifLast})
+		if got := plans.Load() - before; !errors.Is(err, want) || got != queries {
+			t.Fatalf("%s: %v after %d queries, want %v after %d", when, err, got, want, queries)
+		}
+		if err == nil {
+			last = res.Token(res.Last)
+		}
+	}
+	try("without a condition", "", 0, nil)
+	stale := last
+	try("with a token", last.String(), 0, nil)
+	try("with a position", last.Pos().String(), 0, nil)
+	try("with a seq", fmt.Sprint(uint64(last.Seq)), 0, nil)
+	try("with an earlier row", stale.String(), 1, ErrCondition)
+
+	w.mustAppend(wr, "other", AckShared, "y")
+	try("with another stream's row", fmt.Sprint(uint64(last.Seq+1)), 1, ErrCondition)
+	try("after an upload", last.String(), 0, nil)
+
+	noError(t, wr.Flush(ctx))
+	_, err := w.cat.TrimStream(ctx, "s", last.Pos().Next())
+	noError(t, err)
+	try("after another process has trimmed all rows", last.String(), 0, nil)
+
+	w.deleteStream(wr, "other")
+	try("after another stream's delete", last.String(), 0, nil)
+	w.deleteStream(wr, "s")
+	try("after its delete", last.String(), 1, ErrCondition)
+	try("when it is empty", "none", 1, nil)
+	try("after that", last.String(), 0, nil)
+
+	w.mustClose(wr)
+	_, err = w.cat.DeleteStream(ctx, "s")
+	noError(t, err)
+	wr = w.open("a", counted)
+	try("after a delete between two owners", last.Pos().String(), 1, ErrCondition)
 }
 
 // casResult is where the stream ended after an append or a mismatch.

@@ -54,6 +54,6 @@ func (s *shardLog) assemble(o Options) {
 	s.summaries = &slotSummaries{Env: env, shard: s}
 	s.unfinished = &uploadRecords{env}
 	s.visible = &visibility{progress: &s.progress, mirror: s.mirror, index: &s.index, localMark: s.localMark, unreadable: s.unreadableNow}
-	s.pauses = &streamPauses{number: &s.number}
+	s.pauses = &streamPauses{number: &s.number, chainRow: s.chainRow}
 	s.hydrator = &hydrator{Env: env, shard: s, cfg: &s.cfg, index: &s.index, consumers: s.carried.consumers, fetch: shared.fetch}
 }

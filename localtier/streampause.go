@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -95,7 +96,17 @@ type streamPauses struct {
 	number *sync.Mutex
 	active []*streamPause
 	ended  atomic.Uint64
+
+	chainRow  func() catalog.ChainRow
+	undeleted atomic.Uint64 // see undeletedFrom
 }
+
+// undeletedFrom returns a seq from which no row belongs to a deleted stream, unless that stream is
+// paused. A delete covers only published rows, and while the shard has an owner, it needs a pause.
+func (s *streamPauses) undeletedFrom() segment.Seq { return segment.Seq(s.undeleted.Load()) }
+
+// mayBeDeleted takes the end of the published rows, when the term begins and when a pause ends.
+func (s *streamPauses) mayBeDeleted(before segment.Seq) { s.undeleted.Store(uint64(before)) }
 
 // endedCount changes whenever a stream may have been deleted. It needs no lock.
 func (s *streamPauses) endedCount() uint64 { return s.ended.Load() }
@@ -122,6 +133,7 @@ func (s *streamPauses) end(p *streamPause) {
 	s.number.Lock()
 	defer s.number.Unlock()
 	s.active = slices.DeleteFunc(s.active, func(other *streamPause) bool { return other == p })
+	s.mayBeDeleted(s.chainRow().NextSeq) // first, because a condition reads it after endedCount
 	s.ended.Add(1)
 }
 
