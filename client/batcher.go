@@ -21,7 +21,7 @@ const (
 type BatcherConfig struct {
 	Rows  int // of one request. Default 5,000
 	Bytes int // of payloads and transaction ids of one request, one row apart. Default 1 MiB
-	Posts int // requests at once for each shard. Default 16
+	Posts int // requests at once for each server or slow shard. Default 16
 	// Append is what each request is sent with; its Key, Producer and Sequence are not for many.
 	Append AppendOptions
 }
@@ -29,7 +29,7 @@ type BatcherConfig struct {
 // Batcher appends single rows of many goroutines. It combines them as Client.Append does, but also
 // limits its requests, and reports lost rows to Config.OnLoss. Rows of one goroutine keep their order.
 type Batcher struct {
-	combiner combiner
+	combiner *combiner
 
 	mu     sync.RWMutex
 	closed bool
@@ -48,7 +48,9 @@ func (c *Client) NewBatcher(cfg BatcherConfig) (*Batcher, error) {
 	cfg.Bytes = cmp.Or(cfg.Bytes, DefaultBatchBytes)
 	cfg.Posts = cmp.Or(cfg.Posts, DefaultBatchPosts)
 	cfg.Append.Sequence = 0
-	return &Batcher{combiner: combiner{client: c, limits: cfg, watchesForLoss: true, lanes: map[laneKey]*lane{}}}, nil
+	b := &Batcher{combiner: newCombiner(c, cfg)}
+	b.combiner.watchesForLoss = true
+	return b, nil
 }
 
 // Append returns the row's position once it is acknowledged, as Client.Append does with its

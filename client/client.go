@@ -113,7 +113,7 @@ type Client struct {
 	atRisk     appendsAtRisk
 	unreported atomic.Pointer[lastAppend] // a loss; see takeLoss
 	producers  producerPool
-	combiner   combiner
+	combiner   *combiner
 	// routeRefused is when a proxy last refused a multi-stream request.
 	routeRefused atomic.Pointer[time.Time]
 
@@ -146,8 +146,7 @@ func New(cfg Config) (*Client, error) {
 	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	c.http = &h
 	c.body.encoding = c.cfg.Encoding
-	unlimited := BatcherConfig{Rows: math.MaxInt, Bytes: math.MaxInt, Posts: math.MaxInt}
-	c.combiner = combiner{client: c, limits: unlimited, lanes: map[laneKey]*lane{}}
+	c.combiner = newCombiner(c, BatcherConfig{Rows: math.MaxInt, Bytes: math.MaxInt, Posts: math.MaxInt})
 	return c, nil
 }
 

@@ -15,6 +15,8 @@ import (
 // combinedRequest is the delivery of some queued calls. It is cancelled once none of them waits.
 type combinedRequest struct {
 	combiner *combiner
+	key      *laneKey
+	endTurn  func()          // may be called more than once
 	ctx      context.Context // has the values of one caller's, for Config.Token and the transport
 	cancel   context.CancelFunc
 	callers  int // that still wait; guarded by combiner.mu
@@ -33,18 +35,22 @@ type combinedAppend struct {
 
 // startRequest is called with b.mu held.
 func (b *combiner) startRequest(t turn, calls []*queuedCall) {
-	r := &combinedRequest{combiner: b, callers: len(calls)}
+	r := &combinedRequest{combiner: b, key: &t.lane.key, endTurn: sync.OnceFunc(func() { b.endTurn(t) }), callers: len(calls)}
 	r.ctx, r.cancel = context.WithCancel(contextOf(calls))
 	for _, call := range calls {
 		call.request = r
 	}
+	d := delivery{client: b.client, progress: r}
+	if r.key.server != "" {
+		d.splitAfter = splitTime
+	}
 	b.running.Go(func() {
-		defer b.endTurn(t)
+		defer r.endTurn()
 		defer r.cancel()
-		if appends := r.groupByStream(calls); t.lane.key.singleStreams {
+		if appends := r.groupByStream(calls); r.key.singleStreams {
 			r.ended(appends, nil)
 		} else {
-			_ = delivery{b.client, r}.run(r.ctx, appends) // ended has reported every error
+			_ = d.run(r.ctx, appends) // ended has reported every error
 		}
 		r.singles.Wait()
 		// The callers that were just woken may append again, and can then join the next request.
@@ -150,11 +156,16 @@ func (a *combinedAppend) gatherRows() {
 	}
 }
 
-// retrying implements deliveryProgress.
+// retrying implements deliveryProgress. The appends' shards no longer count as quick, and do not
+// occupy the lane of those that do.
 func (r *combinedRequest) retrying(appends []*pendingAppend, reason error) {
+	if r.key.server != "" {
+		defer r.endTurn()
+	}
 	r.combiner.mu.Lock()
 	defer r.combiner.mu.Unlock()
 	for _, p := range appends {
+		delete(r.combiner.quick, shardLevel{segment.ShardOf(p.to.stream, r.key.shards), r.key.shards, r.key.ack})
 		for _, call := range r.appends[p.index].calls {
 			call.mayBeStored, call.lastFailure = p.uncertain, reason
 		}

@@ -26,6 +26,11 @@ type combiner struct {
 
 	mu    sync.Mutex
 	lanes map[laneKey]*lane
+	quick map[shardLevel]string // the servers of shards that share requests
+}
+
+func newCombiner(c *Client, limits BatcherConfig) *combiner {
+	return &combiner{client: c, limits: limits, lanes: map[laneKey]*lane{}, quick: map[shardLevel]string{}}
 }
 
 // queuedCall is an append whose caller waits for a combined request.

@@ -266,6 +266,39 @@ func TestTroubledShardHoldsUpNoOther(t *testing.T) {
 	}
 }
 
+func TestQuickShardsShareRequestsUntilOneIsSlow(t *testing.T) {
+	inVirtualTime(t, 8, func(t *testing.T, d *fakeDeployment) {
+		c, rows := d.knowingClient(Config{}), 0
+		// round returns its number of requests, and checks that only shard 0 can hold calls up.
+		round := func() int {
+			before, calls := len(d.requests()), d.callsTo(200, 200)
+			wait := d.start(c, calls)
+			time.Sleep(2 * splitTime)
+			for _, call := range calls {
+				if segment.ShardOf(call.stream, d.shards) != 0 && !call.returned.Load() {
+					t.Errorf("stream %s is held up", call.stream)
+				}
+			}
+			rows += wait()
+			return len(d.requests()) - before
+		}
+		round()
+		if got := round(); got != 2+1 {
+			t.Errorf("%d requests to quick shards, want two alone and a shared one", got)
+		}
+		d.latency[0] = time.Second / 2
+		if got := round(); got != 2+1+8 {
+			t.Errorf("%d requests, want the shared one to be sent again by shard", got)
+		}
+		round()
+		if got := round(); got != 2+1+2 {
+			t.Errorf("%d requests, want two more for the slow shard", got)
+		}
+		d.wantRows(5 * 399)
+		d.wantRows(rows)
+	})
+}
+
 // A client that has not noticed a reshard sends a request that spans shards.
 func TestRefusedShardsOfOneRequestGoTheirOwnWays(t *testing.T) {
 	inVirtualTime(t, 1, func(_ *testing.T, d *fakeDeployment) {

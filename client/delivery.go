@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -39,7 +40,12 @@ type pendingAppend struct {
 type delivery struct {
 	client   *Client
 	progress deliveryProgress
+	// splitAfter, if set, limits an attempt that spans shards. Each shard's appends are then sent
+	// again by themselves, so that a slow one holds up no other.
+	splitAfter time.Duration
 }
+
+var errSplit = errors.New("a request to several shards is slow")
 
 // deliveryProgress follows a delivery. Calls for different appends can be concurrent.
 type deliveryProgress interface {
@@ -84,8 +90,12 @@ func (d delivery) resume(ctx context.Context, j *journey, appends []*pendingAppe
 			return d.fail(ctx, appends, err)
 		}
 		var a *answer
-		a, failure = j.try(ctx)
-		j.q.loan.end()
+		a, failure = d.try(ctx, j)
+		if errors.Is(failure, errSplit) {
+			markUncertain(appends)
+			d.progress.retrying(appends, failure)
+			return d.resumeEach(ctx, j.at, d.byShard(appends))
+		}
 		if failure != nil {
 			continue
 		}
@@ -97,9 +107,23 @@ func (d delivery) resume(ctx context.Context, j *journey, appends []*pendingAppe
 		if len(shards) != 1 {
 			return d.resumeEach(ctx, a.server, shards)
 		}
-		appends, failure = shards[0], shards[0][0].refusal
+		appends, failure, d.splitAfter = shards[0], shards[0][0].refusal, 0
 		j.q.place = d.client.ownerPlace(appends[0].to.stream)
 	}
+}
+
+func (d delivery) try(ctx context.Context, j *journey) (*answer, error) {
+	defer j.q.loan.end()
+	if d.splitAfter == 0 {
+		return j.try(ctx)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, d.splitAfter, errSplit)
+	defer cancel()
+	a, err := j.try(ctx)
+	if _, lost := errors.AsType[*lostError](err); lost && errors.Is(context.Cause(ctx), errSplit) {
+		return nil, errSplit
+	}
+	return a, err
 }
 
 // awaitRetry returns nil when the next attempt is due.
@@ -118,33 +142,46 @@ func (d delivery) awaitRetry(ctx context.Context, j *journey, appends []*pending
 	return j.pause(ctx, pause, failure)
 }
 
-// resumeEach gives each shard's refused appends a journey of their own, from the server that refused them.
+// resumeEach gives each shard's appends a journey of their own, from the server of their last attempt.
 func (d delivery) resumeEach(ctx context.Context, server string, shards [][]*pendingAppend) error {
+	d.splitAfter = 0
 	var running errgroup.Group
 	for _, appends := range shards {
 		j := d.newJourney(appends)
 		j.at = server
-		running.Go(func() error { return d.resume(ctx, j, appends, appends[0].refusal) })
+		var failure error
+		if refusal := appends[0].refusal; refusal != nil {
+			failure = refusal
+		}
+		running.Go(func() error { return d.resume(ctx, j, appends, failure) })
 	}
 	return running.Wait()
 }
 
 // endDecided ends the appends that another attempt would not change, and returns the others by shard.
-func (d delivery) endDecided(appends []*pendingAppend) (shards [][]*pendingAppend) {
+func (d delivery) endDecided(appends []*pendingAppend) [][]*pendingAppend {
+	var again []*pendingAppend
 	decided := make([]*pendingAppend, 0, len(appends))
+	for _, p := range appends {
+		if p.mayRetry() {
+			again = append(again, p)
+		} else {
+			decided = append(decided, p)
+		}
+	}
+	d.progress.ended(decided, nil)
+	return d.byShard(again)
+}
+
+func (d delivery) byShard(appends []*pendingAppend) (shards [][]*pendingAppend) {
 	position, count := map[segment.Shard]int{}, d.client.producers.shardCount()
 	for _, p := range appends {
-		if !p.mayRetry() {
-			decided = append(decided, p)
-			continue
-		}
 		shard := segment.ShardOf(p.to.stream, count)
 		if _, ok := position[shard]; !ok {
 			position[shard], shards = len(shards), append(shards, nil)
 		}
 		shards[position[shard]] = append(shards[position[shard]], p)
 	}
-	d.progress.ended(decided, nil)
 	return shards
 }
 

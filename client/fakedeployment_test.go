@@ -64,7 +64,10 @@ func newFakeDeployment(t *testing.T, shards uint32) *fakeDeployment {
 	return d
 }
 
-func (d *fakeDeployment) client(cfg Config) *Client { return d.hosts.client(d.t, cfg) }
+func (d *fakeDeployment) client(cfg Config) *Client {
+	cfg.Encoding = Identity
+	return d.hosts.client(d.t, cfg)
+}
 
 func (d *fakeDeployment) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost { // a probe

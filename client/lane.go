@@ -16,6 +16,10 @@ const (
 	// gatherBytes of rows are sent at once. They make up for a request's fixed cost, and a second
 	// request in flight keeps client, network and disk busy at the same time.
 	gatherBytes = 32 << 10
+	// A server's shards share requests once each has responded within quickTime. A shared request
+	// that takes splitTime is sent again by shard, so that is the most that a slow one delays others.
+	quickTime = 15 * time.Millisecond
+	splitTime = 50 * time.Millisecond
 	// singleStreamsFor is how long appends avoid the multi-stream route after a proxy has refused it.
 	singleStreamsFor = time.Minute
 )
@@ -44,9 +48,10 @@ func (c *Client) noteRefusedRoute(p *Problem) {
 }
 
 // laneKey has what the appends of a request must have in common. A response waits for its slowest
-// append, so shards are separate, and so are conditions, which may need the catalog.
+// append, so conditions, which may need the catalog, are separate, and so are shards that may be slow.
 type laneKey struct {
 	routing
+	server string // of quick shards; otherwise the lane is for one shard
 	shard  segment.Shard
 	stream string // only with singleStreams
 	token  string
@@ -55,7 +60,20 @@ type laneKey struct {
 	exactTimes, atMostOnce, conditional bool
 }
 
-func (r routing) laneOf(call *queuedCall) laneKey {
+// shardLevel is a shard at an acknowledgement level, which decides how long it takes.
+type shardLevel struct {
+	shard  segment.Shard
+	shards uint32
+	ack    Ack
+}
+
+func (k *laneKey) shardLevel() shardLevel { return shardLevel{k.shard, k.shards, k.ack} }
+
+// maySpanShards rules out appends that cannot be sent again.
+func (k *laneKey) maySpanShards() bool { return k.shards > 1 && !k.atMostOnce && !k.conditional }
+
+// laneOf returns a call's lane, which it creates if necessary.
+func (b *combiner) laneOf(r routing, call *queuedCall) *lane {
 	o := &call.options
 	key := laneKey{
 		routing: r, shard: segment.ShardOf(call.stream, r.shards), token: call.token,
@@ -64,7 +82,15 @@ func (r routing) laneOf(call *queuedCall) laneKey {
 	if r.singleStreams {
 		key.stream = call.stream
 	}
-	return key
+	if server := b.quick[key.shardLevel()]; server != "" && key.maySpanShards() {
+		key.server, key.shard = server, 0
+	}
+	l := b.lanes[key]
+	if l == nil {
+		l = &lane{key: key}
+		b.lanes[key] = l
+	}
+	return l
 }
 
 // lane has the calls that wait for the end of its newest request. It exists while it has calls or
@@ -84,13 +110,14 @@ type lane struct {
 type turn struct {
 	lane   *lane
 	number uint64
+	began  time.Time
 }
 
 func (l *lane) beginTurn() turn {
 	l.inFlight++
 	l.started++
 	l.gathering = true
-	return turn{l, l.started}
+	return turn{l, l.started, time.Now()}
 }
 
 // knowsShards reports whether the queue's calls are known to belong together.
@@ -98,25 +125,16 @@ func (l *lane) knowsShards() bool { return l.key.routing != routing{} }
 
 // enter queues a call, unless its lane is idle. The caller must then send it, and end the turn.
 func (b *combiner) enter(call *queuedCall) (_ turn, idle bool) {
-	key := b.client.routing().laneOf(call)
+	now := b.client.routing()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	l := b.laneAt(key)
+	l := b.laneOf(now, call)
 	if l.inFlight == 0 {
 		return l.beginTurn(), true
 	}
 	b.enqueue(l, call)
 	b.dispatch(l)
 	return turn{}, false
-}
-
-func (b *combiner) laneAt(key laneKey) *lane {
-	l := b.lanes[key]
-	if l == nil {
-		l = &lane{key: key}
-		b.lanes[key] = l
-	}
-	return l
 }
 
 func (b *combiner) enqueue(l *lane, call *queuedCall) {
@@ -142,6 +160,9 @@ func (b *combiner) startTimer(l *lane) {
 func (b *combiner) endTurn(t turn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if key := &t.lane.key; key.server == "" && key.maySpanShards() && time.Since(t.began) < quickTime {
+		b.quick[key.shardLevel()] = b.client.ownerOf(shardPlace(key.shard, key.shards))
+	}
 	t.lane.inFlight--
 	if t.number == t.lane.started {
 		t.lane.gathering = false
@@ -187,7 +208,7 @@ func (b *combiner) reroute(l *lane) {
 	}
 	moved := map[*lane]bool{}
 	for _, call := range l.queue {
-		next := b.laneAt(now.laneOf(call))
+		next := b.laneOf(now, call)
 		b.enqueue(next, call)
 		moved[next] = true
 	}

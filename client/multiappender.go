@@ -161,7 +161,7 @@ func (m *MultiAppender) sendTogether(ctx context.Context, todo []*pendingAppend)
 				if failed.Load() || len(request) == 1 {
 					return nil
 				}
-				err := delivery{m.client, unobserved{}}.run(ctx, request)
+				err := delivery{client: m.client, progress: unobserved{}}.run(ctx, request)
 				if err != nil {
 					failed.Store(true)
 				}
