@@ -28,7 +28,7 @@ func (s *span) begin(ref *catalog.Ref, next segment.Seq) {
 // next and to. It returns the seq after the last row it saw in the span, and
 // false if the caller's loop is over.
 func (s *span) deliver(raw []byte, next, to segment.Seq, yield func(Row) bool) (segment.Seq, bool, error) {
-	for batch, err := range segment.FramesInto(raw, &s.batch) {
+	for batch, err := range segment.FramesInParts(raw, &s.batch, segment.PartRows) {
 		if err != nil {
 			return next, false, s.corrupt(next, err.Error())
 		}

@@ -34,17 +34,32 @@ func (w *Writer) Read(ctx context.Context, stream string, from, to segment.Seq) 
 	return topicLog{w}.ReadWatched(ctx, stream, from, to, nil)
 }
 
+// ReadBorrowed is Read for a caller that keeps no row. A row's bytes are valid only until the next
+// row is requested, so the read allocates no buffers.
+func (w *Writer) ReadBorrowed(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error] {
+	return func(yield func(segment.Row, error) bool) {
+		scratch := takeScratch()
+		defer scratch.release()
+		w.readVisible(ctx, rowReader{stream: stream, from: from, to: to, scratch: scratch}, yield)
+	}
+}
+
 func (l topicLog) ReadWatched(ctx context.Context, stream string, from, to segment.Seq, watcher *records.Watcher) iter.Seq2[segment.Row, error] {
 	return func(yield func(segment.Row, error) bool) {
-		s, err := l.w.routeRead(ctx, stream)
-		if err == nil {
-			reader := s.visible.limit(s.reader(stream, from, to))
-			reader.watcher = watcher
-			err = s.readWith(ctx, reader, func(_ string, r segment.Row) bool { return yield(r, nil) })
-		}
-		if err != nil {
-			yield(segment.Row{}, err)
-		}
+		l.w.readVisible(ctx, rowReader{stream: stream, from: from, to: to, watcher: watcher}, yield)
+	}
+}
+
+// readVisible takes the stream, range, watcher and scratch from want.
+func (w *Writer) readVisible(ctx context.Context, want rowReader, yield func(segment.Row, error) bool) {
+	s, err := w.routeRead(ctx, want.stream)
+	if err == nil {
+		reader := s.visible.limit(s.reader(want.stream, want.from, want.to))
+		reader.watcher, reader.scratch = want.watcher, want.scratch
+		err = s.readWith(ctx, reader, func(_ string, r segment.Row) bool { return yield(r, nil) })
+	}
+	if err != nil {
+		yield(segment.Row{}, err)
 	}
 }
 
@@ -136,9 +151,8 @@ type rowReader struct {
 
 	visibleNext segment.Seq // the read ends before it; 0 includes all durable rows
 
-	// ReadFrames sets these, in place of a function that takes each row.
-	yieldFrame func(*segment.Frame) bool
-	scratch    *readScratch
+	yieldFrame func(*segment.Frame) bool // ReadFrames sets it, in place of a function that takes each row
+	scratch    *readScratch              // nil if the caller may keep rows
 }
 
 // span is what can be read: from first to before next.
@@ -239,6 +253,9 @@ func (r *rowReader) frame(src *frameSource, b *segment.Batch, w *records.Watcher
 		err := r.mayYield(segment.Seq(src.origin.First))
 		return err == nil && r.yieldFrame(&src.frame), err
 	}
+	if src.frame.Kind != segment.KindGap {
+		return r.batch(src, b, yield)
+	}
 	if err := decodeRows(&src.frame, b); err != nil {
 		return false, segment.InFile(err, segment.FileName(src.id), src.id)
 	}
@@ -247,6 +264,21 @@ func (r *rowReader) frame(src *frameSource, b *segment.Batch, w *records.Watcher
 		b.Rows = append(b.Rows, holes.Announce(w, &hole, r.from))
 	}
 	return r.rows(b, yield)
+}
+
+// batch decodes a frame of rows only as far as the read needs it.
+func (r *rowReader) batch(src *frameSource, b *segment.Batch, yield func(string, segment.Row) bool) (more bool, err error) {
+	for rows := src.frame.Rows(); ; {
+		if err := rows.NextPart(b, segment.PartRows); err != nil {
+			return false, segment.InFile(err, segment.FileName(src.id), src.id)
+		}
+		if more, err = r.rows(b, yield); err != nil {
+			return false, err
+		}
+		if !more || !rows.More() || b.Last() >= r.to {
+			return more, nil
+		}
+	}
 }
 
 func (r *rowReader) mayYield(first segment.Seq) error {

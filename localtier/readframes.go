@@ -20,7 +20,15 @@ type readScratch struct {
 	bytes []byte
 }
 
-var readScratches sync.Pool
+var readScratches = sync.Pool{New: func() any { return new(readScratch) }}
+
+func takeScratch() *readScratch { return readScratches.Get().(*readScratch) }
+
+func (s *readScratch) release() {
+	if cap(s.bytes) <= maxScratchBytes {
+		readScratches.Put(s)
+	}
+}
 
 // buffer returns n bytes, which replace the previous ones. Without a scratch they are new.
 func (s *readScratch) buffer(n int64) []byte {
@@ -41,16 +49,9 @@ func (l topicLog) ReadFrames(ctx context.Context, stream string, from, to segmen
 	s.fetched.Store(s.now().UnixNano())
 	s.index.settle()
 	r := s.reader(stream, from, to)
-	scratch, ok := readScratches.Get().(*readScratch)
-	if !ok {
-		scratch = new(readScratch)
-	}
-	r.yieldFrame, r.scratch = yield, scratch
-	err = r.run(ctx, nil)
-	if cap(r.scratch.bytes) <= maxScratchBytes {
-		readScratches.Put(r.scratch)
-	}
-	return err
+	r.yieldFrame, r.scratch = yield, takeScratch()
+	defer r.scratch.release()
+	return r.run(ctx, nil)
 }
 
 // fetchFloor returns the first segment that housekeeping leaves for Kafka consumers. They hold none

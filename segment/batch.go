@@ -232,6 +232,29 @@ func shortPayload(b []byte) (start, end int) {
 	return 0, math.MaxInt
 }
 
+// More reports whether the batch has rows that were not read yet.
+func (rr *RowReader) More() bool { return rr.left > 0 }
+
+// NextPart replaces b's rows with the next ones, up to a number, and sets b.First. With the last
+// rows, it also verifies the end of the payload.
+func (rr *RowReader) NextPart(b *Batch, most int) error {
+	if err := rr.r.err; err != nil {
+		return err
+	}
+	n := min(rr.left, most)
+	if cap(b.Rows) < n {
+		b.Rows = make([]Row, n)
+	}
+	b.First, b.Rows = rr.seq, b.Rows[:n]
+	for i := range b.Rows {
+		rr.Next(&b.Rows[i])
+	}
+	if rr.More() {
+		return rr.r.err
+	}
+	return rr.Err()
+}
+
 // Err is what is wrong with the payload, once Next said false.
 func (rr *RowReader) Err() error { return rr.r.done() }
 
@@ -254,9 +277,18 @@ func DecodeBatch(p []byte) (Batch, error) {
 
 // DecodeBatchInto is DecodeBatch with the room of b.Rows used again.
 func DecodeBatchInto(p []byte, b *Batch) error {
+	rows, err := decodeHead(p, b)
+	if err != nil {
+		return err
+	}
+	return rows.NextPart(b, math.MaxInt)
+}
+
+// decodeHead sets all fields of b but its rows, and returns their reader.
+func decodeHead(p []byte, b *Batch) (RowReader, error) {
 	h, rows := openBatch(p)
 	if err := rows.r.err; err != nil {
-		return err
+		return rows, err
 	}
 	if b.Stream != string(h.stream) {
 		b.Stream = string(h.stream)
@@ -265,14 +297,7 @@ func DecodeBatchInto(p []byte, b *Batch) error {
 		b.Producer = string(h.producer)
 	}
 	b.First, b.Sequence, b.SentBytes = h.first, h.sequence, h.sent
-	if cap(b.Rows) < h.rows {
-		b.Rows = make([]Row, h.rows)
-	}
-	b.Rows = b.Rows[:h.rows]
-	for i := range b.Rows {
-		rows.Next(&b.Rows[i])
-	}
-	return rows.Err()
+	return rows, nil
 }
 
 // BatchSpan reads only what a scan needs of a batch or gap frame's payload.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -126,6 +127,16 @@ func Frames(raw []byte) iter.Seq2[Batch, error] { return FramesInto(raw, nil) }
 // FramesInto is Frames that decodes each batch into scratch, if that is not nil. A batch's
 // Rows slice is then valid only until the next batch.
 func FramesInto(raw []byte, scratch *Batch) iter.Seq2[Batch, error] {
+	return FramesInParts(raw, scratch, math.MaxInt)
+}
+
+// PartRows is how many rows a read decodes at a time. A frame of a bulk append can have 100,000,
+// of which the read may want one.
+const PartRows = 512
+
+// FramesInParts is FramesInto that yields a batch in consecutive parts of at most so many rows.
+// Each part has its batch's producer, sequence and bytes sent.
+func FramesInParts(raw []byte, scratch *Batch, partRows int) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
 		var last Seq
 		for off := 0; off < len(raw); {
@@ -150,15 +161,20 @@ func FramesInto(raw []byte, scratch *Batch) iter.Seq2[Batch, error] {
 			if b == nil {
 				b = new(Batch)
 			}
-			err = DecodeBatchInto(f.Payload, b)
+			rows, err := decodeHead(f.Payload, b)
 			if err == nil && b.First <= last {
 				err = corrupt(0, "batch begins at seq %d after seq %d", b.First, last)
 			}
+			for err == nil && rows.More() {
+				if err = rows.NextPart(b, partRows); err != nil {
+					break
+				}
+				if last = b.Last(); !yield(*b, nil) {
+					return
+				}
+			}
 			if err != nil {
 				yield(Batch{}, placed(err, UUID{}, 0, int64(off)))
-				return
-			}
-			if last = b.Last(); !yield(*b, nil) {
 				return
 			}
 			off += n

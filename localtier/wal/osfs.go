@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/strandline/strandline/internal/base/private"
 )
@@ -23,7 +24,10 @@ func (o osFS) open(name string, flag int) (File, error) {
 	return osFile{f, o.full}, nil
 }
 
-func (o osFS) Open(name string) (File, error)      { return o.open(name, os.O_RDONLY) }
+// Open passes O_NONBLOCK, which means nothing for a regular file. Without it, package os makes four
+// more system calls to set and clear that flag, for every read of a stream.
+func (o osFS) Open(name string) (File, error) { return o.open(name, os.O_RDONLY|syscall.O_NONBLOCK) }
+
 func (o osFS) OpenWrite(name string) (File, error) { return o.open(name, os.O_RDWR) }
 func (o osFS) Create(name string) (File, error) {
 	return o.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
